@@ -175,6 +175,7 @@ func TestOnlyDurableStateIsShown(t *testing.T) {
 		if a := d.prepare("another", low); a.Reply != register.Promised {
 			t.Errorf("another key's prepare is %v", a.Reply)
 		}
+		synctest.Wait() // each answer about the key wakes the waiting requests, which then queue again
 		if w := d.Status().Waiting; w != 2 {
 			t.Errorf("%d wait, want the prepare and the second accept", w)
 		}
