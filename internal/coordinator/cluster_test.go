@@ -43,9 +43,11 @@ type member struct {
 	fatal func(m register.Message) bool // this node dies when it sends such a message; nil: never
 	dead  chan struct{}                 // closed when this node has died
 	dying sync.Once
-	asked atomic.Int64   // prepares that this node has sent to others
 	far   sync.WaitGroup // operations that other nodes have delegated to this one
 	luck  *rng           // draws faults of accepts, delegated writes and their reports; nil: none
+
+	delay        time.Duration // mean time that a message to or from this node takes
+	firstRelease bool          // this node says that it keeps no lineage
 }
 
 // An rng draws faults.
@@ -149,6 +151,15 @@ func (r remote) Up() bool { return !r.known.Load() }
 
 func (r remote) Ready() bool { return true }
 
+func (r remote) KeepsLineage() bool { return !r.firstRelease }
+
+// travel waits while a message is on its way between the two nodes.
+func (r remote) travel() {
+	if d := max(r.delay, r.from.delay); d > 0 && r.from != r.member {
+		<-time.After(d/2 + rand.N(d))
+	}
+}
+
 func (r remote) Why() string { return "down for 40s" }
 
 // pass decides whether a message arrives. If the sender is dead, pass waits until ctx ends. If the receiver is dead or
@@ -165,9 +176,8 @@ func (r remote) pass(ctx context.Context) error {
 }
 
 func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	if r.from != r.member && m.Phase == register.Prepare {
-		r.from.asked.Add(1)
-	}
+	r.travel()
+	defer r.travel()
 	if r.from.fatal != nil && r.from.fatal(m) {
 		r.from.die()
 	}
@@ -216,6 +226,8 @@ func (r remote) Stage(ctx context.Context, id register.Stamp, body io.Reader, si
 }
 
 func (r remote) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
+	r.travel()
+	defer r.travel()
 	if err := r.pass(ctx); err != nil {
 		return register.Report{Err: err}, nil
 	}

@@ -16,14 +16,14 @@
 //
 // # Forwarding
 //
-// A request may enter the cluster at any node, its entry node. A write goes to the first live replica in the key's
-// preference order. So one node coordinates all writes of a hot key, and they queue there instead of competing with
-// their ballots. A read is coordinated by the entry node if that holds a copy, else by a live replica. There is one hop
-// at most: Execute and Get, which serve forwarded requests, never forward again.
+// A request may enter the cluster at any node, its entry node. If that node holds a copy, it coordinates the request
+// itself. Otherwise it forwards the request to a live replica. There is one hop at most: Execute and Get, which serve
+// forwarded requests, never forward again.
 //
-// If the entry node holds a copy, it sends a promise of its own replica along with the write (register.Promise). It
-// draws the ballot of that promise for this write alone. Together with the coordinator's own promise, that is a
-// majority of three. So the prepare phase costs no round trip.
+// Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
+// competing with their ballots. Contention may begin at any moment, so any other replica makes just one optimistic
+// round. If that round fails, the first replica takes the write over. Its Lineage tells whether the round's proposal
+// was applied, even after a long wait in the queue.
 //
 // # Takeover
 //
@@ -68,11 +68,9 @@ const (
 	retryAfter    = 2 * time.Second // pause that clients are told if a quorum is missing
 	fetchesMax    = 4               // attempts at a read whose value is replaced before its bytes are fetched
 
-	// For this long after a write of a key, the next write carries no promise: the promise could block the earlier
-	// write.
-	contention      = 50 * time.Millisecond
-	turnPatience    = 2 * time.Second // wait for a remote coordinator's report, before another one takes over
-	coordinatorsMax = 4               // coordinators of one write, one after the other
+	contention      = 50 * time.Millisecond // a key counts as contended for this long after a write
+	turnPatience    = 2 * time.Second       // wait for a remote coordinator's report, before another one takes over
+	coordinatorsMax = 4                     // coordinators of one write, one after the other
 	// A remote coordinator reserves this time for the write itself. Only the rest may go into waiting for the key's turn.
 	roundTime   = 250 * time.Millisecond
 	askPatience = 2 * time.Second // wait for another node to begin its answer to a read, before the next is asked
@@ -122,6 +120,7 @@ type Coordinator struct {
 
 	running    atomic.Int64 // operations under way; at most limit
 	turns      turns
+	lineage    Lineage
 	slow       slow
 	latency    latency
 	reads      recent
@@ -194,14 +193,15 @@ func (c *Coordinator) overload(ctx context.Context, where string) error {
 // wait for the key's turn. An order without an operation stamp is a write that no other node will take over: its stamp
 // is drawn once the write has its turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, turn time.Duration, until time.Time) register.Report {
-	waited, err := c.take(ctx, k, turn)
-	if err != nil {
+	if err := c.take(ctx, k, turn); err != nil {
 		return register.Report{Err: err}
 	}
 	defer c.turns.leave(k)
-	if waited {
-		o.Promise = register.Promise{} // the writes before this one may have used higher ballots
-	}
+	return c.propose(ctx, k, o, until)
+}
+
+// propose runs the rounds of a write that has the key's turn.
+func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, until time.Time) register.Report {
 	if o.Entry.Operation.IsZero() {
 		id, err := c.clock.Stamp(ctx, 0)
 		if err != nil {
@@ -210,24 +210,28 @@ func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Orde
 		o.Entry.Operation = id
 	}
 	op := register.NewWrite(o.Change, o.Value, o.Entry)
-	r := proposer{Coordinator: c, k: k, op: op, until: until, promise: o.Promise}
+	op.UseLineage(&c.lineage)
+	r := proposer{Coordinator: c, k: k, op: op, until: until}
 	defer r.close()
 	if err := r.run(ctx); err != nil {
 		return register.Report{Err: err}
 	}
+	if chosen, err := op.State(); err == nil && !c.mine(r.set) {
+		c.lineage.Note(&chosen)
+	}
 	return op.Report()
 }
 
-func (c *Coordinator) take(ctx context.Context, k key.Key, patience time.Duration) (waited bool, err error) {
+func (c *Coordinator) take(ctx context.Context, k key.Key, patience time.Duration) error {
 	began := time.Now()
-	waited, err = c.turns.take(ctx, k, patience)
+	waited, err := c.turns.take(ctx, k, patience)
 	if waited && c.events.Waited != nil {
 		c.events.Waited(ctx, time.Since(began))
 	}
 	if errors.Is(err, register.ErrOverload) {
 		err = c.overload(ctx, OverloadTurn)
 	}
-	return waited, err
+	return err
 }
 
 // place returns the key's partition and its replica set, by the newest ring table.

@@ -18,8 +18,6 @@ type Events struct {
 	Waited func(ctx context.Context, took time.Duration)
 	// Forwarded: another node coordinates the operation. reason is ReasonNoCopy or ReasonPreferred.
 	Forwarded func(ctx context.Context, to ring.NodeID, reason string)
-	// Promised: a write from another node came with a promise of that node's replica.
-	Promised func(ctx context.Context, by ring.NodeID)
 	// TakenOver: one coordinator did not finish the operation, for that cause, so another node continues it.
 	// That may be this node.
 	TakenOver func(ctx context.Context, from, to ring.NodeID, cause error)
@@ -54,7 +52,7 @@ const (
 // The reasons of Forwarded.
 const (
 	ReasonNoCopy    = "no_copy"   // this node has no copy of the key
-	ReasonPreferred = "preferred" // another replica comes first in the key's preference order
+	ReasonPreferred = "preferred" // the key is contended, and another replica comes first in its preference order
 )
 
 // Status is the load of a coordinator at one moment.

@@ -47,40 +47,6 @@ func (h *hops) watched(i int) func(int, *coordinator.Config, *replicatest.Store)
 	}
 }
 
-// The coordinator and the entry node's promise make the first majority, so no other replica is asked for a promise. But
-// if others seem to write the key, there is no promise, because it could block them.
-func TestAPromiseComesWithTheWrite(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newWideCluster(t, 3, 3, nil)
-		entry := c.nodes[2]
-		entry.hot = false
-		prepares := func(want int64) {
-			t.Helper()
-			var before, after int64
-			for _, m := range c.nodes {
-				before += m.asked.Load()
-			}
-			entry.mustPut(t, "k", "value")
-			synctest.Wait()
-			for _, m := range c.nodes {
-				after += m.asked.Load()
-				m.expect(t, "k", "value")
-			}
-			if after-before != want {
-				t.Errorf("%d replicas elsewhere were asked for a promise, want %d", after-before, want)
-			}
-		}
-		prepares(0)
-		prepares(1)
-		time.Sleep(2 * time.Second)
-		prepares(0)
-		time.Sleep(2 * time.Second)
-		c.nodes[1].mustPut(t, "k", "value")
-		synctest.Wait()
-		prepares(1)
-	})
-}
-
 // Wherever writes of one key enter, nearly all are coordinated by the same node. So they do not compete
 // with their ballots.
 func TestBurstOnOneKeyIsCoordinatedByOneNode(t *testing.T) {

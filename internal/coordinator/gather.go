@@ -96,9 +96,6 @@ func (r *proposer) dispatch(ctx context.Context, out []register.Message, now tim
 	}
 	votes := r.set.Votes()
 	first := r.op.Rounds() == 1 && !accept && !r.all
-	if first && r.given != 0 {
-		votes.Ack(r.given)
-	}
 	for _, i := range order[:n] {
 		if first && votes.Verdict() == ring.Won {
 			r.fan.held = append(r.fan.held, out[i])

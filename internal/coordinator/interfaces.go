@@ -53,6 +53,8 @@ type Peer interface {
 	// Ready tells whether the node also coordinates operations. A node that drains answers for its copies, but
 	// coordinates nothing new.
 	Ready() bool
+	// KeepsLineage tells whether the node has a Lineage. Nodes of the first release have none.
+	KeepsLineage() bool
 }
 
 // Clock draws this node's stamps. Each lies above the given time and below the durable ceiling.

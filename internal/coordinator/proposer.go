@@ -13,13 +13,11 @@ import (
 // A proposer runs one operation, round by round, until the outcome is known.
 type proposer struct {
 	*Coordinator
-	k       key.Key
-	op      *register.Operation
-	until   time.Time        // deadline; it applies only if other nodes are asked
-	promise register.Promise // for the first round of a write
-	given   ring.NodeID      // node whose promise the first round began with, or 0
-	opens   bool             // for a read: the look at this node's copy opens the value as well
-	all     bool             // ask all replicas at once: any single one may hold the newest state
+	k     key.Key
+	op    *register.Operation
+	until time.Time // deadline; it applies only if other nodes are asked
+	opens bool      // for a read: the look at this node's copy opens the value as well
+	all   bool      // ask all replicas at once: any single one may hold the newest state
 
 	set ring.Set // of the round under way
 	fan *fan     // made when other nodes are first asked
@@ -77,13 +75,6 @@ func (r *proposer) begin(ctx context.Context) error {
 	}
 	// Each round uses one ring table, the newest. If a replica finds that table outdated, the next round uses another.
 	_, r.set = r.place(r.k)
-	if r.op.BeginPromised(r.set, r.promise) {
-		r.given = r.promise.From
-		if r.events.Promised != nil {
-			r.events.Promised(ctx, r.given)
-		}
-		return nil
-	}
 	var ballot register.Stamp
 	if r.op.NeedsBallot() {
 		var err error

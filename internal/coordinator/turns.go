@@ -42,6 +42,17 @@ func (t *turns) take(ctx context.Context, k key.Key, patience time.Duration) (wa
 	return true, err
 }
 
+// try takes k's turn if it is free.
+func (t *turns) try(k key.Key) bool {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	_, taken := t.queues[k]
+	if !taken {
+		t.queues[k] = nil
+	}
+	return !taken
+}
+
 // queue takes the turn if it is free, and returns nil, nil. Otherwise it joins the queue and returns a channel, which
 // is closed when the turn comes.
 func (t *turns) queue(k key.Key) (chan struct{}, error) {

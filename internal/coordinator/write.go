@@ -68,7 +68,7 @@ type delegation struct {
 	until  time.Time      // no new turn begins after this
 	now    register.Stamp // drawn when the current turn began; its coordinator uses no lower ballot
 
-	turnsOf       []ring.NodeID // nodes that had a turn, in order
+	turnsOf       []ring.NodeID // nodes that had a turn, in order; the optimistic round does not count
 	quorumsMissed int           // turns that ended because a quorum was missing
 	latest        error         // why the latest turn ended without a result
 	cause         error         // why the write was not made: the most telling reason so far
@@ -83,6 +83,7 @@ type delegation struct {
 // handed is the result of one turn: the coordinator's report, or why none came.
 type handed struct {
 	turn   int
+	node   ring.NodeID
 	report register.Report
 	err    error
 }
@@ -98,6 +99,9 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 		until: time.Now().Add(c.patience), now: id,
 	}
 	defer p.close()
+	if p.tryHere(ctx); p.Sent() {
+		ctx = context.WithoutCancel(ctx) // an accept was sent, so the write goes on to its outcome
+	}
 	for !p.Decided() {
 		to, ok := p.next(ctx)
 		if !ok {
@@ -119,14 +123,36 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return p.Report()
 }
 
+// tryHere makes one optimistic round at this node, if it holds a copy and nobody else seems to write the key. If the
+// round fails, the first live replica takes over. That replica needs a Lineage to tell the outcome.
+func (p *delegation) tryHere(ctx context.Context) {
+	first, ok := p.next(ctx)
+	if !ok || first == p.node || !p.set.Holds(p.node) || !p.ready(p.node) {
+		return
+	}
+	if peer := p.peer(first); peer == nil || !peer.KeepsLineage() {
+		return
+	}
+	if p.local.Fresh(p.k, contention) || !p.turns.try(p.k) {
+		return
+	}
+	defer p.turns.leave(p.k)
+	turn, entry := p.BeginTurn(register.Stamp{})
+	entry.Optimistic = true
+	report := p.propose(ctx, p.k, register.Order{Entry: entry, Change: p.change, Value: p.value}, p.until)
+	if p.Answer(turn, report); report.Sent {
+		p.unknown = report.Err
+	}
+}
+
 // next chooses the node that has the next turn. The first turn goes to the first live replica in preference order.
 // Later turns go to this node if it holds a copy, because it needs no report from elsewhere. Then come the other live
 // replicas. If this node has no copy, it comes last.
 func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
-	if p.Turns() >= coordinatorsMax || p.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(p.until) {
+	if len(p.turnsOf) >= coordinatorsMax || p.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(p.until) {
 		return 0, false
 	}
-	if p.Turns() > 0 && p.set.Holds(p.node) && p.ready(p.node) && p.untried(p.node) {
+	if len(p.turnsOf) > 0 && p.set.Holds(p.node) && p.ready(p.node) && p.untried(p.node) {
 		return p.node, true
 	}
 	for node := range p.set.Members() {
@@ -135,29 +161,6 @@ func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
 		}
 	}
 	return p.node, p.untried(p.node)
-}
-
-// promise asks this node's replica for a promise that goes to the first coordinator. The promise is zero if the replica
-// cannot answer at once, or if another write of the key seems to be under way.
-func (p *delegation) promise(ctx context.Context) (promise register.Promise) {
-	if p.Turns() > 0 || !p.set.Holds(p.node) || p.local.Fresh(p.k, contention) {
-		return promise
-	}
-	ballot, err := p.clock.Stamp(ctx, 0)
-	if err != nil {
-		return promise
-	}
-	m := register.Message{To: p.node, Epoch: p.set.Epoch, Phase: register.Prepare, Ballot: ballot, Now: true}
-	if !p.local.Prompt(p.k, m, false) {
-		return promise
-	}
-	a, err := p.local.Ask(ctx, p.k, m)
-	if err != nil || a.Reply != register.Promised {
-		return promise
-	}
-	p.now = ballot
-	a.Record.Value.Inline = nil // the coordinator has these bytes, or asks for them
-	return register.Promise{From: p.node, Epoch: p.set.Epoch, Ballot: ballot, Answer: a}
 }
 
 // untried tells whether the node has not had a turn yet.
@@ -193,12 +196,12 @@ func (p *delegation) here(ctx context.Context) {
 	turn, entry := p.BeginTurn(register.Stamp{})
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value}
 	if p.reports == nil {
-		p.handle(handed{turn, p.coordinate(ctx, p.k, order, time.Until(p.until), p.until), nil})
+		p.handle(handed{turn, p.node, p.coordinate(ctx, p.k, order, time.Until(p.until), p.until), nil})
 		return
 	}
 	p.stragglers.Go(func() {
 		stack.Grow()
-		p.reports <- handed{turn, p.coordinate(p.carrying, p.k, order, time.Until(p.until), p.until), nil}
+		p.reports <- handed{turn, p.node, p.coordinate(p.carrying, p.k, order, time.Until(p.until), p.until), nil}
 	})
 	p.await(turn, 0)
 }
@@ -207,12 +210,11 @@ func (p *delegation) here(ctx context.Context) {
 // cancelled: nobody could tell whether the cancellation came in time.
 func (p *delegation) there(ctx context.Context, to ring.NodeID) {
 	patience := max(min(turnPatience, time.Until(p.until)), time.Millisecond) // 0 would mean no limit
-	promise := p.promise(ctx)
 	turn, entry := p.BeginTurn(register.LastBallot(p.now.Time.Add(patience)))
-	order := register.Order{Entry: entry, Change: p.change, Value: p.value, Clock: p.now.Time, Promise: promise}
+	order := register.Order{Entry: entry, Change: p.change, Value: p.value, Clock: p.now.Time}
 	peer := p.peer(to)
 	if peer == nil {
-		p.handle(handed{turn, register.Report{Err: register.ErrUnreachable}, nil})
+		p.handle(handed{turn, to, register.Report{Err: register.ErrUnreachable}, nil})
 		return
 	}
 	if p.reports == nil {
@@ -222,7 +224,7 @@ func (p *delegation) there(ctx context.Context, to ring.NodeID) {
 	p.stragglers.Go(func() {
 		stack.Grow()
 		report, err := peer.Execute(p.carrying, p.k, order)
-		p.reports <- handed{turn, report, err}
+		p.reports <- handed{turn, to, report, err}
 	})
 	p.await(turn, patience)
 }
@@ -244,7 +246,7 @@ func (p *delegation) await(turn int, patience time.Duration) {
 				return
 			}
 		case <-late:
-			p.overdue(fmt.Errorf("%w: %s has said nothing for %v", ErrLate, p.name(p.turnsOf[turn-1]), patience.Round(time.Millisecond)))
+			p.overdue(fmt.Errorf("%w: %s has said nothing for %v", ErrLate, p.name(p.turnsOf[len(p.turnsOf)-1]), patience.Round(time.Millisecond)))
 			return
 		}
 	}
@@ -255,12 +257,12 @@ func (p *delegation) handle(h handed) {
 	current := h.turn == p.Turns()
 	if h.err != nil {
 		if current {
-			p.overdue(fmt.Errorf("%w: %s: %w", ErrLost, p.name(p.turnsOf[h.turn-1]), h.err))
+			p.overdue(fmt.Errorf("%w: %s: %w", ErrLost, p.name(h.node), h.err))
 		}
 		return
 	}
 	_ = p.clock.Merge(h.report.Clock) // a time that is too far ahead is ignored
-	if errors.Is(h.report.Err, context.Canceled) && p.turnsOf[h.turn-1] != p.node {
+	if errors.Is(h.report.Err, context.Canceled) && h.node != p.node {
 		h.report.Err = register.ErrStopped // this node did not cancel it, so that node is shutting down
 	}
 	p.Answer(h.turn, h.report)

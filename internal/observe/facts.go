@@ -142,12 +142,6 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 				span.Event("forward", nodeKey.String(o.name(to)), reasonKey.String(reason))
 			}
 		},
-		Promised: func(ctx context.Context, by ring.NodeID) {
-			m.Promises.At().Inc()
-			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("promise", fromKey.String(o.name(by)))
-			}
-		},
 		TakenOver: func(ctx context.Context, from, to ring.NodeID, cause error) {
 			m.Takeovers.At(takeover(cause)).Inc()
 			by := to

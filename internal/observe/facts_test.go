@@ -66,7 +66,6 @@ func TestEventsAreCountedAndLogged(t *testing.T) {
 		{"no fetch", func() { local.Fetched(ctx, 2, 5, time.Second, failure) }, "replica_fetches_total", []string{"result", "error"}, 1, ""},
 		{"forward", func() { operations.Forwarded(ctx, 2, coordinator.ReasonPreferred) }, "coordinator_forwards_total", []string{"reason", "preferred"}, 1, ""},
 		{"forward from nowhere", func() { operations.Forwarded(ctx, 2, coordinator.ReasonNoCopy) }, "coordinator_forwards_total", []string{"reason", "no_copy"}, 1, ""},
-		{"promise", func() { operations.Promised(ctx, 2) }, "coordinator_promises_total", nil, 1, ""},
 		{"late", func() { operations.TakenOver(ctx, 2, 1, fmt.Errorf("2s: %w", coordinator.ErrLate)) }, "coordinator_takeovers_total", []string{"cause", "late"}, 1, ""},
 		{"lost", func() { operations.TakenOver(ctx, 2, 1, coordinator.ErrLost) }, "coordinator_takeovers_total", []string{"cause", "lost"}, 1, ""},
 		{"unreachable", func() { operations.TakenOver(ctx, 2, 1, register.ErrUnreachable) }, "coordinator_takeovers_total", []string{"cause", "unreachable"}, 1, ""},

@@ -64,9 +64,10 @@ func (r *remote) List(context.Context, inventory.Listing) (inventory.Entries, er
 // A there is a remote that is asked.
 type there struct{ remote }
 
-func (r *there) Node() ring.NodeID { return 2 }
-func (r *there) Up() bool          { return true }
-func (r *there) Ready() bool       { return true }
+func (r *there) Node() ring.NodeID  { return 2 }
+func (r *there) Up() bool           { return true }
+func (r *there) KeepsLineage() bool { return true }
+func (r *there) Ready() bool        { return true }
 func (r *there) Execute(_ context.Context, k key.Key, o register.Order) (register.Report, error) {
 	r.asked = append(r.asked, k, o)
 	return r.report, r.err

@@ -100,13 +100,13 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Into: &f.Forwards,
-			Help: "Operations that this node had another one coordinate: it has no copy of the key, or another replica is preferred for writes.",
-			Use:  "Behind a plain load balancer most operations are; a client that asks the right node saves a hop.",
+			Help: "Operations that this node forwarded to another coordinator: it has no copy of the key, or the key is contended and another replica is preferred.",
+			Use:  "Many of reason preferred mean hot keys. A client that asks a node with a copy saves a hop.",
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Into: &f.Promises,
-			Help: "Writes from other nodes that came with the promise of a replica there, so that their first phase needed no way.",
-			Use:  "Low against coordinator_forwards_total: keys are contended, or the entry nodes have no copies.",
+			Help: "Always 0. Nodes of the first release count forwarded writes that came with a promise.",
+			Use:  "Kept so that existing queries go on working.",
 		},
 		{
 			Name: "coordinator_takeovers_total", Unit: "turns", Labels: []telemetry.Label{Takeovers}, Into: &f.Takeovers,

@@ -59,7 +59,7 @@ func (r *refusal) GRPCStatus() *status.Status {
 func (p *Peers) handshake(to ring.NodeID, life uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
-		Release: p.config.Version, To: uint32(to), ToStart: life, Life: p.config.Life,
+		Release: p.config.Version, To: uint32(to), ToStart: life, Life: p.config.Life, Lineage: true,
 		Past: &wire.Past{Start: p.config.Past.Start, Life: p.config.Past.Life, Mark: p.config.Past.LSN, Epoch: p.config.Past.Epoch},
 	}
 }

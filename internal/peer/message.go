@@ -144,28 +144,7 @@ func encodeOrder(o *register.Order, life uint64) *wire.Order {
 			Operation: o.Entry.Operation, Kind: o.Change.Kind, Metadata: o.Change.Metadata, Value: o.Value,
 		}),
 		IfMatch: encodeTags(&o.Change.Condition.IfMatch), IfNoneMatch: encodeTags(&o.Change.Condition.IfNoneMatch),
-		Promise: encodePromise(&o.Promise),
 	}
-}
-
-func encodePromise(p *register.Promise) *wire.Promise {
-	if p.Ballot.IsZero() {
-		return nil
-	}
-	return &wire.Promise{
-		From: uint32(p.From), Epoch: p.Epoch, BallotTime: uint64(p.Ballot.Time), BallotNode: uint32(p.Ballot.Node), Answer: encodeAnswer(&p.Answer),
-	}
-}
-
-func decodePromise(w *wire.Promise) (p register.Promise, err error) {
-	if w == nil {
-		return p, nil
-	}
-	p = register.Promise{From: ring.NodeID(w.GetFrom()), Epoch: w.GetEpoch(), Ballot: stamp(w.GetBallotTime(), w.GetBallotNode())}
-	if p.Answer, err = decodeAnswer(w.GetAnswer()); err == nil && (p.Answer.Reply != register.Promised || p.Answer.Damaged) {
-		err = broken("a promise that promises nothing")
-	}
-	return p, err
 }
 
 func decodeOrder(w *wire.Order) (o register.Order, err error) {
@@ -184,10 +163,7 @@ func decodeOrder(w *wire.Order) (o register.Order, err error) {
 	if o.Change.Condition.IfMatch, err = decodeTags(w.GetIfMatch()); err != nil {
 		return o, err
 	}
-	if o.Change.Condition.IfNoneMatch, err = decodeTags(w.GetIfNoneMatch()); err != nil {
-		return o, err
-	}
-	o.Promise, err = decodePromise(w.GetPromise())
+	o.Change.Condition.IfNoneMatch, err = decodeTags(w.GetIfNoneMatch())
 	return o, err
 }
 

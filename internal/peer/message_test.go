@@ -121,7 +121,6 @@ func TestOrdersAreEncodedExactly(t *testing.T) {
 		},
 		"put with a promise": {
 			Entry: register.Entry{Operation: at(7, 1)}, Change: register.Change{Kind: register.Data},
-			Promise: register.Promise{From: 1, Epoch: 3, Ballot: at(8, 1), Answer: register.Answer{Reply: register.Promised, Floor: 5, Record: *fullRecord(register.Value{Length: 3})}},
 		},
 		"put of a staged value": {
 			Entry: register.Entry{Operation: at(7, 1)}, Change: register.Change{Kind: register.Data}, Value: register.Value{Length: 1 << 20, Stage: at(6, 1)},
@@ -179,8 +178,6 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 		"no answer":                second(decodeAnswer(nil)),
 		"an unknown answer":        second(decodeAnswer(&wire.Answer{Reply: 77})),
 		"an answer's broken state": second(decodeAnswer(&wire.Answer{Reply: uint32(register.Shown), Record: []byte{1}})),
-		"a promise of nothing":     second(decodePromise(&wire.Promise{})),
-		"a promise of a look":      second(decodePromise(&wire.Promise{Answer: &wire.Answer{Reply: uint32(register.Shown)}})),
 		"no order":                 second(decodeOrder(nil)),
 		"an order of nothing":      second(decodeOrder(&wire.Order{Change: none})),
 		"half a version":           second(decodeOrder(&wire.Order{Change: record, IfMatch: &wire.Tags{Times: []uint64{1}}})),

@@ -249,6 +249,12 @@ func (p *Peer) Ready() bool {
 	return s != nil && s.state().Ready
 }
 
+// KeepsLineage tells whether the peer is up and can trace a write further back than the history of a record.
+func (p *Peer) KeepsLineage() bool {
+	s := p.link.Load().session
+	return s != nil && s.handshake.GetLineage()
+}
+
 // down is the error of an operation that was not sent because there is no session.
 func (st *linkState) down(node ring.NodeID) *DownError {
 	return &DownError{Node: node, Since: st.since, Cause: st.cause, Unsent: true}

@@ -8,6 +8,8 @@ import (
 
 // A Report is a coordinator's final statement about a write.
 type Report struct {
+	// Outcome is what to tell the client. After an optimistic round that failed, it is what to tell if another round
+	// completes that round's proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that a proposal of this coordinator's own may have reached a replica. Completing an earlier
@@ -31,19 +33,6 @@ type Order struct {
 	Change Change
 	Value  Value // inline, or staged at the replicas
 	Clock  Time  // of the delegating node, at that moment; the coordinator's ballots lie above it
-	// Promise, if not zero, serves the coordinator's first round.
-	Promise Promise
-}
-
-// A Promise is a promise that a replica gave before the write reached its coordinator. That replica is usually the
-// entry node's own. The entry node draws the ballot for this order alone and sends the order once. So the coordinator
-// is the only proposer at this ballot, as if it had drawn the ballot and asked the replica itself. This saves the round
-// trip to that replica. The zero Promise means that there is none.
-type Promise struct {
-	From   ring.NodeID
-	Epoch  uint64 // of the set that the prepare named
-	Ballot Stamp
-	Answer Answer
 }
 
 // A Delegation is a write at its entry node, the node where it entered the cluster. The entry node delegates the write
@@ -69,9 +58,10 @@ type Promise struct {
 type Delegation struct {
 	operation Stamp
 	turn      int
-	last      Stamp // last ballot of the current turn; zero if the entry node itself has the turn
-	passed    Time  // the entry node's clock must pass this before the next turn
-	sent      bool  // some coordinator may have sent an accept
+	last      Stamp   // last ballot of the current turn; zero if the entry node itself has the turn
+	passed    Time    // the entry node's clock must pass this before the next turn
+	sent      bool    // some coordinator may have sent an accept
+	proposed  Outcome // of the first turn's proposal, if that turn was optimistic and failed
 	decided   bool
 	report    Report
 }
@@ -101,6 +91,9 @@ func (p *Delegation) Answer(turn int, r Report) {
 	switch {
 	case p.decided:
 	case r.answers() && (current || r.Changed):
+		if r.Changed && r.Outcome.Version == p.proposed.Version {
+			r.Outcome = p.proposed // only the proposer knows whether the key was new
+		}
 		p.decided, p.report = true, r
 	case !current:
 	case r.Lost:
@@ -108,6 +101,9 @@ func (p *Delegation) Answer(turn int, r Report) {
 	default:
 		if r.Sent {
 			p.unclear()
+		}
+		if turn == 1 {
+			p.proposed = r.Outcome
 		}
 		p.report = r
 	}

@@ -79,7 +79,8 @@
 // the operation. The write's own record names it, and so do the histories of the next eight records. The versions of a
 // write lie above its operation. So if a history reaches back below the operation without naming it, the write was not
 // applied. Nor will it be applied later: no earlier coordinator prepares above its last ballot, and the later
-// coordinator works above that (Delegation).
+// coordinator works above that (Delegation). A chosen state has one predecessor for ever. So a coordinator may continue
+// a history with what it remembers of earlier chosen records (Lineage).
 //
 // Teaching is safe. A replica may store a record that is known to be chosen, whatever the replica has promised. Any
 // round at a higher ballot has seen this record, or a descendant, at some replica of its majority. A record that is not

@@ -3,7 +3,6 @@ package register
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/estorajed/estorajed/internal/ring"
@@ -25,6 +24,8 @@ type Entry struct {
 	// since no other coordinator will take over.
 	Last       Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
+	// Optimistic limits the write to one round. The entry node sets it for its own attempt, so it is never sent.
+	Optimistic bool
 }
 
 // An Operation is one client operation on one key, at its coordinator. It is a state machine: it holds no clock, starts
@@ -49,7 +50,8 @@ type Operation struct {
 	entry  Entry
 	mends  ring.NodeID // of NewMend: the replica that is not asked; else 0, which is no node
 
-	attempts // of a write
+	attempts         // of a write
+	lineage  Lineage // of a write; may be nil
 
 	look  bool // the next round looks and does not settle; only reads look
 	looks int  // how often the states differed since the last settle
@@ -124,7 +126,11 @@ func (o *Operation) State() (Record, error) {
 
 // Report is what to tell the entry node of a decided write.
 func (o *Operation) Report() Report {
-	return Report{Outcome: o.end.outcome, Changed: o.end.changed, Sent: o.sent, Lost: o.end.lost, Err: o.end.err}
+	r := Report{Outcome: o.end.outcome, Changed: o.end.changed, Sent: o.sent, Lost: o.end.lost, Err: o.end.err}
+	if o.entry.Optimistic && o.sent {
+		r.Outcome = o.then.outcome
+	}
+	return r
 }
 
 // Sent tells whether an accept with the operation's own record may have reached a replica.
@@ -192,21 +198,6 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 		o.ballot = ballot
 		o.enter(preparing, Message{Phase: Prepare, Ballot: ballot, Anew: o.anew()})
 	}
-}
-
-// BeginPromised is Begin for the first round, with the ballot of a promise that one replica has already given. That
-// replica is not asked again. BeginPromised returns false and does nothing unless the promise is of the same set, and
-// its ballot lies above the operation's own stamp.
-func (o *Operation) BeginPromised(set ring.Set, p Promise) bool {
-	if p.Ballot.IsZero() || o.rounds > 0 || p.Epoch != set.Epoch || !set.Holds(p.From) || !o.entry.Operation.Less(p.Ballot) {
-		return false
-	}
-	o.Begin(set, p.Ballot)
-	if o.stage == preparing {
-		o.outbox = slices.DeleteFunc(o.outbox, func(m Message) bool { return m.To == p.From })
-		o.Deliver(p.From, o.round, p.Answer)
-	}
-	return true
 }
 
 var errOlderTable = errors.New("its ring table is outdated")
@@ -336,8 +327,12 @@ func (o *Operation) Timeout() {
 	}
 }
 
-// again ends the round without a result. Another round will follow.
+// again ends the round without a result. Another round will follow, unless the write is optimistic.
 func (o *Operation) again() {
+	if o.entry.Optimistic {
+		o.giveUp()
+		return
+	}
 	o.stage = idle
 	o.round++ // late answers are ignored
 	o.out = true

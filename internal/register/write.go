@@ -11,6 +11,15 @@ func NewWrite(change Change, value Value, entry Entry) *Operation {
 	return &Operation{write: true, change: change, value: value, entry: entry}
 }
 
+// A Lineage knows chosen states that have dropped out of the records' histories.
+type Lineage interface {
+	// Predecessor returns the state that the given one replaced.
+	Predecessor(state Past) (before Past, known bool)
+}
+
+// UseLineage lets a write search for its earlier attempts beyond the end of a history.
+func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
+
 // anew tells whether the write may replace unreadable copies: its change has no condition on the old state.
 func (o *Operation) anew() bool {
 	return o.write && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
@@ -92,7 +101,7 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh boo
 	if none {
 		top = floor // purged records lay at or below the floor
 	}
-	past := newest.find(o.entry.Operation)
+	past, complete := o.search(newest.History, first)
 	switch {
 	case !none && newest.Operation == o.entry.Operation:
 		o.settle(o.whole(newest), o.success(newest.Version)) // this write is the newest record: complete it
@@ -104,7 +113,7 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh boo
 		return o.last, true // the last attempt's base is still the newest state: repeat that proposal
 	case top.Less(first):
 		return Stamp{}, true // versions grow along the history, so this write is not in it
-	case !none && newest.reachesBelow(first):
+	case !none && complete:
 		return Stamp{}, true // the history reaches back to before this write, and does not name it
 	case !tried && !o.entry.SentBefore:
 		return Stamp{}, true // nobody has sent an accept
@@ -112,6 +121,31 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh boo
 		o.lose(errLost)
 	}
 	return Stamp{}, false
+}
+
+// search looks for this write in a history, and then in the lineage behind it. If the write is not found, complete tells
+// whether the search has covered all states from version first on.
+func (o *Operation) search(history []Past, first Stamp) (found *Past, complete bool) {
+	for i := range history {
+		if history[i].Operation == o.entry.Operation {
+			return &history[i], true
+		}
+	}
+	if len(history) == 0 {
+		return nil, false
+	}
+	oldest := history[len(history)-1]
+	for (o.sent || o.entry.SentBefore) && o.lineage != nil && !oldest.Version.Less(first) {
+		before, known := o.lineage.Predecessor(oldest)
+		if !known || !before.Version.Less(oldest.Version) {
+			return nil, false
+		}
+		if before.Operation == o.entry.Operation {
+			return new(before), true
+		}
+		oldest = before
+	}
+	return nil, oldest.Version.Less(first)
 }
 
 // earliest is a stamp below which there is no version of this write.
@@ -210,22 +244,6 @@ func (o *Operation) whole(r *Record) *Record {
 		own.Value.Inline, own.Value.Stage = o.value.Inline, o.value.Stage
 	}
 	return &own
-}
-
-// find looks an operation up in the states that r replaced.
-func (r *Record) find(operation Stamp) *Past {
-	for i := range r.History {
-		if r.History[i].Operation == operation {
-			return &r.History[i]
-		}
-	}
-	return nil
-}
-
-// reachesBelow tells whether the history is complete from that version on.
-func (r *Record) reachesBelow(version Stamp) bool {
-	n := len(r.History)
-	return n > 0 && r.History[n-1].Version.Less(version)
 }
 
 // extend returns the history of a record that replaces r. Where there is no record, earlier ones may have been purged

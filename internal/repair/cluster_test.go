@@ -245,6 +245,8 @@ var errDown = fmt.Errorf("%w: the connection was refused", register.ErrUnreachab
 func (l link) Up() bool    { return !l.down.Load() && !l.from.down.Load() }
 func (l link) Ready() bool { return l.Up() }
 
+func (l link) KeepsLineage() bool { return true }
+
 func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	if !l.Up() {
 		return register.Answer{}, errDown

@@ -137,8 +137,10 @@ func (r *Replica) Fresh(k key.Key, within time.Duration) bool {
 	ballot, _ := r.store.Glance(k, false)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	latest := max(ballot.Time, r.acceptor.Promised(string(k)).Time)
-	return latest > 0 && r.clock.Time(r.wall()) < latest.Add(within)
+	if !r.acceptor.Promised(string(k)).IsZero() {
+		return true // a round is unfinished; on slow disks it may be older than within
+	}
+	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(within)
 }
 
 // ask answers a message. If body is not nil and the key's record is loaded, ask sets *body to a reader of the record's

@@ -181,7 +181,7 @@ func (x Fault_Code) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use Fault_Code.Descriptor instead.
 func (Fault_Code) EnumDescriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{29, 0}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28, 0}
 }
 
 // A Hello names the sender and the receiver.
@@ -198,6 +198,7 @@ type Hello struct {
 	State         *State                 `protobuf:"bytes,9,opt,name=state,proto3" json:"state,omitempty"`                      // in an answer
 	Life          string                 `protobuf:"bytes,10,opt,name=life,proto3" json:"life,omitempty"`                       // random name of the life; "" from a release without such names
 	Past          *Past                  `protobuf:"bytes,11,opt,name=past,proto3" json:"past,omitempty"`                       // progress of the sender's data directory when this life began
+	Lineage       bool                   `protobuf:"varint,12,opt,name=lineage,proto3" json:"lineage,omitempty"`                // the sender can trace a write further back than the history of a record
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -307,6 +308,13 @@ func (x *Hello) GetPast() *Past {
 		return x.Past
 	}
 	return nil
+}
+
+func (x *Hello) GetLineage() bool {
+	if x != nil {
+		return x.Lineage
+	}
+	return false
 }
 
 // A Past is the progress of a data directory when a life began with it.
@@ -1676,7 +1684,6 @@ type Order struct {
 	Change        *Record                `protobuf:"bytes,6,opt,name=change,proto3" json:"change,omitempty"` // operation, kind, metadata and value
 	IfMatch       *Tags                  `protobuf:"bytes,7,opt,name=if_match,json=ifMatch,proto3" json:"if_match,omitempty"`
 	IfNoneMatch   *Tags                  `protobuf:"bytes,8,opt,name=if_none_match,json=ifNoneMatch,proto3" json:"if_none_match,omitempty"`
-	Promise       *Promise               `protobuf:"bytes,9,opt,name=promise,proto3" json:"promise,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1767,90 +1774,6 @@ func (x *Order) GetIfNoneMatch() *Tags {
 	return nil
 }
 
-func (x *Order) GetPromise() *Promise {
-	if x != nil {
-		return x.Promise
-	}
-	return nil
-}
-
-// A Promise is a promise that a replica gave before the write reached its coordinator.
-type Promise struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	From          uint32                 `protobuf:"varint,1,opt,name=from,proto3" json:"from,omitempty"`
-	Epoch         uint64                 `protobuf:"varint,2,opt,name=epoch,proto3" json:"epoch,omitempty"`
-	BallotTime    uint64                 `protobuf:"fixed64,3,opt,name=ballot_time,json=ballotTime,proto3" json:"ballot_time,omitempty"`
-	BallotNode    uint32                 `protobuf:"varint,4,opt,name=ballot_node,json=ballotNode,proto3" json:"ballot_node,omitempty"`
-	Answer        *Answer                `protobuf:"bytes,5,opt,name=answer,proto3" json:"answer,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
-}
-
-func (x *Promise) Reset() {
-	*x = Promise{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
-	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-	ms.StoreMessageInfo(mi)
-}
-
-func (x *Promise) String() string {
-	return protoimpl.X.MessageStringOf(x)
-}
-
-func (*Promise) ProtoMessage() {}
-
-func (x *Promise) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
-	if x != nil {
-		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
-		if ms.LoadMessageInfo() == nil {
-			ms.StoreMessageInfo(mi)
-		}
-		return ms
-	}
-	return mi.MessageOf(x)
-}
-
-// Deprecated: Use Promise.ProtoReflect.Descriptor instead.
-func (*Promise) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
-}
-
-func (x *Promise) GetFrom() uint32 {
-	if x != nil {
-		return x.From
-	}
-	return 0
-}
-
-func (x *Promise) GetEpoch() uint64 {
-	if x != nil {
-		return x.Epoch
-	}
-	return 0
-}
-
-func (x *Promise) GetBallotTime() uint64 {
-	if x != nil {
-		return x.BallotTime
-	}
-	return 0
-}
-
-func (x *Promise) GetBallotNode() uint32 {
-	if x != nil {
-		return x.BallotNode
-	}
-	return 0
-}
-
-func (x *Promise) GetAnswer() *Answer {
-	if x != nil {
-		return x.Answer
-	}
-	return nil
-}
-
 type Tags struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	Any           bool                   `protobuf:"varint,1,opt,name=any,proto3" json:"any,omitempty"`
@@ -1862,7 +1785,7 @@ type Tags struct {
 
 func (x *Tags) Reset() {
 	*x = Tags{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1874,7 +1797,7 @@ func (x *Tags) String() string {
 func (*Tags) ProtoMessage() {}
 
 func (x *Tags) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1887,7 +1810,7 @@ func (x *Tags) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Tags.ProtoReflect.Descriptor instead.
 func (*Tags) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *Tags) GetAny() bool {
@@ -1927,7 +1850,7 @@ type Report struct {
 
 func (x *Report) Reset() {
 	*x = Report{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1939,7 +1862,7 @@ func (x *Report) String() string {
 func (*Report) ProtoMessage() {}
 
 func (x *Report) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1952,7 +1875,7 @@ func (x *Report) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Report.ProtoReflect.Descriptor instead.
 func (*Report) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *Report) GetVersionTime() uint64 {
@@ -2021,7 +1944,7 @@ type Copy struct {
 
 func (x *Copy) Reset() {
 	*x = Copy{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2033,7 +1956,7 @@ func (x *Copy) String() string {
 func (*Copy) ProtoMessage() {}
 
 func (x *Copy) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2046,7 +1969,7 @@ func (x *Copy) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Copy.ProtoReflect.Descriptor instead.
 func (*Copy) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *Copy) GetRecord() *Record {
@@ -2076,7 +1999,7 @@ type Value struct {
 
 func (x *Value) Reset() {
 	*x = Value{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2088,7 +2011,7 @@ func (x *Value) String() string {
 func (*Value) ProtoMessage() {}
 
 func (x *Value) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2101,7 +2024,7 @@ func (x *Value) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Value.ProtoReflect.Descriptor instead.
 func (*Value) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *Value) GetLength() int64 {
@@ -2150,7 +2073,7 @@ type Upload struct {
 
 func (x *Upload) Reset() {
 	*x = Upload{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2162,7 +2085,7 @@ func (x *Upload) String() string {
 func (*Upload) ProtoMessage() {}
 
 func (x *Upload) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2175,7 +2098,7 @@ func (x *Upload) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Upload.ProtoReflect.Descriptor instead.
 func (*Upload) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Upload) GetStaging() *Staging {
@@ -2204,7 +2127,7 @@ type Staging struct {
 
 func (x *Staging) Reset() {
 	*x = Staging{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2216,7 +2139,7 @@ func (x *Staging) String() string {
 func (*Staging) ProtoMessage() {}
 
 func (x *Staging) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2229,7 +2152,7 @@ func (x *Staging) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staging.ProtoReflect.Descriptor instead.
 func (*Staging) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *Staging) GetTime() uint64 {
@@ -2270,7 +2193,7 @@ type Staged struct {
 
 func (x *Staged) Reset() {
 	*x = Staged{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2282,7 +2205,7 @@ func (x *Staged) String() string {
 func (*Staged) ProtoMessage() {}
 
 func (x *Staged) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2295,7 +2218,7 @@ func (x *Staged) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Staged.ProtoReflect.Descriptor instead.
 func (*Staged) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *Staged) GetValue() *Value {
@@ -2325,7 +2248,7 @@ type Wanted struct {
 
 func (x *Wanted) Reset() {
 	*x = Wanted{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2337,7 +2260,7 @@ func (x *Wanted) String() string {
 func (*Wanted) ProtoMessage() {}
 
 func (x *Wanted) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2350,7 +2273,7 @@ func (x *Wanted) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Wanted.ProtoReflect.Descriptor instead.
 func (*Wanted) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *Wanted) GetKey() []byte {
@@ -2400,7 +2323,7 @@ type Given struct {
 
 func (x *Given) Reset() {
 	*x = Given{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2335,7 @@ func (x *Given) String() string {
 func (*Given) ProtoMessage() {}
 
 func (x *Given) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2348,7 @@ func (x *Given) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Given.ProtoReflect.Descriptor instead.
 func (*Given) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Given) GetCopy() *Copy {
@@ -2473,7 +2396,7 @@ type Fault struct {
 
 func (x *Fault) Reset() {
 	*x = Fault{}
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2485,7 +2408,7 @@ func (x *Fault) String() string {
 func (*Fault) ProtoMessage() {}
 
 func (x *Fault) ProtoReflect() protoreflect.Message {
-	mi := &file_internal_peer_wire_peer_proto_msgTypes[29]
+	mi := &file_internal_peer_wire_peer_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2498,7 +2421,7 @@ func (x *Fault) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Fault.ProtoReflect.Descriptor instead.
 func (*Fault) Descriptor() ([]byte, []int) {
-	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{29}
+	return file_internal_peer_wire_peer_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Fault) GetCode() Fault_Code {
@@ -2561,7 +2484,7 @@ var File_internal_peer_wire_peer_proto protoreflect.FileDescriptor
 
 const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\n" +
-	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xaf\x02\n" +
+	"\x1dinternal/peer/wire/peer.proto\x12\x11estorajed.peer.v1\"\xc9\x02\n" +
 	"\x05Hello\x12\x18\n" +
 	"\aversion\x18\x01 \x01(\rR\aversion\x12\x18\n" +
 	"\acluster\x18\x02 \x01(\tR\acluster\x12\x12\n" +
@@ -2574,7 +2497,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05state\x18\t \x01(\v2\x18.estorajed.peer.v1.StateR\x05state\x12\x12\n" +
 	"\x04life\x18\n" +
 	" \x01(\tR\x04life\x12+\n" +
-	"\x04past\x18\v \x01(\v2\x17.estorajed.peer.v1.PastR\x04past\"Z\n" +
+	"\x04past\x18\v \x01(\v2\x17.estorajed.peer.v1.PastR\x04past\x12\x18\n" +
+	"\alineage\x18\f \x01(\bR\alineage\"Z\n" +
 	"\x04Past\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x12\n" +
 	"\x04life\x18\x02 \x01(\tR\x04life\x12\x12\n" +
@@ -2694,7 +2618,7 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x06record\x18\x06 \x01(\fR\x06record\x12\x16\n" +
 	"\x06proven\x18\a \x01(\bR\x06proven\x12\x18\n" +
 	"\adamaged\x18\b \x01(\bR\adamaged\x12\x14\n" +
-	"\x05clock\x18\t \x01(\x06R\x05clock\"\xdd\x02\n" +
+	"\x05clock\x18\t \x01(\x06R\x05clock\"\xb6\x02\n" +
 	"\x05Order\x12\x14\n" +
 	"\x05start\x18\x01 \x01(\x06R\x05start\x12\x14\n" +
 	"\x05clock\x18\x02 \x01(\x06R\x05clock\x12\x1b\n" +
@@ -2703,16 +2627,8 @@ const file_internal_peer_wire_peer_proto_rawDesc = "" +
 	"\x05taker\x18\x05 \x01(\bR\x05taker\x121\n" +
 	"\x06change\x18\x06 \x01(\v2\x19.estorajed.peer.v1.RecordR\x06change\x122\n" +
 	"\bif_match\x18\a \x01(\v2\x17.estorajed.peer.v1.TagsR\aifMatch\x12;\n" +
-	"\rif_none_match\x18\b \x01(\v2\x17.estorajed.peer.v1.TagsR\vifNoneMatch\x124\n" +
-	"\apromise\x18\t \x01(\v2\x1a.estorajed.peer.v1.PromiseR\apromise\"\xa8\x01\n" +
-	"\aPromise\x12\x12\n" +
-	"\x04from\x18\x01 \x01(\rR\x04from\x12\x14\n" +
-	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\x12\x1f\n" +
-	"\vballot_time\x18\x03 \x01(\x06R\n" +
-	"ballotTime\x12\x1f\n" +
-	"\vballot_node\x18\x04 \x01(\rR\n" +
-	"ballotNode\x121\n" +
-	"\x06answer\x18\x05 \x01(\v2\x19.estorajed.peer.v1.AnswerR\x06answer\"D\n" +
+	"\rif_none_match\x18\b \x01(\v2\x17.estorajed.peer.v1.TagsR\vifNoneMatchJ\x04\b\t\x10\n" +
+	"R\apromise\"D\n" +
 	"\x04Tags\x12\x10\n" +
 	"\x03any\x18\x01 \x01(\bR\x03any\x12\x14\n" +
 	"\x05times\x18\x02 \x03(\x06R\x05times\x12\x14\n" +
@@ -2823,7 +2739,7 @@ func file_internal_peer_wire_peer_proto_rawDescGZIP() []byte {
 }
 
 var file_internal_peer_wire_peer_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
-var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
+var file_internal_peer_wire_peer_proto_msgTypes = make([]protoimpl.MessageInfo, 29)
 var file_internal_peer_wire_peer_proto_goTypes = []any{
 	(Kind)(0),        // 0: estorajed.peer.v1.Kind
 	(Fault_Code)(0),  // 1: estorajed.peer.v1.Fault.Code
@@ -2846,17 +2762,16 @@ var file_internal_peer_wire_peer_proto_goTypes = []any{
 	(*Ask)(nil),      // 18: estorajed.peer.v1.Ask
 	(*Answer)(nil),   // 19: estorajed.peer.v1.Answer
 	(*Order)(nil),    // 20: estorajed.peer.v1.Order
-	(*Promise)(nil),  // 21: estorajed.peer.v1.Promise
-	(*Tags)(nil),     // 22: estorajed.peer.v1.Tags
-	(*Report)(nil),   // 23: estorajed.peer.v1.Report
-	(*Copy)(nil),     // 24: estorajed.peer.v1.Copy
-	(*Value)(nil),    // 25: estorajed.peer.v1.Value
-	(*Upload)(nil),   // 26: estorajed.peer.v1.Upload
-	(*Staging)(nil),  // 27: estorajed.peer.v1.Staging
-	(*Staged)(nil),   // 28: estorajed.peer.v1.Staged
-	(*Wanted)(nil),   // 29: estorajed.peer.v1.Wanted
-	(*Given)(nil),    // 30: estorajed.peer.v1.Given
-	(*Fault)(nil),    // 31: estorajed.peer.v1.Fault
+	(*Tags)(nil),     // 21: estorajed.peer.v1.Tags
+	(*Report)(nil),   // 22: estorajed.peer.v1.Report
+	(*Copy)(nil),     // 23: estorajed.peer.v1.Copy
+	(*Value)(nil),    // 24: estorajed.peer.v1.Value
+	(*Upload)(nil),   // 25: estorajed.peer.v1.Upload
+	(*Staging)(nil),  // 26: estorajed.peer.v1.Staging
+	(*Staged)(nil),   // 27: estorajed.peer.v1.Staged
+	(*Wanted)(nil),   // 28: estorajed.peer.v1.Wanted
+	(*Given)(nil),    // 29: estorajed.peer.v1.Given
+	(*Fault)(nil),    // 30: estorajed.peer.v1.Fault
 }
 var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	7,  // 0: estorajed.peer.v1.Hello.state:type_name -> estorajed.peer.v1.State
@@ -2867,11 +2782,11 @@ var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	0,  // 5: estorajed.peer.v1.Envelope.kind:type_name -> estorajed.peer.v1.Kind
 	18, // 6: estorajed.peer.v1.Envelope.ask:type_name -> estorajed.peer.v1.Ask
 	20, // 7: estorajed.peer.v1.Envelope.order:type_name -> estorajed.peer.v1.Order
-	25, // 8: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
+	24, // 8: estorajed.peer.v1.Envelope.unstage:type_name -> estorajed.peer.v1.Value
 	19, // 9: estorajed.peer.v1.Envelope.answer:type_name -> estorajed.peer.v1.Answer
-	24, // 10: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
-	23, // 11: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
-	31, // 12: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
+	23, // 10: estorajed.peer.v1.Envelope.copy:type_name -> estorajed.peer.v1.Copy
+	22, // 11: estorajed.peer.v1.Envelope.report:type_name -> estorajed.peer.v1.Report
+	30, // 12: estorajed.peer.v1.Envelope.fault:type_name -> estorajed.peer.v1.Fault
 	11, // 13: estorajed.peer.v1.Envelope.inquiry:type_name -> estorajed.peer.v1.Inquiry
 	12, // 14: estorajed.peer.v1.Envelope.digests:type_name -> estorajed.peer.v1.Digests
 	14, // 15: estorajed.peer.v1.Envelope.listing:type_name -> estorajed.peer.v1.Listing
@@ -2880,34 +2795,32 @@ var file_internal_peer_wire_peer_proto_depIdxs = []int32{
 	16, // 18: estorajed.peer.v1.Entries.entries:type_name -> estorajed.peer.v1.Entry
 	17, // 19: estorajed.peer.v1.Ask.record:type_name -> estorajed.peer.v1.Record
 	17, // 20: estorajed.peer.v1.Order.change:type_name -> estorajed.peer.v1.Record
-	22, // 21: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
-	22, // 22: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
-	21, // 23: estorajed.peer.v1.Order.promise:type_name -> estorajed.peer.v1.Promise
-	19, // 24: estorajed.peer.v1.Promise.answer:type_name -> estorajed.peer.v1.Answer
-	31, // 25: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
-	17, // 26: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
-	27, // 27: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
-	25, // 28: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
-	31, // 29: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
-	24, // 30: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
-	31, // 31: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
-	1,  // 32: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
-	31, // 33: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
-	9,  // 34: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
-	8,  // 35: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
-	26, // 36: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
-	29, // 37: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
-	4,  // 38: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
-	9,  // 39: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
-	8,  // 40: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
-	28, // 41: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
-	30, // 42: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
-	5,  // 43: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
-	39, // [39:44] is the sub-list for method output_type
-	34, // [34:39] is the sub-list for method input_type
-	34, // [34:34] is the sub-list for extension type_name
-	34, // [34:34] is the sub-list for extension extendee
-	0,  // [0:34] is the sub-list for field type_name
+	21, // 21: estorajed.peer.v1.Order.if_match:type_name -> estorajed.peer.v1.Tags
+	21, // 22: estorajed.peer.v1.Order.if_none_match:type_name -> estorajed.peer.v1.Tags
+	30, // 23: estorajed.peer.v1.Report.fault:type_name -> estorajed.peer.v1.Fault
+	17, // 24: estorajed.peer.v1.Copy.record:type_name -> estorajed.peer.v1.Record
+	26, // 25: estorajed.peer.v1.Upload.staging:type_name -> estorajed.peer.v1.Staging
+	24, // 26: estorajed.peer.v1.Staged.value:type_name -> estorajed.peer.v1.Value
+	30, // 27: estorajed.peer.v1.Staged.fault:type_name -> estorajed.peer.v1.Fault
+	23, // 28: estorajed.peer.v1.Given.copy:type_name -> estorajed.peer.v1.Copy
+	30, // 29: estorajed.peer.v1.Given.fault:type_name -> estorajed.peer.v1.Fault
+	1,  // 30: estorajed.peer.v1.Fault.code:type_name -> estorajed.peer.v1.Fault.Code
+	30, // 31: estorajed.peer.v1.Fault.causes:type_name -> estorajed.peer.v1.Fault
+	9,  // 32: estorajed.peer.v1.Peer.Talk:input_type -> estorajed.peer.v1.Batch
+	8,  // 33: estorajed.peer.v1.Peer.Pulse:input_type -> estorajed.peer.v1.Beat
+	25, // 34: estorajed.peer.v1.Peer.Stage:input_type -> estorajed.peer.v1.Upload
+	28, // 35: estorajed.peer.v1.Peer.Fetch:input_type -> estorajed.peer.v1.Wanted
+	4,  // 36: estorajed.peer.v1.Peer.Recall:input_type -> estorajed.peer.v1.Question
+	9,  // 37: estorajed.peer.v1.Peer.Talk:output_type -> estorajed.peer.v1.Batch
+	8,  // 38: estorajed.peer.v1.Peer.Pulse:output_type -> estorajed.peer.v1.Beat
+	27, // 39: estorajed.peer.v1.Peer.Stage:output_type -> estorajed.peer.v1.Staged
+	29, // 40: estorajed.peer.v1.Peer.Fetch:output_type -> estorajed.peer.v1.Given
+	5,  // 41: estorajed.peer.v1.Peer.Recall:output_type -> estorajed.peer.v1.Memory
+	37, // [37:42] is the sub-list for method output_type
+	32, // [32:37] is the sub-list for method input_type
+	32, // [32:32] is the sub-list for extension type_name
+	32, // [32:32] is the sub-list for extension extendee
+	0,  // [0:32] is the sub-list for field type_name
 }
 
 func init() { file_internal_peer_wire_peer_proto_init() }
@@ -2916,14 +2829,14 @@ func file_internal_peer_wire_peer_proto_init() {
 		return
 	}
 	file_internal_peer_wire_peer_proto_msgTypes[15].OneofWrappers = []any{}
-	file_internal_peer_wire_peer_proto_msgTypes[23].OneofWrappers = []any{}
+	file_internal_peer_wire_peer_proto_msgTypes[22].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_internal_peer_wire_peer_proto_rawDesc), len(file_internal_peer_wire_peer_proto_rawDesc)),
 			NumEnums:      2,
-			NumMessages:   30,
+			NumMessages:   29,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

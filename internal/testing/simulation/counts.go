@@ -13,7 +13,7 @@ type Counts struct {
 	FinalReads, FinalRetries                                            int // reads after the faults; those that had to be repeated
 	Lost                                                                int // writes that no record's history mentions any more
 	Late, Disconnected, NoNode                                          int
-	Turns, Takeovers, Overdue, Promises                                 int
+	Turns, Takeovers, Overdue, Optimistic                               int
 	Conflicts, Settles, Stale, Raises, Fetches, Staged                  int
 	Moves                                                               int
 	Proofs, Purges, Mends                                               int
@@ -87,7 +87,7 @@ func (c *Counts) Add(o *Counts) {
 func (c *Counts) fields() []*int {
 	return []*int{
 		&c.Seeds, &c.Events, &c.Operations, &c.Reads, &c.Writes, &c.Done, &c.Absent, &c.Refused, &c.NoEffect, &c.Unknown, &c.Faultless,
-		&c.FaultlessOpen, &c.FinalReads, &c.FinalRetries, &c.Lost, &c.Late, &c.Disconnected, &c.NoNode, &c.Turns, &c.Takeovers, &c.Overdue, &c.Promises, &c.Conflicts,
+		&c.FaultlessOpen, &c.FinalReads, &c.FinalRetries, &c.Lost, &c.Late, &c.Disconnected, &c.NoNode, &c.Turns, &c.Takeovers, &c.Overdue, &c.Optimistic, &c.Conflicts,
 		&c.Settles, &c.Stale, &c.Raises, &c.Fetches, &c.Staged, &c.Repairs, &c.Updates, &c.DamageMet, &c.Checkpoints, &c.DiskCalls,
 		&c.Proofs, &c.Purges, &c.Mends, &c.Scrubs, &c.Slices, &c.Listings, &c.Cleared, &c.RefusedClearings, &c.MajorityDamaged, &c.Overwrites, &c.Rewrites, &c.Moves,
 	}
@@ -107,7 +107,7 @@ func (c *Counts) String() string {
 	fmt.Fprintf(&b, "unknown outcomes of writes: %s with faults, %s without; %d because no history mentions them any more\n",
 		share(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), share(c.FaultlessOpen, c.Faultless), c.Lost)
 	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d of them repeated\n", c.FinalReads, c.FinalRetries)
-	fmt.Fprintf(&b, "coordinators: %d turns, %d of them takeovers, %d overdue, %d begun with a promise, %d conflicts, %d settled, %d stale\n", c.Turns, c.Takeovers, c.Overdue, c.Promises, c.Conflicts, c.Settles, c.Stale)
+	fmt.Fprintf(&b, "coordinators: %d turns, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settled, %d stale\n", c.Turns, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
 	fmt.Fprintf(&b, "replicas: %d ceilings, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
 		c.Raises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamageMet, c.Checkpoints, c.DiskCalls)
 	fmt.Fprintf(&b, "ring: %d tables in which partitions moved\n", c.Moves)

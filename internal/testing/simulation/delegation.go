@@ -96,10 +96,17 @@ func (e *entry) stage(content string) {
 	})
 }
 
-// begin starts the delegation and its deadline.
+// begin starts the delegation and its deadline. A node with a copy sometimes begins with an optimistic round, even if
+// the key is contended.
 func (e *entry) begin() {
 	e.delegation = register.NewDelegation(e.id)
 	e.on(e.n, e.deadline-e.now, e.timeUp)
+	if slices.Contains(e.checker.members, e.n.id) && e.percent(30) {
+		e.counts.Optimistic++
+		e.waiting = true
+		e.coordinateHere(true)
+		return
+	}
 	e.delegate()
 }
 
@@ -123,7 +130,7 @@ func (e *entry) delegate() {
 	if e.delegation.Decided() {
 		return
 	}
-	if e.delegation.Turns() >= e.world.profile.turns {
+	if len(e.tried) >= e.world.profile.turns {
 		cause := e.last
 		if cause == nil {
 			cause = errTurns
@@ -146,36 +153,10 @@ func (e *entry) delegate() {
 	}
 	e.waiting = true
 	if to == e.n {
-		e.coordinateHere()
+		e.coordinateHere(false)
 		return
 	}
-	e.promise(func(p register.Promise) { e.handOverTo(to, p) })
-}
-
-// promise sometimes asks this node's own replica for a promise and sends it along with the write. It needs a copy here,
-// and only the first coordinator gets a promise.
-func (e *entry) promise(then func(register.Promise)) {
-	if e.delegation.Turns() > 0 || !slices.Contains(e.checker.members, e.n.id) || e.percent(30) {
-		then(register.Promise{})
-		return
-	}
-	e.stamp(e.n, 0, func(ballot register.Stamp, err error) {
-		if err != nil {
-			then(register.Promise{})
-			return
-		}
-		epoch := e.setOf(e.n, e.checker).Epoch
-		m := register.Message{To: e.n.id, Epoch: epoch, Phase: register.Prepare, Ballot: ballot}
-		e.ask(e.n, e.checker, m, func(a register.Answer, err error) {
-			if err != nil || a.Reply != register.Promised {
-				then(register.Promise{})
-				return
-			}
-			onTheWire(&m, &a)
-			e.counts.Promises++
-			then(register.Promise{From: e.n.id, Epoch: epoch, Ballot: ballot, Answer: a})
-		})
-	})
+	e.handOverTo(to)
 }
 
 // chooseCoordinator picks the next coordinator: usually the first replica that seems to be up and was not tried yet.
@@ -192,8 +173,9 @@ func (e *entry) chooseCoordinator() *node {
 	return e.n
 }
 
-func (e *entry) coordinateHere() {
+func (e *entry) coordinateHere(optimistic bool) {
 	turn, named := e.delegation.BeginTurn(register.Stamp{})
+	named.Optimistic = optimistic
 	e.logf("%v coordinates %v itself, turn %d", e.n.id, e.id, turn)
 	e.takeTurn(e.n, e.checker, func(leave func()) {
 		if e.delegation.Decided() {
@@ -208,17 +190,14 @@ func (e *entry) coordinateHere() {
 	}, func() { e.reported(turn, register.Report{Err: register.ErrOverload}) })
 }
 
-func (e *entry) handOverTo(to *node, promise register.Promise) {
-	if e.delegation.Decided() {
-		return
-	}
+func (e *entry) handOverTo(to *node) {
 	wait := e.between(e.world.profile.wait/2, e.world.profile.wait)
 	if e.world.profile.turns == 1 {
 		wait = patience // there is no other coordinator to try
 	}
 	now := e.n.clock.Time(e.wallClock(e.n))
 	turn, named := e.delegation.BeginTurn(register.LastBallot(now.Add(wait)))
-	order := register.Order{Entry: named, Change: e.change, Value: e.value, Clock: now, Promise: promise}
+	order := register.Order{Entry: named, Change: e.change, Value: e.value, Clock: now}
 	name := handOver{e.id, turn, to.life}
 	e.logf("%v hands %v to %v, turn %d, last ballot %v, sent before: %v", e.n.id, e.id, to.id, turn, named.Last.Time, named.SentBefore)
 	back := e.replyTo(e.n)
@@ -282,14 +261,17 @@ func (w *world) beginHandedOver(n *node, c *checker, name handOver, order regist
 // coordinate carries out a write that has the key's turn.
 func (w *world) coordinate(n *node, c *checker, order register.Order, report func(register.Report)) *proposer {
 	op := register.NewWrite(order.Change, order.Value, order.Entry)
+	op.UseLineage(n.lineage)
 	var p *proposer
 	p = w.runOperation(n, c, op, func() {
 		if p != nil && p.failed != nil {
 			report(register.Report{Err: p.failed, Sent: op.Sent()})
 			return
 		}
+		if chosen, err := op.State(); err == nil {
+			n.lineage.Note(&chosen)
+		}
 		report(op.Report())
 	})
-	p.promise = order.Promise
 	return p
 }

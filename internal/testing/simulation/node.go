@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/estorajed/estorajed/internal/coordinator"
 	"github.com/estorajed/estorajed/internal/inventory"
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
@@ -56,10 +57,11 @@ type node struct {
 	raises         []raise               // callers that wait for a higher ceiling
 	awaiting       map[*checker][]func() // requests that wait for a key's turn
 	turns          map[*checker]*turn    // writes that this node coordinates
-	begunHandOvers map[handOver]bool     // hand-overs that were begun in this life
-	table          int                   // the number of the table that it serves with
-	learning       bool                  // it is fetching a newer table
-	closed         [partCount]bool       // by partition: it joins the partition, and gives no answers yet
+	lineage        *coordinator.Lineage
+	begunHandOvers map[handOver]bool // hand-overs that were begun in this life
+	table          int               // the number of the table that it serves with
+	learning       bool              // it is fetching a newer table
+	closed         [partCount]bool   // by partition: it joins the partition, and gives no answers yet
 	moves          repair.Verification
 	verifying      bool
 	answeredEpoch  [partCount]uint64           // by partition: the newest epoch that it answered in, in any life
@@ -124,6 +126,7 @@ func (w *world) start(n *node) {
 	ceiling := n.store.Ceiling()
 	n.clock, n.acceptor = register.NewClock(n.id, ceiling), register.NewAcceptor(ceiling)
 	n.work, n.raising, n.raises = work{}, false, nil
+	n.lineage = &coordinator.Lineage{}
 	n.awaiting, n.turns, n.begunHandOvers = make(map[*checker][]func()), make(map[*checker]*turn), make(map[handOver]bool)
 	n.table, n.learning, n.closed = n.diskTable, false, [partCount]bool{}
 	n.moves, n.verifying = repair.NewVerification(n.id), false

@@ -17,8 +17,7 @@ type proposer struct {
 	n         *node
 	checker   *checker
 	op        *register.Operation
-	promise   register.Promise // for the first round of a write
-	scheduled bool             // the next round is scheduled
+	scheduled bool // the next round is scheduled
 	over      bool
 	failed    error  // why no ballot could be drawn; the operation had no effect
 	round     uint64 // epoch of the replica set in this round
@@ -71,10 +70,6 @@ func (p *proposer) begin() {
 		set := p.set()
 		p.round = set.Epoch
 		p.op.Begin(set, register.Stamp{})
-		p.step()
-		return
-	}
-	if p.op.BeginPromised(p.set(), p.promise) {
 		p.step()
 		return
 	}

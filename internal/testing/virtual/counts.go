@@ -51,7 +51,7 @@ func Everything() []string {
 	list := []string{
 		"operations", "told done", "told refused", "told nothing there", "told unknown", "told nothing happened", "reads", "eventual reads",
 		"clients who hung up", "slow uploads", "uploads broken off",
-		"coordinator: hedges", "coordinator: takeovers", "coordinator: promises", "coordinator: conflicts", "coordinator: settled", "coordinator: waited",
+		"coordinator: hedges", "coordinator: takeovers", "coordinator: forwarded", "coordinator: conflicts", "coordinator: settled", "coordinator: waited",
 		"staged", "unstaged", "fetched from others", "ceilings", "checkpoints",
 		"files that rot", "repair: mended", "repair: hints", "repair: taught", "repair: settled", "repair: purges told",
 		"requests lost", "answers lost", "messages doubled", "messages late", "messages into a cut", "values cut off", "sessions lost", "refused: down",

@@ -30,6 +30,8 @@ func (l link) open() *session {
 func (l link) Up() bool    { return l.open() != nil }
 func (l link) Ready() bool { return l.Up() }
 
+func (l link) KeepsLineage() bool { return true }
+
 // exchange runs do at the other node and waits for the answer. If err is nil or sent is true, do may have begun there.
 // If twice is set, the request may be duplicated. An answer that nobody waits for any more goes to lose, which may be
 // nil.
@@ -173,7 +175,6 @@ func crossed(err error) error {
 
 // Execute implements coordinator.Peer.
 func (l link) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
-	o.Promise.Answer = wired(o.Promise.Answer)
 	if s := l.open(); s != nil && !l.over.Load() && l.random.strikes(l.p.reset) {
 		l.traffic.Go(func() {
 			if s.wait(l.random.within(4*l.p.delay + 20*ms)) {

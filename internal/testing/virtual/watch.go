@@ -46,7 +46,7 @@ func (l *life) coordinatorEvents() coordinator.Events {
 	return coordinator.Events{
 		Overloaded: func(context.Context, string) { c.one("coordinator: overloaded") },
 		Waited:     func(context.Context, time.Duration) { c.one("coordinator: waited") },
-		Promised:   func(context.Context, ring.NodeID) { c.one("coordinator: promises") },
+		Forwarded:  func(context.Context, ring.NodeID, string) { c.one("coordinator: forwarded") },
 		TakenOver:  func(context.Context, ring.NodeID, ring.NodeID, error) { c.one("coordinator: takeovers") },
 		Hedged:     func(context.Context, ring.NodeID) { c.one("coordinator: hedges") },
 		Conflict:   func(context.Context, ring.NodeID, register.Phase, register.Stamp) { c.one("coordinator: conflicts") },

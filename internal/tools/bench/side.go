@@ -45,7 +45,7 @@ type server struct {
 	metrics string // the URL
 }
 
-// A series is a metric that counts a cost, or a part of it. A name with a leading minus is subtracted.
+// A series is a metric that counts a cost, or a part of it.
 type series struct{ name, label string }
 
 // The kinds of cost. The kernel reports processor time; the servers' own metrics report the others.
@@ -72,7 +72,7 @@ func clusterMetrics() [kindsOfCost][]series {
 		allocations:  {{mallocsMetric, ""}},
 		bytesBetween: {{"estorajed_peer_bytes_total", `direction="out"`}},
 		syncs:        {{"estorajed_journal_syncs_total", `result="ok"`}},
-		roundTrips:   {{"estorajed_coordinator_quorum_duration_seconds_count", ""}, {"estorajed_coordinator_forwards_total", ""}, {"-estorajed_coordinator_promises_total", ""}},
+		roundTrips:   {{"estorajed_coordinator_quorum_duration_seconds_count", ""}, {"estorajed_coordinator_forwards_total", ""}},
 	}
 }
 
@@ -166,15 +166,12 @@ func (s *side) told(text string) (c costs, err error) {
 			c[kind] = math.NaN()
 		}
 		for _, part := range parts {
-			name, spared := strings.CutPrefix(part.name, "-")
-			v, found, err := total(text, name, part.label)
+			v, found, err := total(text, part.name, part.label)
 			switch {
 			case err != nil:
 				return costs{}, err
 			case !found:
 				v = math.NaN()
-			case spared:
-				v = -v
 			}
 			c[kind] += v
 		}

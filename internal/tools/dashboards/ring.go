@@ -107,7 +107,7 @@ func ringBalance() board {
 					"Bytes that nodes fetch for copies that are missing or old. Normal: 0, and more while partitions move or after a node was away. Otherwise: steady traffic without a cause means that copies do not come to agree.",
 					query(byNode, rate("estorajed_repair_value_bytes_total", "$nodes", "instance"))),
 				graph(25, "Operations handed to another node", units.OpsPerSecond,
-					"Operations that entered at a node that lets another one coordinate them: no_copy, as it has none; preferred, as writes go to the first node. Normal: most of all, behind a plain balancer. Otherwise: none at all means that no requests come.",
+					"Operations that their entry node forwarded. no_copy: it has no copy of the key. preferred: others were writing the key. Normal: few with three nodes; no_copy grows with the cluster. Otherwise: many preferred ones mean hot keys.",
 					query("{{reason}}", rate("estorajed_coordinator_forwards_total", "$nodes", "reason"))),
 			}},
 		},

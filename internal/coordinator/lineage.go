@@ -1,0 +1,54 @@
+package coordinator
+
+import (
+	"sync"
+
+	"github.com/estorajed/estorajed/internal/register"
+)
+
+// lineageMax is how many states one generation of a Lineage holds. Both generations together take some 8 MiB.
+const lineageMax = 28 << 10
+
+// A Lineage remembers the order of the states of hot keys, further back than their records' histories.
+//
+// A write that is taken over must find out whether its earlier attempt was applied. The write may have queued behind
+// hundreds of others, and a history names only the last eight. The lineage is in memory only. Where it has a gap, the
+// outcome is unknown.
+//
+// The zero Lineage is empty. It is safe for concurrent use.
+type Lineage struct {
+	mu sync.Mutex // guards the fields below
+	// Each map leads from a state to the state that it replaced. Versions are unique across keys. When young is full, it
+	// replaces old.
+	young, old map[register.Past]register.Past
+}
+
+// Note remembers the history of a chosen record, if its key is hot: half of that history is younger than Patience.
+func (l *Lineage) Note(chosen *register.Record) {
+	const half = register.HistoryDepth / 2
+	h := chosen.History
+	if len(h) < half || h[half-1].Version.Time.Add(Patience) < chosen.Ballot.Time {
+		return
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.young == nil || len(l.young)+len(h) > lineageMax {
+		l.young, l.old = map[register.Past]register.Past{}, l.young
+	}
+	for ; len(h) > 1; h = h[1:] {
+		if _, known := l.young[h[0]]; known {
+			return // the older states were noted together with this one
+		}
+		l.young[h[0]] = h[1]
+	}
+}
+
+// Predecessor returns the state that the given one replaced, if that is remembered.
+func (l *Lineage) Predecessor(state register.Past) (before register.Past, known bool) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if before, known = l.young[state]; !known {
+		before, known = l.old[state]
+	}
+	return before, known
+}

@@ -1,0 +1,118 @@
+package coordinator_test
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/estorajed/estorajed/internal/coordinator"
+	"github.com/estorajed/estorajed/internal/key"
+	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/replica/replicatest"
+)
+
+func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
+	promise := func(c *cluster, nodes ...int) {
+		ballot := register.Stamp{Time: register.TimeOf(time.Now().Add(time.Millisecond)), Node: 2}
+		for _, i := range nodes {
+			if _, err := c.nodes[i].Ask(c.Context(), "k", register.Message{Epoch: 1, Phase: register.Prepare, Ballot: ballot}); err != nil {
+				c.Fatal(err)
+			}
+		}
+	}
+	written := func(c *cluster) { c.nodes[0].mustPut(c, "k", "old") }
+	for _, tc := range []struct {
+		name   string
+		before func(c *cluster)
+		pause  time.Duration
+		want   string
+	}{
+		{"a new key", func(*cluster) {}, 0, ""},
+		{"a key that was written a second ago", written, time.Second, ""},
+		{"a key that was just written", written, 0, "preferred n1"},
+		{"a key with a slow round under way", func(c *cluster) { promise(c, 2) }, time.Second, "preferred n1"},
+		{"a round that only the others know of", func(c *cluster) { promise(c, 0, 1) }, 0, "preferred n1"},
+		{"the first replica is of the first release", func(c *cluster) { c.nodes[0].firstRelease = true }, 0, "preferred n1"},
+		{"the first replica has just died", func(c *cluster) { c.nodes[0].down.Store(true) }, 0, ""},
+		{"it has died, and the round fails", func(c *cluster) { promise(c, 1); c.nodes[0].down.Store(true) }, 0, "preferred n1, n1 to n3"},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				var h hops
+				c := newCluster(t, 3, h.watched(2))
+				c.nodes[2].hot = false
+				tc.before(c)
+				synctest.Wait()
+				time.Sleep(tc.pause)
+				c.nodes[2].mustPut(t, "k", "new")
+				if h.String() != tc.want {
+					t.Errorf("hops: %q, want %q", h.String(), tc.want)
+				}
+				c.nodes[1].expect(t, "k", "new")
+			})
+		})
+	}
+}
+
+// Many clients begin to write a new key at all nodes at once, so optimistic rounds collide. Nothing fails, so each write
+// must succeed, and exactly one must have created the key.
+func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
+	const ms = time.Millisecond
+	for _, tc := range []struct {
+		name            string
+		near, far, sync time.Duration // delay of messages; the same for the third node; time of a put
+		writers, size   int
+	}{
+		{"one rack", ms / 10, ms / 10, ms, 48, 5},
+		{"three zones", 5 * ms, 5 * ms, ms, 24, 5},
+		{"one node far away", ms / 10, 20 * ms, ms, 48, 5},
+		{"slow disks", ms, ms, 60 * ms, 12, 5},
+		{"long values", ms, ms, ms, 12, register.InlineMax + 1},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, func(_ int, _ *coordinator.Config, store *replicatest.Store) {
+					store.Before = func(_ context.Context, call replicatest.Call) error {
+						if call.Method == "Put" {
+							time.Sleep(tc.sync)
+						}
+						return nil
+					}
+				})
+				for i, delay := range []time.Duration{tc.near, tc.near, tc.far} {
+					c.nodes[i].hot, c.nodes[i].delay = false, delay
+				}
+				value := strings.Repeat("v", tc.size)
+				for burst := range 60 {
+					k := key.Key(fmt.Sprint(burst))
+					starts := []time.Duration{rand.N(4 * tc.far), rand.N(4 * tc.far), 0}
+					var created atomic.Int64
+					var all sync.WaitGroup
+					for w := range tc.writers {
+						all.Go(func() {
+							time.Sleep(starts[w%3])
+							for range 2 {
+								outcome, err := c.nodes[w%3].put(t.Context(), k, value)
+								if err != nil {
+									t.Errorf("burst %d, node %d: %v", burst, w%3+1, err)
+								} else if !outcome.Replaced {
+									created.Add(1)
+								}
+							}
+						})
+					}
+					all.Wait()
+					if n := created.Load(); n != 1 {
+						t.Errorf("burst %d: %d writes have created the key", burst, n)
+					}
+				}
+			})
+		})
+	}
+}
