@@ -45,7 +45,7 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 		return refuse(stderr, err)
 	}
 	folder := certsFolder
-	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" { // elsewhere it is the folder of one node
+	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" { // in the environment or the file, certs names one node's folder
 		folder = c.Certificates
 	}
 	newCA, err := security.Issue(folder, holders)
@@ -121,7 +121,8 @@ func (m *certs) holders(c Config) (list []security.Holder, err error) {
 	return list, err
 }
 
-// nodeHosts returns the hosts of a node's certificate. Commands on the node's own machine use the last ones.
+// nodeHosts returns the hosts of a node's certificate. It adds the node's name and the loopback addresses, for commands
+// on the node's own machine.
 func nodeHosts(name string, hosts ...string) []string {
 	for _, more := range []string{name, "localhost", "127.0.0.1", "::1"} {
 		if _, err := host(more); err == nil && !slices.Contains(hosts, more) {
@@ -131,7 +132,7 @@ func nodeHosts(name string, hosts ...string) []string {
 	return hosts
 }
 
-// certificates reads those of this node; nil: it has none.
+// certificates reads this node's certificates; nil: it has none.
 func (c Config) certificates() (*security.Certificates, error) {
 	if c.Certificates == "" && c.secured() {
 		return nil, c.setting("initialCluster").blame(errors.New("https:// needs certificates: 'estorajed certs' with the same -initialCluster makes them, and -certs names the folder of this node"))

@@ -15,22 +15,22 @@ import (
 	"github.com/estorajed/estorajed/internal/admin"
 )
 
-// A change is a command that asks the cluster to move partitions, or to stop moving them. The node that runs with the
-// same flags on this machine takes it.
+// A change is a command that asks the cluster to move partitions, or to stop moving them. It goes to the node on this
+// machine that runs with the same flags.
 type change struct{ path string }
 
-// The words that follow each command.
+// changes lists the arguments of each command.
 var changes = map[string][]string{
 	"drain": {"NODE"}, "remove": {"NODE"}, "forget": {"NODE"}, "undrain": {"NODE"}, "weight": {"NODE", "NUMBER"}, "pause": nil, "resume": nil, "cancel": nil,
 }
 
-// planned returns the commands whose effect can be seen beforehand.
+// planned returns the commands that 'estorajed plan' can preview.
 func planned() []string { return []string{"drain", "undrain", "remove", "weight"} }
 
 const changeTimeout = 25 * time.Second // longer than a node takes to refuse
 
-// parseChange separates the words of a change from the flags that say which node to ask. Without a change it returns
-// args unchanged, and nil.
+// parseChange separates a change and its arguments from the flags that say which node to ask. For any other command it
+// returns args unchanged, and nil.
 func parseChange(args []string) ([]string, *change, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {

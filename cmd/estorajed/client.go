@@ -23,7 +23,7 @@ import (
 
 const answerMax = 16 << 20 // bytes of one answer of a node
 
-// A client asks nodes for what commands need to know.
+// A client sends the requests of subcommands to nodes.
 type client struct{ tls *tls.Config } // nil: plain text
 
 // client returns a client for the API of the node with this configuration.
@@ -32,7 +32,7 @@ func (c Config) client() (client, error) {
 	if err != nil || certificates == nil {
 		return client{}, err
 	}
-	return client{certificates.Client(certificates.Name())}, nil // by whatever address this machine reaches itself
+	return client{certificates.Client(certificates.Name())}, nil // the certificate need not name the local address
 }
 
 // to returns a client for the API of another node.
@@ -94,7 +94,7 @@ func (c client) get(ctx context.Context, address, path string, into any) error {
 	return nil
 }
 
-// refusalIn is the error in a node's answer. If it is about the token, it says where the token comes from.
+// refusalIn returns the error in a node's answer. If the token was refused, the error names tokenVariable.
 func refusalIn(address string, status int, body []byte) error {
 	if bytes.Contains(body, []byte("this port speaks TLS")) {
 		return fmt.Errorf("%s speaks TLS: give this command the node's -certs, or its -config", address)
@@ -118,9 +118,9 @@ func (c Config) askedAddress() (string, error) {
 	return c.localAddress(), err
 }
 
-// asked fills in what a command has to know of the node that runs with this configuration.
+// asked returns the configuration of the node that a command asks. It fills in the node's name if that is needed.
 func (c Config) asked() (Config, error) {
-	if c.Name == "" && len(c.InitialCluster) > 0 { // its entry there may decide where it listens
+	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's entry in that list may set its host
 		host, _ := os.Hostname()
 		return c.Named("", host)
 	}

@@ -158,7 +158,7 @@ func (c *Config) derive() {
 		level.Text, level.From, level.rank = c.LogLevel, debug.From, debug.rank
 	}
 	if c.setting("admin-port").rank == byDefault && slices.Contains([]int{c.Port, c.PeerPort, c.EtcdClientPort, c.EtcdPeerPort}, c.AdminPort) {
-		c.AdminPort = 0 // what was chosen takes precedence
+		c.AdminPort = 0 // another listener was given this port, so the node takes no commands
 	}
 	if bind.Text == "" {
 		bind.rank = byDefault

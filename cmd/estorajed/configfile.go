@@ -37,7 +37,7 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 	text := decoded(b)
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	var document, more yaml.Node
-	notYAML := func(err error) error { // says what is wrong in plain words if it can, else as err does
+	notYAML := func(err error) error { // prefers the plain words of findMistake to err
 		if line, what := findMistake(text); what != "" {
 			return fmt.Errorf("%s, line %d: %s", shown(path.Text), line, what)
 		}
@@ -109,8 +109,7 @@ func decoded(b []byte) string {
 }
 
 // findMistake finds the first line of a file that is no setting, and says what is wrong with it. It knows the usual
-// mistakes in typed and pasted text. It is used only if the file is not valid, because YAML's own messages are about
-// indicators and tokens.
+// mistakes in typed and pasted text. It runs only on an invalid file, to replace the YAML parser's cryptic message.
 func findMistake(text string) (line int, what string) {
 	setting := regexp.MustCompile(`^([A-Za-z-]+)\s*([=:])(\S?)`)
 	reserved := regexp.MustCompile(`^([A-Za-z-]+): +([*&!%@{[][^ ]*)`) // characters that have a meaning in YAML

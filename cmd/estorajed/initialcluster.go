@@ -124,7 +124,8 @@ func (c Config) checkAdd() error {
 	return c.setting("add").blame(errors.New("it joins the nodes of -initialCluster, so name at least one of them there, and this node"))
 }
 
-// typed returns a setting of the whole cluster, or 0 if nobody gave it. A node that joins takes such a setting over.
+// typed returns the value of a cluster-wide setting. With -add it returns 0 instead of a default, so that the node
+// adopts the cluster's value.
 func (c Config) typed(name string, value int) int {
 	if c.Add && c.setting(name).rank == byDefault {
 		return 0

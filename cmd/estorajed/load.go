@@ -35,7 +35,7 @@ type generator struct {
 	address       string // with the scheme
 	client        http.Client
 	sent, refused atomic.Int64
-	denied        chan error // gets why the node wants another token
+	denied        chan error // receives the error of a 401 or 403
 }
 
 // load sends traffic to -host and -port until ctx ends, and regularly prints how that went.
@@ -44,7 +44,7 @@ func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	if err != nil {
 		return refuse(stderr, err)
 	}
-	node = node.to(api.Node{Scheme: "https"}) // which may be a balancer, or any other node
+	node = node.to(api.Node{Scheme: "https"}) // check the certificate against -host, which may be a balancer or another node
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	g := &generator{

@@ -1,7 +1,8 @@
 // Command estorajed is one node of a key-value store that speaks HTTP: curl writes, reads and deletes keys.
 //
 // main makes a Config from flags, environment and configuration file, builds a node from it, and runs the node until a
-// signal arrives. To read on: flags.go has all flags, config.go combines their sources, serve.go runs the node.
+// signal arrives. To read on: flags.go has all flags, config.go combines their sources, serve.go runs the node. The
+// function run dispatches the subcommands.
 package main
 
 import (
@@ -117,7 +118,8 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	return serve(ctx, config, read, environ, stdout, stderr)
 }
 
-// checkSecrets reads the tokens and the certificates as the node would. If only another user may read them, it says so.
+// checkSecrets reads the tokens and the certificates as the node would. It skips a file that this user may not read,
+// and prints a note.
 func (c Config) checkSecrets(stdout io.Writer) error {
 	_, tokens := c.tokens()
 	_, certificates := c.certificates()

@@ -29,9 +29,9 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 	return c, nil
 }
 
-// withDataPath returns c with the data directory expanded as a shell does it: ~, ~user and $NAME. No shell does this
-// after '=', in a file or in a unit of systemd. If a folder with the literal name already holds a node's data, that
-// folder is used.
+// withDataPath returns c with the data directory expanded as a shell does it: ~, ~user and $NAME. A path after '=', in
+// a file or in a systemd unit may arrive unexpanded. If a folder with the literal name already holds a node's data,
+// that folder is used.
 func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)
 	data := c.setting("dataPath")

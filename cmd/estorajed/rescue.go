@@ -16,7 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// A rescue is the last resort: etcd has lost its majority for good, and a node that is left makes a new one.
+// A rescue is the last resort after etcd has lost its majority for good. It creates a new etcd on a surviving node.
 type rescue struct {
 	lost []string // names of the nodes whose disks are lost
 	sure bool

@@ -26,7 +26,7 @@ type overview struct {
 type nodeRow struct {
 	node.Member
 	Rate       float64 `json:"requests_per_second"`
-	Missed     int     `json:"missed_keys"` // that other nodes still have to send to it
+	Missed     int     `json:"missed_keys"` // keys that other nodes still have to send to this one
 	CatchingUp bool    `json:"catching_up"`
 
 	asked time.Time
@@ -95,7 +95,7 @@ func fetchOverview(ctx context.Context, c client, address string, before *overvi
 			o.tokens[from.Tokens] = append(o.tokens[from.Tokens], from.Node)
 		}
 		if from.Rebalance != nil && from.Node == from.Rebalance.Decides {
-			o.Rebalance, o.Moves = from.Rebalance, from.Moves // this node knows best
+			o.Rebalance, o.Moves = from.Rebalance, from.Moves // the node that decides the moves knows most about them
 		}
 		if from.Repair == nil {
 			continue

@@ -13,12 +13,12 @@ import (
 // reportEvery is how often systemd gets a report, unless its watchdog needs more frequent ones.
 const reportEvery = time.Second
 
-// leaveStep is longer than the node waits for a partition to be taken over, and than it takes to stop after
-// that, apart from the drain delay.
+// leaveStep is the extra time that a leaving node asks of systemd. It covers the wait for one partition to move and the
+// stop after that, but not the drain delay.
 const leaveStep = 3 * time.Minute
 
-// report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. condition
-// must not return while the node hangs. systemd's watchdog then gets no report, and restarts the node.
+// report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing.
+// Node.Condition does not return while the node hangs. systemd's watchdog then gets no report, and restarts the node.
 //
 // A node that gives its partitions away before it stops may take long, so it asks for more time again and again.
 func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {

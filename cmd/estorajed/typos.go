@@ -10,9 +10,8 @@ import (
 
 // This file deals with what people type, and with what editors, web pages and env-files make of it.
 
-// trimmed removes from a value what pasting and quoting leave around it: spaces, even invisible ones, and one pair of
-// quotes, which Docker keeps in env-files. No flag's value begins or ends with any of these. For paths, see
-// withDataPath.
+// trimmed removes spaces, even invisible ones, and one pair of quotes around a value. Pasting leaves the spaces, and
+// Docker keeps quotes in env-files. No flag's value begins or ends with any of these. For paths, see withDataPath.
 func trimmed(text string) string {
 	blank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
 	text = strings.TrimFunc(text, blank)

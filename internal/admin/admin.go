@@ -1,5 +1,7 @@
 // Package admin serves the commands that change the cluster. They have a listener of their own, which only this machine
 // reaches, because the port of the API is open to all clients.
+//
+// Handler has the routes. node/commands.go carries the commands out, and cmd/estorajed/change.go sends them.
 package admin
 
 import (
@@ -14,13 +16,13 @@ import (
 	"time"
 )
 
-// Commands carry out what people ask for. Each returns one line that says what happens now. An error is one line, too,
-// and nothing was changed then.
+// Commands carry out the operator's commands. Each returns one line that says what happens now. An error is one line,
+// too, and means that nothing was changed.
 type Commands interface {
 	Cluster() string // id; "": not known yet
 	Drain(ctx context.Context, node string) (string, error)
 	Remove(ctx context.Context, node string) (string, error)
-	Forget(ctx context.Context, node string, sure bool) (string, error) // not sure: says what is lost
+	Forget(ctx context.Context, node string, sure bool) (string, error) // without sure, only reports what would be lost
 	Undrain(ctx context.Context, node string) (string, error)
 	Weigh(ctx context.Context, node string, weight float64) (string, error)        // 0: the node's own weight
 	Plan(ctx context.Context, change, node string, weight float64) (string, error) // changes nothing
@@ -112,7 +114,7 @@ func weightOf(r *http.Request) (float64, error) {
 	return weight, nil
 }
 
-// local refuses what a web page makes a browser on this machine send.
+// local refuses requests from web pages, which could reach this port through a browser on this machine.
 func local(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.Host)
@@ -142,5 +144,5 @@ func write(w http.ResponseWriter, status int, name, text string) {
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)
 	e.SetEscapeHTML(false)
-	_ = e.Encode(map[string]string{name: text}) // the client has gone, or reads it
+	_ = e.Encode(map[string]string{name: text}) // fails only if the client has gone
 }

@@ -173,7 +173,7 @@ type Server struct {
 	stalled   semaphore          // clients without progress
 	refusals  semaphore          // 429 responses being written
 	guesses   semaphore          // wrong tokens that wait for their answer
-	places    *security.Places   // for connections. Without Config.Tokens, nobody who has shaken hands is a stranger
+	places    *security.Places   // limits connections; without Config.Tokens, a handshake protects a client from eviction
 
 	cutting atomic.Bool // the server is stopping and cuts off unfinished requests
 

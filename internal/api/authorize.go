@@ -13,7 +13,7 @@ import (
 // anything is done for the request, so a refusal does not tell whether a key exists.
 func (x *exchange) authorize() error {
 	c := &x.server.config
-	// Load balancers have no token. They would drop every node.
+	// Load balancers send no token. If health checks needed one, they would drop every node.
 	open := x.route == RouteHealth || x.route == RouteReady || x.route == RouteMetrics && c.OpenMetrics
 	if c.Tokens == nil || open {
 		return nil
@@ -38,8 +38,8 @@ func unauthorized(text string) *refusal {
 	}
 }
 
-// refuseGuess answers a wrong token late, so that a connection can try few of them. Only some connections are kept
-// waiting, or guessers could occupy all. The others are closed.
+// refuseGuess delays the answer to a wrong token, to slow down guessing. It keeps only a limited number of connections
+// waiting, so that guessers cannot occupy all. Beyond that, it answers at once and closes the connection.
 func (x *exchange) refuseGuess() error {
 	r := unauthorized("this token is not known here; it may have been revoked")
 	select {
@@ -54,11 +54,11 @@ func (x *exchange) refuseGuess() error {
 	case <-time.After(x.server.limits.GuessDelay):
 	case <-x.ctx.Done():
 	}
-	x.body.waited += time.Since(began) // it is no slow request
+	x.body.waited += time.Since(began) // the delay must not make this count as a slow request
 	return r
 }
 
-// permit checks what the token may do. Requests that no endpoint takes only need a token.
+// permit checks what the token may do. For a request that matches no endpoint, any valid token will do.
 func (x *exchange) permit(t *security.Token) error {
 	k, method := x.key, x.request.Method
 	switch x.route {

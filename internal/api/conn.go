@@ -69,7 +69,7 @@ type conn struct {
 	net.Conn // TCP
 	server   *Server
 	tls      *tls.Conn   // over Conn; nil: plain text
-	bounded  atomic.Bool // Conn has a deadline for TLS's own messages, at the beginning and at the end
+	bounded  atomic.Bool // TLS is shaking hands or closing, so writes use Conn's deadline
 	release  func()      // frees the connection's slot; may be called again
 	serving  atomic.Bool // from the start of a handler until net/http has flushed its output
 	reading  atomic.Bool // a handler is waiting for more of the request's body
@@ -82,7 +82,7 @@ type conn struct {
 	fresh       bool                     // no byte of the first request has arrived yet
 	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
 	peeked      bool                     // first is still to be read
-	multiplexed bool                     // HTTP/2: net/http has tls, and request stays nil
+	multiplexed bool                     // HTTP/2: net/http uses the field tls directly, and request stays nil
 	arrived     uint64                   // reads from Conn that gave something
 	request     atomic.Pointer[exchange] // the latest
 	stalled     atomic.Bool              // the connection has a place in server.stalled
@@ -137,7 +137,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
-// take reads what the client says, and readSocket what arrives.
+// take reads the client's bytes, decrypted if there is TLS. readSocket reads the raw bytes.
 func (c *conn) take(p []byte) (int, error) {
 	if c.tls != nil {
 		return c.tls.Read(p)
@@ -181,7 +181,7 @@ func (c *conn) linger() {
 // CloseWrite tells the client that nothing more will come. The client may still be sending.
 func (c *conn) CloseWrite() error {
 	if c.tls != nil && !c.multiplexed && !c.cut.Load() && !c.server.cutting.Load() {
-		_ = c.tls.CloseWrite() // without this last record, the client would have to take the end for an attack
+		_ = c.tls.CloseWrite() // without close_notify, the client must assume a truncation attack
 	}
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
 		return half.CloseWrite()

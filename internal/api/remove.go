@@ -8,8 +8,8 @@ import (
 	"github.com/julienschmidt/httprouter"
 )
 
-// Commands that change the cluster have a port of their own (package admin). The API takes only this one: with a token
-// that has the scope admin, or, if there are no tokens, from the node's own machine.
+// Commands that change the cluster have a port of their own (package admin). The API offers only the removal of a node.
+// That needs a token with the scope admin. Without a token file, the client must be on the node's own machine.
 
 // remove answers DELETE /_nodes/delete/{node}: the node gives its partitions to the others, and leaves the cluster.
 func (x *exchange) remove(node string) error {
@@ -24,8 +24,8 @@ func (x *exchange) remove(node string) error {
 	return nil
 }
 
-// isLocal tells whether the client is on this machine: it speaks from a loopback address, or from the very address that
-// it speaks to. A proxy on this machine speaks for others, and says so in one of these headers.
+// isLocal tells whether the client is on this machine: its address is a loopback address, or the server's own. Requests
+// with the headers of a proxy or a browser do not count as local.
 func (x *exchange) isLocal() bool {
 	for _, header := range []string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via", "Origin"} {
 		if x.request.Header.Get(header) != "" {

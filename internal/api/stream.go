@@ -20,8 +20,8 @@ func http2() *http.HTTP2Config {
 
 func isMultiplexed(r *http.Request) bool { return r.ProtoMajor == 2 }
 
-// await runs one read or write that waits for the client. setDeadline ends it if it takes too long; a moment in the past
-// does so at once.
+// await runs one read or write that waits for the client. If the client stalls for too long, await interrupts the step
+// by setting a deadline in the past.
 func (x *exchange) await(setDeadline func(time.Time) error, step func() (int, error)) (int, error) {
 	over, cut := make(chan struct{}), make(chan *stallError, 1)
 	watch := time.AfterFunc(stalledAfter, func() {
@@ -43,7 +43,8 @@ func (x *exchange) await(setDeadline func(time.Time) error, step func() (int, er
 	return n, err
 }
 
-// stall keeps a place among the stalled clients until the client goes on. It returns why the client is cut off instead.
+// stall counts the client as stalled until over is closed. It returns an error if too many clients stall, or if the
+// stall timeout passes.
 func (x *exchange) stall(over <-chan struct{}) *stallError {
 	select {
 	case x.server.stalled <- struct{}{}:

@@ -14,7 +14,7 @@ import (
 // The limits on slow clients work on the TCP connection, below TLS. For HTTP/1.1 the conn is above TLS as well, where
 // it replaces net/http's own errors. For HTTP/2 net/http needs the *tls.Conn itself, and stream.go watches each request.
 
-// records is a conn as TLS sees it: what carries its records.
+// records is the transport below TLS: it reads and writes TLS records on a conn's socket.
 type records struct{ *conn }
 
 func (r records) Read(p []byte) (int, error) { return r.readSocket(p) }
@@ -26,7 +26,7 @@ func (r records) Write(p []byte) (int, error) {
 	return r.transmit(p)
 }
 
-// SetWriteDeadline is called by TLS alone, before it takes its leave of the client.
+// SetWriteDeadline is called only by crypto/tls, before it sends its closing alert.
 func (r records) SetWriteDeadline(t time.Time) error {
 	r.bounded.Store(true)
 	return r.Conn.SetWriteDeadline(t)
@@ -96,7 +96,7 @@ func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
 	return secureConn{c}, nil
 }
 
-// admitted notes that a client may use the API, unless that takes a token.
+// admitted marks a client as authenticated after its handshake. With a token file, authorize does that instead.
 func (s *Server) admitted(c *conn) {
 	if s.config.Tokens == nil {
 		c.known.Store(true)

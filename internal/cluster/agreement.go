@@ -27,7 +27,7 @@ const (
 	wishesKey    = agreed + "wishes"        // JSON of Wishes
 	formerKey    = agreed + "former"        // JSON: names of the nodes that were removed
 	expelledKey  = agreed + "expelled"      // JSON: numbers of the nodes that were removed or replaced
-	rescuedKey   = agreed + "rescued"       // JSON: epoch of the table that a new etcd began with after a rescue; see Refound
+	rescuedKey   = agreed + "rescued"       // JSON: epoch of the first table after a rescue; see Refound
 	candidateKey = agreed + "candidate"     // JSON of candidate
 	alivePrefix  = prefix + "alive/"        // followed by the name; the node's start number; bound to a lease
 	defragKey    = prefix + "defragmenting" // name of the voter that defragments now; bound to its lease
@@ -68,7 +68,7 @@ func (a agreement) member(name string) (m Member, kv *mvccpb.KeyValue, err error
 	return m, kv, a.decode(memberPrefix+name, &m)
 }
 
-// joined tells whether the cluster was formed without the node of that name.
+// joined tells whether the named node joined after the cluster was formed.
 func (a agreement) joined(name string) bool {
 	var began []string
 	return a.decode(initialKey, &began) == nil && !slices.Contains(began, name)

@@ -16,12 +16,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Nodes come and go, and the voters follow them. The node whose etcd leads looks after that, and makes one change at a
-// time. It adds a voter as a learner first, which votes once it has all data. It removes a voter that left the cluster,
-// that is to leave it, or that was down for voterGone while another node can vote in its place.
+// The autopilot adds and removes voters as nodes come and go. It runs on the node of etcd's leader, and makes one
+// change at a time. A new voter begins as a learner, and votes once it has all data. The autopilot removes a voter
+// whose node has left the cluster or is being removed. It also removes a voter that has been down for voterGone, if
+// another node can vote instead.
 //
-// Every node says in its registration whether it votes (Member.Vote). The choice depends on what etcd holds only, so the
-// next leader goes on where this one ended.
+// Every node says in its registration whether it votes (Member.Vote). The choice of voters depends only on etcd's
+// state, so a new leader continues the work of the old one.
 
 const (
 	votersPeriod = 2 * time.Second
@@ -30,7 +31,7 @@ const (
 	learnerPause = 10 * time.Minute // before a node that failed as a learner is tried again
 )
 
-// A candidate is the node that is to start an etcd of its own.
+// A candidate is the node that the autopilot has chosen as the next voter.
 type candidate struct {
 	Node    ring.NodeID `json:"node"`
 	Member  string      `json:"member"`  // its id in etcd; see memberID
@@ -42,15 +43,15 @@ func memberID(id uint64) string { return strconv.FormatUint(id, 16) }
 
 const noVote = "0"
 
-// An electorate is what the choice of voters depends on.
+// An electorate is the input for choosing the voters.
 type electorate struct {
 	etcd    []*pb.Member
 	nodes   []Member // by number
-	most    int      // voters
+	most    int      // largest number of voters
 	pair    bool     // the cluster began with two nodes, and both vote
 	leaving func(Member) bool
-	ready   func(Member) bool     // it can begin to vote now
-	soon    func(Member) bool     // it can begin to vote now, or may have been able to a moment ago
+	ready   func(Member) bool     // the node can begin to vote now
+	soon    func(Member) bool     // like ready, but the node may have been down for up to voterGone
 	up      func(*pb.Member) bool // this etcd answers
 	gone    func(*pb.Member) bool // this etcd has not answered for voterGone
 }
@@ -62,8 +63,8 @@ type voterChange struct {
 	add     *Member
 }
 
-// next returns the next step; the zero voterChange if there is nothing to do. Learners can be added only while all voters
-// are up, so those that are down are removed first.
+// next returns the next step; the zero voterChange if there is nothing to do. Learners can be added only while all
+// voters are up, so voters that are down are removed first.
 func (e *electorate) next() voterChange {
 	var voters, down, leaving []*pb.Member
 	for _, v := range e.etcd {
@@ -157,8 +158,8 @@ func (e *electorate) wanted(now int) int {
 	return oddAtMost(min(stay, e.most))
 }
 
-// spares returns the nodes that do not vote and are as wanted, the best one first: in a zone without a voter, then by
-// number.
+// spares returns the nodes that do not vote, are not leaving, and satisfy wanted. Nodes in zones with fewer voters come
+// first; then the lower number wins.
 func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 	zones := map[string]int{}
 	for _, m := range e.nodes {
@@ -184,7 +185,7 @@ type autopilot struct {
 	since   time.Time                 // when learner was first seen
 }
 
-// lookAfterVoters makes one step after the other, while this node's etcd leads.
+// lookAfterVoters runs the autopilot while this node's etcd is the leader.
 func (c *Cluster) lookAfterVoters(ctx context.Context) error {
 	var p *autopilot
 	for pause(ctx, votersPeriod) == nil {
@@ -197,7 +198,7 @@ func (c *Cluster) lookAfterVoters(ctx context.Context) error {
 			p = &autopilot{seen: map[ring.NodeID]time.Time{}, voted: map[uint64]time.Time{}, failed: map[ring.NodeID]time.Time{}}
 		}
 		if etcd, err := c.etcd(); err == nil {
-			_ = c.changeVoters(ctx, etcd, running.Server, p, time.Now()) // etcd refuses changes for seconds after the last one
+			_ = c.changeVoters(ctx, etcd, running.Server, p, time.Now()) // retried: after a change, etcd refuses the next one for seconds
 		}
 	}
 	return nil
@@ -211,7 +212,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	e, err := c.electorate(ctx, etcd, a, p, now)
 	old := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
 	if err != nil || slices.ContainsFunc(e.nodes, old) {
-		return err // the first release does not know of changing voters
+		return err // nodes of the first release cannot follow a change of voters
 	}
 	limited, cancel := withTimeout(ctx)
 	defer cancel()

@@ -70,9 +70,9 @@ type Member struct {
 	TLS            bool        `json:"tls,omitempty"`            // it accepts TLS on the ports for other nodes
 	Start          uint64      `json:"start"`                    // how often it was started with this directory
 	Moves          bool        `json:"moves,omitempty"`          // its release can move partitions; the first one could not
-	Joined         bool        `json:"joined,omitempty"`         // the cluster was formed without it
+	Joined         bool        `json:"joined,omitempty"`         // it joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // of its etcd, for the other voters
-	Vote           string      `json:"vote,omitempty"`           // id of its member of etcd; "0": none; "": its release does not say
+	Vote           string      `json:"vote,omitempty"`           // its member id in etcd; "0": no voter; "": an older release, which does not say
 }
 
 // clientURL is where that node's etcd serves clients, if the node is a voter.

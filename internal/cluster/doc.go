@@ -23,9 +23,9 @@
 // moment. Here, a voter without files starts its etcd only after every other voter has answered, and an answer tells
 // whether the cluster exists already.
 //
-// A node joins a cluster later by registering in the same way, and takes the settings over. The next ring table gives it
-// partitions (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. The voters follow
-// the nodes: see autopilot.go.
+// A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
+// (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
+// removes voters as nodes come and go. wishes.go stores what operators ask for, such as a drain.
 //
 // A watch reports later changes, but it may fall behind without failing. So all is read again, linearizably, after each
 // loss of the watch and once per watchPeriod.

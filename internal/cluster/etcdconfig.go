@@ -29,8 +29,8 @@ const (
 // token sets this software's clusters apart from other users' etcd.
 const token = "estorajed"
 
-// etcdConfig returns the settings of this node's etcd. voters are those of a new cluster. joins is set instead if etcd is
-// to join one; see candidate.
+// etcdConfig returns the settings of this node's etcd. For a new cluster, voters lists etcd's members. For an existing
+// cluster, joins lists them; see candidate.Initial.
 func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.Dir

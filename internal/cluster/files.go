@@ -203,8 +203,8 @@ func ReadDatabase(name string) error {
 	return db.Close()
 }
 
-// walkDatabase reads all keys, so that it meets every page that is in use. bbolt reads them in a goroutine when it opens
-// a database. If that goroutine panics, bbolt's caller goes on, and this process may end successfully before it crashes.
+// walkDatabase reads all keys, so that it meets every page that is in use. bbolt's own walk runs in a separate
+// goroutine. After a panic there, this process could exit successfully before it crashes.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {

@@ -148,8 +148,8 @@ func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement)
 	return true, err // another node may have been first; then its proposal counts
 }
 
-// replaceSettings replaces settings that no ring can be made with. Earlier releases did not check their settings,
-// proposed such ones, and then waited forever. No node can have acted on them.
+// replaceSettings replaces settings that no ring can be made with. Earlier releases could propose such settings, and
+// then waited forever. No node can have acted on them.
 func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, a agreement) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -186,7 +186,8 @@ func (c *Cluster) checkSettings(a agreement) error {
 	return nil
 }
 
-// checkJoined refuses a cluster of which -initialCluster names no node. It is most likely the wrong one.
+// checkJoined refuses to join a cluster if -initialCluster names none of its nodes. It is most likely the wrong
+// cluster.
 func (c *Cluster) checkJoined(a agreement) error {
 	members, err := a.members()
 	if err != nil {

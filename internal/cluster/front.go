@@ -14,15 +14,15 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// With TLS between nodes, etcd serves two unix sockets in its folder. A front has etcd's ports, and hands on what other
-// nodes say there. So both ports check certificates in the same way as all others, and may accept plain text as well,
-// which etcd's own listeners cannot.
+// With TLS between nodes, etcd listens on two unix sockets in its folder. A front is a proxy from etcd's ports to these
+// sockets. So etcd's ports check certificates in the same way as the peer port. They can also accept both TLS and plain
+// text, which etcd's own listeners cannot.
 
-// writeLimit is how long the other end may take nothing. etcd has the same limit for its own TCP connections.
+// writeLimit is how long a write may block. etcd has the same limit for its own TCP connections.
 const writeLimit = 5 * time.Second
 
 type front struct {
-	folder       *os.File // a socket's path may have 107 bytes at most, and the folder's own may be longer
+	folder       *os.File // gives the sockets a short path below /proc/self/fd; the limit is 107 bytes
 	peer, client string   // sockets
 	ports        ports
 }
@@ -36,7 +36,7 @@ func openFront(c Config, e *embed.Config) (*front, error) {
 	if e.PeerTLSInfo.TrustedCAFile, e.PeerTLSInfo.CertFile, e.PeerTLSInfo.KeyFile, err = c.Network.Copy(c.Dir); err != nil {
 		return nil, err
 	}
-	left, _ := filepath.Glob(filepath.Join(c.Dir, "*.sock")) // by a process that was killed
+	left, _ := filepath.Glob(filepath.Join(c.Dir, "*.sock")) // a killed process leaves its sockets behind
 	for _, socket := range left {
 		os.Remove(socket)
 	}
@@ -44,7 +44,7 @@ func openFront(c Config, e *embed.Config) (*front, error) {
 	if err != nil {
 		return nil, err
 	}
-	// An etcd that has failed may remove its sockets late, so each has names of its own.
+	// A failed etcd may remove its sockets late, so each start uses new names.
 	base := "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())) + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
 	f := &front{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
 	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: f.peer}}, []url.URL{{Scheme: "unix", Host: f.client}}

@@ -136,9 +136,9 @@ func (c *Cluster) makeRoom(ctx context.Context) error {
 	return err
 }
 
-// awaitCompaction waits until all voters have dropped the old revisions, because only then defragmentation makes their
-// files smaller. etcd's answer speaks of one voter only. All voters hold the same, so the others are done when they use
-// about as much. It returns the voters that answer.
+// awaitCompaction waits until all voters have dropped the old revisions; before that, defragmentation cannot shrink
+// their files. etcd confirms a compaction for one voter only. All voters hold the same data, so similar sizes show that
+// the others are done. awaitCompaction returns the voters that answer.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (answer []string) {
 	for began := time.Now(); ; {
 		answer = nil

@@ -16,11 +16,11 @@ import (
 // A node that leaves gives its partitions to the others first. Its registration ends once no set of the ring names it,
 // and then the node stops.
 //
-// If a node's data directory is lost, another node takes its place under the same name. The successor has a number of its
-// own, so nobody takes its copies for those that were lost. The ring still names the lost number, which has no
-// registration any more. So that node counts as gone for good, and the others move its partitions.
+// If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
+// number, so nobody mistakes its copies for the lost ones. The ring still names the old number, which is no longer
+// registered. The other nodes treat that number as gone for good, and move its partitions.
 
-// Retire ends the registration of a node that people want removed. It fails while the ring names the node.
+// Retire ends the registration of a node that an operator has asked to remove. It fails while the ring names the node.
 func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -54,7 +54,7 @@ func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreemen
 	if _, loss := view.giveUp(old.Node); !loss.None() {
 		return refuse("%s cannot be replaced yet: %s; give back the data directory that it had or, if that is lost, accept this first: estorajed forget %s", old.Name, loss, old.Name)
 	}
-	delete(wishes.Nodes, old.Name) // they were about the other node
+	delete(wishes.Nodes, old.Name) // the wishes applied to the predecessor
 	if err := c.awaitEnd(ctx, etcd, old.Name); err != nil {
 		return err
 	}
@@ -64,8 +64,8 @@ func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreemen
 	)...)
 }
 
-// awaitEnd returns an error while the earlier node of this name gives signs of life. If it goes on to, it is no dead node,
-// and this one is refused.
+// awaitEnd returns errWaiting while the earlier node of this name holds its lease. If the lease lasts for more than
+// twice leaseTime, that node is alive, and awaitEnd refuses this one.
 func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -85,8 +85,8 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 	return errWaiting
 }
 
-// giveUp returns the table in which the keys go on without the copies of some nodes, and what that loses. Nodes without a
-// registration have lost their copies already.
+// giveUp returns the table without the copies of these nodes, and the resulting loss. The copies of unregistered nodes
+// count as lost, too.
 func (v *View) giveUp(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
 	left := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return slices.Contains(nodes, m.Node) })
 	gone := func(n ring.NodeID) bool {

@@ -266,7 +266,7 @@ func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 // which voters did not answer, and why.
 func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (silent []string) {
 	found := c.monitor.status().voters
-	first, joined := uint64(0), Initial{} // of the voters that answer
+	first, joined := uint64(0), Initial{} // etcd's cluster id in the first answer, and the voter that gave it
 	for _, v := range c.voters {
 		a, err := askVoter(ctx, client, v)
 		if err == nil && a.cluster != 0 && c.config.joins() {

@@ -15,15 +15,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// If a majority of the voters has lost its disks, etcd can never decide anything again. Then a new etcd can take its
-// place, with what one node still knows. The other nodes that are left follow it once their own etcd's files are gone.
+// If a majority of the voters has lost its disks, etcd can never decide anything again. Refound then creates a new etcd
+// from one node's view. The other surviving nodes use the new etcd once the operator has removed their old etcd files.
 
 const (
 	refoundLimit = time.Minute
-	RescueAhead  = 1000 // the lost etcd may have given numbers to nodes, and epochs to tables, that this node never heard of
+	RescueAhead  = 1000 // a rescue skips this many node numbers and epochs, since the lost etcd may have used some
 )
 
-// Without returns the cluster without the nodes of these names, whose disks are lost, and what is lost with them.
+// Without returns the view without the named nodes, whose disks are lost. It also returns the resulting loss of data.
 func (v *View) Without(lost []string) (*View, ring.Loss) {
 	var nodes []ring.NodeID
 	after := *v
@@ -44,13 +44,13 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	table, loss := v.giveUp(nodes...)
 	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueAhead, Sets: slices.Clone(table.Sets)}
 	for i := range after.Table.Sets {
-		after.Table.Sets[i].Epoch = after.Table.Epoch // of the lost etcd's later tables, this node may know nothing
+		after.Table.Sets[i].Epoch = after.Table.Epoch // the set may have changed in a table that this node never saw
 	}
 	return &after, loss
 }
 
-// Quorate tells whether etcd could go on without the nodes of these names, in other nodes than self. If self has the only
-// etcd that is left, nobody else can mistake the old one for the new one.
+// Quorate tells whether a majority of the voters survives the lost nodes, and includes a node other than self. If self
+// is the only surviving voter, no old etcd can run beside the new one.
 func (v *View) Quorate(lost []string, self string) bool {
 	left, others, all := 0, 0, 0
 	for _, i := range v.voters() {
@@ -105,7 +105,7 @@ func Refound(ctx context.Context, c Config, v *View) error {
 	return store(ctx, client, c.Name, memberID(uint64(s.now().etcd.Server.MemberID())), v)
 }
 
-// store writes the whole view. vote is this node's member of etcd.
+// store writes the whole view. vote is this node's member id in etcd.
 func store(ctx context.Context, client *clientv3.Client, name, vote string, v *View) error {
 	table, err := v.Table.Encode()
 	if err != nil {

@@ -44,7 +44,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	}
 	self := c.config.Self
 	self.Joined, self.Vote = c.config.joins() || a.joined(self.Name), c.vote("")
-	if self.Node == 0 { // a number from earlier is reserved: see agree
+	if self.Node == 0 { // a node that ran alone keeps its number: see agree
 		number++
 		self.Node = ring.NodeID(number)
 	}
@@ -72,8 +72,8 @@ func (c *Cluster) renew(ctx context.Context, etcd *clientv3.Client, a agreement,
 	return true, c.commit(ctx, etcd, a.unchanged(key), clientv3.OpPut(key, encoded(self)))
 }
 
-// renewed returns the registration m as updated by a start of the node with self. It refuses another data directory,
-// and an older copy of the right one.
+// renewed returns the registration that replaces m when the node starts again as self. It refuses another data
+// directory, and an older copy of the right one.
 func (m Member) renewed(self Member) (Member, error) {
 	switch {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:

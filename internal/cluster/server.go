@@ -189,7 +189,7 @@ func (s *server) fail(err error) {
 	close(s.down)
 }
 
-// closeFront closes the ports that other nodes see, if etcd does not have them itself.
+// closeFront closes the proxy on etcd's ports, if there is one; see front.go.
 func (s *server) closeFront() {
 	s.mu.Lock()
 	front := s.state.front
@@ -263,7 +263,7 @@ func within(limit time.Duration, done <-chan struct{}) bool {
 	}
 }
 
-// explained words an error of etcd's start for the operator.
+// explained rewords an error of etcd's start for the operator.
 func explained(err error, name string) error {
 	if strings.Contains(err.Error(), "has already been bootstrapped") {
 		return foreign(name)

@@ -19,7 +19,8 @@ var errNotMember = errors.New("etcd ended by itself: this node is not among its 
 // own returns the supervisor of this node's etcd; nil if the node does not vote.
 func (c *Cluster) own() *supervisor { return c.supervisor.Load() }
 
-// vote returns what this node's registration says of its vote. before is what it has said so far.
+// vote returns the value of Member.Vote for this node. While the node's etcd is down, it keeps the previous value,
+// before.
 func (c *Cluster) vote(before string) string {
 	own := c.own()
 	if own == nil {
@@ -52,8 +53,8 @@ func (c *Cluster) self() (Member, bool) {
 	return members[at], true
 }
 
-// followVoters starts an etcd in this node when the leader's node asks for it, and clears up after one that was removed
-// from etcd's members.
+// followVoters starts this node's etcd when the autopilot chooses the node as a voter. It removes etcd's files after
+// the node has lost its vote.
 func (c *Cluster) followVoters(ctx context.Context) error {
 	for pause(ctx, votersPeriod) == nil {
 		etcd, err := c.etcd()
@@ -86,7 +87,7 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 	if err != nil {
 		return err
 	}
-	if err := os.RemoveAll(filepath.Join(c.config.Dir, "member")); err != nil { // of an attempt that broke off
+	if err := os.RemoveAll(filepath.Join(c.config.Dir, "member")); err != nil { // an interrupted attempt may have left files
 		ports.close()
 		return err
 	}
@@ -133,7 +134,7 @@ func (c *Cluster) tellVote(votes bool) {
 	}
 }
 
-// member returns which member of etcd this node's etcd was, as far as it has started.
+// member returns the member id of this node's etcd; noVote if etcd has not started.
 func (s *supervisor) member() string {
 	if server := s.server(); server != nil {
 		if etcd := server.now().etcd; etcd != nil {

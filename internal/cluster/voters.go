@@ -19,7 +19,7 @@ type Initial struct {
 // String is the node as it is named to people.
 func (i Initial) String() string { return fmt.Sprintf("%s (%s)", i.Name, i.address()) }
 
-// votersOf returns the voters of a new cluster: the first nodes by name, at most as many as most. Their number is odd,
+// votersOf returns the voters of a new cluster: the first nodes by name, up to the limit most. Their number is odd,
 // except that two nodes both vote, and each needs the other's agreement. Every node finds the same voters, whatever the
 // order of its list.
 func votersOf(initial []Initial, most int) []Initial {
@@ -39,9 +39,9 @@ func oddAtMost(n int) int {
 	return n
 }
 
-// voters returns where the voters are, as far as this node knows at its start. Those of a new cluster are among Initial.
-// Later the members' registrations say who votes. The registrations of the first release do not, and then the names that
-// the cluster began with decide. An address in Initial is newer than a registered one.
+// voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters
+// from Initial. Later, Member.Vote says who votes. The first release does not set that field, so its voters follow from
+// the founders' names. An address in Initial overrides a registered one.
 func (c Config) voters() []Initial {
 	if c.joins() { // any of the others may vote
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })

@@ -68,7 +68,7 @@ func (c *Cluster) pollVoters(ctx context.Context) error {
 
 const membersAsked = 5 // at a time
 
-// askMembers looks for a voter among some members, since others may vote now than when this node last knew.
+// askMembers looks for a voter among a few random members. The voters may have changed while this node was away.
 func (c *Cluster) askMembers(ctx context.Context) {
 	members := slices.Clone(c.view().Members)
 	rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
@@ -176,7 +176,7 @@ func (c *Cluster) updatePeerURL(ctx context.Context, etcd *clientv3.Client) {
 	}
 	url := running.Config().AdvertisePeerUrls[0]
 	url.Scheme = "http"
-	if c.secured(c.view().Members) { // so this changes by itself once the last voter can speak TLS
+	if c.secured(c.view().Members) { // the URL turns to https once the last voter has certificates
 		url.Scheme = "https"
 	}
 	id, now := running.Server.MemberID(), []string{url.String()}

@@ -11,7 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Wishes are what people have asked for. All nodes know them, and the one that decides about moves follows them.
+// Wishes are what operators have asked for: drains, removals, weights, and a hold on moves. etcd stores them, and
+// package rebalance carries them out.
 type Wishes struct {
 	Hold  Hold            `json:"hold,omitempty"`
 	Nodes map[string]Wish `json:"nodes,omitempty"` // by name
@@ -29,11 +30,11 @@ const (
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // the node is to hold no partitions
 	Remove bool `json:"remove,omitempty"` // the same, and then its membership ends
-	// Start limits the drain to a life of the node: it ends when the node has started again. 0: no limit.
+	// Start makes the drain temporary: the drain ends once Member.Start exceeds this number. 0: it outlasts restarts.
 	Start uint64 `json:"start,omitempty"`
 
-	Weight  float64 `json:"weight,omitempty"`  // counts instead of the node's own; 0: none
-	Instead float64 `json:"instead,omitempty"` // the node's own weight at that time; if it changes, it counts again
+	Weight  float64 `json:"weight,omitempty"`  // overrides the node's -weight; 0: no override
+	Instead float64 `json:"instead,omitempty"` // the -weight that was overridden; with another -weight, the override does not apply
 }
 
 // Clone returns a copy that can be changed.
@@ -50,7 +51,7 @@ func (w Wishes) Drains(m Member) bool {
 	return wish.Remove || wish.Drain && (wish.Start == 0 || m.Start <= wish.Start)
 }
 
-// Weight returns the weight of a member that counts.
+// Weight returns a member's effective weight: the operator's override, or else the member's own.
 func (w Wishes) Weight(m Member) float64 {
 	if wish := w.Nodes[m.Name]; wish.Weight > 0 && wish.Instead == m.Weight {
 		return wish.Weight
@@ -58,7 +59,7 @@ func (w Wishes) Weight(m Member) float64 {
 	return m.Weight
 }
 
-// Wishes returns what people have asked for, as this node learned last.
+// Wishes returns the latest wishes that this node has read from etcd.
 func (c *Cluster) Wishes() Wishes {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -72,7 +73,7 @@ func (a agreement) wishes() (w Wishes, err error) {
 	return w, a.decode(wishesKey, &w)
 }
 
-// wished returns the view, and what people have asked for.
+// wished returns the view and the wishes.
 func (a agreement) wished() (v View, w Wishes, err error) {
 	if v, err = a.view(); err == nil {
 		w, err = a.wishes()
@@ -80,9 +81,10 @@ func (a agreement) wished() (v View, w Wishes, err error) {
 	return v, w, err
 }
 
-const wishTries = 10 // against others that change the wishes at the same time
+const wishTries = 10 // attempts, if other nodes change the wishes at the same time
 
-// Change changes the wishes. change gets those in etcd and all members, and may refuse.
+// Change updates the wishes in etcd. It calls change with the current wishes and all members. An error from change
+// cancels the update.
 func (c *Cluster) Change(ctx context.Context, change func(w *Wishes, members []Member) error) error {
 	etcd, err := c.etcd()
 	if err != nil {

@@ -64,8 +64,8 @@ func (d *Dir) read() (*Identity, error) {
 	return id, nil
 }
 
-// Settings are the part of the identity that comes from the node's flags. A number is 0 if a joining node takes it over
-// from its cluster.
+// Settings are the part of the identity that comes from the node's flags. A joining node leaves a number at 0 to adopt
+// the cluster's value.
 type Settings struct {
 	Name       string
 	Partitions int

@@ -59,7 +59,7 @@ type Digests struct {
 	Obstacle string
 }
 
-// A Move is a partition that moves to a set with the node that tells of it.
+// A Move is a moving partition whose next set includes the answering node.
 type Move struct {
 	Partition int
 	Epoch     uint64 // of the joint set

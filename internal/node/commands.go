@@ -16,10 +16,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// commands carries out what people ask of the cluster. It only writes their wishes down; the Rebalancer follows them.
+// commands implements admin.Commands. Most commands only store a wish in etcd (cluster.Wishes), and the Rebalancer
+// carries it out.
 type commands struct{ *Node }
 
-// follow ends the answer to a command that moves partitions.
+// follow returns the last words of the answer to a command that moves partitions: how to watch or resume the moves.
 func (n *Node) follow() string {
 	if n.cluster.Wishes().Hold != "" {
 		return "; but it waits, as moves are on hold: 'estorajed resume' lets them go on"
@@ -58,7 +59,8 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 	return c.drainNode(ctx, node, 0)
 }
 
-// drainNode asks for a drain. It lasts until that life of the node is over; 0: until somebody ends it.
+// drainNode asks for a drain. If start is the node's start number, the drain ends at its next start. If start is 0, the
+// drain lasts until an undrain.
 func (n *Node) drainNode(ctx context.Context, node string, start uint64) (string, error) {
 	err := n.change(ctx, "drain "+node, func(w *cluster.Wishes, members []cluster.Member) error {
 		return askDrain(w, members, node, start, n.view.Load().Settings.Replicas)
@@ -78,14 +80,14 @@ func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start ui
 	if wish.Remove && start == 0 {
 		return fmt.Errorf("%s is being removed, and gives its partitions away for that; 'estorajed undrain %s' ends the removal; nothing was changed", node, node)
 	}
-	if !w.Drains(m) || start == 0 { // a drain without a limit stays
+	if !w.Drains(m) || start == 0 { // a temporary drain must not replace a lasting one
 		wish.Drain, wish.Start = true, start
 	}
 	w.Nodes[node] = wish
 	return cmp.Or(capable(members), enough(before, w.Planned(members), replicas))
 }
 
-// capable refuses a change that begins moves beside nodes of the first release.
+// capable returns an error if a member runs the first release, which cannot move partitions.
 func capable(members []cluster.Member) error {
 	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Moves })
 	if len(old) == 0 {
@@ -129,7 +131,8 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	return said + c.follow(), nil
 }
 
-// askRemoval returns how many copies each key will have, if that is fewer than now.
+// askRemoval adds the node's removal to w. If keys will have fewer copies than now, it returns their new number; else
+// 0.
 func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
 	before := holders(w.Planned(members))
 	wish, _, err := wishFor(w, members, node)
@@ -149,7 +152,7 @@ func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replic
 	return copies, capable(others) // an old node that is lost cannot be upgraded
 }
 
-// Forget ends the membership of a node whose disk is lost. If it is not sure, it only says what is lost.
+// Forget ends the membership of a node whose disk is lost. Without sure, it only reports what would be lost.
 func (c commands) Forget(ctx context.Context, node string, sure bool) (string, error) {
 	if c.parts.Load() == nil {
 		return "", errors.New("the node does not know its cluster yet; nothing was changed")
@@ -218,13 +221,13 @@ func (c commands) Weigh(ctx context.Context, node string, weight float64) (strin
 	return said + c.follow(), err
 }
 
-// askWeight returns the weight that the node has then.
+// askWeight sets the node's weight in w, and returns the effective weight.
 func askWeight(w *cluster.Wishes, members []cluster.Member, node string, weight float64) (float64, error) {
 	wish, m, err := wishFor(w, members, node)
 	if err != nil {
 		return 0, err
 	}
-	if !(weight >= 0 && weight <= cluster.WeightMax) { // nor NaN
+	if !(weight >= 0 && weight <= cluster.WeightMax) { // this form also refuses NaN
 		return 0, fmt.Errorf("a weight is more than 0 and at most %.0f; 0 stands for the node's own; nothing was changed", cluster.WeightMax)
 	}
 	if wish.Weight, wish.Instead = weight, m.Weight; weight == 0 {
@@ -253,7 +256,7 @@ func (c commands) hold(ctx context.Context, what string, hold cluster.Hold) erro
 	})
 }
 
-// wishFor returns what was asked for a node before.
+// wishFor returns the current wish for the named node, and the node's registration.
 func wishFor(w *cluster.Wishes, members []cluster.Member, node string) (cluster.Wish, cluster.Member, error) {
 	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == node })
 	if at < 0 {
@@ -262,7 +265,7 @@ func wishFor(w *cluster.Wishes, members []cluster.Member, node string) (cluster.
 	return w.Nodes[node], members[at], nil
 }
 
-// change writes wishes down, and logs what was asked for.
+// change updates the wishes in etcd, and logs the command.
 func (n *Node) change(ctx context.Context, what string, change func(*cluster.Wishes, []cluster.Member) error) error {
 	if n.parts.Load() == nil {
 		return errors.New("the node does not know its cluster yet; nothing was changed")

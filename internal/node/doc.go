@@ -15,4 +15,6 @@
 //
 // Before the node and its etcd take part in the cluster, the other nodes say whether this directory is its newest
 // (rollback.go).
+//
+// commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node

@@ -58,12 +58,12 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 
 // A forecast is what a change of the ring costs.
 type forecast struct {
-	copies int                           // that are made
+	copies int                           // new copies of partitions
 	to     map[ring.NodeID]journal.Tally // what each node gets, estimated from the partitions that this node holds
-	moves  map[ring.NodeID]int           // in which each node takes part
-	sized  bool                          // this node holds partitions
-	least  int                           // copies of a partition that can be reached at any time, at least
-	ring   int                           // partitions
+	moves  map[ring.NodeID]int           // number of moves that each node takes part in
+	sized  bool                          // sizes are known, because this node holds partitions
+	least  int                           // fewest reachable copies of any partition during the change
+	ring   int                           // number of partitions
 }
 
 func forecastOf(now, then *ring.Table, self ring.NodeID, up func(ring.NodeID) bool, held func(part int) journal.Tally) forecast {

@@ -32,10 +32,10 @@ func (n *Node) recall() (*cluster.View, error) {
 	return known, n.compare(known)
 }
 
-// compare checks -initialCluster against the cluster that the directory belongs to. That cluster goes on as it is,
-// whatever the list says. A refusal would take down all nodes that are started with a new list. There are two
-// exceptions. A node that was alone must not stay alone unnoticed. And a list that names only unknown other nodes
-// indicates a wrong directory.
+// compare checks -initialCluster against the cluster that the directory belongs to. A list that differs does not change
+// the cluster, and usually causes only a warning. Refusing it would stop every node that starts with the new list.
+// compare refuses a list with unknown nodes in two cases. Either this node is alone, and would stay alone unnoticed. Or
+// the list names no other member, which indicates a wrong directory.
 func (n *Node) compare(known *cluster.View) error {
 	member := func(name string) bool {
 		return slices.ContainsFunc(known.Members, func(m cluster.Member) bool { return m.Name == name })
@@ -80,7 +80,7 @@ func (n *Node) startCluster(ctx context.Context, known *cluster.View) (*cluster.
 	return cluster.Start(ctx, c)
 }
 
-// clusterConfig returns what follows from the settings.
+// clusterConfig returns the configuration for package cluster.
 func (n *Node) clusterConfig(known *cluster.View) cluster.Config {
 	c, s := n.config, n.config.Settings
 	return cluster.Config{
@@ -129,7 +129,7 @@ func (n *Node) form(ctx context.Context) error {
 	return n.build(&view)
 }
 
-// When a waiting node says so in the log.
+// Timing of the log lines of a waiting node.
 const (
 	tellFirst = 2 * time.Second // by then a cluster usually has formed, if all of its nodes are present
 	tellEvery = 5 * time.Second

@@ -75,10 +75,10 @@ func (n *Node) discardEarlier(t *ring.Table) error {
 	return nil
 }
 
-// joined ends the time in which this node does not answer for the partitions that it joins. The caller holds tables.mu.
+// joined lets this node answer for the partitions that it joins. The caller holds tables.mu.
 func (n *Node) joined() { n.tables.joining.Store(nil) }
 
-// resumeJoining discards, after a start, what this node had no time to discard in its last life.
+// resumeJoining finishes the discards that the node's last stop interrupted.
 func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()

@@ -82,7 +82,7 @@ type Node struct {
 	leave         func()         // stops cluster; may be called again
 	alone         cluster.Member // this node, as described before it found its cluster
 
-	state           atomic.Int32                 // one of observe's states, but not read only: the store tells that
+	state           atomic.Int32                 // one of observe's states; the state 'read only' comes from the store instead
 	hashSeed        atomic.Uint64                // of the cluster
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster

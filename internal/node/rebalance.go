@@ -30,7 +30,7 @@ func (n *Node) rebalanced() (v rebalance.View, known bool) {
 	}
 	for i, m := range wishes.Planned(view.Members) {
 		of := view.Members[i]
-		lost := wishes.Nodes[of.Name].Remove && n.lost(m.ID) // what its release can do does not matter any more
+		lost := wishes.Nodes[of.Name].Remove && n.lost(m.ID) // a dead node that is being removed must not block moves, whatever its release
 		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], Moves: of.Moves || lost})
 	}
 	return v, n.cluster.Status().Connected
@@ -72,7 +72,7 @@ func (n *Node) publishTable(ctx context.Context, after, next *ring.Table) error 
 
 const retireEvery = time.Second
 
-// retireRemoved ends the registrations of nodes that people want removed, once nobody needs them.
+// retireRemoved unregisters the nodes that are being removed, once no table in use names them.
 func (n *Node) retireRemoved(ctx context.Context) error {
 	tick := time.NewTicker(retireEvery)
 	defer tick.Stop()
@@ -97,8 +97,8 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 // For a node that gives its partitions away before it stops.
 const (
 	leaveLook  = 200 * time.Millisecond
-	leaveLimit = time.Minute      // without any move; then the node stops with the partitions that it has
-	moveLimit  = 15 * time.Minute // the same while partitions move, but none arrives
+	leaveLimit = time.Minute      // longest wait while no partition moves; then the node stops and keeps the rest
+	moveLimit  = 15 * time.Minute // longest wait while partitions move, but no move completes
 )
 
 // giveAway makes the others take over this node's partitions, and returns once they have. The drain ends when the node

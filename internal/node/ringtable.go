@@ -59,8 +59,8 @@ func (n *Node) changed(v cluster.View) {
 	})
 }
 
-// adopt changes the view. The node uses the new one once it is on disk. If it cannot be written, adopt logs the error,
-// and the next change begins with what was not written.
+// adopt changes the view. The node uses the new one once it is on disk. If the write fails, adopt logs the error, and
+// the next change builds on the unwritten view.
 func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 	t := &n.tables
 	t.mu.Lock()
@@ -106,7 +106,7 @@ func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 	return nil
 }
 
-// leftFor is how long a node that was removed may still ask the others. It ends its clients' requests first.
+// leftFor is how long the other nodes still answer a removed node, so that it can finish its clients' requests.
 const leftFor = time.Minute
 
 // noteLeavers notes which nodes are no members any more.
@@ -128,8 +128,8 @@ func (n *Node) isExpelled(id ring.NodeID) bool {
 	return slices.Contains(n.view.Load().Expelled, id) && !n.hasJustLeft(id)
 }
 
-// outdatedTable returns why this node leaves requests to others, or nil: they use a newer ring table, which it cannot
-// write.
+// outdatedTable returns an error if other nodes use a newer ring table that this node cannot write to disk. This node
+// then leaves requests to them.
 func (n *Node) outdatedTable() error {
 	why, newer, epoch := n.tables.unwritten.Load(), n.tables.newer.Load(), n.table().Epoch
 	if why == nil || newer == nil || newer.epoch <= epoch || time.Since(newer.at) > newerCounts {
@@ -191,7 +191,7 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueAhead { // etcd must confirm such a leap
+		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueAhead { // a table from after a rescue must come from etcd
 			continue
 		}
 		return n.adopt(func(was *cluster.View) *cluster.View {

@@ -22,17 +22,16 @@ import (
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
 // writes. Its own files cannot show this, but the other nodes can. Each node stores the latest progress that it has
 // heard of for every other node (peer.KnownProgress). So a starting node first asks the others. It takes part only when
-// a majority of the nodes, itself included, knows of nothing that is missing in the directory. It needs a majority for
-// serving anyway.
+// a majority, itself included, finds nothing missing in the directory. It needs a majority for serving anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes that are present but do not answer yet. They may be starting too, after a
 // power cut for example. One case remains: the node was rolled back, and all nodes that have heard of its later state
 // are away. They refuse the node as soon as they meet it, and then it ends by itself (outdated).
 //
-// The others hear how far a node has come with each of its answers, and with each heartbeat (peer.BeatEvery). A write that
-// the node coordinated itself just before it died may have been acknowledged before they heard of it. So a copy that lacks
-// only the writes of that last moment passes as the newest.
+// A node reports its progress with each answer and each heartbeat (peer.BeatEvery). It may acknowledge a write that it
+// coordinated itself, and die before the next report. So a copy that lacks only the writes of that last moment passes
+// as the newest.
 
 // Timing of asking and storing.
 const (
@@ -129,17 +128,18 @@ func (n *Node) recognize(ctx context.Context, view *cluster.View) (newer *cluste
 	return nil, nil
 }
 
-// A lookup is what etcd says about the members, if it is news.
+// A lookup is news from etcd: the members have changed, or this node was removed.
 type lookup struct {
 	view *cluster.View
 	err  error // this node is no member any more
 }
 
-// lookUp asks etcd for the members. It reports to news if they are not those that this node is asking.
+// lookUp asks etcd for the members. It sends to news if the witnesses differ from asked, or if the cluster refuses this
+// node.
 func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- lookup) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
-		return // etcd may need this node
+		return // etcd may have no quorum until this node votes
 	}
 	same := func(a, b cluster.Member) bool {
 		return a.Node == b.Node && a.Host == b.Host && a.PeerPort == b.PeerPort
@@ -180,8 +180,8 @@ func (n *Node) waits(silent []cluster.Member, quiet map[ring.NodeID]*silence, ma
 	n.refusal.Store(&why)
 }
 
-// witnesses are the members that can know of this node. One that has joined and holds nothing yet has heard of no write.
-// It must not be waited for, since its first start may have been its last.
+// witnesses returns the members that may know this node's progress. It leaves out members that joined later and hold no
+// partition. They have seen no write, and may never start again.
 func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
 		return m.Joined && m.Node != n.identity.Node && !view.Table.Names(m.Node)
@@ -297,7 +297,7 @@ func expelled(by string) error {
 // outdated ends the node. Another node, which could not be asked before, knows that the directory is not the newest.
 func (n *Node) outdated(by ring.NodeID, why error) {
 	if errors.Is(why, peer.ErrExpelled) {
-		// etcd tells a node that it was removed. If etcd knows of nothing, the other node may have been rescued by mistake.
+		// Only etcd's word ends a removed node. The other node may be wrong, after a mistaken rescue.
 		if n.disowned.Swap(true) {
 			return
 		}
@@ -313,8 +313,8 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 
 const mistakeLimit = 1500 * time.Millisecond // for another cluster's nodes to reach this one
 
-// awaitMistake gives other nodes time to call mistaken, before a new node serves alone. Other machines can reach it, or
-// it was given a list of nodes.
+// awaitMistake delays the first start of a lone node, so that another cluster can claim it (see mistaken). A node on a
+// loopback address without -initialCluster does not wait.
 func (n *Node) awaitMistake(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
 	inside := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
@@ -328,8 +328,8 @@ func (n *Node) awaitMistake(ctx context.Context) {
 	}
 }
 
-// mistaken ends a node that is alone and has no keys, if another cluster takes it for a member. Most likely it has lost
-// its disk, was started as ever, and would now serve an empty store.
+// mistaken ends a node that is alone and has no keys, if another cluster takes it for a member. Most likely the node
+// lost its disk and was restarted with its usual flags. It would serve an empty store.
 func (n *Node) mistaken(by string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {

@@ -81,7 +81,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	return nil
 }
 
-// stop ends the node from the top down. Each step is over before the next begins, because it uses what is below it.
+// stop ends the node from the top down. Each part uses the parts below it, so each step finishes before the next
+// begins.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
 	end := func(t *task) { errs = append(errs, t.stop()) }
@@ -100,7 +101,7 @@ func (n *Node) stop(t *tasks) error {
 	return errors.Join(errs...)
 }
 
-// watchCertificates takes over certificates that change on disk.
+// watchCertificates reloads the certificates when their files change.
 func (n *Node) watchCertificates(ctx context.Context) error {
 	if c := n.config.Certificates; c != nil {
 		c.Watch(ctx, func(expires time.Time, err error) {
@@ -139,8 +140,8 @@ func (n *Node) drain(api *task) {
 	n.state.Store(observe.StateStopping)
 }
 
-// disconnect waits for work that continues after the answers, and ends the connections to other nodes. Heartbeats may
-// begin further errands until then.
+// disconnect waits for work that continues after the answers, and ends the connections to other nodes. It waits for
+// fetches of the ring table last, because any heartbeat can start one.
 func (n *Node) disconnect() {
 	if p := n.parts.Load(); p != nil {
 		p.coord.Wait()

@@ -27,7 +27,7 @@ type Status struct {
 	Node        string     `json:"node"` // the node that answers
 	Epoch       uint64     `json:"epoch"`
 	Partitions  int        `json:"partitions"`
-	Replicas    int        `json:"replicas"`               // of each partition, at least; fewer if there are fewer nodes
+	Replicas    int        `json:"replicas"`               // the fewest copies that any partition has
 	Degraded    int        `json:"degraded_partitions"`    // that miss a replica but have a majority, as seen from here
 	Unavailable int        `json:"unavailable_partitions"` // that have no majority: their keys cannot be served
 	Waiting     string     `json:"waiting,omitempty"`
@@ -36,7 +36,7 @@ type Status struct {
 	Rebalance   *Rebalance `json:"rebalance,omitempty"`
 	Etcd        Etcd       `json:"etcd"`
 	Repair      *Repair    `json:"repair,omitempty"` // of the node that answers
-	Tokens      string     `json:"tokens,omitempty"` // digest of the token file that the node that answers uses
+	Tokens      string     `json:"tokens,omitempty"` // digest of the answering node's token file
 }
 
 // Rebalance says how far partitions have come on their way to other nodes.
@@ -44,7 +44,7 @@ type Rebalance struct {
 	Decides string  `json:"decides"`                    // the node that begins and ends moves now
 	Hold    string  `json:"hold,omitempty"`             // paused or canceled
 	Left    int     `json:"partitions_left"`            // that are not yet where they should be
-	Done    int     `json:"partitions_done"`            // that have arrived since there last was nothing to do
+	Done    int     `json:"partitions_done"`            // that have arrived since this rebalancing began
 	End     float64 `json:"expected_seconds,omitempty"` // until none are left; 0: unknown
 	Waits   string  `json:"waits,omitempty"`            // why no further move begins
 }
@@ -66,10 +66,10 @@ type PeerCopies struct {
 
 // Etcd is the state of etcd, as the node that answers sees it.
 type Etcd struct {
-	Votes     bool    `json:"votes"` // the node that answers votes
+	Votes     bool    `json:"votes"` // the answering node is a voter
 	Voters    []Voter `json:"voters"`
 	HasLeader bool    `json:"has_leader"`
-	Connected bool    `json:"connected"` // the node that answers learns of changes of the cluster
+	Connected bool    `json:"connected"` // the answering node watches etcd for changes
 	Trouble   string  `json:"trouble,omitempty"`
 	Revision  int64   `json:"revision"`
 	Bytes     int64   `json:"bytes"`

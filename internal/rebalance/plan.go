@@ -7,9 +7,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A plan is where the partitions should be. It is made anew when the members change. While the ring changes, it is also
-// made anew now and then, since another node may be following a plan of its own. That is safe, because each plan keeps
-// what was moved before. Plans for large rings take seconds, so there are pauses between them.
+// A plan is where the partitions should be. It is recomputed when the members change. It is also recomputed
+// periodically during moves, since another node may follow a different plan. That is safe, because each plan keeps the
+// earlier moves. Planning a large ring takes seconds, so there are pauses between plans.
 type plan struct {
 	table    *ring.Table // nil: the members cannot hold the keys
 	failure  error       // why table is nil
@@ -36,17 +36,17 @@ func (p *plan) update(v *View, now time.Time) {
 // pause returns the time between two tables of a ring with that many partitions.
 func pause(partitions int) time.Duration { return period * time.Duration(max(1, partitions/sizeShare)) }
 
-// Duration is how long it takes at least until a node has taken part in that many moves, however small they are.
+// Duration returns the shortest time that one node needs for that many moves, even of empty partitions.
 func Duration(moves, partitions int) time.Duration {
 	return time.Duration(moves/movesAtOnce+1) * 2 * pause(partitions) // one table begins the moves, and one ends them
 }
 
-// A tally is how far the ring has come.
+// A tally counts the progress of a rebalancing.
 type tally struct {
 	left      int       // partitions that are not where they should be
-	most      int       // of left, since there last was nothing to do
-	began     time.Time // when left was at its most
-	changed   time.Time // when there was a new table, or nothing left to do
+	most      int       // peak of left since it was last 0
+	began     time.Time // when left reached that peak
+	changed   time.Time // when the table last changed, or left was last 0
 	completed uint64    // moves
 	takenBack uint64
 	counted   time.Time
@@ -54,7 +54,7 @@ type tally struct {
 
 func (t *tally) count(left int, held bool, now time.Time) {
 	if held {
-		t.began = t.began.Add(now.Sub(t.counted)) // such time says nothing about the pace
+		t.began = t.began.Add(now.Sub(t.counted)) // time on hold does not count for the estimate
 	}
 	t.counted = now
 	if left == 0 {
@@ -66,7 +66,7 @@ func (t *tally) count(left int, held bool, now time.Time) {
 	t.left = left
 }
 
-// end returns how long the rest will take if it goes on as it has gone so far; 0: unknown.
+// end estimates the remaining time from the pace so far; 0: unknown.
 func (t *tally) end(now time.Time) time.Duration {
 	if t.most == t.left {
 		return 0

@@ -1,13 +1,13 @@
 // Package rebalance moves partitions to the nodes that should hold them, while clients read and write.
 //
-// ring.Plan says where each partition should be. It follows from the members, their weights and zones, and from what
-// people ask for: to drain a node, for example. ring.Advance makes each table on the way there. The published table is
-// all that is kept of a move, so any node can continue what another one has begun.
+// ring.Plan says where each partition should be. The plan depends on the members, their weights and zones, and the
+// operator's commands, such as a drain. ring.Advance makes each table on the way there. The published table holds the
+// whole state of a move, so any node can continue the move.
 //
 // Every node runs a Rebalancer, and knows from its own view what is left to do. One of them decides: the live node with
 // the lowest number. It asks the others how far their moves have come, and publishes the next table. If the table does
-// not change for a while although something is left to do, the next node decides as well. This is safe: a table is
-// published only as the successor of the one that it was made from.
+// not change for a while although something is left to do, the next node decides as well. This is safe, because
+// publishing is a compare-and-swap on the previous table.
 package rebalance
 
 import (
@@ -25,12 +25,12 @@ import (
 const (
 	period      = time.Second      // between two tables
 	askLimit    = 2 * time.Second  // for the nodes to say how far their moves have come
-	movesAtOnce = 64               // that one node takes part in
+	movesAtOnce = 64               // most moves that one node takes part in
 	goneAfter   = 30 * time.Second // without a sign of life; then no move waits for the node
-	succession  = 30 * time.Second // without a new table, after which one more node decides
+	succession  = 30 * time.Second // after each such time without a new table, one more node decides
 	planPause   = 10 * time.Second // between two plans for the same members
 	sizeShare   = 8192             // partitions; larger rings get a table less often, since etcd keeps an hour's tables
-	planShare   = 20               // at least so many times as long as the last plan took
+	planShare   = 20               // the pause after a plan is at least this multiple of the planning time
 )
 
 // A View is the cluster as this node knows it.
@@ -56,8 +56,8 @@ type Member struct {
 // Config is what a Rebalancer needs. Fields are required unless their comments say otherwise.
 type Config struct {
 	Node ring.NodeID
-	// ReplaceAfter is how long a node may be down before others take its copies over; 0: forever. That of the node that
-	// decides counts.
+	// ReplaceAfter is how long a node may be down before others take its copies over; 0: forever. Only the deciding
+	// node's value has an effect.
 	ReplaceAfter time.Duration
 	Name         func(ring.NodeID) string
 	View         func() (v View, known bool) // known is false while this node does not learn of changes
@@ -74,16 +74,16 @@ type Rebalancer struct {
 	mu        sync.Mutex // guards the fields below
 	view      View       // as of the latest step
 	plan      plan
-	seen      map[ring.NodeID]time.Time // when a node was last up; when this Rebalancer began if it never was
+	seen      map[ring.NodeID]time.Time // when each node was last up; until then, when it was first seen
 	moves     map[int]*move             // by partition
 	tally     tally
 	published uint64    // epoch of the latest table that this node has published
-	latest    time.Time // when this node last knew the cluster; only step uses it
+	latest    time.Time // when View last returned a known view; only step uses it
 	tabled    time.Time // when this node last published a table; only step uses it
 
 	// These two are known only while this node decides.
 	obstacles map[ring.NodeID]string // why the copies of a node do not become complete; "": no reason
-	arrived   map[copyOf]int64       // keys of partitions that move
+	arrived   map[copyOf]int64       // keys in each copy of a moving partition
 	failure   error                  // why the latest table could not be published
 }
 
@@ -124,7 +124,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	if !known {
 		return
 	}
-	if now.Sub(r.latest) > goneAfter { // etcd was away, and perhaps the network, too
+	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so count the others' downtime anew
 		clear(r.seen)
 	}
 	r.latest = now
@@ -154,7 +154,8 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	}
 }
 
-// replaceMissing plans without the nodes that have been down for too long, if the others can hold as many copies.
+// replaceMissing marks nodes as draining that have been down for ReplaceAfter. It does so only if enough nodes remain
+// for all replicas.
 func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
 	if r.c.ReplaceAfter == 0 {
 		return
@@ -255,8 +256,8 @@ func (r *Rebalancer) left() (n int) {
 	return n
 }
 
-// decides tells whether this node publishes tables. Once a node has begun to, it goes on until another one does. The
-// caller holds mu.
+// decides tells whether this node publishes tables. A node that published the latest table keeps deciding while
+// partitions are left to move. The caller holds mu.
 func (r *Rebalancer) decides(now time.Time) bool {
 	if r.published == r.view.Table.Epoch && r.tally.left > 0 {
 		return true
@@ -275,7 +276,7 @@ func (r *Rebalancer) decides(now time.Time) bool {
 	return false
 }
 
-// ask asks all nodes that partitions move to how far they have come.
+// ask collects the progress of all moves from the nodes in their next sets.
 func (r *Rebalancer) ask(ctx context.Context, v View, now time.Time) *ring.Progress {
 	asked := map[ring.NodeID]bool{}
 	for _, s := range v.Table.Sets {

@@ -15,7 +15,7 @@ type Status struct {
 	Paused    bool
 	Canceled  bool
 	Left      int           // partitions that are not yet where they should be, including those that move
-	Done      int           // partitions that have arrived since there last was nothing to do
+	Done      int           // partitions that have arrived since Left was last 0
 	End       time.Duration // expected time until none are left; 0: unknown
 	Waits     string        // why no further move begins; "" if nothing prevents it
 	Moves     []Move        // in progress, by partition

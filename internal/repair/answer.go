@@ -12,7 +12,7 @@ import (
 // Digests answers an Inquiry of another node about the copies of this one.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
 	d := r.answer(i)
-	d.Floor = max(r.c.Clock.Floor(), 1) // 0 would mean that it is not told
+	d.Floor = max(r.c.Clock.Floor(), 1) // 0 is reserved for nodes that send no floor
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.Catching = r.hints.owed(from), r.schedule.behind(time.Now())

@@ -60,8 +60,8 @@ const (
 	CopyDone
 )
 
-// NewCopyRepair begins the repair of a node's copy. The replica last is asked only if the others prove nothing; 0: all
-// are asked at once.
+// NewCopyRepair begins the repair of a node's copy. last names a replica to ask only if the others prove nothing; 0:
+// ask all at once.
 func NewCopyRepair(node, last ring.NodeID) *CopyRepair { return &CopyRepair{node: node, last: last} }
 
 // Step returns what to do next.
@@ -89,7 +89,8 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 	return SendUpdate
 }
 
-// Begin begins a survey of the replicas in set. The stamp's time is the evidence. now is the time before it was drawn.
+// Begin begins a survey of the replicas in set. The stamp's time is the evidence. The caller reads now before it draws
+// the stamp.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -114,7 +115,7 @@ func (c *CopyRepair) Questions() []register.Message { return c.questions }
 
 // Deliver takes in an answer. It tells whether the state is proven, so that further answers are not needed.
 func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (proven bool) {
-	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // a replica with an older table is one without an answer
+	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // a replica with an older table counts as silent
 	c.survey.Deliver(from, a)
 	verdict, _ := c.survey.Verdict()
 	return verdict == ring.Won

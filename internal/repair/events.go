@@ -71,7 +71,7 @@ type Events struct {
 	CaughtUp func(took time.Duration)
 	// Purging: the replicas were told that all of them hold a tombstone. err is why one of them was not told yet.
 	Purging func(ctx context.Context, k key.Key, err error)
-	// SuspectCleared: all that a suspect leaf should hold was mended. If not, err tells why.
+	// SuspectCleared: the repair of a suspect leaf has ended. err is nil if all its keys were mended.
 	SuspectCleared func(s inventory.Suspect, keys int, err error)
 	// Begin is called when the work on a key begins, for that cause. It returns the context of this work, and end,
 	// which is called when the work is over.
@@ -105,7 +105,7 @@ type Round struct {
 type Status struct {
 	Catching bool             // this node was away, and has not caught up with the others yet
 	Blocked  map[Obstacle]int // keys that the latest sweep could not mend
-	Speed    float64          // times the limits of a busy node that repair may use while clients are served
+	Speed    float64          // the governor's factor on the rate limits of a busy node
 	Peers    []PeerStatus
 }
 

@@ -3,25 +3,26 @@ package repair
 import "time"
 
 const (
-	speedMax   = 8   // times the limits of a busy node; for bytes, that is the limit of a node at rest
+	speedMax   = 8   // highest speed; the limit of bytes then equals that of a node at rest
 	speedStep  = 1   // added after each judgement that finds clients served as usual
-	tolerated  = 1.5 // times the usual p99; the aim is twice, and a judgement comes late
+	tolerated  = 1.5 // highest ratio of p99 to usual p99; below the goal of 2, because the governor reacts late
 	judgeEvery = 2 * time.Second
 	pauseEvery = 30 * time.Second       // from the beginning of one pause to the next
 	pauseFor   = 2 * time.Second        // long enough for some hundred operations
-	pauseCalm  = 500 * time.Millisecond // of the pause, until copies that were begun before it have ended
+	pauseCalm  = 500 * time.Millisecond // first part of a pause, not measured: copies under way are still finishing
 )
 
-// p99s are those of the clients' reads and writes; 0: unknown.
+// p99s holds the p99 latency of clients' reads, then of their writes; 0: unknown.
 type p99s [2]time.Duration
 
-// A governor sets how fast a busy node repairs, by what the clients notice. In regular pauses it learns their usual p99.
-// Between these, it repairs faster while the p99 stays near that, and half as fast when it does not. All nodes pause at
-// the same time of day. Otherwise a node would take the load from the others' copies for the usual one. A node that
-// does not know better keeps the limits of a busy node, which few clients notice.
+// A governor adapts a busy node's rate of repair to the latency of clients. It pauses repair regularly to measure their
+// usual p99. Between pauses, it raises the rate while the p99 stays near the usual one, and otherwise halves the rate.
+//
+// All nodes pause at the same wall-clock time, so that no node's repair distorts another's measurement. Without a
+// measurement, the governor keeps the limits of a busy node, which few clients notice.
 type governor struct {
 	p99    func() (reads, writes time.Duration) // since the last call
-	speed  float64                              // times the limits of a busy node; 0 stands for 1
+	speed  float64                              // factor on the limits of a busy node; 0 stands for 1
 	usual  p99s                                 // while no node repairs
 	latest p99s                                 // of the latest pause; usual is the lower one of the last two
 	judged time.Time                            // when speed was last set
@@ -48,7 +49,7 @@ func (g *governor) limits(now time.Time, tight bool) (_ limits, wait time.Durati
 	switch {
 	case !g.paused.IsZero():
 		reads, writes := g.p99()
-		if now.Sub(g.paused) > 2*pauseFor { // some of it was no pause
+		if now.Sub(g.paused) > 2*pauseFor { // the measurement ran far beyond the pause
 			reads, writes = 0, 0
 		}
 		g.learn(p99s{reads, writes})
@@ -66,7 +67,7 @@ func (g *governor) limits(now time.Time, tight bool) (_ limits, wait time.Durati
 	return limits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
 }
 
-// learn takes over the p99 of a pause. One hiccup in a pause must not count as usual.
+// learn records the p99 of a pause. The lower of the last two becomes the usual p99, so one outlier does not count.
 func (g *governor) learn(now p99s) {
 	for i := range now {
 		g.usual[i] = now[i]
@@ -77,8 +78,8 @@ func (g *governor) learn(now p99s) {
 	g.latest = now
 }
 
-// slowdown compares the p99 of reads and of writes with the usual one, and returns the worse ratio. It returns 0 if
-// there were too few of either to tell, perhaps because they hang.
+// slowdown compares the p99 of reads and of writes with the usual one, and returns the worse ratio. It returns 0 if too
+// few reads or too few writes finished, perhaps because they hang.
 func (g *governor) slowdown() (worst float64) {
 	reads, writes := g.p99()
 	for i, now := range (p99s{reads, writes}) {

@@ -116,8 +116,8 @@ func (l *LeafRepair) Mended(failed int) {
 	l.begin()
 }
 
-// Floor returns the floor that this node needs before it says of a key that there is no record: keys without one may
-// have been purged below that floor.
+// Floor returns the floor that this node needs before it answers 'no record'. Other nodes may have purged keys below
+// that floor.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised takes in whether this node's floor was raised.

@@ -54,8 +54,8 @@ func (r *Repairer) mend(ctx context.Context) {
 	}
 }
 
-// mendable tells whether a damaged copy here can be mended. It cannot if it is the only one, and need not if this node has
-// left the partition.
+// mendable tells whether a damaged copy here can be mended. That takes another replica, and this node must still hold
+// the partition.
 func (r *Repairer) mendable(set ring.Set) bool { return set.Holds(r.c.Node) && !register.Alone(set) }
 
 // damaged returns the damaged keys for one sweep that can be mended.

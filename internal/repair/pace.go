@@ -29,10 +29,11 @@ func (p *pace) take(now time.Time, keys, bytes float64, l limits) time.Duration 
 	return max(p.keys.take(now, keys, l.keys), p.bytes.take(now, bytes, l.bytes))
 }
 
-// tight tells whether somebody has to wait.
+// tight tells whether a limit is used up, so that callers wait.
 func (p *pace) tight() bool { return p.keys.level < 0 || p.bytes.level < 0 }
 
-// Duration is how long it takes to copy that much to one node: while that node is at rest, and at most while it is busy.
+// Duration estimates the time to copy keys and bytes to one node. rest is for an idle node; busy is the upper bound
+// under load.
 func Duration(keys, bytes int64) (rest, busy time.Duration) {
 	at := func(keysPerSecond, bytesPerSecond float64) time.Duration {
 		return time.Duration(max(float64(keys)/keysPerSecond, float64(bytes)/bytesPerSecond) * float64(time.Second))

@@ -82,8 +82,8 @@ func (c *Comparison) Inquiry() inventory.Inquiry {
 // chunk returns as many of the places as are compared at once.
 func chunk(places []int) []int { return places[:min(len(places), placesAtOnce)] }
 
-// Compare takes in the digests of Inquiry. floor is the other node's, or 0 if that tells none. Such a node is of the first
-// release: it does not look again at the epoch before it acknowledges a record, so what it shows may not be all.
+// Compare takes in the digests of Inquiry. floor is the other node's floor. Nodes of the first release send 0. They do
+// not check the epoch again before they acknowledge a record, so their digests may miss records.
 func (c *Comparison) Compare(own, theirs []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
@@ -246,8 +246,8 @@ func (c *Comparison) Examined(results []Result) {
 	c.keys, c.partOf = nil, nil
 }
 
-// Complete returns the partitions of which this node now has everything that the other one had. The other node may have
-// purged tombstones below floor, so this node must raise its own floor to that before it relies on this.
+// Complete returns the partitions in which this node now has all of the other node's records. The other node may have
+// purged tombstones below floor. So the caller must raise this node's floor before it relies on the result.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	for _, p := range c.parts {
 		if !c.unsure[p] {

@@ -96,10 +96,10 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 	return first
 }
 
-// postpone puts the round with node off if much of what differs is probably being repaired already. That is so in two
-// cases. Either hints wait to be replayed, to this node or to the other one. Or the other node has been catching up
-// (for the time theirs) and pulls first: this node is not catching up, or came back earlier. No round is put off for
-// longer than putOffMax.
+// postpone delays the round with node if other work is probably repairing the differences. There are two such cases.
+// Either hints wait to be replayed to one of the two nodes. Or the other node pulls first, because it is catching up
+// and this node is not, or came back earlier. theirs is how long the other node has been catching up. No round is put
+// off for longer than putOffMax.
 func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, theirs time.Duration) bool {
 	t, own := o.turns[node], o.behind(now)
 	if !hints && (theirs == 0 || own > 0 && own <= theirs) {
@@ -132,7 +132,7 @@ func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPul
 		t.agreed, t.wait = now, 0
 		t.due = now.Add(roundPeriod/2 + o.jitter(roundPeriod))
 		o.caughtUp()
-	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !t.settled): // keys that are settled again and again can wait
+	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !t.settled): // back off if two rounds in a row only settled keys
 		t.wait = 0
 		t.due = now.Add(roundSoon)
 	default:

@@ -8,9 +8,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Verification finds out of which moving partitions this node's copies are complete, so that the next set can take
-// over (ring.Advance). Each node of the next set compares its copies with those of a majority of the present set, itself
-// included if it belongs to that. What it lacks is repaired as in any round, so this also fills a new node.
+// A Verification finds the moving partitions whose copies on this node are complete, so that the next set can take over
+// (ring.Advance). Each node of the next set compares its copies with a majority of the current set. A node in both sets
+// counts towards that majority. The comparison pulls missing records as any round does, so it also fills a new node.
 //
 // A complete copy has every record that was chosen before the move, because a node of that majority has it. This holds
 // although writes go on. Writes of the joint set need a majority of the next set as well. And a node that has shown its
@@ -21,7 +21,7 @@ import (
 type Verification struct {
 	node  ring.NodeID
 	moves map[int]*move       // by partition
-	asked map[ring.NodeID]int // when another node was last chosen, as a number of choices
+	asked map[ring.NodeID]int // value of count when each node was last chosen
 	count int                 // choices so far
 }
 
@@ -29,7 +29,7 @@ type Verification struct {
 type move struct {
 	epoch    uint64 // of the joint set
 	current  []ring.NodeID
-	compared []ring.NodeID // nodes of current that had nothing that this node lacks; the node itself is one of them
+	compared []ring.NodeID // nodes of current whose records this node has, itself included
 }
 
 func (m *move) complete() bool { return len(m.compared) > len(m.current)/2 }

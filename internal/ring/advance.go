@@ -22,9 +22,9 @@ type report struct {
 	epoch     uint64
 }
 
-// Report notes that a node uses the set that a partition has since that epoch. A node that joins has then discarded
-// what it held of the partition before. complete tells whether the node lacks nothing that a majority of Current had
-// when that set began.
+// Report notes that a node uses the partition's set of that epoch. For a joining node, this implies that it has
+// discarded its earlier copies. complete tells whether the node has all that a majority of Current had when the move
+// began.
 func (p *Progress) Report(node NodeID, partition int, epoch uint64, complete bool) {
 	if p.reports == nil {
 		p.reports = map[report]bool{}
@@ -32,9 +32,9 @@ func (p *Progress) Report(node NodeID, partition int, epoch uint64, complete boo
 	p.reports[report{node, partition, epoch}] = complete
 }
 
-// Advance returns the table after now on the way to target, or now itself if there is nothing to do yet. It begins,
-// completes and takes back moves, many at once. While a partition moves, one of its nodes is exchanged at a time. No
-// node takes part in more than most moves.
+// Advance returns the next table on the way from now to target. It returns now if there is nothing to do yet. One table
+// may begin, complete and take back many moves. A move exchanges at most one node for another. most limits the moves
+// that one node takes part in.
 func Advance(now, target *Table, p *Progress, most int) *Table {
 	next := &Table{Epoch: now.Epoch + 1, Sets: slices.Clone(now.Sets)}
 	moves := map[NodeID]int{}
@@ -125,7 +125,7 @@ func (p *Progress) begin(s Set, wanted []NodeID) Set {
 }
 
 // exchange returns the nodes after one move from current towards wanted. A partition that only grows or only shrinks
-// gets there at once. Otherwise one node takes the place of another, first of one that is away.
+// gets there at once. Otherwise one node replaces another. Nodes that are down are replaced first.
 func exchange(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	leaves, joins := Without(current, wanted), Without(wanted, current)
 	if len(leaves) == 0 || len(joins) == 0 {
@@ -159,8 +159,9 @@ func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
 	return false
 }
 
-// complete tells whether Next can take over. Every node that joins must use the joint set, since it has discarded its
-// earlier copies only then. Unless a node that leaves is gone, its copy is kept until all that join have theirs.
+// complete tells whether Next can take over. Every joining node must have reported the joint set, which proves that it
+// has discarded its earlier copies. A leaving node stays until all joining nodes have complete copies, unless it is
+// gone.
 func (p *Progress) complete(part int, s Set) bool {
 	joins, filled := Without(s.Next, s.Current), true
 	for _, node := range joins {
@@ -177,7 +178,8 @@ func (p *Progress) complete(part int, s Set) bool {
 }
 
 // covered tells whether a majority of Next holds every record that was chosen before the move. Such a record is on a
-// majority of Current, so on at least so many of the nodes that stay. And it is on all nodes whose copies are complete.
+// majority of Current. In the worst case, that majority includes all leaving nodes, and only the rest of it stays. The
+// record is also on every node whose copies are complete.
 func (s Set) covered(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

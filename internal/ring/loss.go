@@ -15,14 +15,14 @@ func (s Set) survivors(gone func(NodeID) bool) []NodeID {
 	return slices.DeleteFunc(slices.Clone(s.Current), gone)
 }
 
-// Survives tells whether a majority of the copies that are left has every record that was chosen.
+// Survives tells whether the surviving copies still have every chosen record.
 func (s Set) Survives(gone func(NodeID) bool) bool {
 	left := len(s.survivors(gone))
 	return left > len(s.Current)/2 || left == 1 && len(s.Current) == 2
 }
 
-// shrunk returns the set without the nodes that are gone, if no quorum is possible with them, and no record is lost
-// without them.
+// shrunk drops the nodes that are gone from a set that has lost its quorum. It returns false if the set still has a
+// quorum, or if records could be lost.
 func (s Set) shrunk(gone func(NodeID) bool) (Set, bool) {
 	left := s.survivors(gone)
 	if len(left) > len(s.Current)/2 || !s.Survives(gone) {
@@ -65,8 +65,8 @@ func numbers(of []int) string {
 	return strings.ReplaceAll(text, " ", ", ")
 }
 
-// GiveUp returns the table after t in which each partition that has no majority left goes on with the copies that are
-// left, even if that loses records. heir gets the partitions that have no copy left.
+// GiveUp returns the successor of t. Each partition that has lost its majority shrinks to its surviving copies, even if
+// that loses records. heir gets the partitions that have no copy left.
 func GiveUp(t *Table, gone func(NodeID) bool, heir NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false

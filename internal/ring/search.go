@@ -16,8 +16,8 @@ import "slices"
 // its size (Ahuja, Magnanti and Orlin, section 9.7). Then no cycle has a negative cost, so the search ends. The
 // algorithm is that of Bellman and Ford, with a queue.
 //
-// Each search finds shortest paths to many ends. All those are taken at once that have no partition and no node in
-// common: one of them does not change the others, and makes no path shorter.
+// Each search finds shortest paths to many ends. It applies all paths that share no partition and no node. Such paths
+// do not affect each other, and make no path shorter.
 type search struct {
 	*assignment
 	free bool // take only steps that cost nothing
@@ -30,7 +30,7 @@ type search struct {
 	worst   []int // by zone: no node in it has a higher cost
 	highest int   // no zone has a higher worst
 
-	taken []bool // by vertex: a path of this search went there; for a slot, its partition counts
+	taken []bool // by vertex: an applied path uses it; a slot is recorded under its partition
 }
 
 const unreachable = 1 << 30
@@ -93,7 +93,7 @@ func (s *search) ends(n int) bool {
 	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.extra < s.pool
 }
 
-// isApart tells whether the path to v has nothing in common with those that were taken, and then notes it as taken.
+// isApart tells whether the path to v is disjoint from all taken paths. If so, it marks the path as taken.
 func (s *search) isApart(v int) bool {
 	for at := v; at >= 0; at = s.from[at] {
 		if s.taken[s.thing(at)] {
@@ -106,7 +106,7 @@ func (s *search) isApart(v int) bool {
 	return true
 }
 
-// thing returns the vertex of a slot's partition, and any other vertex as it is.
+// thing maps a slot to the vertex of its partition. It returns other vertices unchanged.
 func (s *search) thing(v int) int {
 	if slots := s.slot(0, 0); slots <= v && v < s.poolVertex() {
 		return (v - slots) / s.places

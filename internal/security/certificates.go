@@ -21,22 +21,23 @@ const (
 	keyFile         = "tls.key"
 )
 
-// watchPeriod is how often the files are looked at. A change counts once two looks have found the same, so that nobody
-// takes files that are just being replaced.
+// watchPeriod is how often Watch reads the files. A change counts once two reads agree, so that half-replaced files are
+// not used.
 const watchPeriod = 2 * time.Second
 
 // Certificates are a node's own certificate and the CAs that it trusts.
 type Certificates struct {
 	folder string
 	now    atomic.Pointer[pair] // never nil
-	hosts  []string             // that the certificate must be valid for; nil: it is no node's
+	hosts  []string             // that the certificate must be valid for; nil until CheckNode is called
 	copies atomic.Pointer[copies]
 }
 
-// copies are for a library that reads files by itself. They change only when the node uses new ones.
+// copies describes the copies of the files for etcd, which reads them by itself. They are updated only after the node
+// has accepted new files.
 type copies struct {
 	folder string
-	cas    []byte // as they were at first
+	cas    []byte // ca.crt when Copy was called
 }
 
 // A pair is a certificate with its key, and the CAs.
@@ -122,7 +123,7 @@ func parse(files [3][]byte, now time.Time) (*pair, error) {
 
 func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// verify checks that a certificate is of a trusted CA. rest are the certificates that were sent with it.
+// verify checks that a certificate was signed by a trusted CA. rest are the certificates that were sent with it.
 func (p *pair) verify(leaf *x509.Certificate, rest [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
 	between := x509.NewCertPool()
 	for _, der := range rest {
@@ -134,8 +135,8 @@ func (p *pair) verify(leaf *x509.Certificate, rest [][]byte, usage x509.ExtKeyUs
 	return err
 }
 
-// Watch takes over files that change, until ctx ends. It tells when the node uses new ones, or why it does not: err is
-// then the reason, and the old ones stay in use.
+// Watch reloads the files when they change, until ctx ends. It calls tell after each change. If it refuses the new
+// files, err says why, and the old ones stay in use.
 func (c *Certificates) Watch(ctx context.Context, tell func(expires time.Time, err error)) {
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()
@@ -193,7 +194,7 @@ func (c *Certificates) Expires() time.Time { return c.now.Load().own.Leaf.NotAft
 func (c *Certificates) Covers(host string) error { return c.now.Load().own.Leaf.VerifyHostname(host) }
 
 // CheckNode returns nil if other nodes accept the certificate for these hosts, both as a server's and as a client's.
-// From then on, Watch refuses new ones that they would not accept. Call it before Watch.
+// From then on, Watch refuses new certificates that other nodes would not accept. Call it before Watch.
 func (c *Certificates) CheckNode(hosts ...string) error {
 	c.hosts = hosts
 	return c.now.Load().checkNode(hosts)
@@ -224,14 +225,14 @@ func (c *Certificates) Name() string {
 	return ""
 }
 
-// Server returns the configuration of a server. If clients must show a certificate, it has to be of a trusted CA.
+// Server returns the configuration of a server. With mutual, clients must show a certificate signed by a trusted CA.
 func (c *Certificates) Server(mutual bool, protocols ...string) *tls.Config {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: protocols,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.now.Load().own, nil },
 	}
 	if mutual {
-		// ClientCAs would be read once. VerifyConnection also runs when a session is resumed.
+		// Unlike ClientCAs, VerifyConnection sees reloaded CAs. It also runs when a session is resumed.
 		config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 			return c.verifyPeer(s, x509.ExtKeyUsageClientAuth)
 		}
@@ -257,7 +258,7 @@ func (c *Certificates) Client(host string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: now.cas, Certificates: []tls.Certificate{now.own}}
 }
 
-// Copy keeps copies of the files that are in use in a folder, and returns where the CAs, the certificate and its key are.
+// Copy copies the files in use to folder, and returns the paths of the copies. Watch keeps them up to date.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {
 	c.copies.Store(&copies{folder, c.now.Load().files[0]})
 	return filepath.Join(folder, caFile), filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile), c.copyFiles()
@@ -276,7 +277,7 @@ func (c *Certificates) copyFiles() error {
 	return nil
 }
 
-// CAsChanged tells whether the CAs are others than when Copy was last called.
+// CAsChanged tells whether the CAs have changed since the last call of Copy.
 func (c *Certificates) CAsChanged() bool {
 	to := c.copies.Load()
 	return to != nil && !bytes.Equal(to.cas, c.now.Load().files[0])

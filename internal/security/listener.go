@@ -11,10 +11,9 @@ import (
 	"syscall"
 )
 
-// Handshakes returns a listener whose connections have been through shake before Accept returns them. A client that is
-// slow to shake hands holds up no other. shake returns nil for a connection that it has refused and closed. It must
-// return soon after its context ends, or the connection is closed. At most that many clients shake hands at the same
-// time.
+// Handshakes returns a listener that calls shake on each connection before Accept returns it. Handshakes run
+// concurrently, up to the limit most, so a slow client delays no other. shake returns nil if it has refused and closed
+// the connection. shake must return promptly when its context ends or its connection is closed.
 func Handshakes(l net.Listener, most int, shake func(context.Context, net.Conn) net.Conn) net.Listener {
 	h := &handshakes{
 		Listener: l, shake: shake, ready: make(chan net.Conn), failed: make(chan error),

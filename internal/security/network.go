@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// A Network is how nodes speak with each other: with TLS in both directions. Both ends must have the certificate of a
-// node, which is one that servers may use, of a trusted CA. A nil Network is plain text.
+// A Network connects nodes by mutual TLS. Both ends need a node's certificate: one that a trusted CA has signed for use
+// by servers. A nil Network uses plain text.
 type Network struct {
 	certificates *Certificates
-	plainText    bool // accepted, too, and spoken with nodes that have no TLS
+	plainText    bool // also accept plain text, and use it with nodes that have no TLS
 	refused      func(address string, err error)
 	next         atomic.Int64 // when refused may be called again, in nanoseconds since 1970
 }
@@ -32,7 +32,7 @@ func NewNetwork(c *Certificates, plainText bool, refused func(address string, er
 	return &Network{certificates: c, plainText: plainText, refused: refused}
 }
 
-// Dial connects to another node. Where plain text is permitted, it is spoken with a node that does not understand TLS.
+// Dial connects to another node. If that node has no TLS, Dial falls back to plain text where permitted.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil || n == nil {
@@ -54,14 +54,13 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return nil, err
 }
 
-// Listen returns a listener that gives the connections of other nodes, and refuses all others. protocols are those that
-// it offers by ALPN.
+// Listen returns a listener that accepts only connections from other nodes. It offers protocols by ALPN.
 func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 	if n == nil {
 		return l
 	}
 	config := n.certificates.Server(false, protocols...)
-	config.SessionTicketsDisabled = true // connections last
+	config.SessionTicketsDisabled = true // connections are long-lived, so resumption gains little
 	config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 		return n.certificates.verifyPeer(s, x509.ExtKeyUsageServerAuth)
 	}
@@ -120,7 +119,7 @@ func (p *peeked) Read(b []byte) (int, error) {
 	return copy(b, p.first[:]), nil
 }
 
-// NetConn returns the connection below, as that of a tls.Conn does.
+// NetConn returns the underlying connection, like tls.Conn.NetConn.
 func (p *peeked) NetConn() net.Conn { return p.Conn }
 
 // Copy keeps the certificate in a folder, for a library that reads it by itself. See Certificates.Copy.

@@ -8,13 +8,13 @@ import (
 )
 
 const (
-	strangerTime = time.Second            // in which a client that has just connected can say who it is
+	strangerTime = time.Second            // time for a new client to authenticate before it can be evicted
 	placesLook   = 100 * time.Millisecond // between two looks for a place, while none is free
 )
 
-// Places limits the connections of one port. If all places are taken, a stranger gives way to the next connection: the
-// one that has waited longest. Strangers are connections whose clients have not shown yet that they may use the port. So
-// nobody can shut others out with connections alone. The methods may run concurrently.
+// Places limits the connections of one port. A stranger is a connection whose client has not authenticated yet. If all
+// places are taken, a new connection evicts the oldest stranger. So nobody can shut others out just by holding
+// connections. The methods may run concurrently.
 type Places struct {
 	taken chan struct{} // one value for each connection
 	evict func(net.Conn)
@@ -67,7 +67,8 @@ func (p *Places) AddStranger(c net.Conn) {
 	}
 }
 
-// RemoveStranger is called when the client has shown that, while it is served, and before the connection is closed.
+// RemoveStranger protects a connection from eviction. Call it when the client has authenticated, when a request begins,
+// and before closing the connection.
 func (p *Places) RemoveStranger(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

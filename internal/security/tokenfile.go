@@ -29,7 +29,7 @@ type Token struct {
 	Admin   bool     `yaml:"admin,omitempty"`
 }
 
-// Prefixes are beginnings of keys; "" is that of all keys.
+// Prefixes are prefixes of keys; "" matches all keys.
 type Prefixes []string
 
 // Has tells whether k begins with one of the prefixes.
@@ -83,7 +83,7 @@ func (t *Token) Valid() error {
 	return nil
 }
 
-// A version is the content of the file at one moment, or why it could not be read.
+// A tokenFile is the content of the file at one moment, or why it could not be read.
 type tokenFile struct{ path, text, fault string }
 
 const secretDigits = 64 // hexadecimal

@@ -36,7 +36,7 @@ func OpenTokens(path string) (*Tokens, error) {
 	return t, t.take()
 }
 
-// take puts the version that was seen into use, if it is valid.
+// take puts t.seen into use, if it is valid.
 func (t *Tokens) take() error {
 	tokens, err := t.seen.parse()
 	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(t.seen.text) == "" {
@@ -50,8 +50,8 @@ func (t *Tokens) take() error {
 	return err
 }
 
-// Watch takes over new versions of the file until ctx ends, and reports each: how many tokens hold now, or why the version
-// was refused. The previous version then stays in use.
+// Watch reloads the file when it changes, until ctx ends. After each change it reports the number of valid tokens. If
+// it refuses the new version, err says why, and the previous version stays in use.
 func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) {
 	look := time.NewTicker(reread)
 	defer look.Stop()
@@ -101,7 +101,7 @@ func (t *Tokens) Find(token string) *Token {
 	secret := rest[min(at+1, len(rest)):]
 	sum := sha256.Sum256([]byte(secret))
 	same := subtle.ConstantTimeCompare(sum[:], entry.SHA256[:]) == 1
-	if !same || !known || !prefixed || len(secret) != secretDigits { // the hash of a word that somebody chose is worth nothing
+	if !same || !known || !prefixed || len(secret) != secretDigits { // a short, hand-made secret could be guessed
 		return nil
 	}
 	return entry

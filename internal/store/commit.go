@@ -135,7 +135,7 @@ func (s *Store) finishBatch(b *batch, length int64, failure error) {
 		if f := s.cfg.Events.Durable; f != nil {
 			f(it.ctx, b.header.Number, it.waited)
 		}
-		it.ctx = nil // the item may wait long for its key file, and would keep all that its request allocated
+		it.ctx = nil // frees the request's memory: the item may wait long for its key file
 		it.done <- nil
 	}
 	notify(s.fileWork)
@@ -161,7 +161,7 @@ func (s *Store) invalidate(it *item) {
 			s.stripes[i].seq++
 			s.stripes[i].memo = nil
 		}
-		if s.cache != nil && it.Kind == journal.ClearSuspect { // after a discard, the generation tells what still counts
+		if s.cache != nil && it.Kind == journal.ClearSuspect { // a discard need not clear the cache: it changes the generation
 			s.cache.InvalidateAll()
 		}
 	}

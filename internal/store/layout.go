@@ -90,8 +90,8 @@ func isOwn(name string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a record's staged value. The file is complete with its trailer and waits to be renamed
-// to its final place. id was drawn for this value alone, or is the ballot of a record whose bytes were here already. So a
-// file that is removed late is never one that is wanted again.
+// to its final place. id is unique: a fresh stamp, or the record's ballot if the bytes were here already. So a late
+// removal never hits a file that is needed again.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempOf returns the temporary file in which a key's file is written. It lies beside the target, and no other key uses

@@ -139,7 +139,7 @@ const (
 	checkpointKind  = "estorajed checkpoint "
 	checkpointMagic = checkpointKind + "3\n"
 	sparseMagic     = checkpointKind + "4\n" // partitions without keys have no leaves; for rings of more than denseMost partitions
-	denseMost       = 1 << 14                // the first release knows no larger rings, and so it can read all that it may have to
+	denseMost       = 1 << 14                // the first release's largest ring; up to this size, checkpoints keep that release's format
 )
 
 // Sizes of the fixed parts of an encoded checkpoint, in bytes.

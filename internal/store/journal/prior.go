@@ -13,7 +13,7 @@ type Prior struct {
 	Length int64
 }
 
-// PriorOf returns what a later record will replace.
+// PriorOf returns rec as a Prior, for the record that will replace it.
 func PriorOf(rec *register.Record) Prior {
 	return Prior{rec.Ballot, rec.Kind, rec.Value.Length}
 }
