@@ -112,19 +112,22 @@ func TestSettleReachesAllReplicas(t *testing.T) {
 	}
 }
 
-// An example is a tombstone that the other replicas purged while this one was away. The holder may be any of the replicas.
+// An example is a tombstone that the other replicas purged while this one was away. The holder may be any of the
+// replicas, even the slowest.
 func TestSettleChoosesStateOfSingleReplica(t *testing.T) {
 	for holder := range 3 {
-		c := newCluster(t, 3, nil)
-		b, err := c.nodes[holder].Stamp(t.Context(), 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		grave := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Tombstone}
-		if err := c.nodes[holder].store.Put(t.Context(), "k", 1, grave); err != nil {
-			t.Fatal(err)
-		}
-		within(t, "equal copies", func() bool { // each attempt may ask another majority
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, nil)
+			c.nodes[holder].delay = 10 * time.Millisecond
+			b, err := c.nodes[holder].Stamp(t.Context(), 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			grave := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Tombstone}
+			if err := c.nodes[holder].store.Put(t.Context(), "k", 1, grave); err != nil {
+				t.Fatal(err)
+			}
+			time.Sleep(time.Second)
 			if err := c.nodes[0].Settle(t.Context(), "k"); err != nil {
 				t.Fatal(err)
 			}
@@ -135,7 +138,26 @@ func TestSettleChoosesStateOfSingleReplica(t *testing.T) {
 					t.Fatal(err)
 				}
 			}
-			return states[0].Kind == register.Tombstone && states[0].Ballot == states[1].Ballot && states[1].Ballot == states[2].Ballot
+			if states[0].Kind != register.Tombstone || states[0].Ballot != states[1].Ballot || states[1].Ballot != states[2].Ballot {
+				t.Errorf("node %d held the tombstone; the copies are %+v", holder+1, states)
+			}
 		})
 	}
+}
+
+func TestSettleOfNothingEndsWithoutTheLastReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		settlesWithin := func(limit time.Duration) {
+			t.Helper()
+			began := time.Now()
+			if err := c.nodes[0].Settle(t.Context(), "k"); err != nil || time.Since(began) > limit {
+				t.Errorf("error %v after %v", err, time.Since(began))
+			}
+		}
+		c.nodes[2].deaf.Store(true)
+		settlesWithin(time.Second)
+		c.nodes[2].down.Store(true)
+		settlesWithin(0)
+	})
 }

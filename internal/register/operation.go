@@ -44,11 +44,12 @@ type Entry struct {
 // the rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is special to writes and reads.
 type Operation struct {
 	// The task. It does not change.
-	write  bool
-	change Change // of a write, as value and entry
-	value  Value
-	entry  Entry
-	mends  ring.NodeID // of NewMend: the replica that is not asked; else 0, which is no node
+	write    bool
+	change   Change // of a write, as value and entry
+	value    Value
+	entry    Entry
+	mends    ring.NodeID // of NewMend: the replica that is not asked; else 0, which is no node
+	thorough bool        // of NewSettle: see awaitsRecord
 
 	attempts         // of a write
 	lineage  Lineage // of a write; may be nil
@@ -291,7 +292,7 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 
 // won tells whether the phase has its quorum.
 func (o *Operation) won() bool {
-	if o.verdict() != ring.Won {
+	if o.verdict() != ring.Won || o.awaitsRecord() {
 		return false
 	}
 	o.quorums++
@@ -348,10 +349,7 @@ func (o *Operation) Expire() {
 
 // giveUp ends the operation without a result. If a replica may have accepted the write, its outcome is unknown.
 func (o *Operation) giveUp() {
-	replicas := 0
-	for range o.set.Members() {
-		replicas++
-	}
+	replicas := o.replicas()
 	switch {
 	case o.write && o.sent && o.alone() && o.cause != nil:
 		o.finish(end{err: &UnknownError{o.cause}})

@@ -8,7 +8,17 @@ func NewRead() *Operation { return &Operation{look: true} }
 
 // NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards
 // all replicas that accepted the proposal hold the same record. NewSettle leaves 'no record' alone.
-func NewSettle() *Operation { return &Operation{} }
+func NewSettle() *Operation { return &Operation{thorough: true} }
+
+// awaitsRecord tells whether a settle waits for more promises than its quorum. It does so while no replica has shown a
+// record. Otherwise a record that only the slowest replica holds would never be found.
+func (o *Operation) awaitsRecord() bool {
+	if !o.thorough || o.stage != preparing {
+		return false
+	}
+	newest, _ := o.newest()
+	return newest.Ballot.IsZero() && len(o.responses)+o.failed < o.replicas()
+}
 
 // compare continues the read once the states seen so far form a quorum.
 func (o *Operation) compare() {

@@ -9,6 +9,7 @@ type tally struct {
 	promises  ring.Votes // as votes, but promises from damaged copies count, too
 	gone      Stamp      // upper bound of the records that damaged copies have lost
 	responses []response // of sound copies that showed their state
+	failed    int        // replicas that refused, or gave no answer
 	none      Record     // the zero Record, for pointers to 'no record'
 
 	oneResponse [1]response // memory of responses, to save an allocation if there is one replica
@@ -23,7 +24,7 @@ type response struct {
 // reset begins to count anew, for the next phase.
 func (t *tally) reset() {
 	t.votes = t.set.Votes()
-	t.promises, t.gone = t.votes, Stamp{}
+	t.promises, t.gone, t.failed = t.votes, Stamp{}, 0
 	if t.responses == nil {
 		t.responses = t.oneResponse[:0]
 	}
@@ -52,6 +53,15 @@ func (t *tally) ack(from ring.NodeID) {
 func (t *tally) refuseVote(from ring.NodeID) {
 	t.votes.Refuse(from)
 	t.promises.Refuse(from)
+	t.failed++
+}
+
+// replicas is how many replicas the phase asks.
+func (t *tally) replicas() (n int) {
+	for range t.set.Members() {
+		n++
+	}
+	return n
 }
 
 // verdict tells whether the phase has its quorum. Promises from damaged copies count only once the sound copies cannot
