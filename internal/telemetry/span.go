@@ -2,6 +2,7 @@ package telemetry
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
@@ -13,11 +14,11 @@ import (
 // A Span is a step of a trace that is being recorded. The zero Span records nothing and accepts every call. A Span is
 // safe for concurrent use.
 type Span struct {
-	record *record
+	ctx *traced // the context that Open returned
 }
 
 // A record holds a span until it ends, and is then encoded. It takes the place of the SDK's spans, which cost several
-// times as much.
+// times as much. Records are reused, so only Span.lock may hand one out.
 type record struct {
 	tracer     *Tracer
 	at, parent trace.SpanContext
@@ -25,17 +26,15 @@ type record struct {
 	kind       trace.SpanKind
 	start      time.Time
 	links      []trace.SpanContext
-
-	mu         sync.Mutex // guards the fields below
-	end        time.Time  // zero: the step goes on
+	end        time.Time
 	attributes []attribute.KeyValue
 	events     []event
 	failed     bool
 	failure    string
 	dropped    struct{ attributes, events, links int } // beyond the limits
-
-	first [4]attribute.KeyValue // memory of attributes, as most spans have no more
 }
+
+var records = sync.Pool{New: func() any { return new(record) }}
 
 // An event is something that happened at one moment of a step.
 type event struct {
@@ -63,52 +62,63 @@ func (t *Tracer) Open(ctx context.Context, name string, o Opening) (context.Cont
 	if t.pipe == nil || c == nil || !c.trace.Sampled {
 		return ctx, Span{}
 	}
-	r := &record{tracer: t, parent: c.parent(), name: name, kind: trace.ValidateSpanKind(o.Kind), start: o.At}
-	r.attributes = r.first[:0]
+	r := records.Get().(*record)
+	r.tracer, r.parent, r.name, r.kind, r.start = t, c.parent(), name, trace.ValidateSpanKind(o.Kind), o.At
 	if r.start.IsZero() {
 		r.start = time.Now()
 	}
 	r.dropped.links = max(len(o.Links)-t.limits.LinkCountLimit, 0)
 	r.links = o.Links[r.dropped.links:]
-	inner := &traced{Context: ctx, trace: c.trace, state: c.state, span: r}
+	inner := &traced{Context: ctx, trace: c.trace, state: c.state, own: true, record: r}
 	inner.trace.Span = drawSpanID()
 	r.at = inner.spanContext()
-	return inner, Span{r}
+	return inner, Span{inner}
 }
 
 // SpanOf returns the current span of ctx, or the zero Span if its trace is not kept.
 func SpanOf(ctx context.Context) Span {
-	if c := traceOf(ctx); c != nil {
-		return Span{c.span}
+	if c := traceOf(ctx); c != nil && c.own {
+		return Span{c}
 	}
 	return Span{}
 }
 
 // Recording tells whether s is recorded. Check this before building attributes.
-func (s Span) Recording() bool { return s.record != nil }
+func (s Span) Recording() bool { return s.ctx != nil }
 
 // Context is what a link to s needs; invalid for the zero Span.
 func (s Span) Context() trace.SpanContext {
-	if s.record == nil {
+	if s.ctx == nil {
 		return trace.SpanContext{}
 	}
-	return s.record.at
+	return s.ctx.spanContext()
 }
+
+// lock returns the span's record for a change. If the span is not recorded or has ended, lock returns nil and holds no
+// lock.
+func (s Span) lock() *record {
+	if s.ctx == nil {
+		return nil
+	}
+	s.ctx.mu.Lock()
+	r := s.ctx.record
+	if r == nil {
+		s.unlock()
+	}
+	return r
+}
+
+func (s Span) unlock() { s.ctx.mu.Unlock() }
 
 // Set adds attributes. An attribute replaces an earlier one with the same key.
 func (s Span) Set(attributes ...attribute.KeyValue) {
-	if r := s.record; r != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
+	if r := s.lock(); r != nil {
+		defer s.unlock()
 		r.set(attributes)
 	}
 }
 
-// set is Set for callers that hold mu.
 func (r *record) set(attributes []attribute.KeyValue) {
-	if !r.end.IsZero() {
-		return
-	}
 next:
 	for _, a := range attributes {
 		for i := range r.attributes {
@@ -127,15 +137,11 @@ next:
 
 // Event adds something that happened at one moment of the step.
 func (s Span) Event(name string, attributes ...attribute.KeyValue) {
-	r := s.record
+	r := s.lock()
 	if r == nil {
 		return
 	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if !r.end.IsZero() {
-		return
-	}
+	defer s.unlock()
 	if len(r.events) >= r.tracer.limits.EventCountLimit {
 		r.dropped.events++
 		if len(r.events) == 0 {
@@ -143,42 +149,44 @@ func (s Span) Event(name string, attributes ...attribute.KeyValue) {
 		}
 		r.events = r.events[1:] // the latest events say how the step ended
 	}
-	e := event{name: name, time: time.Now()}
+	r.events = slices.Grow(r.events, 1)[:len(r.events)+1]
+	e := &r.events[len(r.events)-1]
+	*e = event{name: name, time: r.now(), attributes: e.attributes[:0]} // reuses the memory of an earlier span's event
 	for _, a := range attributes[:min(len(attributes), r.tracer.limits.AttributePerEventCountLimit)] {
 		e.attributes = append(e.attributes, r.tracer.shorten(a))
 	}
 	e.dropped = len(attributes) - len(e.attributes)
-	r.events = append(r.events, e)
 }
 
 // Fail marks this step as failed by err, but not the steps around it.
 func (s Span) Fail(kind string, err error) {
-	if r := s.record; r != nil {
-		r.mu.Lock()
-		defer r.mu.Unlock()
-		if r.end.IsZero() {
-			r.set([]attribute.KeyValue{semconv.ErrorTypeKey.String(kind)})
-			r.failed, r.failure = true, err.Error()
-		}
+	if r := s.lock(); r != nil {
+		defer s.unlock()
+		r.set([]attribute.KeyValue{semconv.ErrorTypeKey.String(kind)})
+		r.failed, r.failure = true, err.Error()
 	}
 }
 
 // End ends the step. Further calls change nothing.
-func (s Span) End() { s.EndAt(time.Now()) }
+func (s Span) End() { s.EndAt(time.Time{}) }
 
-// EndAt is End for a step that ended at that moment.
+// EndAt is End for a step that ended at that moment. The zero time stands for now.
 func (s Span) EndAt(moment time.Time) {
-	r := s.record
+	r := s.lock()
 	if r == nil {
 		return
 	}
-	r.mu.Lock()
-	first := r.end.IsZero()
-	if first {
-		r.end = r.start.Add(moment.Sub(r.start)) // right even if the wall clock was set meanwhile
+	s.ctx.record = nil
+	s.unlock()
+	if moment.IsZero() {
+		r.end = r.now()
+	} else {
+		r.end = r.start.Add(moment.Sub(r.start))
 	}
-	r.mu.Unlock()
-	if first {
-		r.tracer.pipe.add(r)
-	}
+	r.tracer.pipe.add(r)
+	*r = record{attributes: r.attributes[:0], events: r.events[:0]}
+	records.Put(r)
 }
+
+// now reads only the monotonic clock. So a span's length is right even if the wall clock is set meanwhile.
+func (r *record) now() time.Time { return r.start.Add(time.Since(r.start)) }

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"math/rand/v2"
 	"strings"
+	"sync"
 
 	"go.opentelemetry.io/otel/trace"
 )
@@ -115,20 +116,23 @@ type traced struct {
 	context.Context
 	trace  Trace
 	state  trace.TraceState // the caller's, if it is valid and the trace is kept
-	span   *record          // the current span; nil: none has begun here
-	caller bool             // trace.Span is the caller's span, if span is nil
+	own    bool             // trace.Span is a span of this node
+	caller bool             // trace.Span is the caller's span
+
+	mu     sync.Mutex // guards record and its contents
+	record *record    // this node's span; nil once it has ended
 }
 
 // spanContext names the current span, or the caller's.
 func (c *traced) spanContext() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state, Remote: c.span == nil,
+		TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state, Remote: !c.own,
 	})
 }
 
 // parent names the span to which a new step belongs. It is invalid if there is none.
 func (c *traced) parent() trace.SpanContext {
-	if c.span == nil && !c.caller {
+	if !c.own && !c.caller {
 		return trace.SpanContext{}
 	}
 	return c.spanContext()
