@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
@@ -15,8 +16,8 @@ func coordinatorOf(a harness.Answer) (coordinator, hops string) {
 	return a.Header.Get("Estorajed-Coordinator"), a.Header.Get("Estorajed-Hops")
 }
 
-// TestRequestsAreForwardedAtMostOnce writes and reads at each of five nodes, of which three hold a key. The same node
-// coordinates all writes of a key, wherever they enter.
+// TestRequestsAreForwardedAtMostOnce writes and reads at each of five nodes, of which three hold a key. A node with a
+// copy coordinates the first write of a key itself. Forwarded writes go to the key's first replica.
 func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 	c := startTestCluster(t, 5)
 	c.awaitMembers()
@@ -27,19 +28,28 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 		if len(holders) != 3 {
 			t.Fatalf("%s is held by %v", key, holders)
 		}
-		check := func(got harness.Answer, entry, coordinator string, wanted []string) {
+		check := func(got harness.Answer, entry string, wanted []string) {
 			t.Helper()
 			name, hops := coordinatorOf(got)
 			want := "1"
 			if name == entry {
 				want = "0"
 			}
-			if hops != want || !slices.Contains(wanted, name) || coordinator != "" && name != coordinator {
+			if hops != want || !slices.Contains(wanted, name) {
 				t.Errorf("%s, held by %v, entered at %s: coordinated by %q, %q hops away", key, holders, entry, name, hops)
 			}
 			if hops == "1" {
 				forwarded++
 			}
+		}
+		writers := func(entry string, first bool) []string {
+			switch {
+			case !slices.Contains(holders, entry):
+				return holders[:1]
+			case first:
+				return []string{entry}
+			}
+			return []string{entry, holders[0]} // depends on how long ago the last write was
 		}
 		for i := range 5 {
 			entry, at := harness.NodeName(i), c.client(i, 1)
@@ -47,22 +57,44 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 			if err != nil || got.Status >= 300 {
 				t.Fatalf("put: %v %v", got, err)
 			}
-			check(got, entry, holders[0], holders)
+			check(got, entry, writers(entry, i == 0))
 			reader := holders
 			if slices.Contains(holders, entry) {
 				reader = []string{entry}
 			}
 			got = mustAnswer(t, http.StatusOK)(at.Get(t.Context(), key))
-			check(got, entry, "", reader)
+			check(got, entry, reader)
 			if string(got.Body) != entry {
 				t.Errorf("%s reads %q at %s, want %q", key, got.Body, entry, entry)
 			}
 		}
 		got := mustAnswer(t, http.StatusNoContent)(c.client(n%5, 1).Delete(t.Context(), key))
-		check(got, harness.NodeName(n%5), holders[0], holders)
+		check(got, harness.NodeName(n%5), writers(harness.NodeName(n%5), false))
 	}
 	if forwarded == 0 {
 		t.Error("nothing was forwarded: the test proves nothing")
+	}
+	c.bursts()
+}
+
+// bursts has many clients write a new key at all nodes at once, again and again. No node fails meanwhile, so every
+// client must learn that its write was made.
+func (c testCluster) bursts() {
+	c.t.Helper()
+	var clients []harness.Client
+	for i := range 20 {
+		clients = append(clients, c.client(i%len(c.Nodes), 1))
+	}
+	for burst := range 25 {
+		var all sync.WaitGroup
+		for _, at := range clients {
+			all.Go(func() {
+				if got, err := at.Put(c.t.Context(), fmt.Sprint("burst/", burst), "value"); err != nil || got.Status >= 300 {
+					c.t.Errorf("burst %d: %v %v", burst, got, err)
+				}
+			})
+		}
+		all.Wait()
 	}
 }
 

@@ -158,6 +158,8 @@ func TestUpgradeMixedFromTheStart(t *testing.T) {
 					c.Nodes[upgraded+i].Binary = released
 				}
 				c.start(nil)
+				c.awaitMembers()
+				c.bursts()
 				c.historiesUnderFaults(mixedFaults)
 				for _, away := range []int{0, 2} { // one of each version
 					c.missesWrites(away)

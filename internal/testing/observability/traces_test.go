@@ -19,19 +19,20 @@ import (
 const exportWithin = 30 * time.Second
 
 // checkTrace writes through the balancer until a write is both forwarded and traced. All spans of that write must form
-// one trace.
+// one trace. A replica forwards only writes of a contended key, so the writes follow each other without a pause.
 func (r *rig) checkTrace(t *testing.T) {
 	var id string
 	eventually(t, exportWithin, func(ctx context.Context) error {
-		resp, err := ask(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/traced", size: 10}, 0)
-		if err != nil {
-			return err
+		for id == "" {
+			resp, err := ask(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/traced", size: 10}, 0)
+			if err != nil {
+				return fmt.Errorf("no write was both forwarded and traced: %w", err)
+			}
+			fields := strings.Split(resp.Header.Get("Traceresponse"), "-")
+			if resp.Header.Get("Estorajed-Hops") == "1" && len(fields) == 4 && fields[3] == "01" {
+				id = fields[1]
+			}
 		}
-		fields := strings.Split(resp.Header.Get("Traceresponse"), "-")
-		if resp.Header.Get("Estorajed-Hops") != "1" || len(fields) != 4 || fields[3] != "01" {
-			return fmt.Errorf("no write was both forwarded and traced; the last has the headers %v", resp.Header)
-		}
-		id = fields[1]
 		return nil
 	})
 	const forwarded = "caddy balance > estorajed PUT /{key} > estorajed coordinate put > estorajed peer carry > estorajed peer carry > "
