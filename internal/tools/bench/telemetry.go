@@ -54,8 +54,27 @@ func (b *bench) telemetry(ctx context.Context) error {
 		}
 		fmt.Printf("| %s | %.3f | **%.3f** | **%.3f** |\n", op.title, without, ratios[1], ratios[2])
 	}
+	if err := sides[2].reportSpans(); err != nil {
+		return err
+	}
 	fmt.Println("\n| scrape | time, ms | bytes |\n| --- | ---: | ---: |")
 	return b.scrapes(ctx, sides[1])
+}
+
+// reportSpans prints what became of a side's spans. Spans that are not exported would make traces look cheap.
+func (s *side) reportSpans() error {
+	spans := map[string]float64{}
+	for _, server := range s.servers {
+		for _, result := range []string{"exported", "dropped", "failed"} {
+			n, err := metric(server.metrics, "estorajed_telemetry_spans_total", `result="`+result+`"`)
+			if err != nil {
+				return err
+			}
+			spans[result] += n
+		}
+	}
+	fmt.Printf("\n%.0f spans were exported, and %.0f were lost.\n", spans["exported"], spans["dropped"]+spans["failed"])
+	return nil
 }
 
 // weigh runs interleaved rounds. It returns what a request costs the first side, in ms, and for each side the median of
@@ -63,7 +82,9 @@ func (b *bench) telemetry(ctx context.Context) error {
 func (b *bench) weigh(ctx context.Context, l load, sides []*side) (first float64, ratios []float64, err error) {
 	prices := make([][]float64, len(sides))
 	for round := range b.rounds + 1 {
-		for i, s := range sides {
+		for turn := range sides {
+			i := (round + turn) % len(sides) // no side is always measured first
+			s := sides[i]
 			before, err := s.cpuMillis()
 			if err != nil {
 				return 0, nil, err
