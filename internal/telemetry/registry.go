@@ -4,6 +4,7 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -148,4 +149,20 @@ func (s scraped) Collect(to chan<- prometheus.Metric) {
 	for _, read := range reads {
 		read(&Scrape{to})
 	}
+}
+
+// OfEtcd selects etcd's own metrics from a registry that etcd's code shares with others. The metrics of the Go runtime
+// and the process are left out, because our registry serves them already. So are those for debugging, because etcd
+// makes no promises about them.
+func OfEtcd(shared prometheus.Gatherer) prometheus.Gatherer {
+	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
+		all, err := shared.Gather()
+		var own []*dto.MetricFamily
+		for _, f := range all {
+			if name := f.GetName(); strings.HasPrefix(name, "etcd_") && !strings.HasPrefix(name, "etcd_debugging_") {
+				own = append(own, f)
+			}
+		}
+		return own, err
+	})
 }

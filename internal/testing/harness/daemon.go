@@ -20,6 +20,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"time"
+
+	"github.com/estorajed/estorajed/internal/testing/freeport"
 )
 
 // Host is the address that a daemon under test listens on, unless it is one of a cluster.
@@ -136,4 +138,21 @@ func Await(ctx context.Context, try func() error) error {
 		case <-time.After(min(max(time.Since(began)/awaitShare, awaitLeast), awaitMost)):
 		}
 	}
+}
+
+// Ports are the listeners of one daemon.
+type Ports struct {
+	API, Peer, EtcdClient, EtcdPeer int
+}
+
+// FreePorts finds four ports that are free on each of the hosts; without hosts, on Host.
+func FreePorts(hosts ...string) (Ports, error) {
+	if len(hosts) == 0 {
+		hosts = []string{Host}
+	}
+	found, err := freeport.Free(4, hosts...)
+	if err != nil {
+		return Ports{}, err
+	}
+	return Ports{found[0], found[1], found[2], found[3]}, nil
 }

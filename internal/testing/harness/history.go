@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net/http"
+	"os"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -255,3 +256,49 @@ func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happen
 	}
 	return true
 }
+
+const (
+	judgePatience   = 2 * time.Minute // a verdict takes seconds, or cannot be had at all
+	picturePatience = 20 * time.Second
+)
+
+// Judge returns an error if a history is not known to be linearizable. Then it leaves a picture in dir.
+func Judge(all []porcupine.Operation, dir string) error {
+	err := history.Judge(all, judgePatience)
+	if err == nil {
+		return nil
+	}
+	picture, ferr := os.CreateTemp(dir, "history-*.html")
+	if ferr == nil {
+		ferr = picture.Close()
+	}
+	if ferr == nil {
+		ferr = history.Draw(all, picturePatience, picture.Name())
+	}
+	if ferr != nil {
+		return fmt.Errorf("%w; no picture: %w", err, ferr)
+	}
+	return fmt.Errorf("%w; see %s", err, picture.Name())
+}
+
+// The kinds of operations that writers mix.
+const (
+	OpPutSmall = iota // up to SmallMax bytes
+	OpPutLarge        // too large to travel in the journal
+	OpDelete
+	OpIfMatch     // with the right version: must succeed
+	OpIfStale     // with an old version: must be refused
+	OpIfNoneMatch // '*': succeeds if the key does not exist
+	OpGet
+	OpNothing // no part of the mix: writes that changed nothing, as a condition did not hold or there was nothing to delete
+	OpCount
+)
+
+const (
+	SmallMax = 8 << 10
+	LargeMin = 64<<10 + 1
+	LargeMax = 256 << 10
+)
+
+// Mix is how many of a hundred operations are of each kind.
+var Mix = [OpCount]int{OpPutSmall: 45, OpPutLarge: 8, OpDelete: 15, OpIfMatch: 12, OpIfStale: 5, OpIfNoneMatch: 5, OpGet: 10}

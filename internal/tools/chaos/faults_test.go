@@ -1,7 +1,13 @@
 package main
 
 import (
+	"bytes"
+	"errors"
 	"fmt"
+	"io/fs"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 )
@@ -28,6 +34,28 @@ func TestCuts(t *testing.T) {
 		slices.Sort(got)
 		if fmt.Sprint(got) != tc.want {
 			t.Errorf("%s of %v: %v, want %s", tc.kind, tc.nodes, got, tc.want)
+		}
+	}
+}
+
+func TestDamageFileChangesEveryFile(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 0))
+	path := filepath.Join(t.TempDir(), "file")
+	whole := bytes.Repeat([]byte("content "), 20)
+	for range 100 {
+		if err := os.WriteFile(path, whole, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		what, err := damageFile(path, rng)
+		if err != nil {
+			t.Fatal(err)
+		}
+		left, err := os.ReadFile(path)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			t.Fatal(err)
+		}
+		if bytes.Equal(left, whole) {
+			t.Errorf("%s: the file is as it was", what)
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package main
 
-import "testing"
+import (
+	"testing"
+)
 
 func TestComplete(t *testing.T) {
 	const head = "HTTP/1.1 200 OK\r\nContent-Type: text/plain\r\nContent-Length: 3\r\n\r\n"
@@ -46,5 +48,69 @@ func TestCompleteAllocatesNothing(t *testing.T) {
 	in := []byte("HTTP/1.1 201 Created\r\nEtag: \"1-1\"\r\nContent-Length: 0\r\n\r\n")
 	if n := testing.AllocsPerRun(100, func() { _, _ = complete(in, "POST", 0) }); n > 0 {
 		t.Errorf("%v allocations", n)
+	}
+}
+
+func TestCPUTime(t *testing.T) {
+	const rest = " S 1 2 3 4 5 6 7 8 9 10 250 125 13 14\n"
+	for _, tc := range []struct {
+		name, stat string
+		want       float64
+		faulty     bool
+	}{
+		{"user and system", "17 (etcd)" + rest, 3750, false},
+		{"a name with all that splits", "17 (a) 1 2 (b)" + rest, 3750, false},
+		{"too short", "17 (etcd) S 1 2\n", 0, true},
+		{"nothing", "", 0, true},
+	} {
+		got, err := cpuTime([]byte(tc.stat))
+		if got != tc.want || (err != nil) != tc.faulty {
+			t.Errorf("%s: cpuTime = %v, %v; want %v, error: %v", tc.name, got, err, tc.want, tc.faulty)
+		}
+	}
+}
+
+func TestTotal(t *testing.T) {
+	const text = `# HELP bytes_total Bytes.
+# TYPE bytes_total counter
+bytes_total{direction="sent",to="2"} 100
+bytes_total{direction="sent",to="3"} 1.5e+02
+bytes_total{direction="received",to="2"} 7
+bytes_total_ever 9
+mallocs 12
+`
+	for _, tc := range []struct {
+		name, label string
+		want        float64
+		found       bool
+	}{
+		{"mallocs", "", 12, true},
+		{"bytes_total", `direction="sent"`, 250, true},
+		{"bytes_total", "", 257, true},
+		{"bytes_total", `direction="lost"`, 0, false},
+		{"bytes", "", 0, false},
+	} {
+		if got, found, err := total(text, tc.name, tc.label); got != tc.want || found != tc.found || err != nil {
+			t.Errorf("total(%s{%s}) = %v, %v, %v; want %v, %v", tc.name, tc.label, got, found, err, tc.want, tc.found)
+		}
+	}
+	if _, _, err := total("mallocs many\n", "mallocs", ""); err == nil {
+		t.Error("a value that is no number is no error")
+	}
+}
+
+func TestTotalCalls(t *testing.T) {
+	const table = `% time     seconds  usecs/call     calls    errors syscall
+------ ----------- ----------- --------- --------- ----------------
+ 99.08    1.203942         601      2003         1 fdatasync
+  0.92    0.011150         796        14           fsync
+------ ----------- ----------- --------- --------- ----------------
+100.00    1.215092         602      2017         1 total
+`
+	if n, err := totalCalls(table); n != 2017 || err != nil {
+		t.Errorf("totalCalls = %v, %v; want 2017", n, err)
+	}
+	if _, err := totalCalls("strace: nothing\n"); err == nil {
+		t.Error("a table without a total is no error")
 	}
 }
