@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Positions of the label route: the names that the API gives to what it routes to.
+// Positions of the label route: the API's names for its routes.
 const (
 	RouteKey = iota
 	RouteMetrics
@@ -90,7 +90,7 @@ const (
 	StoreClear
 )
 
-// Positions of the label result where there are only two.
+// Positions of the label result for metrics that know only success and failure.
 const (
 	Done = iota
 	Failed

@@ -2,8 +2,8 @@
 //
 // It connects package telemetry with the other packages in three ways. It wraps parts, such as the store, in decorators
 // with the same interface. It provides the functions in a package's Events. It reads a part's Status during a scrape.
-// It changes no result and no error. It looks up each metric it needs once, at the start. What belongs to a trace that
-// is not kept is neither built nor allocated.
+// It changes no result and no error. It looks up each metric it needs once, at the start. It builds nothing for traces
+// that are not kept.
 //
 // The metrics are the table of Catalogue. Its rows are in rows.go and rows_*.go, its labels in labels.go.
 //

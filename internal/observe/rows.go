@@ -85,7 +85,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_turn_wait_seconds", Unit: "seconds", Buckets: telemetry.Durations(), Into: &f.TurnWait,
-			Help: "Time that writes waited for others of this node upon the same key.",
+			Help: "Time that writes waited for earlier writes of the same key at this node.",
 			Use:  "High: few keys take most of the writes.",
 		},
 		{
@@ -105,17 +105,17 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Into: &f.Promises,
-			Help: "Always 0. Nodes of the first release count forwarded writes that came with a promise.",
+			Help: "Always 0; only nodes of the first release count forwarded writes that came with a promise.",
 			Use:  "Kept so that existing queries go on working.",
 		},
 		{
 			Name: "coordinator_takeovers_total", Unit: "turns", Labels: []telemetry.Label{Takeovers}, Into: &f.Takeovers,
-			Help: "Times that an operation's coordinator did not bring it to its end and another one went on with it.",
+			Help: "Times that another coordinator took over an unfinished operation.",
 			Use:  "late, lost: a node is stuck or died amid its work; unreachable: it is down and this node does not know yet.",
 		},
 		{
 			Name: "coordinator_hedges_total", Unit: "messages", Into: &f.Hedges,
-			Help: "Messages to replicas beyond the nearest majority, as that was late, lacked an answer, or did not agree.",
+			Help: "Messages to replicas beyond the nearest majority, sent because that majority was late, incomplete or in disagreement.",
 			Use:  "Steady without failures: some replica is slow.",
 		},
 		{
@@ -150,7 +150,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_settles_total", Unit: "rounds", Into: &f.RegisterSettles,
-			Help: "Rounds that proposed anew a state that was found unsettled.",
+			Help: "Rounds that proposed an unsettled state again.",
 			Use:  "Steady settling under no failures: readers meet writers on the same keys.",
 		},
 		{
@@ -160,8 +160,8 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_overwrites_total", Unit: "writes", Into: &f.RegisterOverwrites,
-			Help: "Writes that took the place of what nobody could read any more, as too many copies of the key were damaged.",
-			Use:  "What was there is lost, but for files in quarantine/ and older copies; look at the disks.",
+			Help: "Writes that replaced an unreadable value, because too many copies of the key were damaged.",
+			Use:  "The old value is lost, except for files in quarantine/ and older copies; look at the disks.",
 		},
 	}
 }
@@ -170,7 +170,7 @@ func (f *families) replica() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "replica_wait_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Buckets: telemetry.Durations(), Into: &f.ReplicaWait,
-			Help: "Time that messages waited for others of their key, which read the disk or were being made durable.",
+			Help: "Time that messages waited while another message for the same key used the disk.",
 			Use:  "High: the same keys are asked for by many at once.",
 		},
 		{
@@ -180,7 +180,7 @@ func (f *families) replica() []telemetry.Metric {
 		},
 		{
 			Name: "replica_promises", Unit: "keys", Into: &f.ReplicaPromises,
-			Help: "Keys of which more is remembered than the disk tells.",
+			Help: "Keys with state held only in memory.",
 			Use:  "Memory; it shrinks as the floor rises.",
 		},
 		{
@@ -195,12 +195,12 @@ func (f *families) replica() []telemetry.Metric {
 		},
 		{
 			Name: "replica_fetches_total", Unit: "values", Labels: []telemetry.Label{DoneFailed}, Into: &f.ReplicaFetches,
-			Help: "Values whose bytes were taken from another replica because the copy here was of another version, or could not be.",
+			Help: "Attempts to fetch a value from another replica, because the copy here had another version.",
 			Use:  "Follows outages and settles; error: the replicas that have the value cannot give it.",
 		},
 		{
 			Name: "replica_ceiling_raises_total", Unit: "raises", Labels: []telemetry.Label{DoneFailed}, Into: &f.CeilingRaises,
-			Help: "Times that the promise ceiling was raised, or could not be.",
+			Help: "Attempts to raise the promise ceiling.",
 			Use:  "About one every few seconds while there are writes.",
 		},
 		{
@@ -220,7 +220,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_voters", Unit: "nodes", Into: &f.ClusterVoters,
-			Help: "Nodes with an etcd inside that votes.",
+			Help: "Nodes that are voting members of etcd.",
 			Use:  "A majority of these must be well before members or the ring can change.",
 		},
 		{
@@ -240,17 +240,17 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_connected", Unit: "0 or 1", Essential: true, Into: &f.ClusterConnected,
-			Help: "1 while this node has read what all agree on and watches it for changes.",
-			Use:  "0: it goes by what it knew last; /_cluster_status and the log say why.",
+			Help: "1 while this node has read the cluster's state from etcd and watches it for changes.",
+			Use:  "0: the node uses its last known state; /_cluster_status and the log say why.",
 		},
 		{
 			Name: "cluster_watch_restarts_total", Unit: "restarts", Into: &f.ClusterWatchRestarts,
-			Help: "Times that the watch for changes broke and all was read anew.",
-			Use:  "A few with each restart of a voter; steadily rising: the way to the voters is bad.",
+			Help: "Times that the watch broke and the cluster's state was read again.",
+			Use:  "A few with each restart of a voter; steadily rising: the network to the voters is unreliable.",
 		},
 		{
 			Name: "cluster_etcd_failed", Unit: "0 or 1", Essential: true, Into: &f.ClusterEtcdFailed,
-			Help: "1 while this node's own etcd does not run, as it failed; the node goes on as a client of the other voters.",
+			Help: "1 while this node's own etcd is down after a failure; the node goes on as a client of the other voters.",
 			Use:  "/_ready and the log say why: mend that, and it runs again by itself if cluster_etcd_next_try_seconds counts down; else start the node again.",
 		},
 		{
@@ -260,7 +260,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_etcd_tries_total", Unit: "tries", Into: &f.ClusterEtcdTries,
-			Help: "Times that this node's own etcd was started again after it failed, or was to be.",
+			Help: "Attempts to restart this node's own etcd after a failure.",
 			Use:  "Rising for hours: nobody has mended the cause.",
 		},
 		{
@@ -270,7 +270,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_lease_remaining_seconds", Unit: "seconds", Into: &f.ClusterLease,
-			Help: "Time until this node's sign of life in etcd goes away unless it is renewed; 0 if there is none.",
+			Help: "Time until this node's liveness lease in etcd expires; 0 if there is none.",
 			Use:  "Below a few seconds: etcd does not answer in time.",
 		},
 		{
@@ -320,12 +320,12 @@ func (f *families) rebalance() []telemetry.Metric {
 		},
 		{
 			Name: "ring_oldest_move_seconds", Unit: "seconds", Essential: true, Into: &f.RingOldestMove,
-			Help: "How long the partition that has been moving for longest has been doing so; 0 if none moves.",
+			Help: "Age of the oldest unfinished move of a partition; 0 if none moves.",
 			Use:  "Minutes are normal for large partitions; longer with nothing repaired: 'estorajed status' says what it waits for.",
 		},
 		{
 			Name: "ring_moves_expected_seconds", Unit: "seconds", Into: &f.RingMovesEnd,
-			Help: "Time until no partition is misplaced, if it goes on as it has gone; 0 if that is unknown, or none is.",
+			Help: "Estimated time until all partitions are in place; 0 if they are, or if there is no estimate.",
 			Use:  "When a drained node can be stopped.",
 		},
 		{
@@ -354,7 +354,7 @@ func (f *families) node(build Build) []telemetry.Metric {
 		{
 			Name: "tls_expiry_timestamp_seconds", Unit: "seconds", Into: &f.TLSExpiry,
 			Help: "When the certificate that the node uses expires, in seconds since 1970; 0 without TLS.",
-			Use:  "Put a new one into the folder -certs before: the node takes it over by itself.",
+			Use:  "Put a new certificate into the folder -certs in time; the node loads it by itself.",
 		},
 		{
 			Name: "start_timestamp_seconds", Unit: "seconds", Into: &f.StartTime,

@@ -34,7 +34,7 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.Durations(), Into: &f.PeerDuration,
-			Help: "Time that a question to another node took, to its answer; of a read, until its bytes could flow.",
+			Help: "Time from a request to another node until its answer; for a read, until the first byte.",
 			Use:  "accept follows the other nodes' journals, look and prepare the network; carry and get are whole operations there.",
 		},
 		{
@@ -64,7 +64,7 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_overloads_total", Unit: "messages", Into: &f.PeerOverloads,
-			Help: "Messages that were turned away: too many waited for one peer, or too many of one peer's were worked on here.",
+			Help: "Messages that were refused because too many were pending to or from one peer.",
 			Use:  "A node is too slow for what is asked of it.",
 		},
 	}

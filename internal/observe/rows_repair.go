@@ -9,22 +9,22 @@ func (f *families) repair() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "repair_hints_stored_total", Unit: "keys", Into: &f.HintsStored,
-			Help: "Times that another replica did not take a write, and was noted to be taught it later.",
+			Help: "Hints that were stored because another replica missed a write.",
 			Use:  "Rises while a node is down or too slow.",
 		},
 		{
 			Name: "repair_hints_dropped_total", Unit: "keys", Into: &f.HintsDropped,
-			Help: "The same, where there was no room for the note: comparing digests finds the key instead.",
+			Help: "Hints that were dropped for lack of room; comparing digests finds these keys instead.",
 			Use:  "A node was down for long, or under many writes; it needs longer to catch up.",
 		},
 		{
 			Name: "repair_hints_pending_keys", Unit: "keys", Labels: peer, Essential: true, Into: &f.HintsPending,
-			Help: "Keys that the other node missed and is still to be taught.",
+			Help: "Keys whose writes the other node missed and has not received yet.",
 			Use:  "Does not shrink although the node is up: look at repair_keys_total with result error.",
 		},
 		{
 			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepaired, Into: &f.RepairKeys,
-			Help: "Keys that were looked at for repair, by why and by what came of it.",
+			Help: "Keys that repair examined, by cause and result.",
 			Use:  "taught and settled follow outages; damage and suspect follow a bad disk; blocked: see repair_blocked_keys; error in plenty: the log says why.",
 		},
 		{
@@ -39,7 +39,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_round_duration_seconds", Unit: "seconds", Buckets: doubling(0.01, 4, 10), Into: &f.RepairRoundDuration,
-			Help: "Time that such a comparison took, repairs included.",
+			Help: "Time that a comparison with another node took, repairs included.",
 			Use:  "Milliseconds where nothing differs.",
 		},
 		{
@@ -49,7 +49,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_listed_entries_total", Unit: "entries", Into: &f.RepairListed,
-			Help: "Entries that other nodes listed as digests differed.",
+			Help: "Entries that other nodes listed because digests differed.",
 			Use:  "0 as long as copies agree.",
 		},
 		{
@@ -69,12 +69,12 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_leaves_acquitted_total", Unit: "leaves", Labels: []telemetry.Label{DoneFailed}, Into: &f.LeavesCleared,
-			Help: "Parts of folders that had lost files and were mended, or could not be.",
+			Help: "Attempts to repair parts of folders that had lost files.",
 			Use:  "Any: files vanished from the data directory.",
 		},
 		{
 			Name: "repair_blocked_keys", Unit: "keys", Labels: []telemetry.Label{RepairObstacles}, Essential: true, Into: &f.RepairBlockedKeys,
-			Help: "Keys whose damaged copies here could not be mended at the latest try, as a copy that is needed for it is damaged, too, or as others gave no answer.",
+			Help: "Keys whose damaged copy cannot be repaired now, because other replicas are damaged too, or silent.",
 			Use:  "Not 0: most likely these keys answer 503. silent: start the nodes that the log names; damaged: write these keys anew, see the runbook.",
 		},
 		{

@@ -15,7 +15,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.Durations(), Into: &f.StoreDuration,
-			Help: "Time that a call of the store took; of a put, until it was on stable storage, of a read, until its bytes could flow.",
+			Help: "Time that a call of the store took; a put ends on stable storage, a read at its first byte.",
 			Use:  "put follows journal_sync_duration_seconds; read follows the page cache.",
 		},
 		{
@@ -40,7 +40,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_filed_total", Unit: "files", Labels: []telemetry.Label{DoneFailed}, Into: &f.StoreFiled,
-			Help: "Key files that were written behind their journal entries, or could not be.",
+			Help: "Attempts to write a journal entry back to its key file.",
 			Use:  "error: the log says which and why; the entry stays in the journal.",
 		},
 		{
@@ -90,7 +90,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_scrub_strays_total", Unit: "files", Into: &f.ScrubStrays,
-			Help: "Files in the folders of keys that are no key's, as the scrub met them.",
+			Help: "Files that the scrub found among the key files, and that belong to no key.",
 			Use:  "The log names them; they are left alone.",
 		},
 		{
@@ -220,7 +220,7 @@ func (f *families) cache() []telemetry.Metric {
 		},
 		{
 			Name: "cache_evictions_total", Unit: "entries", Into: &f.CacheEvictions,
-			Help: "Entries that gave way to others.",
+			Help: "Entries that were evicted from the cache.",
 			Use:  "Many per hit: the cache is too small to help.",
 		},
 		{

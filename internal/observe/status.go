@@ -146,8 +146,7 @@ func (o *Observer) ofStore(s *telemetry.Scrape, at store.Status) {
 	s.Flag(m.DiskFull, at.Full)
 }
 
-// scrubDue is when the current pass should be over, in seconds since 1970. After a completed pass it is when the next
-// one should be; before the first pass it is 0.
+// scrubDue is the deadline of the current or next scrub pass, in seconds since 1970. It is 0 before the first pass.
 func (o *Observer) scrubDue(at store.ScrubStatus) float64 {
 	if at.Started.IsZero() {
 		return 0

@@ -16,8 +16,8 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Spans are written as protobuf at once, without a Go message for each span and attribute, as the SDK's exporter has
-// them. That costs a fifth. To the SDK's client, these bytes are unknown fields, which it sends as they are.
+// Spans are encoded directly as protobuf. The SDK's exporter builds a Go message for each span and attribute, which costs
+// five times as much. The SDK's client takes our bytes as unknown fields, and sends them unchanged.
 
 // A request is what the SDK's client sends.
 type request = []*otlp.ResourceSpans

@@ -126,11 +126,11 @@ func (h Histogram) Observe(v float64, t Trace) {
 	}
 }
 
-// exemplarPause is how long an exemplar suppresses others with values that are not higher. An exemplar costs more than
+// exemplarPause is how long an exemplar suppresses later ones, unless their value is higher. An exemplar costs more than
 // observing ten values, and a scrape takes at most one for each bucket.
 const exemplarPause = time.Second
 
-// exemplify leaves v as an exemplar, unless there is a recent one. Two goroutines that meet may both leave one.
+// exemplify leaves v as an exemplar, unless there is a recent one. Concurrent calls may each leave one.
 func (s *series) exemplify(v float64, t Trace) {
 	now := time.Now()
 	if last := s.latest.Load(); last != nil && v <= last.Value && now.Sub(last.Timestamp) < exemplarPause {

@@ -18,7 +18,7 @@ type Metric struct {
 	Essential bool   // belongs on an overview
 
 	Buckets []float64           // upper bounds of a histogram's classic buckets
-	Fold    func(at []int)      // maps a combination that cannot happen to the one that stands for it; nil: all can
+	Fold    func(at []int)      // replaces an impossible combination of labels with a possible one; may be nil
 	Late    func(at []int) bool // histograms only: series that appear with their first event; nil: none
 	Into    any                 // where the handles go: *Counters, *Gauges, *Histograms, *ScrapedCounter or *ScrapedGauge
 }

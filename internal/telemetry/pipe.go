@@ -15,9 +15,8 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 )
 
-// A pipe sends ended spans to the collector, in batches. It keeps them as they are sent, not as Go values: thousands of
-// waiting spans would make each garbage collection cost more than all else about them. While no span is being added or
-// sent, ended = exported + failed + dropped + waiting.
+// A pipe sends ended spans to the collector, in batches. It queues the spans as bytes, which the garbage collector need
+// not scan. While no span is being added or sent, ended = exported + failed + dropped + waiting.
 type pipe struct {
 	client   otlptrace.Client
 	header   func(spans []byte) request
@@ -25,7 +24,7 @@ type pipe struct {
 
 	queue int           // spans that may wait
 	most  int           // spans in one batch
-	every time.Duration // so often, a batch is sent that is not full
+	every time.Duration // interval at which a partial batch is sent
 	limit time.Duration // for sending one batch
 
 	ended, exported, failed, dropped prometheus.Counter
@@ -137,7 +136,7 @@ func (p *pipe) run() {
 		case <-p.closing:
 			last = true
 		}
-		for b, ok := p.next(all); ok; b, ok = p.next(last) { // those that are not full wait for the next tick
+		for b, ok := p.next(all); ok; b, ok = p.next(last) { // partial batches wait for the next tick
 			p.send(b)
 		}
 	}

@@ -91,8 +91,7 @@ func (m *Metrics) register(row *Metric) *prometheus.Desc {
 	return nil
 }
 
-// OnScrape has read called at each scrape. read must report each scraped metric of one part once, and none that another
-// read reports.
+// OnScrape registers a function that each scrape calls. No series may be reported twice, not even by two functions.
 func (m *Metrics) OnScrape(read func(*Scrape)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -43,7 +43,7 @@ type Tracer struct {
 	limits sdktrace.SpanLimits // of each span, from OpenTelemetry's variables
 }
 
-// askedMax is how many traces are kept in a second because clients want it.
+// askedMax limits the traces per second that are kept at the request of clients.
 const askedMax = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The goroutine for it ends with Shutdown. An
@@ -92,7 +92,7 @@ func (t *Tracer) export(to otlptrace.Client, cfg TraceConfig, m *Metrics, logger
 	return nil
 }
 
-// limits reads the limits of a span from OpenTelemetry's variables. There, a negative number means that there is none.
+// limits reads the limits of a span from OpenTelemetry's variables. A negative number means no limit.
 func limits() sdktrace.SpanLimits {
 	l := sdktrace.NewSpanLimits()
 	for _, limit := range []*int{&l.AttributeValueLengthLimit, &l.AttributeCountLimit, &l.EventCountLimit, &l.LinkCountLimit, &l.AttributePerEventCountLimit} {
@@ -127,9 +127,8 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 }
 
 // Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is kept. The
-// arguments are the headers traceparent and tracestate as received, "" for none. Anybody can ask for each of his traces
-// to be kept, so beyond askedMax a second the node's own choice counts. Unless the trace is kept, Begin allocates only
-// the context.
+// arguments are the headers traceparent and tracestate as received, "" for none. Clients can ask for askedMax traces a
+// second; beyond that, the node samples as usual. Unless the trace is kept, Begin allocates only the context.
 func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) context.Context {
 	return t.begin(ctx, traceparent, tracestate, t.asked.Allow)
 }
