@@ -22,13 +22,13 @@ type resumingBody struct {
 	version register.Stamp
 	length  int64
 
-	body  io.ReadSeekCloser // of the latest replica that gave one; never nil
+	body  io.ReadSeekCloser // stream from the current replica; never nil
 	tried []ring.NodeID     // replicas that were asked so far, including the first one
 	at    int64             // offset of the next byte to return
 }
 
-// resuming wraps the body of rec, which node gave, so that other replicas can continue it. A short value of this node
-// needs no wrapper: it is in memory, and its checksum was verified. A nil body stays nil.
+// resuming wraps a body from node, so that other replicas can continue the stream. A short local value needs no
+// wrapper: it is in memory, and its checksum was verified. A nil body stays nil.
 func (c *Coordinator) resuming(ctx context.Context, k key.Key, set ring.Set, node ring.NodeID, rec *register.Record, body io.ReadSeekCloser) io.ReadSeekCloser {
 	if body == nil || node == c.node && rec.Value.Length <= register.InlineMax {
 		return body

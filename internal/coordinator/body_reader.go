@@ -17,7 +17,7 @@ type bodyReader struct {
 
 	at       int  // index of the chunk to read next
 	offset   int  // within that chunk
-	detached bool // the replica has finished, or is not waited for any more
+	detached bool // the replica has finished, or the spread no longer waits for it
 	done     bool // Stage has returned
 	value    register.Value
 	err      error
@@ -96,7 +96,7 @@ func (t *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	return 0, false, nil
 }
 
-// full tells whether the reader keeps the window from moving on.
+// full tells whether the reader lags by a whole window, so that no further chunk can be written.
 func (t *bodyReader) full() bool { return !t.detached && t.written-t.at >= windowChunks }
 
 // busy tells whether the replica is still staging.

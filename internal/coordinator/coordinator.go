@@ -9,7 +9,7 @@
 //  3. It sends the messages that the operation wants sent, delivers the answers, and reports when time is up.
 //
 // If this node is the key's only replica, an operation runs on its caller's goroutine from end to end. A read of such a
-// key needs no operation at all: what is durable in the only copy is chosen.
+// key needs no operation at all: a record is chosen as soon as the only copy is durable.
 //
 // To read on: Write (write.go) and Read (read.go) are the entry points. Both use a proposer (proposer.go), which runs
 // an operation round by round.
@@ -27,11 +27,11 @@
 //
 // # Takeover
 //
-// The entry node answers for the outcome of a write, not the coordinator (register.Delegation). It delegates the write
-// with a last ballot, and waits for a report. If none comes in time, or the connection is lost, the entry node moves
-// its clock past that ballot. Then it delegates the write to the next coordinator, most often itself. The new
-// coordinator first finds out what the earlier one may have done. So the death of a coordinator costs a pause, not an
-// unknown outcome. A late report of success still counts, whichever coordinator sends it.
+// The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node gives
+// the coordinator a ballot limit, the last ballot, and waits for a report. If none comes in time, or the connection is
+// lost, the entry node moves its clock past that ballot. Then it delegates the write to the next coordinator, most
+// often itself. The new coordinator first finds out what the earlier one may have done. So the death of a coordinator
+// costs a pause, not an unknown outcome. A late report of success still counts, whichever coordinator sends it.
 //
 // # The nearest majority
 //
@@ -65,15 +65,15 @@ const (
 	OperationsMax = 16 << 10        // default limit of concurrent operations
 	Patience      = 5 * time.Second // default time limit of an operation, once its body is staged
 	roundLimit    = 1 * time.Second // time limit of one phase; then a new round begins
-	retryAfter    = 2 * time.Second // pause that clients are told if a quorum is missing
+	retryAfter    = 2 * time.Second // retry delay suggested to clients when there is no quorum
 	fetchesMax    = 4               // attempts at a read whose value is replaced before its bytes are fetched
 
 	contention      = 50 * time.Millisecond // a key counts as contended for this long after a write
-	turnPatience    = 2 * time.Second       // wait for a remote coordinator's report, before another one takes over
-	coordinatorsMax = 4                     // coordinators of one write, one after the other
+	turnPatience    = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
+	coordinatorsMax = 4                     // most coordinators that may try one write
 	// A remote coordinator reserves this time for the write itself. Only the rest may go into waiting for the key's turn.
 	roundTime   = 250 * time.Millisecond
-	askPatience = 2 * time.Second // wait for another node to begin its answer to a read, before the next is asked
+	askPatience = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
 	slowFor = 1 * time.Second // after a replica was late, it is asked last for this long
 )
@@ -82,20 +82,20 @@ const (
 type Config struct {
 	Node  ring.NodeID                   // this node
 	Local Local                         // this node's replica
-	Peer  func(node ring.NodeID) Peer   // another node; nil: unknown. Required once a set names other nodes
-	Clock Clock                         // this node's
+	Peer  func(node ring.NodeID) Peer   // returns another node, or nil if unknown; required if a set names other nodes
+	Clock Clock                         // this node's hybrid clock
 	Table func() *ring.Table            // the newest ring table that this node knows
 	Hash  func(k key.Key) uint64        // uses the cluster's seed
-	Name  func(node ring.NodeID) string // name for messages to people; nil: the number
+	Name  func(node ring.NodeID) string // names a node in error messages; defaults to the node's number
 	// Behind is called when a replica knows a newer epoch of the ring. It must be quick, and may be nil.
 	Behind func(epoch uint64)
-	// Outdated tells whether Table is outdated and cannot be replaced. Then other nodes coordinate the requests, as long as
-	// any is up. It must be quick; nil: never.
+	// Outdated tells whether Table is outdated and cannot be replaced. Then other nodes coordinate the requests, as long
+	// as any is up. Outdated must be quick, and may be nil.
 	Outdated func() bool
 	// Missed is called when a replica gave no answer to an accept, so that it may lack the write. It must be
 	// quick, and may be nil.
 	Missed     func(node ring.NodeID, k key.Key)
-	Jitter     func(most time.Duration) time.Duration // a random part of a pause; nil: uniform
+	Jitter     func(most time.Duration) time.Duration // picks a random pause up to most; defaults to a uniform choice
 	Operations int                                    // limit of concurrent operations; 0: OperationsMax
 	Patience   time.Duration                          // time limit of an operation; 0: Patience
 	Events     Events
@@ -190,8 +190,8 @@ func (c *Coordinator) overload(ctx context.Context, where string) error {
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. turn is the longest
-// wait for the key's turn. An order without an operation stamp is a write that no other node will take over: its stamp
-// is drawn once the write has its turn.
+// wait for the key's turn. If no other node can take the write over, the order has no operation stamp yet. The stamp is
+// then drawn once the write has its turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, turn time.Duration, until time.Time) register.Report {
 	if err := c.take(ctx, k, turn); err != nil {
 		return register.Report{Err: err}
@@ -281,5 +281,5 @@ func (c *Coordinator) Status() Status {
 	return Status{Operations: int(c.running.Load()), Limit: int(c.limit), Turns: keys, Waiting: waiting}
 }
 
-// Wait returns when no message of a finished operation is under way any more. Each message takes Patience at most.
+// Wait waits for messages that are still in flight after their operation has ended. Each takes Patience at most.
 func (c *Coordinator) Wait() { c.stragglers.Wait() }

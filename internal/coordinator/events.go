@@ -18,8 +18,7 @@ type Events struct {
 	Waited func(ctx context.Context, took time.Duration)
 	// Forwarded: another node coordinates the operation. reason is ReasonNoCopy or ReasonPreferred.
 	Forwarded func(ctx context.Context, to ring.NodeID, reason string)
-	// TakenOver: one coordinator did not finish the operation, for that cause, so another node continues it.
-	// That may be this node.
+	// TakenOver: a coordinator did not finish the operation, so the next node takes over. The next node may be this one.
 	TakenOver func(ctx context.Context, from, to ring.NodeID, cause error)
 	// Hedged: a replica outside the nearest majority is asked, too, because that majority is late or does not agree.
 	Hedged func(ctx context.Context, to ring.NodeID)
@@ -43,7 +42,7 @@ type Events struct {
 	Unknown func(ctx context.Context, cause error)
 }
 
-// Where Overloaded happens.
+// The limits that Overloaded can report.
 const (
 	OverloadOperations = "operations" // too many operations are under way
 	OverloadTurn       = "turn"       // too many writes wait for the key, or this write waited too long
@@ -57,8 +56,8 @@ const (
 
 // Status is the load of a coordinator at one moment.
 type Status struct {
-	Operations int // under way; waiting and staging count, merely sending a value to its reader does not
-	Limit      int // of Operations
+	Operations int // operations in progress, including those that wait or stage; streaming a read's value is not counted
+	Limit      int // upper limit for Operations
 	Turns      int // keys that are being written
 	Waiting    int // writes that wait for their key's turn
 }

@@ -18,20 +18,20 @@ type fan struct {
 	asking    context.Context    // context of the questions; ends with the operation
 	over      context.CancelFunc // ends asking
 	expire    *time.Timer        // fires at the operation's deadline
-	timer     *time.Timer        // of the phase: first until the hedge, then until the round is given up
-	agreed    bool               // the phase's answers so far are what an undisturbed round expects
+	timer     *time.Timer        // times the phase: fires first for the hedge, then for the round's timeout
+	agreed    bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	held      []register.Message // messages of the phase that are sent only if needed
 	exchanges []exchange         // the latest message to each replica, and what came of it
 	own       opened             // this node's copy, from the latest look
 
-	fewExchanges [membersMax / 2]exchange // memory of exchanges, to save an allocation
+	fewExchanges [membersMax / 2]exchange // backing array for exchanges, to save an allocation
 }
 
 // A reply is the answer to one message, or the error if there is none.
 type reply struct {
 	message register.Message
 	answer  register.Answer
-	body    io.ReadSeekCloser // of this node's copy, if a look opened it
+	body    io.ReadSeekCloser // the local copy's value, if a look opened it
 	err     error
 }
 
@@ -42,7 +42,7 @@ type exchange struct {
 	waiting bool           // the answer is still to come
 	asked   time.Time      // when the message was sent
 	late    bool           // no answer came in time
-	version register.Stamp // that the replica showed or accepted
+	version register.Stamp // the version that the replica showed or accepted
 	err     error
 }
 
@@ -82,7 +82,7 @@ func (r *proposer) close() {
 	}
 }
 
-// agrees tells whether the reply is what an undisturbed round expects. Replies to other rounds do not disturb this one.
+// agrees tells whether a sound copy showed its state or promised. Replies to other rounds always agree.
 func (d *reply) agrees(round uint32) bool {
 	return d.message.Round != round || d.err == nil && !d.answer.Damaged && (d.answer.Reply == register.Shown || d.answer.Reply == register.Promised)
 }
@@ -106,7 +106,7 @@ func (f *fan) setTimer(d time.Duration) {
 	}
 }
 
-// track replaces what was known of a replica.
+// track records h as the latest exchange with its replica.
 func (r *proposer) track(h exchange) {
 	for i := range r.fan.exchanges {
 		if r.fan.exchanges[i].node == h.node {
@@ -149,7 +149,7 @@ func (r *proposer) replies() <-chan reply {
 	return r.fan.replies
 }
 
-// expired fires at the operation's deadline. An operation that has asked only this node has none.
+// expired fires at the operation's deadline. An operation that has asked only this node has no deadline.
 func (r *proposer) expired() <-chan time.Time {
 	if r.fan == nil {
 		return nil

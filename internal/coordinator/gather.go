@@ -83,8 +83,8 @@ func (r *proposer) late(ctx context.Context, round uint32, before time.Time) {
 }
 
 // dispatch sends the messages of a phase, or holds them back. Messages to replicas that are known to be down fail at
-// once. If this node's own replica will answer promptly, dispatch leaves its message (own) to the caller, who asks
-// while the other messages are under way.
+// once. If this node's own replica will answer promptly, dispatch returns that message unsent (own). The caller then
+// asks the local replica while the other messages are in flight.
 func (r *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (own register.Message, prompt bool) {
 	var order, down [membersMax]uint8
 	n, downs := r.rank(out, now, &order, &down)
@@ -131,8 +131,8 @@ func (r *proposer) fail(ctx context.Context, out []register.Message, down []uint
 	}
 }
 
-// rank sorts the messages by how to ask their replicas: this node first, then those that were not slow lately, then the
-// others. order gets their indexes in out. down gets the indexes of messages whose replicas are down.
+// rank sorts the messages into sending order: this node first, then those that were not slow lately, then the others.
+// order gets their indexes in out. down gets the indexes of messages whose replicas are down.
 func (r *proposer) rank(out []register.Message, now time.Time, order, down *[membersMax]uint8) (n, downs int) {
 	var tardy [membersMax]uint8
 	slow := 0
@@ -202,8 +202,7 @@ func (c *Coordinator) askFor(ctx context.Context, k key.Key, m register.Message,
 	}
 }
 
-// ask returns the answer to one message, and waits for it until asking ends. A body that it opens stays open after
-// that.
+// ask sends one message and waits for the answer until the context asking ends. An opened body outlives that context.
 func (c *Coordinator) ask(ctx, asking context.Context, k key.Key, m register.Message, opens bool) reply {
 	answered := reply{message: m, err: register.ErrUnreachable}
 	if opens {

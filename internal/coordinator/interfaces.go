@@ -11,8 +11,8 @@ import (
 
 // Replica holds copies of keys, in this process or on another node. It is safe for concurrent use.
 type Replica interface {
-	// Ask returns the replica's answer to one message about k. An error means that there is no answer. If it is a
-	// *register.NothingError, the record of an accept was not written there either, and never will be.
+	// Ask returns the replica's answer to one message about k. An error means that there is no answer. A
+	// *register.NothingError also guarantees that the replica has not stored the accept's record, and never will.
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	// Read returns the replica's own copy and, if the record is Present, its bytes. The caller closes body.
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
@@ -27,8 +27,7 @@ type Local interface {
 	Replica
 	// Open answers a Look. If the record in the answer is Present, Open also returns its bytes. The caller closes body.
 	Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error)
-	// Mend replaces this node's damaged copy of k with what round finds. It calls round only once it is sure that the
-	// copy is damaged.
+	// Mend replaces this node's damaged copy of k with the result of round. It calls round only if the copy is damaged.
 	Mend(ctx context.Context, k key.Key, round func(ctx context.Context) (register.Found, error)) error
 	// Prompt tells whether m will most likely be answered without a wait for the disk or for another request. opens
 	// says that Open will answer, not Ask.
@@ -46,7 +45,7 @@ type Peer interface {
 	// came: the write may have been begun.
 	Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error)
 	// Get has that node coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body, and
-	// does not cancel ctx before.
+	// must not cancel ctx until then.
 	Get(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
 	// Up tells whether the node was heard from in the last moments, so that it is worth asking.
 	Up() bool

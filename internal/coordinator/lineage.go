@@ -18,12 +18,12 @@ const lineageMax = 28 << 10
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {
 	mu sync.Mutex // guards the fields below
-	// Each map leads from a state to the state that it replaced. Versions are unique across keys. When young is full, it
-	// replaces old.
+	// Both maps hold the predecessor of each state. Versions are unique across keys. When young is full, it replaces old.
 	young, old map[register.Past]register.Past
 }
 
-// Note remembers the history of a chosen record, if its key is hot: half of that history is younger than Patience.
+// Note remembers the history of a chosen record, if its key is hot. A key is hot if half of its history is younger than
+// Patience.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

@@ -15,7 +15,8 @@ var (
 )
 
 // Mend replaces this node's damaged copy of k, by a round over a majority of the other replicas. A sound copy stays as
-// it is. Errors: *register.QuorumError, register.ErrOverload, ctx's, the store's; or that there is no other copy.
+// it is. Mend fails if there is no other copy. Other errors: *register.QuorumError, register.ErrOverload, context and
+// store errors.
 func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 	switch _, set := c.place(k); {
 	case !set.Holds(c.node):

@@ -19,12 +19,12 @@ type proposer struct {
 	opens bool      // for a read: the look at this node's copy opens the value as well
 	all   bool      // ask all replicas at once: any single one may hold the newest state
 
-	set ring.Set // of the round under way
+	set ring.Set // replica set of the current round
 	fan *fan     // made when other nodes are first asked
 }
 
-// run steps the operation until it is decided. An error means that nothing has happened: ctx ended, or no ballot
-// could be drawn. Everything else is for the operation to report.
+// run steps the operation until it is decided. An error means that nothing has happened: ctx ended, or no ballot could
+// be drawn. The operation itself reports all other failures.
 func (r *proposer) run(ctx context.Context) error {
 	for !r.op.Decided() {
 		if err := r.begin(ctx); err != nil {

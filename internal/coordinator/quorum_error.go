@@ -36,8 +36,8 @@ func (c *Coordinator) lacking(k key.Key, set ring.Set, cause error, exchanges []
 	return quorum
 }
 
-// explain fills in the partition without a quorum, and which replicas gave no answer. If a quorum was out of reach
-// anyway, some replicas were not asked or not waited for. These count as replicas that answered.
+// explain adds the partition and the silent replicas to a quorum error. If a quorum was out of reach anyway, some
+// replicas were not asked or not waited for. These count as replicas that answered.
 func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumError, exchanges []exchange) {
 	quorum.Partition, _ = c.place(k)
 	quorum.RetryAfter = retryAfter
@@ -63,7 +63,7 @@ func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumEr
 	}
 }
 
-// adviceAnew is added to the error if too many damaged copies are what keeps an operation from its quorum.
+// adviceAnew is added to the error if damaged copies prevent a quorum.
 const adviceAnew = "a PUT or POST without a condition, or a DELETE, makes the key good again"
 
 // silence explains to people why a replica gave no answer. It returns "" if the replica answered.

@@ -12,9 +12,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Read returns the key's state and, if it is Present, its bytes from the start. The caller closes body, and does not
-// cancel ctx before. If eventual is set, one replica's copy is enough, and it may be outdated. Errors:
-// *register.DamageError, register.ErrOverload, *register.QuorumError, ctx's.
+// Read returns the key's state and, if it is Present, its bytes from the start. The caller closes body, and must not
+// cancel ctx until then. If eventual is set, one replica's copy is enough, and it may be outdated. Errors:
+// *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.
 func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
 	if err := c.admit(ctx); err != nil {
 		return register.Record{}, nil, err
@@ -37,8 +37,8 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 	return c.forward(ctx, k, set)
 }
 
-// readOnlyCopy reads the only copy. mine is false if this node does not hold it, or if the ring has changed meanwhile: then
-// the copy may show a record that the new replicas never accept.
+// readOnlyCopy reads a key whose only replica is this node; otherwise mine is false. mine is also false if the ring
+// changed during the read, because the new replicas may never accept the record.
 func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, mine bool, err error) {
 	_, set := c.place(k)
 	if !c.mine(set) {
@@ -54,7 +54,7 @@ func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register
 	return register.Record{}, nil, false, nil
 }
 
-// forward has a replica coordinate the read. It tries the live replicas in preference order, and at last this node
+// forward has a replica coordinate the read. It tries the live replicas in preference order, and finally this node
 // itself.
 func (c *Coordinator) forward(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
 	asked, until := ring.NodeID(0), time.Now().Add(c.patience)

@@ -7,13 +7,13 @@ import (
 )
 
 const (
-	recentEnough = 100 // operations that are needed to tell their p99
-	recentParts  = 8   // buckets between a duration and its double, so that a result is at most an eighth too low
+	recentEnough = 100 // fewest operations from which a p99 is computed
+	recentParts  = 8   // buckets per doubling of the duration; a result is at most an eighth too low
 )
 
-// recent counts how long operations took since p99 was last called.
+// recent is a histogram of operation latencies since the last call of p99.
 type recent struct {
-	counts [24 * recentParts]atomic.Int32 // the last one holds all that took longer than 8 seconds
+	counts [24 * recentParts]atomic.Int32 // the last bucket also counts all longer durations
 }
 
 func (r *recent) note(began time.Time) { r.counts[recentBucket(time.Since(began))].Add(1) }
@@ -29,7 +29,7 @@ func recentLeast(bucket int) time.Duration {
 	return time.Duration(recentParts+bucket%recentParts) << (bucket / recentParts) * time.Microsecond
 }
 
-// p99 returns the time that 99 of 100 operations did not exceed, or 0 if there were too few to tell. Then it begins anew.
+// p99 returns the 99th percentile and resets the histogram. It returns 0 if there are too few samples.
 func (r *recent) p99() (p99 time.Duration) {
 	var counts [len(r.counts)]int
 	all, slower := 0, 0
@@ -47,7 +47,6 @@ func (r *recent) p99() (p99 time.Duration) {
 	return p99
 }
 
-// P99 returns the times that 99 of 100 reads and writes did not exceed since the last call. 0 stands for too few to
-// tell. Only what this node coordinated or handed on counts, without the time in which a client sends or receives a
-// value.
+// P99 returns the p99 latency of reads and of writes since the last call, or 0 if there are too few samples. It covers
+// operations that this node coordinated or forwarded. Transferring a value from or to the client is not counted.
 func (c *Coordinator) P99() (reads, writes time.Duration) { return c.reads.p99(), c.writes.p99() }

@@ -52,19 +52,19 @@ func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) 
 	}
 	report := c.coordinate(ctx, k, o, max(min(c.patience, left-roundTime), 0), until)
 	if errors.Is(report.Err, register.ErrOverload) && left < given/2 {
-		report.Err = c.expired(k) // the write got less time to wait for its turn than it was meant to have
+		report.Err = c.expired(k) // the order arrived late, which cut its wait for the turn short
 	}
 	return report
 }
 
-// expired wraps errExpired in a *register.QuorumError, by which a coordinator says that it sent nothing.
+// expired wraps errExpired in a *register.QuorumError, which tells the entry node that no accept was sent.
 func (c *Coordinator) expired(k key.Key) error {
 	partition, set := c.place(k)
 	n := len(slices.Collect(set.Members()))
 	return &register.QuorumError{Partition: partition, Answered: n, Replicas: n, RetryAfter: retryAfter, Cause: errExpired}
 }
 
-// Get coordinates a linearizable read that another node forwarded by Peer.Get. Errors: as of Read.
+// Get coordinates a linearizable read that another node forwarded by Peer.Get. It returns the same errors as Read.
 func (c *Coordinator) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	if err := c.admit(ctx); err != nil {
 		return register.Record{}, nil, err
@@ -79,7 +79,7 @@ func (c *Coordinator) Get(ctx context.Context, k key.Key) (register.Record, io.R
 }
 
 // Settle makes the newest state of k chosen at all replicas that can be reached. Afterwards they hold the same state,
-// unless another write comes meanwhile. Errors: *register.QuorumError, ctx's.
+// unless another write comes meanwhile. Errors: *register.QuorumError, context errors.
 func (c *Coordinator) Settle(ctx context.Context, k key.Key) error {
 	r := proposer{Coordinator: c, k: k, op: register.NewSettle(), until: time.Now().Add(c.patience), all: true}
 	defer r.close()

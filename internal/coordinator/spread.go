@@ -25,7 +25,8 @@ const (
 )
 
 // A spread stages one body at several replicas at once. The body is read chunk by chunk into a window, from which each
-// replica reads at its own pace. The window moves on when the slowest replica that still counts has read a chunk.
+// replica reads at its own pace. The window moves on when the slowest replica that has not been dropped has read a
+// chunk.
 type spread struct {
 	id     register.Stamp
 	window [windowChunks]*[chunk]byte // each chunk is allocated when it is first needed
@@ -33,8 +34,8 @@ type spread struct {
 
 	mu      sync.Mutex // guards the fields below, the chunks written so far, and the fields of readers
 	lengths [windowChunks]int
-	written int           // chunks
-	end     error         // io.EOF: the body is complete; else why no more of it comes
+	written int           // number of chunks written
+	end     error         // io.EOF once the body is complete, or the error that cut it short
 	over    bool          // the write has failed, so nobody will use what is staged
 	readers []*bodyReader // one for each replica
 	votes   ring.Votes
@@ -285,7 +286,7 @@ func (s *spread) exchanges() (list []exchange) {
 	return list
 }
 
-// cause returns the most telling error of a replica: that its disk is full, else any but register.ErrUnreachable.
+// cause returns the most informative replica error. It ranks a full disk first and register.ErrUnreachable last.
 func (s *spread) cause() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,12 +14,11 @@ import (
 )
 
 // stageUse is the longest time from the end of a body to the last use of its staged value. First a majority finishes
-// staging (stallMax and lastGrace). Then there is one Patience each for the delegation to begin its turns, for the last
-// turn, and for an accept on its way.
+// staging (stallMax and lastGrace). Three steps of up to Patience follow: starting the delegation's turns, running the
+// last turn, and delivering an accept.
 const stageUse = stallMax + lastGrace + 3*Patience
 
-// Replicas must keep a staged value for twice that time, to allow for delays of the machines. If they do not, this line
-// does not compile.
+// Compile-time check: replicas keep a staged value for at least twice stageUse, to allow for slow machines.
 const _ = uint64(register.StageLife - 2*stageUse)
 
 // stage reads the body before the write takes the key's turn, so that a slow upload delays no other write. A value

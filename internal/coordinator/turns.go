@@ -21,8 +21,8 @@ type turns struct {
 	waiting int
 }
 
-// take waits for k's turn, but no longer than patience. If the error is nil, the caller has the turn and returns it by
-// leave. Errors: register.ErrOverload; ctx's.
+// take waits for k's turn, but no longer than patience. If the error is nil, the caller has the turn and must call
+// leave. Errors: register.ErrOverload; context errors.
 func (t *turns) take(ctx context.Context, k key.Key, patience time.Duration) (waited bool, err error) {
 	mine, err := t.queue(k)
 	if mine == nil {

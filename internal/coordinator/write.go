@@ -71,12 +71,12 @@ type delegation struct {
 	turnsOf       []ring.NodeID // nodes that had a turn, in order; the optimistic round does not count
 	quorumsMissed int           // turns that ended because a quorum was missing
 	latest        error         // why the latest turn ended without a result
-	cause         error         // why the write was not made: the most telling reason so far
+	cause         error         // the most informative reason so far why the write was not applied
 	unknown       error         // why the outcome is unknown
 
 	// Set once another node works on the write.
 	reports  chan handed     // at most one for each turn
-	carrying context.Context // of the coordinators' work; ends with the delegation
+	carrying context.Context // context for the coordinators; ends with the delegation
 	over     context.CancelFunc
 }
 
@@ -146,7 +146,7 @@ func (p *delegation) tryHere(ctx context.Context) {
 }
 
 // next chooses the node that has the next turn. The first turn goes to the first live replica in preference order.
-// Later turns go to this node if it holds a copy, because it needs no report from elsewhere. Then come the other live
+// Later turns go to this node if it holds a copy, because a local report cannot be lost. Then come the other live
 // replicas. If this node has no copy, it comes last.
 func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
 	if len(p.turnsOf) >= coordinatorsMax || p.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(p.until) {
@@ -275,7 +275,7 @@ func (p *delegation) handle(h handed) {
 		return
 	}
 	quorum, is := errors.AsType[*register.QuorumError](p.latest)
-	lacking := is && quorum.Answered < quorum.Replicas // replicas were missing, not time
+	lacking := is && quorum.Answered < quorum.Replicas // the turn failed for lack of replicas, not for lack of time
 	if lacking {
 		p.quorumsMissed++
 	}
@@ -292,7 +292,7 @@ func (p *delegation) overdue(cause error) {
 	p.unknown, p.latest = cause, cause
 }
 
-// giveUp ends the delegation and reports the most telling cause.
+// giveUp ends the delegation and reports the most informative cause.
 func (p *delegation) giveUp(ctx context.Context) {
 	for len(p.reports) > 0 {
 		p.handle(<-p.reports)

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// do has the peer carry out one operation. Errors: *DownError, register.ErrOverload, ctx's, and what the peer answered.
-// If sent is false, nothing was begun there.
+// do has the peer carry out one operation. Errors: *DownError, register.ErrOverload, context errors, and the peer's own
+// errors. If sent is false, nothing was begun there.
 func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, false, err
@@ -28,9 +28,9 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 	return answer, true, decodeFault(answer.GetFault())
 }
 
-// Ask returns the peer's answer to one message about k. An error means that there is none: *DownError;
-// register.ErrOverload; ctx's; the error of the peer's replica. For an accept, a *register.NothingError wraps the error
-// if the record was certainly not written there, and never will be.
+// Ask returns the peer's answer to one message about k. An error means that there is no answer. Errors: *DownError;
+// register.ErrOverload; context errors; the error of the peer's replica. For an accept, a *register.NothingError wraps
+// the error if the record was certainly not written there, and never will be.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
 	if err != nil {
@@ -123,8 +123,8 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 }
 
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
-	// The envelope may leave on a later session, to a later life of the peer. That life then refuses the write, because
-	// the order names the earlier one.
+	// The peer may restart before the envelope is sent. The order names the peer's current life, so a restarted peer
+	// refuses the write.
 	life := p.link.Load().start
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, life)})
 	if err == nil && answer.GetReport() == nil {

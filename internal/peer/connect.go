@@ -64,8 +64,7 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 	return s, err
 }
 
-// outdated reports that the other node knows of a later life, or of further progress, of this node, or that this node was
-// removed.
+// outdated calls Config.Outdated if the peer refused this node for being removed or for having a stale data directory.
 func (p *Peer) outdated(err error) {
 	report := p.peers.config.Outdated
 	switch code := status.Code(err); {
@@ -77,7 +76,7 @@ func (p *Peer) outdated(err error) {
 	}
 }
 
-// withHello adds the Hello that begins each stream to the given life of the other node.
+// withHello adds the handshake header to ctx. The header addresses the given life of the peer.
 func (s *session) withHello(ctx context.Context, life uint64) context.Context {
 	return metadata.NewOutgoingContext(ctx, encodeHello(s.peer.peers.handshake(s.peer.node, life)))
 }
@@ -97,7 +96,7 @@ func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 	return h, err
 }
 
-// run keeps a session up until ctx ends, or until the other node is no member any more.
+// run keeps a session up until ctx ends, or until the other node leaves the cluster.
 func (p *Peer) run(ctx context.Context) {
 	defer p.peers.ended(p)
 	pause, limit := retryFirst, attemptFirst
@@ -143,7 +142,7 @@ func (p *Peer) fail(err error) {
 	}
 }
 
-// plain removes from an error what gRPC has added to its text.
+// plain strips gRPC's additions from an error's text.
 func plain(err error) error {
 	st, is := status.FromError(err)
 	switch {

@@ -1,10 +1,10 @@
 // Package peer carries messages between nodes. It has a server, which answers the other nodes, and a client (Peer) for
 // each other node.
 //
-// Small operations share one stream per peer (Talk). Callers put envelopes into an outbox. One goroutine takes all that
-// wait and sends them as one batch. So under high load, many envelopes share the cost of a system call, a frame and a
-// wake-up. Under low load, an envelope does not wait for others. Answers are batched in the same way, in the order in
-// which they are ready.
+// Small operations share one stream per peer (Talk). Callers put envelopes into an outbox. One goroutine takes all
+// queued envelopes and sends them as one batch. So under high load, many envelopes share the cost of a system call, a
+// frame and a wake-up. Under low load, an envelope does not wait for others. Answers are batched in the same way, in
+// the order in which they are ready.
 //
 // Values that are too long for an envelope have a stream each (Stage, Fetch), on a separate connection and with flow
 // control. So neither end buffers more than a flow-control window of a value, and small messages do not queue behind
@@ -20,14 +20,14 @@
 // A life is one run of a node's process, and a session connects two lives. Each stream begins with a Hello, which names
 // both nodes, the cluster, the version of the wire protocol and the start numbers. A node refuses the stream if any of
 // these is wrong: another cluster, an unknown node, or a start number below one that was seen before. A node with such
-// a start number was most likely restored from an old disk image. So an envelope never reaches another life than the
-// one it was meant for. No envelope is sent twice.
+// a start number was most likely restored from an old disk image. The handshake ensures that an envelope reaches only
+// the life that it addresses. No envelope is sent twice.
 //
-// Each node remembers the furthest progress that it has seen of every other node (KnownProgress): the start number and
-// the name of its life, the log sequence number of its journal, and the epoch of its ring table. Every batch and every
-// answer to a heartbeat carries the log sequence number. If a node's data directory is behind the remembered progress,
-// the other nodes refuse the node and tell it why. A node that starts asks the others for what they remember of it
-// (Recall). Nodes answer that even before they take part themselves (Begin).
+// Each node remembers the furthest progress that it has seen of every other node (KnownProgress). Progress consists of
+// the life's start number and name, the journal's log sequence number, and the ring table's epoch. Every batch and
+// every answer to a heartbeat carries the log sequence number. If a node's data directory is behind the remembered
+// progress, the other nodes refuse the node and tell it why. A node that starts asks the others for what they remember
+// of it (Recall). A node answers Recall even before it serves other requests (Begin).
 //
 // The package knows nothing of quorums, and retries nothing but connections.
 //

@@ -40,8 +40,8 @@ const (
 	DownStopped = "stopped" // the peer said that it stops
 )
 
-// Events report what happens in this package. A nil func is not called. Other goroutines wait for those that call these
-// funcs, so the funcs must return quickly. No locks are held during the calls.
+// Events report what happens in this package. A nil func is not called. The funcs delay other work, so they must return
+// quickly. No locks are held during the calls.
 type Events struct {
 	// Message: a request or an answer was sent (out) or received.
 	Message func(kind Kind, out bool)
@@ -56,8 +56,8 @@ type Events struct {
 	Down func(node ring.NodeID, reason string, cause error)
 	// Failed: an attempt to open a session with the node failed.
 	Failed func(node ring.NodeID, cause error)
-	// Overloaded: an operation was refused, because too much waits for the node, or too many of the node's operations
-	// are in progress here.
+	// Overloaded: an operation was refused. Either a queue to the node is full, or the node has too many operations in
+	// progress here.
 	Overloaded func(node ring.NodeID)
 }
 

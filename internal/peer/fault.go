@@ -13,8 +13,8 @@ import (
 )
 
 // Errors keep their meaning across the wire: errors.Is and errors.As find the errors listed in this file at both ends.
-// Of all other errors, only the text is sent, because they may be true only at the node that returned them. An example
-// is register.ErrUnreachable: a node that the other node cannot reach may be reachable from here.
+// Other errors are sent as text only, because they may be true only at the node that returned them. An example is
+// register.ErrUnreachable: a node that the other node cannot reach may be reachable from here.
 
 // errOtherLife refuses an operation that was meant for another life of the server's node. It matches
 // register.ErrUnreachable at both ends.
@@ -36,7 +36,7 @@ var sentinels = [...]struct {
 	{wire.Fault_OTHER_LIFE, errOtherLife},
 }
 
-// encodeFault encodes an error; nil for nil.
+// encodeFault encodes an error. It returns nil if err is nil.
 func encodeFault(err error) *wire.Fault {
 	if err == nil {
 		return nil
@@ -55,8 +55,7 @@ func encodePart(err error, depth int, parts *int) *wire.Fault {
 	}
 	f := &wire.Fault{}
 	var causes []error
-	// This looks at err itself and not, as errors.As would, at what it wraps: each wrapped error gets a part of its
-	// own.
+	// Unlike errors.As, the type switch ignores wrapped errors. Each wrapped error is encoded as a separate part.
 	switch e := err.(type) {
 	case *register.NothingError:
 		f.Code, causes = wire.Fault_NOTHING, []error{e.Cause}
@@ -93,7 +92,7 @@ func encodePart(err error, depth int, parts *int) *wire.Fault {
 	return f
 }
 
-// telling tells whether the causes hold more than text. Their text is not needed, as the outermost text repeats it.
+// telling reports whether any cause has an error code. Text-only causes are redundant: the outermost text repeats them.
 func telling(causes []*wire.Fault) bool {
 	for _, c := range causes {
 		if c.GetCode() != wire.Fault_TEXT || len(c.GetCauses()) > 0 {
@@ -108,8 +107,7 @@ func shortened(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), faultText)], "?")
 }
 
-// decodeFault decodes what encodeFault made; nil for nil. It must cope with any input, as another node may send
-// anything.
+// decodeFault reverses encodeFault. It must cope with any input, as another node may send anything.
 func decodeFault(f *wire.Fault) error {
 	if f == nil {
 		return nil
@@ -172,7 +170,7 @@ func (e *distantError) Unwrap() []error { return e.causes }
 // process, the error also matches register.ErrUnreachable.
 type DownError struct {
 	Node   ring.NodeID
-	Since  time.Time // end of the last session; before the first one, when this node began to connect
+	Since  time.Time // when the last session ended, or when dialing began if there has been no session
 	Cause  error
 	Unsent bool
 }

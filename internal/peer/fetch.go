@@ -45,8 +45,8 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	return *rec, f, nil
 }
 
-// A fetched value is sent by a peer while it is read. The peer sends nothing before the first Read. After a Seek, it
-// sends from the new offset on.
+// A fetched streams a value from a peer on demand. The peer sends nothing before the first Read. After a Seek, it sends
+// from the new offset on.
 type fetched struct {
 	session *session
 	ctx     context.Context
@@ -55,8 +55,8 @@ type fetched struct {
 	stream  grpc.BidiStreamingClient[wire.Wanted, wire.Given]
 	length  int64
 	at      int64  // offset of the next byte that Read returns
-	flows   bool   // the peer was asked to send the bytes from at on
-	number  uint32 // of that request; pieces for earlier requests are dropped
+	flows   bool   // the peer was asked to stream from the current offset
+	number  uint32 // sequence number of the latest request; pieces for earlier requests are dropped
 	rest    []byte // unread part of the last piece
 	err     error  // why Read failed; it returns no more bytes
 	closed  bool
@@ -209,8 +209,8 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 	})
 }
 
-// A valueSender sends a value to another node. The reader there may pause for as long as that node allows, so there is
-// no timeout here. The stream ends when the other node closes the value. If that node hangs, the stream ends with its
+// A valueSender sends a value to another node. The receiving node limits how long its reader may pause, so the sender
+// has no timeout. The stream ends when the other node closes the value. If that node hangs, the stream ends with its
 // connection.
 type valueSender struct {
 	*server

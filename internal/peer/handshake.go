@@ -23,7 +23,7 @@ const (
 	ReasonNode      = "node"      // a node that is not known, or that claims this node's number
 	ReasonAddressee = "addressee" // meant for another node
 	ReasonLife      = "life"      // meant for another life of this node
-	ReasonStale     = "stale"     // from an earlier life, or an older copy of the directory, than seen before
+	ReasonStale     = "stale"     // the sender's life or data directory is older than one seen before
 )
 
 // reasonExpelled is reported as ReasonNode.

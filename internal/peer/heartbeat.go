@@ -18,8 +18,8 @@ type sentTimes [32]atomic.Int64
 
 // watch sends the heartbeats and measures the silence, until the session is over.
 //
-// It counts the silence in ticks of this goroutine. A late tick counts little more than a punctual one: while this
-// process is suspended, or has too little processor time, answers may arrive that nobody reads yet.
+// Silence is counted in ticks, and a late tick counts as 1.5 ticks at most. Otherwise a suspended or starved process
+// would mistake unread answers for silence.
 //
 // Under load, scheduling delays heartbeats, so watch allows more silence. A heartbeat waits to be scheduled several
 // times on its way, at both ends. So the limit grows with the scheduling delay that watch measures here, and with the

@@ -14,7 +14,7 @@ import (
 )
 
 // Repair compares the copies of two nodes with these requests. They return digests of a node's copies, and lists of
-// what the node holds. If the two nodes know different replicas of a partition, the answer has neither digests nor
+// what the node holds. If the two nodes disagree about a partition's replica set, the answer has neither digests nor
 // entries.
 
 // Digests gives digests of the peer's copies.

@@ -2,27 +2,27 @@ package peer
 
 import "time"
 
-// Version is that of the wire protocol. A node refuses nodes of other versions.
+// Version is the wire protocol's version. A node refuses nodes of other versions.
 const Version = 1
 
 // Heartbeats.
 const (
-	BeatEvery = 200 * time.Millisecond // between two heartbeats
-	DownAfter = 700 * time.Millisecond // of silence, while goroutines are scheduled without delay
-	watchTick = 50 * time.Millisecond  // between two measurements of the silence
+	BeatEvery = 200 * time.Millisecond // interval between heartbeats
+	DownAfter = 700 * time.Millisecond // silence after which a peer is down, if there is no scheduling delay
+	watchTick = 50 * time.Millisecond  // interval between checks for silence
 
-	downAtLast  = 3 * time.Second // of silence, however overloaded the nodes are
+	downAtLast  = 3 * time.Second // silence after which a peer is down, whatever the load
 	waitsOfBeat = 10              // how often a heartbeat and its answer wait to be scheduled, at both ends together
 )
 
 // Connections.
 const (
-	attemptFirst   = 300 * time.Millisecond // for a connection with its handshake, at the first attempt
+	attemptFirst   = 300 * time.Millisecond // timeout of the first connection attempt, including the handshake
 	attemptMost    = 1200 * time.Millisecond
-	retryFirst     = 25 * time.Millisecond // between the first two attempts
+	retryFirst     = 25 * time.Millisecond // pause after the first attempt
 	retryMost      = 200 * time.Millisecond
-	handshakeLimit = 5 * time.Second // for a new client to finish the HTTP/2 handshake
-	drainLimit     = 5 * time.Second // for the operations under way when the server stops
+	handshakeLimit = 5 * time.Second // timeout for a new client's HTTP/2 handshake
+	drainLimit     = 5 * time.Second // time that running operations get to finish when the server stops
 	answerLimit    = 5 * time.Second // keep-alive of the server; a vanished client machine is noticed within twice this time
 )
 
@@ -33,8 +33,8 @@ const (
 	pendingMax      = 8192     // operations that wait for their answer
 	handlersMax     = 4096     // operations of one peer that are in progress here
 	answersMax      = 2 * handlersMax
-	answersBytes    = 8 << 20 // bytes of answers that wait; beyond it, the peer must fetch even short values
-	batchEnvelopes  = 512     // in one batch
+	answersBytes    = 8 << 20 // bytes of queued answers; above this, the peer must fetch even short values
+	batchEnvelopes  = 512     // envelopes in one batch
 	batchBytes      = 512 << 10
 	envelopeMax     = 2 << 20         // bytes of one envelope: a ring table, or a value with its metadata
 	frameMax        = 4 << 20         // bytes of one message on the wire; larger ones are refused
@@ -43,8 +43,8 @@ const (
 	nameMax         = 256 // bytes of a foreign cluster's id that a refusal quotes
 	streamWindow    = 256 << 10
 	digestsMax      = 16 << 10  // values in one answer
-	entriesMax      = 8 << 10   // in one answer
-	leavesMax       = 4 << 10   // in one Listing
+	entriesMax      = 8 << 10   // entries in one answer
+	leavesMax       = 4 << 10   // leaves in one Listing
 	unsentBytes     = 128 << 10 // bytes that may wait in the kernel to be sent
 	connectionAhead = 4 << 20   // flow-control window of a whole connection
 )
@@ -53,12 +53,12 @@ const (
 const (
 	streamsMax = 512 // long values in transfer from or to one peer
 	pieceBytes = 64 << 10
-	stallLimit = 30 * time.Second // for a Stage or Fetch without any progress
+	stallLimit = 30 * time.Second // timeout for a Stage or Fetch that makes no progress
 )
 
 // Faults on the wire.
 const (
-	faultDepth = 8    // levels of errors that wrap each other; of deeper ones, only the text is sent
+	faultDepth = 8    // levels of wrapped errors; deeper errors are sent as text only
 	faultParts = 32   // errors in one fault
 	faultText  = 1024 // bytes
 )

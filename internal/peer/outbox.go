@@ -21,8 +21,8 @@ type item struct {
 	gone     bool      // withdrawn before it was taken
 }
 
-// An outbox holds the envelopes that wait for one stream. push never blocks. One goroutine takes the envelopes out: all
-// that wait, within the limits of a batch.
+// An outbox holds the envelopes that wait for one stream. push never blocks. One goroutine drains the outbox, taking as
+// many envelopes as fit in a batch.
 type outbox struct {
 	wake chan struct{} // capacity 1: something has changed for pump
 
@@ -100,7 +100,7 @@ func (o *outbox) announce() {
 	o.signal()
 }
 
-// seal makes the outbox ignore new items. pump returns once all that wait are sent.
+// seal makes the outbox ignore new items. pump returns once all queued items are sent.
 func (o *outbox) seal() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -156,9 +156,9 @@ func (o *outbox) take() (batch *wire.Batch, open bool) {
 	return batch, true
 }
 
-// pump sends the items that wait, batch after batch. It returns when the outbox is closed, or sealed and empty, when
-// over is closed, or when sending fails. Before it takes a batch, it yields the processor to other goroutines, as they
-// may add items. If no other goroutine can run, yielding costs nothing.
+// pump sends the items that wait, batch after batch. It returns when sending fails, the channel over is closed, or the
+// outbox is closed. It also returns once a sealed outbox is empty. Before it takes a batch, it yields the processor to
+// other goroutines, as they may add items. If no other goroutine can run, yielding costs nothing.
 func (o *outbox) pump(over <-chan struct{}, send func(*wire.Batch) error) error {
 	for {
 		select {

@@ -20,20 +20,20 @@ import (
 // A State is the current condition of a node. Every answer to a heartbeat carries it.
 type State struct {
 	Ready bool          // the node takes requests
-	Epoch uint64        // of its ring table
-	Clock register.Time // its hybrid clock
-	Name  string        // of the condition, for people
+	Epoch uint64        // epoch of the node's ring table
+	Clock register.Time // the node's hybrid time
+	Name  string        // human-readable name of the state
 }
 
-// Local carries out what other nodes ask of this one. It is safe for concurrent use.
+// Local serves requests from other nodes. It is safe for concurrent use.
 type Local interface {
 	// Ask, Read, Stage and Unstage act on this node's own replica.
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	Unstage(v register.Value)
-	// Prompt tells whether Ask can most likely answer m without waiting. If opens is set, that includes reading the
-	// value.
+	// Prompt tells whether Ask can most likely answer m without waiting. If opens is set, the value must be readable
+	// without waiting, too.
 	Prompt(k key.Key, m register.Message, opens bool) bool
 	// Execute coordinates a write that entered the cluster at another node. ctx ends when that node gives up, or when
 	// its connection breaks.
@@ -54,28 +54,30 @@ type Config struct {
 	Node    ring.NodeID // this node
 	Name    string
 	Version string          // software version of this node, told to the peers
-	Start   uint64          // number of this life of the node
-	Life    string          // random name of this life; "" only in tests that do not need it
-	Past    Progress        // of this node's data directory when this life began
-	Memory  []KnownProgress // what Peers.Memory returned in the previous life
-	Waits   bool            // the node takes no part until Begin is called
-	// Address returns where another member listens for its peers. It is called again for each connection to or from
-	// that member.
-	Address  func(node ring.NodeID) (hostPort string, known bool)
-	Dial     func(ctx context.Context, address string) (net.Conn, error) // nil: TCP
-	Left     func(node ring.NodeID) bool                                 // it was a member until a moment ago, and may still ask; may be nil
-	Expelled func(node ring.NodeID) bool                                 // it was a member, and never will be again; may be nil
-	Started  func(node ring.NodeID) uint64                               // highest known start number of a member; may be nil
-	Local    Local
-	LSN      func() uint64 // current log sequence number of the store; may be nil
-	// Heard receives the state that another node reports. If the node merges its clock, the clocks stay close. Otherwise a
-	// delegated write could expire on its way to a coordinator whose clock is ahead. May be nil.
+	Start   uint64          // start number of this life; a life is one run of the node's process
+	Life    string          // random name of this life; only tests may leave it empty
+	Past    Progress        // progress of this node's data directory at startup
+	Memory  []KnownProgress // result of Peers.Memory before the restart
+	Waits   bool            // if set, the server answers only Recall until Begin is called
+	// Address returns a member's peer address. It is called again for each connection to or from that member.
+	Address func(node ring.NodeID) (hostPort string, known bool)
+	Dial    func(ctx context.Context, address string) (net.Conn, error) // defaults to TCP
+	// Left tells whether node has just left the cluster and may still send requests. May be nil.
+	Left func(node ring.NodeID) bool
+	// Expelled tells whether node was removed from the cluster for good. May be nil.
+	Expelled func(node ring.NodeID) bool
+	// Started returns the highest known start number of a member. May be nil.
+	Started func(node ring.NodeID) uint64
+	Local   Local
+	LSN     func() uint64 // current log sequence number of the store; may be nil
+	// Heard receives the state that another node reports. It should merge the reported time into this node's clock.
+	// Otherwise a delegated write could expire on its way to a coordinator whose clock is ahead. May be nil.
 	Heard func(State)
-	// Outdated is called when another node knows that this node's data directory is not the newest, or is not needed any
-	// more (ErrExpelled). why is that node's reason. May be nil.
+	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
+	// (ErrExpelled). why is the peer's reason. May be nil.
 	Outdated func(by ring.NodeID, why error)
 	Events   Events
-	// Mistaken is called when a node of another cluster takes this one for a member of its own. May be nil.
+	// Mistaken is called when a node of another cluster addresses this node as a member of that cluster. May be nil.
 	Mistaken func(by string)
 	// Inject encodes the trace of ctx; it returns "" if nobody records that trace. Extract continues the trace at the
 	// other end. Both may be nil.
@@ -83,7 +85,7 @@ type Config struct {
 	Extract func(ctx context.Context, traceparent string) context.Context
 }
 
-// Peers are all other nodes, as this node sees them, and the server that answers them.
+// Peers holds a client for each other node, and the server that answers those nodes.
 type Peers struct {
 	config Config
 	stall  time.Duration // stallLimit; shorter in tests
@@ -102,7 +104,7 @@ type Peers struct {
 	closed         bool
 }
 
-// New makes the peers of a node. It opens no connections: the first call of To for a node does.
+// New makes the peers of a node. It opens no connections; To connects on first use.
 func New(c Config) *Peers {
 	p := &Peers{
 		config: c, stall: stallLimit, drain: drainLimit, draining: make(chan struct{}), begun: make(chan struct{}),
@@ -116,7 +118,7 @@ func New(c Config) *Peers {
 	return p
 }
 
-// Begin lets this node take part. Until then, its server answers nothing but Recall. Call Begin once, and only if
+// Begin starts serving all requests. Until then, the server answers only Recall. Call Begin once, and only if
 // Config.Waits was set.
 func (p *Peers) Begin() { close(p.begun) }
 
@@ -147,7 +149,7 @@ func (p *Peers) To(node ring.NodeID) *Peer {
 	return to
 }
 
-// ended records that nothing connects to a peer any more. A node that is no member any more is forgotten.
+// ended records that a peer's reconnect loop has stopped. It forgets a peer that has left the cluster.
 func (p *Peers) ended(of *Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -180,11 +182,11 @@ type Status struct {
 	Node    ring.NodeID
 	Up      bool          // there is a session
 	Ready   bool          // the peer says that it takes requests; false while it is down
-	State   string        // the condition that the peer reports, for people; "" while it is down
-	Epoch   uint64        // of its ring table, as last reported
-	Start   uint64        // of the life of the current or last session
-	Release string        // version of its software
-	RTT     time.Duration // of heartbeats, smoothed
+	State   string        // human-readable state that the peer reports; empty while the peer is down
+	Epoch   uint64        // ring epoch that the peer last reported
+	Start   uint64        // the peer's start number in the current or last session
+	Release string        // the peer's software version
+	RTT     time.Duration // smoothed round-trip time of heartbeats
 	Queue   int           // envelopes that wait to be sent
 	Pending int           // operations that wait for their answer
 	Streams int           // long values in transfer
@@ -192,7 +194,7 @@ type Status struct {
 	Cause   error         // why the peer is down
 }
 
-// Status describes all peers that To was called for, in the order of their numbers.
+// Status describes every peer that To has returned, sorted by node number.
 func (p *Peers) Status() []Status {
 	p.mu.Lock()
 	list := make([]Status, 0, len(p.peers))
@@ -225,9 +227,9 @@ type linkState struct {
 	session *session // nil: down
 	since   time.Time
 	cause   error  // why the peer is down
-	start   uint64 // of the life of the current or last session
+	start   uint64 // the peer's start number in the current or last session
 	release string
-	epoch   uint64 // of its ring table, as last reported; set only while the peer is down
+	epoch   uint64 // ring epoch that the peer last reported; set only while the peer is down
 }
 
 // A Peer is one other node. It is safe for concurrent use.
@@ -249,7 +251,7 @@ func (p *Peer) Ready() bool {
 	return s != nil && s.state().Ready
 }
 
-// KeepsLineage tells whether the peer is up and can trace a write further back than the history of a record.
+// KeepsLineage tells whether the peer is up and keeps a register.Lineage, which extends the histories of records.
 func (p *Peer) KeepsLineage() bool {
 	s := p.link.Load().session
 	return s != nil && s.handshake.GetLineage()

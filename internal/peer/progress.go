@@ -18,24 +18,24 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Progress is how far a node's data directory has come.
+// A Progress tells how up to date a node's data directory is.
 type Progress struct {
-	Start uint64 `json:"start"` // of the last life that took part in the cluster with this directory
-	Life  string `json:"life"`  // random name of that life; "" if its release gave it none
+	Start uint64 `json:"start"` // start number of the last life that served the cluster from this directory
+	Life  string `json:"life"`  // random name of that life; empty if an older release ran it
 	LSN   uint64 `json:"mark"`  // log sequence number of the store: it only grows
-	Epoch uint64 `json:"epoch"` // of the ring table on its disk
+	Epoch uint64 `json:"epoch"` // epoch of the ring table in the directory
 }
 
-// A KnownProgress is the furthest progress that was heard of a node.
+// A KnownProgress is the furthest progress that a node is known to have made.
 type KnownProgress struct {
 	Node ring.NodeID `json:"node"`
 	Progress
 	Began uint64 `json:"began"` // log sequence number at the start of that life
-	At    int64  `json:"at"`    // when this progress was heard of, in seconds since 1970; for people
+	At    int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
-// Beyond returns what h knows that a data directory with progress p lacks, or "". A directory that lacks something is
-// an older copy: what the node has acknowledged since that copy was made is missing in it.
+// Beyond describes how h is ahead of a data directory with progress p. It returns "" if h is not ahead. A directory
+// that is behind is an old copy, and lacks writes that the node has acknowledged.
 func (h KnownProgress) Beyond(p Progress) string {
 	switch {
 	case h.Start > p.Start:
@@ -50,9 +50,8 @@ func (h KnownProgress) Beyond(p Progress) string {
 	return ""
 }
 
-// and merges two reports on the same node. The later life replaces the earlier one, unless it began with less than the
-// earlier one had reached. Then the later life runs, or ran, from an older copy of the directory. In that case the
-// earlier life is kept, because its progress must not be forgotten.
+// and merges two reports on the same node. Normally the later life wins. But a life that began below the earlier life's
+// LSN ran from an old copy of the directory. Then the earlier life wins, so that its progress is not forgotten.
 func (h KnownProgress) and(o KnownProgress) KnownProgress {
 	first, then := h, o
 	if o.Start < h.Start {
@@ -68,14 +67,14 @@ func (h KnownProgress) and(o KnownProgress) KnownProgress {
 	return then
 }
 
-// Memory returns what was heard of all other nodes, in the order of their numbers. Pass it to New at the next start.
+// Memory returns the known progress of all other nodes, sorted by node number. Pass it to New at the next start.
 func (p *Peers) Memory() []KnownProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.SortedFunc(maps.Values(p.memory), func(a, b KnownProgress) int { return cmp.Compare(a.Node, b.Node) })
 }
 
-// Learn merges what other nodes have heard. It ignores what they say of this node.
+// Learn merges progress reports from other nodes. It ignores reports about this node.
 func (p *Peers) Learn(memory []KnownProgress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -89,7 +88,7 @@ func (p *Peers) Learn(memory []KnownProgress) {
 	}
 }
 
-// recordProgress records the progress of a node that was admitted. mark is its log sequence number.
+// recordProgress records the progress of a node that passed the handshake.
 func (p *Peers) recordProgress(node ring.NodeID, mark, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,8 +98,8 @@ func (p *Peers) recordProgress(node ring.NodeID, mark, epoch uint64) {
 	}
 }
 
-// judge returns why the life that sent h is not the node's newest. If it is the newest, judge records it and returns
-// "". started is the highest start number that Config.Started knows. The caller holds mu.
+// judge checks that h comes from its node's newest life. If so, judge records that life and returns "". Otherwise it
+// returns the reason for refusal. started is the highest start number that Config.Started knows. The caller holds mu.
 func (p *Peers) judge(h *wire.Hello, started uint64) (why string) {
 	past := h.GetPast()
 	was := p.memory[ring.NodeID(h.GetNode())]
@@ -128,9 +127,9 @@ var ErrForeign = errors.New("it is of another cluster")
 // ErrExpelled: this node was removed from the cluster, or replaced.
 var ErrExpelled = errors.New("this node is no member any more")
 
-// Recall asks the node at address what it has heard of all nodes. Neither node needs to have called Begin. If the other
-// node's release keeps no such memory, the result is empty. Errors: ErrForeign, ErrExpelled; any other error means that
-// there was no answer.
+// Recall asks the node at address for the progress that it knows of other nodes. Neither node needs to have called
+// Begin. If the other node's release does not track progress, the result is empty. Errors: ErrForeign, ErrExpelled; any
+// other error means that there was no answer.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
 	if err != nil {

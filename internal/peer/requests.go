@@ -20,8 +20,8 @@ type requestStream struct {
 	from   *wire.Hello
 	stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]
 	ctx    context.Context // parent context of the operations; ends with the stream
-	box    *outbox         // of answers
-	works  sync.WaitGroup  // operations
+	box    *outbox         // queues the answers
+	works  sync.WaitGroup  // counts running operations
 
 	mu      sync.Mutex // guards the fields below
 	running map[uint64]context.CancelFunc

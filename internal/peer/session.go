@@ -19,10 +19,10 @@ import (
 // kernel.
 type session struct {
 	peer       *Peer
-	handshake  *wire.Hello      // the other node's
-	conn       *grpc.ClientConn // of requests and heartbeats
-	bulk       *grpc.ClientConn // of long values; gRPC connects it again by itself
-	values     wire.PeerClient  // over bulk
+	handshake  *wire.Hello      // the peer's handshake
+	conn       *grpc.ClientConn // carries requests and heartbeats
+	bulk       *grpc.ClientConn // carries long values; gRPC reconnects it automatically
+	values     wire.PeerClient  // client on the bulk connection
 	requests   wire.Peer_TalkClient
 	heartbeats wire.Peer_PulseClient
 	box        *outbox
@@ -32,7 +32,7 @@ type session struct {
 
 	rtt       atomic.Int64 // nanoseconds, smoothed
 	ready     atomic.Bool
-	condition atomic.Value // string: what the other node says of itself, for people
+	condition atomic.Value // string: the peer's State.Name
 	epoch     atomic.Uint64
 	received  atomic.Bool // a message has arrived since watch last looked
 	sentAt    sentTimes
@@ -53,7 +53,7 @@ type ending struct {
 	since  time.Time
 }
 
-// serve runs the session until it has ended, and returns how long that was. All its goroutines have ended by then.
+// serve runs the session until it has ended, and returns its duration. All its goroutines have ended by then.
 func (s *session) serve() time.Duration {
 	began := time.Now()
 	var all sync.WaitGroup
@@ -172,8 +172,8 @@ var (
 	errStops     = errors.New("it is stopping")
 )
 
-// retire closes the session to new calls, because the other node begins nothing more. That node will still answer what
-// it has begun.
+// retire closes the session to new calls, because the other node is stopping. That node still answers the operations
+// that it has begun.
 func (s *session) retire() {
 	if s.refuseCalls(DownStopped, errStops) {
 		s.box.close()
@@ -195,7 +195,8 @@ func (s *session) end(reason string, cause error) {
 	}
 }
 
-// refuseCalls closes the session to new calls and reports that. Only the first call has an effect, and returns true.
+// refuseCalls closes the session to new calls and reports the peer as down. It returns false if the session was closed
+// already.
 func (s *session) refuseCalls(reason string, cause error) bool {
 	p := s.peer
 	s.mu.Lock()
@@ -218,8 +219,8 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// outlived ends the session if it is with an earlier life of the node than start. Answers of that life must not count
-// any more.
+// outlived ends the session if the peer has restarted with a higher start number. Answers from the old life must not
+// count any more.
 func (p *Peer) outlived(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)
@@ -242,7 +243,7 @@ func (s *session) drop(all bool) {
 	}
 }
 
-// failure returns the error of a call or stream that the end of the session cut off.
+// failure returns the error for a call or stream that was interrupted when the session ended.
 func (s *session) failure(unsent bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

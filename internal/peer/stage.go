@@ -16,7 +16,7 @@ import (
 
 // Stage sends a value to the peer, which stores it under id. size is the value's length, or -1 if that is unknown. body
 // is read piece by piece, as fast as the peer takes it. Errors: what body returned; register.ErrFull, ErrFailed and
-// others of the peer's replica; *DownError; ctx's.
+// others of the peer's replica; *DownError; context errors.
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	s, err := p.open()
 	if err != nil {
@@ -94,7 +94,7 @@ func (u *upload) keepAlive(over <-chan struct{}) {
 		select {
 		case <-ticker.C:
 			if u.send(nil, false) != nil {
-				return // sending the next piece returns the same error
+				return // later pieces are dropped, and close reports the failure
 			}
 		case <-over:
 			return

@@ -14,7 +14,7 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// TLS is below gRPC: Config.Dial and the listener of Serve have it, if nodes use it.
+// noCredentials turns gRPC's own TLS off. If nodes use TLS, Config.Dial and Serve's listener provide it.
 func noCredentials() credentials.TransportCredentials { return insecure.NewCredentials() }
 
 func (p *Peers) dial(ctx context.Context, address string) (net.Conn, error) {
@@ -32,7 +32,7 @@ func (p *Peers) dial(ctx context.Context, address string) (net.Conn, error) {
 }
 
 // keepShort limits how many unsent bytes wait in the kernel. On a slow network, a heartbeat would otherwise wait there
-// behind megabytes, and nothing can overtake those. If the limit cannot be set, the connection is used without it.
+// behind megabytes of data. If the limit cannot be set, the connection is used without it.
 func keepShort(c net.Conn) {
 	for below, is := c.(interface{ NetConn() net.Conn }); is; below, is = c.(interface{ NetConn() net.Conn }) {
 		c = below.NetConn()
@@ -89,8 +89,8 @@ func (c *conn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// A countingCodec reports the size of each gRPC message, as a stats.Handler would. That costs four allocations for each
-// message, and the codec none.
+// A countingCodec reports the size of each gRPC message. A stats.Handler could do the same, but would cost four
+// allocations per message.
 type countingCodec struct {
 	encoding.CodecV2
 	frame func(out bool, bytes int)

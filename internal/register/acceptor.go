@@ -16,7 +16,7 @@ const MaxPromises = 1 << 16
 // made durable. The records themselves are on disk, and a runner reports them to the acceptor. The acceptor only
 // decides. The runner steps each request (Request) and carries out each Step.
 //
-// Promises cost no sync. Two times stand for the promises that were lost in a restart or forgotten:
+// Promises cost no sync. Two timestamps cover the promises that were lost in a restart or forgotten:
 //   - The ceiling is durable. Every promise, every accept and every ballot that this node draws lies below it.
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
@@ -30,11 +30,11 @@ const MaxPromises = 1 << 16
 type Acceptor struct {
 	floor   Time
 	ceiling Time
-	top     Stamp           // no record stored here lies above it, before or after the last restart
-	cells   map[string]cell // may exceed limit only by keys whose turn is taken
+	top     Stamp           // upper bound of all ballots stored here, including those before the last restart
+	cells   map[string]cell // per-key state; only keys whose turn is taken may exceed limit
 	limit   int
 	marks   map[string]mark   // proven tombstones, by key; at most MaxProven
-	mends   map[string]uint64 // mends in progress, by key: the latest one's number; removed when any record is stored
+	mends   map[string]uint64 // number of each key's latest running mend; storing a record removes the key
 	mended  uint64            // number of mends begun
 }
 
@@ -43,10 +43,10 @@ type cell struct {
 	promised Stamp // lower ballots are not accepted; only higher ones are promised
 	accepted Stamp // ballot of the newest durable record, if known; zero: there is none
 	known    bool
-	lost     Stamp // if the copy is damaged: a promised upper bound for the ballots accepted here; else zero
+	lost     Stamp // promised upper bound of the ballots that a damaged copy had accepted; zero if the copy is sound
 	writing  Stamp // ballot of the record that is being made durable, or zero
 	turn     bool  // a request holds the key's turn: it reads or writes the disk
-	forget   bool  // what that request saw or stores is discarded
+	forget   bool  // the copy was discarded during this turn, so the request's result must not be cached
 }
 
 // NewAcceptor makes the acceptor of a node that has just started: floor and clock begin at the durable ceiling.
@@ -63,8 +63,8 @@ func (a *Acceptor) Ceiling() Time { return a.ceiling }
 // Promises is how many keys have state held only in memory.
 func (a *Acceptor) Promises() int { return len(a.cells) }
 
-// Covers tells whether t lies below the durable ceiling. Only stamps of such a time may be promised or accepted here,
-// or leave this node if it drew them.
+// Covers tells whether t lies below the durable ceiling. This node promises, accepts and issues only stamps below the
+// ceiling.
 func (a *Acceptor) Covers(t Time) bool { return t < a.ceiling }
 
 // Free tells whether a prepare at time t can proceed at once, without waiting for the key's turn or a higher ceiling.
@@ -120,7 +120,7 @@ func (a *Acceptor) give(k string, c cell) {
 	a.cells[k] = c
 }
 
-// back returns the key's turn. It drops the cell if disk and floor imply everything that the cell says.
+// back releases the key's turn. It drops the cell if the disk and the floor make the cell redundant.
 func (a *Acceptor) back(k string, c cell) {
 	if a.cells[k].forget {
 		c.accepted, c.known, c.lost = Stamp{}, false, Stamp{}
@@ -134,8 +134,8 @@ func (a *Acceptor) back(k string, c cell) {
 	a.cells[k] = c
 }
 
-// Forget drops what the acceptor knows of the records of some keys, because their copies were discarded. It keeps the
-// promises: a promise is not about what is here.
+// Forget drops the cached record state of keys whose copies were discarded. Their promises remain binding, so it keeps
+// them.
 func (a *Acceptor) Forget(discarded func(k string) bool) {
 	for k, c := range a.cells {
 		if discarded(k) {

@@ -14,11 +14,11 @@ type Time uint64
 
 const counterBits = 16
 
-// slowly is how much real time passes for one count while hybrid time is ahead of the wall clock. Usually a count takes
-// 15 ns, so hybrid time then runs at just under half speed.
+// slowly is the real time per counter increment while hybrid time is ahead of the wall clock. An increment normally
+// stands for 15 ns, so hybrid time then runs at just under half speed.
 const slowly = 32 * time.Nanosecond
 
-// maxPassed is the longest time that counts between two readings of the wall clock. A longer one may be a correction.
+// maxPassed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.
 const maxPassed = time.Second
 
 // TimeOf is the first hybrid time of that moment.
@@ -39,7 +39,7 @@ const MaxAhead = 24 * time.Hour
 // ceiling (Acceptor.Covers), and after a restart the clock begins at that ceiling. So no stamp is drawn twice, even if
 // the wall clock was set back.
 //
-// After a wall clock that ran ahead was corrected, hybrid time may be ahead for hours. It then goes on slowly until the
+// When a fast wall clock is set back, hybrid time may stay ahead for hours. Hybrid time then advances slowly until the
 // wall clock has caught up. It must not stand still: floors follow it, and proven tombstones wait for the floors.
 //
 // A Clock is not safe for concurrent use: its owner guards it.
@@ -73,8 +73,8 @@ func (c *Clock) Time(wall time.Time) Time {
 // Merge takes note of a time that another node sent. If that time is new and more than MaxAhead in the future, Merge
 // fails with *SkewError and changes nothing. The caller must then ignore the message that carried the time.
 func (c *Clock) Merge(heard Time, wall time.Time) error {
-	if heard <= c.Time(wall) { // read first, or the time until now would be added to the time that was heard
-		return nil // it would not move this clock, even if the wall clock was set back
+	if heard <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to heard
+		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}
 	if heard > TimeOf(wall.Add(MaxAhead)) {
 		return &SkewError{Ahead: heard.Wall().Sub(wall)}

@@ -37,6 +37,6 @@ type Change struct {
 
 // An Outcome is what to tell the client of a finished write.
 type Outcome struct {
-	Version  Stamp // of the key's state now
-	Replaced bool  // a value existed before, or that is unknown
+	Version  Stamp // version of the key's current state
+	Replaced bool  // false only if the key is known to have had no value before
 }

@@ -8,17 +8,17 @@ import (
 
 // A Report is a coordinator's final statement about a write.
 type Report struct {
-	// Outcome is what to tell the client. After an optimistic round that failed, it is what to tell if another round
-	// completes that round's proposal.
+	// Outcome is the result for the client. After a failed optimistic round, it applies only if another round completes
+	// the proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
-	// Sent says that a proposal of this coordinator's own may have reached a replica. Completing an earlier
-	// coordinator's proposal does not count: the Delegation already knows of that one.
+	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
+	// proposal does not count, because the Delegation already tracks that proposal.
 	Sent bool
 	Lost bool  // Err is an *UnknownError, and no other coordinator could find out more
-	Err  error // as of Operation.Outcome, or why the write was not begun
-	// Clock is the coordinator's time; 0: not told. The entry node merges it, so that the next turn's limit (Entry.Last)
-	// lies above the coordinator's clock.
+	Err  error // the error of Operation.Outcome, or why the write was not begun
+	// Clock is the coordinator's time, or 0 if not reported. The entry node merges it, so that the next turn's limit
+	// (Entry.Last) lies above the coordinator's clock.
 	Clock Time
 }
 
@@ -32,7 +32,7 @@ type Order struct {
 	Entry  Entry
 	Change Change
 	Value  Value // inline, or staged at the replicas
-	Clock  Time  // of the delegating node, at that moment; the coordinator's ballots lie above it
+	Clock  Time  // the entry node's time when it sent the order; the coordinator's ballots lie above it
 }
 
 // A Delegation is a write at its entry node, the node where it entered the cluster. The entry node delegates the write
@@ -49,19 +49,19 @@ type Order struct {
 //
 // Two coordinators may work at the same time, since an earlier one may merely be slow. The last ballot keeps them from
 // undoing each other's work. The earlier coordinator prepares nothing above its last ballot, and the later coordinator
-// uses only ballots above that. So the state in the later coordinator's first promises is final as far as earlier
-// coordinators are concerned.
+// uses only ballots above that. So once the later coordinator has its promises, earlier coordinators cannot change the
+// state that it found.
 //
 // A success counts from any coordinator, since a write is applied at most once. A refusal counts only from the
-// coordinator of the current turn. An earlier coordinator may have refused because of a state from before a later
-// coordinator applied the write.
+// coordinator of the current turn. An earlier coordinator's refusal may be outdated: a later coordinator may have
+// applied the write since.
 type Delegation struct {
 	operation Stamp
 	turn      int
 	last      Stamp   // last ballot of the current turn; zero if the entry node itself has the turn
 	passed    Time    // the entry node's clock must pass this before the next turn
 	sent      bool    // some coordinator may have sent an accept
-	proposed  Outcome // of the first turn's proposal, if that turn was optimistic and failed
+	proposed  Outcome // outcome of the first turn's proposal, if that turn was optimistic and failed
 	decided   bool
 	report    Report
 }
@@ -70,8 +70,8 @@ type Delegation struct {
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
 // BeginTurn begins the next turn and returns what its coordinator must know. last is the highest ballot that the
-// coordinator may use, the LastBallot of a future time. It is zero if the entry node itself is the coordinator, which
-// works until it reports.
+// coordinator may use, the LastBallot of a future time. last is zero if the entry node itself coordinates, because a
+// local turn always runs until it reports.
 func (p *Delegation) BeginTurn(last Stamp) (turn int, e Entry) {
 	p.turn++
 	p.last = last

@@ -56,7 +56,7 @@ type QuorumError struct {
 	Damaged    int    // replicas that did not answer because their copies are damaged; 0 if nobody counted them
 	Detail     string // which replicas did not answer, and why; the runner fills it in; may be empty
 	RetryAfter time.Duration
-	Cause      error // of the replica that failed last; may be nil
+	Cause      error // error of the replica that failed last; may be nil
 }
 
 func (e *QuorumError) Error() string {

@@ -5,10 +5,10 @@ import (
 )
 
 // NewMend begins the round that decides what replaces self's damaged copy. It asks the other replicas only, since self
-// has no record to show. A majority of them shares a replica with every quorum that self may have been part of, in
-// either set while the partition moves. So no round at a lower ballot can complete without this round seeing its
-// record. Reading alone would not be enough. Self may have acknowledged an accept and then lost the record, while the
-// same accept is still on its way to another replica. That replica could then complete the write.
+// has no record to show. A majority of them shares a replica with every quorum that self may have been part of. While
+// the partition moves, this holds for both sets. So no round at a lower ballot can complete without this round seeing
+// its record. Reading alone would not be enough. Self may have acknowledged an accept and then lost the record, while
+// the same accept is still on its way to another replica. That replica could then complete the write.
 //
 // State is the record to install, at the round's own ballot. If there is no record, Floor is the highest floor of the
 // replicas that promised.
@@ -20,10 +20,10 @@ func (o *Operation) Floor() Time { return o.end.floor }
 
 // A Found is the outcome of a mend's round.
 type Found struct {
-	Epoch   uint64 // of the set whose quorum the round had
-	Record  Record // to install; the zero Record: there is none
+	Epoch   uint64 // epoch of the replica set that the round used
+	Record  Record // the record to install; zero if the key has none
 	Sources []ring.NodeID
-	Floor   Time // as of Operation.Floor
+	Floor   Time // see Operation.Floor
 }
 
 // Gathered reports the outcome of a mend's round to its request.
@@ -36,7 +36,7 @@ func (q *Request) Gathered(f Found) {
 	q.Message.Record = &f.Record
 }
 
-// install replaces a damaged copy, in two steps. First it registers the mend, returns the key's turn and requests the
+// install replaces a damaged copy, in two steps. First it registers the mend, releases the key's turn and requests the
 // round. So the round's ballot is drawn after the damage was found. Later it stores the outcome, but only if nothing
 // else was stored meanwhile. A newer record could be damaged too, and the outcome would say nothing about that second
 // damage.

@@ -25,27 +25,28 @@ func (p Phase) String() string {
 	return [...]string{"none", "look", "prepare", "accept", "learn", "purge", "unlink", "mend"}[p]
 }
 
-// A Message is one question of an operation to one replica. It is about one key, which only the runner knows.
+// A Message is a request from an operation to one replica. The key is not part of it; the runner passes the key
+// separately.
 type Message struct {
 	To    ring.NodeID
-	Epoch uint64 // of the Set whose quorum the operation needs
-	Round uint32 // the answer is delivered with it; answers to earlier rounds are ignored
+	Epoch uint64 // epoch of the replica set that the operation uses
+	Round uint32 // matches answers to this message; answers to earlier rounds are ignored
 	Phase Phase
-	// Anew, of Prepare, says that the change does not depend on the state that it replaces. Even a replica with a
-	// damaged copy then promises, so that the key can be written again.
+	// Anew marks a Prepare for an unconditional write. Even a replica with a damaged copy then promises, so that the key
+	// can be overwritten.
 	Anew bool
-	// Now ends the request without an answer if it would have to wait for another request of the key, or for a higher
-	// ceiling. It is never sent to another node.
+	// Now makes the request non-blocking. Instead of waiting for the key's turn or a higher ceiling, the request ends
+	// without an answer. Now is never sent to another node.
 	Now    bool
-	Ballot Stamp   // of Prepare; of Purge and Unlink: the tombstone's
-	Record *Record // of Accept and Learn, with its own ballot; must not be changed
+	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
+	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
-	//   - Learn, and a Look that gathers evidence (Survey): when the sender began to gather its evidence, or earlier.
+	//   - Learn, and a Survey's Look: the sender's survey of the replicas began at or after this time.
 	//   - Purge: the tombstone may be removed once the floor has passed this time.
-	//   - Mend, if the outcome is 'no record': the highest floor of the others.
+	//   - Mend that found no record: this time is the highest floor of the other replicas.
 	Evidence Time
-	// Sources, of Accept and Learn, are replicas that showed the record's version. A replica that lacks the value's
-	// bytes, and does not receive them with the record, fetches them from a source.
+	// Sources lists the replicas that hold the record's version (Accept, Learn). A receiver that lacks the value's bytes
+	// fetches them from a source.
 	Sources []ring.NodeID
 }
 
@@ -65,10 +66,10 @@ type Reply uint8
 
 // The replies. Shown answers a Look and promises nothing. After Refused, nothing has changed at the replica.
 const (
-	Refused  Reply = iota + 1 // a higher ballot or the floor forbids it
-	Stale                     // this replica holds the key in another epoch; a record may have been stored before the epoch changed
+	Refused  Reply = iota + 1 // a higher ballot or the floor rules the request out
+	Stale                     // the replica's epoch differs; it may have stored the record before its epoch changed
 	Shown                     // Record is the newest durable state
-	Promised                  // as Shown, and from now on the replica takes no lower ballot
+	Promised                  // like Shown, and the replica refuses lower ballots from now on
 	Accepted                  // the record, or one at least as new, is durable here
 )
 
@@ -93,17 +94,16 @@ func (r Reply) Answers(p Phase) bool {
 // An Answer is one replica's answer to one message. It shows and acknowledges only what is on stable storage there.
 type Answer struct {
 	Reply Reply
-	// Rests is a ballot. Refused: the next ballot must lie above it. Damaged: everything accepted here lies at or below
-	// it.
+	// Rests is a ballot bound. After Refused, the next ballot must exceed it. If Damaged is set, the replica has accepted
+	// no higher ballot.
 	Rests Stamp
-	Epoch uint64 // of Stale: the replica's
-	Floor Time   // of Shown and Promised: the replica promises and accepts nothing at or below it
-	// Record is set in Shown and Promised. If a remote replica answers a Look that does not gather evidence, Record may
-	// hold only Ballot, Version and Kind.
+	Epoch uint64 // the replica's epoch; set in Stale
+	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
+	// Record is set in Shown and Promised. A remote answer to a Look may hold only Ballot, Version and Kind, unless a
+	// Survey asked.
 	Record Record
-	Proven bool // of Shown and Promised: the record is a tombstone that every replica is known to hold
-	// Clock is the replica's hybrid time once it had read the record. The runner fills it in, for a Look that gathers
-	// evidence.
+	Proven bool // Record is a tombstone that every replica is known to hold; set in Shown and Promised
+	// Clock is the replica's hybrid time after it read the record. The runner sets it when it answers a Survey's Look.
 	Clock   Time
-	Damaged bool // of Promised: the copy here is unreadable and may be overwritten
+	Damaged bool // the replica's copy is unreadable and may be overwritten; set in Promised
 }

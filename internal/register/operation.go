@@ -11,7 +11,7 @@ import (
 // Limits of one operation. The runner sets the time limits (Timeout, Expire).
 const (
 	roundsMax      = 64                   // rounds before the operation gives up
-	roundsForTable = 16                   // in which a replica with an older ring table may get the newer one: some 300 ms
+	roundsForTable = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
 	looksMax       = 2                    // how often a read looks again at differing states before it settles
 	pauseFirst     = 2 * time.Millisecond // limit of the pause after the first round; doubles with each round
 	doublings      = 5                    // how often the pause doubles
@@ -24,7 +24,8 @@ type Entry struct {
 	// since no other coordinator will take over.
 	Last       Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
-	// Optimistic limits the write to one round. The entry node sets it for its own attempt, so it is never sent.
+	// Optimistic limits the write to one round. Only the entry node's own attempt sets it, so the field is not on the
+	// wire.
 	Optimistic bool
 }
 
@@ -45,14 +46,14 @@ type Entry struct {
 type Operation struct {
 	// The task. It does not change.
 	write    bool
-	change   Change // of a write, as value and entry
+	change   Change // only writes set change, value and entry
 	value    Value
 	entry    Entry
-	mends    ring.NodeID // of NewMend: the replica that is not asked; else 0, which is no node
-	thorough bool        // of NewSettle: see awaitsRecord
+	mends    ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
+	thorough bool        // set by NewSettle; see awaitsRecord
 
-	attempts         // of a write
-	lineage  Lineage // of a write; may be nil
+	attempts         // used by writes only
+	lineage  Lineage // used by writes only; may be nil
 
 	look  bool // the next round looks and does not settle; only reads look
 	looks int  // how often the states differed since the last settle
@@ -63,7 +64,7 @@ type Operation struct {
 	ballot  Stamp
 	refused bool  // a replica refused in this round
 	rests   Stamp // highest ballot that a refusal named; the next ballot must lie above it
-	cause   error // error of the latest replica that did not answer; or errLast
+	cause   error // the latest replica error, or errLast
 
 	// The phase under way.
 	tally
@@ -91,10 +92,10 @@ type Operation struct {
 type stage uint8
 
 const (
-	idle      stage = iota // the runner, to begin a round
-	looking                // states
-	preparing              // promises
-	accepting              // acknowledgements
+	idle      stage = iota // waits for the runner to begin a round
+	looking                // waits for the replicas' states
+	preparing              // waits for promises
+	accepting              // waits for acknowledgements
 	decided
 )
 
@@ -102,7 +103,7 @@ const (
 type end struct {
 	outcome Outcome
 	record  *Record
-	floor   Time // of a mend that found no record
+	floor   Time // highest floor in the quorum, if a mend found no record
 	err     error
 	changed bool // the change was applied; if false, record is the state that decided the outcome
 	lost    bool // no other attempt could find out more
@@ -111,13 +112,13 @@ type end struct {
 // Decided tells whether the operation is over.
 func (o *Operation) Decided() bool { return o.stage == decided }
 
-// Outcome is what to tell the client of a decided write. Errors: ErrPrecondition, with the version of the state that
-// failed the condition; *UnknownError; *QuorumError, whose Partition the caller must fill in; with a single replica,
-// the reason why it gave no answer.
+// Outcome returns a decided write's result for the client. ErrPrecondition comes with the version that failed the
+// condition. Other errors are *UnknownError and *QuorumError, whose Partition the caller must fill in. If the key has a
+// single replica, Outcome may return that replica's error.
 func (o *Operation) Outcome() (Outcome, error) { return o.end.outcome, o.end.err }
 
 // State is the chosen state that a decided operation depends on. For a read, that is the key's state. If the operation
-// proposed nothing, the record is as a replica showed it, and may be incomplete. Errors as of Outcome.
+// proposed nothing, the record is as a replica showed it, and may be incomplete. Outcome lists the errors.
 func (o *Operation) State() (Record, error) {
 	if o.end.record == nil {
 		return Record{}, o.end.err
@@ -125,7 +126,7 @@ func (o *Operation) State() (Record, error) {
 	return *o.end.record, o.end.err
 }
 
-// Report is what to tell the entry node of a decided write.
+// Report returns a decided write's result for the entry node.
 func (o *Operation) Report() Report {
 	r := Report{Outcome: o.end.outcome, Changed: o.end.changed, Sent: o.sent, Lost: o.end.lost, Err: o.end.err}
 	if o.entry.Optimistic && o.sent {
@@ -261,8 +262,8 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 		o.refused = true
 		o.without(from)
 	case answer.Reply == Stale && answer.Epoch < o.set.Epoch:
-		// The replica does not know the ring's latest change. The others may be enough. If not, it may know it by the next
-		// round, but after too many rounds it counts as one that does not answer.
+		// The replica's ring table is outdated. If the others cannot form a quorum, retry while it catches up. After
+		// roundsForTable rounds, treat the replica as silent.
 		o.cause = errOlderTable
 		o.refused = o.refused || o.rounds < roundsForTable
 		o.without(from)
@@ -337,7 +338,7 @@ func (o *Operation) again() {
 	o.stage = idle
 	o.round++ // late answers are ignored
 	o.out = true
-	o.look = !o.write && o.mends == 0 // a write that was in a read's way may be complete by now
+	o.look = !o.write && o.mends == 0 // a read looks again: the conflicting write may be complete by now
 }
 
 // Expire ends the operation, since its time is up.

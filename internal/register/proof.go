@@ -13,7 +13,7 @@ const MaxProven = 1 << 16
 // the replicas refuse every ballot and all evidence from before the proof.
 type mark struct {
 	ballot Stamp
-	epoch  uint64 // in which the proof holds; in other epochs, other nodes may be replicas
+	epoch  uint64 // the proof holds in this epoch only; other epochs may have other replicas
 	after  Time
 	going  bool // a request to remove the tombstone is in progress
 }
@@ -38,7 +38,7 @@ func (a *Acceptor) unmark(k string, ballot Stamp) {
 // Proven is how many proven tombstones are still here.
 func (a *Acceptor) Proven() int { return len(a.marks) }
 
-// Due returns requests that remove tombstones whose time has come, at most so many. The caller must carry out each
+// Due returns a request to remove each tombstone that is due. most limits their number. The caller must carry out each
 // request or call its Fail, for example if the key's epoch is no longer the message's.
 func (a *Acceptor) Due(most int) []Request {
 	var due []Request

@@ -55,12 +55,12 @@ type Value struct {
 	Length int64
 	Sum    uint64 // xxhash64 of all bytes
 	Inline []byte // the bytes, if available here; only if Length <= InlineMax; never changed once set
-	Stage  Stamp  // else, until the record is accepted: the name under which each replica has staged the bytes
+	Stage  Stamp  // names the staged bytes at each replica until the record is accepted; unused for inline values
 }
 
 // A Record is what one replica has accepted for one key. The zero Record means 'no record'.
 type Record struct {
-	Ballot    Stamp  // of the proposal at which it was accepted
+	Ballot    Stamp  // ballot at which the record was accepted
 	Version   Stamp  // ballot of the write's first proposal; clients see it as the ETag
 	Operation Stamp  // name of the write, drawn at its entry node
 	History   []Past // the states that this record replaced, newest first; at most HistoryDepth
@@ -88,7 +88,8 @@ const (
 	fieldMax    = 8 << 10 // bytes of one name or value
 )
 
-// AppendFields writes all of r except the value's bytes and their place. Journal, key file and wire share this form.
+// AppendFields writes all of r except the value's bytes and their staging name. Journal, key file and wire share this
+// form.
 func (r *Record) AppendFields(b []byte) []byte {
 	b = append(b, byte(r.Kind))
 	b = r.Ballot.Append(b)

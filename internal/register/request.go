@@ -28,8 +28,8 @@ type Request struct {
 	todo   Step // LoadRecord or a later step, until its result is reported
 	loaded bool // answer.Record is what the disk holds
 	stored bool
-	mend   uint64 // of Mend: its number, once it has requested the round; 0 before
-	found  bool   // of Mend: Gathered has reported what to install
+	mend   uint64 // sequence number of a Mend; 0 until the Mend requests its round
+	found  bool   // Gathered has reported what a Mend must install
 	done   bool
 	answer Answer
 }
@@ -39,7 +39,8 @@ func (a *Acceptor) Begin(k string, m Message) Request {
 	return Request{Key: k, Message: m, a: a}
 }
 
-// Step returns what must happen next. It returns the same step until that has happened, and Done from the end on.
+// Step returns what must happen next. It repeats a step until the caller has carried it out. A finished request always
+// returns Done.
 func (q *Request) Step() Step {
 	step := q.next()
 	if q.Message.Now && (step == AwaitTurn || step == RaiseCeiling) {
@@ -138,7 +139,7 @@ func (q *Request) enter() Step {
 	return q.await(LoadRecord)
 }
 
-// against is the highest ballot that limits the message. An accept may equal it; a prepare must be higher.
+// against returns the lower bound for the message's ballot. An accept may equal it; a prepare must be higher.
 func (q *Request) against(c cell) Stamp {
 	if q.Message.Phase != Prepare && q.Message.Phase != Accept {
 		return Stamp{} // a chosen record may be stored whatever the replica has promised
@@ -225,8 +226,8 @@ func (q *Request) write(c cell) Step {
 	return q.await(StoreRecord)
 }
 
-// learn stores a record that is known to be chosen, whatever the replica has promised. It refuses old evidence: since
-// that was gathered, a newer tombstone may have been purged here.
+// learn stores a record that is known to be chosen, whatever the replica has promised. It refuses old evidence, because
+// a newer tombstone may have been purged here in the meantime.
 //
 // The evidence is checked now, while the request has the key's turn. The store may be slow, as the value's bytes may
 // come from another replica, and the floor may pass the evidence meanwhile. That is safe:

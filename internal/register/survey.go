@@ -11,10 +11,10 @@ import (
 // answers, and sends what CatchUp and Proof return. It may stop or stall at any point.
 //
 // Old evidence must not bring back a deleted value. So each question carries the hybrid time at which the survey began,
-// and the replica merges that time before it reads its copy. If the replica shows a state from before a tombstone, it
-// comes to hold the tombstone only later, when its clock has passed that time. A proof of the tombstone is dated at or
-// above that clock. So wherever the tombstone has been purged, the floor has passed the survey's beginning, and the
-// acceptor refuses the older evidence.
+// and the replica merges that time before it reads its copy. Suppose that the replica shows a state older than some
+// tombstone. Then it stores that tombstone later, after its clock has passed the survey's beginning. A proof of the
+// tombstone is dated at or above that clock. So wherever the tombstone has been purged, the floor has passed the
+// survey's beginning, and the acceptor refuses the older evidence.
 type Survey struct {
 	set       ring.Set
 	began     Time
@@ -22,7 +22,7 @@ type Survey struct {
 	clock     Time // latest clock among the answers
 }
 
-// NewSurvey begins a survey of a key whose replicas are set. now is the asker's hybrid time, and must not be 0.
+// NewSurvey begins a survey of the given replica set. now is the asker's hybrid time, and must not be 0.
 func NewSurvey(set ring.Set, now Time) *Survey { return &Survey{set: set, began: now} }
 
 // Outbox returns one question for each replica.
@@ -65,9 +65,9 @@ func (s *Survey) response(node ring.NodeID) *response {
 	return &s.responses[i]
 }
 
-// Verdict tells whether the newest state among the answers is known to be chosen. Won: it is. Lost: it is not, and
-// should be settled. Open: too few replicas have answered. If the key has no record, or only a proven tombstone, the
-// state is the zero Record.
+// Verdict tells whether the newest state among the answers is known to be chosen. Won means chosen. Lost means that the
+// state should be settled. Open means that too few replicas have answered. If the key has no record, or only a proven
+// tombstone, the state is the zero Record.
 func (s *Survey) Verdict() (ring.Verdict, Record) {
 	all, none := s.set.Votes(), s.set.Votes()
 	var newest Record

@@ -6,13 +6,13 @@ import "github.com/estorajed/estorajed/internal/ring"
 type tally struct {
 	set       ring.Set
 	votes     ring.Votes
-	promises  ring.Votes // as votes, but promises from damaged copies count, too
-	gone      Stamp      // upper bound of the records that damaged copies have lost
-	responses []response // of sound copies that showed their state
+	promises  ring.Votes // like votes, but also counts promises from damaged copies
+	gone      Stamp      // upper bound of the ballots that damaged copies have lost
+	responses []response // answers from sound copies that showed their state
 	failed    int        // replicas that refused, or gave no answer
 	none      Record     // the zero Record, for pointers to 'no record'
 
-	oneResponse [1]response // memory of responses, to save an allocation if there is one replica
+	oneResponse [1]response // backing array for responses; saves an allocation if there is one replica
 }
 
 // A response is one replica's answer.
@@ -116,8 +116,8 @@ func (t *tally) chosen(i int) *Record {
 	return &t.responses[i].Record
 }
 
-// newest returns the record with the highest ballot among the answers, or the zero Record, and the highest floor among
-// them.
+// newest returns the record with the highest ballot among the answers, or the zero Record. It also returns their
+// highest floor.
 func (t *tally) newest() (newest *Record, floor Stamp) {
 	newest = &t.none
 	for i := range t.responses {

@@ -44,7 +44,7 @@ func (o *Operation) decide() {
 	case !o.change.Condition.Holds(newest):
 		o.refuse(newest, ErrPrecondition)
 	case o.nothingToDelete(newest):
-		o.refuse(newest, nil) // nothing to delete is a success, decided like a refusal
+		o.refuse(newest, nil) // deleting an absent key succeeds, but takes the same path as a refusal
 	default:
 		o.build(newest, floor, version, newest.Present())
 	}
@@ -52,9 +52,9 @@ func (o *Operation) decide() {
 
 var errGone = errors.New("too many copies are damaged to tell what became of it")
 
-// overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. All that is known of
-// the old state is that it lies at or below lost. An earlier attempt of this write at or below lost may be among the
-// damaged records, and clients may have seen it. Its outcome is then unknown.
+// overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. The argument lost is
+// an upper bound of the old state's ballot. An earlier attempt of this write at or below lost may be among the damaged
+// records, and clients may have seen it. Its outcome is then unknown.
 func (o *Operation) overwrite(lost Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {
 		o.lose(errGone)
@@ -148,7 +148,7 @@ func (o *Operation) search(history []Past, first Stamp) (found *Past, complete b
 	return nil, oldest.Version.Less(first)
 }
 
-// earliest is a stamp below which there is no version of this write.
+// earliest returns a lower bound for the versions of this write.
 func (o *Operation) earliest() Stamp {
 	if o.sent && !o.entry.SentBefore {
 		return o.first // no earlier coordinator has sent an accept
@@ -173,8 +173,8 @@ func (o *Operation) refuse(newest *Record, err error) {
 	}
 }
 
-// build proposes the change on top of the newest state. version is that of an earlier attempt on the same state, or
-// zero. replaces says that the key has a value, or may have one.
+// build proposes the change on top of the newest state. If an earlier attempt built on the same state, version is that
+// attempt's version. Otherwise version is zero. replaces says that the key has a value, or may have one.
 func (o *Operation) build(newest *Record, floor, version Stamp, replaces bool) {
 	o.base = newest.Version
 	if version.IsZero() {
@@ -196,13 +196,13 @@ func (o *Operation) build(newest *Record, floor, version Stamp, replaces bool) {
 
 // attempts are the proposals of a write's own record, as opposed to states that it found and settled.
 type attempts struct {
-	sent  bool      // one was handed out in Outbox, so it may have reached a replica
-	first Stamp     // version of the first one that was sent
-	last  Stamp     // version of the latest one
-	base  Stamp     // version of the state that the latest one replaces; zero: no record
+	sent  bool      // Outbox has returned an attempt, so it may have reached a replica
+	first Stamp     // version of the first attempt that was sent
+	last  Stamp     // version of the latest attempt
+	base  Stamp     // version that the latest attempt replaces; zero if there was no record
 	made  []attempt // one for each version
 
-	oneMade [1]attempt // memory of made, to save an allocation
+	oneMade [1]attempt // backing array for made, to save an allocation
 }
 
 // An attempt is the version of a proposal, and whether it replaces a value.
@@ -223,9 +223,9 @@ func (a *attempts) attempt(version Stamp, replaces bool) {
 	}
 }
 
-// success is the outcome if the attempt with that version was applied. That need not be the latest attempt:
-// another round may have completed one that was given up. If another coordinator made the attempt, it is unknown what
-// the attempt replaced. Replaced is then true, so that the client is not told that the key is new.
+// success is the outcome if the attempt with that version was applied. That need not be the latest attempt: another
+// round may have completed an abandoned attempt. If another coordinator made the attempt, it is unknown what the
+// attempt replaced. Replaced is then true, so that the client is not told that the key is new.
 func (o *Operation) success(version Stamp) end {
 	e := end{outcome: Outcome{Version: version, Replaced: true}, changed: true}
 	for _, a := range o.made {

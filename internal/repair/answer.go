@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Digests answers an Inquiry of another node about the copies of this one.
+// Digests answers another node's Inquiry about this node's copies.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
 	d := r.answer(i)
 	d.Floor = max(r.c.Clock.Floor(), 1) // 0 is reserved for nodes that send no floor
@@ -26,7 +26,7 @@ func (r *Repairer) answer(i inventory.Inquiry) inventory.Digests {
 	return AnswerInquiry(r.c.Table(), r.c.Store.Digest, i)
 }
 
-// AnswerInquiry returns the digests that an Inquiry asks for, from those of the partitions.
+// AnswerInquiry computes the digests that an Inquiry asks for. digest returns the leaves of a partition.
 func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.Inquiry) inventory.Digests {
 	d := inventory.Digests{Epoch: i.Epoch}
 	for _, at := range i.Places {
@@ -56,7 +56,7 @@ func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.In
 	return d
 }
 
-// List answers a Listing of another node about the copies of this one.
+// List answers another node's Listing of this node's copies.
 func (r *Repairer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
 	select {
 	case r.lists <- struct{}{}:
@@ -92,7 +92,7 @@ func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.
 		e.List = append(e.List, x)
 		return nil
 	})
-	for leaf := range wanted { // only now, because files may have been found missing during the listing
+	for leaf := range wanted { // check last, because the listing may have found files missing
 		e.Doubted = e.Doubted || r.c.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.c.Clock.Floor()

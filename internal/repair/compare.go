@@ -60,8 +60,8 @@ func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeI
 	}
 }
 
-// askForHints asks all nodes that are up whether they have hints for this node. It also returns how long the node to
-// compare with has been catching up.
+// askForHints asks all nodes that are up whether they have hints for this node. It also returns how long this round's
+// peer (with) has been catching up.
 func (r *Repairer) askForHints(ctx context.Context, with ring.NodeID, up map[ring.NodeID]bool) (hints bool, catching time.Duration) {
 	for node, is := range up {
 		if !is {
@@ -119,7 +119,8 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 	return ctx.Err()
 }
 
-// An olderTable says that the other node does not know the ring's latest change yet. It is the epoch of that node's table.
+// An olderTable says that the other node does not know the ring's latest change yet. Its value is the epoch of that
+// node's table.
 type olderTable uint64
 
 func (olderTable) Error() string { return "the other node does not know the ring's latest change yet" }

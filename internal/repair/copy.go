@@ -21,18 +21,18 @@ var (
 //
 // The replica receives a state that is known to be chosen. Any other state is settled in a Paxos round. A receiver
 // refuses evidence that is older than its floor, so evidence expires within seconds. The wait for the rate limit may
-// take longer. So the first survey also tells how many bytes to wait for. If the survey is too old after the wait,
-// another one follows, and the state is sent at once.
+// take longer. So the first survey serves to find the value's size, which the repair then reserves. If the survey is
+// too old after the wait, another one follows, and the state is sent at once.
 type CopyRepair struct {
 	node ring.NodeID // holder of the copy
 	last ring.NodeID // replica that is asked only if the others prove nothing, or 0
 
 	survey    *register.Survey // nil: a survey is to begin
 	surveys   int
-	began     time.Time          // of the survey
-	questions []register.Message // to ask now
-	later     []register.Message // to ask if the answers prove nothing
-	epoch     uint64             // of the replica set
+	began     time.Time          // when the survey began
+	questions []register.Message // messages to send now
+	later     []register.Message // messages to send if the first answers prove nothing
+	epoch     uint64             // epoch of the replica set
 	stale     bool               // the replica set has changed
 	unsettled bool               // the newest state is not known to be chosen
 
@@ -60,8 +60,8 @@ const (
 	CopyDone
 )
 
-// NewCopyRepair begins the repair of a node's copy. last names a replica to ask only if the others prove nothing; 0:
-// ask all at once.
+// NewCopyRepair begins the repair of a node's copy. last names a replica to ask only if the others prove nothing. If
+// last is 0, all replicas are asked at once.
 func NewCopyRepair(node, last ring.NodeID) *CopyRepair { return &CopyRepair{node: node, last: last} }
 
 // Step returns what to do next.

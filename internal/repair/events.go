@@ -25,7 +25,7 @@ const (
 type Result string
 
 const (
-	Sound   Result = "sound"   // there was nothing to do, or there no longer is
+	Sound   Result = "sound"   // the copy needs no repair
 	Taught  Result = "taught"  // a copy that lagged behind got a state that is known to be chosen
 	Settled Result = "settled" // no state was known to be chosen, so a Paxos round settled the key
 	Mended  Result = "mended"  // a damaged copy was replaced by a sound one
@@ -37,11 +37,11 @@ const (
 type Obstacle string
 
 const (
-	ObstacleDamaged Obstacle = "damaged" // another copy that is needed is damaged or suspect, too: each waits for the other
+	ObstacleDamaged Obstacle = "damaged" // a copy that the mend needs is also damaged or suspect
 	ObstacleSilent  Obstacle = "silent"  // too few of the other replicas answer
 )
 
-// ObstacleOf returns the obstacle behind an error of Coordinator.Mend, or "" if the error may pass by itself.
+// ObstacleOf returns the obstacle behind an error of Coordinator.Mend, or "" if the error may be transient.
 func ObstacleOf(err error) Obstacle {
 	quorum, is := errors.AsType[*register.QuorumError](err)
 	switch {
@@ -60,7 +60,7 @@ type Events struct {
 	Hinted func(node ring.NodeID, kept bool)
 	// Drained: no hints are left for a replica.
 	Drained func(d Drain)
-	// Key: the work on a key has ended, with that result. bytes of its value were transferred.
+	// Key: the repair of a key has ended. bytes counts the value bytes transferred.
 	Key func(ctx context.Context, k key.Key, cause Cause, result Result, bytes int64, err error)
 	// Round: this node has compared its copies with those of another node.
 	Round func(ctx context.Context, r Round)
@@ -69,7 +69,7 @@ type Events struct {
 	// CaughtUp: this node's copies are the same as those of all other nodes that are up, for the first time
 	// since it was away.
 	CaughtUp func(took time.Duration)
-	// Purging: the replicas were told that all of them hold a tombstone. err is why one of them was not told yet.
+	// Purging: the replicas were told that all of them hold a tombstone. err is set if a replica could not be told yet.
 	Purging func(ctx context.Context, k key.Key, err error)
 	// SuspectCleared: the repair of a suspect leaf has ended. err is nil if all its keys were mended.
 	SuspectCleared func(s inventory.Suspect, keys int, err error)
@@ -82,8 +82,8 @@ type Events struct {
 type Drain struct {
 	Node  ring.NodeID
 	Keys  int   // keys that the replica has now
-	Left  int   // keys that it did not take; a round finds them
-	Bytes int64 // of values that were transferred
+	Left  int   // keys that the replica did not take; a later round finds them
+	Bytes int64 // value bytes transferred
 	Away  bool  // the replica was down, and not only slow
 	Took  time.Duration
 }
@@ -91,8 +91,8 @@ type Drain struct {
 // A Round is the result of one comparison with another node.
 type Round struct {
 	Node       ring.NodeID
-	Partitions int // compared
-	Divergent  int // partitions that differed at both looks
+	Partitions int // partitions compared
+	Divergent  int // partitions that still differed after the wait for writes in flight
 	Lacking    int // keys that this node seemed to lack
 	Taught     int // keys brought up to date here
 	Settled    int
@@ -114,5 +114,5 @@ type PeerStatus struct {
 	Node      ring.NodeID
 	Owed      int       // keys that the other node missed, and that this node will send it
 	Differing int       // partitions that differed in the latest round
-	Agreed    time.Time // when a round last found no difference; zero: not since the node came up
+	Agreed    time.Time // when a round last found no difference; zero if none has since the node came up
 }

@@ -3,8 +3,8 @@ package repair
 import "time"
 
 const (
-	speedMax   = 8   // highest speed; the limit of bytes then equals that of a node at rest
-	speedStep  = 1   // added after each judgement that finds clients served as usual
+	speedMax   = 8   // highest speed; the byte rate then equals an idle node's limit
+	speedStep  = 1   // speed increase after each check that finds client latency normal
 	tolerated  = 1.5 // highest ratio of p99 to usual p99; below the goal of 2, because the governor reacts late
 	judgeEvery = 2 * time.Second
 	pauseEvery = 30 * time.Second       // from the beginning of one pause to the next
@@ -12,7 +12,7 @@ const (
 	pauseCalm  = 500 * time.Millisecond // first part of a pause, not measured: copies under way are still finishing
 )
 
-// p99s holds the p99 latency of clients' reads, then of their writes; 0: unknown.
+// p99s holds the p99 latency of client reads and writes, in that order. 0 means unknown.
 type p99s [2]time.Duration
 
 // A governor adapts a busy node's rate of repair to the latency of clients. It pauses repair regularly to measure their
@@ -21,12 +21,12 @@ type p99s [2]time.Duration
 // All nodes pause at the same wall-clock time, so that no node's repair distorts another's measurement. Without a
 // measurement, the governor keeps the limits of a busy node, which few clients notice.
 type governor struct {
-	p99    func() (reads, writes time.Duration) // since the last call
+	p99    func() (reads, writes time.Duration) // returns the latencies since its last call
 	speed  float64                              // factor on the limits of a busy node; 0 stands for 1
-	usual  p99s                                 // while no node repairs
-	latest p99s                                 // of the latest pause; usual is the lower one of the last two
+	usual  p99s                                 // baseline latency while no node repairs: the lower of the last two pauses
+	latest p99s                                 // latency measured in the latest pause
 	judged time.Time                            // when speed was last set
-	paused time.Time                            // when this node began to measure the usual p99; zero: there is no pause
+	paused time.Time                            // when the baseline measurement began; zero outside a pause
 }
 
 // limits returns the rate limits at that moment. While there is a pause, wait tells when to ask again. tight tells

@@ -21,7 +21,7 @@ type queue struct {
 	known map[key.Key]bool
 	bytes int
 	taken int             // keys that are being replayed
-	tries map[key.Key]int // refusals so far, of keys that are queued or being replayed
+	tries map[key.Key]int // refusal count of each key that is queued or being replayed
 	began time.Time       // when the replay began
 	drain Drain           // the result so far
 }
@@ -46,8 +46,8 @@ func (h *hints) note(node ring.NodeID, k key.Key) bool {
 	return true
 }
 
-// take removes up to n keys from the queue, to be replayed. The caller reports on each by ended. A key
-// that is missed again meanwhile is noted again.
+// take removes up to n keys from the queue, to be replayed. The caller must call ended for each key. A key that is
+// missed again meanwhile is noted again.
 func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	q := h.queues[node]
 	if q == nil || len(q.keys) == 0 {
@@ -69,9 +69,8 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for hintTries attempts.
-//   - Anything else: the hint is dropped, and a round will find the key. If the key could not be settled, pause is
-//     true as well. The attempt to settle the key has noted new hints for the replicas that did not take it. Without a
-//     pause, that would never end.
+//   - Anything else: the hint is dropped, and a round will find the key. If the key could not be settled, pause is true
+//     as well. A failed settle creates new hints, so without a pause the replay would spin.
 func (h *hints) ended(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:

@@ -10,16 +10,16 @@ import (
 )
 
 // A KeyUnion collects the keys that a suspect leaf should hold: all that its own node lists, and all that the other
-// nodes list. Enough other nodes must list their keys to meet every quorum that the leaf's node was part of. Then one
-// of them lists whatever that node acknowledged and lost. A node whose own leaf is suspect does not count, because it
-// may have lost the same keys. But once all nodes have listed, that is enough in any case: if an acknowledged key is on
-// no list, a majority has lost it.
+// nodes list. The listing nodes must intersect every quorum that included the leaf's node. Then every key that this
+// node acknowledged and lost is on some list. A node whose own leaf is suspect does not count, because it may have lost
+// the same keys. But once all nodes have listed, that is enough in any case: if an acknowledged key is on no list, a
+// majority has lost it.
 type KeyUnion struct {
 	self  ring.NodeID
-	epoch uint64               // of the set
+	epoch uint64               // epoch of the replica set
 	own   bool                 // the node itself has listed
 	alone bool                 // there are no other replicas
-	votes ring.Votes           // of other nodes whose own leaf is not suspect
+	votes ring.Votes           // counts the other nodes that have listed, unless their own leaf is suspect
 	still map[ring.NodeID]bool // other nodes that have not listed their keys yet
 	known map[key.Key]bool
 	cut   bool
@@ -37,8 +37,7 @@ func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	return c
 }
 
-// Take adds what a node lists. A node where the set has changed lists nothing. That must not pass for having no keys,
-// so it is an error.
+// Take adds a node's listing. A listing from another epoch is an error: it is empty even if the node has keys.
 func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 	if e.Epoch != c.epoch {
 		return errStale
@@ -59,7 +58,7 @@ func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 }
 
 // Floor returns the highest floor of the nodes that have listed. Keys that they purged lie below it. So the leaf's node
-// must raise its own floor to this one before it answers 'no record' for a key.
+// must raise its own floor that high before it answers 'no record' for a key.
 func (c *KeyUnion) Floor() register.Time { return c.floor }
 
 // Keys returns the keys, sorted, once enough nodes have listed theirs. cut tells that there are more keys.

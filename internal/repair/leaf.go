@@ -19,12 +19,12 @@ type LeafRepair struct {
 	set      ring.Set
 	began    time.Time
 	listings []inventory.Listing // pieces that are still to be mended
-	union    *KeyUnion           // of the first piece
-	keys     []key.Key           // of the first piece, to be mended
+	union    *KeyUnion           // collects the listings of the current piece
+	keys     []key.Key           // keys to mend in the current piece
 	listed   bool                // keys is complete
 	mended   int
 	floor    register.Time // highest floor of the nodes that listed their keys
-	raised   bool          // this node's floor is as high
+	raised   bool          // this node's floor has been raised to floor
 	over     bool
 	err      error
 }
@@ -47,7 +47,7 @@ func NewLeafRepair(s inventory.Suspect, self ring.NodeID, set ring.Set, now time
 	return l
 }
 
-// begin puts pieces first in line.
+// begin puts pieces at the front of the queue.
 func (l *LeafRepair) begin(pieces ...inventory.Listing) {
 	l.listings = append(pieces, l.listings...)
 	l.listed = false
@@ -104,7 +104,7 @@ func (l *LeafRepair) Listed(err error) {
 // Keys returns the keys to mend.
 func (l *LeafRepair) Keys() []key.Key { return l.keys }
 
-// Mended takes in how many of the keys could not be mended.
+// Mended records how many keys could not be mended.
 func (l *LeafRepair) Mended(failed int) {
 	l.mended += len(l.keys) - failed
 	if failed > 0 {
@@ -120,7 +120,7 @@ func (l *LeafRepair) Mended(failed int) {
 // that floor.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
-// Raised takes in whether this node's floor was raised.
+// Raised records the result of raising this node's floor.
 func (l *LeafRepair) Raised(err error) {
 	l.raised = true
 	if err != nil {
@@ -131,7 +131,7 @@ func (l *LeafRepair) Raised(err error) {
 // Began returns the time before any node was asked.
 func (l *LeafRepair) Began() time.Time { return l.began }
 
-// Cleared takes in whether the leaf was cleared.
+// Cleared records the result of clearing the leaf.
 func (l *LeafRepair) Cleared(err error) { l.end(err) }
 
 func (l *LeafRepair) end(err error) { l.over, l.err = true, err }

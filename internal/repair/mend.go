@@ -58,7 +58,7 @@ func (r *Repairer) mend(ctx context.Context) {
 // the partition.
 func (r *Repairer) mendable(set ring.Set) bool { return set.Holds(r.c.Node) && !register.Alone(set) }
 
-// damaged returns the damaged keys for one sweep that can be mended.
+// damaged returns the mendable damaged keys for one sweep.
 func (r *Repairer) damaged() (keys []key.Key) {
 	r.c.Store.Damaged(func(k key.Key) bool {
 		if _, set := r.place(k); r.mendable(set) {

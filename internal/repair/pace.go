@@ -12,7 +12,7 @@ const (
 	keysPerSecondBusy  = 90
 	bytesPerSecond     = 32 << 20
 	bytesPerSecondBusy = 4 << 20
-	burst              = 50 * time.Millisecond // after a pause, as much as fits into this time may be done at once
+	burst              = 50 * time.Millisecond // a token bucket holds this much time's worth of tokens
 	groupInterval      = 50 * time.Millisecond // time between two groups of keys while the node is busy
 )
 
@@ -41,15 +41,15 @@ func Duration(keys, bytes int64) (rest, busy time.Duration) {
 	return at(keysPerSecond, bytesPerSecond), at(keysPerSecondBusy, bytesPerSecondBusy)
 }
 
-// A bucket is a token bucket. Its level is what may be taken at once. Below 0, the level is a debt,
-// which callers wait for.
+// A bucket is a token bucket. Its level is the number of available tokens. A negative level is a debt, and callers wait
+// until it is repaid.
 type bucket struct {
 	level float64
 	at    time.Time
 }
 
-// take removes n tokens and returns how long to wait for them. If n is 0 there is no wait: keys do not wait for the
-// bytes of others, nor bytes for keys.
+// take removes n tokens and returns how long to wait for them. If n is 0 there is no wait, so a debt delays only
+// callers that need this bucket.
 func (b *bucket) take(now time.Time, n, rate float64) time.Duration {
 	if n == 0 {
 		return 0
@@ -70,7 +70,7 @@ func (p *pace) give(keys, bytes float64) {
 	p.bytes.level += bytes
 }
 
-// pay waits until the rate limit grants that many keys and bytes. It returns false if ctx ends before; then nothing is
+// pay waits until the rate limit grants that many keys and bytes. It returns false if ctx ends first; then nothing is
 // reserved. Callers that need bytes wait one after the other, each at the rate of that moment. So a long value waits
 // for its own bytes, and not for those of values behind it.
 func (r *Repairer) pay(ctx context.Context, keys float64, bytes int64) bool {
@@ -113,8 +113,8 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 
 // join delays a key until the next group of keys begins, if the node is busy. Alone, a key costs several times as much
 // processor time as in a group. The keys of a group share messages, wake-ups and journal syncs, here and at the other
-// nodes. And a small group delays few requests, for a moment. If ctx ends before, join returns false and gives back
-// what pay reserved for the key.
+// nodes. Groups are small, so they delay client requests only briefly. If ctx ends first, join returns false and gives
+// back what pay reserved for the key.
 func (r *Repairer) join(ctx context.Context) bool {
 	if !r.c.Busy() {
 		return true
@@ -127,8 +127,8 @@ func (r *Repairer) join(ctx context.Context) bool {
 	return false
 }
 
-// payForPurge is pay for a purge. Purges queue one at a time, while repairs wait by the dozen, so repairs get most of
-// the budget. While there is nothing to repair, purges get all of it.
+// payForPurge is pay for a purge. Purges queue one at a time, so repairs get most of the budget. While there is nothing
+// to repair, purges get all of it.
 func (r *Repairer) payForPurge(ctx context.Context) bool {
 	select {
 	case r.purging <- struct{}{}:

@@ -30,7 +30,7 @@ type Store interface {
 	ClearSuspect(ctx context.Context, s inventory.Suspect, listed time.Time) error
 }
 
-// Copies are the copies of one node. The methods are as of coordinator.Replica.
+// Copies are the copies of one node. The methods match those of coordinator.Replica.
 type Copies interface {
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// purge purges the tombstones that every replica holds. Each node does that for the partitions in whose preference
-// order it comes first.
+// purge purges the tombstones that every replica holds. The first node in a partition's preference order does this for
+// the partition.
 func (r *Repairer) purge(ctx context.Context) {
 	visited := map[int]time.Time{} // latest visit of each partition
 	for sleep(ctx, beat) {

@@ -10,13 +10,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A PurgeRetry is a purge that a replica has not heard of yet. The proof stays valid while the epoch stays the same: if
-// the replica still holds that very tombstone, the tombstone may go.
+// A PurgeRetry is a purge message that has not reached its replica yet. The proof stays valid while the epoch stays the
+// same: if the replica still holds that very tombstone, the tombstone may go.
 type PurgeRetry struct {
 	Key     key.Key
 	Message register.Message
 	tries   int
-	due     time.Time // of the next try
+	due     time.Time // time of the next attempt
 }
 
 // A purgeTarget names the replica and the key of a purge.
@@ -31,8 +31,7 @@ func (t *PurgeRetry) to() purgeTarget { return purgeTarget{t.Key, t.Message.To} 
 // differ, and a round finds the key. The type reads no clock, and is not safe for concurrent use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 
-// Keep notes that a replica has not heard of a purge. If the same purge is proven once more, the pauses between its
-// attempts do not start anew.
+// Keep queues an undelivered purge. Proving the same purge again does not reset its backoff.
 func (u PurgeRetries) Keep(now time.Time, k key.Key, m register.Message) {
 	t := &PurgeRetry{Key: k, Message: m, due: now.Add(tellFirst)}
 	switch old := u[t.to()]; {
@@ -61,8 +60,8 @@ func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []P
 	return list
 }
 
-// Tried notes whether the replica has heard of the purge now. After the last attempt the purge is forgotten: most
-// likely the copy there is damaged. Once that copy is mended, the tombstone is proven anew.
+// Tried records whether an attempt delivered the purge. After the last attempt the purge is forgotten: most likely the
+// copy there is damaged. Once that copy is mended, the tombstone is proven anew.
 func (u PurgeRetries) Tried(now time.Time, tried PurgeRetry, heard bool) {
 	t := u[tried.to()]
 	if t == nil {

@@ -20,15 +20,15 @@
 //
 // The package has two more duties. Each node mends its own damaged copies (leaf.go, mend.go). And the first node in a
 // partition's preference order proves that every replica holds a tombstone, so that the tombstone may be purged
-// (purge.go). A replica that did not hear of a purge is told again. If even that is forgotten, the copies differ, and a
-// round settles the tombstone anew.
+// (purge.go). An undelivered purge is retried. If the retries are given up or lost, the copies differ, and a round
+// settles the tombstone anew.
 //
 // All repair yields to requests. It is limited in keys and bytes per second, and slower while the node is busy. Purges
 // yield to repairs (pace.go).
 //
-// The decisions are made by hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries and pace. These types start no
-// goroutine and read no clock, so package simulation can run them too. The rest of the package carries the decisions
-// out. Start reading at Repairer.Run.
+// These types make the decisions: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries and
+// pace. They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
+// carries the decisions out. Start reading at Repairer.Run.
 package repair
 
 import (
@@ -49,65 +49,66 @@ import (
 const (
 	hintsMax     = 64 << 10 // hints for one peer
 	hintsBytes   = 4 << 20  // bytes of their keys
-	keysAtOnce   = 16       // keys in work at once, in each replay, round or visit
+	keysAtOnce   = 16       // keys processed concurrently in each replay, round or visit
 	entriesMax   = 4 << 10  // entries in one listing
 	entriesBytes = 1 << 20  // bytes of their keys
 	placesAtOnce = 256      // parts of a digest that are compared at once
 	enoughKeys   = 64       // keys that a round collects before it examines them
-	listsAtOnce  = 2        // listings for other nodes at once
+	listsAtOnce  = 2        // concurrent listings served to other nodes
 	slicesMax    = 1 << 16  // slices of one leaf
 
-	askLimit  = 10 * time.Second       // for one question to another node
-	keyLimit  = 30 * time.Second       // for one step of the work on a key
+	askLimit  = 10 * time.Second       // timeout of one request to another node
+	keyLimit  = 30 * time.Second       // timeout of one step in a key's repair
 	roundLook = 1 * time.Second        // a difference must last this long; a shorter one was a write under way
 	beat      = 250 * time.Millisecond // pause of the loops that look for work
 
 	lookGrace   = 1 * time.Second // extra wait for answers that are not needed
-	surveysMax  = 4               // surveys of one key; an update must follow the latest while it is fresh
+	surveysMax  = 4               // most surveys of one key; a survey is repeated if its evidence expires
 	evidenceMax = 2 * time.Second // oldest evidence to send; a receiver refuses what is older than register.Window
 	hintTries   = 4               // attempts at one hint, while the replica refuses
 
-	roundPeriod = 1 * time.Minute  // between rounds while the copies agree
-	roundSoon   = 3 * time.Second  // until the next round, after one that repaired something
-	roundLater  = 5 * time.Second  // the same, after one that could repair nothing; doubled up to roundPeriod
-	roundFirst  = 1 * time.Second  // until the first round with a node, at most, while this node is catching up
-	roundUp     = 15 * time.Second // until the first round with a node that came up, otherwise
-	roundRetry  = 1 * time.Second  // until a postponed round is considered again
+	roundPeriod = 1 * time.Minute  // interval between rounds while the copies agree
+	roundSoon   = 3 * time.Second  // delay after a round that repaired something
+	roundLater  = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundPeriod
+	roundFirst  = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
+	roundUp     = 15 * time.Second // delay before the first round with a peer, if this node has caught up
+	roundRetry  = 1 * time.Second  // delay before a postponed round is considered again
 	putOffMax   = 2 * time.Minute  // longest time for which a round is postponed
 
-	mendFirst   = 1 * time.Second // between sweeps for damaged copies; doubled while none can be mended
+	mendFirst   = 1 * time.Second // interval between sweeps for damaged copies; doubles while none can be mended
 	mendLast    = 1 * time.Minute
 	mendMax     = 4 << 10 // keys in one sweep
 	mendsAtOnce = 4       // copies that are mended at once
 
-	purgeEvery = 30 * time.Second // between two visits of a partition
-	purgeMax   = 1 << 10          // tombstones in one visit; also purges that are kept to be told again
+	purgeEvery = 30 * time.Second // interval between visits to a partition
+	purgeMax   = 1 << 10          // limits the tombstones in one visit, and the queued purge retries
 
-	tellFirst  = 500 * time.Millisecond // until a replica that did not hear of a purge is told again; doubled each time
-	tellLast   = 30 * time.Second       // the longest such pause
+	tellFirst  = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
+	tellLast   = 30 * time.Second       // longest delay between purge retries
 	tellTries  = 10                     // attempts; then the purge is given up
-	purgeSweep = 2 * time.Second        // time for telling purges again, before partitions are visited again
+	purgeSweep = 2 * time.Second        // time limit for one pass over the purge retries
 
 	listedPerKey = 16 // listed entries that count as one key in the rate limit
 )
 
-// TombstoneAge is the default age from which on a tombstone may be purged. Until then, retries of its delete find it.
+// TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its
+// tombstone.
 const TombstoneAge = 1 * time.Minute
 
 // Config has the dependencies of a Repairer. All fields are required unless they say otherwise.
 type Config struct {
 	Node        ring.NodeID // this node
 	Store       Store
-	Replica     Copies                      // this node's
-	Peer        func(node ring.NodeID) Peer // another node; nil: unknown
+	Replica     Copies                      // this node's copies
+	Peer        func(node ring.NodeID) Peer // returns another node, or nil if unknown
 	Coordinator Coordinator
 	Clock       Clock
 	Table       func() *ring.Table
 	Hash        func(k key.Key) uint64                 // uses the cluster's seed
 	Busy        func() bool                            // requests are under way, so repair must slow down
-	P99         func() (reads, writes time.Duration)   // of the clients' operations since the last call; 0: unknown
-	Jitter      func(most time.Duration) time.Duration // a random part of a pause; nil: uniform
-	Tombstones  time.Duration                          // age from which on tombstones are purged; 0: TombstoneAge
+	P99         func() (reads, writes time.Duration)   // returns client latencies since the last call, or 0 if unknown
+	Jitter      func(most time.Duration) time.Duration // picks a random pause up to most; defaults to a uniform choice
+	Tombstones  time.Duration                          // minimum age for purging a tombstone; defaults to TombstoneAge
 	Events      Events
 }
 
@@ -126,7 +127,7 @@ type Repairer struct {
 	pace         pace
 	governor     governor
 	moves        Verification
-	obstacle     string // why copies of moving partitions are not complete, as the latest comparison showed; "": no reason
+	obstacle     string // error of the latest comparison of moving partitions; empty if there was none
 	purgeRetries PurgeRetries
 	blocked      map[Obstacle]int // keys that the latest sweep of mend could not mend
 }
@@ -164,7 +165,7 @@ func (r *Repairer) Run(ctx context.Context) error {
 // Missed notes that a replica of k did not take a write that others took, or may have taken. It is quick.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 	if node == r.c.Node {
-		return // this node's own store failed; others report that, and a round finds the key
+		return // the local store failed; that is reported elsewhere, and a round finds the key
 	}
 	r.mu.Lock()
 	kept := r.hints.note(node, k)
@@ -246,7 +247,7 @@ func (r *Repairer) up(node ring.NodeID) bool {
 	return p != nil && p.Up()
 }
 
-// sleep waits for d. It returns false if ctx ends before.
+// sleep waits for d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -30,8 +30,8 @@ func (r *Repairer) replay(ctx context.Context) {
 	all.Wait()
 }
 
-// nodesBehind returns the nodes that are up, missed something, and have no replay under way. It notes that
-// their replay is under way.
+// nodesBehind returns the nodes that are up, missed something, and have no replay under way. It marks these nodes as
+// replaying.
 func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

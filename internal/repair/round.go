@@ -13,20 +13,20 @@ import (
 type Comparison struct {
 	parts    []int        // partitions that both nodes hold
 	bothWays map[int]bool // partitions where keys are examined even if this node's copy is the newer one
-	begun    bool         // the digests of the partitions are compared
-	awaited  bool         // writes that were under way then have had time to end
+	begun    bool         // the partitions' digests have been compared
+	awaited  bool         // the wait for writes in flight is over
 	waiting  []int        // partitions that differ and are still to be examined
 	places   []int        // groups of leaves that differ and are still to be examined
 	listings []inventory.Listing
 	keys     []key.Key // keys that are still to be examined
-	partOf   []int     // the partitions of keys
+	partOf   []int     // partOf[i] is the partition of keys[i]
 
 	divergent map[int]bool  // partitions with leaves that differ
 	lacking   map[int]int   // keys that this node seems to lack, by partition
 	unsure    map[int]bool  // partitions where this node may still lack something that the other one has
 	floor     register.Time // the other node's highest floor
 	result    Round
-	failure   error // why the first of the keys could not be repaired
+	failure   error // first error from repairing a key
 }
 
 // A ComparisonStep is what a Comparison has to do next.
@@ -40,15 +40,15 @@ const (
 	ComparisonDone
 )
 
-// NewComparison begins to compare partitions that both nodes hold. In some of them, keys may have to be examined both
-// ways.
+// NewComparison begins to compare partitions that both nodes hold. In the partitions of bothWays, it also examines keys
+// whose local copy is newer.
 func NewComparison(parts []int, bothWays map[int]bool) *Comparison {
 	return &Comparison{
 		parts: parts, bothWays: bothWays, divergent: map[int]bool{}, lacking: map[int]int{}, unsure: map[int]bool{}, result: Round{Partitions: len(parts)},
 	}
 }
 
-// Step returns what to do next. It goes depth first, so that a difference is still true when its keys are examined.
+// Step returns what to do next. It goes depth first, so that a difference is still current when its keys are examined.
 func (c *Comparison) Step() ComparisonStep {
 	switch {
 	case !c.begun:
@@ -188,8 +188,8 @@ func (c *Comparison) examine(part int, keys []key.Key) {
 }
 
 // differences returns the keys whose copy is newer at the other node (lacking), and those whose copy is newer at this
-// node (newerHere). It skips this node's damaged copies, which are mended elsewhere. damaged tells whether either node has
-// any, which may hide a difference.
+// node (newerHere). It skips this node's damaged copies, which are mended elsewhere. damaged tells whether either node
+// has a damaged copy, which may hide a difference.
 func differences(own, theirs []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
 	type ballots struct {
 		own, theirs register.Stamp

@@ -6,15 +6,14 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A schedule decides with which node this node compares its copies next. It reads no clock, and is not safe
-// for concurrent use.
+// A schedule decides which peer to compare copies with next. It reads no clock, and is not safe for concurrent use.
 type schedule struct {
 	turns  map[ring.NodeID]*turn
 	jitter func(time.Duration) time.Duration
-	// catching is the time since when this node has been catching up with the others; zero: it is not. Catching up
-	// begins when the node starts, and anew while the node cannot reach a majority. It ends when the copies agree with
-	// those of all other nodes that are up. Meanwhile the others postpone their rounds with this node, because it has
-	// nothing that they lack. If two nodes are catching up, the one that came back later pulls first.
+	// catching is when this node began to catch up with the others, or zero if it has caught up. Catching up begins when
+	// the node starts, and anew while the node cannot reach a majority. It ends when the copies agree with those of all
+	// other nodes that are up. Meanwhile the others postpone their rounds with this node, because it has nothing that
+	// they lack. If two nodes are catching up, the one that came back later pulls first.
 	catching time.Time
 	begun    bool // see was called
 }
@@ -24,8 +23,8 @@ type turn struct {
 	up        bool
 	due       time.Time     // time of the next round; meaningless while the node is down
 	wait      time.Duration // latest pause after a round that found differences and could repair none
-	putOff    time.Time     // since when the round has been postponed; zero: it is not
-	agreed    time.Time     // when a round last found no difference; zero: not since the node came up
+	putOff    time.Time     // when the round was first postponed; zero if it is not postponed
+	agreed    time.Time     // when a round last found no difference; zero if none has since the node came up
 	differing int           // partitions that differed in the latest round
 	settled   bool          // the latest round settled keys, and updated none
 	// nothingToPull are the partitions that differed in the latest round although this node lacked nothing. Either the
@@ -74,7 +73,7 @@ func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 	}
 }
 
-// behind returns how long this node has been catching up; 0: it is not.
+// behind returns how long this node has been catching up, or 0 if it has caught up.
 func (o *schedule) behind(now time.Time) time.Duration {
 	switch {
 	case !o.begun:
@@ -97,9 +96,9 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 }
 
 // postpone delays the round with node if other work is probably repairing the differences. There are two such cases.
-// Either hints wait to be replayed to one of the two nodes. Or the other node pulls first, because it is catching up
-// and this node is not, or came back earlier. theirs is how long the other node has been catching up. No round is put
-// off for longer than putOffMax.
+// Either hints wait to be replayed to one of the two nodes. Or the other node is catching up and pulls first. If both
+// are catching up, the node that returned later pulls first. theirs is how long the other node has been catching up. No
+// round is put off for longer than putOffMax.
 func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, theirs time.Duration) bool {
 	t, own := o.turns[node], o.behind(now)
 	if !hints && (theirs == 0 || own > 0 && own <= theirs) {

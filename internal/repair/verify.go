@@ -13,9 +13,9 @@ import (
 // counts towards that majority. The comparison pulls missing records as any round does, so it also fills a new node.
 //
 // A complete copy has every record that was chosen before the move, because a node of that majority has it. This holds
-// although writes go on. Writes of the joint set need a majority of the next set as well. And a node that has shown its
-// copies in the joint set accepts nothing for the earlier one any more: a replica answers only in the epoch in which it
-// was asked.
+// although writes go on. During the move, a write needs a majority of both sets (the joint set). A replica answers only
+// in its current epoch. So after showing its copies in the joint set's epoch, it acknowledges no write from an earlier
+// epoch.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
@@ -27,9 +27,9 @@ type Verification struct {
 
 // A move is a partition that moves to a set with this node.
 type move struct {
-	epoch    uint64 // of the joint set
+	epoch    uint64 // epoch of the joint set
 	current  []ring.NodeID
-	compared []ring.NodeID // nodes of current whose records this node has, itself included
+	compared []ring.NodeID // members of current whose records this node has; may include this node
 }
 
 func (m *move) complete() bool { return len(m.compared) > len(m.current)/2 }
@@ -39,7 +39,7 @@ func NewVerification(node ring.NodeID) Verification {
 	return Verification{node: node, moves: map[int]*move{}, asked: map[ring.NodeID]int{}}
 }
 
-// See takes in the ring table. What was compared in an earlier epoch of a set does not count any more.
+// See updates the moves from the ring table. It discards comparisons from a set's earlier epochs.
 func (v *Verification) See(t *ring.Table) {
 	for part, s := range t.Sets {
 		m := v.moves[part]
@@ -57,7 +57,7 @@ func (v *Verification) See(t *ring.Table) {
 }
 
 // Next returns the partitions to compare next, and with which node. Nodes take turns, because a comparison with one of
-// them may fail each time. Node 0 means that nothing is left to do, or nobody is up to do it with.
+// them may fail each time. Node 0 means that nothing is left to do, or that no suitable node is up.
 func (v *Verification) Next(up func(ring.NodeID) bool) (node ring.NodeID, parts []int) {
 	with := map[ring.NodeID][]int{}
 	for part, m := range v.moves {
@@ -81,8 +81,8 @@ func (v *Verification) Next(up func(ring.NodeID) bool) (node ring.NodeID, parts 
 	return node, parts
 }
 
-// Compared notes that this node has everything that another one had of a partition, in that epoch of its set. This
-// node's floor must be at least as high as the other one's.
+// Compared records that this node has all of a peer's records of a partition, in the given epoch. This node's floor
+// must be at least as high as the peer's.
 func (v *Verification) Compared(node ring.NodeID, part int, epoch uint64) {
 	if m := v.moves[part]; m != nil && m.epoch == epoch && !slices.Contains(m.compared, node) {
 		m.compared = append(m.compared, node)

@@ -68,7 +68,7 @@ func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stam
 
 // rely notes that the ceiling is in use, so that Run keeps it ahead.
 func (r *Replica) rely() {
-	if !r.active.Load() { // usually it is set already, and without a write the cache line stays shared
+	if !r.active.Load() { // skip the redundant write, so that the cache line stays shared
 		r.active.Store(true)
 	}
 }
@@ -89,8 +89,8 @@ func (r *Replica) Floor() register.Time {
 	return r.acceptor.Floor()
 }
 
-// Rise raises the floor to that of another node. It first makes a higher ceiling durable, so that a restart begins no
-// lower. Errors: *register.SkewError; those of the store or ctx.
+// Rise raises the floor to that of another node. It first makes a higher ceiling durable, so that a restart cannot
+// lower the floor. Errors: *register.SkewError; those of the store or ctx.
 func (r *Replica) Rise(ctx context.Context, floor register.Time) error {
 	if err := r.Merge(floor); err != nil {
 		return err

@@ -13,13 +13,13 @@ import (
 type Events struct {
 	// Refused: a prepare, accept or learn was refused, because of a higher ballot or the floor.
 	Refused func(ctx context.Context, phase register.Phase, rests register.Stamp)
-	// Stale: a message named another epoch than the one in which this node holds the key.
+	// Stale: a message's epoch differs from this node's epoch for the key.
 	Stale func(ctx context.Context, have, got uint64)
 	// Waited: a request waited while other requests of its key read the disk or were made durable.
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
-	// Fetched: the copy here had another version, so a value's bytes were fetched from another node, or could not be.
+	// Fetched: the replica tried to fetch a value from another node, because the local copy had another version.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// Raised: a higher promise ceiling was made durable, or could not be. asked tells whether a request waited for it.
+	// Raised: the replica tried to make a higher ceiling durable. asked tells whether a request waited for the ceiling.
 	Raised func(ceiling register.Time, took time.Duration, asked bool, err error)
 }
 

@@ -32,7 +32,7 @@ func (r *Replica) purge(ctx context.Context) {
 	g.Wait()
 }
 
-// unlink removes one tombstone, unless the key's replicas have changed. Then the proof no longer holds.
+// unlink removes one tombstone, unless the key's replicas have changed. Such a change voids the proof.
 func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 	k := key.Key(q.Key)
 	if r.epoch(k) != q.Message.Epoch {
@@ -52,7 +52,7 @@ func stored(q *register.Request, err error) error {
 
 var errOvertaken = errors.New("the copy was written meanwhile, and is damaged again: what was found does not count")
 
-// Mend replaces this node's damaged copy of k with the outcome of round, in which the other replicas decide. This
+// Mend replaces this node's damaged copy of k with the result of round, a Paxos round among the other replicas. This
 // replica's next answer about k rests on that outcome. Mend does nothing to a sound copy. Errors: why the round or the
 // store failed.
 func (r *Replica) Mend(ctx context.Context, k key.Key, round func(ctx context.Context) (register.Found, error)) error {

@@ -47,8 +47,8 @@ func untouched(err error) bool {
 	return false
 }
 
-// bare removes from a store's error the statement that the outcome is unknown. Only the operation can tell whether its
-// outcome is unknown.
+// bare strips the *register.UnknownError wrapper from a store error. Only the operation can tell whether its outcome is
+// unknown.
 func bare(err error) error {
 	if unknown, is := errors.AsType[*register.UnknownError](err); is {
 		return unknown.Cause
@@ -56,8 +56,8 @@ func bare(err error) error {
 	return err
 }
 
-// putFetched stores a record with the bytes that another replica has. lacking is the store's error without these bytes.
-// The key's turn is taken meanwhile, but coordinators that want a promise ask other replicas, too.
+// putFetched fetches a record's value from another replica and stores the record. lacking is the store's error about
+// the missing value. The fetch holds the key's turn, but coordinators can get promises from other replicas meanwhile.
 func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, lacking error) error {
 	rec, err := *q.Message.Record, lacking
 	for _, from := range q.Message.Sources {

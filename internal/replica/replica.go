@@ -6,13 +6,12 @@
 // accept what, and which request must wait. So a simulation can run the same rules without these goroutines, this clock
 // and this disk.
 //
-// A message about a state that other replicas showed may lack the value's bytes. Usually the copy here has the same
-// version, and so the bytes. Otherwise the replica fetches the bytes from one that showed the state, checks them, and
-// keeps them.
+// A message may carry a record without the value's bytes. Usually the local copy has the same version, so the bytes are
+// here already. Otherwise the replica fetches, verifies and stores the bytes from a replica with that version.
 //
-// The package also keeps the node's hybrid clock, because the ceiling that bounds promises bounds the node's own
-// ballots, too. Run keeps the ceiling a few seconds ahead of the clock, so that requests rarely wait for it. A node
-// without requests writes nothing.
+// The package also keeps the node's hybrid clock, because one ceiling limits both the node's promises and its own
+// ballots. Run keeps the ceiling a few seconds ahead of the clock, so that requests rarely wait for it. A node without
+// requests writes nothing.
 package replica
 
 import (
@@ -34,10 +33,10 @@ const (
 	waitingMax = 16 << 10         // requests that wait for their key's turn
 	purgesMax  = 1 << 10          // tombstones removed after one heartbeat
 	purgers    = 64               // tombstones removed at the same time; they share syncs
-	ahead      = 6 * time.Second  // of the clock, when the ceiling is raised
+	ahead      = 6 * time.Second  // how far ahead of the clock a new ceiling is set
 	reserve    = 3 * time.Second  // Run raises the ceiling when it is less than this ahead
 	heartbeat  = 1 * time.Second  // interval of Run
-	raiseLimit = 10 * time.Second // for one raise of the ceiling by Run
+	raiseLimit = 10 * time.Second // timeout when Run raises the ceiling
 )
 
 // Config configures a Replica.
@@ -52,7 +51,7 @@ type Config struct {
 	// Fetch returns another node's copy of k and its bytes, if that copy has the given version. The caller closes body.
 	// If Fetch is nil, the replica fetches nothing.
 	Fetch  func(ctx context.Context, from ring.NodeID, k key.Key, version register.Stamp) (rec register.Record, body io.ReadCloser, err error)
-	Wall   func() time.Time // tells the time of day; nil: the system's
+	Wall   func() time.Time // reads the wall clock; defaults to time.Now
 	Events Events
 }
 
@@ -73,7 +72,7 @@ type Replica struct {
 	mu       sync.Mutex // guards the fields below; never held during I/O
 	clock    register.Clock
 	acceptor *register.Acceptor
-	turns    map[key.Key]chan struct{} // keys whose turn a request waits for; closed when the turn is over
+	turns    map[key.Key]chan struct{} // a channel for each key with waiters; closed when the key's turn is released
 	waiting  int                       // at most waitingMax
 }
 
@@ -132,13 +131,13 @@ func (r *Replica) Prompt(k key.Key, m register.Message, opens bool) bool {
 	return r.acceptor.Free(string(k), m.Ballot.Time)
 }
 
-// Fresh tells whether the copy here is being written, or was written within that time, as far as memory knows.
+// Fresh tells whether the copy here is being written, or was written within that time. It does not read the disk.
 func (r *Replica) Fresh(k key.Key, within time.Duration) bool {
 	ballot, _ := r.store.Glance(k, false)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.acceptor.Promised(string(k)).IsZero() {
-		return true // a round is unfinished; on slow disks it may be older than within
+		return true // a round is unfinished; on slow disks it may outlast the given time
 	}
 	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(within)
 }
@@ -157,8 +156,8 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
-	// The request may have waited, and the key's replicas may have changed meanwhile. New replicas were filled without what
-	// this answer would confirm.
+	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied
+	// the partition without this record, so the answer must not count.
 	if now := r.epoch(k); now != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()
@@ -178,7 +177,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	return answer, nil
 }
 
-// stale answers a message of another epoch than the one in which this node holds the key.
+// stale answers a message whose epoch differs from this node's epoch for the key.
 func (r *Replica) stale(ctx context.Context, have, got uint64) register.Answer {
 	if r.events.Stale != nil {
 		r.events.Stale(ctx, have, got)
@@ -309,7 +308,7 @@ func (r *Replica) unreadable(q *register.Request) bool {
 	return q.Unreadable()
 }
 
-// Forget drops what memory knows of the records of some keys, because the store has discarded them.
+// Forget drops the cached record state of keys that the store has discarded.
 func (r *Replica) Forget(discarded func(k key.Key) bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
