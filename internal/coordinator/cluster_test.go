@@ -31,20 +31,20 @@ type cluster struct {
 type member struct {
 	*replica.Replica
 	*coordinator.Coordinator
-	id    ring.NodeID
-	store *replicatest.Store
-	down  atomic.Bool // messages to this node fail with an error
-	known atomic.Bool // the others know that this node is down
-	deaf  atomic.Bool // messages to this node get no answer if lost says so
-	lost  func(m register.Message) bool
-	hot   bool                          // this node's Fresh is always true, as if other nodes wrote every key
-	hasty bool                          // this node's Prompt is true for every look and prepare
-	mute  time.Duration                 // delay of this node's reports on writes
-	fatal func(m register.Message) bool // this node dies when it sends such a message; nil: never
-	dead  chan struct{}                 // closed when this node has died
-	dying sync.Once
-	far   sync.WaitGroup // operations that other nodes have delegated to this one
-	luck  *rng           // draws faults of accepts, delegated writes and their reports; nil: none
+	id        ring.NodeID
+	store     *replicatest.Store
+	down      atomic.Bool // messages to this node fail with an error
+	known     atomic.Bool // the others know that this node is down
+	deaf      atomic.Bool // messages to this node get no answer if lost says so
+	lost      func(m register.Message) bool
+	hot       bool                          // this node's Fresh is always true, as if other nodes wrote every key
+	hasty     bool                          // this node's Prompt is true for every look and prepare
+	mute      time.Duration                 // delay of this node's reports on writes
+	fatal     func(m register.Message) bool // this node dies when it sends such a message; nil: never
+	dead      chan struct{}                 // closed when this node has died
+	dying     sync.Once
+	delegated sync.WaitGroup // operations that other nodes have delegated to this one
+	rng       *rng           // draws faults of accepts, delegated writes and their reports; nil: none
 
 	delay        time.Duration // mean time that a message to or from this node takes
 	firstRelease bool          // this node says that it keeps no lineage
@@ -125,7 +125,7 @@ func newWideCluster(t testing.TB, n, replicas int, change func(i int, c *coordin
 // settle waits until all messages have arrived. A late accept would replace a copy that the test has damaged meanwhile.
 func (c *cluster) settle() {
 	for _, m := range c.nodes {
-		m.far.Wait()
+		m.delegated.Wait()
 		m.Wait()
 	}
 }
@@ -188,8 +188,8 @@ func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (registe
 		<-ctx.Done()
 		return register.Answer{}, ctx.Err()
 	}
-	if r.from != r.member && m.Phase == register.Accept && r.luck.strikes(10) {
-		if r.luck.strikes(50) {
+	if r.from != r.member && m.Phase == register.Accept && r.rng.strikes(10) {
+		if r.rng.strikes(50) {
 			_, _ = r.Replica.Ask(ctx, k, m)
 		}
 		return register.Answer{}, errLost
@@ -231,13 +231,13 @@ func (r remote) Execute(ctx context.Context, k key.Key, o register.Order) (regis
 	if err := r.pass(ctx); err != nil {
 		return register.Report{Err: err}, nil
 	}
-	if r.luck.strikes(10) {
+	if r.rng.strikes(10) {
 		return register.Report{}, errLost
 	}
-	lost := r.luck.strikes(15)
+	lost := r.rng.strikes(15)
 	reports := make(chan register.Report, 1)
-	r.far.Go(func() {
-		if r.luck.strikes(10) {
+	r.delegated.Go(func() {
+		if r.rng.strikes(10) {
 			<-time.After(3 * time.Second)
 		}
 		report := r.Coordinator.Execute(ctx, k, o)

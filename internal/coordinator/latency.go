@@ -9,9 +9,9 @@ import (
 
 // Limits of the time after which an answer is late.
 const (
-	lateLeast = 20 * time.Millisecond
-	lateMost  = 250 * time.Millisecond
-	usualOver = 32 // answers over which the average is smoothed, roughly
+	lateLeast  = 20 * time.Millisecond
+	lateMost   = 250 * time.Millisecond
+	smoothOver = 32 // answers over which the average is smoothed, roughly
 )
 
 // latency measures how long other nodes take to answer. An answer is late if it takes longer than nearly all others. A
@@ -24,8 +24,8 @@ type latency struct {
 
 func (u *latency) note(took time.Duration) {
 	off := int64(min(took, lateMost)) - u.mean.Load()
-	u.mean.Add(off / usualOver)
-	u.deviation.Add((max(off, -off) - u.deviation.Load()) / usualOver)
+	u.mean.Add(off / smoothOver)
+	u.deviation.Add((max(off, -off) - u.deviation.Load()) / smoothOver)
 }
 
 // late returns how long to wait for an answer before another replica is asked.

@@ -63,17 +63,17 @@ func (c *Coordinator) inline(ctx context.Context, id register.Stamp, body io.Rea
 	return value, err
 }
 
-// unstage drops the staged value of a finished write. spent says that the write may have used the value. Then
+// unstage drops the staged value of a finished write. used says that the write may have used the value. Then
 // unstage first gives accepts that are under way the time to arrive. Once an accept has used a value, it is no
 // longer staged, and stays.
-func (c *Coordinator) unstage(set ring.Set, value register.Value, spent bool) {
+func (c *Coordinator) unstage(set ring.Set, value register.Value, used bool) {
 	switch {
 	case value.Stage.IsZero():
 	case c.mine(set):
-		if !spent {
+		if !used {
 			c.local.Unstage(value)
 		}
-	case spent:
+	case used:
 		time.AfterFunc(2*c.patience, func() {
 			for node := range set.Members() {
 				if r := c.at(node); r != nil && c.up(node) {

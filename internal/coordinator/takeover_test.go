@@ -273,7 +273,7 @@ func TestIncrementsUnderFaultsAreAppliedAtMostOnce(t *testing.T) {
 			c.nodes[0].mustPut(t, "n", "0")
 			synctest.Wait()
 			for i, m := range c.nodes {
-				m.luck = &rng{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}
+				m.rng = &rng{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 				m.hot = seed%2 == 0
 			}
 			var done, unknown, refused atomic.Int64
@@ -295,7 +295,7 @@ func TestIncrementsUnderFaultsAreAppliedAtMostOnce(t *testing.T) {
 			wg.Wait()
 			time.Sleep(time.Minute) // by then, all slow operations have ended
 			for _, m := range c.nodes {
-				m.luck.over.Store(true)
+				m.rng.over.Store(true)
 			}
 			n := c.nodes[0].number(t, "n")
 			t.Logf("seed %d: %d after %d done, %d refused, %d unknown", seed, n, done.Load(), refused.Load(), unknown.Load())

@@ -45,8 +45,8 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	if outcomeUnknown && c.events.Unknown != nil {
 		c.events.Unknown(ctx, unknown)
 	}
-	spent := report.Err == nil || outcomeUnknown || report.Sent && !errors.Is(report.Err, register.ErrPrecondition)
-	c.unstage(set, value, spent)
+	used := report.Err == nil || outcomeUnknown || report.Sent && !errors.Is(report.Err, register.ErrPrecondition)
+	c.unstage(set, value, used)
 	return report.Outcome, report.Err
 }
 

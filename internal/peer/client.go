@@ -89,15 +89,15 @@ func (p *Peer) whole(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
 	if !rec.Present() {
 		return *rec, nil, nil
 	}
-	body := &memory{}
+	body := &inlineBody{}
 	body.Reset(rec.Value.Inline)
 	return *rec, body, nil
 }
 
-// memory is the body of a value that came in an envelope.
-type memory struct{ bytes.Reader }
+// inlineBody is the body of a value that came in an envelope.
+type inlineBody struct{ bytes.Reader }
 
-func (*memory) Close() error { return nil }
+func (*inlineBody) Close() error { return nil }
 
 // Unstage asks the peer to drop a staged value. Without a session, it does nothing.
 func (p *Peer) Unstage(v register.Value) {

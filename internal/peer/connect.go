@@ -43,7 +43,7 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 		}
 	}()
 	client := wire.NewPeerClient(s.conn)
-	if s.requests, err = client.Talk(s.withHello(s.ctx, 0)); err != nil {
+	if s.requests, err = client.Talk(s.withHandshake(s.ctx, 0)); err != nil {
 		return nil, err
 	}
 	header, err := s.requests.Header()
@@ -58,7 +58,7 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 		return nil, err
 	}
 	s.learn(s.handshake.GetState())
-	s.heartbeats, err = client.Pulse(s.withHello(s.ctx, s.handshake.GetStart()))
+	s.heartbeats, err = client.Pulse(s.withHandshake(s.ctx, s.handshake.GetStart()))
 	s.values = wire.NewPeerClient(s.bulk)
 	s.bulk.Connect()
 	return s, err
@@ -76,14 +76,14 @@ func (p *Peer) outdated(err error) {
 	}
 }
 
-// withHello adds the handshake header to ctx. The header addresses the given life of the peer.
-func (s *session) withHello(ctx context.Context, life uint64) context.Context {
-	return metadata.NewOutgoingContext(ctx, encodeHello(s.peer.peers.handshake(s.peer.node, life)))
+// withHandshake adds the handshake header to ctx. The header addresses the given life of the peer.
+func (s *session) withHandshake(ctx context.Context, life uint64) context.Context {
+	return metadata.NewOutgoingContext(ctx, encodeHandshake(s.peer.peers.handshake(s.peer.node, life)))
 }
 
 // checkServer checks the Hello of the node that answered.
 func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
-	h, err := decodeHello(header)
+	h, err := decodeHandshake(header)
 	if err == nil {
 		err = p.peers.admit(h)
 	}

@@ -86,14 +86,14 @@ func encodePart(err error, depth int, parts *int) *wire.Fault {
 		}
 		f.Causes = append(f.Causes, encodePart(cause, depth-1, parts))
 	}
-	if f.Code == wire.Fault_TEXT && !telling(f.Causes) {
+	if f.Code == wire.Fault_TEXT && !hasCode(f.Causes) {
 		f.Causes = nil
 	}
 	return f
 }
 
-// telling reports whether any cause has an error code. Text-only causes are redundant: the outermost text repeats them.
-func telling(causes []*wire.Fault) bool {
+// hasCode reports whether any cause has an error code. Text-only causes are redundant: the outermost text repeats them.
+func hasCode(causes []*wire.Fault) bool {
 	for _, c := range causes {
 		if c.GetCode() != wire.Fault_TEXT || len(c.GetCauses()) > 0 {
 			return true

@@ -64,7 +64,7 @@ type fetched struct {
 
 func (f *fetched) open(what *wire.Wanted) (rec *register.Record, err error) {
 	s := f.session
-	if f.stream, err = s.values.Fetch(s.withHello(f.ctx, s.handshake.GetStart())); err != nil {
+	if f.stream, err = s.values.Fetch(s.withHandshake(f.ctx, s.handshake.GetStart())); err != nil {
 		return nil, s.cutOff(f.ctx, err)
 	}
 	var given *wire.Given

@@ -64,8 +64,8 @@ func (p *Peers) handshake(to ring.NodeID, life uint64) *wire.Hello {
 	}
 }
 
-// encodeHello encodes a Hello as a header.
-func encodeHello(h *wire.Hello) metadata.MD {
+// encodeHandshake encodes a Hello as a header.
+func encodeHandshake(h *wire.Hello) metadata.MD {
 	h.Name, h.Release = shortened(h.GetName()), shortened(h.GetRelease())
 	b, err := proto.Marshal(h)
 	if err != nil {
@@ -75,8 +75,8 @@ func encodeHello(h *wire.Hello) metadata.MD {
 	return metadata.Pairs(handshakeKey, string(b))
 }
 
-// decodeHello decodes the Hello in a header.
-func decodeHello(header metadata.MD) (*wire.Hello, error) {
+// decodeHandshake decodes the Hello in a header.
+func decodeHandshake(header metadata.MD) (*wire.Hello, error) {
 	values := header.Get(handshakeKey)
 	if len(values) != 1 || len(values[0]) > handshakeMax {
 		return nil, &refusal{ReasonMalformed, "the stream does not begin with a Hello"}

@@ -121,8 +121,8 @@ func TestStreamsWithInvalidHelloAreRefused(t *testing.T) {
 		{"to another life", ReasonLife, func(h *wire.Hello) *wire.Hello { h.ToStart = 9; return h }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			network, seen, hello := watched(t)
-			client, ctx := stranger(t, network, tc.change(hello))
+			network, seen, handshake := watched(t)
+			client, ctx := stranger(t, network, tc.change(handshake))
 			for name, open := range map[string]func() error{
 				"talk": func() error {
 					s, err := client.Talk(ctx)

@@ -99,7 +99,7 @@ type Peers struct {
 
 	mu             sync.Mutex // guards the fields below; never held while waiting
 	peers          map[ring.NodeID]*Peer
-	memory         map[ring.NodeID]KnownProgress // furthest known progress of each other node
+	progress       map[ring.NodeID]KnownProgress // furthest known progress of each other node
 	requestStreams map[*requestStream]bool       // streams that are being served
 	closed         bool
 }
@@ -108,7 +108,7 @@ type Peers struct {
 func New(c Config) *Peers {
 	p := &Peers{
 		config: c, stall: stallLimit, drain: drainLimit, draining: make(chan struct{}), begun: make(chan struct{}),
-		peers: map[ring.NodeID]*Peer{}, memory: map[ring.NodeID]KnownProgress{}, requestStreams: map[*requestStream]bool{},
+		peers: map[ring.NodeID]*Peer{}, progress: map[ring.NodeID]KnownProgress{}, requestStreams: map[*requestStream]bool{},
 	}
 	p.Learn(c.Memory)
 	if !c.Waits {

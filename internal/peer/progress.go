@@ -71,30 +71,30 @@ func (h KnownProgress) and(o KnownProgress) KnownProgress {
 func (p *Peers) Memory() []KnownProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return slices.SortedFunc(maps.Values(p.memory), func(a, b KnownProgress) int { return cmp.Compare(a.Node, b.Node) })
+	return slices.SortedFunc(maps.Values(p.progress), func(a, b KnownProgress) int { return cmp.Compare(a.Node, b.Node) })
 }
 
 // Learn merges progress reports from other nodes. It ignores reports about this node.
-func (p *Peers) Learn(memory []KnownProgress) {
+func (p *Peers) Learn(progress []KnownProgress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, h := range memory {
-		if was, known := p.memory[h.Node]; known {
+	for _, h := range progress {
+		if was, known := p.progress[h.Node]; known {
 			h = was.and(h)
 		}
 		if h.Node != p.config.Node {
-			p.memory[h.Node] = h
+			p.progress[h.Node] = h
 		}
 	}
 }
 
 // recordProgress records the progress of a node that passed the handshake.
-func (p *Peers) recordProgress(node ring.NodeID, mark, epoch uint64) {
+func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if was := p.memory[node]; mark > was.LSN || epoch > was.Epoch {
-		was.LSN, was.Epoch, was.At = max(mark, was.LSN), max(epoch, was.Epoch), time.Now().Unix()
-		p.memory[node] = was
+	if was := p.progress[node]; lsn > was.LSN || epoch > was.Epoch {
+		was.LSN, was.Epoch, was.At = max(lsn, was.LSN), max(epoch, was.Epoch), time.Now().Unix()
+		p.progress[node] = was
 	}
 }
 
@@ -102,7 +102,7 @@ func (p *Peers) recordProgress(node ring.NodeID, mark, epoch uint64) {
 // returns the reason for refusal. started is the highest start number that Config.Started knows. The caller holds mu.
 func (p *Peers) judge(h *wire.Hello, started uint64) (why string) {
 	past := h.GetPast()
-	was := p.memory[ring.NodeID(h.GetNode())]
+	was := p.progress[ring.NodeID(h.GetNode())]
 	switch {
 	case h.GetStart() < max(was.Start, started):
 		return fmt.Sprintf("it has start number %d, but %d was heard of", h.GetStart(), max(was.Start, started))
@@ -117,7 +117,7 @@ func (p *Peers) judge(h *wire.Hello, started uint64) (why string) {
 	}
 	now := KnownProgress{Node: ring.NodeID(h.GetNode()), Began: max(was.LSN, past.GetMark()), At: time.Now().Unix()}
 	now.Progress = Progress{h.GetStart(), h.GetLife(), now.Began, max(was.Epoch, past.GetEpoch())}
-	p.memory[now.Node] = now
+	p.progress[now.Node] = now
 	return ""
 }
 
@@ -136,7 +136,7 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 		return nil, err
 	}
 	defer conn.Close()
-	m, err := wire.NewPeerClient(conn).Recall(metadata.NewOutgoingContext(ctx, encodeHello(p.handshake(node, 0))), &wire.Question{})
+	m, err := wire.NewPeerClient(conn).Recall(metadata.NewOutgoingContext(ctx, encodeHandshake(p.handshake(node, 0))), &wire.Question{})
 	switch status.Code(err) {
 	case codes.OK:
 	case codes.Unimplemented:
@@ -158,7 +158,7 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 // Recall answers Peers.Recall of another node.
 func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, error) {
 	header, _ := metadata.FromIncomingContext(ctx)
-	h, err := decodeHello(header)
+	h, err := decodeHandshake(header)
 	if err == nil {
 		err = s.peers.identify(h)
 	}

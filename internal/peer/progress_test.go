@@ -39,8 +39,8 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 }
 
 func TestKnownProgressIsMerged(t *testing.T) {
-	life := func(start, began, mark uint64) KnownProgress {
-		return KnownProgress{Node: 2, Progress: Progress{Start: start, Life: string(rune('a' + start)), LSN: mark}, Began: began}
+	life := func(start, began, lsn uint64) KnownProgress {
+		return KnownProgress{Node: 2, Progress: Progress{Start: start, Life: string(rune('a' + start)), LSN: lsn}, Began: began}
 	}
 	for _, tc := range []struct {
 		name       string
@@ -61,10 +61,10 @@ func TestKnownProgressIsMerged(t *testing.T) {
 }
 
 // remembering returns the configuration of a node whose directory has this progress.
-func (n *network) remembering(id ring.NodeID, start, past, mark uint64) Config {
+func (n *network) remembering(id ring.NodeID, start, past, lsn uint64) Config {
 	c := n.config(id, start)
-	c.Life, c.Past = "life", Progress{Start: past, Life: "life", LSN: mark, Epoch: 1}
-	c.LSN = func() uint64 { return mark }
+	c.Life, c.Past = "life", Progress{Start: past, Life: "life", LSN: lsn, Epoch: 1}
+	c.LSN = func() uint64 { return lsn }
 	return c
 }
 

@@ -131,9 +131,9 @@ func (t *requestStream) receive() error {
 		if err != nil {
 			return err
 		}
-		if mark := batch.GetMark(); mark > last {
-			last = mark
-			t.peers.recordProgress(ring.NodeID(t.from.GetNode()), mark, 0)
+		if lsn := batch.GetMark(); lsn > last {
+			last = lsn
+			t.peers.recordProgress(ring.NodeID(t.from.GetNode()), lsn, 0)
 		}
 		if n := len(batch.GetEnvelopes()); n > batchEnvelopes {
 			return &refusal{ReasonMalformed, fmt.Sprintf("a batch of %d envelopes; at most %d are allowed", n, batchEnvelopes)}

@@ -85,7 +85,7 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 		return status.Error(codes.Unavailable, errStarts.Error())
 	}
 	header, _ := metadata.FromIncomingContext(stream.Context())
-	h, err := decodeHello(header)
+	h, err := decodeHandshake(header)
 	if err == nil {
 		err = s.peers.admit(h)
 	}
@@ -104,7 +104,7 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	if info.FullMethod == wire.Peer_Talk_FullMethodName {
 		answer := s.peers.handshake(0, 0)
 		answer.State = s.peers.state()
-		if err := stream.SendHeader(encodeHello(answer)); err != nil {
+		if err := stream.SendHeader(encodeHandshake(answer)); err != nil {
 			return err
 		}
 	}

@@ -63,7 +63,7 @@ func (r *refusals) await(t *testing.T, reason string) {
 }
 
 // stranger returns a client that can break the protocol.
-func stranger(t *testing.T, network *network, hello *wire.Hello) (wire.PeerClient, context.Context) {
+func stranger(t *testing.T, network *network, handshake *wire.Hello) (wire.PeerClient, context.Context) {
 	t.Helper()
 	address, _ := network.address(2)
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(noCredentials()),
@@ -74,8 +74,8 @@ func stranger(t *testing.T, network *network, hello *wire.Hello) (wire.PeerClien
 	t.Cleanup(func() { conn.Close() })
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	t.Cleanup(cancel)
-	if hello != nil {
-		ctx = metadata.NewOutgoingContext(ctx, encodeHello(hello))
+	if handshake != nil {
+		ctx = metadata.NewOutgoingContext(ctx, encodeHandshake(handshake))
 	}
 	return wire.NewPeerClient(conn), ctx
 }
@@ -154,14 +154,14 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 			network.set(1, "127.0.0.1:1")
 			to := up(t, network.start(network.config(3, 1)).To(2))
 			client, ctx := stranger(t, network, &wire.Hello{Version: Version, Cluster: cluster, Node: 1, Start: 1, To: 2})
-			talk, err := client.Talk(ctx)
+			requests, err := client.Talk(ctx)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if err := talk.Send(tc.batch); err != nil {
+			if err := requests.Send(tc.batch); err != nil {
 				t.Fatal(err)
 			}
-			if got, err := talk.Recv(); err == nil || status.Code(err) == codes.DeadlineExceeded {
+			if got, err := requests.Recv(); err == nil || status.Code(err) == codes.DeadlineExceeded {
 				t.Errorf("it is answered with %v, %v", got, err)
 			}
 			seen.await(t, tc.reason)
@@ -173,18 +173,18 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 }
 
 func TestUnknownKindsAreAnsweredWithError(t *testing.T) {
-	network, seen, hello := watched(t)
-	client, ctx := stranger(t, network, hello)
-	talk, err := client.Talk(ctx)
+	network, seen, handshake := watched(t)
+	client, ctx := stranger(t, network, handshake)
+	requests, err := client.Talk(ctx)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := talk.Send(&wire.Batch{Envelopes: []*wire.Envelope{{Id: 5, Kind: 77}, {Id: 6, Kind: wire.Kind_CANCEL}, {Id: 7, Kind: wire.Kind_TABLE}}}); err != nil {
+	if err := requests.Send(&wire.Batch{Envelopes: []*wire.Envelope{{Id: 5, Kind: 77}, {Id: 6, Kind: wire.Kind_CANCEL}, {Id: 7, Kind: wire.Kind_TABLE}}}); err != nil {
 		t.Fatal(err)
 	}
 	answers := map[uint64]*wire.Envelope{}
 	for len(answers) < 2 {
-		batch, err := talk.Recv()
+		batch, err := requests.Recv()
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -100,9 +100,9 @@ func (s *session) receiveAnswers() {
 			return
 		}
 		s.received.Store(true)
-		if mark := batch.GetMark(); mark > last {
-			last = mark
-			s.peer.peers.recordProgress(s.peer.node, mark, 0) // before any caller relies on the answers
+		if lsn := batch.GetMark(); lsn > last {
+			last = lsn
+			s.peer.peers.recordProgress(s.peer.node, lsn, 0) // before any caller relies on the answers
 		}
 		for _, e := range batch.GetEnvelopes() {
 			s.deliver(e)

@@ -47,7 +47,7 @@ type upload struct {
 }
 
 func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.Value, err error) {
-	u.stream, err = u.session.values.Stage(u.session.withHello(u.ctx, u.session.handshake.GetStart()))
+	u.stream, err = u.session.values.Stage(u.session.withHandshake(u.ctx, u.session.handshake.GetStart()))
 	if err != nil {
 		return v, u.session.cutOff(u.ctx, err)
 	}

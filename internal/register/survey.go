@@ -132,15 +132,15 @@ func (s *Survey) Proof() []Message {
 	if len(s.set.Next) > 0 || len(s.responses) == 0 || !s.Complete() {
 		return nil
 	}
-	grave := &s.responses[0].Record
+	tombstone := &s.responses[0].Record
 	for i := range s.responses {
-		if r := &s.responses[i].Record; r.Kind != Tombstone || r.Ballot != grave.Ballot {
+		if r := &s.responses[i].Record; r.Kind != Tombstone || r.Ballot != tombstone.Ballot {
 			return nil
 		}
 	}
 	var out []Message
 	for node := range s.set.Members() {
-		out = append(out, Message{To: node, Epoch: s.set.Epoch, Phase: Purge, Ballot: grave.Ballot, Evidence: max(s.clock, grave.Ballot.Time)})
+		out = append(out, Message{To: node, Epoch: s.set.Epoch, Phase: Purge, Ballot: tombstone.Ballot, Evidence: max(s.clock, tombstone.Ballot.Time)})
 	}
 	return out
 }
