@@ -12,7 +12,7 @@ import (
 //
 // State is the record to install, at the round's own ballot. If there is no record, Floor is the highest floor of the
 // replicas that promised.
-func NewMend(self ring.NodeID) *Operation { return &Operation{mends: self} }
+func NewMend(self ring.NodeID) *Operation { return &Operation{task: task{mends: self}} }
 
 // Floor is the highest floor among the answers that decided the operation. It is set only if the operation found no
 // record.

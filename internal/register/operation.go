@@ -44,13 +44,10 @@ type Entry struct {
 // Each round uses one Set. If the ring changes during an operation, the next round uses the new set. This file holds
 // the rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is special to writes and reads.
 type Operation struct {
-	// The task. It does not change.
-	write    bool
-	change   Change // only writes set change, value and entry
-	value    Value
-	entry    Entry
-	mends    ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
-	thorough bool        // set by NewSettle; see awaitsRecord
+	task
+	roundState
+	phaseState
+	latestProposal
 
 	attempts         // used by writes only
 	lineage  Lineage // used by writes only; may be nil
@@ -58,21 +55,43 @@ type Operation struct {
 	look  bool // the next round looks and does not settle; only reads look
 	looks int  // how often the states differed since the last settle
 
-	// The round under way, and what earlier rounds have left behind.
-	stage   stage
-	rounds  int
-	ballot  Stamp
-	refused bool  // a replica refused in this round
-	rests   Stamp // highest ballot that a refusal named; the next ballot must lie above it
-	cause   error // the latest replica error, or errLast
+	end end // set once the operation is decided
+}
 
-	// The phase under way.
+// A task is what an operation was asked to do. It never changes.
+type task struct {
+	write    bool
+	change   Change // only writes set change, value and entry
+	value    Value
+	entry    Entry
+	mends    ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
+	thorough bool        // set by NewSettle; see awaitsRecord
+}
+
+// roundState describes the current round, and what the operation has learned from earlier rounds.
+type roundState struct {
+	stage    stage
+	rounds   int // rounds begun so far
+	ballot   Stamp
+	refused  bool  // a replica refused in this round
+	rests    Stamp // highest ballot that a refusal named; the next ballot must lie above it
+	cause    error // the latest replica error, or errLast
+	answered int   // replicas that showed their state in the latest phase
+	quorums  int   // phases that reached their quorum
+}
+
+// phaseState holds the messages and answers of the current phase.
+type phaseState struct {
 	tally
 	round  uint32 // number of the phase, which its messages carry
 	outbox []Message
 	out    bool // Outbox has returned the outbox
 
-	// The latest proposal.
+	oneMessage [1]Message // backing array for outbox; saves an allocation if there is one replica
+}
+
+// latestProposal describes the record of the latest accept phase.
+type latestProposal struct {
 	proposal  *Record
 	proposals int           // rounds that reached the accept phase, with a new record or a settled one
 	sources   []ring.NodeID // replicas that have the value's bytes, if the proposal settles a found state
@@ -80,12 +99,7 @@ type Operation struct {
 	blind     bool          // the proposal replaces a state that nobody can read
 	then      end           // the outcome, once the proposal is accepted
 
-	answered int // replicas that showed their state in the latest phase
-	quorums  int // phases that reached their quorum
-	end      end
-
-	oneMessage [1]Message // memory of outbox and proposal in the first round, to save allocations
-	oneRecord  Record
+	oneRecord Record // holds the first proposal, to save an allocation
 }
 
 // stage is what an operation waits for.

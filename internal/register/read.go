@@ -8,7 +8,7 @@ func NewRead() *Operation { return &Operation{look: true} }
 
 // NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards
 // all replicas that accepted the proposal hold the same record. NewSettle leaves 'no record' alone.
-func NewSettle() *Operation { return &Operation{thorough: true} }
+func NewSettle() *Operation { return &Operation{task: task{thorough: true}} }
 
 // awaitsRecord tells whether a settle waits for more promises than its quorum. It does so while no replica has shown a
 // record. Otherwise a record that only the slowest replica holds would never be found.

@@ -8,7 +8,7 @@ import (
 
 // NewWrite begins a write. It applies change if the change's condition holds. value describes the bytes.
 func NewWrite(change Change, value Value, entry Entry) *Operation {
-	return &Operation{write: true, change: change, value: value, entry: entry}
+	return &Operation{task: task{write: true, change: change, value: value, entry: entry}}
 }
 
 // A Lineage knows chosen states that have dropped out of the records' histories.

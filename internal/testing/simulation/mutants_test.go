@@ -137,7 +137,7 @@ var mutants = []mutant{
 	{name: "blindExact", what: "a blind write reports that there was no value before", changes: one(writing, "o.build(&o.none, lost, Stamp{}, true)", "o.build(&o.none, lost, Stamp{}, false)"), pkg: "register", test: "TestBlindWriteReplacesDamagedCopies"},
 	{name: "damagedFromOne", what: "a damaged copy is mended from a single other copy", changes: one(operation, "set = set.Without(o.mends)\n", "set = set.Without(o.mends)\n		set.Current = set.Current[:min(1, len(set.Current))]\n"), profile: "mend", seeds: 400},
 	{name: "damagedByRead", what: "a damaged copy is mended from a plain read of the others", changes: []mutation.Change{
-		{File: mending, Old: "return &Operation{mends: self}", New: "return &Operation{mends: self, look: true}"},
+		{File: mending, Old: "return &Operation{task: task{mends: self}}", New: "return &Operation{task: task{mends: self}, look: true}"},
 		{File: operation, Old: "o.look = !o.write && o.mends == 0", New: "o.look = !o.write"},
 		{File: "testing/simulation/proposer.go", Old: "a.Record = register.Record{", New: "_ = register.Record{"},
 	}, profile: "mend", seeds: 400},
