@@ -9,15 +9,15 @@ import (
 // A semaphore limits how many requests are in progress at the same time. Each of them holds one value in the channel.
 type semaphore chan struct{}
 
-// acquire waits for a place in sem, and then frees the request's previous place. After AdmitTimeout it refuses the
+// acquire waits for a slot in sem, and then frees the request's previous slot. After AdmitTimeout it refuses the
 // request.
 //
-// A refusal comes late on purpose. Refusing costs nearly as much as serving. If clients that retry at once were refused
-// at once, no request would be served any more.
+// The refusal is delayed on purpose, because refusing costs nearly as much as serving. Immediate refusals and immediate
+// retries would leave no time to serve requests.
 //
 // Only a few refusals run at a time. If thousands of clients arrived together, they would also be refused together.
-// That would occupy the processor for so long that other nodes would take this one for dead. So a refusal needs a place
-// of its own until it is written. A request that waits for such a place may still be served.
+// That burst would occupy the processor until other nodes considered this node dead. So each refusal holds a refusal
+// slot until it is written. A request that waits for a refusal slot may still be admitted.
 func (x *exchange) acquire(sem *semaphore) error {
 	select {
 	case *sem <- struct{}{}:
@@ -44,25 +44,25 @@ func (x *exchange) acquire(sem *semaphore) error {
 	}
 }
 
-// hold frees the request's previous place and notes its new one.
+// hold frees the request's previous slot and records the new one.
 func (x *exchange) hold(sem *semaphore) {
 	x.release()
 	x.held.Store(sem)
 }
 
-// release frees the request's place.
+// release frees the request's slot.
 func (x *exchange) release() {
 	if p := x.held.Swap(nil); p != nil {
 		<-*p
 	}
 }
 
-// acquireTransfer counts a request with a long value among the transfers instead. How long a transfer takes depends on
-// the client's line.
+// acquireTransfer moves a request with a long value to the transfers semaphore, because its duration depends on the
+// client's bandwidth.
 func (x *exchange) acquireTransfer(length int64) error {
 	if 0 <= length && length <= register.InlineMax || x.held.Load() == &x.server.transfers {
 		return nil
 	}
-	x.release() // while waiting, it would block short requests
+	x.release() // holding the old slot while waiting would block short requests
 	return x.acquire(&x.server.transfers)
 }

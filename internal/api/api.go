@@ -20,7 +20,7 @@
 // Finished comes last, after the last byte was handed to the connection. Config.Trace reads back what Started stored in
 // the context.
 //
-// To read on: endpoints.go has the routes, exchange.go the frame around every request, read.go and write.go the
+// To read on: endpoints.go has the routes, exchange.go the handling common to all requests, read.go and write.go the
 // operations on keys.
 package api
 
@@ -60,8 +60,8 @@ type Keys interface {
 type Config struct {
 	Keys         Keys
 	MaxValueSize int64 // bytes; longer bodies get 413
-	// Writable returns why a value of this size (-1: unknown) would be refused now: ErrFull, ErrFailed or ErrStopped.
-	// The server asks before it requests a body. nil: every value is welcome.
+	// Writable returns ErrFull, ErrFailed or ErrStopped if a value of this size would be refused now. A size of -1
+	// means unknown. The server calls it before requesting a body. If Writable is nil, the check is skipped.
 	Writable func(size int64) error
 	Limits   Limits
 	Events   Events
@@ -70,7 +70,7 @@ type Config struct {
 	TLS       *tls.Config
 	PlainText bool // with TLS: plain text is accepted on the same port, too
 
-	Tokens      *security.Tokens // what clients may do; nil: everything, without a token
+	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool             // /metrics needs no token
 
 	// Trace returns the traceparent of the request's span, for the response's headers, and the trace id, for errors.
@@ -80,16 +80,16 @@ type Config struct {
 	// The name is empty if no node did.
 	Hop func(ctx context.Context) (coordinator string, hops int)
 
-	Health  func() error  // for /_health: why this process should be replaced; nil: never
-	Ready   func() error  // for /_ready: why the node should get no requests now; nil: never
+	Health  func() error  // for /_health: why this process should be replaced; nil: always healthy
+	Ready   func() error  // for /_ready: why the node should get no requests now; nil: always ready
 	Trouble func() string // for /_ready: what is wrong although the node can serve; "" or nil: nothing
 	Metrics http.Handler
 	Nodes   func() []Node                         // for /_nodes_discovery and /_nodes_discovery_plain
 	Locate  func(key.Key) (Placement, error)      // for /_nodes/{key}
 	Copies  func(context.Context, key.Key) []Copy // for /_nodes/{key}?copies=true
 	Status  func() any                            // for /_cluster_status: encoded as JSON
-	// Remove is for DELETE /_nodes/delete/{node}: the node gives its partitions to the others and leaves. It returns a line that says
-	// what happens now, or why nothing does.
+	// Remove is for DELETE /_nodes/delete/{node}: the node gives its partitions to the others and leaves. Remove
+	// returns a status message, or the reason for a refusal.
 	Remove func(ctx context.Context, node string) (string, error)
 }
 
@@ -98,18 +98,18 @@ type Limits struct {
 	HeaderTimeout time.Duration // from a request's first byte to the end of its headers
 	IdleTimeout   time.Duration // between two requests of a connection
 	StallTimeout  time.Duration // longest time in which no byte of a body arrives and no byte of a response leaves
-	StopTimeout   time.Duration // for requests in progress when the server stops
-	HeaderBytes   int           // of request line and headers; net/http adds 4 KiB of slack
-	Connections   int           // open at the same time; further ones wait in the kernel's queue
+	StopTimeout   time.Duration // grace period for requests in progress when the server stops
+	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
+	Connections   int           // open connections; further ones wait in the kernel's queue
 	InFlight      int           // concurrent requests on keys; further ones wait
 	// Transfers bounds concurrent transfers of long values. They are counted separately from InFlight, so that they do
 	// not block short requests.
 	Transfers    int
-	Stalled      int           // clients without progress at the same time; a further one is cut off
-	AdmitTimeout time.Duration // how long a request waits for its place; then it gets 429
+	Stalled      int           // concurrent stalled clients; further ones are disconnected
+	AdmitTimeout time.Duration // how long a request waits for admission; then it gets 429
 	Refusals     int           // concurrent 429 responses; further requests keep waiting
-	GuessDelay   time.Duration // before a wrong token is refused
-	Guesses      int           // clients that are kept waiting for that at the same time; others lose their connection
+	GuessDelay   time.Duration // delay before a wrong token is refused
+	Guesses      int           // clients in GuessDelay at once; further ones are disconnected
 }
 
 const (
@@ -121,21 +121,21 @@ const (
 	connections   = 4096
 	inFlight      = 256
 	transfers     = 512
-	stalled       = 256 // at most half of transfers, so that stalled clients cannot occupy all places for long values
+	stalled       = 256 // at most half of transfers, so that stalled clients cannot occupy all transfer slots
 	admitTimeout  = 4 * time.Second
 	refusals      = 4
 	guessDelay    = time.Second
 	guesses       = 64 // far below connections
 
 	chunkBytes  = 64 << 10  // bytes of the buffer that a value streams through
-	fieldBytes  = 1 << 10   // of one header that is stored with a value
-	unsentBytes = 256 << 10 // of a response that may wait in the kernel
+	fieldBytes  = 1 << 10   // size limit of a header that is stored with a value
+	unsentBytes = 256 << 10 // response bytes that may wait in the kernel
 
-	stalledAfter    = 10 * time.Second // without any progress; then a client counts as stalled
-	unwantedTimeout = 10 * time.Second // for reading the rest of a body that is no longer needed
+	stalledAfter    = 10 * time.Second // time without progress after which a client counts as stalled
+	unwantedTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
 
 	lingerTimeout = 500 * time.Millisecond // lets a client read the refusal of a request that it is still sending
-	lingerBytes   = 256 << 10              // read and dropped during that time
+	lingerBytes   = 256 << 10              // bytes discarded during lingerTimeout, at most
 )
 
 func (l Limits) withDefaults() Limits {
@@ -167,7 +167,7 @@ type Server struct {
 	config    Config             // constant after New
 	limits    Limits             // constant after New
 	router    *httprouter.Router // constant after New
-	buffers   sync.Pool          // of *[chunkBytes]byte
+	buffers   sync.Pool          // holds *[chunkBytes]byte
 	requests  semaphore          // requests on keys
 	transfers semaphore          // transfers of long values
 	stalled   semaphore          // clients without progress

@@ -38,8 +38,8 @@ func unauthorized(text string) *refusal {
 	}
 }
 
-// refuseGuess delays the answer to a wrong token, to slow down guessing. It keeps only a limited number of connections
-// waiting, so that guessers cannot occupy all. Beyond that, it answers at once and closes the connection.
+// refuseGuess delays the answer to a wrong token, to slow down guessing. The number of delayed answers is limited, so
+// that guessers cannot occupy all connections. At the limit, refuseGuess answers at once and closes the connection.
 func (x *exchange) refuseGuess() error {
 	r := unauthorized("this token is not known here; it may have been revoked")
 	select {
@@ -73,7 +73,7 @@ func (x *exchange) permit(t *security.Token) error {
 		}
 		return nil
 	case RouteNodes:
-		k, _ = x.locatedKey() // the endpoint refuses a bad one
+		k, _ = x.locatedKey() // the endpoint refuses an invalid key
 		method = http.MethodGet
 	}
 	if k == "" {
@@ -88,7 +88,7 @@ func (x *exchange) permit(t *security.Token) error {
 	return nil
 }
 
-// within refuses a key that begins with none of the prefixes that the token has for a scope, read or write.
+// within refuses a key outside the token's prefixes for a scope (read or write).
 func within(t *security.Token, scope string, prefixes security.Prefixes, k string) error {
 	if prefixes.Has(k) {
 		return nil

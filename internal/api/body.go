@@ -12,11 +12,11 @@ import (
 // reader that stops at the declared length still learns of a mismatch.
 type body struct {
 	source  io.Reader     // nil: the request has no body
-	conn    *conn         // the client's connection; nil in tests with their own ResponseWriter: no deadlines then
-	stream  *exchange     // the request, if it came by HTTP/2: it has no conn of its own
-	trailer *http.Header  // of the request; net/http fills it in at the end of the body
+	conn    *conn         // the client's connection; nil (no deadlines) for HTTP/2 and in some tests
+	stream  *exchange     // set for an HTTP/2 request, which shares its connection
+	trailer *http.Header  // the request's trailer; net/http fills it in at the end of the body
 	waited  time.Duration // time spent waiting for the client
-	size    int64         // as declared; -1: unknown
+	size    int64         // declared length, or -1 if unknown
 	taken   int64         // bytes read so far
 	digests digests       // to be checked at the end
 	end     error         // io.EOF or an error once the end was reached; every later Read returns it

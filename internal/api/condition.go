@@ -13,7 +13,7 @@ import (
 type condition struct {
 	register.Condition
 	unmodified time.Time // If-Unmodified-Since; zero: not sent
-	modified   time.Time // If-Modified-Since; zero: not sent; changes ignore it
+	modified   time.Time // If-Modified-Since; zero: not sent; writes ignore it
 }
 
 func conditionOf(h http.Header) (c condition, err error) {
@@ -32,8 +32,8 @@ func conditionOf(h http.Header) (c condition, err error) {
 	return c, nil
 }
 
-// conditionOfChange also refuses an If-None-Match of "*" in quotes. By the RFC this is a tag that no value has, so the
-// condition would always hold. A client that meant to create a key would then replace it.
+// conditionOfChange is conditionOf for writes. It also refuses an If-None-Match of "*" in quotes. By the RFC this is a
+// tag that no value has, so the condition would always hold. A client that meant to create a key would then replace it.
 func conditionOfChange(h http.Header) (condition, error) {
 	const name = "If-None-Match"
 	if lines := h[name]; len(lines) == 1 && strings.Trim(lines[0], " \t") == `"*"` {
@@ -60,8 +60,7 @@ func (c *condition) conditional() bool {
 }
 
 // pin checks a change's conditions against the current state. It returns the condition that the write itself must check
-// again, atomically. A date is compared only here, so the returned condition names the exact state that the date was
-// compared with.
+// again, atomically. The write cannot compare dates, so pin turns a date into a condition on the current version.
 func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	if !c.Holds(current) {
 		return c.Condition, register.ErrPrecondition
@@ -104,7 +103,7 @@ func tagsOf(h http.Header, name string, weak bool) (register.Tags, error) {
 		}
 		rest = after
 	}
-	// An empty list is more likely a script's empty variable than intended. As If-None-Match it would always hold.
+	// An empty list probably comes from an unset script variable. In If-None-Match it would always hold, so refuse it.
 	if count == 0 {
 		return register.Tags{}, badTags(name)
 	}

@@ -62,30 +62,30 @@ func (l *listener) Close() error {
 }
 
 // A conn is one client's connection. It limits how long a body or a response may make no progress at all (stall.go). It
-// also knows whether a handler is running. If none is, net/http is writing its own answer to a request that it could
-// not read, and the conn replaces that answer with ours (malformed.go). A conn hides io.ReaderFrom, because values are
-// verified while they are sent, which rules out sendfile.
+// also knows whether a handler is running. A write outside a handler is net/http's answer to a malformed request. The
+// conn replaces that answer (malformed.go). A conn hides io.ReaderFrom, because values are verified while they are
+// sent, which rules out sendfile.
 type conn struct {
 	net.Conn // TCP
 	server   *Server
-	tls      *tls.Conn   // over Conn; nil: plain text
-	bounded  atomic.Bool // TLS is shaking hands or closing, so writes use Conn's deadline
-	release  func()      // frees the connection's slot; may be called again
+	tls      *tls.Conn   // wraps Conn; nil for plain text
+	bounded  atomic.Bool // a TLS handshake or close is in progress, so writes use Conn's deadline
+	release  func()      // frees the connection's slot; idempotent
 	serving  atomic.Bool // from the start of a handler until net/http has flushed its output
 	reading  atomic.Bool // a handler is waiting for more of the request's body
 	refused  atomic.Bool // a request was refused while more of it may still arrive
 	cut      atomic.Bool // the server has given up on the client
 	closed   atomic.Bool
-	known    atomic.Bool // the client has shown that it may use the API
+	known    atomic.Bool // the client is authenticated, or needs no authentication
 
 	// Used only by the goroutine that serves the connection, or on its behalf.
 	fresh       bool                     // no byte of the first request has arrived yet
 	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
-	peeked      bool                     // first is still to be read
+	peeked      bool                     // the next read must return the byte in first
 	multiplexed bool                     // HTTP/2: net/http uses the field tls directly, and request stays nil
-	arrived     uint64                   // reads from Conn that gave something
-	request     atomic.Pointer[exchange] // the latest
-	stalled     atomic.Bool              // the connection has a place in server.stalled
+	arrived     uint64                   // number of reads from Conn that returned data
+	request     atomic.Pointer[exchange] // the latest request
+	stalled     atomic.Bool              // the connection holds a slot in server.stalled
 	acked       uint64                   // bytes that the client's machine had acknowledged at the last check
 }
 
@@ -96,11 +96,11 @@ func (c *conn) rest() {
 	}
 }
 
-// evict closes a connection whose place is needed.
+// evict closes a connection to free its slot for a new client.
 func evict(c net.Conn) {
 	stranger := c.(*conn)
 	stranger.cut.Store(true)
-	stranger.Conn.Close() // whoever reads from it notices that, and frees its place
+	stranger.Conn.Close() // the serving goroutine's read fails, and that goroutine frees the slot
 }
 
 type connKey struct{}
@@ -118,7 +118,7 @@ func connState(c net.Conn, now http.ConnState) {
 }
 
 // Read skips empty lines before the first request, as RFC 9112 asks (section 2.2). Between two requests net/http skips
-// them itself, but only after a POST. Clients are known to send them only there.
+// them itself, but only after a POST. No client is known to send them after other methods.
 func (c *conn) Read(p []byte) (int, error) {
 	// A read of one byte is net/http's check whether the client left. That check begins before the body's last Read
 	// returns.
@@ -168,9 +168,9 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// linger gives a client whose request was refused halfway a moment to stop sending and to read the refusal. Without it,
-// bytes that arrive at the closed socket make the kernel reset the connection, and the refusal is lost. Nothing is read
-// from the connection after linger.
+// linger gives a refused client time to stop sending and to read the refusal. Without it, bytes that arrive at the
+// closed socket make the kernel reset the connection, and the refusal is lost. Nothing is read from the connection
+// after linger.
 func (c *conn) linger() {
 	_ = c.CloseWrite()
 	_ = c.SetReadDeadline(time.Now().Add(lingerTimeout))

@@ -48,7 +48,7 @@ type digest struct {
 }
 
 // digestsOf reads a request's headers. It ignores an unknown algorithm only if the same header also names a known one.
-// A client that asks for a check must never get success without one.
+// A client that asks for a check must never succeed unchecked.
 func digestsOf(r *http.Request) (digests, error) {
 	var d digests
 	for _, field := range digestFields {

@@ -42,7 +42,7 @@ func Routes() []string {
 const endpointMethods = "GET, HEAD, OPTIONS"
 
 // routes registers the endpoints; all other paths go to serveKey. The router must neither redirect nor answer by
-// itself, because it would take one key's path for a misspelling of another's.
+// itself, because it would 'correct' one key's path to another key's.
 func (s *Server) routes() *httprouter.Router {
 	r := httprouter.New()
 	r.RedirectTrailingSlash, r.RedirectFixedPath = false, false
@@ -148,7 +148,7 @@ type Node struct {
 	ID      ring.NodeID `json:"id"`
 	Name    string      `json:"name"`
 	Address string      `json:"address"`          // host:port of its API
-	Scheme  string      `json:"scheme,omitempty"` // https; "" is http
+	Scheme  string      `json:"scheme,omitempty"` // "https", or "" for http
 }
 
 // A Placement says where a key belongs.
@@ -167,7 +167,7 @@ type Copy struct {
 	ETag   string `json:"etag,omitempty"`   // equal in all copies of one write
 	Bytes  int64  `json:"bytes,omitempty"`
 	Type   string `json:"content_type,omitempty"`
-	Time   string `json:"written,omitempty"` // by the clocks of the nodes
+	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks
 }
 
 // Take stores a replica's answer, or the error that came instead.

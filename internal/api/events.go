@@ -18,8 +18,8 @@ type Events struct {
 	Finished func(ctx context.Context, s Summary)
 	// Rejected: the request was refused; reason is one of Reasons.
 	Rejected func(ctx context.Context, reason string)
-	// Failed: the request ended in a 5xx whose cause the client was not told in full, or the server cut the request
-	// off. Failed also reports net/http's own log messages; their context belongs to no request.
+	// Failed: the server cut the request off, or sent a 5xx that does not reveal the full cause. Failed also reports
+	// net/http's own log messages; their context belongs to no request.
 	Failed func(ctx context.Context, err error)
 	// Refused: a client's TLS handshake failed, or it had no certificate that is trusted.
 	Refused func(client net.Addr, err error)
@@ -31,11 +31,11 @@ type Events struct {
 type Summary struct {
 	Route    string // one of Routes
 	Method   string // a method that HTTP defines, or MethodOther
-	Status   int    // as sent; if the response was cut off, the status that says why (StatusClientGone: the client left)
-	BytesIn  int64  // of the request's body, as far as it was read
-	BytesOut int64  // of the response's body
+	Status   int    // the status sent; for an aborted response, the reason (such as StatusClientGone)
+	BytesIn  int64  // bytes read from the request's body
+	BytesOut int64  // bytes written to the response's body
 	Elapsed  time.Duration
-	Waited   time.Duration // part of Elapsed spent waiting for the client to send or to take more
+	Waited   time.Duration // part of Elapsed spent waiting for the client to send or receive
 }
 
 // StatusClientGone is reported for a request whose client did not wait for the answer. It is never sent. A request that

@@ -16,7 +16,7 @@ import (
 )
 
 // An endpoint answers a request. answerTo turns a returned error into the response. If a response has already begun,
-// the connection is cut instead, so that the client notices the missing rest.
+// the connection is cut instead, so that the client notices the truncation.
 type endpoint func(x *exchange) error
 
 // An exchange is one request and its response on their way through this package. As a ResponseWriter it counts the
@@ -25,13 +25,13 @@ type exchange struct {
 	http.ResponseWriter
 	server      *Server
 	request     *http.Request
-	ctx         context.Context // of the request, with its trace
+	ctx         context.Context // the request's context, with its trace
 	traceID     string
 	route       string
 	key         key.Key                   // set if route is RouteKey
 	held        atomic.Pointer[semaphore] // the limit that the request counts against; nil: none
 	began       time.Time
-	body        body      // the request's
+	body        body      // the request's body
 	status      int       // 0 until the response has begun
 	out         int64     // bytes of the response's body so far
 	lines       []byte    // extra lines of the response's header, see headerLine
@@ -69,8 +69,8 @@ func (x *exchange) run(do endpoint) {
 	}
 }
 
-// connFor is the connection of a request. It is nil if the request shares it with others by HTTP/2, and in tests that
-// bring their own ResponseWriter.
+// connFor returns a request's own connection. It returns nil for HTTP/2, where requests share a connection, and in
+// tests that bring their own ResponseWriter.
 func connFor(r *http.Request) *conn {
 	if c := below(r); c != nil && !c.multiplexed {
 		return c
@@ -80,7 +80,8 @@ func connFor(r *http.Request) *conn {
 
 func (x *exchange) conn() *conn { return connFor(x.request) }
 
-// below is the connection that a request came by; nil in tests that bring their own ResponseWriter.
+// below returns a request's underlying connection, even for HTTP/2. It returns nil in tests that bring their own
+// ResponseWriter.
 func below(r *http.Request) *conn {
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	return c
@@ -88,7 +89,7 @@ func below(r *http.Request) *conn {
 
 // finish turns a panic into a 500 and reports how the request ended. run defers it.
 func (x *exchange) finish() {
-	defer x.release()             // a place is held until the answer is written
+	defer x.release()             // the slot is held until the answer is written
 	if isMultiplexed(x.request) { // net/http writes the answer's end later
 		_ = http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Now().Add(x.server.limits.StallTimeout))
 	}

@@ -13,14 +13,14 @@ import (
 )
 
 // A form is a POST as browsers and curl -F send it: the value is the form's only file. Read returns io.EOF only after
-// the whole form was read. So nothing is stored of a form that holds more, or that ends too early.
+// the whole form was read. So a truncated form, or one with extra parts, stores nothing.
 type form struct {
 	raw      *body
 	parts    *multipart.Reader
-	overhead byteLimit // for the bytes around the file
+	overhead byteLimit // limits the bytes around the file
 	file     *multipart.Part
-	bytes    io.Reader // of the file, decoded
-	left     int64     // bytes that the file may still have
+	bytes    io.Reader // the file's decoded contents
+	left     int64     // bytes left until the size limit
 	most     int64
 	end      error
 }
@@ -138,7 +138,7 @@ func (f *form) finish() error {
 	return io.EOF
 }
 
-// rootCause prefers a fault of the request's body over the error that this fault causes in the form.
+// rootCause returns the body's error if there is one, because err is then only a consequence.
 func (f *form) rootCause(err error) error {
 	if fault := f.raw.fault(); fault != nil {
 		return fault

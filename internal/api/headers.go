@@ -31,9 +31,9 @@ func (x *exchange) writeHop() {
 	}
 }
 
-// Headers about the work itself, such as the trace and the coordinator, come with every response. Together with a
-// value's headers they are more than eight. http.Header would then grow twice per response, which costs as much as all
-// of a node's metrics. So these headers are kept as lines, and the connection inserts them after the status line.
+// Every response has diagnostic headers, such as the trace and the coordinator. With a value's headers, the total
+// exceeds eight. http.Header would then grow twice per response, which costs as much as all of a node's metrics. So
+// these headers are kept as lines, and the connection inserts them after the status line.
 
 // headerLine adds such a header to the response. Without a conn, as in some tests, the header goes into http.Header.
 func (x *exchange) headerLine(name, value string) {

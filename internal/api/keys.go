@@ -30,7 +30,7 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) {
 	s.exchange(w, r, route).run(func(*exchange) error { return err })
 }
 
-// operate waits for a place among the requests in progress, and then carries out the operation.
+// operate waits for admission, and then carries out the operation.
 func (x *exchange) operate() error {
 	method := x.request.Method
 	if method == http.MethodOptions {
@@ -63,7 +63,7 @@ func notAllowed(method, what, allow string) error {
 }
 
 // eventualOf reads the query. Only the parameter consistency has a meaning, and only for reads. Reads ignore all other
-// parameters. Changes refuse them: a?1 and a?2 are more likely the names of two values than one name with parameters.
+// parameters. Writes refuse them, because a client that writes a?1 and a?2 probably means two keys.
 func eventualOf(u *url.URL, changes bool) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && changes {

@@ -23,7 +23,7 @@ func (s *Server) malformed(client net.Addr, canned []byte) []byte {
 	return s.refuseMalformed(client, status, s.malformedText(status, detail))
 }
 
-// refuseMalformed returns the response to something that is no request, and reports it.
+// refuseMalformed returns the response to input that is not a valid request, and reports the refusal.
 func (s *Server) refuseMalformed(client net.Addr, status int, text string) []byte {
 	began := time.Now()
 	r := &http.Request{URL: &url.URL{}, Header: http.Header{}}

@@ -64,9 +64,9 @@ func removeValueHeaders(h http.Header) {
 
 const octets = "application/octet-stream"
 
-// typeByName guesses a value's type from the ending of its key, for values that were sent without a type. Browsers need
-// one. The guess is made at each read and never stored. Package mime also reads type tables of the machine, so with it
-// two nodes could answer differently.
+// typeByName guesses a value's type from its key's file extension, for values that were sent without a type. Browsers
+// need one. The guess is made at each read and never stored. Package mime is not used: it reads the machine's type
+// tables, so two nodes could answer differently.
 func typeByName(k key.Key) string {
 	ending := path.Ext(string(k))
 	if len(ending) < 2 || len(ending) > endingMax {
@@ -78,7 +78,7 @@ func typeByName(k key.Key) string {
 	return octets
 }
 
-// endingMax is the length of the longest ending in the table, with its dot.
+// endingMax is the length of the longest extension in the table, with its dot.
 const endingMax = len(".webmanifest")
 
 // typesByEnding follows the registry of IANA (https://www.iana.org/assignments/media-types) and, for scripts, RFC 9239.

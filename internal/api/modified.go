@@ -10,9 +10,9 @@ import (
 // A moment is when a value was written, in whole seconds, as Last-Modified needs it.
 //
 // The time comes from the value's version. So all nodes give the same time, and values written by any release have one.
-// Clocks may be wrong, but a key's versions only grow, so a later version never has an earlier second. A client that
-// sends back the date that it was given can therefore safely be told 'not modified'. The exception is an earlier
-// version with the same second, because the date may belong to that version.
+// Clocks may be wrong, but a key's versions only grow, so a later version never has an earlier second. So if a client
+// sends back the value's Last-Modified date, 'not modified' is a safe answer. The exception is two versions within one
+// second: the client may have the earlier version.
 type moment struct {
 	second time.Time
 	unique bool // no earlier version of the key has this second

@@ -55,7 +55,7 @@ var (
 	zeroLength = []string{"0"}
 	acceptsOne = []string{"bytes"}
 	nosniff    = []string{"nosniff"}
-	// Without this header, caches would use Last-Modified to guess how long they may answer for the node.
+	// Without this header, caches would use Last-Modified to guess how long the response stays fresh.
 	noCache = []string{"no-cache"}
 )
 

@@ -13,9 +13,9 @@ import (
 )
 
 // Serve answers requests from l, within all limits, until ctx ends. It then closes l, lets the requests in progress
-// finish, and returns nil. A request that takes longer than StopTimeout is cut off and reported as such, because a
-// client may be slower than a node can wait. A returned error comes from the listener. Serve closes l in any case. When
-// it returns, no request is being served any more, not even one that was cut off. It can be called once.
+// finish, and returns nil. A request that takes longer than StopTimeout is cut off and reported, so that slow clients
+// cannot block shutdown. A returned error comes from the listener. Serve closes l in any case. All handlers have ended
+// when Serve returns. Call Serve only once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler:           s,
@@ -60,7 +60,7 @@ func (s *Server) begin() bool {
 	return true
 }
 
-// end waits for all requests. Those whose connections were closed may still be working in the packages below.
+// end waits for all requests. A handler may still be running after its connection was closed.
 func (s *Server) end() {
 	s.mu.Lock()
 	s.ended = true

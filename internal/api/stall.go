@@ -12,8 +12,8 @@ import (
 
 // Clients may be slow, and may pause: a dump that waits for a lock, a media player, a slow line. Two things are
 // limited: how long a connection may make no progress at all, and how many clients may be in this state. After
-// stalledAfter without progress, a client gets a place among the stalled ones until its request is over. Its request
-// then gives up its place among the short requests, so that it blocks nobody.
+// stalledAfter without progress, a client holds a slot in Server.stalled until its request ends. The request frees its
+// slot in Server.requests, so that it blocks no other request.
 
 // A stallError says that a client was cut off because its connection made no progress.
 type stallError struct {
@@ -42,7 +42,7 @@ func (c *conn) receive(p []byte) (int, error) {
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if c.arrived != before { // a part of a TLS record
+		if c.arrived != before { // part of a TLS record arrived
 			silent = 0
 			continue
 		}
@@ -55,7 +55,7 @@ func (c *conn) receive(p []byte) (int, error) {
 
 func (c *conn) send(p []byte) (int, error) {
 	if c.tls != nil {
-		return c.tls.Write(p) // by way of transmit
+		return c.tls.Write(p) // TLS calls transmit
 	}
 	return c.transmit(p)
 }
@@ -89,8 +89,7 @@ func (c *conn) nextWait(silent time.Duration) time.Duration {
 	return min(stalledAfter, c.server.limits.StallTimeout-silent)
 }
 
-// checkProgress decides whether a connection without progress for this long may go on. If not, it returns a
-// *stallError.
+// checkProgress returns a *stallError if a connection must be cut after this much silence.
 func (c *conn) checkProgress(silent time.Duration) error {
 	if silent >= c.server.limits.StallTimeout {
 		c.cut.Store(true)
@@ -107,21 +106,21 @@ func (c *conn) checkProgress(silent time.Duration) error {
 		return &stallError{silent: silent, crowded: true}
 	}
 	if x := c.request.Load(); x != nil && x.held.Load() == &c.server.requests {
-		x.release() // a long value keeps its place, which limits how many of these clients there can be
+		x.release() // a transfer keeps its slot, which bounds the number of stalled transfers
 	}
 	return nil
 }
 
-// endStall frees the connection's place among the stalled clients.
+// endStall frees the connection's slot in Server.stalled.
 func (c *conn) endStall() {
 	if c.stalled.Swap(false) {
 		<-c.server.stalled
 	}
 }
 
-// closeLater delays the close of a connection until its client has taken the data that waits in the kernel. It returns
-// false if nothing waits, or if the connection cannot be kept; the caller then closes it. After a plain close the
-// kernel would give up on a paused client within two minutes, and the end of the value would be lost.
+// closeLater delays the close of a connection until its client has received the kernel's send buffer. It returns false
+// if nothing waits, or if the connection cannot be kept; the caller then closes it. After a plain close the kernel
+// would give up on a paused client within two minutes, and the end of the value would be lost.
 func (c *conn) closeLater() bool {
 	if info := c.info(); info == nil || info.Notsent_bytes == 0 || c.server.cutting.Load() {
 		return false
@@ -154,7 +153,7 @@ const (
 	closeCheckMost  = time.Second
 )
 
-// TCP states in which data from before the connection's end is still on its way (include/net/tcp_states.h).
+// TCP states of a closing connection with unacknowledged data (include/net/tcp_states.h).
 const (
 	tcpFinWait1 = 4
 	tcpLastAck  = 9
@@ -166,8 +165,8 @@ func (c *conn) stillSending() bool {
 	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
 }
 
-// drained tells whether the client has taken any bytes since the last call. Successful writes do not show this in time:
-// the kernel accepts more only after a good part has gone, which takes minutes on a slow line.
+// drained tells whether the client has acknowledged any bytes since the last call. Successful writes show progress too
+// late. The kernel accepts more data only after much of its buffer has drained, which can take minutes.
 func (c *conn) drained() bool {
 	info := c.info()
 	if info == nil {

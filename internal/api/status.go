@@ -46,8 +46,8 @@ func (e *bodyError) Unwrap() error { return e.cause }
 const (
 	textInternal = "internal error: the node's log has the cause under this trace id; read the key before writing again"
 
-	retrySoon  = time.Second     // before a retry after an overload or a restart
-	retryLater = 2 * time.Second // before a retry without a quorum, if the error names no time itself
+	retrySoon  = time.Second     // Retry-After for an overload or a restart
+	retryLater = 2 * time.Second // default Retry-After for a missing quorum
 )
 
 // answerTo is the one place that maps outcomes to statuses. The order matters, because an unknown outcome and a missing
@@ -69,7 +69,7 @@ func answerTo(err error) answer {
 		}
 		return answer{status: StatusClientGone, text: err.Error()}
 	}
-	_, lacking := errors.AsType[*register.QuorumError](err) // the cause is then another node's
+	_, lacking := errors.AsType[*register.QuorumError](err) // a QuorumError wraps another node's error
 	switch {
 	case errors.Is(err, register.ErrPrecondition):
 		return answer{
@@ -100,7 +100,7 @@ func answerTo(err error) answer {
 	return answerToNode(err)
 }
 
-// answerToNode covers what a node or a partition cannot do now.
+// answerToNode maps the errors of an unavailable node or partition.
 func answerToNode(err error) answer {
 	if q, ok := errors.AsType[*register.QuorumError](err); ok {
 		after := q.RetryAfter
@@ -168,7 +168,8 @@ func answerToBody(cause error) answer {
 	}
 }
 
-// answerToStall answers a client that made no progress. The operator hears of it too, and can allow more time.
+// answerToStall answers a client that made no progress. The stall is also reported, so the operator can allow more
+// time.
 func answerToStall(e *stallError) answer {
 	return answer{
 		status: http.StatusRequestTimeout, reason: ReasonSlow, fault: true,

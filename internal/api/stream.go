@@ -10,10 +10,10 @@ import (
 // a whole may still make progress. So each read and write of such a request is watched by itself, with the limits of
 // stall.go.
 
-// framesBytes is how much of a response is written at a time. A client has the whole stall timeout for it.
+// framesBytes is how much of a response is written at a time. A client has the whole stall timeout for each such write.
 const framesBytes = 16 << 10
 
-// http2 are the limits of one connection.
+// http2 returns the limits of one connection.
 func http2() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 100, MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}
 }

@@ -11,8 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// The limits on slow clients work on the TCP connection, below TLS. For HTTP/1.1 the conn is above TLS as well, where
-// it replaces net/http's own errors. For HTTP/2 net/http needs the *tls.Conn itself, and stream.go watches each request.
+// The limits on slow clients work on the TCP connection, below TLS. For HTTP/1.1, the conn also handles the plain text,
+// so that it can replace net/http's error responses. For HTTP/2 net/http needs the *tls.Conn itself, and stream.go
+// watches each request.
 
 // records is the transport below TLS: it reads and writes TLS records on a conn's socket.
 type records struct{ *conn }
@@ -37,7 +38,7 @@ type secureConn struct{ *conn }
 
 func (c secureConn) ConnectionState() tls.ConnectionState { return c.tls.ConnectionState() }
 
-// connOf finds the conn below a connection that net/http has.
+// connOf unwraps a connection from net/http and returns its conn.
 func connOf(c net.Conn) *conn {
 	switch c := c.(type) {
 	case *conn:
@@ -50,7 +51,7 @@ func connOf(c net.Conn) *conn {
 	return nil
 }
 
-// shake shakes hands with a client, and returns nil if it refused the client.
+// shake runs a client's handshake. On failure it closes the connection and returns nil.
 func (s *Server) shake(ctx context.Context, accepted net.Conn) net.Conn {
 	c := accepted.(*conn)
 	secured, err := s.secure(ctx, c)
@@ -65,7 +66,7 @@ func (s *Server) shake(ctx context.Context, accepted net.Conn) net.Conn {
 	return nil
 }
 
-// secure shakes hands with a client. A client that speaks plain text gets its connection as it is, if that is allowed.
+// secure performs the TLS handshake. If plain text is allowed and the client uses it, secure returns c unchanged.
 func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Conn.Close() })()
 	_ = c.SetDeadline(time.Now().Add(s.limits.HeaderTimeout))

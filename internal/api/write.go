@@ -103,10 +103,10 @@ func (x *exchange) checkLength() error {
 	}
 }
 
-// precheckCondition reads the key to check conditions before the write, for two reasons. Only here can a date be
-// compared. And a client need not upload a long body if its condition does not hold now. A short request without a date
-// is therefore not checked here. If the condition does not hold in this read, the client gets 412. If it holds, the
-// write itself checks the returned condition again.
+// precheckCondition reads the key to check conditions before the write, for two reasons. First, the write itself cannot
+// compare dates. Second, a failed condition saves the client a long upload. A short request without a date is therefore
+// not checked here. If the condition does not hold in this read, the client gets 412. If it holds, the write itself
+// checks the returned condition again.
 func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	size := x.request.ContentLength
 	short := size == 0 || 0 < size && size <= register.InlineMax && x.request.Header.Get("Expect") == ""
@@ -123,8 +123,8 @@ func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	return c.pin(&record)
 }
 
-// rootCause prefers a fault of the body over the error that it caused in the write. But an unknown outcome stays
-// unknown.
+// rootCause returns the body's error if there is one, because err is then only a consequence. An unknown outcome always
+// takes precedence.
 func (x *exchange) rootCause(err error) error {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown {
 		return err

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	EtcdFolder = "etcd" // in the data directory
+	EtcdFolder = "etcd" // etcd's folder in the data directory
 	lockName   = "lock"
 )
 
@@ -100,11 +100,11 @@ func (d *Dir) mustBeEmpty() error {
 	return nil
 }
 
-// forget removes the copy of a missing file that need not exist. Otherwise the copy could later replace newer contents
-// of that file.
+// forget removes the leftover copy of a missing optional file. Otherwise the copy could later replace newer contents of
+// that file.
 func (d *Dir) forget(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
 
-// lost says what to do if a file is missing that must be there.
+// lost returns the error for a missing required file.
 func (d *Dir) lost(name string) error {
 	if d.hasCopy(name) {
 		return d.Errorf("has lost its file %[1]s, but not its copy: copy %[1]s%[2]s there to %[1]s", name, copySuffix)
@@ -118,7 +118,7 @@ func (d *Dir) hasCopy(name string) bool {
 	return err == nil && fits
 }
 
-// makeFolders creates a folder, and those above it, durably.
+// makeFolders creates a folder and its parents durably.
 func makeFolders(path string) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return nil

@@ -19,8 +19,7 @@ import (
 const identityName = "identity"
 
 // identitySize is the length to which the identity is padded with spaces, in bytes. It is one block. The previous
-// identity stays there as NAME.new, and its block serves for the next one. So replacing the identity needs no free
-// space.
+// identity is kept as NAME.new, and the next write reuses its block. So replacing the identity needs no free space.
 const identitySize = 4 << 10
 
 // identityFormat is the version of the data directory as a whole.
@@ -29,15 +28,15 @@ const identityFormat = 1
 // An Identity says whose data directory this is. It is stored as JSON and always replaced as a whole.
 type Identity struct {
 	Format     int         `json:"format"`
-	Directory  string      `json:"directory"` // random, made with the directory, 32 hexadecimal digits
-	Cluster    string      `json:"cluster"`   // the same, made with the cluster; until Node is set, this node's proposal
+	Directory  string      `json:"directory"` // the directory's random ID: 32 hexadecimal digits
+	Cluster    string      `json:"cluster"`   // the cluster's random ID; only a proposal until Node is set
 	Name       string      `json:"name"`
 	Node       ring.NodeID `json:"node"`      // 0 until the cluster has assigned a number
 	Start      uint64      `json:"start"`     // how often the node was started with this directory
-	Life       string      `json:"life"`      // random, made at that start, 32 hexadecimal digits
+	Life       string      `json:"life"`      // the latest start's random ID: 32 hexadecimal digits
 	Served     Served      `json:"served"`    // the last start that took part in the cluster
-	LaidOut    bool        `json:"laid_out"`  // the store was opened here once, so whatever is missing later was lost
-	HashSeed   uint64      `json:"hash_seed"` // of the cluster; random, so that outsiders cannot aim keys at a partition
+	LaidOut    bool        `json:"laid_out"`  // the store was initialized, so missing files mean data loss
+	HashSeed   uint64      `json:"hash_seed"` // cluster-wide and random, so that outsiders cannot aim keys at a partition
 	Partitions int         `json:"partitions"`
 	Replicas   int         `json:"replicas"`
 	MaxVoters  int         `json:"max_voters"`
@@ -45,7 +44,7 @@ type Identity struct {
 
 // A Served identifies a start that took part in the cluster.
 type Served struct {
-	Start uint64 `json:"start"` // 0: none did
+	Start uint64 `json:"start"` // 0 if the node has never served
 	Life  string `json:"life"`
 }
 
@@ -79,7 +78,7 @@ func (d *Dir) Begin(s Settings) error {
 		d.Identity = newIdentity(s)
 	}
 	id := d.Identity
-	if id.Node == 0 && !id.LaidOut { // it belongs to no cluster yet, so a mistake at an earlier start may be corrected
+	if id.Node == 0 && !id.LaidOut { // the node has joined no cluster yet, so its settings may still change
 		id.Partitions, id.Replicas, id.MaxVoters = s.Partitions, s.Replicas, s.MaxVoters
 		if _, err := os.Stat(filepath.Join(d.Path, EtcdFolder)); errors.Is(err, fs.ErrNotExist) { // etcd's files also contain the name
 			id.Name = s.Name
@@ -121,20 +120,20 @@ func newIdentity(s Settings) *Identity {
 	}
 }
 
-// drawName returns 32 random hexadecimal digits that nobody else has.
+// drawName returns a unique ID of 32 random hexadecimal digits.
 func drawName() string {
 	var random [16]byte
 	rand.Read(random[:]) // never fails: see crypto/rand
 	return hex.EncodeToString(random[:])
 }
 
-// Join notes durably which node of which cluster the directory belongs to from now on. Errors: *Error.
+// Join durably records the directory's cluster and node number. Errors: *Error.
 func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 	id := d.Identity
 	if id.Cluster == cluster && id.HashSeed == hashSeed && id.Node == node {
 		return nil
 	}
-	if id.Node != 0 { // the old seed places its keys, and its promises were made under the old number
+	if id.Node != 0 { // stored keys depend on the old seed, and promises on the old node number
 		return d.Errorf(
 			"is node %d of cluster %s, but etcd says node %d of cluster %s: restore what etcd kept, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,
 		)
@@ -168,8 +167,7 @@ func (d *Dir) write() error {
 	return d.save(identityName, append(text, bytes.Repeat([]byte{' '}, padding)...))
 }
 
-// exchange swaps two files. The first time there is nothing to swap, and some file systems cannot swap: then it
-// renames.
+// exchange swaps two files. It falls back to a rename if the target is missing or the file system cannot swap.
 func exchange(from, to string) error {
 	if unix.Renameat2(unix.AT_FDCWD, from, unix.AT_FDCWD, to, unix.RENAME_EXCHANGE) == nil {
 		return nil

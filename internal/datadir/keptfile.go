@@ -12,10 +12,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The node's own small files are kept twice, so that one bad block does not end the node for good: as NAME, which
-// people read, and as NAME.copy. NAME is written first, then its copy. Both are durable before anything relies on them.
-// So whichever of the two is intact is at least as new as everything that was relied on. A copy that cannot be written
-// is removed, because an old copy is worse than none.
+// The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
+// written first, then its copy. Both are durable before anything relies on them. So either file, if intact, is recent
+// enough. A copy that cannot be written is removed, because an old copy is worse than none.
 //
 // The checksum is at the end of the text, written in tabs and spaces. JSON allows both there, so jq and older versions
 // can read the file as before. A text without a checksum was written by an older version or by hand. It is accepted if
@@ -23,17 +22,17 @@ import (
 
 const (
 	copySuffix = ".copy"
-	newSuffix  = ".new" // while it is being written; then the one before
+	newSuffix  = ".new" // holds the new contents during a write, and the previous contents afterwards
 )
 
 // The small files beside the identity.
 const (
-	ViewFile  = "cluster" // a View
-	HeardFile = "heard"   // what was heard of the other nodes; without it, the node only knows less of them
+	ViewFile  = "cluster" // holds a View
+	HeardFile = "heard"   // holds what this node has heard from the others; optional
 )
 
-// Load reads one of the small files beside the identity. If the file is missing and need not exist, into stays as it
-// is. Errors: *Error.
+// Load reads one of the small files beside the identity. If an optional file is missing, Load leaves *into unchanged.
+// Errors: *Error.
 func Load[T any](d *Dir, name string, into *T) (found bool, err error) {
 	err = load(d, name, into)
 	if !errors.Is(err, fs.ErrNotExist) {
@@ -46,8 +45,8 @@ func Load[T any](d *Dir, name string, into *T) (found bool, err error) {
 	return false, nil
 }
 
-// load reads a small file. If the file is damaged, its copy is used and replaces it. Errors: *Error, or fs.ErrNotExist
-// if the file is missing. A missing file is not restored from its copy, because somebody must have removed it.
+// load reads a small file. If the file is damaged, load restores it from its copy. Errors: *Error, or fs.ErrNotExist if
+// the file is missing. A missing file is not restored from its copy, because somebody must have removed it.
 func load[T any](d *Dir, name string, into *T) error {
 	path := filepath.Join(d.Path, name)
 	text, damage := os.ReadFile(path)
@@ -77,7 +76,7 @@ func load[T any](d *Dir, name string, into *T) error {
 	return d.Errorf("has a damaged file %s (%s): %s", name, damage, remedy)
 }
 
-// decode sets into only if the whole text can be used.
+// decode sets *into only if the whole text is valid.
 func decode[T any](text []byte, into *T) error {
 	if fits, sealed := sound(text); sealed && !fits {
 		return errors.New("it does not fit its checksum")
@@ -124,8 +123,8 @@ func (d *Dir) unwritable(err error) error {
 	return d.Errorf("cannot be written: %v: make room, or let this user write there", err)
 }
 
-// replace durably replaces a file. The old file keeps its place as NAME.new, so that the next change needs no free space
-// on a full disk.
+// replace durably replaces a file. The old file is kept as NAME.new, so that the next change needs no free space on a
+// full disk.
 func (d *Dir) replace(name string, text []byte) error {
 	path := filepath.Join(d.Path, name)
 	if err := overwrite(path+newSuffix, text); err != nil {
@@ -167,7 +166,7 @@ func isRot(err error) bool {
 	return errors.Is(err, unix.EIO) || errors.Is(err, unix.EUCLEAN) || errors.Is(err, unix.EBADMSG)
 }
 
-// sealSize is a tab, which marks the checksum, and one character for each of the checksum's 32 bits.
+// sealSize is the length of the encoded checksum: a leading tab and one character per bit.
 const sealSize = 1 + 32
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)

@@ -6,7 +6,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A View is what all nodes have agreed on, as this node last knew it. With it, the node serves after a restart even if
+// A View is this node's latest copy of the agreed cluster state. With a View, the node serves after a restart even if
 // etcd has no quorum. Its fields are those of cluster.View, so that one converts into the other. The types of settings
 // and members are parameters, because this package and package cluster do not import each other.
 type View[Settings, Member any] struct {
@@ -18,7 +18,7 @@ type View[Settings, Member any] struct {
 	Expelled      []ring.NodeID
 }
 
-// A viewText is a View as the file has it.
+// A viewText is the JSON form of a View.
 type viewText[Settings, Member any] struct {
 	Settings Settings      `json:"settings"`
 	Members  []Member      `json:"members"`

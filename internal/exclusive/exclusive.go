@@ -1,5 +1,5 @@
-// Package exclusive takes what only one process can have, ports and locked files. If another process has it, the error
-// names that process.
+// Package exclusive acquires resources that only one process can hold: ports and file locks. If another process holds
+// the resource, the error names that process.
 package exclusive
 
 import (
@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Port listens on a port that a flag names. An empty bind is all interfaces, as in package net.
-// Its errors are one line for the user and name the flag that helps.
+// Port listens on a port that a flag names. An empty bind is all interfaces, as in package net. Each error is one line
+// for the user and names the flag to change.
 func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(bind, strconv.Itoa(port)))
 	shown := bind
@@ -53,8 +53,8 @@ func (e *HeldError) Error() string {
 	return "held by " + e.Holder
 }
 
-// Lock locks a file until it is closed. It does not wait for other processes. Errors: *HeldError; those of the file
-// system.
+// Lock locks a file until it is closed. It does not wait for other processes. Errors: *HeldError, or a file system
+// error.
 func Lock(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PortHolder names the process that already listens on the port at an address that conflicts with bind, as in 'nginx
-// (process 12)'. It returns "" if that process cannot be found, as with other users' processes.
+// PortHolder names the process whose listener conflicts with bind and port, as in 'nginx (process 12)'. It returns ""
+// if that process cannot be found, as with other users' processes.
 func PortHolder(bind string, port int) string {
 	wanted, _ := netip.ParseAddr(bind) // invalid if bind is a host name, which may stand for any address
 	for _, table := range []string{"/proc/self/net/tcp", "/proc/self/net/tcp6"} {

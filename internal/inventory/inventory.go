@@ -21,7 +21,7 @@ type Entry struct {
 	Damaged bool // the copy is not trusted; the other fields may be empty or out of date
 }
 
-// A Suspect is a leaf of a partition whose files do not match its digest, although each of them is sound. So a file is
+// A Suspect is a leaf of a partition whose files do not match its digest, although each file is intact. So a file is
 // missing, or older than it should be, and nobody knows which.
 type Suspect struct {
 	Partition, Leaf int
@@ -33,10 +33,10 @@ type Suspect struct {
 //   - 1: partitions; one value for each of its groups of leaves.
 //   - 2: groups of leaves, where group g of partition p has the number p*Fan+g; one value for each leaf.
 //
-// Without places, an Inquiry asks only for the other fields of Digests. A node returns values only if the sets of these
-// partitions have been the same since Epoch.
+// Without places, an Inquiry asks only for the other fields of Digests. A node returns values only if the partitions'
+// replica sets have not changed since Epoch.
 type Inquiry struct {
-	Epoch  uint64 // of the newest of the partitions' sets, as the asker knows them
+	Epoch  uint64 // highest epoch of the partitions' replica sets, as the requester knows them
 	Depth  int
 	Places []int
 }
@@ -46,15 +46,17 @@ const Fan = 16
 
 // Digests answer an Inquiry.
 type Digests struct {
-	Epoch  uint64   // as asked, or that of the answerer's ring table if it returns no values
+	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if no values are returned
 	Values []uint64 // in the order of the places
-	Owed   int      // keys that the asker missed, and that the answerer will send it
-	// Catching is how long the answerer has been catching up with the others, in whole milliseconds; 0: it is not.
+	Owed   int      // number of missed keys that the responder will send to the requester
+	// Catching is how long the responder has been catching up, in whole milliseconds. It is 0 if the responder is not
+	// catching up.
 	Catching time.Duration
-	// Floor is the answerer's purge floor, read after the digests, as in Entries. Nodes of the first release leave it out.
+	// Floor is the responder's purge floor, read after the digests, as in Entries. Nodes of the first release leave it
+	// out.
 	Floor register.Time
-	// Moves are the partitions that move to a set with the answerer. Obstacle is why its copies of some are not complete
-	// yet, if it knows. Both are told only to an Inquiry without places.
+	// Moves lists the moving partitions whose next set includes the responder. Obstacle says why some of those copies
+	// are incomplete, if known. Both are set only for an Inquiry without places.
 	Moves    []Move
 	Obstacle string
 }
@@ -62,34 +64,33 @@ type Digests struct {
 // A Move is a moving partition whose next set includes the answering node.
 type Move struct {
 	Partition int
-	Epoch     uint64 // of the joint set
+	Epoch     uint64 // epoch of the joint set
 	Complete  bool   // the node has everything that was chosen before the move
-	Keys      int64  // that the node has of the partition
+	Keys      int64  // number of keys that the node holds in the partition
 }
 
 // A Listing asks for the entries in some leaves of a partition, or for one slice of them. A node lists them only if the
 // partition's set has been the same since Epoch.
 type Listing struct {
-	Epoch         uint64 // of the partition's set, as the asker knows it
+	Epoch         uint64 // epoch of the partition's replica set, as the requester knows it
 	Partition     int
 	Leaves        []int
-	Slice, Slices uint32 // one slice of how many; 0 slices: all entries
+	Slice, Slices uint32 // index and number of slices; Slices == 0 asks for all entries
 }
 
 // Entries answer a Listing.
 type Entries struct {
-	Epoch uint64 // as asked, or that of the answerer's ring table if it lists nothing
+	Epoch uint64 // the Listing's epoch, or the responder's table epoch if nothing is listed
 	List  []Entry
 	Cut   bool // the entries do not fit in one answer: ask for fewer
 
-	Doubted bool // the answerer may itself have lost entries of these leaves
-	// Floor is the answerer's purge floor, read after the entries. A key without an entry may have had a tombstone
+	Doubted bool // the responder may itself have lost entries of these leaves
+	// Floor is the responder's purge floor, read after the entries. A key without an entry may have had a tombstone
 	// below the floor, which was purged.
 	Floor register.Time
 }
 
-// Halves returns two listings that together ask for the same. Each has half of the leaves or, if there is only one,
-// every second of its keys.
+// Halves splits a listing in two, each with half of the leaves. A single leaf is split by key hash instead.
 func (l Listing) Halves() [2]Listing {
 	a, b := l, l
 	if n := len(l.Leaves); n > 1 {
@@ -106,7 +107,7 @@ func (l Listing) Halves() [2]Listing {
 // below those that choose the partition.
 const SliceBits = 16
 
-// Asks tells whether a key with that hash is in the listing's slice. The key must be in one of its leaves.
+// Asks tells whether a key with that hash is in the listing's slice. The key must be in one of the listing's leaves.
 func (l Listing) Asks(hash uint64) bool {
 	return l.Slices == 0 || uint32(hash>>SliceBits)%l.Slices == l.Slice
 }

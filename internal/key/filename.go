@@ -28,11 +28,11 @@ const upperHex = "0123456789ABCDEF"
 //	printf %s 'some/key' | python3 -c 'import sys, urllib.parse as u; print("k-" + u.quote(sys.stdin.buffer.read(), safe=""))'
 //
 // If jq is 1.7 or newer and the key is UTF-8, jq -sRr '"k-" + @uri' does the same. If the name has more than 255
-// characters, use this one instead:
+// characters, use this command instead:
 //
 //	printf %s 'some/key' | sha256sum | sed 's/^/h-/; s/ .*//'
 //
-// Then find data -name NAME finds the file, whatever its partition.
+// Then `find data -name NAME` locates the file, whatever its partition.
 func FileName(k Key) string {
 	length := len(readable)
 	for i := range len(k) {
@@ -78,12 +78,11 @@ func FoldedName(k Key) string {
 	return FileName(k)
 }
 
-// Tells tells whether a name that FileName made contains the key. If not, only the file itself does.
+// Tells reports whether the key can be decoded from a file name. For a hashed name, the key is only inside the file.
 func Tells(name string) bool { return strings.HasPrefix(name, readable) }
 
-// FromFileName reads a name that FileName made. known tells whether the name contains the key; if not, only the file
-// itself does. A name that FileName makes of no key is an error. So each key has one name, and each readable name one
-// key.
+// FromFileName is the inverse of FileName. known is false for a hashed name, which does not contain the key. A name
+// that FileName cannot produce is an error, so each readable name matches exactly one key.
 func FromFileName(name string) (k Key, known bool, err error) {
 	if len(name) > nameMax {
 		return "", false, fmt.Errorf("%.32q... is no key's file name: %d bytes, at most %d are possible", name, len(name), nameMax)

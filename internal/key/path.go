@@ -5,13 +5,13 @@ import (
 	"strings"
 )
 
-// A Fault is the reason why a path names no key that a client may use.
+// A Fault is the reason why a path is not a valid key.
 type Fault uint8
 
-// The faults, in the order in which they are looked for.
+// The faults, in the order in which they are checked.
 const (
 	BadEscape Fault = iota + 1 // a percent sign without two hexadecimal digits after it
-	Empty                      // nothing follows the first slash, or there is none
+	Empty                      // nothing follows the first slash, or the slash is missing
 	TooLong                    // more than Max bytes once decoded
 	Reserved                   // the daemon's own names: a first path segment that starts with "_", and "metrics" alone
 )
@@ -34,8 +34,8 @@ func (f Fault) String() string {
 // A PathError tells a client what is wrong with its key.
 type PathError struct {
 	Fault  Fault
-	Length int    // of the decoded key, in bytes; 0 if BadEscape
-	Text   string // what is at fault: the escape, or the reserved first segment; else ""
+	Length int    // length of the decoded key in bytes; 0 for BadEscape
+	Text   string // the bad escape or the reserved first segment; empty for other faults
 }
 
 func (e *PathError) Error() string {
@@ -52,7 +52,7 @@ func (e *PathError) Error() string {
 	return "no key"
 }
 
-// metrics is the one reserved key that does not start with an underscore; keys below it, metrics/x, are free.
+// metrics is the one reserved key that does not start with an underscore. Keys such as metrics/x are allowed.
 const metrics = "metrics"
 
 // FromPath reads the key from a URL's path as it was sent (url.URL.EscapedPath). The key is everything after the first

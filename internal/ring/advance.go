@@ -2,16 +2,16 @@ package ring
 
 import "slices"
 
-// A partition moves from its set {A} to another set {B} through the joint set {A, next B}. The table is all that is
-// kept of a move: any node can continue what another one has begun. Two nodes may even do so at once, because only one
-// successor of a table is ever published.
+// A partition moves from its set {A} to another set {B} through the joint set {A, next B}. The table holds a move's
+// entire state, so any node can continue a move that another node began. Two nodes may even do so at once, because only
+// one successor of a table is ever published.
 
 // Progress is what the members of moving partitions report. Each report names the epoch of the set that it is about, so
 // an outdated one does no harm.
 type Progress struct {
 	Up   func(NodeID) bool // the node can be reached now
 	Gone func(NodeID) bool // the node has been away for so long that no move waits for it
-	Lost func(NodeID) bool // the node's copies are gone for good; nil: never
+	Lost func(NodeID) bool // the node's copies are gone for good; a nil func means that no node is lost
 
 	reports map[report]bool // true: the node's copies are complete
 }
@@ -23,8 +23,8 @@ type report struct {
 }
 
 // Report notes that a node uses the partition's set of that epoch. For a joining node, this implies that it has
-// discarded its earlier copies. complete tells whether the node has all that a majority of Current had when the move
-// began.
+// discarded its earlier copies. complete tells whether the node has every record that a majority of Current had when
+// the move began.
 func (p *Progress) Report(node NodeID, partition int, epoch uint64, complete bool) {
 	if p.reports == nil {
 		p.reports = map[report]bool{}
@@ -33,8 +33,8 @@ func (p *Progress) Report(node NodeID, partition int, epoch uint64, complete boo
 }
 
 // Advance returns the next table on the way from now to target. It returns now if there is nothing to do yet. One table
-// may begin, complete and take back many moves. A move exchanges at most one node for another. most limits the moves
-// that one node takes part in.
+// may begin, complete and roll back many moves. A move exchanges at most one node for another. The parameter most
+// limits the concurrent moves that one node takes part in.
 func Advance(now, target *Table, p *Progress, most int) *Table {
 	next := &Table{Epoch: now.Epoch + 1, Sets: slices.Clone(now.Sets)}
 	moves := map[NodeID]int{}
@@ -106,8 +106,8 @@ func (p *Progress) step(part int, s Set, wanted []NodeID) Set {
 	return s
 }
 
-// begin returns the joint set of the next move, or s if that move has to wait. It needs every node that joins, and a
-// quorum of the joint set.
+// begin returns the joint set of the next move, or s if that move has to wait. All joining nodes and a quorum of the
+// joint set must be up.
 func (p *Progress) begin(s Set, wanted []NodeID) Set {
 	joint := Set{Current: s.Current, Next: exchange(s.Current, wanted, p.Up)}
 	votes := joint.Votes()
@@ -144,7 +144,7 @@ func exchange(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	return next
 }
 
-// abandoned tells whether a move goes back: a node that joins is gone, or other nodes are wanted by now.
+// abandoned tells whether a move must be rolled back, because a joining node is gone or the target has changed.
 func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
 	for _, node := range Without(s.Next, s.Current) {
 		if p.Gone(node) || !slices.Contains(wanted, node) {
@@ -178,8 +178,8 @@ func (p *Progress) complete(part int, s Set) bool {
 }
 
 // covered tells whether a majority of Next holds every record that was chosen before the move. Such a record is on a
-// majority of Current. In the worst case, that majority includes all leaving nodes, and only the rest of it stays. The
-// record is also on every node whose copies are complete.
+// majority of Current. In the worst case, that majority includes all leaving nodes, so only its other members carry the
+// record into Next. The record is also on every node whose copies are complete.
 func (s Set) covered(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {
@@ -208,9 +208,8 @@ func Without(nodes, others []NodeID) (list []NodeID) {
 // SameNodes tells whether two lists have the same nodes, in any order.
 func SameNodes(a, b []NodeID) bool { return len(a) == len(b) && len(Without(a, b)) == 0 }
 
-// Joins tells whether node is joining the partition: it is in Next only. Before it uses such a set, it must discard what
-// it holds of the partition from before. Otherwise deleted values could come back, whose tombstones were purged
-// meanwhile.
+// Joins tells whether node is joining the partition: it is in Next only. The node must discard its old copies of the
+// partition before it uses this set. Otherwise a deleted value could come back after its tombstone was purged.
 func (s Set) Joins(node NodeID) bool {
 	return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)
 }

@@ -8,29 +8,28 @@ import (
 // An assignment gives every partition its nodes and every node its share, and keeps as many old replicas as possible.
 //
 // This is a flow of minimum cost (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin, 'Network
-// Flows', 1993, section 9.7). Each partition sends out one unit for each of its places. A unit flows through a zone,
-// which takes at most apart units from one partition, to a node. There it counts towards the replicas that the node
-// must get (share.low). If the node has those already, the unit rounds the node's share up. Only a limited number of
-// shares may be rounded up (pool). A unit costs 0 if the node held the partition before, else 1.
+// Flows', 1993, section 9.7). Each partition is the source of one unit per replica (a place). A unit flows through a
+// zone to a node. The field apart limits the units from one partition through one zone. A node first fills its minimum,
+// share.low. One further unit rounds its share up. Only a limited number of shares may be rounded up (pool). A unit
+// costs 0 if the node held the partition before, else 1.
 //
-// A flow that fills all places exists: the ideal shares are such a flow, in fractions, and so one in whole units exists
-// as well. Two simple passes, keep and fill, find most of it. The path search settles the rest, which makes the result
-// exact (search).
+// A complete flow always exists: the ideal shares form a fractional flow, which implies an integral one. Two simple
+// passes, keep and fill, find most of it. The path search settles the rest, which makes the result exact (search).
 type assignment struct {
 	places  int     // nodes that each partition gets
-	apart   int     // the most nodes of one zone in a partition
+	apart   int     // maximum replicas of one partition in one zone
 	old     [][]int // by partition: the previous nodes, which cost nothing
 	allowed [][]int // by partition: the nodes that it may have, including old; nil: any
 	// The ID of each node. Ties are broken by ID, not by index, so that the next plan breaks them in the same way.
 	id        []NodeID
-	zone      []int   // of each node
-	zoneNodes [][]int // of each zone: its nodes
-	share     []share // of each node
+	zone      []int   // by node
+	zoneNodes [][]int // by zone: its nodes
+	share     []share // by node
 	pool      int     // how many shares are to be rounded up
 
 	nodes      [][]int // by partition: its nodes
 	partitions [][]int // by node: its partitions; the inverse of nodes
-	extra      int     // how many nodes hold more than low
+	extra      int     // how many nodes hold more than share.low
 }
 
 func newAssignment(members []Member, zone []int, shares []share) *assignment {
@@ -66,8 +65,8 @@ func (a *assignment) solve() [][]int {
 }
 
 // keep takes over as many old replicas as the limits allow. First, each partition gives up nodes beyond its number of
-// places or its limit for a zone. Then each node gives up partitions beyond its share, preferably those that have given
-// up the fewest nodes. This spreads the losses over the partitions, because the few nodes with spare capacity cannot
+// places or its limit for a zone. Then each node gives up partitions beyond its share, preferring partitions that have
+// lost the fewest nodes. This spreads the losses over the partitions, because the few nodes with spare capacity cannot
 // take the same partition twice.
 func (a *assignment) keep() {
 	for i, list := range a.old {
@@ -96,7 +95,7 @@ func (a *assignment) keep() {
 	}
 }
 
-// surplus returns a node that partition i must give up, the one furthest above its target, or -1.
+// surplus returns the node that partition i must give up, or -1 if none. It picks the node furthest above its target.
 func (a *assignment) surplus(i int, target []int) int {
 	crowded := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.inZone(i, a.zone[n]) > a.apart })
 	if !crowded && len(a.nodes[i]) <= a.places {
@@ -114,8 +113,8 @@ func (a *assignment) surplus(i int, target []int) int {
 	return worst
 }
 
-// targets rounds the shares to whole numbers. It rounds up the nodes that already hold more than low, then those with
-// the largest fractions.
+// targets rounds the shares to whole numbers. It rounds up the nodes that already hold more than share.low, then those
+// with the largest fractions.
 func (a *assignment) targets() []int {
 	target := make([]int, len(a.share))
 	var up []int
@@ -147,7 +146,7 @@ func (a *assignment) roundedUp(n int) int {
 // few. If the node fails, many nodes take over its load and rebuild its replicas.
 func (a *assignment) fill() {
 	target := a.targets()
-	lack := make([]int, len(a.zoneNodes)) // of each zone
+	lack := make([]int, len(a.zoneNodes)) // by zone: replicas still needed
 	for n := range target {
 		lack[a.zone[n]] += target[n] - len(a.partitions[n])
 	}

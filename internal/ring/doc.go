@@ -13,28 +13,28 @@
 // did not make. A Set's Votes tell when an operation has its quorum, even in the middle of a move (Ongaro, 'Consensus:
 // Bridging Theory and Practice', 2014, section 4.3, joint consensus).
 //
-// Advance makes the tables on the way there, one after the other. Each begins, completes or takes back moves of single
-// partitions, as far as the nodes' reports allow.
+// Advance makes the intermediate tables that lead to the plan. Each table begins, completes or rolls back moves of
+// single partitions, as far as the nodes' reports allow.
 //
 // A Table never changes once it is made. Tables may share their parts.
 //
 // # Invariants, and why they hold
 //
-// Quorums intersect. Any two majorities of one set share a node, and the register asks nothing else of a ring (Lamport,
-// 'The Part-Time Parliament', 1998). While a set moves, a quorum needs a majority of Current and a majority of Next.
-// Such a quorum shares a node with every quorum from before the move, with every quorum from after it, and with every
-// other quorum during it. A quorum from before and a quorum from after the move may share no node. So a set never
-// changes directly from {A} to {B}: it goes through {A, B}, where both majorities are needed. A node in both Current
-// and Next has a vote in each.
+// Quorums intersect. Any two majorities of one set share a node, and the register needs no other guarantee from the
+// ring (Lamport, 'The Part-Time Parliament', 1998). While a set moves, a quorum needs a majority of Current and a
+// majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum from after
+// it, and with every other quorum during it. A quorum from before and a quorum from after the move may share no node.
+// So a set never changes directly from {A} to {B}: it goes through {A, B}, where both majorities are needed. A node in
+// both Current and Next has a vote in each.
 //
 // Each epoch has one table. A single transaction makes each table from its predecessor (package cluster). So no two
 // tables have the same epoch, and a higher epoch is a later decision. Each node keeps on disk the newest table that it
-// has seen, and starts with it. Otherwise, a restarted node could use a quorum that the other nodes have left behind.
+// has seen, and starts with it. Otherwise, a restarted node could use a quorum that the other nodes no longer use.
 //
-// Each set has an epoch, too: that of the table in which its members last changed. Every message to a replica names
-// this epoch, and a replica with another epoch refuses the message (package replica). So a round uses one set from its
-// first message to its last, and a new table disturbs only partitions whose members changed. The order of the nodes
-// decides which replicas are asked first, not which ones count. So the order may change without a new epoch.
+// Each set has an epoch, too: the epoch of the table in which its members last changed. Every message to a replica
+// names this epoch, and a replica with another epoch refuses the message (package replica). So a round uses one set
+// from its first message to its last, and a new table disturbs only partitions whose members changed. The order of the
+// nodes decides which replicas are asked first, not which ones count. So the order may change without a new epoch.
 //
 // Keys stay in their partition. The partition follows from the key's hash and Q, and neither changes during the life of
 // a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a secret
@@ -42,5 +42,5 @@
 //
 // Plans move as little as possible. Each node's number of replicas differs by less than one from its share by weight.
 // Existing replicas stay as far as shares and zones allow. The same members give the same plan on every node. The tests
-// check plans against searches for better ones.
+// check plans by searching for better ones.
 package ring

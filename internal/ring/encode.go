@@ -20,7 +20,7 @@ import (
 //	per partition
 //	  holders       Current's length + 8 * Next's length
 //	  age           the table's epoch minus the set's
-//	  holder ...    each as its place among the node numbers above, Current's and then Next's
+//	  holder ...    each as an index into the node numbers above, Current's and then Next's
 //	sum             CRC-32C of all that precedes, 4 bytes, little-endian
 //
 // With 3 replicas, 200 nodes and 1024 partitions, this is about 6 KB. Each table has exactly one encoded form, so equal
@@ -29,8 +29,8 @@ const tableVersion = 1
 
 const sumSize = 4
 
-// Encode returns the binary form of t, for storage and for the wire. It fails if t breaks a rule of tables, since no
-// node could use such a table.
+// Encode returns the binary form of t, for storage and for the wire. It fails if t is invalid, since no node could use
+// such a table.
 func (t *Table) Encode() ([]byte, error) {
 	if err := t.check(); err != nil {
 		return nil, err
@@ -83,8 +83,7 @@ func (t *Table) nodes() []NodeID {
 
 var errCut = errors.New("ring table is cut short")
 
-// Decode reads what Encode wrote and refuses everything else, so the result obeys all rules of tables. It does not keep
-// b.
+// Decode reads what Encode wrote and refuses everything else, so the result is a valid table. It does not keep b.
 func Decode(b []byte) (*Table, error) {
 	version, n := binary.Uvarint(b)
 	if n <= 0 || len(b) < sumSize {
@@ -120,7 +119,7 @@ type decoder struct {
 	err  error
 }
 
-// number reads one number of at most limit.
+// number reads one number, which must not exceed limit.
 func (d *decoder) number(what string, limit uint64) uint64 {
 	if d.err != nil {
 		return 0

@@ -7,8 +7,8 @@ import (
 )
 
 // The copies of a node may be gone for good, because its disk is lost. With a majority of Current left, the partition
-// moves as usual. Without one, no quorum can decide anything any more. If there were two copies, that is no loss: every
-// record was on both. Then the partition goes on with the one that is left, without a joint set.
+// moves as usual. Otherwise no quorum can form. A set of two still loses no data with one node, because every chosen
+// record is on both. The partition then shrinks to the survivor, without a joint set.
 
 // survivors returns the nodes of Current that are not gone.
 func (s Set) survivors(gone func(NodeID) bool) []NodeID {

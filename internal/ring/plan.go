@@ -28,7 +28,7 @@ func (s State) String() string {
 // A Member is a node as the planner sees it.
 type Member struct {
 	ID     NodeID
-	Weight uint32 // its share relative to the others', up to WeightMax; 0 holds nothing
+	Weight uint32 // relative share, up to WeightMax; a member of weight 0 holds nothing
 	Zone   string // nodes of one zone may fail together; with "", each node is a zone of its own
 	State  State
 }
@@ -50,9 +50,9 @@ type Member struct {
 // uneven, give the zones similar weights.
 //
 // The result is the destination, in which no partition is moving. It may take many tables to get there. Plan starts
-// from where current's partitions are or, if they are moving, where they are going. If nothing needs to change, the
-// result is current itself. Otherwise the result has the next epoch, and so has each set whose members changed; a mere
-// change of order keeps the set's epoch. The result shares parts with current.
+// from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the result
+// is current itself. Otherwise the result has the next epoch, and so has each set whose members changed; a mere change
+// of order keeps the set's epoch. The result shares parts with current.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err
@@ -96,7 +96,7 @@ func holders(members []Member) ([]Member, error) {
 type planner struct {
 	members  []Member
 	replicas int
-	zone     []int   // of each node: the index of its zone
+	zone     []int   // by node: the index of its zone
 	before   [][]int // by partition: its present nodes that may still hold it, in preference order
 	after    [][]int // by partition: its planned nodes
 }
@@ -144,8 +144,7 @@ func (p *planner) place() {
 }
 
 // order puts each partition's nodes into preference order, one place after the other. Each place is an assignment of
-// its own, which picks one node for each partition. In that assignment, a node's share is the number of its partitions
-// in which it has no place yet, divided by the number of places left.
+// its own, which picks one node for each partition. evenShares computes the nodes' shares for that assignment.
 func (p *planner) order() {
 	apart := make([]int, len(p.members)) // no two nodes share a zone here
 	for n := range apart {

@@ -13,9 +13,9 @@ const ReplicasMax = 7
 // otherwise it is a majority of each. So a quorum during a move shares a node with every quorum from before the move,
 // and with every quorum from after it.
 type Set struct {
-	Epoch   uint64   // of the Table in which the members last changed; a new order alone is no change
+	Epoch   uint64   // epoch of the Table that last changed the members; reordering does not count
 	Current []NodeID // 1 to ReplicasMax, no duplicates
-	Next    []NodeID // empty unless the partition is moving; else as Current
+	Next    []NodeID // empty unless the partition is moving; same limits as Current
 }
 
 // Members yields each node of the set once: Current in preference order, then the nodes that are in Next only.
@@ -39,8 +39,8 @@ func (s Set) Holds(node NodeID) bool {
 	return slices.Contains(s.Current, node) || slices.Contains(s.Next, node)
 }
 
-// Without returns the set of the other nodes. Each of its quorums shares a node with every quorum of s, and that node
-// is not the given one. If node alone is all of Current, or of Next, the result is empty.
+// Without returns s with node removed. Every quorum of the result intersects every quorum of s in some other node. If
+// node is the only member of Current or of Next, the result is empty.
 func (s Set) Without(node NodeID) Set {
 	others := func(of []NodeID) []NodeID {
 		return slices.DeleteFunc(slices.Clone(of), func(n NodeID) bool { return n == node })
@@ -98,7 +98,7 @@ type Votes struct {
 // Votes begins a vote in which nobody has answered.
 func (s Set) Votes() Votes { return Votes{set: s} }
 
-// Ack notes that node said yes. A node's first answer stays. A node outside the set has no vote.
+// Ack notes that node said yes. Only a node's first answer counts. A node outside the set has no vote.
 func (v *Votes) Ack(node NodeID) { v.acks |= v.bits(node) &^ v.refusals }
 
 // Refuse notes that node said no. Otherwise it works like Ack.

@@ -2,16 +2,17 @@ package ring
 
 import "slices"
 
-// A search finds the cheapest way to fill one more place of any partition. It may move replicas that are in the way.
-// The way is a shortest path in the residual network of the assignment. These are the steps of a path, and their costs:
+// A search finds the cheapest way to fill one more place of any partition. It may move other replicas to make room. The
+// result is a shortest path in the assignment's residual network. A slot is a filled place of a partition. These are
+// the steps of a path, and their costs:
 //
 //	partition -> node     gives the partition a place at the node         0 if the node is in old, else 1
-//	node -> slot          takes a place from it, out of a partition       0 if the node is in old, else -1
+//	node -> slot          removes the node from a partition               0 if the node is in old, else -1
 //	slot -> node          gives that place to another node of the zone    as partition -> node
 //	slot -> partition     lets that place go to any zone                  0
-//	node -> pool -> node  rounds up the first node's share, not the last  0
+//	node -> pool -> node  rounds the first share up and the second down   0
 //
-// A path begins at a partition with an empty place. It ends at a node that holds fewer than its low partitions, or at
+// A path begins at a partition with an empty place. It ends at a node that holds fewer than share.low partitions, or at
 // the pool while more shares may be rounded up. If every path taken is a shortest one, the flow stays the cheapest of
 // its size (Ahuja, Magnanti and Orlin, section 9.7). Then no cycle has a negative cost, so the search ends. The
 // algorithm is that of Bellman and Ford, with a queue.
@@ -22,13 +23,13 @@ type search struct {
 	*assignment
 	free bool // take only steps that cost nothing
 
-	cost   []int // by vertex: of the cheapest known path to it, or unreachable
+	cost   []int // by vertex: cost of the cheapest known path to it, or unreachable
 	from   []int // by vertex: its predecessor on that path, or -1
 	queue  []int // vertices to which a cheaper path was found
 	queued []bool
 
-	worst   []int // by zone: no node in it has a higher cost
-	highest int   // no zone has a higher worst
+	worst   []int // by zone: upper bound on its nodes' costs
+	highest int   // upper bound on worst
 
 	taken []bool // by vertex: an applied path uses it; a slot is recorded under its partition
 }
@@ -196,9 +197,9 @@ func (s *search) followSlot(v, i, k int) {
 	}
 }
 
-// reachZone extends the path through v to every node of a zone, at the full price, for partition i. If all nodes of the
-// zone can already be reached as cheaply, reachZone skips them. That is soon the case, so the time of a search grows
-// with the number of slots, not with the number of pairs of partition and node.
+// reachZone extends the path through v to every node of a zone, at cost 1, for partition i. If all nodes of the zone
+// can already be reached as cheaply, reachZone skips them. Most calls are skipped, so search time grows with the number
+// of slots, not with partitions times nodes.
 func (s *search) reachZone(v, i, zone int) {
 	cost := s.cost[v] + 1
 	if s.worst[zone] <= cost {
@@ -220,8 +221,8 @@ func (s *search) unitCost(i, n int) int {
 	return 1
 }
 
-// apply follows the path back from its end and carries out its steps. It takes all places before it gives any, since
-// slots are identified by their position.
+// apply follows the path back from its end and carries out its steps. It collects all steps before it changes anything,
+// since slots are identified by their position.
 func (s *search) apply(end int) {
 	type place struct{ partition, node int }
 	var given, taken []place

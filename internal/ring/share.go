@@ -1,7 +1,7 @@
 package ring
 
-// A share is how many replicas a node should hold: low plus a fraction. A share may be rounded down, and unless the
-// fraction is 0, also up.
+// A share is how many replicas a node should hold: low plus a fraction. A share with a fraction may be rounded either
+// way.
 type share struct {
 	low      int
 	fraction uint64 // in units of 2^-20, rounded up
@@ -32,8 +32,8 @@ func Expected(members []Member, replicas, partitions int) map[NodeID]float64 {
 //
 // The method is max-min fairness (Bertsekas and Gallager, 'Data Networks', 1992, section 6.5.2). Think of connected
 // vessels that are filled with water. A node is a vessel as wide as its weight, and the water level is what a unit of
-// weight gets. A node is full once it holds every partition, a zone once it holds as much as a zone may. The water that
-// they do not take raises the level for the others.
+// weight gets. A node is full once it holds every partition, and a zone is full at its limit of replicas. The water
+// that they do not take raises the level for the others.
 //
 // All numbers are exact fractions, because every machine must compute the same shares.
 func idealShares(members []Member, zone []int, replicas, partitions int) (apart int, shares []share) {
@@ -62,7 +62,7 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (apart 
 	return apart, shares
 }
 
-// capacity returns how many replicas of one partition find a place if a zone takes at most apart of them.
+// capacity returns how many replicas of one partition fit into the zones. apart is the limit per zone.
 func capacity(zones [][]uint64, apart int) int {
 	sum := 0
 	for _, weights := range zones {
@@ -78,7 +78,7 @@ type water struct {
 
 // A level is how much a unit of weight gets, as the fraction water/width.
 type level struct {
-	water, width uint64 // at most 2^17 and 2^32
+	water, width uint64 // at most 2^19 and 2^32
 }
 
 // level returns the water level after total has been poured in. A vessel that is full at one level is full at every
@@ -116,8 +116,8 @@ func (w water) full(weights []uint64, l level) bool {
 	return sum >= w.zone*l.width
 }
 
-// evenShares returns each node's share of the next place in the preference order: the number of partitions in which the
-// node has no place yet, divided by the number of places left.
+// evenShares returns each node's share of the next place in the preference order. It counts the partitions that have
+// not ranked the node yet, and divides by the places left.
 func evenShares(left [][]int, nodes, places int) []share {
 	held := make([]int, nodes)
 	for _, list := range left {

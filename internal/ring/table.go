@@ -18,14 +18,14 @@ func (n NodeID) String() string { return "n" + strconv.FormatUint(uint64(n), 10)
 // Limits of a table. They keep its encoded form below the 1.5 MiB that etcd accepts as one value.
 const (
 	PartitionsMax = 1 << 16
-	NodesMax      = 1 << 12 // named in one table
-	PlacesMax     = 1 << 19 // in Current and Next, of all partitions together
+	NodesMax      = 1 << 12 // distinct nodes in one table
+	PlacesMax     = 1 << 19 // total length of Current and Next over all partitions
 )
 
 // A Table says which nodes hold which partitions. A Table never changes once it is made, so it may be shared freely.
 type Table struct {
 	Epoch uint64 // grows by one with each change; 0 before the first table
-	Sets  []Set  // by partition; a power of two of them
+	Sets  []Set  // by partition; the length is a power of two
 }
 
 // StandsSince tells whether a partition's set has not changed since that epoch. It is false if t is older than the epoch.

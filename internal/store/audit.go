@@ -13,16 +13,16 @@ import (
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 )
 
-// An audit compares the files of some leaves of a partition with the digest, while records are written and removed.
+// An audit checks some leaves of a partition's digest against the key files, while writes continue.
 //
-// The digest at the beginning of the audit should match the files at that moment. No lock keeps the files as they were.
-// But every durable entry names the state that it replaces. So the audit finds a key's state at the beginning:
+// The audit compares the digest and the files as they were when it began. No lock freezes the files, but every durable
+// entry names the state that it replaces. So the audit can reconstruct each key's initial state:
 //   - If memory held a record of the key at that moment, this record is the state.
 //   - Otherwise, the key's first entry that becomes durable during the audit names the state.
 //   - Without such an entry, the key's file still holds the state, because no file changes without an entry.
 //
-// A write changes the digest and the files by the same amount. So a difference between them stays the same and can be
-// corrected later, until the partition is discarded or the leaf is cleared.
+// A write changes the digest and the files by the same amount. So writes preserve any difference, which can be
+// corrected later. The difference holds until the partition is discarded or the leaf is no longer suspect.
 type audit struct {
 	s      *Store
 	part   int
@@ -32,17 +32,17 @@ type audit struct {
 
 	// The store's lock guards the fields below, except files.
 	digest      [leafCount]uint64 // the digest at the beginning
-	tally       journal.Tally     // at the beginning
-	shares      map[uint64]share  // by the key's hash: its state at the beginning
+	tally       journal.Tally     // the tally at the beginning
+	shares      map[uint64]share  // by the key's hash: the key's initial state
 	touched     []key.Key         // keys with entries that became durable since the beginning
-	newer       map[uint64]bool   // by the key's hash: there are entries newer than its state at the beginning
+	newer       map[uint64]bool   // by the key's hash: the key has entries newer than its initial state
 	bad         map[uint64]bool   // by the key's hash: one of its files cannot be read
 	discarded   bool              // the partition was discarded
 	recount     bool              // the partition's tally was corrected meanwhile
-	provisional bool              // the result holds only once the entries that were queued at the end are durable
+	provisional bool              // the result assumes that the queued entries become durable
 	unsure      [leafCount]bool   // these leaves cannot be judged in this audit
 
-	files []listedFile // still to be looked at
+	files []listedFile // files not examined yet
 }
 
 // A share is what a record adds to the digest of its leaf and to the partition's tally.
@@ -124,7 +124,7 @@ func (f listedFile) path(folder string) string {
 // A fileReport is what an audit found out about one file.
 type fileReport struct {
 	path   string
-	key    key.Key // "" if neither the file's name nor its contents tell
+	key    key.Key // "" if neither the file's name nor its contents identify the key
 	rec    register.Record
 	damage error // *register.DamageError
 	stray  bool  // the file belongs to no key, or to a key of another partition
@@ -192,7 +192,7 @@ func (a *audit) look(f listedFile, values bool, pace func(bytes int64) error) (f
 	return seen, nil
 }
 
-// keyIn returns the key of a file whose name does not tell it; "" if there is no such file.
+// keyIn reads the key from a file with a hashed name. It returns "" if there is no such file.
 func (a *audit) keyIn(path string) (key.Key, error) {
 	f, err := a.s.fs.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -216,8 +216,8 @@ func (a *audit) keyIn(path string) (key.Key, error) {
 	return t.Key, nil
 }
 
-// readSettled reads a key's file. Damage that it finds may come from an overlapping write, so it tries again then. If
-// the write is still pending, it returns the zero Record, because the record is in memory.
+// readSettled reads a key's file. A concurrent write can look like damage, so readSettled then retries. If the write is
+// still pending, the record is in memory, and readSettled returns the zero Record.
 func (s *Store) readSettled(k key.Key, read func() (register.Record, error)) (register.Record, error) {
 	for {
 		before, _ := s.view(k)
@@ -249,7 +249,7 @@ func (a *audit) touch(it *item) {
 		}
 		a.newer[it.hash] = true
 		if it.Kind == journal.Mark && it.Prior.Ballot.IsZero() && a.shares[it.hash].fixed {
-			a.unsure[leafOf(it.hash)] = true // the digest holds a share of the copy that the mark cannot name
+			a.unsure[leafOf(it.hash)] = true // the digest includes the copy, but the mark lacks its ballot
 		}
 		if !a.shares[it.hash].fixed {
 			a.shares[it.hash] = shareOf(it.hash, it.Prior, true)
@@ -257,7 +257,7 @@ func (a *audit) touch(it *item) {
 	}
 }
 
-// differences returns by how much the digest of each leaf is off; 0 for leaves that cannot be judged. current is false
+// differences returns the XOR of digest and files for each leaf. Leaves that cannot be judged get 0. current is false
 // if the partition was discarded. All files must have been looked at, and the caller holds the store's lock.
 func (a *audit) differences() (off [leafCount]uint64, current bool) {
 	if a.discarded || a.s.m.gens[a.part] != a.gen {
@@ -279,9 +279,8 @@ func (a *audit) differences() (off [leafCount]uint64, current bool) {
 	return off, true
 }
 
-// surplus returns what the partition's tally counts too much. All leaves of the partition must be wanted. sound is
-// false while there are damaged files that are not marked, or if the tally was corrected meanwhile. Otherwise as for
-// differences.
+// surplus returns how far the partition's tally exceeds its files. The audit must cover all leaves. sound is false if a
+// damaged file is not marked yet, or if the tally was corrected meanwhile. The preconditions of differences apply.
 func (a *audit) surplus() (off journal.Tally, sound bool) {
 	off = a.tally
 	for hash, sh := range a.shares {
@@ -298,7 +297,7 @@ func (a *audit) surplus() (off journal.Tally, sound bool) {
 	return off, !a.recount
 }
 
-// assumeDurable treats queued entries as durable: the digest will lose just the states that they replace. The caller
+// assumeDurable treats queued entries as durable, because they name the states that will leave the digest. The caller
 // holds the store's lock.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
@@ -307,9 +306,8 @@ func (a *audit) assumeDurable(items []*item) {
 	}
 }
 
-// stale returns the hashes of trusted keys in a suspect leaf whose files do not hold what was last written to them.
-// Keys that were written during the audit are left out, because memory or a later audit knows better. The caller meets
-// the conditions of differences.
+// stale checks the trusted keys of a suspect leaf. It returns the hashes of keys whose files lack the latest write. It
+// skips keys written during the audit: memory or a later audit covers them. The preconditions of differences apply.
 func (a *audit) stale(leaf int) (hashes []uint64) {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if u == nil || a.unsure[leaf] {
@@ -324,8 +322,8 @@ func (a *audit) stale(leaf int) (hashes []uint64) {
 	return hashes
 }
 
-// unrepaired tells whether a suspect leaf has files of keys that were not written since it became suspect. Marked
-// copies do not count. The caller meets the conditions of differences.
+// unrepaired tells whether a suspect leaf still has a file that predates the suspicion. Marked copies do not count. The
+// preconditions of differences apply.
 func (a *audit) unrepaired(leaf int) bool {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	unknown := func(hash uint64) bool {

@@ -15,7 +15,7 @@ type phase int
 const (
 	phaseIdle     phase = iota
 	phaseCreating       // the next segment is being made
-	phaseWaiting        // waiting for the batch under way; after it, batches go to the next segment
+	phaseWaiting        // waiting for the batch in flight; later batches go to the next segment
 	phaseFiling         // waiting for the files of all records in the old segments
 	phaseSyncing        // those files are being made durable
 	phaseSaving         // the snapshot is being written; it was taken when writing moved to the new segment
@@ -29,11 +29,11 @@ func (p phase) String() string {
 // checkpointer is the part of the machine that bounds the journal with checkpoints.
 type checkpointer struct {
 	phase phase
-	began time.Time // of the first step; for Events only, set by the runner
+	began time.Time // when the first step began; the runner sets it for Events
 	busy  bool      // the step of this phase is being carried out
 	asked bool      // a checkpoint was requested although the segment is not full
-	// fileFailed: a key file could not be written. Writeback then takes all files, not only those that the checkpoint
-	// waits for, because the files of deletes may free space.
+	// fileFailed: a key file could not be written. Writeback then also handles files that the checkpoint does not need,
+	// because deletes may free space.
 	fileFailed bool
 	next       uint64        // the segment being made
 	state      snapshot      // taken when writing moved to the new segment
@@ -43,9 +43,9 @@ type checkpointer struct {
 // A step is one piece of work of a checkpoint; its end is reported to stepDone.
 type step struct {
 	phase    phase
-	segment  uint64   // creating: its id
-	snapshot snapshot // saving
-	drop     []uint64 // dropping: their ids
+	segment  uint64   // the segment to create
+	snapshot snapshot // the state to save
+	drop     []uint64 // the segments to drop
 }
 
 // askCheckpoint requests a checkpoint even if the segment is not full. It does nothing if the journal is empty.
@@ -211,7 +211,7 @@ func (m *machine) stepDone(st step, done bool) {
 }
 
 // switchSegment directs batches to the next segment, once no batch of the old segment is under way. So the snapshot
-// covers exactly what the old segments say.
+// covers exactly the entries of the old segments.
 func (m *machine) switchSegment() {
 	c := &m.check
 	if c.phase != phaseWaiting || m.flight != nil {

@@ -142,7 +142,8 @@ func (s *Store) finishBatch(b *batch, length int64, failure error) {
 	notify(s.stepWork)
 }
 
-// invalidate forgets what was read of older records, because the item becomes durable now. The caller holds mu.
+// invalidate drops the cached state that the item makes stale. It runs when the item becomes durable. The caller holds
+// mu.
 func (s *Store) invalidate(it *item) {
 	for _, a := range s.audits {
 		a.touch(it)
@@ -167,8 +168,8 @@ func (s *Store) invalidate(it *item) {
 	}
 }
 
-// batchDone records that the batch under way, which took length bytes, is durable. From here on its records may be
-// shown and acknowledged.
+// batchDone records that the batch under way, which took length bytes, is durable. From here on its records may be read
+// and acknowledged.
 func (m *machine) batchDone(length int64) {
 	b := m.flight
 	m.flight = nil
@@ -188,5 +189,5 @@ func (m *machine) batchDone(length int64) {
 }
 
 // batchFailed ends the batch under way after its write or sync failed. The caller then makes the store refuse all
-// writes. Nobody knows what the disk holds: the batch may reappear at the next start.
+// writes. The disk's state is unknown: the batch may reappear at the next start.
 func (m *machine) batchFailed() { m.flight = nil }

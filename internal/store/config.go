@@ -16,7 +16,8 @@ type Config struct {
 	Partitions int
 	// Locate returns a key's hash and its partition. Both must never change.
 	Locate func(key.Key) (hash uint64, partition int)
-	// Existing means that the directory was laid out before: missing parts are then an error, not a new store.
+	// Existing means that the directory was initialized before. Open then reports missing parts and creates no new
+	// store.
 	Existing bool
 	// SyncEach syncs each file and folder by itself, for file systems whose syncfs is not known to work.
 	SyncEach bool
@@ -27,12 +28,12 @@ type Config struct {
 	// created the next segment. 0: chosen by the disk's size.
 	SegmentBytes   int64
 	SegmentEntries int64         // the same limit, in entries
-	BatchBytes     int64         // of entries in one journal batch; the last entry may exceed it
-	CacheBytes     int64         // for small values that are read often; negative: no cache
+	BatchBytes     int64         // size limit of a journal batch; the last entry may exceed it
+	CacheBytes     int64         // size of the cache of small values; negative disables it
 	FileWriters    int           // goroutines that write key files
-	IdleCheckpoint time.Duration // a checkpoint drops the journal after so long without a write
+	IdleCheckpoint time.Duration // time without a write after which a checkpoint drops the journal
 
-	Clock func() time.Time // measures how long leaves have been suspect and values staged; nil: the system's clock
+	Clock func() time.Time // measures the age of suspect leaves and staged values; nil: time.Now
 
 	Events Events
 }
@@ -79,7 +80,7 @@ func (c Config) withDefaults() Config {
 }
 
 // segmentBytesFor chooses the size of segments by the size of the disk. Longer segments take more space, but save file
-// writes: a key that is written several times between two checkpoints may need only one.
+// writes. Writes of one key between two checkpoints may share one file write.
 func segmentBytesFor(fs vfs.FS) int64 {
 	usage, err := fs.Usage()
 	if err != nil {
@@ -107,7 +108,7 @@ type Events struct {
 	Checkpointed func(took time.Duration, err error)
 	// Recovered: Open has replayed the journal.
 	Recovered func(Recovered)
-	// Unclaimed: staged values were removed, because no write had named them for too long.
+	// Unclaimed: staged values were removed, because no write claimed them in time.
 	Unclaimed func(files int, bytes int64)
 	// Damaged: a copy cannot be trusted; foundBy is "read" or "scrub".
 	Damaged func(ctx context.Context, file, what, foundBy string)
@@ -118,8 +119,8 @@ type Events struct {
 	Stray func(file string)
 	// Scrubbed: a scrub read a file; damage is nil for a sound one.
 	Scrubbed func(bytes int64, damage error)
-	// ScrubPassed: all files have been read once. ScrubFailed: an error that does not concern one file stopped the
-	// scrub; it tries again.
+	// ScrubPassed: all files have been read once. ScrubFailed: an error other than a damaged file interrupted the
+	// scrub, which will retry.
 	ScrubPassed func(ScrubStatus)
 	ScrubFailed func(err error)
 	// Failed: a sync failed, or the disk gave another error, and the store takes no more writes. Reported once.
@@ -134,13 +135,13 @@ type Events struct {
 
 // Synced describes one batch of the journal: one write and one sync for all its entries.
 type Synced struct {
-	Batch   uint64            // its number, unique in this run of the process
-	Entries int               // how many it made durable
-	Bytes   int64             // what was written
-	Write   time.Duration     // for handing the bytes to the system
-	Sync    time.Duration     // for the sync alone
+	Batch   uint64            // batch number, unique in this run of the process
+	Entries int               // entries in the batch
+	Bytes   int64             // bytes written
+	Write   time.Duration     // duration of the write
+	Sync    time.Duration     // duration of the sync
 	Started time.Time         // when the write began
-	Members []context.Context // of the calls whose entries it holds, up to 128
+	Members []context.Context // contexts of the batch's callers, up to 128
 	Err     error
 }
 
@@ -149,7 +150,7 @@ type Recovered struct {
 	Segments int
 	Batches  int
 	Entries  int
-	Bytes    int64 // of journal read
+	Bytes    int64 // bytes read from the journal
 	Torn     int64 // bytes of an unfinished batch that were cut off
 	Pending  int   // keys whose files are to be written again
 	Staged   int   // staged values removed because no durable record named them

@@ -12,12 +12,12 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A read that finds a damaged copy reports it at once and leaves the rest to markTurn. markTurn looks again while no
-// write of the key is pending, and journals a mark for the copy. Until then each read finds the damage anew. From then
-// on the mark answers, whatever happens to the file.
+// A read that finds a damaged copy reports it at once and leaves the rest to markTurn. markTurn verifies the file again
+// while no write of the key is pending, and journals a damage mark. Until then, each read detects the damage itself.
+// Afterwards the mark makes reads fail, whatever happens to the file.
 //
-// After the mark is durable, the file moves to quarantine. This is a file job like any other: a key has one job at a
-// time, and an entry that was replaced by a newer one gets none. A copy that can be read the second time is not marked.
+// After the mark is durable, the file moves to quarantine. The move is an ordinary file job: it never overlaps another
+// job of the key, and a newer entry supersedes it. A copy that passes the second verification is not marked.
 
 // foundMax bounds the damaged files that wait for markTurn. If there are more, later reads find them again.
 const foundMax = 1024
@@ -92,7 +92,8 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// learnDamage verifies the copy that is to be marked. It returns the sequence number that the key's stripe had before.
+// learnDamage verifies the copy that is to be marked. It returns the stripe's sequence number from before the
+// verification.
 func (s *Store) learnDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq
@@ -167,8 +168,8 @@ func (s *Store) setAside(job fileJob, kind register.Kind) error {
 	}
 }
 
-// Damaged yields the keys whose copies are marked as damaged, but not all keys of suspect leaves. There are at most
-// marksMax; beyond that, whole leaves become suspect.
+// Damaged yields the keys whose copies are marked as damaged. A key in a suspect leaf counts only if it has a mark. At
+// most marksMax keys are marked; further damage makes whole leaves suspect.
 func (s *Store) Damaged(yield func(k key.Key) bool) {
 	s.mu.RLock()
 	keys := make([]key.Key, 0, len(s.m.state.doubts.marks))

@@ -16,13 +16,13 @@ const leafCount = 256
 
 // A partition is the summary of one partition that the store keeps in memory. It is exact for all durable entries.
 type partition struct {
-	gen uint32 // of its current folder
+	gen uint32 // generation of the current folder
 	journal.Tally
 	digest *digest // nil: all leaves are 0, as in most partitions of a large ring
 }
 
-// A digest has the leaves of a partition. Each leaf is the exclusive or, over its keys, of a mix of the key's hash and
-// the accepted ballot. Equal leaves hold equal records, except with a probability of 2^-64.
+// A digest has the leaves of a partition. Each leaf is the XOR of mix(hash, accepted ballot) over its keys. Equal
+// leaves hold equal records, except with a probability of 2^-64.
 type digest [leafCount]uint64
 
 // leaves returns a copy of the digest.
@@ -90,8 +90,8 @@ func (s *Store) Tally(part int) journal.Tally {
 }
 
 // List yields every record of the wanted leaves of a partition, in no order, whether or not its file is written yet. If
-// a key is written meanwhile, List may yield it twice or in an older state. It misses no record that was there all the
-// time. List reads no values, and holds no lock while it reads or yields. Errors: of the disk, of ctx, of yield.
+// a key is written meanwhile, List may yield it twice or in an older state. It misses no record that exists throughout
+// the call. List reads no values, and holds no lock while it reads or yields. Errors come from the disk, ctx or yield.
 func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, yield func(e inventory.Entry) error) error {
 	shown := make(map[key.Key]bool)
 	a, err := s.audit(part, wanted)
@@ -128,8 +128,8 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	s.mu.RLock()
 	touched := a.touched
 	s.mu.RUnlock()
-	// These keys were written during the listing. A file may have moved from a path that was still to be read to one
-	// that the listing had passed.
+	// These keys were written during the listing. The listing may have missed a file that moved between the value and
+	// tombstone folders.
 	for _, k := range touched {
 		rec, err := s.Head(ctx, k)
 		if unlessDamage(err) != nil {

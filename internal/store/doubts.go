@@ -15,7 +15,7 @@ import (
 )
 
 // doubts lists the copies that are not trusted: damaged ones, and those that may be older than what was acknowledged.
-// Such a copy answers neither with a value nor with 'absent' until its key is written again.
+// Reads of such a copy fail until its key is written again.
 //
 // Doubts must survive a restart, so they are part of the snapshot. Each doubt begins and ends with a journal entry. A
 // replay applies these entries in their original order, and the checkpoint saves the result. Files are moved only after
@@ -24,16 +24,16 @@ import (
 type doubts struct {
 	marks       map[key.Key]mark // damaged copies; at most marksMax, beyond which whole leaves become suspect
 	suspects    map[inventory.Suspect]*suspicion
-	trustedKeys int       // trusted keys in all of suspects
+	trustedKeys int       // number of trusted keys in all suspect leaves
 	now         time.Time // when the batch that is being applied became durable; set by the runner
 }
 
 const (
 	marksMax = 4096 // damaged copies that are marked one by one
-	// trustsMax bounds the keys of suspect leaves that were written since the leaves became suspect. At the bound the
-	// store refuses writes that replace untrusted copies.
+	// trustsMax bounds the number of trusted keys in all suspect leaves. At the bound the store refuses writes that
+	// replace untrusted copies.
 	trustsMax = 1 << 20
-	staleMax  = 4 << 10 // keys that one Recheck entry distrusts again
+	staleMax  = 4 << 10 // maximum number of keys in one Recheck entry
 )
 
 // A mark stands for one damaged copy.
@@ -49,13 +49,13 @@ type mark struct {
 // A suspicion is what is known of a suspect leaf.
 type suspicion struct {
 	trusted trusted
-	since   time.Time // when copies of this leaf were last distrusted, in this run of the process
-	segment uint64    // the journal segment with the entry that did so; 0: the checkpoint has it
+	since   time.Time // when the leaf last became suspect or was rechecked, in this process
+	segment uint64    // the journal segment that recorded this event; 0 if loaded from the checkpoint
 }
 
 // trusted holds the keys of a suspect leaf that have been written since it became suspect. It maps the hash of each key
-// to the record's share of the digest, which is 0 if the key was cleared. If the key's file has another share, somebody
-// else has changed the file.
+// to the record's share of the digest, which is 0 if the key was cleared. If the key's file has another share, the file
+// was changed outside the store.
 type trusted map[uint64]uint64
 
 func newDoubts() doubts {
@@ -86,7 +86,7 @@ func (d *doubts) of(part int, hash uint64, k key.Key) string {
 	return ""
 }
 
-// knowsShare tells whether the copy that the item marks or replaces has a known share in the digest.
+// knowsShare tells whether the digest share of the item's previous copy is known.
 func (d *doubts) knowsShare(it *item) bool {
 	m, marked := d.marks[it.Key]
 	if marked {
@@ -125,7 +125,7 @@ func (d *doubts) suspect(at inventory.Suspect, inMemory trusted, segment uint64)
 	}
 }
 
-// recheck distrusts some keys of a suspect leaf again, except those that are in memory.
+// recheck revokes the trust in some keys of a suspect leaf. Keys whose records are in memory stay trusted.
 func (d *doubts) recheck(at inventory.Suspect, hashes []uint64, inMemory trusted, segment uint64) {
 	u := d.suspects[at]
 	if u == nil {
@@ -204,16 +204,17 @@ func (s *Store) Suspects() []inventory.Suspect {
 	})
 }
 
-// Doubted tells whether a leaf is suspect. Files that it should hold may be missing then.
+// Doubted tells whether a leaf is suspect. A suspect leaf may have lost files.
 func (s *Store) Doubted(at inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.m.state.doubts.suspects[at] != nil
 }
 
-// After copies of a leaf were distrusted, clearAfter must pass before the other nodes are asked what the leaf should
-// hold. Until then, a record that this node acknowledged and lost may be queued at another node, where no listing shows
-// it. It is queued no longer than a coordinator's timeout.
+// clearAfter is how long repair waits before it lists a suspect leaf at other nodes. A recheck restarts the wait.
+//
+// This node may have acknowledged a record and then lost it. The record may still be queued at another node, invisible
+// to listings. A record stays queued for at most a coordinator's timeout.
 const clearAfter = 6 * time.Second
 
 var (
@@ -226,13 +227,14 @@ var (
 // errDiscarded means that the partition was discarded, or that its leaf is no longer suspect.
 var errDiscarded = errors.New("the partition was discarded meanwhile")
 
-// ClearSuspect makes a suspect leaf trusted again. Before, the caller must repair all keys of the leaf that other nodes
-// list. listed is a time before the first of those nodes was asked.
+// ClearSuspect makes a suspect leaf trusted again. The caller must first list the leaf at other nodes and repair all
+// those keys. listed is a time before the first listing was requested.
 //
-// The files that are there now are counted into the digest, if they hold exactly what was written here since the leaf
-// became suspect. Keys whose files hold anything else are distrusted again. Lost files leave the partition's counts
-// (journal.Tally) wrong; clearing its last suspect leaf corrects them. Errors: those above; as for Put; those of the
-// disk.
+// Each file must hold exactly what was written since the leaf became suspect. If so, ClearSuspect recomputes the leaf's
+// digest from the files. Otherwise the mismatching keys become untrusted again. Lost files leave the partition's
+// journal.Tally wrong; clearing its last suspect leaf corrects the tally.
+//
+// ClearSuspect returns the errors above, the errors of Put, and disk errors.
 func (s *Store) ClearSuspect(ctx context.Context, at inventory.Suspect, listed time.Time) error {
 	return s.clearSuspect(ctx, at, listed, s.write)
 }
@@ -267,8 +269,8 @@ func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed t
 	return err
 }
 
-// clearance returns the entry that follows from the audit of a suspect leaf: the leaf is clear, or some of its keys are
-// distrusted again. If last is set, the audit covers the whole partition. The caller holds mu.
+// clearance turns the audit of a suspect leaf into a ClearSuspect or a Recheck entry. If last is set, the audit covers
+// the whole partition. The caller holds mu.
 func (s *Store) clearance(a *audit, at inventory.Suspect, last bool, listed time.Time) (none journal.Entry, err error) {
 	off, current := a.differences()
 	u := s.m.state.doubts.suspects[at]
@@ -290,8 +292,7 @@ func (s *Store) clearance(a *audit, at inventory.Suspect, last bool, listed time
 	if last {
 		var known bool
 		cleared.Surplus, known = a.surplus()
-		// Once there are marksMax marks, damaged copies get none. So do not wait for them, and leave the counts
-		// uncorrected.
+		// At marksMax, no further copy is marked, so waiting would not help. Leave the tally uncorrected then.
 		if !known && len(s.m.state.doubts.marks) < marksMax {
 			return none, errUncounted
 		}
@@ -299,7 +300,7 @@ func (s *Store) clearance(a *audit, at inventory.Suspect, last bool, listed time
 	return cleared, nil
 }
 
-// recheckOf returns the entry that distrusts stale keys of a suspect leaf again.
+// recheckOf returns the entry that revokes the trust in the stale keys of a suspect leaf.
 func recheckOf(at inventory.Suspect, stale []uint64) journal.Entry {
 	return journal.Entry{Kind: journal.Recheck, Part: at.Partition, Leaf: at.Leaf, Hashes: stale[:min(len(stale), staleMax)]}
 }

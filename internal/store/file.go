@@ -24,7 +24,7 @@ type openFile struct {
 	name string
 }
 
-// openKey opens the file of a key, be it a value or a tombstone. It returns nil if there is none.
+// openKey opens a key's value file or tombstone file. It returns nil if there is none.
 func (s *Store) openKey(folder string, k key.Key) (*openFile, error) {
 	file, err := s.openFile(s.keyPath(folder, k, register.Data), k, false)
 	if file != nil || err != nil {
@@ -90,7 +90,7 @@ func (s *Store) verify(name string, k key.Key, pace func(bytes int64) error) (re
 	}
 	defer f.Close()
 	err = f.checkAll(pace)
-	// A scan must not push files out of the page cache that are read often.
+	// A scan must not evict hot files from the page cache.
 	f.Forget()
 	return f.Rec, err
 }
@@ -131,8 +131,8 @@ func (f *openFile) value() ([]byte, error) {
 	return f.block(0, make([]byte, f.Rec.Value.Length))
 }
 
-// Examine reads one key file to its end, as it lies on the disk, and returns its key and its record without the value.
-// It needs no open store. Errors: *register.DamageError, also if the file has the name of another key.
+// Examine verifies a whole key file. It returns the key, and the record without the value. It needs no open store.
+// Errors: *register.DamageError, also if the file has the name of another key.
 func Examine(files vfs.FS, name string) (key.Key, register.Record, error) {
 	f, err := files.Open(name)
 	if err != nil {
@@ -169,9 +169,9 @@ type fileBody struct {
 	ctx   context.Context
 	store *Store
 
-	at     int64                    // of the next byte to return
-	number int                      // of the block that was read last
-	block  []byte                   // its bytes, in buf; nil if there is none
+	at     int64                    // offset of the next byte to return
+	number int                      // index of the block that was read last
+	block  []byte                   // that block's bytes, backed by buf; nil if no block is loaded
 	buf    *[keyfile.BlockSize]byte // from the store's pool, nil until the first read
 }
 

@@ -80,8 +80,7 @@ func (s *Store) fileName(k key.Key) string {
 	return key.FileName(k)
 }
 
-// isOwn tells whether a name in a partition's folder belongs to the store but is no key's file: the subfolder of
-// tombstones, or a temporary file.
+// isOwn tells whether a name in a partition's folder is the tombstone folder or a temporary file.
 func isOwn(name string) bool {
 	return name == deletedDir || strings.HasPrefix(name, "tk") || strings.HasPrefix(name, "th")
 }
@@ -90,8 +89,8 @@ func isOwn(name string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a record's staged value. The file is complete with its trailer and waits to be renamed
-// to its final place. id is unique: a fresh stamp, or the record's ballot if the bytes were here already. So a late
-// removal never hits a file that is needed again.
+// to its final place. id is unique: a fresh stamp, or the record's ballot if the value was copied from the local key
+// file. So a late removal never hits a file that is needed again.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempOf returns the temporary file in which a key's file is written. It lies beside the target, and no other key uses
@@ -118,7 +117,7 @@ func (s *Store) dropEmpty(folder string) {
 	}
 }
 
-// errMissing reports that a part of the directory is missing although it was laid out before.
+// errMissing reports that a part of the directory is missing although it was initialized before.
 var errMissing = errors.New("a part of the data directory is missing: restore it from a backup, or start with an empty directory")
 
 // layOut creates the folders that are missing. keys/ and journal/ may be missing only if there was never a checkpoint.
@@ -199,13 +198,13 @@ func (s *Store) firstCheckpoint() (snapshot, error) {
 	return state, s.saveCheckpoint(&state)
 }
 
-// Some file systems treat 'Foo' and 'foo' as the same name. Those of macOS and Windows do, also when they are mounted
-// into a container. ext4 and XFS do if they were set up so. On such a file system, the file of a key with a capital
-// letter is named after the key's hash.
+// Some file systems treat 'Foo' and 'foo' as the same name. This applies to macOS and Windows, even inside a container,
+// and is an option of ext4 and XFS. On such a file system, the file of a key with a capital letter is named after the
+// key's hash.
 
 // detectFolding finds out whether the file system ignores case, and renames key files whose names are wrong for it.
-// Such names come from an earlier version, which did not check, or from a directory that was copied between the two
-// kinds of file systems. The file foldedName marks a directory with names for a file system that ignores case.
+// Earlier versions did not check, and may have left wrong names. So may copying a directory to another file system. The
+// file foldedName records that the directory uses case-insensitive names.
 func (s *Store) detectFolding() error {
 	_, err := s.fs.List(strings.ToUpper(journal.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -252,7 +251,7 @@ func (s *Store) isFolded() (bool, error) {
 	return true, f.Close()
 }
 
-// markFolded creates foldedName before any file has a folded name. On a full disk the next start does it.
+// markFolded creates foldedName before any file has a folded name. If the disk is full, the next start tries again.
 func (s *Store) markFolded() error {
 	f, err := s.fs.Create(foldedName)
 	if err == nil {
@@ -264,9 +263,9 @@ func (s *Store) markFolded() error {
 	return nil
 }
 
-// renameAll renames the files of a folder after the keys that they hold. A file may hold another key than its name
-// says, if two keys shared one file. A damaged file is renamed after the key in its name, so that this key is found
-// damaged and not missing.
+// renameAll renames the files of a folder after the keys that they hold. Name and contents may disagree if two keys
+// shared one file. For a damaged file, renameAll takes the key from the old name. Reads then report that key as
+// damaged, not as missing.
 func (s *Store) renameAll(dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -15,18 +15,18 @@ import (
 )
 
 // The machine decides what is done in which order. Its methods are events (submit, batchDone, fileDone, stepDone, ...)
-// and requests for work (nextBatch, nextFile, nextStep, nextSweep). Whoever takes work must report its end. The machine
-// is not safe for concurrent use: the store's lock guards it.
+// and requests for work (nextBatch, nextFile, nextStep, nextSweep). A caller that takes work must report its
+// completion. The machine is not safe for concurrent use: the store's lock guards it.
 type machine struct {
 	limits limits
-	state  snapshot // of everything that is durable, and nothing else
+	state  snapshot // reflects exactly the durable entries
 	gens   []uint32 // per partition, the generation for its next entry; ahead of state while a discard is queued
 
 	slots   map[key.Key]*slot // keys whose newest record is not in its file yet; bounded by the size of the journal
 	queue   []*item           // waiting for a batch
 	queued  int64             // estimated bytes of queue and flight
 	flight  *batch            // the batch that is being written and synced; one at a time
-	batches uint64            // begun so far
+	batches uint64            // number of batches started
 	durable journal.Place     // the end of the synced part of the journal
 	lsn     atomic.Uint64     // see Store.LSN
 
@@ -34,9 +34,9 @@ type machine struct {
 	filing int        // files being written
 	sweeps []sweepJob // obsolete files and folders to remove
 
-	segments []*segment // those not yet dropped, oldest first; batches go to the last
-	// sealed: the last segment is of an earlier run and takes no batches, because the disk had no space for a new
-	// segment.
+	segments []*segment // live segments, oldest first; batches go to the last
+	// sealed means that the disk had no space for a new segment at startup. The last segment then belongs to an earlier
+	// run and takes no batches.
 	sealed       bool
 	unfiledBytes int64 // bytes of values whose files are still to be written
 	live         int64 // bytes in segments
@@ -71,10 +71,10 @@ type item struct {
 	// recovered: this item, or one that it replaces, was replayed from the journal. An earlier run may have left files
 	// in any state.
 	recovered bool
-	epoch     uint64 // of a record: that of the replica set in which it was accepted
+	epoch     uint64 // epoch of the replica set that accepted the record
 
-	// decide returns the entry to write, or why there is none to write. It is called under the store's lock, just
-	// before the item is queued. nil: the entry is written as it is.
+	// decide returns the entry to write, or an error that cancels the write. It is called under the store's lock, just
+	// before the item is queued. If decide is nil, the entry is written as it is.
 	decide func() (journal.Entry, error)
 
 	ctx    context.Context
@@ -86,12 +86,12 @@ type item struct {
 // A segment is one file of the journal.
 type segment struct {
 	id      uint64
-	end     int64 // of its valid part, in bytes
+	end     int64 // length of the valid part, in bytes
 	entries int64
-	unfiled int // records in it that need a key file: not written yet, and not replaced by a newer durable record
+	unfiled int // records that still need a key file; superseded records do not count
 }
 
-// A batch is work: write its entries at its place, sync, and report to batchDone or batchFailed.
+// A batch is one group commit. The runner writes and syncs its entries, then calls batchDone or batchFailed.
 type batch struct {
 	header journal.Header
 	items  []*item
@@ -184,7 +184,7 @@ func (m *machine) apply(it *item) {
 	}
 }
 
-// show makes a durable record the one that reads see, and queues its file.
+// show makes a durable record visible to reads, and queues its file.
 func (m *machine) show(it *item) {
 	p := &m.state.parts[it.Part]
 	s := m.slots[it.Key]
@@ -268,7 +268,7 @@ func (m *machine) suspect(part, leaf int, segment uint64) {
 	m.state.doubts.suspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.inMemory(part, leaf), segment)
 }
 
-// inMemory returns the digest shares of those records of a leaf whose files are still to be written.
+// inMemory returns the digest shares of a leaf's records that await writeback.
 func (m *machine) inMemory(part, leaf int) trusted {
 	t := make(trusted)
 	for _, s := range m.slots {
@@ -299,8 +299,8 @@ func (m *machine) unfiled(k key.Key) *item {
 	return nil
 }
 
-// unsettled returns an error if the state of k is unknown. This is so if a write of k was under way when writing ended.
-// The write may be on the disk and would count from the next start on, so nobody may rely on the older record.
+// unsettled returns an error if the state of k is unknown. That happens if the store failed during a write of k.
+// Recovery may still find that write, so the older record must not be served.
 func (m *machine) unsettled(k key.Key) error {
 	if m.failed == nil {
 		return nil
@@ -325,7 +325,8 @@ func (m *machine) idle() bool {
 	return m.flight == nil && len(m.queue) == 0 && m.check.phase == phaseIdle && !m.check.asked
 }
 
-// atRest tells whether every record has its file and the journal is empty, or nothing more can be done about it.
+// atRest tells whether every record has its file and the journal is empty, or a failure or a full disk prevents
+// progress.
 func (m *machine) atRest() bool {
 	if m.flight == nil && (m.failed != nil || m.sealed && len(m.slots) == 0 && len(m.queue) == 0) {
 		return true

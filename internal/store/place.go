@@ -72,7 +72,7 @@ func (s *Store) removeOther(it *item, target, other string) error {
 }
 
 // newerOnDisk tells whether the key's file has a higher ballot than a record that was replayed from the journal. Such a
-// file stays. The store itself never leaves one, but an operator who restored a copy by hand may.
+// file stays. Only an operator who restores a copy by hand can cause this.
 func (s *Store) newerOnDisk(job fileJob) (bool, error) {
 	file, err := s.openKey(job.folder, job.key)
 	var damage *register.DamageError
@@ -146,8 +146,8 @@ func (s *Store) makeFolderDurable(job fileJob) error {
 	return nil
 }
 
-// isPlaced tells whether target is the item's file. A damaged file counts as the item's: the staged file is gone, so
-// this is what is left of it. Reads must find the damage, but the store need not fail.
+// isPlaced tells whether target is the item's file. The staged file is gone, so a damaged target is assumed to be that
+// file. Reads must detect the damage, but the store need not fail.
 func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	file, err := s.openFile(target, job.key, false)
 	if isDamage(err) {
@@ -160,8 +160,8 @@ func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	return file.Rec.Ballot == job.item.Rec.Ballot, nil
 }
 
-// isRenamed tells whether an earlier run has already renamed the item's staged file to its place. Then the file that is
-// there is the item's own, sound or not.
+// isRenamed tells whether an earlier run has already renamed the item's staged file to its place. If so, the key file
+// belongs to the item, even if it is damaged.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
 		return false
@@ -173,8 +173,8 @@ func (s *Store) isRenamed(it *item) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// placeEmpty puts an empty file in place of a value whose bytes are lost here. So reads find damage and not 'no
-// record', and the store need not fail. A file that is there already is older and goes to quarantine.
+// placeEmpty puts an empty file in place of a value whose bytes are lost here. Reads then report damage rather than a
+// missing key, and the store need not fail. A file that is there already is older and goes to quarantine.
 func (s *Store) placeEmpty(job fileJob, target string) error {
 	if err := s.setAside(job, job.item.Rec.Kind); err != nil {
 		return err
@@ -186,7 +186,7 @@ func (s *Store) placeEmpty(job fileJob, target string) error {
 	return f.Close()
 }
 
-// trailerRoom is enough for most trailers, in bytes, without their keys.
+// trailerRoom is a size in bytes that fits most trailers, not counting the key.
 const trailerRoom = 450
 
 // placeInline writes the file of a record whose value is in memory.
@@ -203,14 +203,14 @@ func (s *Store) placeInline(job fileJob, target string) error {
 }
 
 // overwrite writes the new contents into the existing file. This costs a fraction of creating a new file and removing
-// the old one. The journal holds the record until the next checkpoint, so a file that a crash leaves torn is written
-// again before anybody reads it. A reader that overlaps the write sees a new sequence number of the stripe and retries
+// the old one. The journal holds the record until the next checkpoint. If a crash tears the file, recovery rewrites it
+// before any read uses it. A reader that overlaps the write sees a new sequence number of the stripe and retries
 // (overlapped, readSettled).
 //
 // done is false if the caller must replace the file instead:
 //   - There is no file yet.
-//   - The name of the file does not tell its key, so nobody could say whose file it is while it is torn.
-//   - The file is large, so somebody may be reading it block by block.
+//   - The file has a hashed name, so a torn file could not be traced to its key.
+//   - The file is large, so a reader may be streaming it block by block.
 //   - The file cannot be opened or written, for example because of a bad block under the old contents. A new file may
 //     work.
 //
@@ -247,7 +247,7 @@ const folderTries = 100
 
 // replace writes a temporary file beside the target and renames it. One common folder for temporary files would be
 // slow: ext4 puts the files of a folder into one region of the disk. The search for free blocks there costs more than
-// all the rest.
+// the rest of the write.
 func (s *Store) replace(target string, b []byte) error {
 	temp := tempOf(target)
 	f, err := s.fs.Create(temp)

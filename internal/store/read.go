@@ -12,9 +12,11 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// Head and Read take the same steps. They answer from memory if they can. Otherwise they read the key's file, and begin
-// again if a write interfered. Head begins again after any write of the key's stripe, because writers use it, and must
-// know exactly the state that they replace. Read begins again only if the write may have spoiled what it found.
+// Head and Read take the same steps. They answer from memory if they can. Otherwise they read the key's file, and retry
+// if a write interfered.
+//
+// Their retry rules differ. Head retries after any write to the key's stripe, because writers need the exact state that
+// they replace. Read retries only if the write may explain a damaged, missing or outdated file.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -24,7 +26,7 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 }
 
 // head does the work of Head. If doubted is set, it also returns the record of a copy that is not trusted. The record
-// is current at least as long as the sequence number of the key's stripe is seq.
+// remains current while the key's stripe has the sequence number seq.
 func (s *Store) head(ctx context.Context, k key.Key, doubted bool) (rec register.Record, seq uint64, err error) {
 	for {
 		v, err := s.view(k)
@@ -37,7 +39,7 @@ func (s *Store) head(ctx context.Context, k key.Key, doubted bool) (rec register
 		if v.unfiled != nil {
 			return v.unfiled.Rec, v.seq, nil
 		}
-		if v.doubt == "" { // for a distrusted copy, the digest holds what the file says
+		if v.doubt == "" { // an untrusted copy bypasses the cache: the digest follows its file
 			if rec, ok := s.cachedHead(&v); ok {
 				return rec, v.seq, nil
 			}
@@ -97,20 +99,20 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 	}
 }
 
-// A view is what memory tells of a key at one moment.
+// A view is a snapshot of a key's in-memory state.
 type view struct {
 	key     key.Key
 	hash    uint64
-	gen     uint32           // of the partition
+	gen     uint32           // the partition's generation
 	seq     uint64           // the sequence number of the key's stripe
 	unfiled *item            // the newest durable record, if its file is still to be written
-	head    *register.Record // of the file, if it was just read
+	head    *register.Record // the file's record, if the stripe's memo has it
 	folder  string
 	doubt   string        // why the copy is not trusted; "" if it is
 	least   journal.Prior // the oldest state that the key's file may have
 }
 
-// view fails if the newest record of the key is unknown.
+// view returns the view of k. It fails if the newest record of the key is unknown.
 func (s *Store) view(k key.Key) (view, error) {
 	hash, part := s.cfg.Locate(k)
 	s.mu.RLock()
@@ -135,8 +137,8 @@ func (s *Store) distrust(v *view) error {
 }
 
 // overlapped tells whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
-// have been half written, or may have moved between the key's two paths while they were read. A record is sound if it
-// is at least as new as the view.
+// have been half written, or may have moved between the value and tombstone folders. A record is sound if it is at
+// least as new as the view.
 func (s *Store) overlapped(v *view, rec *register.Record, err error) bool {
 	sound := rec.Kind != register.None && !rec.Ballot.Less(v.least.Ballot) && (v.unfiled == nil || !rec.Ballot.Less(v.unfiled.Rec.Ballot))
 	if err == nil && sound || err != nil && !isDamage(err) {
@@ -157,8 +159,8 @@ func (s *Store) readHead(v *view) (register.Record, error) {
 	return file.Rec, nil
 }
 
-// readValue reads the key's record and value from its file. A value whose file is still to be put into its place lies
-// in the staging folder.
+// readValue reads the key's record and value from its file. A large value that awaits writeback is read from the
+// staging folder.
 func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.ReadSeekCloser, error) {
 	var file *openFile
 	var err error
@@ -189,7 +191,7 @@ func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.Rea
 // cached is a record with its value inline. cost estimates the memory that it takes, in bytes.
 type cached struct {
 	rec register.Record
-	gen uint32 // of the partition; after a discard, the record no longer counts
+	gen uint32 // the partition's generation; a discard invalidates the record
 }
 
 func (c cached) cost(k key.Key) uint32 {
@@ -287,9 +289,8 @@ func (s *Store) cacheWritten(job fileJob) {
 	}
 }
 
-// Glance tells what memory knows of k. ballot is that of the newest durable record; zero if it is unknown or there is
-// no record. near tells whether Head most likely needs no disk access at this moment; if bytes is set, whether Read
-// needs none.
+// Glance looks k up in memory only. ballot is the newest durable ballot, or zero if none is known. near predicts that
+// Head needs no disk access now. If bytes is set, near predicts this for Read instead.
 func (s *Store) Glance(k key.Key, bytes bool) (ballot register.Stamp, near bool) {
 	v, _ := s.view(k)
 	if v.unfiled != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// load reads the checkpoint and the journal into the machine, or lays out an empty data directory.
+// load reads the checkpoint and the journal into the machine, or initializes an empty data directory.
 func (s *Store) load() (Recovered, error) {
 	var got Recovered
 	if err := s.layOut(); err != nil {
@@ -92,8 +92,8 @@ func consecutive(live []uint64, first uint64) error {
 	return nil
 }
 
-// readSegment reads a segment from the disk, not from the system's cache. It syncs the file first, because what
-// recovery shows must not be lost again.
+// readSegment reads a segment from the disk, not from the system's cache. It syncs the file first, because recovered
+// records must be durable before reads see them.
 func (s *Store) readSegment(id uint64, salt uint32) (journal.Segment, error) {
 	f, err := s.fs.Open(journal.FileName(id))
 	if err != nil {
@@ -143,8 +143,8 @@ func (m *machine) replay(segments []journal.Segment, hash func(key.Key) uint64) 
 	return batches, entries, nil
 }
 
-// replayEntry applies one entry by the rule of recovery: nothing of an older generation counts, and of two records of a
-// key the higher ballot wins.
+// replayEntry applies one entry during recovery. Entries of older generations are ignored. For each key, the higher
+// ballot wins.
 func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) uint64) {
 	it := &item{Entry: e, segment: seg.id, recovered: true}
 	if e.OfKey() {
@@ -185,7 +185,7 @@ func (s *Store) begin(next uint64, old []uint64, got *Recovered) error {
 	case err == nil:
 		m.segments = append(m.segments, &segment{id: next})
 		m.askCheckpoint()
-	case retryable(err): // reads work now, and writes once the disk has space
+	case retryable(err): // reads work now; writes resume once the disk has space
 		m.sealed, m.check.asked = true, true
 		s.stalled = err
 	default:
@@ -200,9 +200,11 @@ func (s *Store) begin(next uint64, old []uint64, got *Recovered) error {
 	return s.sweepOldFolders()
 }
 
-// recovered returns the place that gives the LSN after a replay. This is the end of the last entry, or, without
-// entries, the place where the first would begin. Segments without entries do not count. Every start leaves one behind:
-// if they counted, an old backup would reach a higher LSN just by restarts.
+// recovered returns the journal position of the LSN after a replay: the end of the last entry. An empty journal gives
+// the start of its first segment.
+//
+// Empty segments do not count, because every start creates one. Otherwise restarts alone would raise the LSN of an old
+// backup.
 func (m *machine) recovered() journal.Place {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {

@@ -12,16 +12,16 @@ import (
 
 // Pace of the runner.
 const (
-	retryPause    = 500 * time.Millisecond // before a retryable operation is tried again
-	restAfter     = 100 * time.Millisecond // without a batch; then the journal is idle, and key files are written
-	housekeep     = time.Second            // between two rounds of housekeeping
-	drainPatience = 20 * time.Second       // for the last key files and the checkpoint at shutdown
+	retryPause    = 500 * time.Millisecond // pause before a retryable operation is tried again
+	restAfter     = 100 * time.Millisecond // idle time of the journal after which writeback starts
+	housekeep     = time.Second            // interval between rounds of housekeeping
+	drainPatience = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
 	bufferKept    = 2 * defaultBatchBytes  // bytes; a larger batch buffer is freed after its batch
 	membersKept   = 128                    // callers that a Synced event names, at most
 )
 
 // Run serves writes until ctx ends. Then it refuses new ones, writes all key files, drops the journal with a checkpoint
-// and returns. A failed sync ends writing but not Run, and is not returned: reads go on.
+// and returns. A failed sync stops writes only: reads go on, and Run neither ends nor returns that error.
 func (s *Store) Run(ctx context.Context) error {
 	var g errgroup.Group
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -67,7 +67,7 @@ func (s *Store) loop(ctx context.Context, work chan struct{}, turn func() (more 
 }
 
 // drain refuses new writes and waits until all files are written and the journal is empty. It gives up if the store has
-// failed or after drainPatience. What is left then is in the journal.
+// failed or after drainPatience. Records without a file then remain in the journal.
 func (s *Store) drain() {
 	s.mu.Lock()
 	s.stopped = true
@@ -122,7 +122,7 @@ func (s *Store) fail(err error) error {
 	return err
 }
 
-// refuseQueue answers the writers whose entries no batch will take any more.
+// refuseQueue fails all queued writes with cause.
 func (s *Store) refuseQueue(cause error) {
 	s.mu.Lock()
 	refused := s.m.refuse()
@@ -179,8 +179,8 @@ func (s *Store) closeJournal() {
 	}
 }
 
-// Abandon replaces Run if a store is opened and then not used. It removes the journal segment that was created for this
-// run. Otherwise a node that is refused, and started again and again, would fill its disk.
+// Abandon closes a store that was opened but will never Run. It removes the journal segment that was created for this
+// run. Otherwise a node in a restart loop would fill its disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.current()

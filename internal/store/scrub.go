@@ -17,8 +17,8 @@ import (
 // The scrub goes through the partitions one after the other, one slice of leaves at a time. A slice is an audit of some
 // thousand files. This bounds the memory that the scrub takes and the work that a restart repeats.
 //
-// What the scrub finds is journalled before the saved progress says that the slice is done. So if a power cut loses a
-// finding, it loses the progress, too, and the slice is scrubbed again.
+// The scrub journals a slice's findings before it saves its progress. So if a power cut loses a finding, it loses the
+// progress, too, and the slice is scrubbed again.
 
 // Bounds of the scrub.
 const (
@@ -26,10 +26,10 @@ const (
 	sliceBytes = 1 << 30 // the same limit in bytes
 
 	scrubRateMin  = 64 << 10         // lowest rate, in bytes a second: a pass over little data ends early
-	scrubShare    = 0.8              // of the period: the planned duration of a pass
-	planEvery     = time.Minute      // between updates of the planned rate
-	saveEvery     = 30 * time.Second // between saves of the progress
-	scrubRetry    = 10 * time.Second // after an error that does not concern a single file
+	scrubShare    = 0.8              // planned duration of a pass, as a fraction of the period
+	planEvery     = time.Minute      // interval between updates of the planned rate
+	saveEvery     = 30 * time.Second // interval between saves of the progress
+	scrubRetry    = 10 * time.Second // pause after an error that interrupts a pass
 	progressName  = "scrub"
 	progressTemp  = stagingDir + "/scrub"
 	progressMagic = "estorajed scrub 1"
@@ -46,7 +46,7 @@ type Pace struct {
 
 // A ScrubStatus is the progress of the scrub.
 type ScrubStatus struct {
-	Started  time.Time // when the pass under way, or the last one, began; zero: never
+	Started  time.Time // when the latest pass began; zero: never
 	Finished time.Time // when the last pass ended; zero: never
 	Done     float64   // share of the pass that is done, by partitions; 1: the pass is over
 	Files    int64     // read in this pass
@@ -160,8 +160,8 @@ func (c *scrubber) report(ctx context.Context, seen *fileReport, pace func(bytes
 func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err error) {
 	s := c.s
 	damage, _ := errors.AsType[*register.DamageError](seen.damage)
-	// Without a key, nobody can tell whose copy this is. Its leaf will not match the digest, because the copy adds no
-	// share.
+	// The file's key is unknown, so no copy can be marked. The file adds no share, so its leaf will not match the
+	// digest.
 	if seen.key == "" {
 		if c.leaf > 0 {
 			return false, nil
@@ -221,12 +221,12 @@ func (c *scrubber) compare(ctx context.Context) error {
 	if !provisional {
 		return nil
 	}
-	// The result holds only if the entries that were queued become durable. So wait for an entry without effect behind
-	// them.
+	// The result holds only if the entries that were queued become durable. So queue a no-op entry after them, and wait
+	// for it.
 	return c.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
-// suspect journals what decide still finds wrong with a leaf when the entry is queued.
+// suspect journals the entry that decide returns for a leaf. decide runs at queueing time, so it sees the latest state.
 func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
 	err := c.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
 	if errors.Is(err, errSound) {
@@ -252,8 +252,7 @@ func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
 
-// recheck returns the entry that distrusts some keys of a suspect leaf again: those whose files have changed since they
-// were written.
+// recheck returns the entry that revokes the trust in a suspect leaf's stale keys (see audit.stale).
 func (a *audit) recheck(leaf int) (journal.Entry, error) {
 	_, current := a.differences()
 	stale := a.stale(leaf)

@@ -91,12 +91,12 @@ func (c *scrubber) pass(ctx context.Context, spend func(bytes int64) error) erro
 
 // A pacer spreads reading over time.
 type pacer struct {
-	free    time.Time // the end of the pause for what was read so far
+	free    time.Time // when reading may resume
 	rate    float64   // bytes a second
 	planned time.Time // when rate was computed
 }
 
-// spend returns the pause due after reading some bytes. Time that was not used earlier is not made up for.
+// spend returns the pause due after reading some bytes. Idle time earns no credit.
 func (p *pacer) spend(now time.Time, bytes int64) time.Duration {
 	if p.free.Before(now) {
 		p.free = now
@@ -150,7 +150,7 @@ func (c *scrubber) publish() {
 // progressLine is the format of the progress file. A checksum follows it.
 const progressLine = progressMagic + " started %d finished %d over %t partition %d leaf %d files %d bytes %d damaged %d suspects %d strays %d\n"
 
-// save writes the progress to a file. Everything that it reports as done was journalled before. If the file is lost or
+// save writes the progress to a file. All findings up to that point are already in the journal. If the file is lost or
 // torn, the pass begins again.
 func (c *scrubber) save() error {
 	s := c.s

@@ -16,10 +16,11 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A snapshot is the state that a checkpoint saves: what the dropped part of the journal said and the key files do not.
+// A snapshot is the state that a checkpoint saves. It holds what the key files alone cannot restore once the journal is
+// dropped.
 type snapshot struct {
 	first   uint64 // the segment at which replay begins; older ones only wait for their removal
-	salt    uint32 // of the journal's checksums; drawn once, then constant
+	salt    uint32 // seeds the journal's checksums; chosen once, then constant
 	ceiling register.Time
 	parts   []partition
 	doubts  doubts
@@ -36,8 +37,7 @@ func (s *snapshot) clone() snapshot {
 }
 
 // saveCheckpoint durably replaces the checkpoint, and then its copy, because the store cannot start without a
-// checkpoint. The segments that the previous checkpoint needs are dropped only after both. So either file suffices at
-// any time.
+// checkpoint. Old segments are dropped only after both files are written. So either file suffices at any time.
 func (s *Store) saveCheckpoint(state *snapshot) error {
 	b := state.encode()
 	for _, name := range []string{checkpointName, checkpointCopy} {
@@ -119,7 +119,7 @@ func (s *Store) mendCopy(checkpoint []byte) error {
 }
 
 // spareCheckpoint reads the copy of a damaged checkpoint and rewrites both files. The copy may be older than the
-// checkpoint was. The segments that it needs are still there then; if not, recovery reports the first one as missing.
+// checkpoint was. Its segments should then still exist. If one is missing, recovery reports it.
 func (s *Store) spareCheckpoint(damage error) (snapshot, error) {
 	b, err := s.readFile(checkpointCopy)
 	if err != nil {
@@ -138,7 +138,7 @@ func (s *Store) spareCheckpoint(damage error) (snapshot, error) {
 const (
 	checkpointKind  = "estorajed checkpoint "
 	checkpointMagic = checkpointKind + "3\n"
-	sparseMagic     = checkpointKind + "4\n" // partitions without keys have no leaves; for rings of more than denseMost partitions
+	sparseMagic     = checkpointKind + "4\n" // omits the leaves of empty partitions; used above denseMost partitions
 	denseMost       = 1 << 14                // the first release's largest ring; up to this size, checkpoints keep that release's format
 )
 

@@ -9,8 +9,8 @@ import (
 )
 
 // The reserve is the disk space that stays free for deletes, checkpoints and writeback. It is a twentieth of the disk,
-// up to a limit, plus the space of the journal's next segment. Each partition gets its folder with its first key. So on
-// a disk with few inodes the reserve also includes an inode for each folder that is still to come.
+// up to a limit, plus the space of the journal's next segment. Each partition gets its folder with its first key. So if
+// inodes are scarce, the reserve includes one for each missing folder.
 const (
 	reserveShare     = 20
 	reserveBytesMax  = 1 << 30
@@ -27,7 +27,7 @@ type space struct {
 
 	mu     sync.Mutex
 	usage  Usage
-	bytes  int64 // may be taken before the next call of look
+	bytes  int64 // budget until the next call of look
 	inodes int64
 	full   bool
 }
@@ -59,7 +59,7 @@ func (sp *space) look() error {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	sp.usage = u
-	// Allow only a part of the free space until the next look, to notice in time what other programs take.
+	// Budget only a part of the free space, so that the next look notices other programs' usage in time.
 	sp.bytes = (u.Free - u.ReserveBytes) / 4
 	sp.inodes = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {
@@ -69,7 +69,7 @@ func (sp *space) look() error {
 	return nil
 }
 
-// reserve reserves space for bytes in so many new files, or returns an error if the disk is full.
+// reserve reserves space for the given bytes and new files. It fails if the disk is full.
 func (sp *space) reserve(bytes, files int64) error {
 	bytes += files * fileCost
 	if sp.spend(bytes, files) {
@@ -95,7 +95,7 @@ func (sp *space) spend(bytes, files int64) bool {
 	return true
 }
 
-// fits returns why a file of that size would not fit, or nil.
+// fits returns an error if a file of that size would not fit.
 func (sp *space) fits(size int64) error {
 	if sp.check(size+fileCost, 1) == nil {
 		return nil
@@ -106,8 +106,7 @@ func (sp *space) fits(size int64) error {
 	return sp.check(size+fileCost, 1)
 }
 
-// check returns why so much would not fit without using the reserve, or nil. It relies on the last answer of the file
-// system.
+// check returns an error if the bytes and files would cut into the reserve. It uses the result of the last look.
 func (sp *space) check(bytes, files int64) error {
 	sp.mu.Lock()
 	u := sp.usage
@@ -115,7 +114,7 @@ func (sp *space) check(bytes, files int64) error {
 	return u.refuses(bytes, files)
 }
 
-// refuses returns why bytes in so many new files would not fit, or nil.
+// refuses returns an error if the given bytes and new files would not fit.
 func (u *Usage) refuses(bytes, files int64) error {
 	if u.Free-u.ReserveBytes < bytes {
 		return fmt.Errorf("%w: %d bytes are free, %d of them kept in reserve", register.ErrFull, u.Free, u.ReserveBytes)

@@ -26,10 +26,9 @@ type stagedValue struct {
 	since  time.Time
 }
 
-// Stage reads a value's bytes from body before it is known whether their write succeeds. Values of up to
-// register.InlineMax bytes are returned inline. Longer ones are written to the disk under id and synced. size is the
-// expected length, or -1; it is only a hint. Errors: register.ErrFull, register.ErrFailed, or the error of body;
-// nothing is left behind then.
+// Stage reads a value's bytes from body before the write is decided. Values of up to register.InlineMax bytes are
+// returned inline. Longer ones are written to the disk under id and synced. size is the expected length, or -1; it is
+// only a hint. Errors: register.ErrFull, register.ErrFailed, or the error of body; nothing is left behind then.
 func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	head, whole, err := readHead(body, size)
 	if err != nil {
@@ -44,7 +43,7 @@ func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, si
 	return s.stageFile(ctx, id, io.MultiReader(bytes.NewReader(head), body))
 }
 
-// readHead reads one byte more than fits inline, at most. whole tells whether the body ended there.
+// readHead reads at most register.InlineMax+1 bytes. whole tells whether the body ended.
 func readHead(body io.Reader, size int64) (head []byte, whole bool, err error) {
 	room := int64(bufferGuess)
 	if size >= 0 {
@@ -162,7 +161,7 @@ func (s *Store) unstage(id register.Stamp) *stagedValue {
 
 // expireStaged removes values that were staged for longer than any write takes. Most likely the coordinator has died,
 // or can no longer report that the write is over. A write that names such a value later finds it gone and is refused.
-// If both happen at the same moment, only one of them gets the value.
+// If the write races with the expiry, exactly one of them gets the value.
 func (s *Store) expireStaged() {
 	now := s.cfg.Clock()
 	var over []register.Stamp
@@ -185,7 +184,7 @@ func (s *Store) expireStaged() {
 	}
 }
 
-// stageBytes puts the bytes of a record's value where its journal entry will say: inline, or in the staging folder.
+// stageBytes prepares a record's value for its journal entry: either inline, or in the staging folder.
 func (s *Store) stageBytes(ctx context.Context, it *item) error {
 	s.mu.Lock()
 	st := s.staged[it.Rec.Value.Stage]
@@ -230,8 +229,8 @@ func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, n
 	return st.file.Close()
 }
 
-// reuseBytes serves a record that is proposed again. It takes the value's bytes from the copy here, which must have the
-// same version. A small value becomes inline; a large one is staged again.
+// reuseBytes serves a record that is proposed again. It takes the value's bytes from the local copy, which must have
+// the same version. A small value becomes inline; a large one is staged again.
 func (s *Store) reuseBytes(ctx context.Context, it *item) (*stagedValue, error) {
 	cur, body, err := s.Read(ctx, it.Key)
 	if damage, is := errors.AsType[*register.DamageError](err); is {

@@ -15,15 +15,14 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// A Stepped is a Store for simulations, in which one goroutine decides what happens when. It does the work of Run in
-// steps, cut wherever another event may come in between. Its owner takes a piece of work and carries it out later, or
-// never if the simulated process ends first. A call reports its result to its done function as soon as the result is
-// known.
+// A Stepped is a Store for simulations, in which one goroutine decides what happens when. It splits the work of Run
+// into steps, between which other events may occur. The simulation takes a step and runs it later, unless the simulated
+// process ends first. A call reports its result to its done function as soon as the result is known.
 //
 // It is not safe for concurrent use. To simulate a crash, drop the Stepped and open its disk again.
 type Stepped struct {
 	s       *Store
-	queued  []call // in this order
+	queued  []call // waiting for their results, oldest first
 	kept    []call // waiting for room in the journal
 	running *Task  // the Task that Step is running; nil if none
 }
@@ -121,7 +120,7 @@ func (d *Stepped) write(c call) {
 	}
 }
 
-// report passes on the results that have become known, and queues the calls again that waited for room.
+// report delivers the available results, and retries the calls that waited for room.
 func (d *Stepped) report() {
 	for i := 0; i < len(d.queued); i++ {
 		c := d.queued[i]
@@ -202,7 +201,7 @@ type Task struct {
 	stopped bool
 }
 
-// task starts work. done gets its result, unless the Task is stopped before.
+// task starts work. done gets its result, unless the Task is stopped first.
 func (d *Stepped) task(work func(t *Task) error, done func(error)) *Task {
 	t := &Task{d: d}
 	t.next, t.end = iter.Pull(func(yield func(struct{}) bool) {
@@ -280,8 +279,8 @@ func (c pausingFS) Walk(dir string, yield func(name string) error) error {
 	return c.FS.Walk(dir, yield)
 }
 
-// Scrub makes one pass of the scrub. It calls begins before it looks at the files of a partition, or of some of its
-// leaves. It calls judged once everything that it found there is durable; sure tells for which leaves the result holds.
+// Scrub makes one pass of the scrub. It calls begins before each slice of leaves. It calls judged once the slice's
+// findings are durable; sure tells which leaves could be judged.
 func (d *Stepped) Scrub(begins func(part int), judged func(part int, sure func(leaf int) bool), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		c := &scrubber{s: d.s, write: t.write}
@@ -337,7 +336,7 @@ func (d *Stepped) List(part int, wanted func(leaf int) bool, done func([]invento
 	})
 }
 
-// ClearSuspect works like Store.ClearSuspect. It calls counts at the moment from which on the leaf is trusted again.
+// ClearSuspect works like Store.ClearSuspect. It calls counts at the moment when the leaf becomes trusted again.
 func (d *Stepped) ClearSuspect(at inventory.Suspect, listed time.Time, counts func(), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		write := func(_ context.Context, it *item) error {
@@ -366,7 +365,7 @@ func (d *Stepped) Doubted(at inventory.Suspect) bool { return d.s.Doubted(at) }
 // AllSuspects returns all suspect leaves, including those that Suspects still holds back.
 func (d *Stepped) AllSuspects() []inventory.Suspect { return d.s.m.state.doubts.leaves() }
 
-// Doubts tells whether the copy of a key is distrusted, because it is marked as damaged or its leaf is suspect.
+// Doubts tells whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.
 func (d *Stepped) Doubts(k key.Key) bool {
 	hash, part := d.s.cfg.Locate(k)
 	return d.s.m.state.doubts.of(part, hash, k) != ""

@@ -3,7 +3,7 @@
 //
 // A write takes three steps:
 //   - Its entry is appended to the journal. One sync of the journal serves all writes that wait for it (group commit).
-//   - After the sync the record may be shown and acknowledged. Reads get it from memory until it has its file.
+//   - After the sync the record may be read and acknowledged. Reads get it from memory until it has its file.
 //   - The key file is written later (writeback), without a sync of its own. A small file is overwritten in place;
 //     otherwise a temporary file is renamed over the old one.
 //
@@ -14,19 +14,19 @@
 // waits until every record of the old segments has its file. Then it syncs the whole file system once, saves the
 // partitions' digests and drops the old segments.
 //
-// Recovery replays the journal over the files. Of two records of a key the higher ballot wins, so replaying twice
-// changes nothing. A crash may leave a key file torn; the journal still holds its record then, and reads get it from
-// memory until the file is written again. Leftovers in the staging folder are cleared only after the replay.
+// Recovery replays the journal over the files. For each key the higher ballot wins, so replaying twice changes nothing.
+// A crash may leave a key file torn. The journal still holds its record, which is served from memory until the file is
+// rewritten. Leftovers in the staging folder are cleared only after the replay.
 //
 // The name of a partition's folder ends in a generation (keys/p0311.g7). A journal entry that raises the generation
 // discards the partition, so neither a replay nor a slow removal can bring old records back. Tombstones lie in the
 // subfolder deleted/, so they can be listed without reading any values.
 //
-// The machine decides what happens in which order. It has no goroutines, no clock and no disk: it takes events and
-// returns work. The methods of Store carry the work out. A simulation carries out the same work in any order, over a
-// simulated disk, with a crash between any two steps. The rules of ordering follow Pillai and others, 'All File Systems
-// Are Not Created Equal' (OSDI 2014): nothing depends on the order in which unsynced writes, renames and removals reach
-// the disk.
+// A state machine (type machine) decides what happens in which order. It has no goroutines, no clock and no disk: it
+// takes events and returns work. The methods of Store carry the work out. A simulation carries out the same work in any
+// order, over a simulated disk, with a crash between any two steps. The rules of ordering follow Pillai and others,
+// 'All File Systems Are Not Created Equal' (OSDI 2014): nothing depends on the order in which unsynced writes, renames
+// and removals reach the disk.
 //
 // To follow a write, read write.go, machine.go, commit.go, writeback.go, place.go and checkpoint.go in this order.
 // After a crash, recover.go takes over. For damaged and lost files read doubts.go, and scrub.go for how they are found.
@@ -52,7 +52,7 @@ const stripeCount = 1024
 // A stripe is the state that all keys of one hash bucket share.
 type stripe struct {
 	seq  uint64 // rises whenever an entry for one of its keys becomes durable
-	memo *memo  // the record that was last read without its value, if still current; nil if unknown
+	memo *memo  // the last record that head read from a file; nil if none is current
 }
 
 type memo struct {
@@ -67,12 +67,12 @@ type Store struct {
 	space     *space
 	dirty     dirtyFolders // only with SyncEach
 	blocks    blockPool
-	evictions atomic.Int64 // from the cache
-	waiters   sync.Pool    // of chan error, reused by write
+	evictions atomic.Int64 // number of cache evictions
+	waiters   sync.Pool    // holds the chan error values reused by write
 	folds     bool         // file names do not distinguish upper from lower case; set by open, then constant
 	syncing   sync.Mutex   // held while the whole file system is synced
 
-	generations []atomic.Uint32 // per partition, that of its folder; changed under mu
+	generations []atomic.Uint32 // per partition, the current generation; changed under mu
 
 	journalWork chan struct{} // these four signal that there may be work; capacity 1
 	fileWork    chan struct{}
@@ -91,7 +91,7 @@ type Store struct {
 	staged      map[register.Stamp]*stagedValue
 	journal     map[uint64]vfs.File // open segments of this run
 	found       map[string]*finding // damaged files that reads found, until they are marked; at most foundMax
-	toMark      []*finding          // those of found that markTurn has not examined yet
+	toMark      []*finding          // findings that markTurn has not examined yet
 	audits      []*audit            // running audits; each is told of every entry that becomes durable
 	scrubbed    ScrubStatus
 	journalRoom chan struct{} // closed and replaced when the journal has room again
@@ -102,8 +102,8 @@ type Store struct {
 	saved       time.Time // when the last checkpoint was saved
 }
 
-// Open recovers the store of a data directory, or lays out an empty directory. Writes wait until Run is called. Errors:
-// *journal.Error, and others that say what is wrong with the directory and what to do.
+// Open recovers the store of a data directory, or initializes an empty directory. Writes wait until Run is called.
+// Errors: *journal.Error, and others that say what is wrong with the directory and what to do.
 func Open(cfg Config) (*Store, error) {
 	s, err := open(cfg)
 	if err != nil {
@@ -149,7 +149,7 @@ func open(cfg Config) (*Store, error) {
 	return s, nil
 }
 
-// unfiled is the space that key files still to be written will take.
+// unfiled returns the space that pending key files will take.
 func (s *Store) unfiled() (bytes, files int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -177,11 +177,11 @@ func notify(c chan struct{}) {
 
 // LSN is the log sequence number: the place in the journal where the last durable entry ends. It rises with everything
 // that becomes durable here, across restarts. It falls only if an older copy of the data directory is put in place. So
-// whoever has seen a higher LSN knows that this directory is not the newest.
+// a node that has seen a higher LSN can detect the rollback.
 //
 // Entries are appended within a segment, and segment numbers rise and are never reused. A torn end of the journal was
-// never durable, so no LSN included it. If a checkpoint has dropped all entries, a restart begins with the start of the
-// next segment, which is higher.
+// never durable, so no LSN included it. If a checkpoint has dropped all entries, the LSN after a restart is the start
+// of the next segment, which is higher.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns the durable promise ceiling.
@@ -191,21 +191,21 @@ func (s *Store) Ceiling() register.Time {
 	return s.m.state.ceiling
 }
 
-// Status is the state of the store at one moment. To get it takes one lock.
+// Status is the state of the store at one moment. It is cheap to compute.
 type Status struct {
-	Keys       int64 // with a value
+	Keys       int64 // keys with a value
 	Tombstones int64
-	Bytes      int64 // of all values
+	Bytes      int64 // total size of the values
 
 	JournalBytes   int64 // in live segments
-	JournalLimit   int64 // where writes wait for the checkpoint
+	JournalLimit   int64 // size at which writes wait for the checkpoint
 	JournalEntries int64 // in live segments
 	JournalQueue   int   // entries that wait for their batch
 	Segments       int
 	Pending        int // keys whose files are still to be written
 	Staged         int // staged values that no record names yet
 	StagedBytes    int64
-	Damaged        int // damaged copies that are known one by one
+	Damaged        int // copies found damaged, not counting suspect leaves
 	Suspects       int // leaves whose files do not match their digest
 	Scrub          ScrubStatus
 

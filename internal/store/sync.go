@@ -16,13 +16,13 @@ import (
 
 // recent remembers which records were written to key files since the file system was last synced as a whole.
 //
-// Until the next sync the disk may fail to take such a file, and no system call reports it. The system shows the new
-// contents while they are in its cache. Later it shows the old contents, which look sound but are out of date (Rebello
-// and others, 'Can Applications Recover from fsync Failures?', ATC 2020). The sync that reports the failure may be
-// minutes away. So every read of a key file compares the file with what is remembered here.
+// The kernel may fail to write such a file back, and only the next sync reports it. Reads return the new contents while
+// they are in the page cache. After eviction, reads return the old contents, which look sound but are out of date
+// (Rebello and others, 'Can Applications Recover from fsync Failures?', ATC 2020). The sync that reports the failure
+// may be minutes away. So every read of a key file compares the file with what is remembered here.
 type recent struct {
 	since  map[uint64]filedRecord // by the key's hash: written since the latest sync began; bounded by the journal
-	before map[uint64]filedRecord // written before that; kept until the sync has succeeded
+	before map[uint64]filedRecord // written before the latest sync began; kept until the sync has succeeded
 }
 
 // A filedRecord describes the record that was written to a key's file.
@@ -44,7 +44,7 @@ func (r *recent) note(it *item) {
 	r.since[it.hash] = filedRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
-// of returns the oldest state that the key's file may have; the zero prior if nothing is remembered.
+// of returns the oldest state that the key's file may have, or the zero Prior if nothing is remembered.
 func (r *recent) of(hash uint64) journal.Prior {
 	if f, ok := r.since[hash]; ok {
 		return f.Prior
@@ -52,7 +52,7 @@ func (r *recent) of(hash uint64) journal.Prior {
 	return r.before[hash].Prior
 }
 
-// begins records that a sync of everything written so far begins.
+// begins records the start of a sync of the whole file system.
 func (r *recent) begins() { r.before, r.since = r.since, nil }
 
 // ends records that the sync succeeded.
@@ -107,9 +107,9 @@ func (s *Store) syncPartition(part int) error {
 	return s.syncAll()
 }
 
-// outdated returns the error for a copy whose file is missing, or older than what was last written there. There are two
-// possible causes. Either the disk did not take the file: then the next sync fails, and the journal has the record for
-// the next start. Or somebody changed the file by hand. The sync of the checkpoint that is requested here tells which.
+// outdated returns the error for a copy whose file is missing, or older than what was last written there. It also
+// requests a checkpoint, whose sync reveals the cause. If the disk lost the write, the sync fails, and the next start
+// recovers the record from the journal. Otherwise the file was changed outside the store.
 func (s *Store) outdated(folder string, k key.Key) error {
 	s.mu.Lock()
 	s.m.askCheckpoint()
@@ -167,7 +167,7 @@ func (s *Store) syncFiles() error {
 	return nil
 }
 
-// syncFile and syncDir end writing if the sync fails, because nobody knows then what the disk holds.
+// syncFile and syncDir stop all writes if the sync fails, because the disk's state is then unknown.
 func (s *Store) syncFile(f vfs.File, name string) error {
 	if err := f.Sync(); err != nil {
 		return s.fail(fmt.Errorf("sync %s: %w", name, err))

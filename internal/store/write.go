@@ -15,9 +15,11 @@ import (
 
 // Put makes rec the only version of its key. It returns when the journal entry is on stable storage, and takes effect
 // at that moment. Once the entry is queued, Put no longer gives up when ctx ends. The caller ensures that the ballots
-// of a key rise. If the value is neither inline nor staged, Put keeps the bytes of the copy that is here, which must
-// have the same version. epoch is that of the replica set in which the record was accepted: if the partition's records
-// were discarded in a later one, Put refuses.
+// of a key rise.
+//
+// If the value is neither inline nor staged, Put reuses the local copy's bytes. That copy must have the same version.
+// epoch identifies the replica set that accepted the record. Put refuses the record if the partition was discarded in a
+// later epoch.
 //
 // Errors: *register.NothingError: nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
 // ErrFailed, ErrStopped, ErrOverload, the error of ctx, or what was wrong with the value's bytes.
@@ -30,8 +32,8 @@ func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.R
 	return s.write(ctx, it)
 }
 
-// Discard durably removes all records of a partition that were accepted before that epoch of its replica set, unless it
-// has done so already. The epoch becomes the partition's generation.
+// Discard durably removes a partition's records that were accepted before the given epoch. It is idempotent. The epoch
+// becomes the partition's generation.
 func (s *Store) Discard(ctx context.Context, part int, epoch uint64) error {
 	if s.Generation(part) >= epoch {
 		return nil
@@ -47,8 +49,7 @@ func (s *Store) RaiseCeiling(ctx context.Context, t register.Time) error {
 	return s.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: t}, ctx: ctx})
 }
 
-// entryFor makes the journal entry of a record. It first reserves disk space and puts the value's bytes where the entry
-// will say.
+// entryFor makes the journal entry of a record. It first reserves disk space and stages the value if necessary.
 func (s *Store) entryFor(ctx context.Context, k key.Key, epoch uint64, rec register.Record) (*item, error) {
 	it := &item{Entry: journal.Entry{Kind: journal.Put, Key: k, Rec: rec}, epoch: epoch, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
@@ -128,7 +129,7 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 	}
 }
 
-// errOvertaken means that a newer record became durable and got its file since the look at the prior state.
+// errOvertaken means that a newer record became durable and got its file after the prior state was read.
 var errOvertaken = errors.New("the prior state is out of date")
 
 // submit queues an item whose prior state was learned when the key's stripe was at seq.
@@ -166,13 +167,13 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	return nil, nil
 }
 
-// errEarlierEpoch refuses a record that was accepted before the partition's records were discarded. It may be long
-// deleted, and the tombstone purged.
+// errEarlierEpoch refuses a record that was accepted before the partition's records were discarded. The key may have
+// been deleted since, and its tombstone purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded since this record was accepted")
 
-// learnPrior finds the state that a new record replaces, as far as files and durable entries tell. It also returns the
-// sequence number of the key's stripe. A copy that is not trusted counts here, too, because the digest holds what its
-// file says. If the file is too damaged for that, only its kind is known, from its folder.
+// learnPrior finds the durable state that a new record replaces. It returns the sequence number of the key's stripe. An
+// untrusted copy counts too, because the digest follows its file. If the file is unreadable, only the record's kind is
+// known, from the folder.
 func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
@@ -203,7 +204,7 @@ func (s *Store) giveUp(it *item, cause error) error {
 	return &register.NothingError{Cause: cause}
 }
 
-// Writable tells why a value of that size (-1: unknown) would be refused now; nil if it would not. For a small value
+// Writable returns an error if a value of that size would be refused now. A size of -1 means unknown. For a small value
 // only Put can tell whether the disk is too full, because the value may replace another.
 func (s *Store) Writable(size int64) error {
 	s.mu.RLock()
@@ -226,9 +227,8 @@ func (s *Store) writable() error {
 	return nil
 }
 
-// A purge removes a key's record. It is a journal entry like a put; what it puts is 'no record'. Once the entry is
-// durable, reads answer accordingly from memory, and the key's files are removed later. Until a checkpoint has made
-// their removal durable, recovery replays the entry.
+// A purge removes a key's record. It is journalled like a put. Once the entry is durable, reads find no record, and the
+// key's files are removed later. Until a checkpoint has made their removal durable, recovery replays the entry.
 //
 // A purge names the tombstone that it removes. It is submitted only while this tombstone is the key's newest record, so
 // it never removes anything else. In a replay, a purge replaces the key's earlier entries, and later entries replace
@@ -240,13 +240,13 @@ func (s *Store) Purge(ctx context.Context, k key.Key, ballot register.Stamp) err
 	return ignore(s.write(ctx, s.purgeFor(ctx, k, ballot)))
 }
 
-// Clear gives up the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a
+// Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a
 // write of it is pending, Clear returns an error and does nothing. Errors as for Put.
 func (s *Store) Clear(ctx context.Context, k key.Key) error {
 	return ignore(s.write(ctx, s.purgeFor(ctx, k, register.Stamp{})))
 }
 
-// errNothingToPurge means that the newest record is another one, or that there is none.
+// errNothingToPurge means that the tombstone is not the key's newest record.
 var errNothingToPurge = errors.New("there is nothing to purge")
 
 func ignore(err error) error {
@@ -256,7 +256,8 @@ func ignore(err error) error {
 	return err
 }
 
-// purgeFor returns the item that purges the tombstone with that ballot. With a zero ballot it gives up a damaged copy.
+// purgeFor returns the item that purges the tombstone with that ballot. With a zero ballot the item drops a damaged
+// copy.
 func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Purge, Key: k}, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
@@ -278,8 +279,8 @@ func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) 
 	return it
 }
 
-// unlink carries out the file job of a purge or of a mark. The record that it replaces may have files of both kinds: if
-// a tombstone was purged before its own file was written, the file of the old value is still there.
+// unlink carries out the file job of a purge or of a mark. The key may have files of both kinds. If a tombstone is
+// purged before writeback, the old value's file still exists.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
 	gone := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }
@@ -308,8 +309,8 @@ func (s *Store) unlink(job fileJob) error {
 	return nil
 }
 
-// diskError adds what the store was doing. A full disk becomes register.ErrFull, and a lack of descriptors or memory
-// register.ErrOverload: neither means that the disk is broken.
+// diskError wraps err with the operation. A full disk becomes register.ErrFull. A lack of descriptors or memory becomes
+// register.ErrOverload. Neither means that the disk is broken.
 func diskError(doing string, err error) error {
 	switch {
 	case isFull(err):
@@ -340,7 +341,7 @@ func isRot(err error) bool {
 	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EUCLEAN) || errors.Is(err, syscall.EBADMSG)
 }
 
-// damaged reports that a file cannot be read as it was written, unless the system cannot open or read any file now.
+// damaged turns a read error into a *register.DamageError. A lack of descriptors or memory is not damage.
 func damaged(name string, err error) error {
 	if isShort(err) {
 		return diskError("read "+name, err)

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A fileJob is work: write the key file of a durable record, then report to fileDone.
+// A fileJob writes the key file of a durable record. The runner reports the result to fileDone.
 type fileJob struct {
 	key    key.Key
 	item   *item
@@ -44,8 +44,9 @@ func (s *Store) fileTurn() (bool, time.Duration) {
 	return true, 0
 }
 
-// filesDue tells whether it is time to write key files. While the journal is busy, they wait, up to a bound. A key that
-// is written again meanwhile needs one file, not two, and the processor is free for requests.
+// filesDue tells whether it is time to write key files. While the journal is busy, writeback is deferred, up to a
+// memory limit. A key that is written again meanwhile needs only one file write, and the processor is free for
+// requests.
 func (m *machine) filesDue(resting bool) bool {
 	return resting || m.check.phase == phaseFiling || m.crowded()
 }
@@ -55,10 +56,13 @@ func (m *machine) crowded() bool {
 	return int64(len(m.slots)) > m.limits.segmentEntries/4 || m.unfiledBytes > m.limits.segmentBytes/4
 }
 
-// nextFile returns the record whose file has waited longest. While a checkpoint waits for files, only those files are
-// written, for two reasons. The checkpoint must end before the journal is full again, or all writes would stop. And a
-// key that is written again and again needs no newer file yet. There are two exceptions: see crowded and
-// checkpointer.fileFailed. On a full disk deletions come first, because they free space for the others.
+// nextFile returns the record whose file has waited longest.
+//
+// While a checkpoint waits, nextFile returns only the files that it needs. The checkpoint must end before the journal
+// fills again, or all writes stop. Deferring the other files also saves writes of hot keys. For the two exceptions, see
+// crowded and checkpointer.fileFailed.
+//
+// On a full disk deletions come first, because they free space for the others.
 func (m *machine) nextFile(full bool) (fileJob, bool) {
 	if full {
 		m.deletionFirst()
@@ -125,7 +129,7 @@ func (s *Store) finishFile(job fileJob, err error) {
 		}
 	}
 	s.m.fileDone(job, err == nil)
-	if err != nil || !job.item.deletes() { // a deletion needs no space, so its success does not show that there is any
+	if err != nil || !job.item.deletes() { // a successful deletion does not prove that the disk has space
 		s.stall(err)
 	}
 	checkpointWaits := s.m.check.phase == phaseFiling
@@ -138,8 +142,8 @@ func (s *Store) finishFile(job fileJob, err error) {
 	}
 }
 
-// stall records whether the disk takes files. If it does not, writers get an error instead of waiting for a journal
-// that cannot be emptied. The caller holds mu.
+// stall records whether writeback is stalled. While it is, writers get an error instead of waiting for a journal that
+// cannot be emptied. The caller holds mu.
 func (s *Store) stall(err error) {
 	if err != nil && retryable(err) {
 		s.stalled = err
@@ -226,10 +230,10 @@ func (m *machine) nextSweep() (sweepJob, bool) {
 	return job, true
 }
 
-// sweepAgain queues a sweep again that could not be done now.
+// sweepAgain requeues an unfinished sweep.
 func (m *machine) sweepAgain(job sweepJob) { m.sweeps = append(m.sweeps, job) }
 
-// sweptAtOnce is how many files are removed before key files may be written again.
+// sweptAtOnce is how many files a sweep removes before it yields to writeback.
 const sweptAtOnce = 256
 
 // sweep carries out a sweepJob, or a part of it.

@@ -3,9 +3,9 @@
 // Files are plain descriptors without the runtime's poller, which does not help with regular files. This saves two
 // system calls for each key file that is opened and closed.
 //
-// One descriptor of the root is open from before the first write. All names are looked up from it, so the directory
-// stays the same even if something is moved or mounted in its place. SyncAll uses this descriptor, too. The kernel
-// reports a failed writeback to every descriptor that was open when it happened, so no failure is missed.
+// Open opens a descriptor of the root before the first write. All names are looked up from it, so the directory stays
+// the same even if something is moved or mounted in its place. SyncAll uses this descriptor, too. The kernel reports a
+// failed writeback to every descriptor that was open when it happened, so no failure is missed.
 package disk
 
 import (
@@ -28,12 +28,12 @@ const (
 // FS is the file system below one directory. Make it with Open.
 type FS struct {
 	root string
-	fd   int // of root
+	fd   int // descriptor of root
 	kind string
 	each bool
 }
 
-// trusted knows, by their magic numbers, the file systems whose syncfs writes everything and reports errors.
+// trusted tells whether a file system's syncfs writes everything and reports errors. magic identifies the file system.
 func trusted(magic int64) (kind string, ok bool) {
 	switch magic {
 	case unix.EXT4_SUPER_MAGIC:
@@ -72,9 +72,8 @@ func Open(root string) (*FS, error) {
 	return &FS{root: root, fd: fd, kind: kind, each: !ok}, nil
 }
 
-// reportsErrors tells whether syncfs reports all errors in that release of the kernel. It reports those of writeback
-// since Linux 5.8, and those of the file system's own journal since 5.17. A release that cannot be parsed counts as
-// old.
+// reportsErrors tells whether syncfs reports all errors in that release of the kernel. Linux reports writeback errors
+// since 5.8, and errors of the file system's journal since 5.17. A release that cannot be parsed counts as old.
 func reportsErrors(release string) bool {
 	var major, minor int
 	if n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor); n < 2 {

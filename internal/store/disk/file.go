@@ -17,7 +17,7 @@ func (f *file) wrap(op string, err error) error {
 	return &os.PathError{Op: op, Path: f.name, Err: err}
 }
 
-// ReadAt fills b from the offset. It returns io.EOF if the file ends before.
+// ReadAt fills b from the offset. It returns io.EOF if the file is too short.
 func (f *file) ReadAt(b []byte, at int64) (int, error) {
 	done := 0
 	for done < len(b) {
@@ -113,8 +113,8 @@ func (f *file) Sync() error {
 // Forget asks the kernel to drop the file's clean pages.
 func (f *file) Forget() { _ = unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED) }
 
-// Close closes the descriptor. Whatever the system returns, the number may belong to another file from then on, so a
-// second Close does nothing.
+// Close closes the descriptor. A second Close does nothing, because the kernel may reuse the number even after an
+// error.
 func (f *file) Close() error {
 	if f.fd < 0 {
 		return nil

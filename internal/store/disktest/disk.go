@@ -1,4 +1,4 @@
-// Package disktest is a simulated disk for tests of the store. It keeps no promise that vfs.FS does not make.
+// Package disktest is a simulated disk for tests of the store. It gives only the guarantees of vfs.FS.
 //
 // After a power cut, what was not synced may be lost, torn at sector boundaries, reordered or turned to garbage. The
 // entries of folders and the contents of files reach the disk independently. One seeded generator draws all faults, so
@@ -30,7 +30,7 @@ type Disk struct {
 	durable map[string]*inode // what certainly survives a power cut
 	pending []change          // changes that lead from durable to entries, in order
 	dirty   map[*inode]bool   // files with unsynced contents
-	fuse    int               // calls until the host crashes; 0 or less: it does not
+	fuse    int               // calls until the host crashes; 0 or less means no crash
 	dead    bool
 	inject  func(op, name string) error
 	usage   vfs.Usage
@@ -102,8 +102,8 @@ func (d *Disk) Handles() int {
 	return d.handles
 }
 
-// Kill ends the host's process but not its system, and returns the disk for the next process. What was not synced stays
-// in the system's memory. Old handles no longer work.
+// Kill simulates a process crash and returns the disk for the next process. Unsynced data stays in the page cache. Old
+// handles no longer work.
 func (d *Disk) Kill() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -200,8 +200,8 @@ func (d *Disk) enter(op, name string) error {
 	return err
 }
 
-// begin is enter, but also tells whether the host crashes in this very call. Only then may the call do a part of its
-// work. The caller holds mu.
+// begin works like enter, but also tells whether the host crashes in this very call. Only then may the call do a part
+// of its work. The caller holds mu.
 func (d *Disk) begin(op, name string) (now bool, err error) {
 	d.calls++
 	if d.fuse > 0 && !d.dead {

@@ -20,9 +20,9 @@ type inode struct {
 
 	oldSize int64 // as of the last sync
 	old     map[int64]*sector
-	touched map[int64]bool // sectors written since
-	// lost holds the sectors that a sync failed to write. The system takes them for clean and shows contents that the
-	// disk does not hold.
+	touched map[int64]bool // sectors written since the last sync
+	// lost holds the sectors that a sync failed to write. The page cache treats them as clean, so reads return data
+	// that is not on the disk.
 	lost map[int64]bool
 }
 
@@ -38,8 +38,8 @@ func (n *inode) sync() {
 	clear(n.touched)
 }
 
-// fail is a sync that the disk refused. It may have written everything nevertheless, or a part, or nothing. No later
-// sync writes what was lost (Rebello and others, 'Can Applications Recover from fsync Failures?', 2020).
+// fail simulates a failed sync, which writes all, some or none of the dirty sectors. No later sync writes what was lost
+// (Rebello and others, 'Can Applications Recover from fsync Failures?', 2020).
 func (n *inode) fail(rng *rand.Rand) {
 	share := rng.IntN(3) // 0: nothing is written; 1: about half of the sectors; 2: everything
 	for _, i := range slices.Sorted(maps.Keys(n.touched)) {
@@ -55,8 +55,8 @@ func (n *inode) fail(rng *rand.Rand) {
 	}
 }
 
-// tear leaves what a power cut may leave. An unsynced sector has its old contents, its new ones, or rarely garbage. The
-// file has its old or its new size.
+// tear simulates the effect of a power cut on the file. An unsynced sector has its old contents, its new ones, or
+// rarely garbage. The file has its old or its new size.
 func (n *inode) tear(rng *rand.Rand) {
 	for _, i := range slices.Sorted(maps.Keys(n.touched)) {
 		switch rng.IntN(8) {
@@ -86,7 +86,7 @@ type handle struct {
 	name string
 }
 
-// ReadAt fills b from the offset. It returns io.EOF if the file ends before.
+// ReadAt fills b from the offset. It returns io.EOF if the file is too short.
 func (h *handle) ReadAt(b []byte, at int64) (int, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
@@ -201,7 +201,7 @@ func (h *handle) Sync() error {
 	return nil
 }
 
-// Forget makes the system show what the disk holds, where a sync had failed.
+// Forget evicts the lost sectors from the page cache, so reads return what the disk holds.
 func (h *handle) Forget() {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()

@@ -1,7 +1,7 @@
 package disktest
 
-// Rot changes one byte of a file, on the disk and in the system's memory, as if it had always been different. A
-// negative at counts from the end. Rot returns false if there is no such byte.
+// Rot changes one byte of a file, on the disk and in the page cache, as if it had always been different. A negative at
+// counts from the end. Rot returns false if there is no such byte.
 func (d *Disk) Rot(name string, at int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -27,7 +27,7 @@ func (d *Disk) Rot(name string, at int64) bool {
 	return true
 }
 
-// Decay is Rot of the disk alone. The system shows the old byte as long as the file is in its cache. Decay returns
+// Decay changes one byte on the disk only. Reads return the old byte while the file is in the page cache. Decay returns
 // false if the disk does not hold that byte.
 func (d *Disk) Decay(name string, at int64) bool {
 	d.mu.Lock()
@@ -82,8 +82,8 @@ func (d *Disk) Plant(name string, b []byte) bool {
 	return true
 }
 
-// Lose makes the disk silently drop what was written to a file since its last sync. The system shows the new contents
-// until it forgets the file.
+// Lose makes the disk silently drop what was written to a file since its last sync. Reads return the new contents until
+// the file leaves the page cache.
 func (d *Disk) Lose(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -112,8 +112,7 @@ func (d *Disk) Bytes(name string) []byte {
 	return b
 }
 
-// Names returns the paths of what is in a folder now, even if the host has crashed. It returns none if there is no such
-// folder.
+// Names returns the paths of a folder's entries, even after a crash. A missing folder has no entries.
 func (d *Disk) Names(dir string) []string {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -8,8 +8,8 @@ import (
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// The journal is written in batches: a header, entries, and zeros up to the next sector. A batch counts as a whole or
-// not at all.
+// The journal is written in batches: a header, entries, and zeros up to the next sector. Recovery applies a batch
+// atomically.
 const (
 	batchMagic  = 0x316a6265 // "ebj1"
 	batchHeader = 72
@@ -38,7 +38,7 @@ type Header struct {
 	At      Place
 	Durable Place  // everything before this place had been synced
 	Before  Place  // the previous segment, and the end of its valid part
-	Number  uint64 // of the batch, counted in one run of the process
+	Number  uint64 // sequence number of the batch; restarts with the process
 }
 
 // EncodeBatch writes a batch of entries into buf[:0]. The checksum starts from the store's salt and covers the batch's
@@ -69,8 +69,8 @@ func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []
 	return b
 }
 
-// batchLength returns the length of the batch that begins with the header b. ok is false if b is no header of that
-// place.
+// batchLength returns the length of the batch that begins with the header b. ok is false if b is not a header written
+// for the position at.
 func batchLength(b []byte, at Place) (int64, bool) {
 	le := binary.LittleEndian
 	if len(b) < batchHeader || le.Uint32(b) != batchMagic || le.Uint64(b[8:]) != at.Segment || le.Uint64(b[64:]) != uint64(at.Offset) {
@@ -79,8 +79,8 @@ func batchLength(b []byte, at Place) (int64, bool) {
 	return batchHeader + int64(le.Uint32(b[16:])), true
 }
 
-// decodeBatch reads the batch at the start of b. size includes the padding. ok is false if there is no complete batch
-// of that place.
+// decodeBatch reads the batch at the start of b. size includes the padding. ok is false if b holds no complete batch
+// written for the position at.
 func decodeBatch(b []byte, at Place, salt uint32) (got Batch, size int64, ok bool) {
 	le := binary.LittleEndian
 	whole, ok := batchLength(b, at)
@@ -100,7 +100,7 @@ func decodeBatch(b []byte, at Place, salt uint32) (got Batch, size int64, ok boo
 // A Batch is a batch that was read back.
 type Batch struct {
 	Header
-	count int // of its entries
+	count int // number of entries
 	bytes []byte
 }
 

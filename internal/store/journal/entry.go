@@ -1,5 +1,5 @@
-// Package journal is the format of the store's write-ahead journal: entries, the batches in which they are written, and
-// the segments in which the batches lie. It knows neither disk nor goroutines.
+// Package journal is the format of the store's write-ahead journal. Entries are grouped into batches, and batches into
+// segments. The package opens no files and starts no goroutines.
 package journal
 
 import (
@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A Kind says what an entry changes. The numbers are on disks.
+// A Kind says what an entry changes. The numbers are part of the on-disk format.
 type Kind byte
 
 const (
@@ -19,17 +19,16 @@ const (
 	Staged  Kind = 2 // a record whose value lies in the staging folder, synced
 	Discard Kind = 3 // the partition's generation is Gen from here on; older records do not count
 	Ceiling Kind = 4 // the promise ceiling
-	Purge   Kind = 5 // the key has no record any more; Prior was a proven tombstone, or a damaged copy that is given up
+	Purge   Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
 	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
-	// Some keys of a suspect leaf were written after it became suspect, but their files have changed since. Their
-	// copies are distrusted again.
+	// Recheck revokes the trust in some keys of a suspect leaf, because their files changed after the repair.
 	Recheck Kind = 9
 	Suspect Kind = 10 // the files of a leaf do not match its digest; an earlier format used 7, which nothing reads any more
 	// A suspect leaf was recounted and is trusted again. Delta corrects the digest, and Surplus the partition's tally.
 	ClearSuspect Kind = 11
 )
 
-// An Entry is one change in the journal. Its kind says which fields count.
+// An Entry is one change in the journal. Its kind says which fields are used.
 type Entry struct {
 	Kind    Kind
 	Part    int // the partition
@@ -40,8 +39,8 @@ type Entry struct {
 	Damaged bool  // Prior describes a copy that cannot be trusted
 	Leaf    int
 	Delta   uint64
-	Surplus Tally    // what the partition's tally counts too much; negative: too little
-	Hashes  []uint64 // of the keys whose copies are distrusted again
+	Surplus Tally    // amount to subtract from the partition's tally; may be negative
+	Hashes  []uint64 // hashes of the keys that a Recheck stops trusting
 	Ceiling register.Time
 }
 

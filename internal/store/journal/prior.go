@@ -18,10 +18,10 @@ func PriorOf(rec *register.Record) Prior {
 	return Prior{rec.Ballot, rec.Kind, rec.Value.Length}
 }
 
-// flagged is the caller's bit in the encoded kind of a Prior.
+// flagged is the bit of the encoded kind that stores Append's flag.
 const flagged = 0x80
 
-// Append appends the encoded Prior with one bit for the caller.
+// Append appends the encoded Prior and a flag, whose meaning the caller defines.
 func (p Prior) Append(b []byte, flag bool) []byte {
 	b = p.Ballot.Append(b)
 	kind := byte(p.Kind)
@@ -46,9 +46,9 @@ func DecodePrior(b []byte) (p Prior, flag bool, rest []byte, err error) {
 
 // A Tally counts records.
 type Tally struct {
-	Keys       int64 // with a value
+	Keys       int64 // keys with a value
 	Tombstones int64
-	Bytes      int64 // of all values
+	Bytes      int64 // total size of the values
 }
 
 // Count adds a record; with a sign of -1 it removes one.
@@ -62,7 +62,7 @@ func (t *Tally) Count(kind register.Kind, length, sign int64) {
 	}
 }
 
-// Subtract removes all that o counts.
+// Subtract subtracts o from t.
 func (t *Tally) Subtract(o Tally) {
 	t.Keys -= o.Keys
 	t.Tombstones -= o.Tombstones

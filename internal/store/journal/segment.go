@@ -12,7 +12,7 @@ import (
 // can tell which.
 type Error struct {
 	File   string // the segment, below the data directory
-	Offset int64  // of the first byte that cannot be trusted
+	Offset int64  // offset of the first byte that cannot be trusted
 	What   string
 }
 
@@ -33,13 +33,13 @@ func ParseFileName(name string) (uint64, bool) {
 	return id, err == nil && len(name) == 16
 }
 
-// A Segment is one file of the journal as it was read back: the chain of batches from its start, and where it ends.
+// A Segment is a parsed journal file. Its chain is the unbroken sequence of valid batches from offset 0.
 type Segment struct {
 	ID    uint64
 	salt  uint32
 	Chain []Batch
-	End   int64 // of the chain
-	size  int64 // of the file
+	End   int64 // offset at which the chain ends
+	size  int64 // size of the file
 	// claimed is the furthest place that any complete batch of this segment recorded as durable. The batch need not be
 	// in the chain.
 	claimed Place
@@ -86,7 +86,7 @@ func (s *Segment) readBatch(r io.ReaderAt, at int64) (got Batch, size int64, err
 	return got, size, nil
 }
 
-// searchRest looks for batches behind the end of the chain.
+// searchRest looks for batches after the end of the chain.
 func (s *Segment) searchRest(r io.ReaderAt) error {
 	const chunk = 128 * sectorSize
 	var buf [chunk]byte
@@ -144,7 +144,7 @@ func Trim(segments []Segment) error {
 	return nil
 }
 
-// trimEarlier ends the earlier segments where a later segment says that the journal ended.
+// trimEarlier truncates the earlier segments at end, which a later segment recorded as the journal's end.
 func trimEarlier(earlier []Segment, end Place) error {
 	for i := range earlier {
 		s := &earlier[i]
