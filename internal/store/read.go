@@ -31,7 +31,7 @@ func (s *Store) head(ctx context.Context, k key.Key, doubted bool) (rec register
 	for {
 		v, err := s.view(k)
 		if err == nil && !doubted {
-			err = s.distrust(&v)
+			err = s.checkTrusted(&v)
 		}
 		if err != nil {
 			return register.Record{}, v.seq, err
@@ -68,7 +68,7 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 	for {
 		v, err := s.view(k)
 		if err == nil {
-			err = s.distrust(&v)
+			err = s.checkTrusted(&v)
 		}
 		if err != nil {
 			return register.Record{}, nil, err
@@ -128,8 +128,8 @@ func (s *Store) view(k key.Key) (view, error) {
 	return v, s.m.unsettled(k)
 }
 
-// distrust returns an error if the copy of the key is not trusted.
-func (s *Store) distrust(v *view) error {
+// checkTrusted returns an error if the copy of the key is not trusted.
+func (s *Store) checkTrusted(v *view) error {
 	if v.doubt == "" {
 		return nil
 	}

@@ -59,8 +59,8 @@ func (w *simWorld) scrubTurn() {
 	}
 }
 
-// A past is a key file that was replaced.
-type past struct {
+// An oldFile is a key file that was replaced.
+type oldFile struct {
 	kind   register.Kind
 	gen    uint32
 	ballot register.Stamp
@@ -78,7 +78,7 @@ func (w *simWorld) remember(k key.Key) {
 	}
 	_, part := w.locate(k)
 	gen := w.s.m.state.parts[part].gen
-	w.past[k] = past{rec.Kind, gen, rec.Ballot, w.disk.Bytes(keyPath(folderName(part, gen), k, rec.Kind))}
+	w.oldFiles[k] = oldFile{rec.Kind, gen, rec.Ballot, w.disk.Bytes(keyPath(folderName(part, gen), k, rec.Kind))}
 }
 
 // isTrusted tells whether a key was written since its leaf became suspect.
@@ -120,7 +120,7 @@ func (w *simWorld) tamperWith(k key.Key) {
 	}
 	name := keyPath(folder, k, rec.Kind)
 	done := false
-	switch old := w.past[k]; w.rng.IntN(5) {
+	switch old := w.oldFiles[k]; w.rng.IntN(5) {
 	case 0:
 		done = w.disk.Rot(name, int64(w.rng.IntN(100)))
 	case 1:
@@ -155,7 +155,7 @@ func (w *simWorld) hide(k key.Key, hash uint64) {
 	delete(w.ahead, k)
 }
 
-// mayDoubt tells whether the store may distrust the copy of a key, because a file of the same leaf was tampered with.
+// mayDoubt tells whether the store may doubt the copy of a key, because a file of the same leaf was tampered with.
 func (w *simWorld) mayDoubt(k key.Key) bool {
 	if w.disk.Crashed() {
 		return true
@@ -300,7 +300,7 @@ func (w *simWorld) clearSuspect(tampers bool) {
 	}
 }
 
-// repairOne repairs one distrusted key of a suspect leaf by writing it.
+// repairOne repairs one untrusted key of a suspect leaf by writing it.
 func (w *simWorld) repairOne(at inventory.Suspect) {
 	for _, k := range w.keys {
 		hash, part := w.locate(k)

@@ -128,7 +128,7 @@ type simWorld struct {
 	tampers      bool                        // the run damages files, removes some and puts older ones back
 	sharedLeaves bool                        // keys share leaves
 	now          time.Time                   // the clock
-	past         map[key.Key]past            // files that were replaced
+	oldFiles     map[key.Key]oldFile         // files that were replaced
 	scrub        *scrubber                   // nil until one begins, or after a crash
 	ahead        map[key.Key]bool            // keys of files that vanished before the slice under way began
 	busy         bool                        // other operations may interrupt the scrub
@@ -160,7 +160,7 @@ func (w *simWorld) locate(k key.Key) (uint64, int) {
 
 func runSim(t *testing.T, seed uint64) *simWorld {
 	rng := rand.New(rand.NewPCG(seed, 1))
-	w := &simWorld{t: t, rng: rng, disk: disktest.New(rng), model: make(map[key.Key]*modelKey), past: make(map[key.Key]past), ctx: context.Background()}
+	w := &simWorld{t: t, rng: rng, disk: disktest.New(rng), model: make(map[key.Key]*modelKey), oldFiles: make(map[key.Key]oldFile), ctx: context.Background()}
 	w.syncEach = rng.IntN(4) == 0
 	w.fault = faults(rng)
 	w.tampers = rng.IntN(2) == 0
