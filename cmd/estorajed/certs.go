@@ -18,11 +18,12 @@ const certsFolder = "certs"
 
 // A certs command makes certificates: one for each node of -initialCluster, for each NAME=HOST, or for each client.
 type certs struct {
-	words   []string // NAME=HOST,HOST...; names of clients
+	words   []string // positional arguments: NAME=HOST,HOST... for nodes, NAME for clients
 	clients bool
 }
 
-// parseCerts separates the words of the command certs from the flags. Without that command it returns args unchanged, and nil.
+// parseCerts separates the arguments of 'estorajed certs' from the flags. For any other command it returns args
+// unchanged, and nil.
 func parseCerts(args []string) ([]string, *certs, error) {
 	if len(args) == 0 || args[0] != "certs" {
 		return args, nil, nil
@@ -45,7 +46,7 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 		return refuse(stderr, err)
 	}
 	folder := certsFolder
-	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" { // in the environment or the file, certs names one node's folder
+	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" { // only the flag counts: the environment and the file name a single node's folder
 		folder = c.Certificates
 	}
 	newCA, err := security.Issue(folder, holders)
@@ -70,7 +71,7 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 	return succeeded
 }
 
-// holders lists who gets a certificate.
+// holders lists the nodes or clients that get a certificate.
 func (m *certs) holders(c Config) (list []security.Holder, err error) {
 	add := func(name string, hosts ...string) error {
 		if _, err := nodeName(name); err != nil || strings.Trim(name, ".") == "" {
@@ -132,7 +133,7 @@ func nodeHosts(name string, hosts ...string) []string {
 	return hosts
 }
 
-// certificates reads this node's certificates; nil: it has none.
+// certificates reads this node's certificates. It returns nil if -certs is not set.
 func (c Config) certificates() (*security.Certificates, error) {
 	if c.Certificates == "" && c.secured() {
 		return nil, c.setting("initialCluster").blame(errors.New("https:// needs certificates: 'estorajed certs' with the same -initialCluster makes them, and -certs names the folder of this node"))

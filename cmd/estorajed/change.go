@@ -27,7 +27,7 @@ var changes = map[string][]string{
 // planned returns the commands that 'estorajed plan' can preview.
 func planned() []string { return []string{"drain", "undrain", "remove", "weight"} }
 
-const changeTimeout = 25 * time.Second // longer than a node takes to refuse
+const changeTimeout = 25 * time.Second // longer than the node's own timeout for a command
 
 // parseChange separates a change and its arguments from the flags that say which node to ask. For any other command it
 // returns args unchanged, and nil.

@@ -52,8 +52,7 @@ func (c client) scheme() string {
 	return "https://"
 }
 
-// ask sends a request without a body to a node. within bounds the time for it. An error says in one line what answers there, if
-// anything.
+// ask sends a request without a body to a node, with within as the timeout. Its errors are one line for the user.
 func (c client) ask(ctx context.Context, method, address, path string, within time.Duration) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

@@ -24,7 +24,7 @@ type Config struct {
 	Certificates string // folder; "" is none
 	TLS          string // required, optional or mutual
 	DrainDelay   time.Duration
-	StallTimeout time.Duration // without any progress, after which a client is cut off
+	StallTimeout time.Duration // a client is disconnected after this long without progress
 	TokenFile    string        // "" is none
 	OpenMetrics  bool
 	MaxValueSize int64 // bytes
@@ -73,7 +73,7 @@ type Setting struct {
 	From string // the flag, the variable, or the file and its line; otherwise "default"
 
 	rank    rank
-	dropped string // another value that was given before in the same place, if any
+	dropped string // an earlier value that a repeated flag overrode, if any
 }
 
 // installedConfig is the configuration file of the packaged node. Commands that ask a node use it if nothing else says
@@ -110,7 +110,7 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 	c := Config{Command: command}
 	for _, f := range allFlags() {
 		s := firstGiven(f.name, f.fallback, flags, variables, lines)
-		if f.name != "dataPath" { // a folder's name may contain what trimmed removes: see withDataPath
+		if f.name != "dataPath" { // a folder's name may include outer spaces or quotes: see withDataPath
 			s.Text = trimmed(s.Text)
 		}
 		if err := f.set(&c, s.Text); err != nil {
@@ -172,7 +172,7 @@ func (c *Config) derive() {
 	}
 }
 
-// check finds errors that no single flag can show.
+// check finds conflicts between flags.
 func (c Config) check() error {
 	if err := c.checkPorts(); err != nil {
 		return err
@@ -204,7 +204,7 @@ func (c *Config) setting(name string) *Setting {
 	panic("no flag -" + name + " in the table")
 }
 
-// blame adds to err which setting it is about and where that setting came from.
+// blame wraps err with the setting's name, value and origin.
 func (s Setting) blame(err error) error {
 	odd := oddity(s.Text)
 	if s.rank == byFlag || s.rank == byDefault {

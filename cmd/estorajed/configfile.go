@@ -21,7 +21,7 @@ import (
 // fromFile reads the YAML file at path: one flag per line, without dashes.
 func fromFile(path Setting, getenv func(string) string, readFile func(string) ([]byte, error)) (settings, error) {
 	b, err := readFile(path.Text)
-	if errors.Is(err, fs.ErrNotExist) { // otherwise the path is meant literally
+	if errors.Is(err, fs.ErrNotExist) { // expand ~ and $NAME only if the literal path does not exist
 		whole, wrong := expanded(path.Text, getenv)
 		if wrong != nil {
 			return nil, path.blame(wrong)
@@ -108,8 +108,9 @@ func decoded(b []byte) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
 }
 
-// findMistake finds the first line of a file that is no setting, and says what is wrong with it. It knows the usual
-// mistakes in typed and pasted text. It runs only on an invalid file, to replace the YAML parser's cryptic message.
+// findMistake finds the first line of a file that is not a valid setting, and says what is wrong with it. It knows the
+// usual mistakes in typed and pasted text. It runs only on an invalid file, to replace the YAML parser's cryptic
+// message.
 func findMistake(text string) (line int, what string) {
 	setting := regexp.MustCompile(`^([A-Za-z-]+)\s*([=:])(\S?)`)
 	reserved := regexp.MustCompile(`^([A-Za-z-]+): +([*&!%@{[][^ ]*)`) // characters that have a meaning in YAML
@@ -142,7 +143,7 @@ func findMistake(text string) (line int, what string) {
 	return 0, ""
 }
 
-// readConfigFile reads a file, up to a length that no sensible configuration reaches.
+// readConfigFile reads a configuration file of at most 1 MiB.
 func readConfigFile(path string) ([]byte, error) {
 	const limit = 1 << 20 // bytes
 	f, err := os.Open(path)

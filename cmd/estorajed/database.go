@@ -30,7 +30,7 @@ func checkDatabase(name string) error {
 
 // findDamage runs the reader. Only a reader that exits by itself with an error has found damage. A reader may also be
 // killed, for lack of memory or because it took too long, or may fail to start. That says nothing about the database,
-// and etcd has to find out itself.
+// so findDamage returns nil.
 func findDamage(name string, reader *exec.Cmd) error {
 	said, err := reader.CombinedOutput()
 	if ended, is := errors.AsType[*exec.ExitError](err); !is || !ended.Exited() {

@@ -10,7 +10,7 @@ import (
 // help, check-config, packaging/README.md, and the configuration, manual page and completions in packaging/deb.
 type flag struct {
 	name     string
-	hint     string // stands for the value in -help; "" marks a switch
+	hint     string // placeholder for the value in -help; "" marks a boolean flag
 	fallback string // the text that is used if none is given
 	unset    string // what an empty fallback means
 	meaning  string
@@ -32,7 +32,7 @@ const (
 	tlsMutual   = "mutual"
 )
 
-// Limits of single values. Package ring has those of the ring.
+// Limits of flag values. Package ring defines the limits for partitions and replicas.
 const (
 	minValueSize = 1 << 10 // bytes; a smaller size most likely lacks its unit
 	// A reader holds 4 bytes of checksum for each 64 KiB of its value. An upload that breaks off starts again from its
@@ -234,7 +234,7 @@ func allFlags() []flag {
 	return all
 }
 
-// to makes a flag's setter from a function that reads text and the field for the result.
+// to returns a flag's setter, which parses the text with read and stores the result in field.
 func to[T any](read func(text string) (T, error), field func(*Config) *T) func(*Config, string) error {
 	return func(c *Config, text string) (err error) {
 		*field(c), err = read(text)

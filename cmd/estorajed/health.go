@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-const healthTimeout = 2 * time.Second // less than a container's health check may take, so that its log has the reason
+const healthTimeout = 2 * time.Second // shorter than a container's health check timeout, so the check can log the reason
 
 // health asks the node with this configuration whether it serves, prints the answer in one line, and returns the exit
 // code.
@@ -25,7 +25,7 @@ func health(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	return succeeded
 }
 
-// askReady returns the answer of /_ready: "ready", and what is wrong although the node serves.
+// askReady returns the answer of /_ready: "ready", followed by any problems that the node reports.
 func askReady(ctx context.Context, c Config) (string, error) {
 	address, err := c.askedAddress()
 	if err != nil {

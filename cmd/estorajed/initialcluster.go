@@ -16,7 +16,7 @@ import (
 type Member struct {
 	Name string
 	Host string
-	Port int // of the node's etcd, for etcd's peers
+	Port int // etcd's peer port on that node
 	TLS  bool
 }
 
@@ -80,8 +80,8 @@ func member(part string) (Member, error) {
 	return Member{Name: name, Host: h, Port: p, TLS: secured}, nil
 }
 
-// applyInitialCluster applies this node's entry in -initialCluster, if that is given: the port of its etcd and, without
-// -host, its host.
+// applyInitialCluster takes etcd's peer port from this node's entry in -initialCluster. Without -host, it takes the
+// host from there, too.
 func (c *Config) applyInitialCluster() error {
 	if len(c.InitialCluster) == 0 {
 		return nil
@@ -116,7 +116,7 @@ func (c Config) self() (self Member) {
 // secured tells whether nodes speak TLS with each other.
 func (c Config) secured() bool { return len(c.InitialCluster) > 0 && c.InitialCluster[0].TLS }
 
-// checkAdd refuses -add without the nodes that this one is to join.
+// checkAdd refuses -add unless -initialCluster names another node.
 func (c Config) checkAdd() error {
 	if !c.Add || len(c.InitialCluster) > 1 {
 		return nil

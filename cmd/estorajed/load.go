@@ -20,10 +20,10 @@ import (
 // not for measuring it.
 const (
 	loadClients  = 8
-	loadPause    = 50 * time.Millisecond // of each client, between two requests
+	loadPause    = 50 * time.Millisecond // interval between the requests of one client
 	loadKeys     = 2000
-	loadSmall    = 4 << 10   // bytes of nearly all values, at most
-	loadLarge    = 512 << 10 // bytes of one value in loadRare, at most
+	loadSmall    = 4 << 10   // maximum size of a normal value, in bytes
+	loadLarge    = 512 << 10 // maximum size of a large value, in bytes; one value in loadRare is large
 	loadRare     = 50
 	loadTraced   = 20 // one request in so many may be traced, so that these traces do not displace others
 	loadReport   = 10 * time.Second

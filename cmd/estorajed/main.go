@@ -18,12 +18,12 @@ import (
 )
 
 func main() {
-	signal.Ignore(syscall.SIGPIPE) // a log that is not read any more must not end the daemon
+	signal.Ignore(syscall.SIGPIPE) // a closed log pipe must not kill the daemon
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	environ := os.Environ()
-	// Nodes never speak to each other through a proxy. The embedded etcd would follow HTTP_PROXY, and has no setting
-	// against it. The exporter of traces reads environ, so it can still use a proxy.
+	// Nodes never speak to each other through a proxy. The embedded etcd would follow HTTP_PROXY, and has no setting to
+	// disable that. The exporter of traces reads environ, so it can still use a proxy.
 	os.Setenv("NO_PROXY", "*")
 	code := run(ctx, os.Args[1:], environ, os.Stdout, os.Stderr)
 	stop()
@@ -33,8 +33,8 @@ func main() {
 // Exit codes.
 const (
 	succeeded = 0
-	failed    = 1 // while running
-	misused   = 2 // nothing was started, because the request cannot be carried out
+	failed    = 1 // an error occurred at run time
+	misused   = 2 // the command or configuration is invalid; nothing was started
 	removed   = 3 // the node is no member of its cluster any more, so starting it again does not help
 )
 

@@ -29,8 +29,8 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 	return c, nil
 }
 
-// withDataPath returns c with the data directory expanded as a shell does it: ~, ~user and $NAME. A path after '=', in
-// a file or in a systemd unit may arrive unexpanded. If a folder with the literal name already holds a node's data,
+// withDataPath returns c with the data directory expanded as a shell does it: ~, ~user and $NAME. No shell has expanded
+// a path from a file, a systemd unit, or -dataPath=~/x. If a folder with the literal name already holds a node's data,
 // that folder is used.
 func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)

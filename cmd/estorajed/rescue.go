@@ -22,8 +22,8 @@ type rescue struct {
 	sure bool
 }
 
-// parseRescue separates the words of a rescue from the flags of the node. Without a rescue it returns args unchanged, and
-// nil.
+// parseRescue separates the arguments of 'estorajed rescue' from the flags. For any other command it returns args
+// unchanged, and nil.
 func parseRescue(args []string) ([]string, *rescue, error) {
 	if len(args) == 0 || args[0] != "rescue" {
 		return args, nil, nil

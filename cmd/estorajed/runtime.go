@@ -20,7 +20,7 @@ func tuneRuntime(getenv func(string) string) {
 // daemon's live heap is small and bounded, so by Go's default it would be collected many times a second under load.
 const heapRoom = 64 << 20
 
-// enlargeHeap sets, after each garbage collection, when the next one begins. That depends on the size of the live heap.
+// enlargeHeap adjusts the GC percentage after each garbage collection, based on the size of the live heap.
 func enlargeHeap() {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
 	var collected func(*[16]byte)
@@ -32,8 +32,8 @@ func enlargeHeap() {
 	collected(nil)
 }
 
-// gcPercent is how much may be allocated before the next collection, in percent of the live heap: Go's default, or more
-// to reach heapRoom.
+// gcPercent returns the GOGC value for a live heap of this size. It exceeds Go's default of 100 where heapRoom needs
+// more.
 func gcPercent(live uint64) int {
 	return int(max(100, heapRoom*100/max(live, heapRoom/gcShareMost)))
 }

@@ -22,7 +22,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// serve runs the node until ctx ends, and returns the exit code. read reads the configuration again.
+// serve runs the node until ctx ends, and returns the exit code. It calls read to reload the configuration.
 func serve(ctx context.Context, c Config, read func() (Config, error), environ []string, stdout, stderr io.Writer) int {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
@@ -52,7 +52,7 @@ func serve(ctx context.Context, c Config, read func() (Config, error), environ [
 	if directory.Identity != nil {
 		stored = directory.Identity.Name
 	}
-	host, _ := os.Hostname() // "" is refused with a hint to -name
+	host, _ := os.Hostname() // on an error host is "", and Named asks for -name if it needs a name
 	if c, err = c.Named(stored, host); err != nil {
 		directory.Close()
 		return refuse(stderr, err)
@@ -98,7 +98,7 @@ func serve(ctx context.Context, c Config, read func() (Config, error), environ [
 			logger.Info("the token file was read again", "tokens", count)
 		})
 	}
-	reporting, endReports := context.WithCancel(context.Background()) // systemd also watches how the node ends
+	reporting, endReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown
 	defer endReports()
 	go report(reporting, n, c.DrainDelay)
 	defer context.AfterFunc(ctx, func() { daemon.SdNotify(false, stopping(c.DrainDelay)) })()
@@ -119,7 +119,7 @@ func serve(ctx context.Context, c Config, read func() (Config, error), environ [
 	return succeeded
 }
 
-// ofNode returns the configuration of the node, as far as settings decide it.
+// ofNode converts the settings to a node.Config. The caller adds the directory, the logger and other resources.
 func (c Config) ofNode(b build) node.Config {
 	var initial []cluster.Initial
 	for _, m := range c.InitialCluster {

@@ -23,8 +23,8 @@ type settings map[string]Setting
 
 const envPrefix = "ESTORAJED_"
 
-// firstGiven returns the setting from the first place that has it, or its fallback. The place with the highest rank
-// comes first.
+// firstGiven returns the setting from the first source that has it, or else the fallback. Pass the sources in order of
+// precedence.
 func firstGiven(name, fallback string, places ...settings) Setting {
 	for _, p := range places {
 		if s, given := p[name]; given {
@@ -161,7 +161,7 @@ func fromEnvironment(environ []string) (settings, error) {
 }
 
 // serviceLink recognises variables that Kubernetes puts into the environment of every container when a service is
-// called "estorajed" or "estorajed-...": ESTORAJED_PORT=tcp://10.0.0.7:8000 and others. They are no settings.
+// called "estorajed" or "estorajed-...": ESTORAJED_PORT=tcp://10.0.0.7:8000 and others. They are not settings.
 func serviceLink(name, text string) bool {
 	address := strings.HasPrefix(text, "tcp://") || strings.HasPrefix(text, "udp://")
 	return strings.HasSuffix(name, "_SERVICE_HOST") || strings.Contains(name, "_SERVICE_PORT") ||

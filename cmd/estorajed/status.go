@@ -43,7 +43,7 @@ func (v *view) status(ctx context.Context, c client, address string, stdout io.W
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pause): // rates need two looks with a pause between them
+		case <-time.After(pause): // a rate needs two samples
 		}
 		now, err := fetchOverview(ctx, c, address, before)
 		if err != nil {
@@ -81,7 +81,7 @@ func fetchOverview(ctx context.Context, c client, address string, before *overvi
 		case m.Name == o.Node:
 			own[i] = o.Status
 		case m.State != "down":
-			asked.Go(func() { _ = c.to(m.Node).get(ctx, m.Address, "/_cluster_status", &own[i]) }) // what a node does not say is left out
+			asked.Go(func() { _ = c.to(m.Node).get(ctx, m.Address, "/_cluster_status", &own[i]) }) // on an error, that node's details are left out
 		}
 	}
 	asked.Wait()
@@ -124,7 +124,7 @@ func (m *nodeRow) addOwn(own node.Status) {
 	}
 }
 
-// rate computes the requests per second since an earlier look.
+// rate computes each node's requests per second since the earlier overview.
 func (o *overview) rate(before *overview) {
 	for i := range o.Members {
 		m := &o.Members[i]
@@ -165,7 +165,7 @@ func (o *overview) write(w io.Writer) error {
 
 const movesShown = 5
 
-// moving says how far partitions have come on their way to other nodes.
+// moving describes the progress of rebalancing.
 func (o *overview) moving() string {
 	r := o.Rebalance
 	if r == nil || r.Left == 0 && r.Hold == "" && r.Waits == "" {

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/node"
 )
 
-// reportEvery is how often systemd gets a report, unless its watchdog needs more frequent ones.
+// reportEvery is the interval between reports to systemd. A short watchdog timeout reduces it.
 const reportEvery = time.Second
 
 // leaveStep is the extra time that a leaving node asks of systemd. It covers the wait for one partition to move and the
@@ -45,8 +45,8 @@ func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	}
 }
 
-// stopping tells systemd that the node is ending, and asks for a minute beyond the drain delay. Together they may be
-// longer than TimeoutStopSec.
+// stopping tells systemd that the node is ending, and asks for a minute beyond the drain delay. The sum may exceed
+// TimeoutStopSec.
 func stopping(drainDelay time.Duration) string {
 	return daemon.SdNotifyStopping + extension(drainDelay+time.Minute)
 }

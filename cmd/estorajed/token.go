@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// tokenVariable holds the token that the commands send to nodes. It is no flag, because other users can see the flags of
-// a process.
+// tokenVariable holds the token that the commands send to nodes. There is no flag for the token, because other users
+// can see the flags of a process.
 const tokenVariable = envPrefix + "TOKEN"
 
 // authorize adds the token of the environment to a request, if there is one.
@@ -24,7 +24,7 @@ func authorize(r *http.Request) {
 	}
 }
 
-// tokens opens the token file; nil: there is none.
+// tokens opens the token file. It returns nil if -token-file is not set.
 func (c Config) tokens() (*security.Tokens, error) {
 	if c.TokenFile == "" {
 		return nil, nil
@@ -35,8 +35,8 @@ func (c Config) tokens() (*security.Tokens, error) {
 // A grant is the command that makes a token.
 type grant struct{ token security.Token }
 
-// parseGrant separates the words of 'estorajed token' from the flags that say where the token file is. Without this
-// command it returns args unchanged, and nil.
+// parseGrant separates the arguments of 'estorajed token' from the flags that say where the token file is. For any
+// other command it returns args unchanged, and nil.
 func parseGrant(args []string) ([]string, *grant, error) {
 	if len(args) == 0 || args[0] != "token" {
 		return args, nil, nil
@@ -64,7 +64,7 @@ func parseGrant(args []string) ([]string, *grant, error) {
 	return append([]string{"health"}, slices.Delete(rest, at, at+1)...), g, nil
 }
 
-// takePrefixes removes a flag that may be there several times, and returns its values: beginnings of keys.
+// takePrefixes removes every occurrence of a flag from args, and returns the values, which are key prefixes.
 func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 	var others []string
 	for rest := *args; len(rest) > 0; {

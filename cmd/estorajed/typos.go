@@ -8,7 +8,7 @@ import (
 	"unicode"
 )
 
-// This file deals with what people type, and with what editors, web pages and env-files make of it.
+// This file handles typos, and the stray characters that editors, web pages and env-files add.
 
 // trimmed removes spaces, even invisible ones, and one pair of quotes around a value. Pasting leaves the spaces, and
 // Docker keeps quotes in env-files. No flag's value begins or ends with any of these. For paths, see withDataPath.
@@ -68,8 +68,8 @@ func oddity(text string) string {
 	return ""
 }
 
-// suggestion names the flag that is most similar to an unknown name, if one is similar enough. written formats that
-// flag.
+// suggestion names the flag that is most similar to an unknown name, if one is similar enough. The function written
+// formats the flag's name.
 func suggestion(name string, written func(flag) string) string {
 	plain := func(s string) string {
 		return strings.ToLower(strings.Map(func(r rune) rune {
@@ -90,7 +90,7 @@ func suggestion(name string, written func(flag) string) string {
 	return "; did you mean " + written(nearest) + "?"
 }
 
-// distance counts the letters to insert, drop or change to make b of a (Levenshtein).
+// distance returns the Levenshtein distance between a and b.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {

@@ -22,7 +22,7 @@ type build struct {
 	Go       string
 }
 
-// thisBuild returns version, revision and Go version of the running program. What is not known is "unknown".
+// thisBuild returns version, revision and Go version of the running program. A missing value is reported as "unknown".
 func thisBuild() build {
 	b := build{Version: version, Revision: revision, Go: runtime.Version()}
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -131,7 +131,7 @@ func writeConfig(w io.Writer, c Config) {
 	}
 }
 
-// yamlText writes text so that YAML reads the same text. It leaves out the quotes only where there can be no doubt.
+// yamlText formats text as a YAML scalar. It quotes everything except booleans and numbers, which may have a unit.
 func yamlText(text string) string {
 	if regexp.MustCompile(`^([0-9.]+[A-Za-z]*|true|false)$`).MatchString(text) {
 		return text

@@ -35,7 +35,7 @@ func optional[T any](read reader[T]) reader[T] {
 	}
 }
 
-// between accepts what read accepts, if the value lies in [low, high].
+// between wraps read, and rejects values outside [low, high].
 func between[T cmp.Ordered](read reader[T], low, high T) reader[T] {
 	return func(text string) (T, error) {
 		v, err := read(text)
@@ -64,7 +64,7 @@ func inWords[T cmp.Ordered](limit T) string {
 	return fmt.Sprint(limit)
 }
 
-// oneOf accepts one of words, in any case, or the name that other programs use for it.
+// oneOf accepts one of words, ignoring case. It also accepts the aliases in usual.
 func oneOf(usual map[string]string, words ...string) reader[string] {
 	return func(text string) (string, error) {
 		word := strings.ToLower(text)
@@ -131,7 +131,7 @@ func port(text string) (int, error) {
 	return n, nil
 }
 
-// duration reads what time.ParseDuration reads, also with days before it: 7d, 1d12h.
+// duration is like time.ParseDuration, but also accepts leading days: 7d, 1d12h.
 func duration(text string) (time.Duration, error) {
 	bad := errors.New("write a time as 30s, 15m, 12h or 7d")
 	var days time.Duration
@@ -226,7 +226,7 @@ func host(text string) (string, error) {
 	return text, nil
 }
 
-// hostIn suggests the host in a text that contains more than the host: http://h1:8000/, h1:8000 or [::1].
+// hostIn extracts the host from text like http://h1:8000/, h1:8000 or [::1], as a hint for an error message.
 func hostIn(text string) string {
 	rest := text
 	if _, behind, found := strings.Cut(text, "://"); found {

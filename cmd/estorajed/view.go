@@ -15,7 +15,7 @@ import (
 // A view shows a cluster to people and scripts: estorajed status and estorajed explain. Both ask the node that runs
 // with the same flags, and change nothing.
 type view struct {
-	key   string // for explain; "": this is status
+	key   string // the key to explain; "" selects the status view
 	json  bool
 	watch bool
 }
@@ -25,8 +25,8 @@ const (
 	watchPeriod = 2 * time.Second
 )
 
-// parseView separates the words of a view from the flags that say which node to ask. Without a view it returns args
-// unchanged, and nil.
+// parseView separates the arguments of status or explain from the flags that say which node to ask. For any other
+// command it returns args unchanged, and nil.
 func parseView(args []string) ([]string, *view, error) {
 	if len(args) == 0 || args[0] != "status" && args[0] != "explain" {
 		return args, nil, nil
@@ -57,7 +57,7 @@ func takeSwitch(args *[]string, name string) bool {
 	return len(*args) < before
 }
 
-// keyIndex finds the key for explain: the first word, or the last argument if there is none.
+// keyIndex returns the index of explain's key: the first positional argument, or else the last argument.
 func keyIndex(args []string) int {
 	if at := wordIndex(args); at >= 0 {
 		return at
@@ -65,7 +65,7 @@ func keyIndex(args []string) int {
 	return max(0, len(args)-1)
 }
 
-// wordIndex finds the first argument that is neither a flag nor a flag's value; -1: there is none.
+// wordIndex returns the index of the first positional argument, or -1 if there is none.
 func wordIndex(args []string) int {
 	for at := 0; at < len(args); at++ {
 		name, flagged := strings.CutPrefix(args[at], "-")

@@ -19,12 +19,12 @@ import (
 // Commands carry out the operator's commands. Each returns one line that says what happens now. An error is one line,
 // too, and means that nothing was changed.
 type Commands interface {
-	Cluster() string // id; "": not known yet
+	Cluster() string // returns the cluster's id, or "" if it is not known yet
 	Drain(ctx context.Context, node string) (string, error)
 	Remove(ctx context.Context, node string) (string, error)
 	Forget(ctx context.Context, node string, sure bool) (string, error) // without sure, only reports what would be lost
 	Undrain(ctx context.Context, node string) (string, error)
-	Weigh(ctx context.Context, node string, weight float64) (string, error)        // 0: the node's own weight
+	Weigh(ctx context.Context, node string, weight float64) (string, error)        // weight 0 restores the node's -weight
 	Plan(ctx context.Context, change, node string, weight float64) (string, error) // changes nothing
 	Pause(ctx context.Context) (string, error)
 	Resume(ctx context.Context) (string, error)
@@ -130,7 +130,7 @@ func local(next http.Handler) http.Handler {
 	})
 }
 
-// answer reports the outcome of a command. 202: what was asked for has begun.
+// answer reports the outcome of a command: 202 if the change has begun, 409 if it failed.
 func answer(w http.ResponseWriter, said string, err error) {
 	if err != nil {
 		write(w, http.StatusConflict, "error", err.Error())

@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Keys in etcd. All begin with prefix. Everything that the nodes have agreed on is below agreed. The nodes watch only
-// that prefix, so other changes do not wake them.
+// Keys in etcd. The replicated cluster state is stored under the prefix agreed. Nodes watch only that prefix, so
+// changes to other keys do not wake them.
 const (
 	prefix       = "/estorajed/"
 	agreed       = prefix + "agreed/"
@@ -29,11 +29,11 @@ const (
 	expelledKey  = agreed + "expelled"      // JSON: numbers of the nodes that were removed or replaced
 	rescuedKey   = agreed + "rescued"       // JSON: epoch of the first table after a rescue; see Refound
 	candidateKey = agreed + "candidate"     // JSON of candidate
-	alivePrefix  = prefix + "alive/"        // followed by the name; the node's start number; bound to a lease
+	alivePrefix  = prefix + "alive/"        // followed by the name; holds the node's start count while its lease lasts
 	defragKey    = prefix + "defragmenting" // name of the voter that defragments now; bound to its lease
 )
 
-// An agreement is all that etcd holds under agreed, by key.
+// An agreement is a snapshot of the etcd keys under the prefix agreed.
 type agreement map[string]*mvccpb.KeyValue
 
 // newest returns the highest revision of all keys, and the number of keys. If both are the same as before, nothing has
@@ -137,7 +137,7 @@ func encoded(v any) string {
 }
 
 // same makes a transaction fail if the key has changed since it was read. Every such transaction also checks the
-// settings, because they hold the cluster's id. So nothing is written to another cluster's etcd that now runs at a
+// settings, because they hold the cluster's id. This prevents writes to another cluster's etcd that has taken over a
 // voter's address.
 func (a agreement) same(key string) clientv3.Cmp {
 	kv := a[key]

@@ -27,8 +27,8 @@ import (
 const (
 	votersPeriod = 2 * time.Second
 	voterGone    = time.Minute
-	learnerLimit = time.Minute      // for a learner to start and to catch up; then another node is tried
-	learnerPause = 10 * time.Minute // before a node that failed as a learner is tried again
+	learnerLimit = time.Minute      // time for a learner to start and catch up; then another node is tried
+	learnerPause = 10 * time.Minute // delay before a failed learner is tried again
 )
 
 // A candidate is the node that the autopilot has chosen as the next voter.
@@ -38,7 +38,7 @@ type candidate struct {
 	Initial string      `json:"initial"` // all members of etcd, in the form of etcd's setting initial-cluster
 }
 
-// memberID is the form in which a registration names a member of etcd. "0" stands for none.
+// memberID formats an etcd member id for Member.Vote. "0" means that the node is not a voter.
 func memberID(id uint64) string { return strconv.FormatUint(id, 16) }
 
 const noVote = "0"
@@ -73,7 +73,7 @@ func (e *electorate) next() voterChange {
 		case v.IsLearner && m != nil:
 			return voterChange{promote: v}
 		case v.IsLearner:
-			return voterChange{} // it is starting
+			return voterChange{} // the learner is still starting
 		case m == nil:
 			return voterChange{remove: v}
 		}
@@ -110,8 +110,8 @@ func (e *electorate) next() voterChange {
 	return voterChange{}
 }
 
-// removable returns the voter of list that should be removed first: one that is down, or the latest to join. It returns
-// nil if there is none, or if no majority of the other voters would be up.
+// removable picks the voter in list to remove first. It prefers a voter that is down, then the newest node. It returns
+// nil if list is empty, or if the remaining voters would have no quorum.
 func (e *electorate) removable(list, voters []*pb.Member) *pb.Member {
 	if len(list) == 0 {
 		return nil
@@ -176,7 +176,7 @@ func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 	return list
 }
 
-// An autopilot is what the leader's node remembers between two steps.
+// An autopilot holds the state that the leader's node keeps between steps.
 type autopilot struct {
 	seen    map[ring.NodeID]time.Time // when a node was last alive
 	voted   map[uint64]time.Time      // when a member of etcd last answered
@@ -198,7 +198,7 @@ func (c *Cluster) lookAfterVoters(ctx context.Context) error {
 			p = &autopilot{seen: map[ring.NodeID]time.Time{}, voted: map[uint64]time.Time{}, failed: map[ring.NodeID]time.Time{}}
 		}
 		if etcd, err := c.etcd(); err == nil {
-			_ = c.changeVoters(ctx, etcd, running.Server, p, time.Now()) // retried: after a change, etcd refuses the next one for seconds
+			_ = c.changeVoters(ctx, etcd, running.Server, p, time.Now()) // the next tick retries; etcd refuses changes for a few seconds after each one
 		}
 	}
 	return nil
@@ -230,7 +230,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	case next.promote != nil:
 		_, err = etcd.MemberPromote(limited, next.promote.ID) // refused until the learner has caught up
 	case next.remove != nil && next.remove.ID == uint64(leader.MemberID()):
-		err = leader.TryTransferLeadershipOnShutdown() // the next leader removes it
+		err = leader.TryTransferLeadershipOnShutdown() // the next leader removes this voter
 	case next.remove != nil:
 		_, err = etcd.MemberRemove(limited, next.remove.ID)
 	case next.add != nil:
@@ -296,7 +296,7 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agree
 	}, nil
 }
 
-// addLearner makes a node a member of etcd that does not vote yet, and asks the node to start its etcd.
+// addLearner adds a node to etcd as a learner, and asks the node to start its etcd.
 func (c *Cluster) addLearner(ctx context.Context, etcd *clientv3.Client, a agreement, m Member) error {
 	members, err := a.members()
 	if err != nil {

@@ -21,7 +21,7 @@ const (
 	askPause       = 300 * time.Millisecond
 	answerMax      = 1 << 20 // bytes
 	headerLimit    = 5 * time.Second
-	bootstrapLimit = time.Second // for answers under way when the bootstrap closes
+	bootstrapLimit = time.Second // time for requests in flight to finish when the bootstrap server closes
 )
 
 // An introduction is what a new voter answers on its peer port until its etcd starts.
@@ -31,7 +31,7 @@ type introduction struct {
 	MaxVoters int      `json:"max_voters"`
 }
 
-// An etcdMember describes one voter. A running etcd answers with a list of them, at the same path.
+// An etcdMember describes one voter. A running etcd answers with a list of them, at membersPath.
 type etcdMember struct {
 	Name       string   `json:"name"`
 	PeerURLs   []string `json:"peerURLs"`
@@ -46,7 +46,8 @@ type answer struct {
 	cluster  uint64 // etcd's id of the cluster; 0 for a newcomer
 }
 
-// Voters give either answer at membersPath. clusterHeader holds etcd's id of the cluster, in hexadecimal digits.
+// A voter serves its introduction or its member list at membersPath. clusterHeader holds etcd's cluster id in
+// hexadecimal.
 const (
 	membersPath   = "/members"
 	clusterHeader = "X-Etcd-Cluster-Id"
@@ -124,8 +125,8 @@ func (b *bootstrap) close() {
 	b.served.Wait()
 }
 
-// judge decides whether a new voter may start together with another voter that gave this answer. If so, complaint is
-// "". Errors: *RefusalError.
+// judge checks another voter's answer against this node's configuration. An empty complaint means that the two may
+// start together. Errors: *RefusalError.
 func (c Config) judge(voters []Initial, other Initial, a answer) (complaint string, err error) {
 	if n := a.newcomer; n != nil {
 		switch {
@@ -138,7 +139,7 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 		}
 		return "", nil
 	}
-	var known []string // addresses that the other's etcd knows
+	var known []string // peer addresses of the members in the answer
 	for _, m := range a.members {
 		at := hostPorts(m.PeerURLs)
 		known = append(known, at...)
@@ -156,8 +157,8 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 	return "", nil
 }
 
-// meet asks the other voters until each of them has answered. Meanwhile, the bootstrap answers their questions. So no
-// new voter starts its etcd before it has heard from the voters that have files already.
+// meet asks the other voters until each of them has answered. Meanwhile, the bootstrap server answers their requests.
+// So no new voter starts its etcd before it has heard from every voter that already has etcd data.
 func (c *Cluster) meet(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	left := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })
@@ -181,7 +182,8 @@ func (c *Cluster) meet(ctx context.Context) error {
 	}
 }
 
-// askAll asks some voters in parallel. It returns a complaint for each voter; "" means that this voter has met it.
+// askAll asks the voters in parallel, and returns a complaint for each. The complaint is "" if the voter gave an
+// acceptable answer.
 func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Initial) (map[string]string, error) {
 	var (
 		mu         sync.Mutex

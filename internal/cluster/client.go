@@ -18,7 +18,7 @@ import (
 
 // Limits for requests to etcd.
 const (
-	etcdTimeout   = 5 * time.Second  // for one request; longer than an election, so that a request can outlast one
+	etcdTimeout   = 5 * time.Second  // timeout of one request; long enough to outlast an election
 	pingPeriod    = 10 * time.Second // the shortest that gRPC allows
 	pingTimeout   = 3 * time.Second
 	retryPause    = 300 * time.Millisecond
@@ -27,9 +27,8 @@ const (
 
 var errNoVoter = errors.New("no voter is known yet")
 
-// etcd returns the client of the voters. It makes the client once a voter is known. The client uses only the voters
-// that were healthy at the last poll, because a request to a voter that hangs waits until gRPC notices. If none was
-// healthy, the client uses all of them.
+// etcd returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until gRPC
+// notices. So the client uses only the voters that were healthy at the last poll, or all if none was.
 func (c *Cluster) etcd() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()
@@ -51,14 +50,13 @@ func (c *Cluster) etcd() (*clientv3.Client, error) {
 	return c.client, nil
 }
 
-// newClient returns a client whose endpoints may be changed at any time. The resolver inside etcd's client is built when
-// the connection leaves the idle state, and a change of the endpoints must not overlap that. So the connection leaves
-// that state here, once and for all.
+// newClient returns a client whose endpoints may be changed at any time. gRPC builds the resolver whenever a connection
+// leaves the idle state, which races with SetEndpoints. So newClient connects at once and disables the idle timeout.
 func newClient(urls []string, n *security.Network, log *zap.Logger) (*clientv3.Client, error) {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints: urls, DialKeepAliveTime: pingPeriod, DialKeepAliveTimeout: pingTimeout,
 		DialOptions: append(dialOptions(n), grpc.WithIdleTimeout(0)),
-		// Errors only: what the client warns of is retried, or returned.
+		// Log only errors: the client's warnings concern failures that are retried or returned anyway.
 		Logger: log.WithOptions(zap.IncreaseLevel(zap.ErrorLevel)),
 	})
 	if err != nil {
@@ -74,8 +72,7 @@ func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }
 
-// read reads, linearizably, all that the nodes have agreed on. The header has etcd's id of the cluster, and the
-// revision.
+// read does a linearizable read of the whole agreement. The header holds etcd's cluster id and the revision.
 func (c *Cluster) read(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -93,7 +90,7 @@ func (c *Cluster) read(ctx context.Context, etcd *clientv3.Client) (agreement, *
 	return a, r.Header, nil
 }
 
-// whatIsMissing says, for people, what this node waits for: a majority of the voters, or an answer from etcd.
+// whatIsMissing tells the operator what this node waits for: a majority of the voters, or an answer from etcd.
 func (c *Cluster) whatIsMissing(err error) string {
 	var well, ill []string
 	for _, v := range c.monitor.status().voters {

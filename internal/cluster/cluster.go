@@ -21,16 +21,16 @@ type Config struct {
 	Name       string
 	Dir        string // for etcd's files; used if this node votes
 	Bind       string // address to listen on; "" is all interfaces
-	Host       string // under which the other nodes reach this one
-	ClientPort int    // of this node's etcd, for its clients: all nodes
-	PeerPort   int    // of this node's etcd, for the other voters
+	Host       string // address or name by which other nodes reach this node
+	ClientPort int    // etcd's client port, used by all nodes
+	PeerPort   int    // etcd's peer port, used by the other voters
 
-	Network *security.Network           // between nodes; nil: plain text
-	Quota   int64                       // limit for the size of etcd's database, in bytes; 0: the constant quota
-	Initial []Initial                   // all nodes of the new cluster; none: this node alone
-	Join    bool                        // a first start joins the cluster of the others in Initial, instead of forming one
-	Wanted  Settings                    // from the flags; Cluster and HashSeed: of the data directory, or proposals
-	Known   *View                       // what the data directory remembers; nil on a first start
+	Network *security.Network           // TLS between nodes; nil means plain text
+	Quota   int64                       // size limit of etcd's database, in bytes; 0 selects the default
+	Initial []Initial                   // all nodes of the new cluster; empty for a single node
+	Join    bool                        // on the first start, join the cluster of the other nodes in Initial
+	Wanted  Settings                    // from the flags, except Cluster and HashSeed, which the data directory stores or proposes
+	Known   *View                       // the view stored in the data directory; nil on a first start
 	Self    Member                      // Node is 0 if the directory has no number yet
 	Check   func(database string) error // reads etcd's database in a separate process before etcd does; nil: no check
 	Changed func(View)                  // called by Run with each new view, one call at a time; may be nil
@@ -40,14 +40,14 @@ type Config struct {
 // Events report what an operator may want to know. A nil func is not called. The calls come from many goroutines.
 type Events struct {
 	Log          func(level, message string, fields []any) // a log message of etcd, of level warn or above
-	Failed       func(err error, next time.Duration)       // this node's etcd failed; it starts again after next, as often as needed
+	Failed       func(err error, next time.Duration)       // this node's etcd failed, and restarts after the delay next
 	Over         func(err error)                           // this node's etcd failed, and stays down until the process restarts
 	Back         func(tries int)                           // this node's etcd runs again
 	WatchLost    func(cause error)                         // changes in etcd reach this node late
-	LeaseLost    func(cause error)                         // the other nodes may take this one for dead
+	LeaseLost    func(cause error)                         // the other nodes may consider this node dead
 	Full         func()                                    // etcd accepts no changes: its database reached the quota
-	Roomy        func(err error)                           // etcd accepts changes again; with an error: not yet, making room failed
-	Votes        func(votes bool)                          // this node begins to vote in etcd, or has ceased to
+	Roomy        func(err error)                           // etcd accepts changes again, unless err says why freeing space failed
+	Votes        func(votes bool)                          // this node became a voter, or stopped being one
 	Defragmented func(before, after int64, err error)      // sizes of etcd's database, in bytes
 }
 
@@ -67,12 +67,12 @@ type Member struct {
 	Weight         float64     `json:"weight"`
 	Version        string      `json:"version"`
 	Scheme         string      `json:"scheme,omitempty"`         // of the API: https, or "" for http
-	TLS            bool        `json:"tls,omitempty"`            // it accepts TLS on the ports for other nodes
-	Start          uint64      `json:"start"`                    // how often it was started with this directory
-	Moves          bool        `json:"moves,omitempty"`          // its release can move partitions; the first one could not
-	Joined         bool        `json:"joined,omitempty"`         // it joined after the cluster was formed
-	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // of its etcd, for the other voters
-	Vote           string      `json:"vote,omitempty"`           // its member id in etcd; "0": no voter; "": an older release, which does not say
+	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
+	Start          uint64      `json:"start"`                    // how often the node was started with this directory
+	Moves          bool        `json:"moves,omitempty"`          // the node's release can move partitions; the first release cannot
+	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
+	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
+	Vote           string      `json:"vote,omitempty"`           // etcd member id; "0" for a non-voter; older releases leave it empty
 }
 
 // clientURL is where that node's etcd serves clients, if the node is a voter.
@@ -100,7 +100,7 @@ type Cluster struct {
 	supervisor            atomic.Pointer[supervisor] // nil: this node does not vote
 	bootstrap             *bootstrap                 // nil unless this node is a voter of a new cluster
 	monitor               *voterMonitor
-	rivalSince, rivalSeen time.Time // when another node of this name was found alive; only Form uses them
+	rivalSince, rivalSeen time.Time // when a live node with this name was first and last seen; only Form uses them
 
 	mu      sync.Mutex
 	client  *clientv3.Client // nil until a voter's address is known
@@ -119,7 +119,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		return nil, err
 	}
 	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network)}
-	// Only etcd's server may try to end the process, and it has a logger of its own.
+	// The client needs no handler for fatal messages. Only etcd's server logs those, and it has its own logger.
 	cl.log = newLogger(cl.tell, func(error) {})
 	if c.Known != nil {
 		cl.adopt(*c.Known)
@@ -150,8 +150,8 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	return cl, nil
 }
 
-// tell passes on the log messages of etcd's client. While this node's own etcd is stopping or down, it drops them: they
-// would only repeat that.
+// tell forwards the log messages of etcd's client. It drops them while this node's etcd is stopping or down, because
+// errors are expected then.
 func (c *Cluster) tell(level, message string, fields []any) {
 	if c.config.Events.Log != nil && !c.own().closing() {
 		c.config.Events.Log(level, message, fields)

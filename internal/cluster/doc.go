@@ -3,12 +3,12 @@
 //
 // The agreement comes from etcd, which uses Raft (Ongaro and Ousterhout, 'In Search of an Understandable Consensus
 // Algorithm', 2014). etcd runs inside some of the nodes, the voters. All nodes are clients of the voters. etcd holds no
-// keys and takes part in no requests of users. So while it is slow or down, reads and writes go on; only the membership
+// user data and is not on the request path. So while it is slow or down, reads and writes go on; only the membership
 // and the ring cannot change. Three things follow:
 //
 //   - A restart needs no answer from etcd: Run begins with what the data directory remembers.
-//   - If the etcd inside this node fails, the process goes on, and so does all that it serves. The supervisor starts
-//     etcd again. Status.Trouble says what the operator should do.
+//   - If the etcd inside this node fails, the process keeps serving. The supervisor starts etcd again. Status.Trouble
+//     says what the operator should do.
 //   - The timeouts here are long.
 //
 // A new cluster forms once, in this order:
@@ -20,16 +20,16 @@
 //
 // The first step prevents a failure that etcd may miss. A voter that lost its files, and starts with its old command,
 // has the same identity but no memory of its votes. etcd notices that only if another voter happens to answer at that
-// moment. Here, a voter without files starts its etcd only after every other voter has answered, and an answer tells
+// moment. Here, a voter without files starts its etcd only after every other voter has answered. The answers tell
 // whether the cluster exists already.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
 // removes voters as nodes come and go. wishes.go stores what operators ask for, such as a drain.
 //
-// A watch reports later changes, but it may fall behind without failing. So all is read again, linearizably, after each
-// loss of the watch and once per watchPeriod.
+// A watch reports later changes, but it may fall behind without failing. So the node repeats a full linearizable read
+// once per watchPeriod, and whenever the watch breaks.
 //
-// Where to read on: cluster.go has the API, agreement.go what etcd stores. form.go creates a cluster, and watch.go
-// follows it. supervisor.go runs this node's etcd, one server (server.go) after the other.
+// Where to read on: cluster.go has the API, and agreement.go lists what etcd stores. form.go creates a cluster, and
+// watch.go follows it. supervisor.go starts and restarts this node's etcd (server.go).
 package cluster

@@ -10,11 +10,11 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// A drainer sees all requests of this node's etcd, so that etcd can stop in order. It refuses new requests, ends
-// streams, and waits for the rest. etcd itself would wait for clients to end their watches, which they never do. After
-// a panic in a request, the drainer ends etcd, but not the process.
+// A drainer intercepts all requests to this node's etcd, so that etcd can stop gracefully. It refuses new requests,
+// ends streams, and waits for the rest. etcd itself would wait for clients to end their watches, which they never do.
+// After a panic in a request, the drainer ends etcd, but not the process.
 type drainer struct {
-	streams    context.Context // ends with shut
+	streams    context.Context // canceled by shut
 	endStreams context.CancelFunc
 	panicked   func(error)
 

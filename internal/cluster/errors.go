@@ -11,8 +11,8 @@ import (
 	"syscall"
 )
 
-// A RefusalError says why this node cannot take part in the cluster as it was started, and what to do. Trying again
-// does not help.
+// A RefusalError says why this node cannot take part in the cluster with its current flags and data directory, and what
+// to do. Trying again does not help.
 type RefusalError struct {
 	What    string
 	Removed bool // the node is no member any more, so its data directory is of no use
@@ -24,7 +24,7 @@ func refuse(format string, args ...any) error {
 	return &RefusalError{What: fmt.Sprintf(format, args...)}
 }
 
-// Unreached says, for people, why a node did not answer.
+// Unreached explains to the operator why a node did not answer.
 func Unreached(err error) string {
 	var name *net.DNSError
 	var timeout net.Error
@@ -49,9 +49,9 @@ func Unreached(err error) string {
 // retryable tells whether etcd may start again after this error. Such an error may be temporary, and has certainly left
 // etcd's files intact.
 //
-// The error must name the operation that failed, and that must not be a sync. The calls that sync etcd's log return
-// errors without an operation. An operation that changes nothing may fail for any temporary reason. A write may fail
-// only for lack of space, because then none of it reaches the disk. The next start syncs what was written before.
+// A failed sync is never retryable. Neither is an error that names no operation, because syncs of etcd's log return
+// such errors. An operation that changes no data is retryable after any temporary error. A write is retryable only
+// after a full disk, because then none of it reaches the disk. The next start syncs the earlier writes.
 func retryable(err error) bool {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {
@@ -80,8 +80,7 @@ func operation(err error) string {
 	return ""
 }
 
-// temporaryErrors returns the temporary reasons, besides a full disk. Something outside this process can remove each of
-// them.
+// temporaryErrors lists the errors, besides a full disk, whose cause can be fixed from outside this process.
 func temporaryErrors() []syscall.Errno {
 	return []syscall.Errno{
 		syscall.EIO, syscall.EROFS, syscall.EACCES, syscall.EPERM, syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM,

@@ -15,18 +15,18 @@ import (
 	"github.com/estorajed/estorajed/internal/exclusive"
 )
 
-// How etcd is run. Users never wait for etcd, so its timeouts are long. The disk and the processors of the leader's
-// machine may be busy with keys, and an unnecessary election costs more than one that begins a second late.
+// Settings of the embedded etcd. Users never wait for etcd, so its timeouts are long. User traffic may slow the
+// leader's machine down, and a needless election costs more than a late one.
 const (
 	heartbeat  = 200 * time.Millisecond
 	election   = 2 * time.Second
 	quota      = 512 << 20 // bytes; a thousand nodes need 1% of it
-	retention  = "1h"      // of old revisions; a node that missed more reads everything again
-	streamsMax = 1000      // of one client
+	retention  = "1h"      // how long old revisions are kept; a node that is further behind rereads everything
+	streamsMax = 1000      // concurrent streams per client
 	pingsMin   = time.Second
 )
 
-// token sets this software's clusters apart from other users' etcd.
+// token distinguishes estorajed's etcd clusters from unrelated ones.
 const token = "estorajed"
 
 // etcdConfig returns the settings of this node's etcd. For a new cluster, voters lists etcd's members. For an existing
@@ -43,7 +43,7 @@ func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config
 		}
 	}
 	if joins != "" {
-		secured = strings.Contains(joins, c.Name+"="+self.peerURL(true)) // as the leader's node decided
+		secured = strings.Contains(joins, c.Name+"="+self.peerURL(true)) // the leader's node chose the scheme
 	}
 	e.AdvertisePeerUrls = urls(self.address())
 	if secured {
@@ -69,8 +69,8 @@ func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config
 	e.MaxConcurrentStreams = streamsMax
 	e.GRPCKeepAliveMinTime = pingsMin
 	e.EnableGRPCGateway = false
-	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. It
-	// makes voters that start together wait for each other's answers, and they answer only after the check.
+	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. With it,
+	// voters that start together block each other, because each answers only after its own check.
 	if gates, is := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); is {
 		_ = gates.SetFromMap(map[string]bool{string(features.CompactHashCheck): true}) // fails for unknown names only
 	}

@@ -16,7 +16,7 @@ import (
 
 // Disk space that etcd may soon need. etcd allocates the files of its log in advance, each in full. Its database needs
 // a megabyte or two for what this package stores. On a disk with less free space, etcd would use up the rest and then
-// fail while it serves. Such a failure may leave parts of etcd behind: see supervisor.
+// fail while it serves. Such a failure may leak etcd's goroutines and locks: see supervisor.
 const (
 	databaseRoom = 8 << 20 // bytes
 	marginRoom   = 8 << 20
@@ -44,7 +44,7 @@ func walNames(dir, ending string) (list []string, err error) {
 	return list, err
 }
 
-// Endings of the files of etcd's log, and of those that etcd allocates in advance.
+// Suffixes of etcd's WAL files and of its preallocated files.
 const (
 	walEnding          = ".wal"
 	preallocatedEnding = ".tmp"
@@ -67,7 +67,7 @@ func walFiles(dir string) ([]string, error) {
 	return list, nil
 }
 
-// findLocked returns a file in dir that an etcd, or what is left of one, holds a lock on; "" if there is none.
+// findLocked returns a file in dir that a running or failed etcd has locked, or "" if there is none.
 func findLocked(dir string) (string, error) {
 	names, err := walNames(dir, "")
 	if err != nil {
@@ -150,7 +150,7 @@ func checkSpace(dir string) error {
 	return nil
 }
 
-// missingBytes returns how much more disk space the files take once they have want bytes in all.
+// missingBytes returns want minus the disk space that the files already occupy, but at least 0.
 func missingBytes(want int64, names ...string) int64 {
 	for _, name := range names {
 		var at unix.Stat_t
@@ -174,8 +174,8 @@ func nearestExisting(dir string) string {
 	}
 }
 
-// preallocate allocates disk space for the database before others fill the disk. If that fails, etcd may still manage
-// without.
+// preallocate reserves disk space for the database before the disk fills up. It ignores errors, because etcd may not
+// need the space.
 func preallocate(dir string) {
 	name := databaseFile(dir)
 	if missingBytes(databaseRoom, name) == 0 {
@@ -189,9 +189,8 @@ func preallocate(dir string) {
 	_ = unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, databaseRoom)
 }
 
-// ReadDatabase reads all pages of the database of an etcd that does not run, as etcd does when it starts. A damaged
-// page may crash the process, from a goroutine where no recover is possible. So call it in a separate process: see
-// Config.Check.
+// ReadDatabase reads all pages of a stopped etcd's database, as etcd does when it starts. A damaged page may crash the
+// process, from a goroutine where no recover is possible. So call it in a separate process: see Config.Check.
 func ReadDatabase(name string) error {
 	if err := walkDatabase(name); err != nil {
 		return err
@@ -203,8 +202,8 @@ func ReadDatabase(name string) error {
 	return db.Close()
 }
 
-// walkDatabase reads all keys, so that it meets every page that is in use. bbolt's own walk runs in a separate
-// goroutine. After a panic there, this process could exit successfully before it crashes.
+// walkDatabase reads all keys, and so visits every page in use. bbolt's own walk is not enough, because it runs in a
+// separate goroutine. A panic there would race with this process's successful exit.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {

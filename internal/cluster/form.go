@@ -16,9 +16,9 @@ import (
 )
 
 // Form makes this node a member of a new cluster. It returns once the settings are agreed on, all nodes of Initial have
-// registered, and the first table is made. A node may call Form again after a restart, however far it came before.
-// Waiting tells how far it has come. Errors: ctx's, *RefusalError, and what prevents the first start of this node's
-// etcd.
+// registered, and the first table is made. A node may call Form again after a restart, wherever the earlier call was
+// interrupted. Waiting reports the progress. Errors: ctx's, *RefusalError, and any error that prevents the first start
+// of this node's etcd.
 func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	if c.bootstrap != nil {
 		if err := c.meet(ctx); err != nil {
@@ -57,8 +57,7 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	}
 }
 
-// findVoters finds the voters of a new cluster: this node's own etcd or, without one, those that the other nodes
-// report.
+// findVoters gives the monitor its first voters. A voter uses its own etcd; any other node asks the nodes in Initial.
 func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
 	if c.own() != nil {
 		c.monitor.setVoters([]Voter{{Name: c.config.Name, URL: c.ownURL()}})
@@ -148,7 +147,7 @@ func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement)
 	return true, err // another node may have been first; then its proposal counts
 }
 
-// replaceSettings replaces settings that no ring can be made with. Earlier releases could propose such settings, and
+// replaceSettings replaces stored settings that allow no valid ring. Earlier releases could propose such settings, and
 // then waited forever. No node can have acted on them.
 func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, a agreement) error {
 	ctx, cancel := withTimeout(ctx)

@@ -64,7 +64,8 @@ func (f *front) close() {
 	f.folder.Close()
 }
 
-// relay connects each client with the socket, until l is closed. If nobody listens there, the client is cut off.
+// relay proxies each accepted connection to the socket, until l is closed. If the dial fails, relay closes the
+// connection.
 func relay(l net.Listener, socket string) {
 	for {
 		outside, err := l.Accept()

@@ -10,15 +10,15 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// A node's key under alivePrefix disappears leaseTime after the last renewal of its lease. An election of etcd must fit
-// into that time.
+// A node's key under alivePrefix disappears leaseTime after the last renewal of its lease. leaseTime must be longer
+// than an etcd election.
 const leaseTime = 10 * time.Second
 
 const (
 	leasePause    = time.Second // between attempts
-	revokeTimeout = time.Second // to give the lease back at the end
+	revokeTimeout = time.Second // timeout for revoking the lease at shutdown
 	renewPeriod   = 3 * time.Second
-	renewLimit    = 1500 * time.Millisecond // for one attempt; three fit into the rest of the lease
+	renewLimit    = 1500 * time.Millisecond // timeout of one renewal; three attempts fit before the lease expires
 )
 
 // stayAlive keeps this node's key under alivePrefix in etcd, bound to a lease.
@@ -81,8 +81,8 @@ func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, end time
 	}
 }
 
-// renewLease renews the lease with a request of its own. etcd's client would use a stream for all renewals. If the
-// voter at the other end hangs, that stream stays with it until gRPC notices, which is after the lease has expired.
+// renewLease renews the lease with a single request. The client's KeepAlive would send all renewals over one stream to
+// one voter. If that voter hung, the lease would expire before gRPC noticed.
 func (c *Cluster) renewLease(ctx context.Context, id clientv3.LeaseID) (time.Duration, error) {
 	etcd, err := c.etcd()
 	if err != nil {

@@ -18,15 +18,14 @@ const (
 	logTimes  = 3
 )
 
-// ignoredWarnings returns warnings that etcd logs at each start, and that no operator can act on, because etcd's
-// clients and peers are this software's own. One of them advises to remove data. Whoever followed it would remove keys,
-// too.
+// ignoredWarnings lists etcd's routine warnings, which no operator can act on because etcd is embedded. One warning
+// advises removing the data directory, which would delete the node's keys, too.
 func ignoredWarnings() []string {
 	return []string{
 		"Running http and grpc server on single port. This is not recommended for production.",
 		"simple token is not cryptographically signed",
 		"data-dir used by this member must be removed",
-		"failed to update storage version", // of a new voter, until it has learned the cluster's version
+		"failed to update storage version", // a new voter logs this until it learns the cluster's version
 	}
 }
 

@@ -13,12 +13,12 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// When etcd's database is defragmented. etcd compacts it without help, but that only frees pages inside the file.
-// Defragmentation gives them back to the disk.
+// Thresholds and timing of defragmentation. etcd compacts its database automatically, but that only frees pages inside
+// the file. Defragmentation returns these pages to the file system.
 const (
 	maintenancePeriod = 10 * time.Minute
-	wasteMin          = 32 << 20 // unused bytes, and
-	wasteShare        = 2        // unused share of the file: at least 1/wasteShare
+	wasteMin          = 32 << 20 // at least this many bytes must be unused
+	wasteShare        = 2        // at least 1/wasteShare of the file must be unused
 	defragLimit       = time.Minute
 	roomPause         = 30 * time.Second // after a failed makeRoom
 	compactLimit      = 5 * time.Second  // for all voters to drop the old revisions
@@ -74,7 +74,7 @@ func (c *Cluster) defragment(ctx context.Context, running *embed.Etcd) {
 }
 
 // keepRoom makes etcd accept changes again after its database reached the quota. Only the leader's node does that. The
-// nodes cannot use a key in etcd to agree on who does it, because etcd accepts no writes until there is room.
+// nodes cannot use a lock in etcd instead, because etcd accepts no writes until there is room.
 func (c *Cluster) keepRoom(ctx context.Context) error {
 	told := false
 	for {
@@ -82,7 +82,7 @@ func (c *Cluster) keepRoom(ctx context.Context) error {
 			return nil
 		}
 		if c.own() == nil {
-			continue // the voters' nodes report it
+			continue // only voters report a full database
 		}
 		full := c.monitor.status().full
 		if full && !told && c.config.Events.Full != nil {
@@ -106,9 +106,9 @@ func (c *Cluster) keepRoom(ctx context.Context) error {
 	}
 }
 
-// makeRoom drops all old revisions, defragments the healthy voters one after the other, and clears the alarm. It skips a
-// voter that does not answer, since that may have gone down a moment ago. Such a voter raises the alarm again if it comes
-// back with a database that is too large.
+// makeRoom drops all old revisions, defragments the healthy voters one after the other, and clears the alarm. It skips
+// a voter that does not answer, since the voter may have gone down a moment ago. Such a voter raises the alarm again if
+// it comes back with a database that is too large.
 func (c *Cluster) makeRoom(ctx context.Context) error {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -124,7 +124,7 @@ func (c *Cluster) makeRoom(ctx context.Context) error {
 		return fmt.Errorf("compact: %w", err)
 	}
 	for _, url := range c.awaitCompaction(ctx, c.monitor.urls()) {
-		conn, err := c.monitor.conn(url) // etcd's client would read its list of voters while another goroutine changes it
+		conn, err := c.monitor.conn(url) // bypass etcd's client, whose Defragment races with changes of its endpoints
 		if err == nil {
 			_, err = pb.NewMaintenanceClient(conn).Defragment(ctx, &pb.DefragmentRequest{})
 		}

@@ -39,13 +39,13 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 		return errRaced
 	}
 	if member, err := findMember(ctx, etcd, view.Members[at].Vote); err != nil || member != nil {
-		return errors.Join(errRaced, err) // it still votes: see autopilot
+		return errors.Join(errRaced, err) // the node is still a voter: see autopilot
 	}
 	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[at].Name)
 }
 
-// succeed registers this node in the place of another one with the same name, whose data directory is lost. It waits
-// while that node is alive. conditions and changes are those of the registration.
+// succeed registers this node as the successor of old, which has the same name and lost its data directory. It waits
+// while old is alive. conditions and changes form the transaction that register has prepared.
 func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreement, old Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
 	view, wishes, err := a.wished()
 	if err != nil {
@@ -65,7 +65,7 @@ func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreemen
 }
 
 // awaitEnd returns errWaiting while the earlier node of this name holds its lease. If the lease lasts for more than
-// twice leaseTime, that node is alive, and awaitEnd refuses this one.
+// twice leaseTime, that node is alive, and awaitEnd returns a *RefusalError.
 func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -104,8 +104,8 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 	return loss
 }
 
-// Forget ends the registration of a node whose data directory is gone for good, even if keys are lost with it. Without
-// sure it changes nothing. It returns what is lost.
+// Forget ends the registration of a node whose data directory is gone for good, even if keys are lost with it. If sure
+// is false, this is a dry run. It returns what is lost.
 func (c *Cluster) Forget(ctx context.Context, name string, sure bool) (ring.Loss, error) {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -187,13 +187,13 @@ func removed(format string, args ...any) error {
 }
 
 // Latest reads the members from etcd before Run. A node that was away may remember members that are gone. Errors:
-// *RefusalError if this node is no member any more; any other error means that etcd cannot say now.
+// *RefusalError if this node is no member any more; any other error means that etcd is unavailable.
 func (c *Cluster) Latest(ctx context.Context) (View, error) {
 	if len(c.monitor.urls()) == 0 {
 		c.monitor.setVoters(c.knownVoters())
 	}
 	if c.monitor.poll(ctx); !c.monitor.hasLeader() {
-		c.askMembers(ctx) // others may vote by now
+		c.askMembers(ctx) // the voters may have changed
 	}
 	etcd, err := c.etcd()
 	if err != nil {

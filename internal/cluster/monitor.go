@@ -23,14 +23,14 @@ import (
 const (
 	pollPeriod   = 2 * time.Second
 	pollTimeout  = time.Second
-	redialMax    = 2 * time.Second // between attempts to connect; grpc's own default is two minutes
+	redialMax    = 2 * time.Second // longest backoff between connection attempts; gRPC's default is two minutes
 	connectLimit = 3 * time.Second
 )
 
 // A Voter is a node with an etcd inside, as seen from here.
 type Voter struct {
 	Name    string
-	URL     string // for clients; "" until its etcd has run
+	URL     string // client URL; "" until the voter's etcd has run
 	Healthy bool   // its etcd answers, and knows a leader
 	Leader  bool
 
@@ -43,7 +43,7 @@ type voterMonitor struct {
 
 	mu      sync.Mutex
 	conns   map[string]*grpc.ClientConn // by URL; only for those in latest.voters
-	cluster uint64                      // etcd's id of the cluster; 0 until the right etcd is known
+	cluster uint64                      // etcd's cluster id; 0 until setCluster is called
 	latest  etcdStatus
 	closed  bool
 }
@@ -62,8 +62,8 @@ func newVoterMonitor(n *security.Network) *voterMonitor {
 	return &voterMonitor{network: n, conns: map[string]*grpc.ClientConn{}}
 }
 
-// dialOptions are those of every connection to an etcd. TLS is below gRPC, so the URLs of etcd for its clients begin with
-// http in any case.
+// dialOptions returns the options for every connection to etcd. The dialer does the TLS handshake, so etcd's client
+// URLs always begin with http.
 func dialOptions(n *security.Network) []grpc.DialOption {
 	if n != nil {
 		return append(dialOptions(nil), grpc.WithContextDialer(n.Dial))
@@ -102,7 +102,7 @@ func (m *voterMonitor) close() {
 	}
 }
 
-// setVoters sets the voters to ask, until a voter reports the list of all.
+// setVoters sets the voters to poll. A later poll replaces them with etcd's member list.
 func (m *voterMonitor) setVoters(voters []Voter) {
 	slices.SortFunc(voters, func(a, b Voter) int { return cmp.Compare(a.Name+a.URL, b.Name+b.URL) })
 	m.mu.Lock()
@@ -123,7 +123,7 @@ func (m *voterMonitor) hasLeader() bool {
 	return slices.ContainsFunc(m.status().voters, func(v Voter) bool { return v.Healthy })
 }
 
-// setCluster records the id of the right etcd. Another cluster's etcd may later start where a voter was.
+// setCluster records the etcd cluster id to expect. Another cluster's etcd may later take over a voter's address.
 func (m *voterMonitor) setCluster(cluster uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -139,8 +139,7 @@ func (m *voterMonitor) knowsCluster() bool {
 // errOtherCluster: the etcd that answered belongs to another cluster.
 var errOtherCluster = errors.New("another cluster's etcd answers at the address of a voter")
 
-// checkCluster returns errOtherCluster if an answer is from the wrong etcd. Until the right one is known, it accepts
-// all answers.
+// checkCluster returns errOtherCluster if cluster is not the expected id. Before setCluster, it accepts any id.
 func (m *voterMonitor) checkCluster(cluster uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -150,7 +149,7 @@ func (m *voterMonitor) checkCluster(cluster uint64) error {
 	return nil
 }
 
-// urls returns where the healthy voters serve clients or, if none is healthy, where all voters do.
+// urls returns the client URLs of the healthy voters. If none is healthy, it returns the URLs of all voters.
 func (m *voterMonitor) urls() []string {
 	var all, well []string
 	for _, v := range m.status().voters {
@@ -209,8 +208,8 @@ func (m *voterMonitor) pollOne(ctx context.Context, url string) *report {
 	return &report{status, list.Members}
 }
 
-// record remembers the reports, one for each of voters. Once the right etcd is known, the list of voters comes from the
-// healthy voter that is furthest ahead.
+// record stores the reports; reports[i] belongs to voters[i]. Once the cluster id is known, the healthy voter with the
+// highest applied index supplies the list of voters.
 func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	var best *report
 	for i, r := range reports {
@@ -240,7 +239,7 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns those of etcd's members that vote, with what is already known of them.
+// votersAmong returns the members that are not learners. It copies their health from known.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {

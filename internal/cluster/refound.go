@@ -49,8 +49,8 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	return &after, loss
 }
 
-// Quorate tells whether a majority of the voters survives the lost nodes, and includes a node other than self. If self
-// is the only surviving voter, no old etcd can run beside the new one.
+// Quorate tells whether the surviving voters form a majority that includes a node other than self. If self is the only
+// surviving voter, a rescue is safe: no old etcd can run beside the new one.
 func (v *View) Quorate(lost []string, self string) bool {
 	left, others, all := 0, 0, 0
 	for _, i := range v.voters() {
@@ -86,7 +86,7 @@ func Refound(ctx context.Context, c Config, v *View) error {
 		return err
 	}
 	s := newServer(c, []Initial{{c.Name, c.Host, c.PeerPort}}, "", p, func(uint64) error { return nil })
-	s.config.InitialClusterToken += aside // or the new etcd could have the same id as the old one
+	s.config.InitialClusterToken += aside // gives the new etcd a different cluster id from the old one
 	s.start()
 	defer s.stop()
 	select {

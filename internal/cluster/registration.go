@@ -85,7 +85,7 @@ func (m Member) renewed(self Member) (Member, error) {
 	return self, nil
 }
 
-// foreign refuses a node whose directory is not the one that it registered with.
+// foreign refuses a node that registered with a different data directory.
 func foreign(name string) error {
 	return refuse("this cluster knows %s with another data directory, and this one is empty or another node's: give it the directory back; %s", name, Lost)
 }

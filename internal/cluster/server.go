@@ -20,30 +20,31 @@ const (
 // A server is one run of the etcd inside this node. After a failure it does not run again, and the node goes on as a
 // client of the other voters. The supervisor decides whether another server follows.
 //
-// etcd may fail at any time and in any of its goroutines. The first failure counts (fail), unless stop came before it.
+// etcd may fail at any time and in any of its goroutines. fail records only the first failure, and ignores failures
+// after stop.
 type server struct {
 	node    Config
 	config  *embed.Config
 	ports   ports
-	belongs func(cluster uint64) error // returns an error if an etcd of that cluster does not belong here
+	belongs func(cluster uint64) error // returns an error if the etcd cluster id is not the expected one
 	drainer *drainer
 
 	startDone chan struct{} // closed when the attempt to start is over
-	up        chan struct{} // closed when etcd has started, and belongs here
+	up        chan struct{} // closed when etcd has started with the expected cluster id
 	down      chan struct{} // closed when etcd has failed
 
 	mu    sync.Mutex // guards state; never held while etcd is called
 	state serverState
 }
 
-// A serverState is how far a server has come.
+// A serverState is a server's position in its lifecycle.
 type serverState struct {
 	begun    bool        // start was called
 	etcd     *embed.Etcd // nil until etcd has started
 	front    *front      // nil without TLS
 	stopping bool        // stop was called
 	err      error       // why etcd failed
-	doubt    error       // a later error, which leaves the files in doubt
+	doubt    error       // a second error, after which etcd's files may not be durable
 }
 
 // closing tells whether etcd is being stopped, or has failed.
@@ -216,7 +217,7 @@ func tearDown(etcd *embed.Etcd) {
 }
 
 // stop closes etcd. It hands over the leadership and lets requests finish, but takes no longer than stopLimit in all.
-// Without a quorum, or after a failure, there may be nobody to answer.
+// Without a quorum, or after a failure, these steps may hang.
 func (s *server) stop() {
 	s.mu.Lock()
 	begun := s.state.begun
@@ -242,13 +243,13 @@ func (s *server) stop() {
 // when no other voter is left.
 func (s *server) closeHealthy(etcd *embed.Etcd) {
 	transferred := make(chan struct{})
-	go func() { // ends with the server at the latest
+	go func() { // returns at the latest when etcd stops
 		defer close(transferred)
 		_ = etcd.Server.TryTransferLeadershipOnShutdown()
 	}()
 	within(transferLimit, transferred)
 	if within(requestLimit, s.drainer.shut()) {
-		etcd.Server.HardStop() // no request is under way that this would cut off
+		etcd.Server.HardStop() // safe: no request is in flight
 	}
 	etcd.Close()
 }

@@ -15,7 +15,7 @@ type Settings struct {
 	MaxVoters  int    `json:"max_voters"`
 }
 
-// possible refuses settings that no ring can be made with.
+// possible returns an error if the settings allow no valid ring.
 func (s Settings) possible() error {
 	if _, err := ring.New(s.Partitions); err != nil {
 		return refuse("-partitions %d: %v", s.Partitions, err)
@@ -23,13 +23,14 @@ func (s Settings) possible() error {
 	if s.Replicas < 1 || s.Replicas > ring.ReplicasMax {
 		return refuse("-replicas %d: take 1 to %d", s.Replicas, ring.ReplicasMax)
 	}
-	if 2*s.Partitions*s.Replicas > ring.PlacesMax { // each copy may be about to move
+	if 2*s.Partitions*s.Replicas > ring.PlacesMax { // a moving copy takes two places in the table, and all may move at once
 		return refuse("-partitions %d with -replicas %d: take half as many partitions", s.Partitions, s.Replicas)
 	}
 	return nil
 }
 
-// compare refuses flags that differ from the cluster's settings. A wanted setting of 0 was not given.
+// compare refuses flags that differ from the cluster's settings. It skips fields of wanted that are 0, which means
+// unset.
 func (s Settings) compare(wanted Settings) error {
 	for _, f := range []struct {
 		flag        string

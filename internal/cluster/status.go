@@ -18,23 +18,23 @@ type Status struct {
 	Leader    string // name; "" if there is none
 	Term      uint64
 	Revision  int64
-	Size      int64 // of etcd's database in bytes: this node's own or, if it does not vote, that of a voter
+	Size      int64 // size of etcd's database in bytes; a non-voter reports a voter's size
 	Full      bool  // etcd accepts no changes, because its database reached the quota
 
 	Starting      bool // this node started a moment ago, so it is normal that there is no leader yet
-	Connected     bool // all that the nodes agreed on was read, and changes are being watched
+	Connected     bool // this node has read the agreement and is watching for changes
 	WatchRestarts uint64
 	LastError     error         // why Connected is false; nil while it is true
-	Failed        error         // why this node's etcd does not run; nil while it does
-	Over          bool          // this node's etcd failed, and does not start again until the node does
+	Failed        error         // why this node's etcd is down, or nil
+	Over          bool          // this node's etcd failed, and stays down until the node restarts
 	NextTry       time.Duration // time until etcd starts again, unless Over; 0 during an attempt
 	Tries         uint64        // attempts to start etcd again
 	Lease         time.Duration // time until this node's lease expires; 0 if there is none
 
 	Members  int
-	Epoch    uint64 // of the ring table that this node uses; 0 before the first
-	Ring     int    // partitions of that table
-	Primary  int    // partitions in which this node comes first
+	Epoch    uint64 // epoch of the ring table in use; 0 before the first table
+	Ring     int    // number of partitions in that table
+	Primary  int    // partitions for which this node is first in preference order
 	Replicas int    // other partitions of which this node holds a copy
 
 	ExpectedPrimary, ExpectedReplicas float64 // what Primary and Replicas should be, by weights and zones
@@ -43,8 +43,8 @@ type Status struct {
 // startTime is how long etcd may take to find a leader.
 const startTime = 10 * time.Second
 
-// Trouble says in one line what prevents changes of the members and the ring, now or soon, and what to do about it. It
-// returns "" if nothing does.
+// Trouble describes in one line any problem that blocks or threatens membership and ring changes, and its remedy. It
+// returns "" if there is none.
 func (s Status) Trouble() string {
 	var well, ill []string
 	for _, v := range s.Voters {
@@ -132,7 +132,7 @@ func (c *Cluster) Status() Status {
 	return s
 }
 
-// wantedCandidate returns the node that is to start an etcd of its own.
+// wantedCandidate returns the node that the autopilot has chosen as the next voter.
 func (c *Cluster) wantedCandidate() candidate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -163,7 +163,7 @@ func (c *Cluster) adopt(v View) {
 	c.state.view, c.state.primary, c.state.replicas, c.state.expected = v, primary, replicas, expected
 }
 
-// countHeld counts the partitions in which node comes first, and the others of which it holds a copy.
+// countHeld counts the partitions that node holds as primary, and those that it holds as another replica.
 func countHeld(t *ring.Table, node ring.NodeID) (primary, replicas int) {
 	if t == nil {
 		return 0, 0
@@ -179,7 +179,7 @@ func countHeld(t *ring.Table, node ring.NodeID) (primary, replicas int) {
 	return primary, replicas
 }
 
-// isNews tells whether what etcd holds, by its revision and number of keys, differs from what was reported last.
+// isNews tells whether the revision or the number of keys has changed since the last call.
 func (c *Cluster) isNews(revision int64, keys int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -190,7 +190,7 @@ func (c *Cluster) isNews(revision int64, keys int) bool {
 	return true
 }
 
-// watchHeld records that all was read and is being watched.
+// watchHeld records that the agreement was read and the watch is starting.
 func (c *Cluster) watchHeld() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -213,8 +213,8 @@ func (c *Cluster) watchLost(cause error) {
 	}
 }
 
-// etcdFailed records why this node's etcd does not run, and after what time it starts again; 0: never. It reports the
-// same cause only once.
+// etcdFailed records why this node's etcd is down. next is the delay before the restart, or 0 if there will be none. A
+// repeated cause is reported only once.
 func (c *Cluster) etcdFailed(cause error, next time.Duration) {
 	c.mu.Lock()
 	k := &c.state

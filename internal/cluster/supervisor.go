@@ -12,50 +12,49 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// How long to wait before a failed etcd starts again: restartWaitMin at first, then twice as long each time, up to
-// restartWaitMax. After an etcd that ran for restartWaitMax, the wait begins with restartWaitMin again.
+// Bounds of the exponential backoff between restarts of etcd. The backoff resets once etcd has run for restartWaitMax.
 const (
 	restartWaitMin = 5 * time.Second
 	restartWaitMax = 5 * time.Minute
 )
 
-// A supervisor runs this node's etcd, and starts it again after a failure that may pass.
+// A supervisor runs this node's etcd, and restarts it after a retryable failure.
 //
-// etcd trusts its files, and it cannot take back what it told the other voters. So it starts again only if the files
-// certainly hold all that the last etcd knew, and if nothing of that etcd is left:
+// etcd trusts its files, and cannot retract what it told the other voters. So a restart is safe only if the files hold
+// the previous run's whole state, and that run has fully ended:
 //
-//   - A failed sync is final. The kernel may have dropped the data that was to be written, and may still call it clean.
-//     Then a new etcd would read data that no disk holds, take it for durable, and confirm it to the other voters. So
-//     an operator must check the disk first. An error that may come from a sync counts as a failed sync: see retryable.
-//     So does an error while a failed etcd is being closed.
+//   - A failed sync is final. The kernel may have dropped the write, but kept its pages in the cache as clean. Then a
+//     new etcd would read data that no disk holds, treat it as durable, and acknowledge it to the other voters. So an
+//     operator must check the disk first. An error that may come from a sync counts as a failed sync: see retryable. So
+//     does an error while a failed etcd is being closed.
 //   - All files are synced before each start. They may hold data that the last etcd wrote but did not sync, and the new
-//     etcd would take that data for durable.
+//     etcd would treat that data as durable.
 //   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may stay
 //     forever. Those that hold the log's files may still vote, and those that hold the database may still write to it.
 //     So before each start, the supervisor checks that nobody holds these locks.
-//   - The files must be the very ones that the node started with, or that the last etcd left. Whoever puts other or
-//     older files there must restart the node, which then asks its peers what they know.
-//   - Some failures do not pass without help: damaged files, a panic, a first start that broke off, and the loss of the
-//     membership.
+//   - The files must not have been replaced since the node started or etcd last ran. An operator who replaces them must
+//     restart the node, which then runs the rollback check with its peers.
+//   - Some failures are never retried: damaged files, a panic, an interrupted first start, and removal from etcd's
+//     members.
 type supervisor struct {
 	cluster  *Cluster
-	joins    string                                       // the members of etcd, if this node's etcd joins them at its first start; see candidate
+	joins    string                                       // etcd's member list, set only when joining a running cluster; see candidate
 	expelled atomic.Bool                                  // etcd found that it was removed from its cluster, or could not join one
-	runEtcd  func(ctx context.Context, up func()) failure // runs one etcd to its end; calls up once it has started
+	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls up once etcd has started
 
-	ctx    context.Context // ends with stop
+	ctx    context.Context // canceled by stop
 	cancel context.CancelFunc
 	done   chan struct{} // closed when no other etcd will start
 
 	mu      sync.Mutex // guards the fields below
 	begun   bool       // start was called
-	opened  *ports     // from the start of the process to the first start of etcd
+	opened  *ports     // listeners that reserve etcd's ports until its first start
 	current *server
-	files   []string // of etcd's log, as found at the start of the process, or as the last etcd left them
+	files   []string // etcd's WAL files, as found at startup or after etcd's last run
 	lastErr error    // why the last etcd ended; nil before the first one
 }
 
-// A failure says why etcd does not run, and whether that may pass.
+// A failure says why etcd is down, and whether a restart may be tried.
 type failure struct {
 	err       error
 	retryable bool
@@ -83,7 +82,7 @@ func (s *supervisor) start() {
 	go s.run()
 }
 
-// run runs one etcd after the other, until stop is called, or until a failure is final.
+// run starts and restarts etcd, until stop is called or a failure is final.
 func (s *supervisor) run() {
 	defer close(s.done)
 	wait := restartWaitMin
@@ -96,7 +95,7 @@ func (s *supervisor) run() {
 		switch {
 		case s.ctx.Err() != nil:
 			return
-		case errors.Is(f.err, errNotMember), s.joins != "" && began.IsZero(): // in the second case, it has never voted
+		case errors.Is(f.err, errNotMember), s.joins != "" && began.IsZero(): // etcd was removed, or failed to join and so never voted
 			s.expelled.Store(true)
 			return
 		case !f.retryable:
@@ -114,8 +113,7 @@ func (s *supervisor) run() {
 	}
 }
 
-// runServer starts etcd if precheck finds nothing against it, and waits until etcd fails. If ctx ends first, the result
-// does not matter.
+// runServer starts etcd if precheck passes, and waits until etcd fails. If ctx ends first, the result does not matter.
 func (s *supervisor) runServer(ctx context.Context, up func()) failure {
 	c := s.cluster.config
 	p, err := s.ports(ctx)
@@ -158,7 +156,7 @@ func (s *supervisor) runServer(ctx context.Context, up func()) failure {
 	return failure{end.err, !firstStartBrokeOff && retryable(end.err)}
 }
 
-// ports returns the listeners that are open since the start of the process. After the first call, it opens new ones.
+// ports returns the reserved listeners on the first call, and opens new ones on later calls.
 func (s *supervisor) ports(ctx context.Context) (ports, error) {
 	s.mu.Lock()
 	opened := s.opened
@@ -170,7 +168,7 @@ func (s *supervisor) ports(ctx context.Context) (ports, error) {
 	return openPorts(ctx, s.cluster.config)
 }
 
-// precheck returns why etcd must not start now. The failure is empty if it may.
+// precheck returns why etcd must not start now, or the zero failure.
 func (s *supervisor) precheck() failure {
 	if f := s.checkLeftovers(); f.err != nil {
 		return f
@@ -188,8 +186,7 @@ func (s *supervisor) precheck() failure {
 	return failure{}
 }
 
-// checkLeftovers returns a failure if the last etcd left its files in doubt, if something still locks them, or if they
-// are not the files that it left.
+// checkLeftovers returns a failure if etcd's files may not be durable, are still locked, or were replaced.
 func (s *supervisor) checkLeftovers() failure {
 	dir := s.cluster.config.Dir
 	s.mu.Lock()
@@ -256,7 +253,7 @@ func (s *supervisor) closing() bool {
 	return s.ctx.Err() != nil || server != nil && server.now().closing()
 }
 
-// stop closes the etcd that runs. No other will start.
+// stop closes the running etcd and prevents restarts.
 func (s *supervisor) stop() {
 	s.mu.Lock()
 	s.cancel()

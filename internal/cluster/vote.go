@@ -19,8 +19,8 @@ var errNotMember = errors.New("etcd ended by itself: this node is not among its 
 // own returns the supervisor of this node's etcd; nil if the node does not vote.
 func (c *Cluster) own() *supervisor { return c.supervisor.Load() }
 
-// vote returns the value of Member.Vote for this node. While the node's etcd is down, it keeps the previous value,
-// before.
+// vote returns the value of Member.Vote for this node. While the node's etcd is down, vote returns its argument
+// unchanged.
 func (c *Cluster) vote(before string) string {
 	own := c.own()
 	if own == nil {
@@ -105,7 +105,7 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 	return nil
 }
 
-// ceaseToVote removes the files of this node's etcd, once the other voters confirm that it is no member.
+// ceaseToVote removes the files of this node's etcd, once the other voters confirm its removal from etcd's members.
 func (c *Cluster) ceaseToVote(ctx context.Context, etcd *clientv3.Client, own *supervisor) error {
 	member, err := findMember(ctx, etcd, own.member())
 	if err != nil {

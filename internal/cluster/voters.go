@@ -13,15 +13,14 @@ import (
 type Initial struct {
 	Name string
 	Host string
-	Port int // of its etcd, for the other voters
+	Port int // etcd's peer port on that node
 }
 
-// String is the node as it is named to people.
+// String returns the node's name and address, for messages.
 func (i Initial) String() string { return fmt.Sprintf("%s (%s)", i.Name, i.address()) }
 
-// votersOf returns the voters of a new cluster: the first nodes by name, up to the limit most. Their number is odd,
-// except that two nodes both vote, and each needs the other's agreement. Every node finds the same voters, whatever the
-// order of its list.
+// votersOf returns the voters of a new cluster: the first nodes by name. The parameter most limits their number. The
+// number is odd, except in a cluster of two, where both nodes vote. The result does not depend on the order of initial.
 func votersOf(initial []Initial, most int) []Initial {
 	sorted := slices.SortedFunc(slices.Values(initial), func(a, b Initial) int { return cmp.Compare(a.Name, b.Name) })
 	if len(sorted) == 2 && most >= 2 {
@@ -84,7 +83,7 @@ func isIn(list []Initial, name string) bool {
 	return slices.ContainsFunc(list, func(i Initial) bool { return i.Name == name })
 }
 
-// selfAmong is the node of that name.
+// selfAmong returns the entry with that name, which must be in list.
 func selfAmong(list []Initial, name string) Initial {
 	return list[slices.IndexFunc(list, func(i Initial) bool { return i.Name == name })]
 }
@@ -123,7 +122,7 @@ func (c Config) addresses() []string {
 	return list
 }
 
-// differences tells how a list differs from another, for people; "" if it does not.
+// differences describes the entries that list lacks or adds, compared with from. It returns "" if there are none.
 func differences(from, list []string) string {
 	var parts []string
 	if more := without(from, list); len(more) > 0 {
@@ -135,7 +134,7 @@ func differences(from, list []string) string {
 	return strings.Join(parts, " and ")
 }
 
-// without returns list without what is in other.
+// without returns the elements of list that are not in other.
 func without(list, other []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(other, s) })
 }

@@ -13,12 +13,12 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// watchPeriod is how long a watch is trusted. A watch may fall behind without failing, so all is read again after this
-// time.
+// watchPeriod is how long a watch is trusted. A watch may fall behind without failing, so the whole agreement is read
+// again after this time.
 const watchPeriod = time.Minute
 
 // Run keeps this node's registration and lease up to date, reports every change, and maintains etcd, until ctx ends. It
-// retries whatever etcd cannot do now. Only a *RefusalError ends it earlier, because no retry would help.
+// retries failed etcd operations. Only a *RefusalError ends it earlier, because no retry would help.
 func (c *Cluster) Run(ctx context.Context) error {
 	c.own().start()
 	if c.config.Known != nil && len(c.monitor.urls()) == 0 {
@@ -35,8 +35,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return parts.Wait()
 }
 
-// knownVoters returns the voters as far as the data directory tells. If -initialCluster names none of them, any member
-// may be one.
+// knownVoters returns the voters according to the stored view. If no voter is known, it returns all members as
+// candidates.
 func (c *Cluster) knownVoters() (list []Voter) {
 	for _, m := range c.config.Known.Members {
 		if len(c.voters) == 0 || isIn(c.voters, m.Name) {
@@ -53,7 +53,7 @@ func (c *Cluster) pollVoters(ctx context.Context) error {
 		c.trustOwnEtcd()
 		c.monitor.poll(ctx)
 		if !c.monitor.hasLeader() {
-			c.discoverVoters(ctx, client) // they may have moved
+			c.discoverVoters(ctx, client) // the voters' addresses may have changed
 			c.askMembers(ctx)
 		}
 		if etcd, err := c.etcd(); err == nil { // c.etcd also tells the client of new voters
@@ -66,7 +66,7 @@ func (c *Cluster) pollVoters(ctx context.Context) error {
 	}
 }
 
-const membersAsked = 5 // at a time
+const membersAsked = 5 // members per call of askMembers
 
 // askMembers looks for a voter among a few random members. The voters may have changed while this node was away.
 func (c *Cluster) askMembers(ctx context.Context) {
@@ -83,8 +83,8 @@ func (c *Cluster) askMembers(ctx context.Context) {
 	all.Wait()
 }
 
-// trustOwnEtcd takes the etcd inside this node, if it runs, as the right one. Its files say which cluster it belongs
-// to, whatever answers elsewhere.
+// trustOwnEtcd takes the expected cluster id from this node's etcd, if it runs. The local files are authoritative,
+// unlike answers from the network.
 func (c *Cluster) trustOwnEtcd() {
 	if running := c.own().running(); running != nil {
 		c.monitor.setCluster(uint64(running.Server.Cluster().ID()))
@@ -167,8 +167,8 @@ func (c *Cluster) watchOnce(ctx context.Context) error {
 	return nil
 }
 
-// updatePeerURL tells the other voters where this voter listens for them, if that has changed since it joined. etcd
-// does not do so by itself. If that fails, it is tried again after the next poll.
+// updatePeerURL updates this voter's peer URL in etcd's member list if the URL has changed. etcd does not do so by
+// itself. A failed update is retried after the next poll.
 func (c *Cluster) updatePeerURL(ctx context.Context, etcd *clientv3.Client) {
 	running := c.own().running()
 	if running == nil {
@@ -188,7 +188,7 @@ func (c *Cluster) updatePeerURL(ctx context.Context, etcd *clientv3.Client) {
 	_, _ = etcd.MemberUpdate(ctx, uint64(id), now)
 }
 
-// secured tells whether all voters accept TLS on etcd's ports, so that they can speak it with each other.
+// secured tells whether all voters accept TLS on etcd's ports, so that their peer URLs can use https.
 func (c *Cluster) secured(members []Member) bool {
 	return c.config.Network != nil && plainVoter(members) == ""
 }

@@ -23,18 +23,19 @@ type Hold string
 
 const (
 	Paused   Hold = "paused"   // no move begins
-	Canceled Hold = "canceled" // no move begins, and those in progress are taken back
+	Canceled Hold = "canceled" // no move begins, and moves in progress are rolled back
 )
 
 // A Wish is about one node.
 type Wish struct {
-	Drain  bool `json:"drain,omitempty"`  // the node is to hold no partitions
-	Remove bool `json:"remove,omitempty"` // the same, and then its membership ends
-	// Start makes the drain temporary: the drain ends once Member.Start exceeds this number. 0: it outlasts restarts.
+	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
+	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
+	// Start makes the drain temporary: the drain ends once Member.Start exceeds this number. With 0, the drain outlasts
+	// restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight  float64 `json:"weight,omitempty"`  // overrides the node's -weight; 0: no override
-	Instead float64 `json:"instead,omitempty"` // the -weight that was overridden; with another -weight, the override does not apply
+	Instead float64 `json:"instead,omitempty"` // the node's -weight when Weight was set; another -weight disables the override
 }
 
 // Clone returns a copy that can be changed.
@@ -45,7 +46,7 @@ func (w Wishes) Clone() Wishes {
 	return w
 }
 
-// Drains tells whether a member is to hold no partitions.
+// Drains tells whether a drain or a removal is in effect for a member.
 func (w Wishes) Drains(m Member) bool {
 	wish := w.Nodes[m.Name]
 	return wish.Remove || wish.Drain && (wish.Start == 0 || m.Start <= wish.Start)
@@ -120,8 +121,8 @@ func (c *Cluster) tryChange(ctx context.Context, etcd *clientv3.Client, change f
 	return c.commit(ctx, etcd, a.unchanged(wishesKey), clientv3.OpPut(wishesKey, encoded(w)))
 }
 
-// PublishTable makes t the ring table of all nodes. revision is that of its predecessor in etcd (View.TableRevision). It
-// fails if another table has taken the predecessor's place.
+// PublishTable replaces the ring table in etcd by compare-and-swap. It fails unless the stored table still has the
+// given revision (View.TableRevision).
 func (c *Cluster) PublishTable(ctx context.Context, revision int64, t *ring.Table) error {
 	etcd, err := c.etcd()
 	if err != nil {

@@ -23,7 +23,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// The parts are what a node has once it knows its cluster.
+// parts holds the components that a node builds once it knows its cluster.
 type parts struct {
 	store         *store.Store
 	replica       *replica.Replica
@@ -32,13 +32,13 @@ type parts struct {
 	repair        *repair.Repairer
 	rebalancer    *rebalance.Rebalancer
 	past          peer.Progress // the directory's progress before this start
-	observedPeers sync.Map      // of ring.NodeID: the observed connection to that node, a coordinator.Peer, made once
+	observedPeers sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 
 // busy tells whether repair should give way to other operations.
 func (p *parts) busy() bool { return p.coord.Status().Operations > 0 }
 
-// seams are the places where the parts are observed. The build tag 'unobserved' removes the observation.
+// seams wraps the interfaces between the parts with metrics, traces and logs. The build tag 'unobserved' disables that.
 type seams struct{ *observe.Observer }
 
 // observe makes the observer for all parts.
@@ -136,7 +136,7 @@ func (n *Node) member(id ring.NodeID) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// started is the latest start of a member that etcd reported, or 0 if there is none.
+// started returns a member's start count as etcd last reported it, or 0 for an unknown node.
 func (n *Node) started(id ring.NodeID) uint64 {
 	m, _ := n.member(id)
 	return m.Start
@@ -152,7 +152,7 @@ func (n *Node) nameOf(id ring.NodeID) string {
 // connectionsMax is how many connections may be open at the same time, if there are enough file descriptors.
 const connectionsMax = 4096
 
-// connections leaves half of the process's file descriptors for files.
+// connections returns the API's connection limit. It leaves half of the process's file descriptors for files.
 func connections() int {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {

@@ -20,7 +20,7 @@ import (
 // carries it out.
 type commands struct{ *Node }
 
-// follow returns the last words of the answer to a command that moves partitions: how to watch or resume the moves.
+// follow returns a hint on how to watch or resume the moves. Commands append the hint to their answers.
 func (n *Node) follow() string {
 	if n.cluster.Wishes().Hold != "" {
 		return "; but it waits, as moves are on hold: 'estorajed resume' lets them go on"
@@ -28,8 +28,8 @@ func (n *Node) follow() string {
 	return "; 'estorajed status' shows how far it is"
 }
 
-// listenAdmin opens the port for commands. The node serves without it if another process has the port, since several
-// nodes may run on one machine.
+// listenAdmin opens the port for commands. The node also starts if the port is taken, since several nodes may run on
+// one machine.
 func (n *Node) listenAdmin(ctx context.Context) {
 	if n.config.AdminPort == 0 {
 		return
@@ -131,8 +131,8 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	return said + c.follow(), nil
 }
 
-// askRemoval adds the node's removal to w. If keys will have fewer copies than now, it returns their new number; else
-// 0.
+// askRemoval adds the node's removal to w. It returns the new number of copies per key, or 0 if that number does not
+// drop.
 func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
 	before := holders(w.Planned(members))
 	wish, _, err := wishFor(w, members, node)
@@ -149,10 +149,10 @@ func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replic
 		copies = after
 	}
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Name == node && lost(m) })
-	return copies, capable(others) // an old node that is lost cannot be upgraded
+	return copies, capable(others) // skip a dead node that is being removed: it cannot be upgraded
 }
 
-// Forget ends the membership of a node whose disk is lost. Without sure, it only reports what would be lost.
+// Forget ends the membership of a node whose disk is lost. If sure is false, it only reports what would be lost.
 func (c commands) Forget(ctx context.Context, node string, sure bool) (string, error) {
 	if c.parts.Load() == nil {
 		return "", errors.New("the node does not know its cluster yet; nothing was changed")
@@ -176,7 +176,7 @@ func (c commands) Forget(ctx context.Context, node string, sure bool) (string, e
 	return fmt.Sprintf("%s is no member any more; %s%s", node, loss, c.follow()), nil
 }
 
-// lossWithOthers says what is lost if the disks of other nodes that are down are gone as well.
+// lossWithOthers describes the data loss if the other unreachable nodes have lost their disks, too.
 func (c commands) lossWithOthers(view *cluster.View, node ring.NodeID) string {
 	nodes, names := []ring.NodeID{node}, []string(nil)
 	for _, m := range view.Members {

@@ -70,10 +70,10 @@ func (n *Node) ready() error {
 	return nil
 }
 
-// waiting says what a node that does not serve yet is waiting for.
+// waiting says why the node does not serve yet.
 func (n *Node) waiting() string { return cmp.Or(n.awaited(), "the node is starting") }
 
-// awaited says what must happen outside this node before it can serve; "" for nothing.
+// awaited names the external event that the node needs before it can serve, or returns "".
 func (n *Node) awaited() string {
 	if why := n.refusal.Load(); why != nil {
 		return *why

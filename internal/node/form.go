@@ -11,10 +11,10 @@ import (
 	"github.com/estorajed/estorajed/internal/datadir"
 )
 
-// A storedView is a cluster.View as the data directory has it.
+// A storedView is the on-disk form of a cluster.View.
 type storedView = datadir.View[cluster.Settings, cluster.Member]
 
-// recall returns the cluster as the data directory has it, or nil if this node has not been in one.
+// recall loads the stored view. It returns nil if this node has never been in a cluster.
 func (n *Node) recall() (*cluster.View, error) {
 	if n.identity.Node == 0 {
 		return nil, nil
@@ -34,8 +34,8 @@ func (n *Node) recall() (*cluster.View, error) {
 
 // compare checks -initialCluster against the cluster that the directory belongs to. A list that differs does not change
 // the cluster, and usually causes only a warning. Refusing it would stop every node that starts with the new list.
-// compare refuses a list with unknown nodes in two cases. Either this node is alone, and would stay alone unnoticed. Or
-// the list names no other member, which indicates a wrong directory.
+// compare refuses a list with unknown nodes in two cases. First, this node is a single-node cluster, and would silently
+// remain one. Second, the list names no other member, which indicates a wrong directory.
 func (n *Node) compare(known *cluster.View) error {
 	member := func(name string) bool {
 		return slices.ContainsFunc(known.Members, func(m cluster.Member) bool { return m.Name == name })
@@ -131,7 +131,7 @@ func (n *Node) form(ctx context.Context) error {
 
 // Timing of the log lines of a waiting node.
 const (
-	tellFirst = 2 * time.Second // by then a cluster usually has formed, if all of its nodes are present
+	tellFirst = 2 * time.Second // a cluster usually forms within this time if all its nodes are up
 	tellEvery = 5 * time.Second
 )
 
@@ -142,7 +142,7 @@ func (n *Node) tellWaiting(over <-chan struct{}) {
 		case <-over:
 			return
 		case <-next:
-			if why := n.cluster.Waiting(); why != "" { // if "", only this node's own etcd takes its time
+			if why := n.cluster.Waiting(); why != "" { // "" means that the node waits only for its own etcd
 				n.logger.Warn("the cluster is not formed yet", "why", why)
 			}
 		}

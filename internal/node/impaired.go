@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// An impairment counts the partitions that miss replicas because their nodes cannot be reached. They are counted when
-// the table or these nodes change, not at each scrape, because a large ring takes milliseconds.
+// An impairment caches the number of partitions with unreachable replicas. Counting a large ring takes milliseconds,
+// too long for each scrape. So the counts are updated only when the table or the unreachable nodes change.
 type impairment struct {
 	mu                    sync.Mutex // guards the fields below
 	table                 *ring.Table
@@ -28,8 +28,7 @@ func (i *impairment) of(table *ring.Table, missing []ring.NodeID) (degraded, una
 	return i.degraded, i.unavailable
 }
 
-// impaired counts the partitions that miss replicas, as seen from here. It counts none before this node has met its
-// peers, or has waited for them.
+// impaired counts the partitions with replicas that this node cannot reach. It returns zeros until peersMet is closed.
 func (n *Node) impaired() (degraded, unavailable int) {
 	select {
 	case <-n.peersMet:
@@ -49,7 +48,7 @@ func (n *Node) missing() (list []ring.NodeID) {
 	return list
 }
 
-// trouble says in one line what is wrong although this node serves, and what to do about it; "" if nothing is.
+// trouble describes in one line the problems of a serving node, and their remedies. It returns "" if there are none.
 func (n *Node) trouble() string {
 	said := n.clusterTrouble()
 	if !n.config.Tokens.Refused() {

@@ -12,19 +12,18 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A node that joins a partition may have copies of it from an earlier time. They must not count any more: a value may
-// have been deleted since, and its tombstone purged. So the node discards them before it uses a ring table in which it
-// joins. Until then it answers no questions about the partition. A node that has left a partition discards its copies
-// once all others know.
+// A node that joins a partition may still have stale copies of its keys. These could resurrect a deleted value whose
+// tombstone was purged. So the node discards them before it uses the new ring table. Until then it refuses replica
+// requests for the partition. A node that leaves a partition discards its copies once all live nodes use the new table.
 
 const (
-	discardsAtOnce = 64              // they share syncs of the journal
-	discardLimit   = 1 * time.Minute // for those of one table
+	discardsAtOnce = 64              // concurrent discards share syncs of the journal
+	discardLimit   = 1 * time.Minute // timeout for all discards that one table requires
 	releaseEvery   = 5 * time.Second
 )
 
-// epoch returns the epoch in which this node answers for a key, or 0 if it does not answer now. After a discard, that is
-// at least the epoch of the discard, even if the node ended before it wrote the table.
+// epoch returns the epoch of the key's partition, or 0 while this node refuses requests for that partition. The epoch
+// is never below that of the last discard, even if the node crashed before it stored the table.
 func (n *Node) epoch(k key.Key) uint64 {
 	_, part := n.locate(k)
 	if joining := n.tables.joining.Load(); joining != nil && slices.Contains(*joining, part) {
@@ -33,7 +32,7 @@ func (n *Node) epoch(k key.Key) uint64 {
 	return max(n.table().Sets[part].Epoch, n.parts.Load().store.Generation(part))
 }
 
-// joins returns the partitions that this node joins in t, and of which it may still have earlier copies.
+// joins returns the partitions that this node joins in t and has not yet cleared of stale copies.
 func (n *Node) joins(t *ring.Table) (parts []int) {
 	p := n.parts.Load()
 	if p == nil {
@@ -47,8 +46,8 @@ func (n *Node) joins(t *ring.Table) (parts []int) {
 	return parts
 }
 
-// discardEarlier discards the copies that this node had of the partitions that it joins in t. The node answers no
-// questions about them before joined is called. The caller holds tables.mu.
+// discardEarlier discards stale copies in the partitions that this node joins in t. The node refuses requests for these
+// partitions until joined is called. The caller holds tables.mu.
 func (n *Node) discardEarlier(t *ring.Table) error {
 	parts := n.joins(t)
 	if len(parts) == 0 {
@@ -64,7 +63,7 @@ func (n *Node) discardEarlier(t *ring.Table) error {
 		all.Go(func() error { return p.store.Discard(ctx, part, t.Sets[part].Epoch) })
 	}
 	err := all.Wait()
-	p.replica.Forget(func(k key.Key) bool { // even after an error, since some may be discarded
+	p.replica.Forget(func(k key.Key) bool { // also after an error, since some discards may have succeeded
 		_, part := n.locate(k)
 		return slices.Contains(parts, part)
 	})
@@ -83,7 +82,7 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()
 		var err error
-		if latest := n.tables.latest; latest == nil || latest == n.view.Load() { // otherwise adopt does it
+		if latest := n.tables.latest; latest == nil || latest == n.view.Load() { // otherwise a newer view is pending, and adopt does the discards
 			if err = n.discardEarlier(n.table()); err == nil {
 				n.joined()
 			}
@@ -101,8 +100,8 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 	}
 }
 
-// releaseLeft discards the copies of partitions that this node has left, once all other nodes know. Until then a node
-// that knows only the earlier set may still ask for values here.
+// releaseLeft discards the copies of partitions that this node has left, once all live nodes use the new table. Until
+// then a node with the old table may still ask for values here.
 func (n *Node) releaseLeft(ctx context.Context) error {
 	tick := time.NewTicker(releaseEvery)
 	defer tick.Stop()

@@ -27,34 +27,34 @@ type Config struct {
 	Directory *datadir.Dir // opened by the caller; Open calls its Begin
 	Settings  datadir.Settings
 
-	Host           string // by which peers and clients reach this node
+	Host           string // address or name by which peers and clients reach this node
 	Bind           string // address to listen on; "" is all interfaces
-	Port           int    // of the API; 0: any free one
-	PeerPort       int    // 0: any free one
-	AdminPort      int    // for commands that change the cluster, on a loopback address; 0: none
+	Port           int    // API port; 0 picks a free port
+	PeerPort       int    // 0 picks a free port
+	AdminPort      int    // loopback port for commands that change the cluster; 0 disables it
 	EtcdClientPort int
 	EtcdPeerPort   int
 	InitialCluster []cluster.Initial // nil: this node alone
 	Add            bool              // a new node joins the cluster of the others in InitialCluster
 	Zone           string            // may be ""
 	Weight         float64
-	DrainDelay     time.Duration // between "not ready" and the closing of the listener
+	DrainDelay     time.Duration // time between reporting "not ready" and closing the listener
 	DrainOnStop    bool          // the other nodes take over the partitions before this one stops
-	StallTimeout   time.Duration // without any progress, after which a client is cut off; 0: the API's default
+	StallTimeout   time.Duration // a client is disconnected after this long without progress; 0 selects the default
 	Version        string
 	Revision       string
 
 	Certificates *security.Certificates // for TLS; nil: plain text
 	PlainText    bool                   // with Certificates: plain text is accepted on the same ports, too
 	Mutual       bool                   // the API's clients must have a certificate
-	Network      *security.Network      // between nodes; nil: plain text
+	Network      *security.Network      // TLS between nodes; nil means plain text
 
-	Tokens      *security.Tokens // of clients; nil: they need none
+	Tokens      *security.Tokens // client tokens; nil means that clients need no token
 	OpenMetrics bool             // /metrics needs no token
 
 	MaxValueSize int64         // bytes
-	ReplaceAfter time.Duration // a node that is down for so long is replaced by others
-	ScrubPeriod  time.Duration // in which the scrub reads every file once
+	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long
+	ScrubPeriod  time.Duration // the scrub reads every file once per period
 	TraceSample  float64
 	OTLPEndpoint string // may be ""
 	Getenv       func(string) string
@@ -62,7 +62,7 @@ type Config struct {
 	Metrics       *observe.Metrics
 	Logger        hclog.Logger
 	Serving       func()                  // called once, when the node accepts requests; may be nil
-	CheckDatabase func(name string) error // see cluster.Config.Check; nil: nobody checks etcd's database beforehand
+	CheckDatabase func(name string) error // see cluster.Config.Check; nil skips the check
 }
 
 // A Node is one running node. Open makes it, Run serves it.
@@ -79,17 +79,17 @@ type Node struct {
 	observer      seams
 	server        *api.Server
 	cluster       *cluster.Cluster
-	leave         func()         // stops cluster; may be called again
-	alone         cluster.Member // this node, as described before it found its cluster
+	leave         func()         // stops n.cluster; idempotent
+	alone         cluster.Member // this node's member record, for use until the cluster has formed
 
 	state           atomic.Int32                 // one of observe's states; the state 'read only' comes from the store instead
-	hashSeed        atomic.Uint64                // of the cluster
+	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
-	peersMet        chan struct{}                // closed once the node has met its peers, or has waited long enough for them
-	unconfirmed     chan struct{}                // closed if the other nodes do not confirm the directory soon
-	markUnconfirmed func()                       // closes unconfirmed; may be called again
-	refusal         atomic.Pointer[string]       // why requests are refused although parts is set; nil: no reason
+	peersMet        chan struct{}                // closed once all peers are connected, or the wait for them has timed out
+	unconfirmed     chan struct{}                // closed if the rollback check is slow, or the node stops; see readiness
+	markUnconfirmed func()                       // closes unconfirmed; idempotent
+	refusal         atomic.Pointer[string]       // if not nil, why requests are refused although parts is set
 	halting         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
 	tables          tables
@@ -187,7 +187,7 @@ func (n *Node) Address() string {
 
 func portOf(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
 
-// release gives back what Open took, as far as Open came.
+// release frees the resources that Open acquired. It also works after Open has failed halfway.
 func (n *Node) release() {
 	if n.leave != nil {
 		n.leave()

@@ -60,8 +60,8 @@ func (l local) List(ctx context.Context, wanted inventory.Listing) (inventory.En
 	return l.node.parts.Load().repair.List(ctx, wanted)
 }
 
-// heard takes in another node's state. It adjusts this node's clock to the other's. A clock that is too far ahead is
-// ignored; messages with such a clock are refused, too.
+// heard handles a peer's reported state: it merges the peer's clock and checks for a newer epoch. A clock that is too
+// far ahead is ignored; messages with such a clock are refused, too.
 func (n *Node) heard(s peer.State) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)
@@ -95,7 +95,7 @@ func (n *Node) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 	return p.Read(ctx, k)
 }
 
-// A distant is another node as package repair sees it.
+// A distant adapts a peer connection to repair.Peer.
 type distant struct {
 	coordinator.Peer
 	wire *peer.Peer

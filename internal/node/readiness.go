@@ -11,9 +11,9 @@ import (
 
 // readiness holds requests for keys back until the node can serve them. The API opens before the node knows its
 // cluster, so that it can say what the node waits for. Requests for keys are refused until there is a coordinator. A
-// node that returns to its cluster has a coordinator at once, but no peers for some moments. Requests then wait for the
-// peers, because a load balancer may not have noticed that the node was away. If the other nodes do not soon confirm
-// the node's directory, requests are refused instead of waiting.
+// restarted node has a coordinator at once, but needs a moment to connect to its peers. Requests then wait for the
+// peers, because a load balancer may not have noticed that the node was away. If the rollback check takes longer than
+// unconfirmedAfter, requests are refused instead of waiting.
 type readiness struct{ *Node }
 
 func (g readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {

@@ -16,8 +16,8 @@ func (n *Node) newRebalancer() *rebalance.Rebalancer {
 	return rebalance.New(rebalance.Config{Node: n.identity.Node, ReplaceAfter: n.config.ReplaceAfter, Name: n.nameOf, View: n.rebalanced, Ask: n.askMoves, Publish: n.publishTable})
 }
 
-// rebalanced is the cluster as the Rebalancer sees it. known is false while this node has no connection to etcd, because
-// it could not publish a table then.
+// rebalanced returns the Rebalancer's view of the cluster. known is false while etcd is unreachable, because this node
+// cannot publish a table then.
 func (n *Node) rebalanced() (v rebalance.View, known bool) {
 	view, wishes := n.view.Load(), n.cluster.Wishes()
 	up := map[ring.NodeID]bool{n.identity.Node: n.ready() == nil}
@@ -94,7 +94,7 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 	}
 }
 
-// For a node that gives its partitions away before it stops.
+// Timing of -drain-on-stop.
 const (
 	leaveLook  = 200 * time.Millisecond
 	leaveLimit = time.Minute      // longest wait while no partition moves; then the node stops and keeps the rest

@@ -15,8 +15,8 @@ import (
 )
 
 // Rescue lets the cluster go on without nodes whose disks are lost, after etcd has lost its majority for good. It works
-// on the data directory of a node that does not run, and makes a new etcd there from what the node knows. Without sure it
-// changes nothing. It returns what is lost.
+// on the data directory of a stopped node, and creates a new etcd from the stored view. If sure is false, this is a dry
+// run. It returns what is lost.
 func Rescue(ctx context.Context, c Config, lost []string, sure bool) (ring.Loss, error) {
 	n := &Node{config: c, logger: c.Logger, identity: c.Directory.Identity}
 	if n.identity == nil || n.identity.Node == 0 {

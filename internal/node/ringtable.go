@@ -15,26 +15,26 @@ import (
 )
 
 // The ring table may change at any time. etcd reports each change, and so do other nodes: every message and every
-// heartbeat names the epoch that its sender uses. A node writes a new table to its disk before it uses it, so that it
-// knows no less after a restart.
+// heartbeat names the epoch that its sender uses. A node writes a new table to its disk before it uses it, so a restart
+// never goes back to an older table.
 //
 // A node that cannot write the table goes on with the old one. It still answers for partitions that have not changed.
-// But as soon as others use a newer table, it must not coordinate requests, because replicas would refuse half of what
-// it asks. So it leaves requests to the others (outdatedTable).
+// But as soon as others use a newer table, it must not coordinate requests, because replicas would refuse many of its
+// messages. So it leaves requests to the others (outdatedTable).
 
-// tables is what a node knows of the ring's latest changes.
+// tables holds the state for fetching and storing new ring tables.
 type tables struct {
 	mu     sync.Mutex    // held while a newer view is written to disk
-	latest *cluster.View // what the disk should have; nil: the same as Node.view
+	latest *cluster.View // the newest view, possibly not on disk yet; nil means Node.view
 
-	joining atomic.Pointer[[]int] // partitions about which this node answers no questions yet; see joining.go
+	joining atomic.Pointer[[]int] // partitions for which this node still refuses requests; see joining.go
 
-	unwritten atomic.Pointer[error]      // why latest is not on disk; nil: it is
+	unwritten atomic.Pointer[error]      // why writing latest failed; nil after a successful write
 	newer     atomic.Pointer[newerTable] // the latest sign that another node uses a newer table
 	fetching  atomic.Bool                // a newer table is being fetched or written
-	failed    atomic.Pointer[time.Time]  // when that last failed
+	failed    atomic.Pointer[time.Time]  // when fetching or writing a table last failed
 	errands   sync.WaitGroup             // fetches in progress
-	left      sync.Map                   // of ring.NodeID: when a node ceased to be a member
+	left      sync.Map                   // ring.NodeID → the time when that node's membership ended
 }
 
 // A newerTable is a sign that another node uses a newer ring table than this one.
@@ -44,9 +44,9 @@ type newerTable struct {
 }
 
 const (
-	newerCounts = 2 * time.Second // how long such a sign counts: the other node may be gone; heartbeats renew it
-	fetchLimit  = time.Second     // for a table from one peer
-	fetchPause  = time.Second     // after an attempt that failed
+	newerCounts = 2 * time.Second // a newerTable expires after this time, unless a heartbeat renews it
+	fetchLimit  = time.Second     // timeout for fetching a table from one peer
+	fetchPause  = time.Second     // delay after a failed fetch
 )
 
 // changed takes in a change of the cluster that etcd has reported.
@@ -109,7 +109,7 @@ func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 // leftFor is how long the other nodes still answer a removed node, so that it can finish its clients' requests.
 const leftFor = time.Minute
 
-// noteLeavers notes which nodes are no members any more.
+// noteLeavers records the time for each member that is missing from the new view.
 func (n *Node) noteLeavers(was, is *cluster.View) {
 	for _, m := range was.Members {
 		if !slices.ContainsFunc(is.Members, func(other cluster.Member) bool { return other.Node == m.Node }) {
@@ -123,7 +123,7 @@ func (n *Node) hasJustLeft(id ring.NodeID) bool {
 	return left && time.Since(at.(time.Time)) < leftFor
 }
 
-// isExpelled tells whether a node was removed or replaced. It gets no answers any more, and ends.
+// isExpelled tells whether a node was removed or replaced. Peers refuse such a node once leftFor has passed.
 func (n *Node) isExpelled(id ring.NodeID) bool {
 	return slices.Contains(n.view.Load().Expelled, id) && !n.hasJustLeft(id)
 }
@@ -139,7 +139,7 @@ func (n *Node) outdatedTable() error {
 }
 
 // behind notes that another node uses the ring table of that epoch. If this node's table is older, it begins to fetch
-// the newer one, because etcd's report may be late. It also tries again to write what could not be written.
+// the newer one, because etcd's report may be late. It also retries a failed write of the view.
 func (n *Node) behind(epoch uint64) {
 	t, view := &n.tables, n.view.Load()
 	if view == nil {
@@ -166,8 +166,8 @@ func (n *Node) behind(epoch uint64) {
 
 var errNoTable = errors.New("no peer gave a newer table")
 
-// fetchTable gets the ring table of that epoch, or a newer one, from any peer, unless it is known already. It then writes
-// what is new.
+// fetchTable adopts a ring table of at least that epoch. It first retries a failed write of the view. If that view is
+// too old, it asks the peers.
 func (n *Node) fetchTable(epoch uint64) error {
 	var known *cluster.View
 	same := func(v *cluster.View) *cluster.View { known = v; return v }

@@ -25,25 +25,25 @@ import (
 // a majority, itself included, finds nothing missing in the directory. It needs a majority for serving anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
-// has answered, the node waits only for nodes that are present but do not answer yet. They may be starting too, after a
-// power cut for example. One case remains: the node was rolled back, and all nodes that have heard of its later state
-// are away. They refuse the node as soon as they meet it, and then it ends by itself (outdated).
+// has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
+// example. One case remains: the node was rolled back, and all peers that know its later progress are down. They refuse
+// the node as soon as they reconnect, and the node then stops (see outdated).
 //
 // A node reports its progress with each answer and each heartbeat (peer.BeatEvery). It may acknowledge a write that it
-// coordinated itself, and die before the next report. So a copy that lacks only the writes of that last moment passes
-// as the newest.
+// coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
+// undetected.
 
-// Timing of asking and storing.
+// Timing of the rollback check, and of storing the peers' progress.
 const (
-	recallLimit      = time.Second            // for one answer
-	recallPause      = 100 * time.Millisecond // between two attempts
-	recallGrace      = 300 * time.Millisecond // for the remaining nodes, once a majority has answered
-	recallStart      = 10 * time.Second       // the same, for nodes whose port is open: they are starting, or they hang
-	unconfirmedAfter = 2 * time.Second        // without their answers; then clients are refused, and the operator is told
+	recallLimit      = time.Second            // timeout of one request
+	recallPause      = 100 * time.Millisecond // delay between attempts
+	recallGrace      = 300 * time.Millisecond // extra wait for the remaining nodes once a majority has answered
+	recallStart      = 10 * time.Second       // longest extra wait for nodes whose port is open; they may be starting
+	unconfirmedAfter = 2 * time.Second        // if the check takes longer, the node refuses clients and logs a warning
 	rememberEvery    = 2 * time.Second
 )
 
-// past is the directory's progress before this start.
+// past returns the progress that the data directory had before this start.
 func (n *Node) past(mark, epoch uint64) peer.Progress {
 	return peer.Progress{Start: n.identity.Served.Start, Life: n.identity.Served.Life, LSN: mark, Epoch: epoch}
 }
@@ -63,16 +63,16 @@ func (n *Node) takePart(ctx context.Context) error {
 	return nil
 }
 
-// A recollection is the answer of another node.
+// A recollection is a peer's answer to the rollback check.
 type recollection struct {
 	by     cluster.Member
 	memory []peer.KnownProgress
-	err    error // the directory belongs to another cluster
+	err    error // this node was expelled, or its directory belongs to another cluster
 }
 
-// recognize asks the other nodes of view what they have heard of this one, and waits for a majority. It fails if an
-// answer shows that something is missing in the directory. If the nodes have changed while this one was away, it returns
-// the newer view. Errors: *datadir.Error; *cluster.RefusalError if this node is no member any more; ctx's.
+// recognize runs the rollback check: it asks the peers for this node's last known progress, and waits for a majority.
+// It fails if a peer knows of more progress than the directory has. If the membership changed while this node was down,
+// recognize returns the newer view. Errors: *datadir.Error; *cluster.RefusalError if this node was removed; ctx's.
 func (n *Node) recognize(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
 	members := n.witnesses(view)
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
@@ -134,8 +134,8 @@ type lookup struct {
 	err  error // this node is no member any more
 }
 
-// lookUp asks etcd for the members. It sends to news if the witnesses differ from asked, or if the cluster refuses this
-// node.
+// lookUp reads the members from etcd. It sends a result only if the witnesses have changed, or if the cluster refuses
+// this node.
 func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- lookup) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
@@ -196,7 +196,7 @@ func names(members []cluster.Member) string {
 	return strings.Join(list, ", ")
 }
 
-// ask asks one node until the node has answered. Meanwhile s says why it has not.
+// ask queries one peer until the peer answers. It records the reason for each failed attempt in s.
 func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers chan<- recollection) {
 	for {
 		found := false
@@ -208,7 +208,7 @@ func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers ch
 				s.listens.Store(true)
 			}
 			memory, err := n.parts.Load().peers.Recall(attempt, m.Node, address)
-			found = found || refused == nil && attempt.Err() != nil // another program would have answered, or hung up
+			found = found || refused == nil && attempt.Err() != nil // a timeout suggests a starting node; another program would answer or hang up
 			cancel()
 			why := "it listens, and does not answer yet"
 			if refused != nil {
@@ -237,8 +237,8 @@ func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers ch
 	}
 }
 
-// addresses returns where another node may listen for its peers. The host is the one that the directory has or, because
-// the node may have moved, the one in -initialCluster. The port is the one that the directory has, or this node's own.
+// addresses returns the candidate peer addresses of m, which may have moved. The hosts come from the stored view and
+// from -initialCluster. Each host is combined with m's stored port and with this node's peer port.
 func (n *Node) addresses(m cluster.Member) (list []string) {
 	hosts := []string{m.Host}
 	for _, i := range n.config.InitialCluster {
@@ -264,7 +264,7 @@ func (n *Node) foreign(m cluster.Member, address string) error {
 	)
 }
 
-// compareWith compares the directory with what another node has heard of it.
+// compareWith checks the directory's progress against the progress that a peer remembers.
 func (n *Node) compareWith(a recollection) error {
 	if a.err != nil {
 		return a.err
@@ -294,10 +294,10 @@ func expelled(by string) error {
 	return &cluster.RefusalError{Removed: true, What: by + " knows that this node was removed from the cluster, or replaced: its data directory is not needed any more"}
 }
 
-// outdated ends the node. Another node, which could not be asked before, knows that the directory is not the newest.
+// outdated stops the node when a peer that missed the check at startup reports a rollback.
 func (n *Node) outdated(by ring.NodeID, why error) {
 	if errors.Is(why, peer.ErrExpelled) {
-		// Only etcd's word ends a removed node. The other node may be wrong, after a mistaken rescue.
+		// A node stops as removed only when etcd says so. After a mistaken rescue, the peer may be wrong.
 		if n.disowned.Swap(true) {
 			return
 		}
@@ -311,7 +311,7 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 	n.halt(err)
 }
 
-const mistakeLimit = 1500 * time.Millisecond // for another cluster's nodes to reach this one
+const mistakeLimit = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
 
 // awaitMistake delays the first start of a lone node, so that another cluster can claim it (see mistaken). A node on a
 // loopback address without -initialCluster does not wait.
@@ -328,8 +328,8 @@ func (n *Node) awaitMistake(ctx context.Context) {
 	}
 }
 
-// mistaken ends a node that is alone and has no keys, if another cluster takes it for a member. Most likely the node
-// lost its disk and was restarted with its usual flags. It would serve an empty store.
+// mistaken stops an empty single node if another cluster considers it a member. Most likely the node lost its disk and
+// was restarted with its usual flags. It would serve an empty store.
 func (n *Node) mistaken(by string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {
@@ -346,7 +346,7 @@ func (n *Node) mistaken(by string) {
 	n.halt(&cluster.RefusalError{What: what})
 }
 
-// remember regularly stores what is heard of the other nodes until ctx ends, and then once more.
+// remember stores the peers' known progress periodically, and once more when ctx ends.
 func (n *Node) remember(ctx context.Context, peers *peer.Peers) {
 	tick := time.NewTicker(rememberEvery)
 	defer tick.Stop()

@@ -10,8 +10,8 @@ import (
 )
 
 // Run forms the cluster if necessary, and serves until ctx ends. Run returns nil after a clean end. A
-// *cluster.RefusalError means that the cluster does not accept this node as it was started. A *datadir.Error means that
-// the data directory cannot be used, for example because it is not the node's newest.
+// *cluster.RefusalError means that the cluster does not accept this node with its current flags and data directory. A
+// *datadir.Error means that the data directory cannot be used, for example because it is not the node's newest.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.release()
 	running, giveUp := context.WithCancel(ctx) // also ends when a task fails
@@ -25,7 +25,7 @@ func (n *Node) Run(ctx context.Context) error {
 			n.giveAway(n.halting)
 		}
 	} else if running.Err() != nil {
-		err = nil // it was stopped while it waited for others
+		err = nil // the node was stopped during startup
 	}
 	err = errors.Join(err, n.stop(&t))
 	if err == nil {
@@ -47,8 +47,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	p := n.parts.Load()
 
-	// Starting nodes ask each other about their directories, so this one answers before it takes part. Once a node knows
-	// that its directory is outdated, it must not answer any more.
+	// Starting nodes need each other for the rollback check, so the peer server starts before takePart. The server stops
+	// as soon as the node learns that its directory was rolled back.
 	t.peers = t.launch(n.halting, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
 	if err := n.takePart(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())
@@ -87,15 +87,15 @@ func (n *Node) stop(t *tasks) error {
 	var errs []error
 	end := func(t *task) { errs = append(errs, t.stop()) }
 	if t.repair != nil {
-		t.repair.end() // a draining node has more important work
+		t.repair.end() // cancel repair first, so it does not compete with the last requests
 	}
 	end(t.admin)
-	n.drain(t.api)  // load balancers and other nodes notice, and turn elsewhere
-	end(t.api)      // clients get the answers to what they have asked
-	end(t.repair)   // it was told to end above
-	end(t.peers)    // other nodes get the answers to what they have begun here, and begin nothing new
-	n.disconnect()  // nothing is left here that asks other nodes
-	end(t.store)    // all records have reached their files
+	n.drain(t.api)  // load balancers and peers stop sending requests here
+	end(t.api)      // client requests in flight finish
+	end(t.repair)   // canceled above; this only waits
+	end(t.peers)    // peer requests in flight finish, and new ones are refused
+	n.disconnect()  // no remaining task sends requests to peers
+	end(t.store)    // pending records are written to their files
 	n.leave()       // this node's etcd votes as long as possible, since the others may need its vote
 	n.flushTraces() // all of the above may be traced
 	return errors.Join(errs...)
@@ -118,7 +118,7 @@ func (n *Node) watchCertificates(ctx context.Context) error {
 	return nil
 }
 
-// certificateExpires is zero without TLS.
+// certificateExpires returns when the node's certificate expires, or the zero time without TLS.
 func (n *Node) certificateExpires() time.Time {
 	if n.config.Certificates == nil {
 		return time.Time{}
@@ -126,9 +126,9 @@ func (n *Node) certificateExpires() time.Time {
 	return n.config.Certificates.Expires()
 }
 
-// drain makes load balancers and other nodes turn elsewhere, and gives them time to notice.
+// drain reports the node as not ready, and gives load balancers and peers time to notice.
 func (n *Node) drain(api *task) {
-	n.markUnconfirmed() // clients that wait for other nodes would delay the end
+	n.markUnconfirmed() // refuse requests that wait for peers, so they do not delay the shutdown
 	if n.state.Swap(observe.StateDraining) == observe.StateServing {
 		n.logger.Info("draining", "delay", n.config.DrainDelay.String())
 		select {
@@ -140,7 +140,7 @@ func (n *Node) drain(api *task) {
 	n.state.Store(observe.StateStopping)
 }
 
-// disconnect waits for work that continues after the answers, and ends the connections to other nodes. It waits for
+// disconnect waits for the coordinator's background work, and closes the connections to other nodes. It waits for
 // fetches of the ring table last, because any heartbeat can start one.
 func (n *Node) disconnect() {
 	if p := n.parts.Load(); p != nil {
@@ -150,7 +150,7 @@ func (n *Node) disconnect() {
 	}
 }
 
-// runStore runs the store, and reports what it leaves to the next start.
+// runStore runs the store. At shutdown it warns if keys remain only in the journal.
 func (n *Node) runStore(ctx context.Context) error {
 	s := n.parts.Load().store
 	err := s.Run(ctx)
@@ -177,8 +177,7 @@ const (
 	meetEvery = 10 * time.Millisecond
 )
 
-// meet waits until this node has connections to all members, so that the first requests find none missing. It waits no
-// longer than meetLimit.
+// meet waits up to meetLimit for connections to all members, so that the first requests can reach every replica.
 func (n *Node) meet(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, meetLimit)
 	defer cancel()

@@ -28,30 +28,30 @@ type Status struct {
 	Epoch       uint64     `json:"epoch"`
 	Partitions  int        `json:"partitions"`
 	Replicas    int        `json:"replicas"`               // the fewest copies that any partition has
-	Degraded    int        `json:"degraded_partitions"`    // that miss a replica but have a majority, as seen from here
-	Unavailable int        `json:"unavailable_partitions"` // that have no majority: their keys cannot be served
+	Degraded    int        `json:"degraded_partitions"`    // partitions with an unreachable replica, but a reachable majority
+	Unavailable int        `json:"unavailable_partitions"` // partitions without a reachable majority; their keys cannot be served
 	Waiting     string     `json:"waiting,omitempty"`
 	Members     []Member   `json:"members"`
-	Moves       []string   `json:"moves"` // of partitions, in progress: why, since when, and what they wait for
+	Moves       []string   `json:"moves"` // one line per moving partition: reason, age, and what it waits for
 	Rebalance   *Rebalance `json:"rebalance,omitempty"`
 	Etcd        Etcd       `json:"etcd"`
-	Repair      *Repair    `json:"repair,omitempty"` // of the node that answers
+	Repair      *Repair    `json:"repair,omitempty"` // the answering node's repair state
 	Tokens      string     `json:"tokens,omitempty"` // digest of the answering node's token file
 }
 
-// Rebalance says how far partitions have come on their way to other nodes.
+// Rebalance is the progress of moving partitions between nodes.
 type Rebalance struct {
 	Decides string  `json:"decides"`                    // the node that begins and ends moves now
 	Hold    string  `json:"hold,omitempty"`             // paused or canceled
-	Left    int     `json:"partitions_left"`            // that are not yet where they should be
-	Done    int     `json:"partitions_done"`            // that have arrived since this rebalancing began
-	End     float64 `json:"expected_seconds,omitempty"` // until none are left; 0: unknown
+	Left    int     `json:"partitions_left"`            // partitions that still have to move
+	Done    int     `json:"partitions_done"`            // partitions moved since this rebalancing began
+	End     float64 `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
 	Waits   string  `json:"waits,omitempty"`            // why no further move begins
 }
 
 // Repair says how a node's copies compare with those of the others.
 type Repair struct {
-	Digest     string       `json:"digest"` // of all copies; equal on nodes with the same partitions and the same copies
+	Digest     string       `json:"digest"` // hash of all local copies; equal on nodes that hold the same data
 	CatchingUp bool         `json:"catching_up"`
 	Peers      []PeerCopies `json:"peers"`
 }
@@ -59,9 +59,9 @@ type Repair struct {
 // PeerCopies says how a node's copies compare with another node's.
 type PeerCopies struct {
 	Name          string  `json:"name"`
-	OwedKeys      int     `json:"owed_keys"`                // that the other node missed and has not received yet
-	Differing     int     `json:"differing_partitions"`     // at the last comparison
-	AgreedSeconds float64 `json:"agreed_seconds,omitempty"` // since the copies were last equal; 0: not since the peer came up
+	OwedKeys      int     `json:"owed_keys"`                // keys whose writes the peer missed and has not received yet
+	Differing     int     `json:"differing_partitions"`     // partitions that differed at the last comparison
+	AgreedSeconds float64 `json:"agreed_seconds,omitempty"` // time since the copies last matched; 0 if they have not since the peer came up
 }
 
 // Etcd is the state of etcd, as the node that answers sees it.
@@ -90,18 +90,18 @@ type Member struct {
 	Reason      string  `json:"reason,omitempty"` // why it is not ready
 	DownSeconds float64 `json:"down_seconds,omitempty"`
 	Weight      float64 `json:"weight"`
-	Drained     bool    `json:"drained,omitempty"` // it is to hold no partitions
-	Leaves      bool    `json:"leaves,omitempty"`  // it is being removed from the cluster
+	Drained     bool    `json:"drained,omitempty"` // a drain or a removal is in effect
+	Leaves      bool    `json:"leaves,omitempty"`  // the node is being removed from the cluster
 	Zone        string  `json:"zone,omitempty"`
 	Version     string  `json:"version"`
 	Start       uint64  `json:"start"`           // how often the node was started with its data directory
-	Epoch       uint64  `json:"epoch,omitempty"` // of the ring table that the node uses
+	Epoch       uint64  `json:"epoch,omitempty"` // epoch of the node's ring table
 
-	Partitions int      `json:"partitions"`                    // that the node holds
-	Primary    int      `json:"primary"`                       // of these, where the node is first in the preference order
-	Expected   float64  `json:"expected_partitions,omitempty"` // that the node should hold; only of the node that answers
-	Storage    *Storage `json:"storage,omitempty"`             // only of the node that answers
-	Requests   uint64   `json:"requests_total,omitempty"`      // for keys, since its start; only of the node that answers
+	Partitions int      `json:"partitions"`                    // partitions that the node holds
+	Primary    int      `json:"primary"`                       // partitions for which the node is first in preference order
+	Expected   float64  `json:"expected_partitions,omitempty"` // the node's fair share of partitions; set only for the answering node
+	Storage    *Storage `json:"storage,omitempty"`             // set only for the answering node
+	Requests   uint64   `json:"requests_total,omitempty"`      // key requests since startup; set only for the answering node
 }
 
 // Storage is the state of a node's disk.
@@ -297,7 +297,7 @@ func shares(t *ring.Table) (holds, leads map[ring.NodeID]int) {
 	return holds, leads
 }
 
-// describe returns what is known about a member without asking it. For this node itself, that is everything.
+// describe returns a member's status from its registration. For this node, it adds the live state.
 func (n *Node) describe(m cluster.Member) Member {
 	d := Member{Node: addressed(m), State: stateUnknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
 	if m.Name != n.identity.Name {
@@ -318,7 +318,7 @@ func (n *Node) describe(m cluster.Member) Member {
 	return d
 }
 
-// judge adds what was heard of another member.
+// judge fills in a peer's state from its heartbeats.
 func (m *Member) judge(p peer.Status) {
 	switch {
 	case !p.Up:

@@ -6,14 +6,14 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// tasks are the parts that run on their own. Those that were not started are nil.
+// tasks holds the node's background tasks. A task that was not started is nil.
 type tasks struct {
 	api    *task  // answers clients
 	admin  *task  // takes commands that change the cluster
 	peers  *task  // answers other nodes
-	store  *task  // with everything that keeps records, members and ring table up to date
+	store  *task  // runs the store, the replica and the cluster's background work
 	repair *task  // makes copies equal, and moves partitions
-	failed func() // called when one of them fails
+	failed func() // called when any task fails
 }
 
 // A task runs until it is stopped or its context ends.

@@ -7,16 +7,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A plan is where the partitions should be. It is recomputed when the members change. It is also recomputed
+// A plan is the target placement of the partitions. It is recomputed when the members change. It is also recomputed
 // periodically during moves, since another node may follow a different plan. That is safe, because each plan keeps the
 // earlier moves. Planning a large ring takes seconds, so there are pauses between plans.
 type plan struct {
-	table    *ring.Table // nil: the members cannot hold the keys
+	table    *ring.Table // nil if the members allow no valid placement
 	failure  error       // why table is nil
 	members  []ring.Member
 	replicas int
-	epoch    uint64    // of the table that the plan began with
-	due      time.Time // when it may be made anew for the same members
+	epoch    uint64    // epoch of the table that the plan was computed from
+	due      time.Time // earliest time to recompute the plan for unchanged members
 }
 
 func (p *plan) update(v *View, now time.Time) {
@@ -33,7 +33,7 @@ func (p *plan) update(v *View, now time.Time) {
 	p.due = now.Add(max(planPause, planShare*time.Since(began)))
 }
 
-// pause returns the time between two tables of a ring with that many partitions.
+// pause returns the minimum interval between published tables, for a ring with that many partitions.
 func pause(partitions int) time.Duration { return period * time.Duration(max(1, partitions/sizeShare)) }
 
 // Duration returns the shortest time that one node needs for that many moves, even of empty partitions.
@@ -47,7 +47,7 @@ type tally struct {
 	most      int       // peak of left since it was last 0
 	began     time.Time // when left reached that peak
 	changed   time.Time // when the table last changed, or left was last 0
-	completed uint64    // moves
+	completed uint64    // number of completed moves
 	takenBack uint64
 	counted   time.Time
 }

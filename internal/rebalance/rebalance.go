@@ -23,13 +23,13 @@ import (
 )
 
 const (
-	period      = time.Second      // between two tables
-	askLimit    = 2 * time.Second  // for the nodes to say how far their moves have come
-	movesAtOnce = 64               // most moves that one node takes part in
-	goneAfter   = 30 * time.Second // without a sign of life; then no move waits for the node
-	succession  = 30 * time.Second // after each such time without a new table, one more node decides
-	planPause   = 10 * time.Second // between two plans for the same members
-	sizeShare   = 8192             // partitions; larger rings get a table less often, since etcd keeps an hour's tables
+	period      = time.Second      // interval between steps; each step publishes at most one table
+	askLimit    = 2 * time.Second  // timeout for collecting the progress of moves
+	movesAtOnce = 64               // maximum number of concurrent moves per node
+	goneAfter   = 30 * time.Second // moves stop waiting for a node that has been down this long
+	succession  = 30 * time.Second // each time this passes without a new table, one more node may publish
+	planPause   = 10 * time.Second // minimum interval between plans for unchanged members
+	sizeShare   = 8192             // rings with more partitions publish less often, since etcd keeps an hour of tables
 	planShare   = 20               // the pause after a plan is at least this multiple of the planning time
 )
 
@@ -40,17 +40,17 @@ type View struct {
 	Replicas int
 	// Paused: no move begins. Those in progress are completed.
 	Paused bool
-	// Canceled: no move begins, and those in progress are taken back.
+	// Canceled: no move begins, and moves in progress are rolled back.
 	Canceled bool
 }
 
 // A Member is a node as the Rebalancer sees it.
 type Member struct {
 	ring.Member
-	Up    bool // it serves
-	Moves bool // its release can move partitions
+	Up    bool // the node is ready to serve
+	Moves bool // the node's release can move partitions
 
-	missing bool // it has been down for so long that others take its copies over
+	missing bool // the node has been down for ReplaceAfter, and is being replaced
 }
 
 // Config is what a Rebalancer needs. Fields are required unless their comments say otherwise.
@@ -63,7 +63,7 @@ type Config struct {
 	View         func() (v View, known bool) // known is false while this node does not learn of changes
 	// Ask returns what a node says about partitions that move to it.
 	Ask func(ctx context.Context, node ring.NodeID) (inventory.Digests, error)
-	// Publish makes next the table of all nodes. It fails if after is not the latest table any more.
+	// Publish replaces the table by compare-and-swap. It fails unless the parameter after is still the latest table.
 	Publish func(ctx context.Context, after, next *ring.Table) error
 }
 
@@ -74,15 +74,15 @@ type Rebalancer struct {
 	mu        sync.Mutex // guards the fields below
 	view      View       // as of the latest step
 	plan      plan
-	seen      map[ring.NodeID]time.Time // when each node was last up; until then, when it was first seen
+	seen      map[ring.NodeID]time.Time // when each node was last up, or first seen if it was never up
 	moves     map[int]*move             // by partition
 	tally     tally
 	published uint64    // epoch of the latest table that this node has published
 	latest    time.Time // when View last returned a known view; only step uses it
 	tabled    time.Time // when this node last published a table; only step uses it
 
-	// These two are known only while this node decides.
-	obstacles map[ring.NodeID]string // why the copies of a node do not become complete; "": no reason
+	// The fields below are updated only while this node decides.
+	obstacles map[ring.NodeID]string // what keeps each node from completing its copies; "" if nothing does
 	arrived   map[copyOf]int64       // keys in each copy of a moving partition
 	failure   error                  // why the latest table could not be published
 }
@@ -93,7 +93,7 @@ type copyOf struct {
 	partition int
 }
 
-// A move is what is remembered of a partition that moves.
+// A move records a partition that is moving.
 type move struct {
 	set   ring.Set
 	since time.Time // when this node first saw the joint set
@@ -104,7 +104,7 @@ func New(c Config) *Rebalancer {
 	return &Rebalancer{c: c, seen: map[ring.NodeID]time.Time{}, moves: map[int]*move{}, obstacles: map[ring.NodeID]string{}}
 }
 
-// Run decides, whenever it is this node's turn, until ctx ends.
+// Run calls step once per period, until ctx ends.
 func (r *Rebalancer) Run(ctx context.Context) error {
 	tick := time.NewTicker(period)
 	defer tick.Stop()
@@ -118,7 +118,7 @@ func (r *Rebalancer) Run(ctx context.Context) error {
 	}
 }
 
-// step takes in what has changed and, if this node decides, publishes the next table.
+// step refreshes the view and the plan. If this node decides, step also publishes the next table.
 func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	v, known := r.c.View()
 	if !known {
@@ -154,8 +154,8 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	}
 }
 
-// replaceMissing marks nodes as draining that have been down for ReplaceAfter. It does so only if enough nodes remain
-// for all replicas.
+// replaceMissing marks a node as draining once it has been down for ReplaceAfter. It does so only if enough nodes
+// remain for all replicas.
 func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
 	if r.c.ReplaceAfter == 0 {
 		return
@@ -187,12 +187,12 @@ func (r *Rebalancer) Missing(node ring.NodeID) bool {
 }
 
 // capable tells whether all nodes run a release that can move partitions. A node of the first release could lose
-// acknowledged writes of a partition that moves. If such a node is there, moves in progress are taken back.
+// acknowledged writes of a partition that moves. While such a node is a member, moves in progress are rolled back.
 func (v *View) capable() bool {
 	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.Moves })
 }
 
-// see takes in the cluster as it is now. The caller holds mu.
+// see records the current view, and updates liveness, moves and progress. The caller holds mu.
 func (r *Rebalancer) see(v View, now time.Time) {
 	for _, m := range v.Members {
 		if _, known := r.seen[m.ID]; !known || m.Up {
@@ -207,7 +207,7 @@ func (r *Rebalancer) see(v View, now time.Time) {
 	r.tally.count(r.left(), v.Paused || v.Canceled, now)
 }
 
-// follow notes which partitions move, and which moves have ended, and how. The caller holds mu.
+// follow updates r.moves from t, and counts the moves that completed or were rolled back. The caller holds mu.
 func (r *Rebalancer) follow(t *ring.Table, now time.Time) {
 	for part, m := range r.moves {
 		s := t.Sets[part]
@@ -228,7 +228,7 @@ func (r *Rebalancer) follow(t *ring.Table, now time.Time) {
 	}
 }
 
-// target returns the table that the ring should come to; nil: the members cannot hold the keys. The caller holds mu.
+// target returns the table to move towards, or nil if there is no valid placement. The caller holds mu.
 func (r *Rebalancer) target() *ring.Table {
 	canceled := r.view.Canceled || !r.view.capable()
 	if !r.view.Paused && !canceled {
@@ -298,7 +298,7 @@ func (r *Rebalancer) ask(ctx context.Context, v View, now time.Time) *ring.Progr
 	ctx, cancel := context.WithTimeout(ctx, askLimit)
 	defer cancel()
 	var all errgroup.Group
-	var mu sync.Mutex // guards what the answers are added to
+	var mu sync.Mutex // guards progress, obstacles and arrived
 	obstacles, arrived := map[ring.NodeID]string{}, map[copyOf]int64{}
 	for node := range asked {
 		if !up[node] {

@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Status says what moves, and what does not.
+// A Status describes the progress of rebalancing, and what blocks it.
 type Status struct {
 	Decides   ring.NodeID // the node that publishes tables now, as this one sees it; 0: none
 	Paused    bool
@@ -18,8 +18,8 @@ type Status struct {
 	Done      int           // partitions that have arrived since Left was last 0
 	End       time.Duration // expected time until none are left; 0: unknown
 	Waits     string        // why no further move begins; "" if nothing prevents it
-	Moves     []Move        // in progress, by partition
-	Completed uint64        // moves since this node started
+	Moves     []Move        // moves in progress, sorted by partition
+	Completed uint64        // moves completed since this node started
 	TakenBack uint64
 }
 
@@ -36,8 +36,8 @@ type Move struct {
 	Partition int
 	Set       ring.Set
 	Reason    string
-	Age       time.Duration // since this node first saw it
-	Waits     string        // what has to happen before it is complete
+	Age       time.Duration // time since this node first saw the move
+	Waits     string        // what the move is waiting for
 }
 
 // Status returns the current status.
@@ -56,7 +56,7 @@ func (r *Rebalancer) Status() Status {
 		s.Decides = v.Members[first].ID
 	}
 	if s.Waits != "" && len(r.moves) == 0 {
-		s.End = 0 // nobody knows when moves begin again
+		s.End = 0 // no estimate while moves are blocked
 	}
 	for part, m := range r.moves {
 		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.reason(m.set), Age: now.Sub(m.since), Waits: r.awaits(part, m, now)})

@@ -29,12 +29,12 @@ const watchPeriod = 2 * time.Second
 type Certificates struct {
 	folder string
 	now    atomic.Pointer[pair] // never nil
-	hosts  []string             // that the certificate must be valid for; nil until CheckNode is called
+	hosts  []string             // hosts that the certificate must cover; nil until CheckNode is called
 	copies atomic.Pointer[copies]
 }
 
-// copies describes the copies of the files for etcd, which reads them by itself. They are updated only after the node
-// has accepted new files.
+// copies describes a second set of the certificate files, which etcd reads directly. That set is updated only after the
+// node has validated new files.
 type copies struct {
 	folder string
 	cas    []byte // ca.crt when Copy was called
@@ -123,7 +123,7 @@ func parse(files [3][]byte, now time.Time) (*pair, error) {
 
 func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// verify checks that a certificate was signed by a trusted CA. rest are the certificates that were sent with it.
+// verify checks that a certificate was signed by a trusted CA. rest holds the intermediate certificates.
 func (p *pair) verify(leaf *x509.Certificate, rest [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
 	between := x509.NewCertPool()
 	for _, der := range rest {
@@ -167,7 +167,7 @@ func (c *Certificates) Watch(ctx context.Context, tell func(expires time.Time, e
 	}
 }
 
-// A look is what the folder held at one moment.
+// A look is a snapshot of the folder's files.
 type look struct {
 	files [3][]byte
 	err   error
@@ -193,8 +193,8 @@ func (c *Certificates) Expires() time.Time { return c.now.Load().own.Leaf.NotAft
 // Covers returns nil if clients accept the certificate for this host.
 func (c *Certificates) Covers(host string) error { return c.now.Load().own.Leaf.VerifyHostname(host) }
 
-// CheckNode returns nil if other nodes accept the certificate for these hosts, both as a server's and as a client's.
-// From then on, Watch refuses new certificates that other nodes would not accept. Call it before Watch.
+// CheckNode returns nil if other nodes accept the certificate for these hosts, for both server and client
+// authentication. From then on, Watch refuses new certificates that other nodes would not accept. Call it before Watch.
 func (c *Certificates) CheckNode(hosts ...string) error {
 	c.hosts = hosts
 	return c.now.Load().checkNode(hosts)

@@ -1,4 +1,4 @@
-// Package security says who may do what: it keeps the tokens of clients, and the certificates of nodes.
+// Package security handles authentication and authorization: the tokens of clients, and the certificates of nodes.
 //
 // Certificates are files in one folder, named as in Kubernetes and cert-manager: ca.crt, tls.crt and tls.key. Issue
 // makes such folders. OpenCertificates reads one, and Watch reloads it when the files change. network.go has TLS

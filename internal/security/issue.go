@@ -30,11 +30,11 @@ const (
 // A Holder is a node or a client that gets a certificate.
 type Holder struct {
 	Name  string
-	Hosts []string // names and IP addresses of a node; nil: a client
+	Hosts []string // a node's DNS names and IP addresses; nil for a client
 }
 
 // Issue makes a certificate for each holder, in folder/NAME. It uses the CA in folder, and makes one if there is none.
-// Certificates that are there already are replaced, and the CA never is.
+// It replaces existing certificates, but never the CA.
 func Issue(folder string, holders []Holder) (newCA bool, err error) {
 	ca, newCA, err := openCA(folder)
 	if err != nil {
@@ -156,7 +156,7 @@ func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, name st
 	return replace(filepath.Join(folder, name), certificate, 0o644)
 }
 
-// replace writes a file so that its readers find the old or the new contents, and nothing between.
+// replace writes a file atomically: readers see either the old or the new contents.
 func replace(path string, contents []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {

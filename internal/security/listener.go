@@ -12,8 +12,8 @@ import (
 )
 
 // Handshakes returns a listener that calls shake on each connection before Accept returns it. Handshakes run
-// concurrently, up to the limit most, so a slow client delays no other. shake returns nil if it has refused and closed
-// the connection. shake must return promptly when its context ends or its connection is closed.
+// concurrently, so a slow client delays no other. The parameter most limits their number. shake returns nil if it has
+// refused and closed the connection. shake must return promptly when its context ends or its connection is closed.
 func Handshakes(l net.Listener, most int, shake func(context.Context, net.Conn) net.Conn) net.Listener {
 	h := &handshakes{
 		Listener: l, shake: shake, ready: make(chan net.Conn), failed: make(chan error),
@@ -28,8 +28,8 @@ type handshakes struct {
 	net.Listener
 	shake   func(context.Context, net.Conn) net.Conn
 	ready   chan net.Conn
-	failed  chan error // from the listener
-	places  *Places    // for connections that Accept has not returned yet
+	failed  chan error // errors from the underlying Accept
+	places  *Places    // limits the connections that Accept has not returned yet
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup

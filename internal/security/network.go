@@ -23,11 +23,12 @@ type Network struct {
 
 const (
 	handshakeLimit = 5 * time.Second
-	handshakesMax  = 1024        // on one port
-	refusalPause   = time.Second // between two calls of refused, as anybody can cause them
+	handshakesMax  = 1024        // concurrent handshakes per port
+	refusalPause   = time.Second // rate limit for the callback refused, which any client can trigger
 )
 
-// NewNetwork returns a network that uses these certificates. refused is told whose connections are refused, and why.
+// NewNetwork returns a network that uses these certificates. The callback refused receives the address and the error of
+// rejected connections.
 func NewNetwork(c *Certificates, plainText bool, refused func(address string, err error)) *Network {
 	return &Network{certificates: c, plainText: plainText, refused: refused}
 }
@@ -104,7 +105,7 @@ func (n *Network) shake(ctx context.Context, c net.Conn, config *tls.Config) (ne
 	return secured, c.SetDeadline(time.Time{})
 }
 
-// A peeked connection gives back the byte that was read ahead.
+// A peeked connection replays the first byte, which was read to detect TLS.
 type peeked struct {
 	net.Conn
 	first [1]byte
@@ -122,7 +123,7 @@ func (p *peeked) Read(b []byte) (int, error) {
 // NetConn returns the underlying connection, like tls.Conn.NetConn.
 func (p *peeked) NetConn() net.Conn { return p.Conn }
 
-// Copy keeps the certificate in a folder, for a library that reads it by itself. See Certificates.Copy.
+// Copy copies the certificate files to a folder, for etcd to read. See Certificates.Copy.
 func (n *Network) Copy(folder string) (cas, certificate, key string, err error) {
 	return n.certificates.Copy(folder)
 }

@@ -9,18 +9,18 @@ import (
 
 const (
 	strangerTime = time.Second            // time for a new client to authenticate before it can be evicted
-	placesLook   = 100 * time.Millisecond // between two looks for a place, while none is free
+	placesLook   = 100 * time.Millisecond // interval between eviction attempts while all places are taken
 )
 
 // Places limits the connections of one port. A stranger is a connection whose client has not authenticated yet. If all
 // places are taken, a new connection evicts the oldest stranger. So nobody can shut others out just by holding
 // connections. The methods may run concurrently.
 type Places struct {
-	taken chan struct{} // one value for each connection
+	taken chan struct{} // semaphore with one slot per connection
 	evict func(net.Conn)
 
 	mu        sync.Mutex // guards the fields below
-	strangers list.List  // of stranger, in the order of their arrival
+	strangers list.List  // holds stranger values, oldest first
 	at        map[net.Conn]*list.Element
 }
 
@@ -29,12 +29,13 @@ type stranger struct {
 	since time.Time
 }
 
-// NewPlaces returns that many places. evict closes a connection at once; whoever serves it then calls Leave.
+// NewPlaces returns Places with the given capacity. evict must close a connection at once. The connection's handler
+// then calls Leave.
 func NewPlaces(most int, evict func(net.Conn)) *Places {
 	return &Places{taken: make(chan struct{}, most), evict: evict, at: map[net.Conn]*list.Element{}}
 }
 
-// Take waits for a free place. It returns false if over is closed before.
+// Take waits for a free place. It returns false if the channel over is closed first.
 func (p *Places) Take(over <-chan struct{}) bool {
 	select {
 	case p.taken <- struct{}{}:
@@ -58,7 +59,7 @@ func (p *Places) Take(over <-chan struct{}) bool {
 // Leave frees a place.
 func (p *Places) Leave() { <-p.taken }
 
-// AddStranger notes that the client of a connection has yet to show that it may use the port.
+// AddStranger marks a connection as unauthenticated, so that it can be evicted.
 func (p *Places) AddStranger(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -19,7 +19,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A Token is an entry of the token file: what a client that knows the secret may do.
+// A Token is an entry of the token file: the hash of a secret, and the permissions that it grants.
 type Token struct {
 	Name    string   `yaml:"-"` // the key of the entry
 	SHA256  digest   `yaml:"sha256"`
@@ -86,13 +86,13 @@ func (t *Token) Valid() error {
 // A tokenFile is the content of the file at one moment, or why it could not be read.
 type tokenFile struct{ path, text, fault string }
 
-const secretDigits = 64 // hexadecimal
+const secretDigits = 64 // length of a secret, in hexadecimal digits
 
-const fileBytes = 16 << 20 // of the longest token file
+const fileBytes = 16 << 20 // maximum size of a token file
 
 func readTokenFile(path string) tokenFile {
 	v := tokenFile{path: path}
-	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // without that, a named pipe would hang
+	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // without O_NONBLOCK, opening a named pipe would hang
 	if err == nil {
 		defer f.Close()
 		if info, err := f.Stat(); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
@@ -157,13 +157,13 @@ const fileHead = `# The tokens of estorajed's clients. To revoke a token, remove
 `
 
 // AddToken makes a token, appends its entry to the file, and returns the token. The rest of the file stays as it is.
-// Nothing is lost if several processes do so at once.
+// Several processes may call AddToken concurrently.
 func AddToken(path string, t Token) (token string, err error) {
 	if err := t.Valid(); err != nil {
 		return "", err
 	}
 	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real // the link stays a link
+		path = real // replace the symlink's target, not the symlink
 	}
 	folder, err := os.Open(filepath.Dir(path))
 	if err != nil {

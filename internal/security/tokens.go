@@ -13,18 +13,18 @@ import (
 // Prefix begins every token: esto_NAME_SECRET. It lets scanners find tokens that were published by mistake.
 const Prefix = "esto_"
 
-// reread is how often the file is looked at.
+// reread is the interval at which Watch polls the token file.
 const reread = time.Second
 
 // Tokens are the tokens of one file, in its newest valid version. Its methods may run concurrently.
 type Tokens struct {
 	path    string
-	seen    tokenFile // the newest version that was looked into, valid or not; only used by OpenTokens and Watch
+	seen    tokenFile // the last version parsed, valid or not; only OpenTokens and Watch use it
 	known   atomic.Pointer[known]
 	refused atomic.Bool
 }
 
-// known is what one version of the file says.
+// known is one parsed version of the token file.
 type known struct {
 	tokens map[string]*Token
 	digest string // equal on nodes with the same file
@@ -79,7 +79,7 @@ func (t *Tokens) Count() int {
 	return 0
 }
 
-// Digest is equal on nodes that use the same file; "" if there is none, so that clients need no token.
+// Digest returns a hash of the token file in use, for comparing nodes. It returns "" if there is no token file.
 func (t *Tokens) Digest() string {
 	if t == nil {
 		return ""
@@ -87,7 +87,7 @@ func (t *Tokens) Digest() string {
 	return t.known.Load().digest
 }
 
-// Refused tells whether the newest version of the file is not in use.
+// Refused tells whether the newest version of the file was rejected.
 func (t *Tokens) Refused() bool { return t != nil && t.refused.Load() }
 
 // Find returns the entry of a token, or nil. The time that it takes does not depend on the secret.
