@@ -54,7 +54,7 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 		return refuse(stderr, err)
 	}
 	if newCA {
-		fmt.Fprintf(stdout, "%s: a new CA. Who has ca.key can let anybody in: keep it off the nodes, and keep it, as it signs all later certificates.\n", folder)
+		fmt.Fprintf(stdout, "%s: a new CA. Anyone with ca.key can issue certificates. Store it safely, away from the nodes: you need it to renew or add certificates.\n", folder)
 	}
 	for _, h := range holders {
 		of := "client " + h.Name

@@ -55,7 +55,7 @@ func parseChange(args []string) ([]string, *change, error) {
 	for range wanted {
 		at := wordIndex(rest)
 		if at < 0 || rest[at] == "" {
-			return nil, nil, fmt.Errorf("%s needs more words: estorajed %s %s", args[0], args[0], strings.Join(wanted, " "))
+			return nil, nil, fmt.Errorf("%s needs more arguments: estorajed %s %s", args[0], args[0], strings.Join(wanted, " "))
 		}
 		words = append(words, rest[at])
 		rest = slices.Delete(rest, at, at+1)
@@ -109,7 +109,7 @@ func (ch *change) ask(ctx context.Context, c Config) (string, error) {
 	var answer struct{ Status, Error string }
 	switch err := json.Unmarshal(body, &answer); {
 	case err != nil || answer.Status == "" && answer.Error == "":
-		return "", fmt.Errorf("what answers on %s takes no such commands (%d %s)", address, status, http.StatusText(status))
+		return "", fmt.Errorf("the server on %s does not accept admin commands (%d %s)", address, status, http.StatusText(status))
 	case answer.Error != "":
 		return "", errors.New(answer.Error)
 	}

@@ -39,8 +39,8 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		{"plan pause -admin-port " + port, "", "plan needs a command: estorajed plan drain|undrain|remove|weight", misused},
 		{"pause -admin-port " + port, "POST /_cluster/pause", "so be it", succeeded},
 		{"drain nobody -admin-port " + port, "POST /_cluster/drain/nobody", "estorajed: there is no such node", failed},
-		{"drain -admin-port " + port, "", "drain needs more words: estorajed drain NODE", misused},
-		{"weight node_1 -admin-port " + port, "", "weight needs more words: estorajed weight NODE NUMBER", misused},
+		{"drain -admin-port " + port, "", "drain needs more arguments: estorajed drain NODE", misused},
+		{"weight node_1 -admin-port " + port, "", "weight needs more arguments: estorajed weight NODE NUMBER", misused},
 		{"pause node_1 -admin-port " + port, "", "unexpected node_1", misused},
 		{"drain -help", "", "usage: estorajed", succeeded},
 	} {

@@ -99,7 +99,7 @@ func refusalIn(address string, status int, body []byte) error {
 		return fmt.Errorf("%s speaks TLS: give this command the node's -certs, or its -config", address)
 	}
 	if status == http.StatusUnauthorized {
-		return fmt.Errorf("%s wants a token that it knows: put one into %s; 'estorajed token' makes one", address, tokenVariable)
+		return fmt.Errorf("%s requires a valid token: put one into %s; 'estorajed token' makes one", address, tokenVariable)
 	}
 	var refusal struct{ Error string }
 	if json.Unmarshal(body, &refusal) != nil || refusal.Error == "" {

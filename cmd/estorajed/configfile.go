@@ -123,11 +123,11 @@ func findMistake(text string) (line int, what string) {
 		switch {
 		case begins == "" || begins[0] == '#':
 		case strings.HasPrefix(begins, "```") || strings.HasPrefix(begins, "~~~"):
-			return line, "this is the fence around code on a web page, not part of it: remove the line"
+			return line, "this is a Markdown code fence: remove the line"
 		case strings.Contains(indent, "\t"):
 			return line, "it begins with a tab: begin settings at the start of the line"
 		case oddity(indent) != "":
-			return line, "it begins with a blank that is none" + oddity(indent)
+			return line, "it begins with an unusual whitespace character" + oddity(indent)
 		case found != nil && found[2] == "=":
 			return line, fmt.Sprintf("write '%s: VALUE', with a colon", found[1])
 		case found != nil && found[3] != "":
@@ -137,7 +137,7 @@ func findMistake(text string) (line int, what string) {
 		case reserved.MatchString(begins):
 			return line, "put the value in quotes: " + reserved.ReplaceAllString(reserved.FindString(begins), `$1: "$2"`)
 		case found == nil && oddity(part) != "":
-			return line, "this is no setting" + oddity(part)
+			return line, "this is not a setting" + oddity(part)
 		}
 	}
 	return 0, ""

@@ -70,7 +70,7 @@ func verdict(copies []api.Copy) string {
 	case known <= len(copies)/2:
 		return "A majority of the copies is missing: the key cannot be served, but for eventual reads."
 	case len(states) > 1:
-		return "The copies differ: a write is under way, or a node missed one and is being taught. Reads give the newest that a majority has."
+		return "The copies differ: a write is under way, or a node missed one and is being repaired. Reads give the newest that a majority has."
 	case states[[2]string{"none", ""}] == len(copies):
 		return "No node has this key."
 	case states[[2]string{"none", ""}] > 0:

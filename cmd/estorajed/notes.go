@@ -20,7 +20,7 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 	}
 	if c.literal {
 		where, _ := filepath.Abs(c.DataPath)
-		note("dataPath", "the folder of this very name is used, as it holds a node's data: "+where)
+		note("dataPath", "the path is not expanded, because a folder with this literal name holds a node's data: "+where)
 	}
 	for _, s := range c.Settings {
 		if s.dropped != "" {
@@ -28,7 +28,7 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 		}
 	}
 	if c.debug && c.LogLevel != "debug" {
-		note("debug", "it has no effect, as -log-level is given in a place that wins")
+		note("debug", "it has no effect, as -log-level is set with higher precedence")
 	}
 	collector := cmp.Or(c.OTLPEndpoint, getenv("OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"), getenv("OTEL_EXPORTER_OTLP_ENDPOINT"))
 	switch {

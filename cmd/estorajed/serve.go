@@ -92,7 +92,7 @@ func serve(ctx context.Context, c Config, read func() (Config, error), environ [
 	if tokens != nil {
 		go tokens.Watch(ctx, func(count int, err error) {
 			if err != nil {
-				logger.Error("the token file has changed and is refused; the tokens from before stay in use", "error", err)
+				logger.Error("the token file has changed and is refused; the previous tokens stay in use", "error", err)
 				return
 			}
 			logger.Info("the token file was read again", "tokens", count)

@@ -37,7 +37,7 @@ func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
 	for args, want := range map[string]string{
 		"token":                    "token needs a name",
 		"token -read=":             "token needs a name",
-		"token shop":               "the token shop may do nothing",
+		"token shop":               "the token shop has no permissions",
 		"token shop -read":         "-read needs the beginning of the keys",
 		"token -read -write= shop": "for all keys write -read=",
 		"token shop -read=/orders": "write -read=orders",
@@ -105,7 +105,7 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		code           int
 		want           string
 	}{
-		{"", "explain k", failed, "wants a token that it knows: put one into ESTORAJED_TOKEN; 'estorajed token' makes one\n"},
+		{"", "explain k", failed, "requires a valid token: put one into ESTORAJED_TOKEN; 'estorajed token' makes one\n"},
 		{"weak", "explain k", failed, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
 		{"strong\n", "explain k", succeeded, ""},
 		{"", "status", failed, "put one into ESTORAJED_TOKEN"},

@@ -62,7 +62,7 @@ func oddName(r rune) string {
 func oddity(text string) string {
 	for _, r := range text {
 		if what := oddName(r); what != "" {
-			return fmt.Sprintf("; there is %s in it (U+%04X): type that anew", what, r)
+			return fmt.Sprintf("; there is %s in it (U+%04X): retype it", what, r)
 		}
 	}
 	return ""

@@ -61,7 +61,7 @@ func Handler(c Commands) http.Handler {
 	add := func(pattern string, do func(r *http.Request) (string, error)) {
 		routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if meant := r.URL.Query().Get("cluster"); meant != "" && meant != c.Cluster() {
-				answer(w, "", errors.New("the node that takes commands on this port is of another cluster; nothing was changed: give the nodes of each cluster an -admin-port of their own"))
+				answer(w, "", errors.New("the node on this admin port belongs to another cluster; nothing was changed: give the nodes of each cluster an -admin-port of their own"))
 				return
 			}
 			ctx, cancel := context.WithTimeout(r.Context(), timeout)
@@ -123,7 +123,7 @@ func local(next http.Handler) http.Handler {
 		}
 		a, err := netip.ParseAddr(host)
 		if r.Header.Get("Origin") != "" || host != "localhost" && (err != nil || !a.IsLoopback()) {
-			write(w, http.StatusForbidden, "error", "this port takes commands of programs on this machine, not of web pages")
+			write(w, http.StatusForbidden, "error", "this port accepts commands from local programs, not from web pages")
 			return
 		}
 		next.ServeHTTP(w, r)

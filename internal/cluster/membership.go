@@ -81,7 +81,7 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 	if now.Sub(c.rivalSince) > 2*leaseTime {
 		return &RefusalError{What: fmt.Sprintf("%s is alive, and this node has the same name: give this one another name", name), Removed: true}
 	}
-	c.wait("waiting for the earlier %s to be gone, whose place this node takes: stop it if it still runs; otherwise this takes up to %v", name, leaseTime)
+	c.wait("waiting for the earlier %s to be gone, so that this node can replace it: stop it if it still runs; otherwise this takes up to %v", name, leaseTime)
 	return errWaiting
 }
 

@@ -332,7 +332,7 @@ func TestReasonWhyANodeDoesNotAnswer(t *testing.T) {
 		{&net.DNSError{Name: "h2", IsNotFound: true}, "the name h2 cannot be resolved here"},
 		{&net.DNSError{Name: "h2", IsTimeout: true}, "the DNS server does not answer for h2"},
 		{&url.Error{Op: "Get", URL: "http://h", Err: &net.OpError{Op: "dial", Err: syscall.ECONNREFUSED}}, "connection refused"},
-		{&net.OpError{Op: "dial", Err: syscall.EHOSTUNREACH}, "no way leads there"},
+		{&net.OpError{Op: "dial", Err: syscall.EHOSTUNREACH}, "no route to the host"},
 		{fmt.Errorf("dial: %w", syscall.ETIMEDOUT), "no answer in time"},
 		{&url.Error{Op: "Get", URL: "http://h", Err: errors.New("it is no estorajed")}, "it is no estorajed"},
 	} {

@@ -91,7 +91,7 @@ func foreign(name string) error {
 }
 
 // Lost says what to do if a node's newest data directory is lost.
-const Lost = "if that is lost, start the node with -add and an empty directory: it then takes its own place"
+const Lost = "if that is lost, start the node with -add and an empty directory: it then rejoins under its old name"
 
 // confirm checks that etcd holds the cluster that this node remembers, and that the registration there is this node's
 // own. Then it updates the registration.

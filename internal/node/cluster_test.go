@@ -177,7 +177,7 @@ func TestFormedClusterChecksInitialClusterList(t *testing.T) {
 		{"another", known("n1", "n2", "n3"), "n1 n2 n4", 2, "strangers=n4", ""},
 		{"one of strangers", known("n1", "n2", "n3"), "n1 m2 m3", 3, "", "none of its other nodes, but m2, m3"},
 		{"alone, and named alone", known("n1"), "n1", 1, "", ""},
-		{"alone, and given others", known("n1"), "n1 n2 n3", 3, "", "has its keys alone, but -initialCluster names n2, n3"},
+		{"alone, and given others", known("n1"), "n1 n2 n3", 3, "", "belongs to a single-node cluster, but -initialCluster names n2, n3"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var log strings.Builder

@@ -37,7 +37,7 @@ func (n *Node) listenAdmin(ctx context.Context) {
 	host, _, _ := net.SplitHostPort(admin.Address(n.config.Host, n.config.AdminPort))
 	l, err := exclusive.Port(ctx, "admin-port", host, n.config.AdminPort)
 	if err != nil {
-		n.logger.Info("this node takes no commands like 'estorajed drain'; another one of the cluster may", "why", err)
+		n.logger.Info("the admin port cannot be opened; send commands like 'estorajed drain' to another node", "why", err)
 		return
 	}
 	n.adminListener = l
@@ -163,7 +163,7 @@ func (c commands) Forget(ctx context.Context, node string, sure bool) (string, e
 		return "", err
 	}
 	if !c.lost(m.Node) {
-		return "", fmt.Errorf("%s has been heard of in the last %v: this is only for a node whose data directory is gone for good; nothing was changed", node, lostAfter)
+		return "", fmt.Errorf("%s was reachable in the last %v: this is only for a node whose data directory is gone for good; nothing was changed", node, lostAfter)
 	}
 	loss, err := c.cluster.Forget(ctx, node, sure)
 	switch {

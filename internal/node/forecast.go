@@ -33,7 +33,7 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 	case "weight":
 		_, err = askWeight(&wishes, view.Members, node, weight)
 	default:
-		err = fmt.Errorf("%.64q is nothing that can be planned: take drain, undrain, remove or weight", change)
+		err = fmt.Errorf("%.64q cannot be planned: use drain, undrain, remove or weight", change)
 	}
 	if err != nil {
 		return "", err

@@ -54,10 +54,10 @@ func (n *Node) compare(known *cluster.View) error {
 	given := len(n.config.InitialCluster)
 	switch more := strings.Join(strangers, ", "); {
 	case len(strangers) > 0 && len(known.Members) == 1 && n.config.Add:
-		return n.config.Directory.Errorf("is of a node that has its keys alone, so it cannot join %s: give an empty directory (-dataPath), and copy the keys with curl", more)
+		return n.config.Directory.Errorf("belongs to a single-node cluster, so it cannot join %s: give an empty directory (-dataPath), and copy the keys with curl", more)
 	case len(strangers) > 0 && len(known.Members) == 1:
 		return n.config.Directory.Errorf(
-			"is of a node that has its keys alone, but -initialCluster names %s, too; nothing was changed. "+
+			"belongs to a single-node cluster, but -initialCluster names %s, too; nothing was changed. "+
 				"Name only this node in that list here, and let the others join it: start them with -add", more,
 		)
 	case len(strangers) > 0 && len(fellows) == 0:
@@ -65,7 +65,7 @@ func (n *Node) compare(known *cluster.View) error {
 			"is of the cluster of %s, and -initialCluster names none of its other nodes, but %s: give the directory that belongs to that list, or correct the list", names(known.Members), more,
 		)
 	case len(strangers) > 0:
-		n.logger.Warn("-initialCluster names nodes that the cluster does not have; it goes on as it is, and they join when they are started with -add", "strangers", more, "members", names(known.Members))
+		n.logger.Warn("-initialCluster names nodes that the cluster does not have; the membership is unchanged, and they join when they are started with -add", "strangers", more, "members", names(known.Members))
 		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !member(i.Name) })
 	case given > 0 && given < len(known.Members):
 		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; it goes by what its directory says", "given", given, "members", len(known.Members))

@@ -54,7 +54,7 @@ func (n *Node) trouble() string {
 	if !n.config.Tokens.Refused() {
 		return said
 	}
-	tokens := "the token file has changed and is refused, so the tokens from before stay in use until the next start, which would fail: see the log"
+	tokens := "the token file has changed and is refused, so the previous tokens stay in use until the next start, which would fail: see the log"
 	if said == "" {
 		return tokens
 	}

@@ -301,7 +301,7 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 		if n.disowned.Swap(true) {
 			return
 		}
-		n.logger.Error("another node says that this one was removed or replaced; if it was rescued with 'estorajed rescue', only one of the two may go on", "node", n.nameOf(by))
+		n.logger.Error("another node says that this one was removed or replaced; after 'estorajed rescue' on that node, only one of the two nodes may keep running", "node", n.nameOf(by))
 		return
 	}
 	err := n.older(n.nameOf(by), why.Error())

@@ -112,7 +112,7 @@ func (r *Rebalancer) awaits(part int, m *move, now time.Time) string {
 	if len(joins) == 0 {
 		return "the copies are compared"
 	}
-	text := r.names(joins) + " copies what is missing there"
+	text := r.names(joins) + " is copying the missing keys"
 	var all int64
 	for _, n := range s.Next {
 		all = max(all, r.arrived[copyOf{n, part}])

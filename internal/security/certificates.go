@@ -82,7 +82,7 @@ func readFolder(folder string) (files [3][]byte, err error) {
 		case errors.Is(err, fs.ErrNotExist):
 			return files, fmt.Errorf("%s is missing; needed are %s, %s and %s", name, caFile, certificateFile, keyFile)
 		case errors.Is(err, fs.ErrPermission):
-			return files, fmt.Errorf("%s cannot be read by the user of this process: give it the file with chown", name)
+			return files, fmt.Errorf("%s cannot be read by the user of this process: change the file's owner with chown", name)
 		case err != nil:
 			return files, fmt.Errorf("%s: %w", name, cause(err))
 		}
@@ -102,7 +102,7 @@ func cause(err error) error {
 func parse(files [3][]byte, now time.Time) (*pair, error) {
 	p := &pair{files: files, cas: x509.NewCertPool()}
 	if !p.cas.AppendCertsFromPEM(files[0]) {
-		return nil, fmt.Errorf("%s has no certificate in the form PEM", caFile)
+		return nil, fmt.Errorf("%s has no certificate in PEM format", caFile)
 	}
 	var err error
 	if p.own, err = tls.X509KeyPair(files[1], files[2]); err != nil {
@@ -116,7 +116,7 @@ func parse(files [3][]byte, now time.Time) (*pair, error) {
 		return nil, fmt.Errorf("%s is valid from %s on, and this machine's clock says %s", certificateFile, day(leaf.NotBefore), day(now))
 	}
 	if err := p.verify(leaf, p.own.Certificate[1:], x509.ExtKeyUsageAny, now); err != nil {
-		return nil, fmt.Errorf("%s is not of the CA in %s: %w", certificateFile, caFile, err)
+		return nil, fmt.Errorf("%s is not signed by the CA in %s: %w", certificateFile, caFile, err)
 	}
 	return p, nil
 }

@@ -88,7 +88,7 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 		{"no folder", os.RemoveAll, "there is no such folder; 'estorajed certs' makes"},
 		{"a file is missing", func(f string) error { return os.Remove(filepath.Join(f, "tls.crt")) }, "tls.crt is missing"},
 		{"another key", from("tls.key"), "tls.crt and tls.key do not fit"},
-		{"another CA", from("ca.crt"), "tls.crt is not of the CA in ca.crt"},
+		{"another CA", from("ca.crt"), "tls.crt is not signed by the CA in ca.crt"},
 		{"no PEM", func(f string) error { return os.WriteFile(filepath.Join(f, "ca.crt"), []byte("x"), 0o600) }, "ca.crt has no certificate"},
 		{"a key for everybody", func(f string) error { return os.Chmod(filepath.Join(f, "tls.key"), 0o644) }, "every user of this machine may use tls.key"},
 	} {

@@ -76,9 +76,9 @@ func (t *Token) Valid() error {
 	case !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(t.Name):
 		return fmt.Errorf("the name %.70q of a token is not 1 to 63 of A-Z a-z 0-9 . _ -", t.Name)
 	case slices.ContainsFunc(append(slices.Clone(t.Read), t.Write...), func(p string) bool { return strings.HasPrefix(p, "/") }):
-		return fmt.Errorf("the token %s has a prefix that begins with a slash: keys have none before them, so write orders/ for /orders/", t.Name)
+		return fmt.Errorf("the token %s has a prefix that begins with a slash: keys have no leading slash, so write orders/ for /orders/", t.Name)
 	case len(t.Read)+len(t.Write) == 0 && !t.Metrics && !t.Admin:
-		return fmt.Errorf("the token %s may do nothing: give it read, write, metrics or admin", t.Name)
+		return fmt.Errorf("the token %s has no permissions: give it read, write, metrics or admin", t.Name)
 	}
 	return nil
 }
@@ -96,7 +96,7 @@ func readTokenFile(path string) tokenFile {
 	if err == nil {
 		defer f.Close()
 		if info, err := f.Stat(); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
-			v.fault = "it is no regular file"
+			v.fault = "it is not a regular file"
 			return v
 		}
 		var b []byte

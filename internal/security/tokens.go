@@ -40,7 +40,7 @@ func OpenTokens(path string) (*Tokens, error) {
 func (t *Tokens) take() error {
 	tokens, err := t.seen.parse()
 	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(t.seen.text) == "" {
-		err = t.seen.errorf("it is empty; if no token is to be valid any more, write {} into it")
+		err = t.seen.errorf("it is empty; to revoke all tokens, write {} into it")
 	}
 	t.refused.Store(err != nil)
 	if err == nil {

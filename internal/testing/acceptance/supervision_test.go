@@ -128,7 +128,7 @@ func TestSIGHUPReloadsTheConfiguration(t *testing.T) {
 	for _, step := range []struct{ file, says string }{
 		{"log-level: debug\nzone: z\n", "the configuration was read again: changed=log-level=debug"},
 		{"log-level: [\n", "the configuration cannot be read again; all settings stay as they were"},
-		{"log-level: error\nzone: z\n", "only a restart takes them over: settings=zone"},
+		{"log-level: error\nzone: z\n", "they take effect only after a restart: settings=zone"},
 	} {
 		write(step.file)
 		before := len(node.Log())

@@ -90,7 +90,7 @@ func TestTokensGuardACluster(t *testing.T) {
 	for i, node := range c.clients(1) {
 		eventually(t, rereadPatience, func() error {
 			got, err := node.Get(t.Context(), "_ready")
-			if err == nil && (got.Status != http.StatusOK || !strings.Contains(string(got.Body), "the tokens from before stay in use")) {
+			if err == nil && (got.Status != http.StatusOK || !strings.Contains(string(got.Body), "the previous tokens stay in use")) {
 				err = fmt.Errorf("/_ready = %d %s", got.Status, got.Body)
 			}
 			return err
