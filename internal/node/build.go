@@ -25,14 +25,14 @@ import (
 
 // parts holds the components that a node builds once it knows its cluster.
 type parts struct {
-	store         *store.Store
-	replica       *replica.Replica
-	coord         *coordinator.Coordinator
-	peers         *peer.Peers
-	repair        *repair.Repairer
-	rebalancer    *rebalance.Rebalancer
-	past          peer.Progress // the directory's progress before this start
-	observedPeers sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
+	store           *store.Store
+	replica         *replica.Replica
+	coord           *coordinator.Coordinator
+	peers           *peer.Peers
+	repair          *repair.Repairer
+	rebalancer      *rebalance.Rebalancer
+	progressAtStart peer.Progress // the directory's progress before this start
+	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 
 // busy tells whether repair should give way to other operations.
@@ -107,10 +107,10 @@ func (n *Node) build(view *cluster.View) (err error) {
 		return err
 	}
 	n.reportMended()
-	p.past = n.past(p.store.LSN(), view.Table.Epoch)
+	p.progressAtStart = n.storedProgress(p.store.LSN(), view.Table.Epoch)
 	p.peers = peer.New(peer.Config{
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
-		Life: n.identity.Life, Past: p.past, Memory: heard, Waits: true, LSN: p.store.LSN, Outdated: n.outdated, Mistaken: n.mistaken,
+		Life: n.identity.Life, Past: p.progressAtStart, Memory: heard, Waits: true, LSN: p.store.LSN, Outdated: n.outdated, Mistaken: n.mistaken,
 		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(local{p.replica, p.coord, n}), Heard: n.heard, Started: n.started, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
 	})
 	o.Scrape(observe.Status{

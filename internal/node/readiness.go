@@ -16,43 +16,43 @@ import (
 // unconfirmedAfter, requests are refused instead of waiting.
 type readiness struct{ *Node }
 
-func (g readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
-	parts, err := g.open(ctx)
+func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
+	parts, err := r.open(ctx)
 	if err != nil {
 		return register.Outcome{}, err
 	}
 	return parts.coord.Write(ctx, k, change, body, size)
 }
 
-func (g readiness) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
-	parts, err := g.open(ctx)
+func (r readiness) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
+	parts, err := r.open(ctx)
 	if err != nil {
 		return register.Record{}, nil, err
 	}
 	return parts.coord.Read(ctx, k, eventual)
 }
 
-func (g readiness) open(ctx context.Context) (*parts, error) {
-	parts := g.parts.Load()
-	if parts == nil || g.refusal.Load() != nil {
-		return nil, g.early()
+func (r readiness) open(ctx context.Context) (*parts, error) {
+	parts := r.parts.Load()
+	if parts == nil || r.refusal.Load() != nil {
+		return nil, r.early()
 	}
 	select {
-	case <-g.peersMet:
+	case <-r.peersMet:
 		return parts, nil
 	default:
 	}
 	select {
-	case <-g.peersMet:
+	case <-r.peersMet:
 		return parts, nil
-	case <-g.unconfirmed:
-		return nil, g.early()
+	case <-r.unconfirmed:
+		return nil, r.early()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-func (g readiness) early() error { return &register.NotReadyError{Why: g.waiting()} }
+func (r readiness) early() error { return &register.NotReadyError{Why: r.waiting()} }
 
 // writable returns why a value of this size would be refused now, or nil.
 func (n *Node) writable(size int64) error {

@@ -43,16 +43,16 @@ const (
 	rememberEvery    = 2 * time.Second
 )
 
-// past returns the progress that the data directory had before this start.
-func (n *Node) past(mark, epoch uint64) peer.Progress {
-	return peer.Progress{Start: n.identity.Served.Start, Life: n.identity.Served.Life, LSN: mark, Epoch: epoch}
+// storedProgress returns the progress that the data directory had before this start.
+func (n *Node) storedProgress(lsn, epoch uint64) peer.Progress {
+	return peer.Progress{Start: n.identity.Served.Start, Life: n.identity.Served.Life, LSN: lsn, Epoch: epoch}
 }
 
 // takePart lets the other nodes check the directory, and then makes this node take part in the cluster.
 func (n *Node) takePart(ctx context.Context) error {
 	for view := n.view.Load(); view != nil; {
 		var err error
-		if view, err = n.recognize(ctx, view); err != nil {
+		if view, err = n.checkRollback(ctx, view); err != nil {
 			return err
 		}
 	}
@@ -65,15 +65,15 @@ func (n *Node) takePart(ctx context.Context) error {
 
 // A recollection is a peer's answer to the rollback check.
 type recollection struct {
-	by     cluster.Member
-	memory []peer.KnownProgress
-	err    error // this node was expelled, or its directory belongs to another cluster
+	by       cluster.Member
+	progress []peer.KnownProgress
+	err      error // this node was expelled, or its directory belongs to another cluster
 }
 
-// recognize runs the rollback check: it asks the peers for this node's last known progress, and waits for a majority.
+// checkRollback asks the peers for this node's last known progress, and waits for a majority.
 // It fails if a peer knows of more progress than the directory has. If the membership changed while this node was down,
-// recognize returns the newer view. Errors: *datadir.Error; *cluster.RefusalError if this node was removed; ctx's.
-func (n *Node) recognize(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
+// checkRollback returns the newer view. Errors: *datadir.Error; *cluster.RefusalError if this node was removed; ctx's.
+func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
 	members := n.witnesses(view)
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
 	asking, enough := context.WithCancel(ctx)
@@ -207,7 +207,7 @@ func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers ch
 				conn.Close()
 				s.listens.Store(true)
 			}
-			memory, err := n.parts.Load().peers.Recall(attempt, m.Node, address)
+			progress, err := n.parts.Load().peers.Recall(attempt, m.Node, address)
 			found = found || refused == nil && attempt.Err() != nil // a timeout suggests a starting node; another program would answer or hang up
 			cancel()
 			why := "it listens, and does not answer yet"
@@ -218,7 +218,7 @@ func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers ch
 			host, _, _ := net.SplitHostPort(address)
 			switch {
 			case err == nil:
-				answers <- recollection{by: m, memory: memory}
+				answers <- recollection{by: m, progress: progress}
 				return
 			case errors.Is(err, peer.ErrExpelled):
 				answers <- recollection{by: m, err: expelled(m.Name)}
@@ -270,15 +270,15 @@ func (n *Node) compareWith(a recollection) error {
 		return a.err
 	}
 	parts := n.parts.Load()
-	for _, h := range a.memory {
+	for _, h := range a.progress {
 		if h.Node != n.identity.Node {
 			continue
 		}
-		if why := h.Beyond(parts.past); why != "" {
+		if why := h.Beyond(parts.progressAtStart); why != "" {
 			return n.older(a.by.Name, fmt.Sprintf("%s, at %s", why, time.Unix(h.At, 0).UTC().Format(time.RFC3339)))
 		}
 	}
-	parts.peers.Learn(a.memory)
+	parts.peers.Learn(a.progress)
 	return nil
 }
 
