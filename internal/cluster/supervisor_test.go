@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.uber.org/zap"
 	"golang.org/x/sys/unix"
 )
@@ -311,5 +312,23 @@ func TestEndpointsChangeDuringFirstRequest(t *testing.T) {
 		if err := client.Close(); err != nil {
 			t.Error(err)
 		}
+	}
+}
+
+// noMembers is an etcd with an empty member list.
+type noMembers struct{ clientv3.Cluster }
+
+func (noMembers) MemberList(context.Context, ...clientv3.OpOption) (*clientv3.MemberListResponse, error) {
+	return &clientv3.MemberListResponse{}, nil
+}
+
+func TestUnreadableFilesAreNotReportedAsInUse(t *testing.T) {
+	c := &Cluster{config: Config{Dir: t.TempDir()}}
+	if err := os.WriteFile(filepath.Join(c.config.Dir, "member"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	err := c.ceaseToVote(t.Context(), &clientv3.Client{Cluster: noMembers{}}, &supervisor{})
+	if !errors.Is(err, syscall.ENOTDIR) || strings.Contains(err.Error(), "in use") {
+		t.Errorf("got %q, want only the error of reading the directory", err)
 	}
 }

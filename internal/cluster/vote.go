@@ -116,8 +116,12 @@ func (c *Cluster) ceaseToVote(ctx context.Context, etcd *clientv3.Client, own *s
 		c.etcdFailed(errNotMember, 0)
 		return nil
 	}
-	if locked, err := findLocked(c.config.Dir); err != nil || locked != "" {
-		return errors.Join(err, fmt.Errorf("%s is still in use", locked))
+	locked, err := findLocked(c.config.Dir)
+	if err != nil {
+		return err
+	}
+	if locked != "" {
+		return fmt.Errorf("%s is still in use", locked)
 	}
 	own.stop()
 	if err := os.RemoveAll(filepath.Join(c.config.Dir, "member")); err != nil {
