@@ -5,8 +5,10 @@ import (
 	"math"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/estorajed/estorajed/internal/cluster"
+	"github.com/estorajed/estorajed/internal/rebalance"
 	"github.com/estorajed/estorajed/internal/ring"
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
@@ -91,5 +93,24 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 	}
 	if f = forecastOf(now, now, 1, func(ring.NodeID) bool { return true }, held); f.text(nil) != "make no copies, and each key keeps 3 or more that can be reached" {
 		t.Errorf("without a change: %s", f.text(nil))
+	}
+}
+
+func TestStoppingNodeWaitsOnlyForMovesThatCanComplete(t *testing.T) {
+	moves := []rebalance.Move{{Set: ring.Set{Current: []ring.NodeID{1}, Next: []ring.NodeID{2}}}}
+	for _, tc := range []struct {
+		name string
+		at   rebalance.Status
+		want time.Duration
+	}{
+		{"nothing moves", rebalance.Status{}, leaveLimit},
+		{"moves are paused", rebalance.Status{Paused: true}, 0},
+		{"a partition moves", rebalance.Status{Moves: moves}, moveLimit},
+		{"etcd holds an election", rebalance.Status{Moves: moves, Offline: 5 * time.Second}, moveLimit},
+		{"etcd stays down", rebalance.Status{Moves: moves, Offline: 2 * leaveLimit}, leaveLimit},
+	} {
+		if got := leaveTimeout(tc.at, 1); got != tc.want {
+			t.Errorf("%s: the node waits for %v, want %v", tc.name, got, tc.want)
+		}
 	}
 }

@@ -124,18 +124,24 @@ func (n *Node) giveAway(ctx context.Context) {
 		if now := n.held(); now != left {
 			left, since = now, time.Now()
 		}
-		limit, at := leaveLimit, n.parts.Load().rebalancer.Status()
-		if slices.ContainsFunc(at.Moves, func(m rebalance.Move) bool { return m.Set.Leaves(n.identity.Node) }) {
-			limit = moveLimit
-		} else if at.Paused || at.Canceled {
-			limit = 0
-		}
-		if time.Since(since) > limit {
+		if at := n.parts.Load().rebalancer.Status(); time.Since(since) > leaveTimeout(at, n.identity.Node) {
 			n.logger.Warn("the other nodes take over no more partitions, so this node stops with the rest", "partitions", left, "why", at.Waits)
 			return
 		}
 	}
 	n.logger.Info("all partitions are with the other nodes", "took", time.Since(began).Round(time.Millisecond).String())
+}
+
+// leaveTimeout returns how long a stopping node waits for its next partition to leave.
+func leaveTimeout(at rebalance.Status, self ring.NodeID) time.Duration {
+	moving := slices.ContainsFunc(at.Moves, func(m rebalance.Move) bool { return m.Set.Leaves(self) })
+	switch {
+	case moving && at.Offline <= leaveLimit: // completing a move needs etcd; a short outage is tolerated
+		return moveLimit
+	case at.Paused || at.Canceled:
+		return 0
+	}
+	return leaveLimit
 }
 
 // held counts the partitions that this node holds.

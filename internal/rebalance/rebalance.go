@@ -60,7 +60,7 @@ type Config struct {
 	// node's value has an effect.
 	ReplaceAfter time.Duration
 	Name         func(ring.NodeID) string
-	View         func() (v View, known bool) // known is false while this node does not learn of changes
+	View         func() (v View, known bool) // known is false while etcd is unreachable; then only v.Table is used
 	// Ask returns what a node says about partitions that move to it.
 	Ask func(ctx context.Context, node ring.NodeID) (inventory.Digests, error)
 	// Publish replaces the table by compare-and-swap. It fails unless the parameter after is still the latest table.
@@ -77,9 +77,10 @@ type Rebalancer struct {
 	seen      map[ring.NodeID]time.Time // when each node was last up, or first seen if it was never up
 	moves     map[int]*move             // by partition
 	tally     tally
-	published uint64    // epoch of the latest table that this node has published
-	latest    time.Time // when View last returned a known view; only step uses it
-	tabled    time.Time // when this node last published a table; only step uses it
+	published uint64        // epoch of the latest table that this node has published
+	latest    time.Time     // when View last returned a known view; only step uses it
+	tabled    time.Time     // when this node last published a table; only step uses it
+	offline   time.Duration // see Status.Offline
 
 	// The fields below are updated only while this node decides.
 	obstacles map[ring.NodeID]string // what keeps each node from completing its copies; "" if nothing does
@@ -122,6 +123,7 @@ func (r *Rebalancer) Run(ctx context.Context) error {
 func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	v, known := r.c.View()
 	if !known {
+		r.seeOffline(v.Table, now)
 		return
 	}
 	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so count the others' downtime anew
@@ -132,7 +134,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	p := r.plan // only this goroutine changes it
 	p.update(&v, now)
 	r.mu.Lock()
-	r.plan = p
+	r.plan, r.offline = p, 0
 	r.see(v, now)
 	target := r.target()
 	decides := r.decides(now)
@@ -199,12 +201,30 @@ func (r *Rebalancer) see(v View, now time.Time) {
 			r.seen[m.ID] = now
 		}
 	}
-	if r.view.Table == nil || r.view.Table.Epoch != v.Table.Epoch {
-		r.tally.changed, r.failure = now, nil
-		r.follow(v.Table, now)
-	}
+	r.seeTable(v.Table, now)
 	r.view = v
 	r.tally.count(r.left(), v.Paused || v.Canceled, now)
+}
+
+// seeOffline keeps the status current while etcd is unreachable. Peers may still supply newer tables.
+func (r *Rebalancer) seeOffline(t *ring.Table, now time.Time) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.view.Table == nil {
+		return
+	}
+	r.offline = now.Sub(r.latest)
+	r.seeTable(t, now)
+	r.tally.count(r.left(), r.view.Paused || r.view.Canceled, now)
+}
+
+// seeTable makes t the current table. The caller holds mu.
+func (r *Rebalancer) seeTable(t *ring.Table, now time.Time) {
+	if r.view.Table == nil || r.view.Table.Epoch != t.Epoch {
+		r.tally.changed, r.failure = now, nil
+		r.follow(t, now)
+	}
+	r.view.Table = t
 }
 
 // follow updates r.moves from t, and counts the moves that completed or were rolled back. The caller holds mu.

@@ -268,3 +268,24 @@ func TestLargeRingsGetFewerTables(t *testing.T) {
 		t.Errorf("%d tables in 21 seconds, want one in 4", r.tables)
 	}
 }
+
+func TestStatusStaysCurrentWithoutEtcd(t *testing.T) {
+	r := newRig(t, 4, 64)
+	r.view.Members[3].State, r.lacking[2] = ring.Draining, true
+	r.pass(2)
+	r.unknown[4] = true
+	r.pass(10)
+	if at := r.nodes[3].Status(); len(at.Moves) == 0 || at.Offline != 10*time.Second || !strings.Contains(at.Waits, "etcd") {
+		t.Errorf("after 10s without etcd: %d moves, offline for %v, %q", len(at.Moves), at.Offline, at.Waits)
+	}
+	r.lacking[2] = false
+	r.pass(10)
+	if at := r.nodes[3].Status(); len(at.Moves) != 0 || at.Left != 0 {
+		t.Errorf("the other nodes have completed all moves, but %d are listed and %d are left", len(at.Moves), at.Left)
+	}
+	r.unknown[4] = false
+	r.pass(1)
+	if at := r.nodes[3].Status(); at.Offline != 0 || at.Completed != 48 {
+		t.Errorf("etcd is back: %+v", at)
+	}
+}

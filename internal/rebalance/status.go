@@ -21,6 +21,7 @@ type Status struct {
 	Moves     []Move        // moves in progress, sorted by partition
 	Completed uint64        // moves completed since this node started
 	TakenBack uint64
+	Offline   time.Duration // how long this node has been without etcd; 0 while connected
 }
 
 // Oldest is the age of the oldest move; 0 if there is none.
@@ -50,7 +51,7 @@ func (r *Rebalancer) Status() Status {
 	}
 	s := Status{
 		Paused: v.Paused, Canceled: v.Canceled, Left: r.tally.left, Done: r.tally.most - r.tally.left, End: r.tally.end(now),
-		Waits: r.waits(), Completed: r.tally.completed, TakenBack: r.tally.takenBack,
+		Waits: r.waits(), Completed: r.tally.completed, TakenBack: r.tally.takenBack, Offline: r.offline,
 	}
 	if first := slices.IndexFunc(v.Members, func(m Member) bool { return m.Up }); first >= 0 {
 		s.Decides = v.Members[first].ID
@@ -133,6 +134,8 @@ func (r *Rebalancer) waits() string {
 		return r.plan.failure.Error()
 	case r.tally.left == 0:
 		return ""
+	case r.offline > 0:
+		return r.c.Name(r.c.Node) + " cannot reach etcd, which is needed to begin and complete moves"
 	case v.Paused:
 		return "it is paused: go on with 'estorajed resume'"
 	case v.Canceled:
