@@ -24,7 +24,7 @@ func isMultiplexed(r *http.Request) bool { return r.ProtoMajor == 2 }
 // by setting a deadline in the past.
 func (x *exchange) await(setDeadline func(time.Time) error, step func() (int, error)) (int, error) {
 	over, cut := make(chan struct{}), make(chan *stallError, 1)
-	watch := time.AfterFunc(stalledAfter, func() {
+	watch := time.AfterFunc(min(stalledAfter, x.server.limits.StallTimeout), func() {
 		if err := x.stall(over); err != nil {
 			cut <- err
 			_ = setDeadline(time.Now().Add(-time.Second))

@@ -289,6 +289,19 @@ func TestStalledStreamsDoNotBlockOthers(t *testing.T) {
 	})
 }
 
+func TestShortStallTimeoutHoldsForStreams(t *testing.T) {
+	c := withTLS(testConfig(&memory{}, newJournal()))
+	c.Limits.StallTimeout = 2 * time.Second
+	inBubble(t, c, func(t *testing.T, p *pipes) {
+		one := p.overHTTP2(t)
+		if answer, text := exchanged(t, one, "PUT", "https://node/slow", &pieces{[]string{"he", "llo"}, 5 * time.Second}); answer.StatusCode != 408 {
+			t.Errorf("a client that stalls for 5 s gets %d %s", answer.StatusCode, text)
+		}
+		one.CloseIdleConnections()
+		<-time.After(stallTimeout)
+	})
+}
+
 func TestShutdownOverTLSLetsRequestsFinish(t *testing.T) {
 	for _, two := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
