@@ -45,6 +45,7 @@ type spread struct {
 func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	s := &spread{id: id, moved: make(chan struct{}, 1), votes: set.Votes()}
+	s.mu.Lock() // the first replica may fail before the last one has begun
 	for node := range set.Members() {
 		t := &bodyReader{spread: s, node: node, more: make(chan struct{}, 1)}
 		s.readers = append(s.readers, t)
@@ -55,6 +56,7 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 		}
 		c.stragglers.Go(func() { c.fill(ctx, t, size) })
 	}
+	s.mu.Unlock()
 	value, err := s.pump(ctx, body, size)
 	if err == nil {
 		err = s.awaitStaged(ctx, value)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -258,4 +259,21 @@ func TestTakeoverOfLargeWriteUsesStagedValues(t *testing.T) {
 		}
 		c.nodes[3].expect(t, "k", long)
 	})
+}
+
+// One replica fails while the upload still looks at the others. The race detector judges this test.
+func TestUploadCountsFailuresWhileItBegins(t *testing.T) {
+	c := newCluster(t, 5, func(_ int, config *coordinator.Config, _ *replicatest.Store) {
+		peer := config.Peer
+		config.Peer = func(node ring.NodeID) coordinator.Peer {
+			runtime.Gosched()
+			return peer(node)
+		}
+	})
+	c.nodes[1].down.Store(true)
+	c.nodes[4].known.Store(true)
+	for range 50 {
+		c.nodes[0].mustPut(t, "k", strings.Repeat("v", register.InlineMax+1))
+		c.settle()
+	}
 }
