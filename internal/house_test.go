@@ -23,14 +23,15 @@ func layers() map[string][]string {
 		"ring":      {"key"},
 		"register":  {"ring"},
 		"stack":     {},
+		"valueio":   {},
 		"inventory": {"key", "register"},
 		// mechanisms: one outside thing each
-		"store":         {"key", "register", "inventory", "store/journal", "store/keyfile", "store/vfs"},
+		"store":         {"key", "register", "inventory", "valueio", "store/journal", "store/keyfile", "store/vfs"},
 		"store/journal": {"key", "register"},
 		"store/keyfile": {"key", "register"},
 		"store/vfs":     {},
 		"store/disk":    {"store/vfs"},
-		"peer":          {"key", "ring", "register", "inventory", "stack", "peer/wire"},
+		"peer":          {"key", "ring", "register", "inventory", "stack", "valueio", "peer/wire"},
 		"peer/wire":     {},
 		"cluster":       {"exclusive", "ring", "security"},
 		"datadir":       {"exclusive", "ring"},
@@ -38,7 +39,7 @@ func layers() map[string][]string {
 		"security":      {},
 		// services: they act through interfaces that they declare
 		"replica":     {"key", "ring", "register"},
-		"coordinator": {"key", "ring", "register", "stack"},
+		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory"},
 		"rebalance":   {"ring", "inventory"},
 		// edge

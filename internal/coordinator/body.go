@@ -2,13 +2,13 @@ package coordinator
 
 import (
 	"context"
-	"errors"
 	"io"
 	"slices"
 
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // A resumingBody reads a value from one replica, and continues at another one if that fails in mid-stream. The reason
@@ -87,14 +87,9 @@ func (b *resumingBody) resume() bool {
 
 // Seek sets where the next Read begins.
 func (b *resumingBody) Seek(offset int64, whence int) (int64, error) {
-	switch whence {
-	case io.SeekCurrent:
-		offset += b.at
-	case io.SeekEnd:
-		offset += b.length
-	}
-	if offset < 0 {
-		return 0, errors.New("seek before the start of a value")
+	offset, err := valueio.Position(b.at, b.length, offset, whence)
+	if err != nil {
+		return offset, err
 	}
 	b.at = offset
 	if _, err := b.body.Seek(offset, io.SeekStart); err != nil && !b.resume() {

@@ -13,6 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/ring"
+	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // Limits of spreading one body.
@@ -90,7 +91,7 @@ func (s *spread) pump(ctx context.Context, body io.Reader, size int64) (register
 		}
 		var n int
 		var err error
-		if n, last, err = readChunk(body, s.window[slot][:]); err != nil {
+		if n, last, err = valueio.Fill(body, s.window[slot][:]); err != nil {
 			return value, fmt.Errorf("read the body: %w", err)
 		}
 		sum.Write(s.window[slot][:n])
@@ -102,21 +103,6 @@ func (s *spread) pump(ctx context.Context, body io.Reader, size int64) (register
 	}
 	value.Sum = sum.Sum64()
 	return value, nil
-}
-
-// readChunk fills b. last tells that the reader has ended. An io.ErrUnexpectedEOF is an error, not an end.
-func readChunk(r io.Reader, b []byte) (n int, last bool, err error) {
-	for n < len(b) {
-		m, err := r.Read(b[n:])
-		n += m
-		if err == io.EOF {
-			return n, true, nil
-		}
-		if err != nil {
-			return n, false, err
-		}
-	}
-	return n, false, nil
 }
 
 // add makes a chunk available to the replicas.

@@ -11,6 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // fetch returns the peer's copy or, if coordinated, the key's state from a linearizable read. Its value follows on a
@@ -143,14 +144,9 @@ func (f *fetched) next() error {
 
 // Seek moves to another offset. At most one window of bytes from the earlier offset is wasted.
 func (f *fetched) Seek(offset int64, whence int) (int64, error) {
-	switch whence {
-	case io.SeekCurrent:
-		offset += f.at
-	case io.SeekEnd:
-		offset += f.length
-	}
-	if offset < 0 {
-		return f.at, errors.New("a place before the value's first byte")
+	offset, err := valueio.Position(f.at, f.length, offset, whence)
+	if err != nil {
+		return offset, err
 	}
 	if offset != f.at {
 		f.at, f.rest, f.flows = offset, nil, false
@@ -256,7 +252,7 @@ func (g *valueSender) give(w *wire.Wanted) error {
 		given := &wire.Given{Number: w.GetNumber()}
 		var n int
 		if err == nil {
-			n, end, err = fill(g.body, buffer[:])
+			n, end, err = valueio.Fill(g.body, buffer[:])
 		}
 		given.Piece = buffer[:n]
 		if err != nil && n == 0 {

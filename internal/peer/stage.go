@@ -12,6 +12,7 @@ import (
 
 	"github.com/estorajed/estorajed/internal/peer/wire"
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // Stage sends a value to the peer, which stores it under id. size is the value's length, or -1 if that is unknown. body
@@ -60,7 +61,7 @@ func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.
 	defer close(over)
 	go u.keepAlive(over)
 	for {
-		n, end, err := fill(body, buffer[:])
+		n, end, err := valueio.Fill(body, buffer[:])
 		if err != nil {
 			return v, err // Stage cancels the stream, so the peer does not take this for the end of the value
 		}
@@ -120,19 +121,6 @@ func (u *upload) close(failed error) (v register.Value, err error) {
 		return v, decodeFault(staged.GetFault())
 	}
 	return decodeValue(staged.GetValue())
-}
-
-// fill reads until b is full or r ends. io.ErrUnexpectedEOF from r counts as an error, not as the end.
-func fill(r io.Reader, b []byte) (n int, end bool, err error) {
-	for n < len(b) && err == nil {
-		var m int
-		m, err = r.Read(b[n:])
-		n += m
-	}
-	if err == io.EOF {
-		return n, true, nil
-	}
-	return n, false, err
 }
 
 // Stage stores a value at this node's replica.

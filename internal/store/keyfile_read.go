@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"
+	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // An openFile is a key file whose trailer was read and checked.
@@ -197,14 +198,9 @@ func (b *fileBody) Read(p []byte) (int, error) {
 
 // Seek sets where the next Read begins.
 func (b *fileBody) Seek(offset int64, whence int) (int64, error) {
-	switch whence {
-	case io.SeekCurrent:
-		offset += b.at
-	case io.SeekEnd:
-		offset += b.Rec.Value.Length
-	}
-	if offset < 0 {
-		return 0, errors.New("seek before the start of a value")
+	offset, err := valueio.Position(b.at, b.Rec.Value.Length, offset, whence)
+	if err != nil {
+		return offset, err
 	}
 	b.at = offset
 	return offset, nil

@@ -15,6 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 	"github.com/estorajed/estorajed/internal/store/vfs"
+	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // A stagedValue is a large value on the disk that no record names yet.
@@ -70,19 +71,12 @@ func readHead(body io.Reader, size int64) (head []byte, whole bool, err error) {
 // bufferGuess is the size of the first buffer for a value of unknown length, in bytes.
 const bufferGuess = 4 << 10
 
-// readBlock fills b. last means that the reader ended. An unexpected end (io.ErrUnexpectedEOF) is an error, not an end.
+// readBlock is valueio.Fill, with an error that names the body.
 func readBlock(r io.Reader, b []byte) (n int, last bool, err error) {
-	for n < len(b) {
-		m, err := r.Read(b[n:])
-		n += m
-		if err == io.EOF {
-			return n, true, nil
-		}
-		if err != nil {
-			return n, false, fmt.Errorf("read the body: %w", err)
-		}
+	if n, last, err = valueio.Fill(r, b); err != nil {
+		err = fmt.Errorf("read the body: %w", err)
 	}
-	return n, false, nil
+	return n, last, err
 }
 
 // stageFile writes a value's bytes into a file of the staging folder.

@@ -5,6 +5,7 @@ import (
 	"io"
 
 	"github.com/estorajed/estorajed/internal/register"
+	"github.com/estorajed/estorajed/internal/valueio"
 )
 
 // piece is how much of a value flows at once, in bytes.
@@ -86,7 +87,7 @@ func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size
 		b := make([]byte, piece)
 		var n int
 		var failed error
-		if n, last, failed = fill(body, b); failed != nil {
+		if n, last, failed = valueio.Fill(body, b); failed != nil {
 			end(failed) // tells the other node that the stream was cut, not that it ended
 			<-done
 			return register.Value{}, failed
@@ -108,19 +109,6 @@ func send(over context.Context, pieces chan<- []byte, p []byte) {
 	case pieces <- p:
 	case <-over.Done():
 	}
-}
-
-// fill reads until b is full or r ends. Only io.EOF counts as an end; io.ErrUnexpectedEOF is an error.
-func fill(r io.Reader, b []byte) (n int, end bool, err error) {
-	for n < len(b) && err == nil {
-		var m int
-		m, err = r.Read(b[n:])
-		n += m
-	}
-	if err == io.EOF {
-		return n, true, nil
-	}
-	return n, false, err
 }
 
 // A flow is the receiving side of a streamed value.
