@@ -110,7 +110,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 	p.progressAtStart = n.storedProgress(p.store.LSN(), view.Table.Epoch)
 	p.peers = peer.New(peer.Config{
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
-		Life: n.identity.Life, Past: p.progressAtStart, Memory: heard, Waits: true, LSN: p.store.LSN, Outdated: n.outdated, Mistaken: n.mistaken,
+		Life: n.identity.Life, Past: p.progressAtStart, Known: heard, Waits: true, LSN: p.store.LSN, Outdated: n.outdated, Mistaken: n.mistaken,
 		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(local{p.replica, p.coord, n}), Heard: n.heard, Started: n.started, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
 	})
 	o.Scrape(observe.Status{

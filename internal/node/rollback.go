@@ -359,7 +359,7 @@ func (n *Node) remember(ctx context.Context, peers *peer.Peers) {
 		case <-ctx.Done():
 			over = true
 		}
-		if now := peers.Memory(); !slices.Equal(now, written) {
+		if now := peers.Known(); !slices.Equal(now, written) {
 			err := n.config.Directory.Save(datadir.HeardFile, now)
 			if err == nil {
 				written = now

@@ -92,7 +92,7 @@ type Config struct {
 	Start   uint64          // start number of this life; a life is one run of the node's process
 	Life    string          // random name of this life; only tests may leave it empty
 	Past    Progress        // progress of this node's data directory at startup
-	Memory  []KnownProgress // result of Peers.Memory before the restart
+	Known   []KnownProgress // result of Peers.Known before the restart
 	Waits   bool            // if set, the server answers only Recall until Begin is called
 	// Address returns a member's peer address. It is called again for each connection to or from that member.
 	Address func(node ring.NodeID) (hostPort string, known bool)
@@ -145,7 +145,7 @@ func New(c Config) *Peers {
 		config: c, stall: stallLimit, drain: drainLimit, draining: make(chan struct{}), begun: make(chan struct{}),
 		peers: map[ring.NodeID]*Peer{}, progress: map[ring.NodeID]KnownProgress{}, requestStreams: map[*requestStream]bool{},
 	}
-	p.Learn(c.Memory)
+	p.Learn(c.Known)
 	if !c.Waits {
 		p.Begin()
 	}

@@ -67,8 +67,8 @@ func (h KnownProgress) and(o KnownProgress) KnownProgress {
 	return then
 }
 
-// Memory returns the known progress of all other nodes, sorted by node number. Pass it to New at the next start.
-func (p *Peers) Memory() []KnownProgress {
+// Known returns the known progress of all other nodes, sorted by node number. Pass it to New at the next start.
+func (p *Peers) Known() []KnownProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.SortedFunc(maps.Values(p.progress), func(a, b KnownProgress) int { return cmp.Compare(a.Node, b.Node) })
@@ -170,7 +170,7 @@ func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, er
 		return nil, err
 	}
 	m := &wire.Memory{}
-	for _, h := range s.peers.Memory() {
+	for _, h := range s.peers.Known() {
 		m.Nodes = append(m.Nodes, &wire.Heard{
 			Node: uint32(h.Node), Start: h.Start, Life: h.Life, Mark: h.LSN, Epoch: h.Epoch, Began: h.Began, UnixSeconds: h.At,
 		})

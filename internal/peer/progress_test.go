@@ -78,7 +78,7 @@ func TestAnswersCarryProgress(t *testing.T) {
 		t.Fatal(err)
 	}
 	want := []KnownProgress{{Node: 2, Progress: Progress{Start: 1, Life: "life", LSN: 10, Epoch: 1}, Began: 10}}
-	got := client.Memory()
+	got := client.Known()
 	if len(got) == 1 {
 		got[0].At = 0
 	}
@@ -91,13 +91,13 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	network := newNetwork(t)
 	c := network.remembering(2, 3, 2, 10)
 	c.Waits = true
-	c.Memory = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, Life: "life", LSN: 70, Epoch: 1}, Began: 60, At: 1000}}
+	c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, Life: "life", LSN: 70, Epoch: 1}, Began: 60, At: 1000}}
 	waits := network.start(c)
 	c = network.remembering(1, 9, 8, 80)
 	client := network.start(c)
 	address, _ := network.address(2)
 	got, err := client.Recall(t.Context(), 2, address)
-	if err != nil || !reflect.DeepEqual(got, waits.config.Memory) {
+	if err != nil || !reflect.DeepEqual(got, waits.config.Known) {
 		t.Errorf("it answers %+v, %v", got, err)
 	}
 	to := client.To(2)
@@ -107,7 +107,7 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 		}
 		return nil
 	})
-	if got := waits.Memory(); !reflect.DeepEqual(got, waits.config.Memory) {
+	if got := waits.Known(); !reflect.DeepEqual(got, waits.config.Known) {
 		t.Errorf("it takes note of who asks: %+v", got)
 	}
 	waits.Begin()
@@ -140,7 +140,7 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 			network := newNetwork(t)
 			c := network.remembering(2, 1, 0, 0)
 			c.Events.Refused = seen.refused
-			c.Memory = []KnownProgress{{Node: 1, Progress: Progress{Start: 7, Life: "seven", LSN: 70, Epoch: 1}}}
+			c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 7, Life: "seven", LSN: 70, Epoch: 1}}}
 			network.start(c)
 			c = network.remembering(1, 8, 0, 0)
 			c.Past = tc.past
