@@ -23,7 +23,7 @@
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
 // competing with their ballots. Contention may begin at any moment, so any other replica makes just one optimistic
 // round. If that round fails, the first replica takes the write over. Its Lineage tells whether the round's proposal
-// was applied, even after a long wait in the queue.
+// was applied, even if many writes have followed.
 //
 // # Takeover
 //
@@ -193,7 +193,8 @@ func (c *Coordinator) overload(ctx context.Context, where string) error {
 // wait for the key's turn. If no other node can take the write over, the order has no operation stamp yet. The stamp is
 // then drawn once the write has its turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, turn time.Duration, until time.Time) register.Report {
-	if err := c.take(ctx, k, turn); err != nil {
+	urgent := o.Entry.SentBefore // refusing this write for overload would leave its outcome unknown
+	if err := c.take(ctx, k, turn, urgent); err != nil {
 		return register.Report{Err: err}
 	}
 	defer c.turns.leave(k)
@@ -222,9 +223,9 @@ func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, 
 	return op.Report()
 }
 
-func (c *Coordinator) take(ctx context.Context, k key.Key, patience time.Duration) error {
+func (c *Coordinator) take(ctx context.Context, k key.Key, patience time.Duration, urgent bool) error {
 	began := time.Now()
-	waited, err := c.turns.take(ctx, k, patience)
+	waited, err := c.turns.take(ctx, k, patience, urgent)
 	if waited && c.events.Waited != nil {
 		c.events.Waited(ctx, time.Since(began))
 	}

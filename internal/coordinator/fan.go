@@ -20,6 +20,7 @@ type fan struct {
 	expire    *time.Timer        // fires at the operation's deadline
 	timer     *time.Timer        // times the phase: fires first for the hedge, then for the round's timeout
 	agreed    bool               // no answer in this phase has been an error, a refusal or a damaged copy
+	preempted bool               // a replica has refused the ballot of this phase
 	held      []register.Message // messages of the phase that are sent only if needed
 	exchanges []exchange         // the latest message to each replica, and what came of it
 	own       opened             // this node's copy, from the latest look

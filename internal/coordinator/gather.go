@@ -19,7 +19,7 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 	if len(f.held) > 0 {
 		limit = r.latency.late()
 	}
-	f.agreed = true
+	f.agreed, f.preempted = true, false
 	f.setTimer(limit)
 	if prompt {
 		own.Now = true
@@ -35,7 +35,9 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 		case answered := <-f.replies:
 			r.take(ctx, round, answered)
 		case <-f.timer.C:
-			r.late(ctx, round, now)
+			if !f.preempted {
+				r.late(ctx, round, now)
+			}
 			if len(f.held) == 0 {
 				r.op.Timeout()
 				continue
@@ -59,12 +61,18 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 // take delivers an answer. If the answers of that round disagree, or no more are to come, it also asks the replicas
 // that were held back.
 func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
-	f := r.fan
+	f, rests := r.fan, r.op.Rests()
 	r.deliver(ctx, answered)
 	f.agreed = f.agreed && answered.agrees(round)
 	if len(f.held) > 0 && r.op.Awaits(round) && (!f.agreed || !f.waits(round)) {
 		r.release(ctx)
 		f.setTimer(roundLimit)
+	}
+	if r.op.Rests() != rests && r.op.Awaits(round) {
+		// A replica has seen a higher ballot, so this round may now depend on the slowest replica. A new round is quicker.
+		// The wait grows with each round, so that competing rounds end even if all disks are slow.
+		f.preempted = true
+		f.setTimer(min(r.latency.late()*time.Duration(r.op.Rounds()), roundLimit))
 	}
 }
 

@@ -11,9 +11,9 @@ const lineageMax = 28 << 10
 
 // A Lineage remembers the order of the states of hot keys, further back than their records' histories.
 //
-// A write that is taken over must find out whether its earlier attempt was applied. The write may have queued behind
-// hundreds of others, and a history names only the last eight. The lineage is in memory only. Where it has a gap, the
-// outcome is unknown.
+// A write that is taken over must find out whether its earlier attempt was applied. Dozens of writes may have followed
+// that attempt, and a history names only the last eight. The lineage is in memory only, and covers only what this
+// coordinator has seen. Where it has a gap, the outcome is unknown.
 //
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {

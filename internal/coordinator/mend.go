@@ -25,7 +25,7 @@ func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 		return errOnlyCopy
 	}
 	// The round must not compete with this node's own writes.
-	if err := c.take(ctx, k, c.patience); err != nil {
+	if err := c.take(ctx, k, c.patience, false); err != nil {
 		return err
 	}
 	defer c.turns.leave(k)

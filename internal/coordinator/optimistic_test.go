@@ -2,6 +2,7 @@ package coordinator_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -61,19 +62,21 @@ func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
 }
 
 // Many clients begin to write a new key at all nodes at once, so optimistic rounds collide. Nothing fails, so each write
-// must succeed, and exactly one must have created the key.
+// must succeed or be refused for overload. Exactly one must have created the key.
 func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tc := range []struct {
 		name            string
 		near, far, sync time.Duration // delay of messages; the same for the third node; time of a put
 		writers, size   int
+		mayOverload     bool
 	}{
-		{"one rack", ms / 10, ms / 10, ms, 48, 5},
-		{"three zones", 5 * ms, 5 * ms, ms, 24, 5},
-		{"one node far away", ms / 10, 20 * ms, ms, 48, 5},
-		{"slow disks", ms, ms, 60 * ms, 12, 5},
-		{"long values", ms, ms, ms, 12, register.InlineMax + 1},
+		{"one rack", ms / 10, ms / 10, ms, 48, 5, false},
+		{"three zones", 5 * ms, 5 * ms, ms, 24, 5, false},
+		{"one node far away", ms / 10, 20 * ms, ms, 48, 5, false},
+		{"slow disks", ms, ms, 60 * ms, 12, 5, false},
+		{"long values", ms, ms, ms, 12, register.InlineMax + 1, false},
+		{"more than the queue takes", ms, ms, 60 * ms, 90, 5, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -99,6 +102,9 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 							time.Sleep(starts[w%3])
 							for range 2 {
 								outcome, err := c.nodes[w%3].put(t.Context(), k, value)
+								if tc.mayOverload && errors.Is(err, register.ErrOverload) && !errors.As(err, new(*register.UnknownError)) {
+									continue
+								}
 								if err != nil {
 									t.Errorf("burst %d, node %d: %v", burst, w%3+1, err)
 								} else if !outcome.Replaced {
@@ -115,4 +121,29 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 			})
 		})
 	}
+}
+
+// The loser of a collision has one vote and one refusal. It must not wait long for the third replica.
+func TestCollidingWritesDoNotWaitForASilentReplica(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, nil)
+		c.nodes[2].deaf.Store(true)
+		for _, m := range c.nodes {
+			m.hot, m.delay = false, time.Millisecond
+		}
+		for i := range 50 {
+			began := time.Now()
+			var all sync.WaitGroup
+			for _, m := range c.nodes[:2] {
+				all.Go(func() {
+					time.Sleep(rand.N(4 * time.Millisecond))
+					m.mustPut(t, key.Key(fmt.Sprint(i)), "value")
+				})
+			}
+			all.Wait()
+			if took := time.Since(began); took > 200*time.Millisecond {
+				t.Fatalf("two writes took %v", took)
+			}
+		}
+	})
 }

@@ -22,9 +22,9 @@ type turns struct {
 }
 
 // take waits for k's turn, but no longer than patience. If the error is nil, the caller has the turn and must call
-// leave. Errors: register.ErrOverload; context errors.
-func (t *turns) take(ctx context.Context, k key.Key, patience time.Duration) (waited bool, err error) {
-	mine, err := t.queue(k)
+// leave. An urgent write goes to the front of the queue. Errors: register.ErrOverload; context errors.
+func (t *turns) take(ctx context.Context, k key.Key, patience time.Duration, urgent bool) (waited bool, err error) {
+	mine, err := t.queue(k, urgent)
 	if mine == nil {
 		return false, err
 	}
@@ -55,7 +55,7 @@ func (t *turns) try(k key.Key) bool {
 
 // queue takes the turn if it is free, and returns nil, nil. Otherwise it joins the queue and returns a channel, which
 // is closed when the turn comes.
-func (t *turns) queue(k key.Key) (chan struct{}, error) {
+func (t *turns) queue(k key.Key, urgent bool) (chan struct{}, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	queue, taken := t.queues[k]
@@ -63,11 +63,15 @@ func (t *turns) queue(k key.Key) (chan struct{}, error) {
 		t.queues[k] = nil
 		return nil, nil
 	}
-	if len(queue) >= turnMax {
+	if len(queue) >= turnMax && !urgent {
 		return nil, register.ErrOverload
 	}
 	mine := make(chan struct{})
-	t.queues[k] = append(queue, mine)
+	at := len(queue)
+	if urgent {
+		at = 0
+	}
+	t.queues[k] = slices.Insert(queue, at, mine)
 	t.waiting++
 	return mine, nil
 }

@@ -99,7 +99,8 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 		until: time.Now().Add(c.patience), now: id,
 	}
 	defer p.close()
-	if p.tryHere(ctx); p.Sent() {
+	p.tryHere(ctx)
+	if p.Sent() {
 		ctx = context.WithoutCancel(ctx) // an accept was sent, so the write goes on to its outcome
 	}
 	for !p.Decided() {
@@ -140,7 +141,8 @@ func (p *delegation) tryHere(ctx context.Context) {
 	turn, entry := p.BeginTurn(register.Stamp{})
 	entry.Optimistic = true
 	report := p.propose(ctx, p.k, register.Order{Entry: entry, Change: p.change, Value: p.value}, p.until)
-	if p.Answer(turn, report); report.Sent {
+	p.Answer(turn, report)
+	if report.Sent {
 		p.unknown = report.Err
 	}
 }

@@ -101,7 +101,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Into: &f.Forwards,
 			Help: "Operations that this node forwarded to another coordinator: it has no copy of the key, or the key is contended and another replica is preferred.",
-			Use:  "Many of reason preferred mean hot keys. A client that asks a node with a copy saves a hop.",
+			Use:  "preferred: the key was just written, or a write of it changed nothing in the last 10 s. A client that asks a node with a copy saves a hop.",
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Into: &f.Promises,

@@ -102,7 +102,7 @@ func (p *Delegation) Answer(turn int, r Report) {
 		if r.Sent {
 			p.unclear()
 		}
-		if turn == 1 {
+		if turn == 1 { // only the first turn can be optimistic
 			p.proposed = r.Outcome
 		}
 		p.report = r

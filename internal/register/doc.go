@@ -39,6 +39,9 @@
 // that the write was never applied and never will be, or reports that the outcome is unknown. The operation and the
 // histories let it find an earlier attempt, so a write is applied at most once.
 //
+// An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
+// fails, the next coordinator takes over by the same rules.
+//
 // # Where to read on
 //
 // The package is pure: it has no goroutine, clock, disk or network. Four state machines take events and return what to

@@ -283,7 +283,7 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 		o.without(from)
 	case answer.Reply == Stale:
 		o.refused = true
-		o.again()
+		o.failRound()
 	}
 }
 
@@ -319,13 +319,13 @@ func (o *Operation) without(from ring.NodeID) {
 	o.refuseVote(from)
 	switch {
 	case o.refused && o.votes.Verdict() == ring.Lost:
-		o.again() // at a higher ballot, the sound copies may still suffice
+		o.failRound() // at a higher ballot, the sound copies may still suffice
 	case o.won():
 		o.decide()
 	case o.verdict() != ring.Lost:
 		// others may still make up a quorum
 	case o.sent && !o.alone():
-		o.again()
+		o.failRound()
 	default:
 		o.giveUp()
 	}
@@ -339,12 +339,12 @@ func (o *Operation) Timeout() {
 		o.quorums++
 		o.decide()
 	default:
-		o.again()
+		o.failRound()
 	}
 }
 
-// again ends the round without a result. Another round will follow, unless the write is optimistic.
-func (o *Operation) again() {
+// failRound ends the round without a result. Another round will follow, unless the write is optimistic.
+func (o *Operation) failRound() {
 	if o.entry.Optimistic {
 		o.giveUp()
 		return

@@ -95,7 +95,7 @@ func ringBalance() board {
 					"Partitions of which a node holds a copy. Normal: level lines, and slopes while partitions move. Otherwise: a slope that nobody asked for means that a node has joined, or has another weight or zone.",
 					query(byNode, held)),
 				graph(21, "Partitions in which a node comes first", units.Short,
-					"The first node of a partition coordinates its writes. Normal: in proportion to the weights; all together they are the ring. Otherwise: partitions are still to move.",
+					"The first node of a partition coordinates the writes that other nodes forward. Normal: in proportion to the weights; all together they are the ring. Otherwise: partitions are still to move.",
 					query(byNode, `sum by (instance) (estorajed_ring_partitions{$nodes,role="primary"})`)),
 				graph(22, "Partitions that miss copies", units.Short,
 					"Partitions of which some copy is out of reach, as the node sees it that is worst off. Normal: 0. Otherwise: degraded ones are served; of the unavailable ones no key is.",
