@@ -37,6 +37,9 @@ func (o *Observer) drawCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {
 		if put := telemetry.SpanOf(ctx); put.Recording() {
+			if puts == nil {
+				puts = make([]trace.SpanContext, 0, len(s.Members))
+			}
 			puts = append(puts, put.Context())
 		}
 	}
@@ -45,20 +48,20 @@ func (o *Observer) drawCommit(s store.Synced) telemetry.Trace {
 	}
 	whole, commit := o.tracer.Open(o.tracer.Root(context.Background()), "journal commit", telemetry.Opening{At: s.Started, Links: puts})
 	within := telemetry.Opening{At: s.Started, Links: []trace.SpanContext{commit.Context()}}
-	steps := []telemetry.Span{commit}
-	for _, ctx := range s.Members {
-		_, sync := o.tracer.Open(ctx, "journal sync", within)
-		steps = append(steps, sync)
-	}
 	about := []attribute.KeyValue{
 		batchKey.Int64(int64(s.Batch)), batchEntries.Int(s.Entries), batchBytes.Int64(s.Bytes), batchSyncMs.Float64(millis(s.Sync)),
 	}
-	for _, step := range steps {
+	finish := func(step telemetry.Span) {
 		step.Set(about...)
 		if s.Err != nil {
 			step.Fail("sync", s.Err)
 		}
 		step.EndAt(s.Started.Add(s.Write + s.Sync))
+	}
+	finish(commit)
+	for _, ctx := range s.Members {
+		_, sync := o.tracer.Open(ctx, "journal sync", within)
+		finish(sync)
 	}
 	return telemetry.TraceOf(whole)
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
+	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -35,7 +36,10 @@ const linesMax = 100
 // trace is kept, counts, durations and a log line. The line has level debug, or a higher one if the request failed or
 // was slow.
 func (o *Observer) Requests() api.Events {
-	q := &requests{Observer: o, routes: positions(Routes), codes: positions(Codes), refusals: rarely{pause: refusalPause}}
+	q := &requests{Observer: o, refusals: rarely{pause: refusalPause}}
+	for status := range q.codes {
+		q.codes[status] = uint8(Codes.Position(strconv.Itoa(status)))
+	}
 	for _, route := range Routes.Values {
 		var names [MethodOther + 1]string
 		for i, method := range Methods.Values {
@@ -51,23 +55,14 @@ func (o *Observer) Requests() api.Events {
 
 type requests struct {
 	*Observer
-	routes, codes map[string]int
-	names         [][MethodOther + 1]string // of spans, by route and method
-	lines         budget
-	refusals      rarely
+	codes    [600]uint8                // position of each status in the label code
+	names    [][MethodOther + 1]string // of spans, by route and method
+	lines    budget
+	refusals rarely
 }
 
 // refusalPause is the time between two log lines about clients whose TLS handshake failed. Anybody can cause these.
 const refusalPause = 10 * time.Second
-
-// positions maps a label's values to their positions. It is a faster form of Label.Position.
-func positions(l telemetry.Label) map[string]int {
-	m := make(map[string]int, len(l.Values))
-	for i, v := range l.Values {
-		m[v] = i
-	}
-	return m
-}
 
 // A request is the context of all work for one request, together with what is known about the request so far.
 type request struct {
@@ -101,7 +96,10 @@ func requestOf(ctx context.Context) *request {
 }
 
 func (q *requests) started(ctx context.Context, r *http.Request, route string) context.Context {
-	position := at(q.routes, route, RouteMalformed)
+	position := slices.Index(Routes.Values, route)
+	if position < 0 {
+		position = RouteMalformed
+	}
 	q.metrics.HTTPInFlight.At(position).Inc()
 	ctx = q.tracer.Begin(ctx, one(r.Header["Traceparent"]), strings.Join(r.Header["Tracestate"], ","))
 	state := &request{Context: ctx, of: r, route: position}
@@ -119,13 +117,6 @@ func one(values []string) string {
 	return values[0]
 }
 
-func at(positions map[string]int, value string, other int) int {
-	if i, ok := positions[value]; ok {
-		return i
-	}
-	return other
-}
-
 func (q *requests) finished(ctx context.Context, s api.Summary) {
 	state := requestOf(ctx)
 	if state == nil {
@@ -137,7 +128,7 @@ func (q *requests) finished(ctx context.Context, s api.Summary) {
 		method = MethodGet // a load balancer's probe
 	}
 	m.HTTPInFlight.At(route).Dec()
-	m.HTTPRequests.At(route, method, q.code(s.Status)).Inc()
+	m.HTTPRequests.At(route, method, int(q.codes[min(s.Status, len(q.codes)-1)])).Inc()
 	m.HTTPDuration.At(route, method, class(s.Status)).Observe(s.Elapsed.Seconds(), t)
 	body := min(route, 1) // position: 0 for keys, 1 for everything else
 	if s.BytesIn > 0 {
@@ -152,21 +143,6 @@ func (q *requests) finished(ctx context.Context, s api.Summary) {
 	}
 	q.log(ctx, state, s, slow)
 	q.close(state, s)
-}
-
-// code is the position of a status. The common ones are found without formatting the number.
-func (q *requests) code(status int) int {
-	switch status {
-	case http.StatusOK:
-		return q.codes["200"]
-	case http.StatusCreated:
-		return q.codes["201"]
-	case http.StatusNoContent:
-		return q.codes["204"]
-	case http.StatusNotFound:
-		return q.codes["404"]
-	}
-	return at(q.codes, strconv.Itoa(status), len(q.codes)-1)
 }
 
 func class(status int) int { return min(max(status/100-1, Class1xx), Class5xx) }

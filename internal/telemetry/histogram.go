@@ -132,11 +132,10 @@ const exemplarPause = time.Second
 
 // exemplify leaves v as an exemplar, unless there is a recent one. Concurrent calls may each leave one.
 func (s *series) exemplify(v float64, t Trace) {
-	now := time.Now()
-	if last := s.latest.Load(); last != nil && v <= last.Value && now.Sub(last.Timestamp) < exemplarPause {
+	if last := s.latest.Load(); last != nil && v <= last.Value && time.Since(last.Timestamp) < exemplarPause {
 		return
 	}
-	e := &prometheus.Exemplar{Value: v, Timestamp: now, Labels: prometheus.Labels{"trace_id": t.ID.String()}}
+	e := &prometheus.Exemplar{Value: v, Timestamp: time.Now(), Labels: prometheus.Labels{"trace_id": t.ID.String()}}
 	s.latest.Store(e)
 	bucket, _ := slices.BinarySearch(s.bounds, v)
 	s.exemplars[bucket].Store(e)

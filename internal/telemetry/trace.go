@@ -27,14 +27,11 @@ func (t Trace) IsZero() bool { return !t.ID.IsValid() }
 
 // Traceparent formats t for the header traceparent (W3C Trace Context). The header traceresponse has the same form.
 func (t Trace) Traceparent() string {
-	b := make([]byte, 0, traceparentLength)
-	b = append(b, "00-"...)
-	b = hex.AppendEncode(b, t.ID[:])
-	b = append(b, '-')
-	b = hex.AppendEncode(b, t.Span[:])
-	b = append(b, '-')
-	b = hex.AppendEncode(b, []byte{byte(t.flags())})
-	return string(b)
+	b := [traceparentLength]byte{0: '0', 1: '0', 2: '-', 35: '-', 52: '-'}
+	hex.Encode(b[3:], t.ID[:])
+	hex.Encode(b[36:], t.Span[:])
+	hex.Encode(b[53:], []byte{byte(t.flags())})
+	return string(b[:])
 }
 
 // Fields returns t as fields of a log line, with the names that OpenTelemetry uses in logs; none for the zero Trace.

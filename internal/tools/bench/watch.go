@@ -4,13 +4,12 @@ import (
 	"context"
 	"flag"
 	"fmt"
+	"io"
 	"net/http"
 	"path/filepath"
 	"strconv"
 	"sync/atomic"
 	"time"
-
-	otlp "go.opentelemetry.io/proto/otlp/trace/v1"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -18,7 +17,8 @@ import (
 const scrapeEvery = time.Second
 
 // watch is 'bench watch': it stands for the observers of a cluster, which normally run on other machines. As an OTLP
-// collector it receives and counts spans. Like Prometheus it reads the metrics at the URLs that are its arguments.
+// collector it counts the bytes of spans. Decoding them would slow the load generator, which shares its core.
+// Like Prometheus it reads the metrics at the URLs that are its arguments.
 func watch(args []string) error {
 	flags := flag.NewFlagSet("watch", flag.ContinueOnError)
 	port := flags.Int("port", 0, "")
@@ -27,7 +27,11 @@ func watch(args []string) error {
 	}
 	var spans, scrapes atomic.Int64
 	mux := http.NewServeMux()
-	mux.Handle("POST /v1/traces", harness.ReceiveSpans(func(received []*otlp.Span) { spans.Add(int64(len(received))) }))
+	mux.HandleFunc("POST /v1/traces", func(w http.ResponseWriter, r *http.Request) {
+		n, _ := io.Copy(io.Discard, r.Body) // the sender counts failures
+		spans.Add(n)
+		w.Header().Set("Content-Type", "application/x-protobuf")
+	})
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, "%s %d\n%s %d\n", spansMetric, spans.Load(), scrapesMetric, scrapes.Load())
 	})
@@ -44,7 +48,7 @@ func watch(args []string) error {
 }
 
 const (
-	spansMetric   = "spans_total"
+	spansMetric   = "span_bytes_total"
 	scrapesMetric = "scrapes_total"
 )
 
@@ -88,8 +92,8 @@ func (o *observers) report() error {
 		return err
 	}
 	if spans == 0 || scrapes == 0 {
-		return fmt.Errorf("%.0f spans and %.0f scrapes: telemetry was not on", spans, scrapes)
+		return fmt.Errorf("%.0f bytes of spans and %.0f scrapes: telemetry was not on", spans, scrapes)
 	}
-	fmt.Printf("\nMeanwhile the collector got %.0f spans, and metrics were read %.0f times.\n", spans, scrapes)
+	fmt.Printf("\nMeanwhile the collector got %.0f bytes of spans, and metrics were read %.0f times.\n", spans, scrapes)
 	return nil
 }
