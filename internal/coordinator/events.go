@@ -26,7 +26,8 @@ type Events struct {
 	Late func(ctx context.Context, from ring.NodeID)
 	// Quorum: enough replicas have answered in that phase of a round. took is the time since the phase began.
 	Quorum func(ctx context.Context, phase register.Phase, took time.Duration)
-	// Conflict: a replica refused because it has seen a higher ballot. The next ballot must lie above rests.
+	// Conflict: a replica refused because it has seen a higher ballot. The argument rests is the stamp that the next
+	// ballot must exceed.
 	Conflict func(ctx context.Context, from ring.NodeID, phase register.Phase, rests register.Stamp)
 	// Silent: a replica gave no answer.
 	Silent func(ctx context.Context, from ring.NodeID, phase register.Phase, cause error)

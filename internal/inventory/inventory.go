@@ -103,8 +103,8 @@ func (l Listing) Halves() [2]Listing {
 	return [2]Listing{a, b}
 }
 
-// SliceBits is the lowest bit of a key's hash that chooses its slice. It lies above the bits that choose the leaf, and
-// below those that choose the partition.
+// SliceBits is a bit position in a key's hash. The bits that choose the key's slice begin there. The position lies
+// above the bits that choose the leaf, and below those that choose the partition.
 const SliceBits = 16
 
 // Asks tells whether a key with that hash is in the listing's slice. The key must be in one of the listing's leaves.

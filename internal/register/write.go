@@ -53,8 +53,8 @@ func (o *Operation) decide() {
 var errGone = errors.New("too many copies are damaged to tell what became of it")
 
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. The argument lost is
-// an upper bound of the old state's ballot. An earlier attempt of this write at or below lost may be among the damaged
-// records, and clients may have seen it. Its outcome is then unknown.
+// an upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
+// attempt lies at or below that bound. Clients may have seen that attempt. Its outcome is then unknown.
 func (o *Operation) overwrite(lost Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {
 		o.lose(errGone)
@@ -64,9 +64,9 @@ func (o *Operation) overwrite(lost Stamp) {
 	o.blind = true
 }
 
-// nothingToDelete tells whether the key certainly has no value. If a tombstone of this delete may have reached a
-// replica, 'no record' is no proof: there is nothing to settle, so that tombstone could still be chosen later. The
-// delete is then written like any other.
+// nothingToDelete tells whether the key certainly has no value. The answer 'no record' is not enough if this delete's
+// tombstone may have reached a replica. The round has no record to settle, so that tombstone could still be chosen
+// later. The delete is then written like any other.
 func (o *Operation) nothingToDelete(newest *Record) bool {
 	unsettled := newest.Ballot.IsZero() && (o.sent || o.entry.SentBefore)
 	return o.change.Kind == Tombstone && !newest.Present() && !unsettled
@@ -123,8 +123,9 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh boo
 	return Stamp{}, false
 }
 
-// search looks for this write in a history, and then in the lineage behind it. If the write is not found, complete tells
-// whether the search has covered all states from version first on.
+// search looks for this write in a history, and then in the lineage behind it. The argument first is the lowest version
+// that the write can have. If the write is not found, complete tells whether the search covered all states since that
+// version.
 func (o *Operation) search(history []Past, first Stamp) (found *Past, complete bool) {
 	for i := range history {
 		if history[i].Operation == o.entry.Operation {

@@ -43,16 +43,17 @@ type Member struct {
 //     rule 1 allows. A node that is too heavy for the ring holds every partition once. A zone that is too heavy holds
 //     as much as a zone may, and divides that among its nodes by weight. The other nodes divide the rest by weight.
 //  3. As few replicas move as rules 1 and 2 allow. A replica has moved if its node did not hold the partition before.
-//  4. Each node is first in the preference order of 1/replicas of its partitions, rounded down or up. The same holds
-//     for every further place in the order. Nodes keep their places as far as this allows.
+//  4. Each node comes first in the preference order for a share of its partitions. That share is 1/replicas, rounded
+//     down or up to whole partitions. The same holds for every further place in the order. Nodes keep their places as
+//     far as this allows.
 //
 // Zones come before weights because copies that are lost together count as one copy. If the resulting load is too
 // uneven, give the zones similar weights.
 //
 // The result is the destination, in which no partition is moving. It may take many tables to get there. Plan starts
 // from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the result
-// is current itself. Otherwise the result has the next epoch, and so has each set whose members changed; a mere change
-// of order keeps the set's epoch. The result shares parts with current.
+// is current itself. Otherwise the result has the next epoch. A set gets that epoch if its members changed. A set keeps
+// its epoch if only its order changed. The result shares parts with current.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err

@@ -109,8 +109,8 @@ func (s *Store) removeFile(name string) error {
 	return nil
 }
 
-// dropEmpty removes a folder of tombstones if it is empty; the system refuses if it is not. One such folder in each
-// partition would take more inodes than the tombstones do.
+// dropEmpty removes a folder of tombstones if it is empty; the system refuses if it is not. If every partition kept its
+// folder, the folders would use more inodes than the tombstones.
 func (s *Store) dropEmpty(folder string) {
 	if s.fs.Remove(folder) == nil {
 		s.dirty.add(parent(folder))
@@ -203,8 +203,8 @@ func (s *Store) firstCheckpoint() (snapshot, error) {
 // key's hash.
 
 // detectFolding finds out whether the file system ignores case, and renames key files whose names are wrong for it.
-// Earlier versions did not check, and may have left wrong names. So may copying a directory to another file system. The
-// file foldedName records that the directory uses case-insensitive names.
+// Earlier versions did not check, and may have left wrong names. A directory that was copied from another file system
+// may also have wrong names. The file foldedName records that the directory uses case-insensitive names.
 func (s *Store) detectFolding() error {
 	_, err := s.fs.List(strings.ToUpper(journal.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -263,9 +263,9 @@ func (s *Store) markFolded() error {
 	return nil
 }
 
-// renameAll renames the files of a folder after the keys that they hold. Name and contents may disagree if two keys
-// shared one file. For a damaged file, renameAll takes the key from the old name. Reads then report that key as
-// damaged, not as missing.
+// renameAll makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
+// two keys shared one file. For a damaged file, renameAll takes the key from the old name. Reads then report that key
+// as damaged, not as missing.
 func (s *Store) renameAll(dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

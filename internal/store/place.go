@@ -146,7 +146,7 @@ func (s *Store) makeFolderDurable(job fileJob) error {
 	return nil
 }
 
-// isPlaced tells whether target is the item's file. The staged file is gone, so a damaged target is assumed to be that
+// isPlaced tells whether target is the item's file. The staged file is gone, so a damaged target counts as the item's
 // file. Reads must detect the damage, but the store need not fail.
 func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	file, err := s.openFile(target, job.key, false)

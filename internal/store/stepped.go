@@ -16,8 +16,9 @@ import (
 )
 
 // A Stepped is a Store for simulations, in which one goroutine decides what happens when. It splits the work of Run
-// into steps, between which other events may occur. The simulation takes a step and runs it later, unless the simulated
-// process ends first. A call reports its result to its done function as soon as the result is known.
+// into steps, between which other events may occur. The simulation gets each step as a function and calls it later. The
+// step never runs if the simulated process ends first. A call reports its result to its done function as soon as the
+// result is known.
 //
 // It is not safe for concurrent use. To simulate a crash, drop the Stepped and open its disk again.
 type Stepped struct {
@@ -336,7 +337,8 @@ func (d *Stepped) List(part int, wanted func(leaf int) bool, done func([]invento
 	})
 }
 
-// ClearSuspect works like Store.ClearSuspect. It calls counts at the moment when the leaf becomes trusted again.
+// ClearSuspect works like Store.ClearSuspect. The callback counts runs at the moment when the leaf becomes trusted
+// again.
 func (d *Stepped) ClearSuspect(at inventory.Suspect, listed time.Time, counts func(), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		write := func(_ context.Context, it *item) error {

@@ -110,7 +110,7 @@ func (p *pipe) append(span []byte) bool {
 	return true
 }
 
-// next removes the first batch, or returns none. If all is not set, the batch must be full.
+// next removes the first batch, or returns none. It takes a partial batch only if the argument all is true.
 func (p *pipe) next(all bool) (batch, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -207,8 +207,8 @@ func (p *pipe) lastSuccess() float64 {
 	return float64(p.succeeded.Load()) / 1000
 }
 
-// complaints logs errors of the export: one line in each pause, with the number of errors left out since the line
-// before.
+// complaints logs errors of the export. It pauses after each line. The next line says how many errors were skipped
+// during the pause.
 type complaints struct {
 	logger hclog.Logger
 	pause  time.Duration

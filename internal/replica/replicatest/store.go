@@ -117,7 +117,7 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return s.copies[k].record, nil
 }
 
-// Glance implements replica.Store. near is false if Before may delay the call.
+// Glance implements replica.Store. Its second result is false if Before is set, because Before may delay a read.
 func (s *Store) Glance(k key.Key, _ bool) (register.Stamp, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

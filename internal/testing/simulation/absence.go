@@ -15,8 +15,8 @@ const (
 	clockLagMax = 50 * time.Millisecond // until every clock has followed a leap
 )
 
-// tryAbsence takes a node away for weeks to a year, and tells whether it did. Only one node is away at a time: two
-// absences would stop all work for as long.
+// tryAbsence takes a node away for weeks to a year, and tells whether it did. Only one node is away at a time. Two
+// absent nodes would stop all work until one came back.
 func (w *world) tryAbsence(n *node) bool {
 	for _, n := range w.nodes {
 		if n.away || n.excluded {
@@ -44,7 +44,7 @@ func (w *world) tryAbsence(n *node) bool {
 	return true
 }
 
-// goAway cuts a node off from all others until it comes back. The node may also crash, and its wall clock stand still.
+// goAway cuts a node off from all others until it comes back. The node may also crash. Its wall clock may stop.
 func (w *world) goAway(n *node, crashes, clockStops bool) {
 	w.logf("%v is AWAY, crashed %v, its clock stands still %v", n.id, crashes, clockStops)
 	n.away, n.clockStopped = true, clockStops

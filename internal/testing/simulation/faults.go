@@ -34,7 +34,7 @@ const (
 	copyOlder
 	diskWiped
 	diskOlder
-	// drawn by faults from the profile's list
+	// world.faults draws the following kinds from the profile's list.
 	crashOne
 	crashAll
 	crashAtDisk
@@ -60,11 +60,11 @@ func (f fault) String() string {
 	}[f]
 }
 
-// everyFault is the list of profiles that name no faults of their own. A fault that stands here twice is twice as
-// likely.
+// everyFault is the default list of faults. A profile uses it if the profile names no faults. A fault that stands here
+// twice is twice as likely.
 var everyFault = []fault{crashOne, crashOne, crashAtDisk, crashAll, cutOne, cutOne, cutOne, slowOne, stallOne, stallOne, stallForGood, slowNode, fullOne, jumpOne, jumpOne, awayOne}
 
-// faults injects random faults until they are over.
+// faults injects random faults until the world is healed or faultsMax is reached.
 func (w *world) faults() {
 	if w.profile.faults == 0 {
 		return

@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The runner of a node's acceptor. It does what package replica does with goroutines and package peer with messages.
+// The runner of a node's acceptor. It stands in for the goroutines of package replica and the messages of package peer.
 
 // Limits of a replica.
 const (
@@ -42,7 +42,7 @@ func (w *world) ask(n *node, c *checker, m register.Message, reply func(register
 	})
 }
 
-// answerStale tells whether a node holds a key in another epoch than a message names. It then answers the message.
+// answerStale tells whether a message's epoch differs from the node's epoch for the key. If so, it replies Stale.
 func (w *world) answerStale(n *node, c *checker, epoch uint64, reply func(register.Answer, error)) bool {
 	have := w.epochOf(n, c.part)
 	w.checkEpoch(n, c.part, have)

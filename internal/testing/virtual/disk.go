@@ -8,7 +8,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// A slowDisk is a simulated disk that takes its time. A call that finds the host crashed also ends the host's node.
+// A slowDisk is a simulated disk that takes its time. A call ends the node if it finds that the node's host has
+// crashed.
 type slowDisk struct {
 	*disktest.Disk
 	life *life
