@@ -20,7 +20,7 @@ func (p *Part) Set(text string) error {
 	if text != "" {
 		_, err := fmt.Sscanf(text, "%d/%d", &q.Number, &q.Of)
 		if err != nil || q.Number < 1 || q.Number > q.Of || q.String() != text {
-			return fmt.Errorf("a part is written as 3/7: a number from 1 to the number of parts, and that")
+			return fmt.Errorf("a part is written as 3/7, which means the third of seven")
 		}
 	}
 	*p = q

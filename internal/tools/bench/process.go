@@ -1,16 +1,16 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"os/exec"
-	"strconv"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
@@ -65,33 +65,12 @@ func (p *process) serves(ctx context.Context, url string) error {
 
 const logShown = 2 << 10 // bytes of a log's end in an error
 
-// tickMillis is the unit of time in /proc/PID/stat, on every Linux.
-const tickMillis = 10
-
 // cpuMillis returns the processor time that the process has used so far, in its own code and in the kernel.
 func (p *process) cpuMillis() (float64, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", p.cmd.Process.Pid))
-	if err != nil {
-		return 0, err
+	clock := ^int32(p.cmd.Process.Pid)<<3 | 2 // as clock_getcpuclockid(3) returns it; /proc counts only in steps of 10 ms
+	var used unix.Timespec
+	if err := unix.ClockGettime(clock, &used); err != nil {
+		return 0, fmt.Errorf("processor time of %s: %w", p.cmd.Args, err)
 	}
-	return cpuTime(stat)
-}
-
-// cpuTime reads user and system time, the 14th and 15th field. The 2nd field is the name in brackets, which may contain
-// anything.
-func cpuTime(stat []byte) (float64, error) {
-	fields := bytes.Fields(stat[bytes.LastIndexByte(stat, ')')+1:])
-	const user, system = 14 - 3, 15 - 3
-	if len(fields) <= system {
-		return 0, fmt.Errorf("%q is no line of /proc/PID/stat", stat)
-	}
-	ticks := 0
-	for _, field := range [][]byte{fields[user], fields[system]} {
-		n, err := strconv.Atoi(string(field))
-		if err != nil {
-			return 0, fmt.Errorf("processor time in /proc/PID/stat: %w", err)
-		}
-		ticks += n
-	}
-	return float64(ticks) * tickMillis, nil
+	return float64(used.Nano()) / float64(time.Millisecond), nil
 }

@@ -43,12 +43,19 @@ func (b *bench) telemetry(ctx context.Context) error {
 		if err := by.startCluster(ctx, s, ports, collector.url, share); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
+		if _, err := s.cpuMillisAtRest(ctx, load{Method: http.MethodPost}); err != nil { // startCluster has written all keys
+			return err
+		}
 	}
+	// The machine's speed drifts by more than telemetry costs. Many short rounds cancel the drift.
+	fine := *b
+	fine.rounds, fine.length = 16*b.rounds, b.length/8
+	fmt.Printf("Median of %d rounds of %v.\n\n", fine.rounds, fine.length)
 	fmt.Println("| processor time per request | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
 	fmt.Println("| --- | ---: | ---: | ---: |")
 	for _, op := range operations() {
-		l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}
-		without, ratios, err := b.weigh(ctx, l, sides)
+		l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: fine.length}
+		without, ratios, err := fine.weigh(ctx, l, sides)
 		if err != nil {
 			return err
 		}
@@ -93,7 +100,7 @@ func (b *bench) weigh(ctx context.Context, l load, sides []*side) (first float64
 			if err != nil {
 				return 0, nil, fmt.Errorf("%s: %w", s.name, err)
 			}
-			after, err := s.cpuMillis()
+			after, err := s.cpuMillisAtRest(ctx, l)
 			if err != nil {
 				return 0, nil, err
 			}
@@ -122,6 +129,27 @@ func (s *side) cpuMillis() (sum float64, err error) {
 		sum += one
 	}
 	return sum, nil
+}
+
+// restFor is how long a side must be nearly idle. It is longer than the pause after which a store writes its key files.
+const restFor = 150 * time.Millisecond
+
+// cpuMillisAtRest is cpuMillis once the side has finished the work of a load. Key files are written after the answers.
+// That work belongs to these requests, and must not disturb the next side.
+func (s *side) cpuMillisAtRest(ctx context.Context, l load) (float64, error) {
+	used, err := s.cpuMillis()
+	for err == nil && l.Method == http.MethodPost {
+		select {
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		case <-time.After(restFor):
+		}
+		before := used
+		if used, err = s.cpuMillis(); used-before < float64(restFor.Milliseconds())/10 {
+			return before, err
+		}
+	}
+	return used, err
 }
 
 const scrapesTimed = 20
