@@ -47,19 +47,21 @@ func (b *bench) telemetry(ctx context.Context) error {
 			return err
 		}
 	}
-	// The machine's speed drifts by more than telemetry costs. Many short rounds cancel the drift.
-	fine := *b
-	fine.rounds, fine.length = 16*b.rounds, b.length/8
-	fmt.Printf("Median of %d rounds of %v.\n\n", fine.rounds, fine.length)
-	fmt.Println("| processor time per request | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
-	fmt.Println("| --- | ---: | ---: | ---: |")
+	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
+	fmt.Println("| --- | ---: | ---: | ---: | ---: |")
 	for _, op := range operations() {
+		// The machine's speed drifts by more than telemetry costs. Many short rounds cancel the drift.
+		fine := *b
+		fine.rounds, fine.length = 16*b.rounds, b.length/8
+		if op.method == http.MethodPost { // each round of writes ends with a wait
+			fine.rounds, fine.length = 5*b.rounds, b.length/2
+		}
 		l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: fine.length}
 		without, ratios, err := fine.weigh(ctx, l, sides)
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %.3f | **%.3f** | **%.3f** |\n", op.title, without, ratios[1], ratios[2])
+		fmt.Printf("| %s | %d of %v | %.3f | **%.3f** | **%.3f** |\n", op.title, fine.rounds, fine.length, without, ratios[1], ratios[2])
 	}
 	if err := sides[2].reportSpans(); err != nil {
 		return err
@@ -131,23 +133,25 @@ func (s *side) cpuMillis() (sum float64, err error) {
 	return sum, nil
 }
 
-// restFor is how long a side must be nearly idle. It is longer than the pause after which a store writes its key files.
-const restFor = 150 * time.Millisecond
+const (
+	writebackWithin = 1100 * time.Millisecond // after the last write, a store begins to write its key files
+	restFor         = 100 * time.Millisecond  // a side that is nearly idle for so long has finished
+)
 
 // cpuMillisAtRest is cpuMillis once the side has finished the work of a load. Key files are written after the answers.
 // That work belongs to these requests, and must not disturb the next side.
 func (s *side) cpuMillisAtRest(ctx context.Context, l load) (float64, error) {
+	began := time.Now()
 	used, err := s.cpuMillis()
-	for err == nil && l.Method == http.MethodPost {
+	for busy := l.Method == http.MethodPost; busy && err == nil; {
 		select {
 		case <-ctx.Done():
 			return 0, ctx.Err()
 		case <-time.After(restFor):
 		}
 		before := used
-		if used, err = s.cpuMillis(); used-before < float64(restFor.Milliseconds())/10 {
-			return before, err
-		}
+		used, err = s.cpuMillis()
+		busy = time.Since(began) < writebackWithin || used-before > float64(restFor.Milliseconds())/5
 	}
 	return used, err
 }
