@@ -11,14 +11,28 @@ func (x *exchange) writeTrace() {
 		return
 	}
 	var parent string
-	if parent, x.traceID = x.server.config.Trace(x.ctx); parent != "" {
+	parent, x.traceID = x.server.config.Trace(x.ctx)
+	switch {
+	case parent == "":
+	case x.conn() == nil:
 		x.headerLine("Traceresponse", parent)
 		x.headerLine("Server-Timing", serverTiming(parent))
+	default:
+		x.lines = appendTraceLines(x.linesBuffer[:0], parent)
 	}
 }
 
+// appendTraceLines appends both headers of a trace. This node has formatted the traceparent, so it needs no escaping.
+func appendTraceLines(b []byte, traceparent string) []byte {
+	b = append(append(b, "Traceresponse: "...), traceparent...)
+	b = append(append(b, "\r\nServer-Timing: "+timingPrefix...), traceparent...)
+	return append(b, "\"\r\n"...)
+}
+
+const timingPrefix = `traceparent;desc="`
+
 // serverTiming formats the trace for Server-Timing. Browsers show this header to scripts and in their network panel.
-func serverTiming(traceparent string) string { return `traceparent;desc="` + traceparent + `"` }
+func serverTiming(traceparent string) string { return timingPrefix + traceparent + `"` }
 
 // writeHop names the node that coordinated the operation. This is known only when the response begins.
 func (x *exchange) writeHop() {

@@ -89,7 +89,7 @@ func malformedResponse(status int, traceparent string, body []byte) []byte {
 	fmt.Fprintf(&b, "Date: %s\r\n", time.Now().UTC().Format(http.TimeFormat))
 	fmt.Fprintf(&b, "Content-Type: application/json\r\nContent-Length: %d\r\nConnection: close\r\n", len(body))
 	if traceparent != "" {
-		fmt.Fprintf(&b, "Traceresponse: %s\r\nServer-Timing: %s\r\n", traceparent, serverTiming(traceparent))
+		b.Write(appendTraceLines(nil, traceparent))
 	}
 	b.WriteString("\r\n")
 	b.Write(body)

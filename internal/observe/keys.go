@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"io"
-	"time"
 
 	"github.com/estorajed/estorajed/internal/api"
 	"github.com/estorajed/estorajed/internal/key"
@@ -39,13 +38,13 @@ func (d *keys) Write(ctx context.Context, k key.Key, change register.Change, bod
 		body = &upload{from: body}
 	}
 	coordinated(ctx, 0)
-	start := time.Now()
+	start := startStopwatch()
 	outcome, err := d.next.Write(ctx, k, change, body, size)
 	result := resultOfUpload(body, err)
 	if op == OpDelete && result == ResultOK && !outcome.Replaced {
 		result = ResultNotFound
 	}
-	d.metrics.CoordinatorDuration.At(op, Linearizable).Observe(time.Since(start).Seconds(), telemetry.TraceOf(ctx))
+	d.metrics.CoordinatorDuration.At(op, Linearizable).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
 	d.metrics.CoordinatorOps.At(op, Linearizable, result).Inc()
 	end(span, result, err, valueBytes.Int64(size))
 	return outcome, err
@@ -60,13 +59,13 @@ func (d *keys) Read(ctx context.Context, k key.Key, eventual bool) (register.Rec
 		telemetry.SpanOf(ctx).Set(consistencyKey.String(Consistency.Values[consistency]))
 	}
 	coordinated(ctx, 0)
-	start := time.Now()
+	start := startStopwatch()
 	rec, body, err := d.next.Read(ctx, k, eventual)
 	result := resultOf(err)
 	if result == ResultOK && !rec.Present() {
 		result = ResultNotFound
 	}
-	d.metrics.CoordinatorDuration.At(OpGet, consistency).Observe(time.Since(start).Seconds(), telemetry.TraceOf(ctx))
+	d.metrics.CoordinatorDuration.At(OpGet, consistency).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
 	d.metrics.CoordinatorOps.At(OpGet, consistency, result).Inc()
 	return rec, body, err
 }

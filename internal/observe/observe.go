@@ -163,3 +163,12 @@ const (
 )
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
+
+// A stopwatch times a call. It reads only the monotonic clock, whereas time.Now reads the wall clock as well.
+type stopwatch time.Duration
+
+var processStart = time.Now()
+
+func startStopwatch() stopwatch { return stopwatch(time.Since(processStart)) }
+
+func (s stopwatch) elapsed() time.Duration { return time.Duration(startStopwatch() - s) }

@@ -140,16 +140,16 @@ var (
 	answers = telemetry.Opening{Kind: trace.SpanKindServer}
 )
 
-func (c *caller) begin(ctx context.Context, request int) (context.Context, telemetry.Span, time.Time) {
+func (c *caller) begin(ctx context.Context, request int) (context.Context, telemetry.Span, stopwatch) {
 	ctx, span := c.o.tracer.Open(ctx, onPeer(request), asks)
 	if span.Recording() && request > RequestPurge { // for an Ask, endAnswer sets the node
 		span.Set(nodeKey.String(c.o.name(c.Node())))
 	}
-	return ctx, span, time.Now()
+	return ctx, span, startStopwatch()
 }
 
-func (c *caller) took(ctx context.Context, request int, since time.Time) {
-	c.o.metrics.PeerDuration.At(request).Observe(time.Since(since).Seconds(), telemetry.TraceOf(ctx))
+func (c *caller) took(ctx context.Context, request int, start stopwatch) {
+	c.o.metrics.PeerDuration.At(request).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
 }
 
 func (c *caller) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
@@ -236,13 +236,13 @@ func (a *answering) Ask(ctx context.Context, k key.Key, m register.Message) (reg
 	if !a.o.tracer.Keeps(ctx) {
 		return a.Local.Ask(ctx, k, m)
 	}
-	start, span, looks := time.Now(), telemetry.Span{}, m.Phase <= register.Prepare
+	start, span, looks := startStopwatch(), telemetry.Span{}, m.Phase <= register.Prepare
 	if !looks {
 		ctx, span = a.o.tracer.Open(ctx, onPeer(phase(m.Phase)), answers)
 	}
 	answer, err := a.Local.Ask(ctx, k, m)
 	if looks {
-		span = a.o.looked(ctx, onPeer(phase(m.Phase)), start, time.Since(start), resultOf(err), answers.Kind)
+		span = a.o.looked(ctx, onPeer(phase(m.Phase)), start, start.elapsed(), resultOf(err), answers.Kind)
 	}
 	if span.Recording() {
 		endAnswer(span, &answer, err, keyHash.String(a.o.hashed(k)))

@@ -81,11 +81,11 @@ func end(span telemetry.Span, result int, err error, attributes ...attribute.Key
 
 // looked returns the span of a look-up that began at start and has ended. A quick look-up without a fault gets the zero
 // Span.
-func (o *Observer) looked(ctx context.Context, name string, start time.Time, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
+func (o *Observer) looked(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
 	if !o.tracer.Keeps(ctx) || took <= o.quick && !fault(result) {
 		return telemetry.Span{}
 	}
-	_, span := o.tracer.Open(ctx, name, telemetry.Opening{Kind: kind, At: start})
+	_, span := o.tracer.Open(ctx, name, telemetry.Opening{Kind: kind, At: time.Now().Add(-start.elapsed())})
 	return span
 }
 
@@ -125,9 +125,9 @@ type download struct {
 }
 
 func (d *download) Read(p []byte) (int, error) {
-	start := time.Now()
+	start := startStopwatch()
 	n, err := d.ReadSeekCloser.Read(p)
-	d.read += time.Since(start)
+	d.read += start.elapsed()
 	d.given += int64(n)
 	if err != nil && err != io.EOF {
 		d.err, d.result = err, resultOf(err)

@@ -33,15 +33,15 @@ func onStore(op int) string {
 }
 
 // count records a call that began at start, and returns its duration.
-func (d *disk) count(ctx context.Context, op, result int, start time.Time) time.Duration {
-	took := time.Since(start)
+func (d *disk) count(ctx context.Context, op, result int, start stopwatch) time.Duration {
+	took := start.elapsed()
 	d.metrics.StoreDuration.At(op).Observe(took.Seconds(), telemetry.TraceOf(ctx))
 	d.metrics.StoreOps.At(op, result).Inc()
 	return took
 }
 
 func (d *disk) Head(ctx context.Context, k key.Key) (register.Record, error) {
-	start := time.Now()
+	start := startStopwatch()
 	rec, err := d.next.Head(ctx, k)
 	result := found(&rec, err)
 	took := d.count(ctx, StoreHead, result, start)
@@ -50,7 +50,7 @@ func (d *disk) Head(ctx context.Context, k key.Key) (register.Record, error) {
 }
 
 func (d *disk) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	start := time.Now()
+	start := startStopwatch()
 	rec, body, err := d.next.Read(ctx, k)
 	result := found(&rec, err)
 	took := d.count(ctx, StoreRead, result, start)
@@ -76,7 +76,7 @@ func found(rec *register.Record, err error) int {
 
 func (d *disk) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	ctx, span := d.tracer.Start(ctx, onStore(StoreStage))
-	start := time.Now()
+	start := startStopwatch()
 	v, err := d.next.Stage(ctx, id, body, size)
 	result := resultOfUpload(body, err)
 	d.count(ctx, StoreStage, result, start)
@@ -89,7 +89,7 @@ func (d *disk) Unstage(v register.Value) { d.next.Unstage(v) }
 
 func (d *disk) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
 	ctx, span := d.tracer.Start(ctx, onStore(StorePut))
-	start := time.Now()
+	start := startStopwatch()
 	err := d.next.Put(ctx, k, epoch, rec)
 	result := resultOf(err)
 	d.count(ctx, StorePut, result, start)
@@ -99,7 +99,7 @@ func (d *disk) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Re
 
 func (d *disk) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
 	ctx, span := d.tracer.Start(ctx, onStore(StorePurge))
-	start := time.Now()
+	start := startStopwatch()
 	err := d.next.Purge(ctx, k, ballot)
 	result := resultOf(err)
 	d.count(ctx, StorePurge, result, start)
@@ -109,7 +109,7 @@ func (d *disk) Purge(ctx context.Context, k key.Key, ballot register.Stamp) erro
 
 func (d *disk) Clear(ctx context.Context, k key.Key) error {
 	ctx, span := d.tracer.Start(ctx, onStore(StoreClear))
-	start := time.Now()
+	start := startStopwatch()
 	err := d.next.Clear(ctx, k)
 	result := resultOf(err)
 	d.count(ctx, StoreClear, result, start)
@@ -122,7 +122,7 @@ func (d *disk) Ceiling() register.Time { return d.next.Ceiling() }
 
 func (d *disk) RaiseCeiling(ctx context.Context, t register.Time) error {
 	ctx, span := d.tracer.Start(ctx, onStore(StoreRaiseCeiling))
-	start := time.Now()
+	start := startStopwatch()
 	err := d.next.RaiseCeiling(ctx, t)
 	result := resultOf(err)
 	d.count(ctx, StoreRaiseCeiling, result, start)
