@@ -52,7 +52,8 @@ func (c client) scheme() string {
 	return "https://"
 }
 
-// ask sends a request without a body to a node, with within as the timeout. Its errors are one line for the user.
+// ask sends a request without a body to a node. The parameter within is the timeout. Its errors are one line for the
+// user.
 func (c client) ask(ctx context.Context, method, address, path string, within time.Duration) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, within)
 	defer cancel()

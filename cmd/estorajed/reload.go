@@ -24,8 +24,8 @@ type reloader struct {
 	attached       bool // the node ends when its terminal is closed
 }
 
-// newReloader catches SIGHUP from now on, so that the signal does not end the process. started is the configuration at
-// startup.
+// newReloader catches SIGHUP from now on, so that the signal does not end the process. The parameter started is the
+// configuration at startup.
 func newReloader(started Config, read func() (Config, error)) *reloader {
 	r := &reloader{read: read, current: slices.Clone(started.Settings), hangUps: make(chan os.Signal, 1)}
 	r.attached = !signal.Ignored(syscall.SIGHUP) && hasTerminal() // nohup makes the process ignore the signal

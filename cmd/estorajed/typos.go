@@ -68,7 +68,7 @@ func oddity(text string) string {
 	return ""
 }
 
-// suggestion names the flag that is most similar to an unknown name, if one is similar enough. The function written
+// suggestion names the flag that is most similar to an unknown name, if one is similar enough. The given function
 // formats the flag's name.
 func suggestion(name string, written func(flag) string) string {
 	plain := func(s string) string {

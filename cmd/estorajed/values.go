@@ -64,7 +64,7 @@ func inWords[T cmp.Ordered](limit T) string {
 	return fmt.Sprint(limit)
 }
 
-// oneOf accepts one of words, ignoring case. It also accepts the aliases in usual.
+// oneOf accepts one of the given words, ignoring case. It also accepts the aliases in the given map.
 func oneOf(usual map[string]string, words ...string) reader[string] {
 	return func(text string) (string, error) {
 		word := strings.ToLower(text)

@@ -22,7 +22,7 @@ type Commands interface {
 	Cluster() string // returns the cluster's id, or "" if it is not known yet
 	Drain(ctx context.Context, node string) (string, error)
 	Remove(ctx context.Context, node string) (string, error)
-	Forget(ctx context.Context, node string, sure bool) (string, error) // without sure, only reports what would be lost
+	Forget(ctx context.Context, node string, sure bool) (string, error) // if sure is false, only reports what would be lost
 	Undrain(ctx context.Context, node string) (string, error)
 	Weigh(ctx context.Context, node string, weight float64) (string, error)        // weight 0 restores the node's -weight
 	Plan(ctx context.Context, change, node string, weight float64) (string, error) // changes nothing

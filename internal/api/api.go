@@ -50,8 +50,8 @@ type Keys interface {
 	// After an error from body.Read, nothing is stored.
 	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
 	// Read returns the key's record and, if the record is Present, the value's bytes from the start. The caller closes
-	// body. With eventual, one replica's copy is enough. Every byte is verified before body returns it; damage gives a
-	// *register.DamageError.
+	// body. If the parameter eventual is set, one replica's copy is enough. Every byte is verified before body returns
+	// it; damage gives a *register.DamageError.
 	Read(ctx context.Context, k key.Key, eventual bool) (rec register.Record, body io.ReadSeekCloser, err error)
 }
 

@@ -78,8 +78,8 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	return pinned, nil
 }
 
-// tagsOf reads one header: `*`, or a list of entity tags. With weak, a weak tag (`W/"..."`) compares like a strong one;
-// otherwise a weak tag matches nothing. Proxies that compress turn our tags into weak ones.
+// tagsOf reads one header: `*`, or a list of entity tags. If the parameter weak is set, a weak tag (`W/"..."`) compares
+// like a strong one; otherwise a weak tag matches nothing. Proxies that compress turn our tags into weak ones.
 func tagsOf(h http.Header, name string, weak bool) (register.Tags, error) {
 	lines := h[name]
 	if len(lines) == 0 {

@@ -81,7 +81,7 @@ type conn struct {
 	// Used only by the goroutine that serves the connection, or on its behalf.
 	fresh       bool                     // no byte of the first request has arrived yet
 	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
-	peeked      bool                     // the next read must return the byte in first
+	peeked      bool                     // the next read must return the byte in the field first
 	multiplexed bool                     // HTTP/2: net/http uses the field tls directly, and request stays nil
 	arrived     uint64                   // number of reads from Conn that returned data
 	request     atomic.Pointer[exchange] // the latest request

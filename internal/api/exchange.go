@@ -42,7 +42,7 @@ func (s *Server) exchange(w http.ResponseWriter, r *http.Request, route string) 
 	return &exchange{ResponseWriter: w, server: s, request: r, route: route, began: time.Now()}
 }
 
-// run answers a request with do, and adds what all requests have in common.
+// run answers a request with the given endpoint, and adds what all requests have in common.
 func (x *exchange) run(do endpoint) {
 	x.ctx = x.server.config.Events.started(x.request.Context(), x.request, x.route)
 	defer x.finish()

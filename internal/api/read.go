@@ -149,8 +149,8 @@ func (x *exchange) stream(status int, value io.Reader, length int64) error {
 	})
 }
 
-// readChunks reads length bytes of a value through one buffer. It calls use for each chunk, with the number of bytes
-// read so far. purpose says in an error what the bytes were for.
+// readChunks reads length bytes of a value through one buffer. It calls the given function for each chunk, with the
+// number of bytes read so far. purpose says in an error what the bytes were for.
 func (x *exchange) readChunks(value io.Reader, length int64, purpose string, use func(chunk []byte, read int64) error) error {
 	buffer := x.server.buffers.Get().(*[chunkBytes]byte)
 	defer x.server.buffers.Put(buffer)

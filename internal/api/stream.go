@@ -43,8 +43,8 @@ func (x *exchange) await(setDeadline func(time.Time) error, step func() (int, er
 	return n, err
 }
 
-// stall counts the client as stalled until over is closed. It returns an error if too many clients stall, or if the
-// stall timeout passes.
+// stall counts the client as stalled until the channel over is closed. It returns an error if too many clients stall,
+// or if the stall timeout passes.
 func (x *exchange) stall(over <-chan struct{}) *stallError {
 	select {
 	case x.server.stalled <- struct{}{}:

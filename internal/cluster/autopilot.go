@@ -158,8 +158,8 @@ func (e *electorate) wanted(now int) int {
 	return oddAtMost(min(stay, e.most))
 }
 
-// spares returns the nodes that do not vote, are not leaving, and satisfy wanted. Nodes in zones with fewer voters come
-// first; then the lower number wins.
+// spares returns the nodes that do not vote, are not leaving, and pass the given filter. Nodes in zones with fewer
+// voters come first; then the lower number wins.
 func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 	zones := map[string]int{}
 	for _, m := range e.nodes {

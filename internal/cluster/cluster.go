@@ -74,7 +74,7 @@ type Config struct {
 // Events report what an operator may want to know. A nil func is not called. The calls come from many goroutines.
 type Events struct {
 	Log          func(level, message string, fields []any) // a log message of etcd, of level warn or above
-	Failed       func(err error, next time.Duration)       // this node's etcd failed, and restarts after the delay next
+	Failed       func(err error, next time.Duration)       // this node's etcd failed, and restarts after the given delay
 	Over         func(err error)                           // this node's etcd failed, and stays down until the process restarts
 	Back         func(tries int)                           // this node's etcd runs again
 	WatchLost    func(cause error)                         // changes in etcd reach this node late

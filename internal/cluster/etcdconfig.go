@@ -29,8 +29,8 @@ const (
 // token distinguishes estorajed's etcd clusters from unrelated ones.
 const token = "estorajed"
 
-// etcdConfig returns the settings of this node's etcd. For a new cluster, voters lists etcd's members. For an existing
-// cluster, joins lists them; see candidate.Initial.
+// etcdConfig returns the settings of this node's etcd. For a new cluster, the parameter voters lists etcd's members.
+// For an existing cluster, the parameter joins lists them; see candidate.Initial.
 func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.Dir

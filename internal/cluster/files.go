@@ -150,7 +150,7 @@ func checkSpace(dir string) error {
 	return nil
 }
 
-// missingBytes returns want minus the disk space that the files already occupy, but at least 0.
+// missingBytes returns the wanted size minus the disk space that the files already occupy, but at least 0.
 func missingBytes(want int64, names ...string) int64 {
 	for _, name := range names {
 		var at unix.Stat_t

@@ -62,8 +62,8 @@ func (c *Cluster) holdLease(ctx context.Context) error {
 	return ctx.Err()
 }
 
-// renewBefore renews a lease that expires at end, and returns the new time of expiry. It tries again until end, or
-// until ctx ends.
+// renewBefore renews a lease that expires at the given time, and returns the new time of expiry. It tries again until
+// the lease expires, or until ctx ends.
 func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, end time.Time) (time.Time, error) {
 	for {
 		ttl, err := c.renewLease(ctx, id)

@@ -29,8 +29,8 @@ func ignoredWarnings() []string {
 	}
 }
 
-// newLogger makes a logger for etcd's code. It passes warnings and worse to tell. Where etcd would end the process, or
-// panic, the logger calls fatal with the reason, and ends only the goroutine.
+// newLogger makes a logger for etcd's code. It passes warnings and worse to the callback tell. Where etcd would end the
+// process, or panic, the logger calls fatal with the reason, and ends only the goroutine.
 func newLogger(tell func(level, message string, fields []any), fatal func(error)) *zap.Logger {
 	core := zapcore.NewSamplerWithOptions(logCore{tell: tell}, logPeriod, logTimes, 0)
 	last := onFatal(fatal)

@@ -239,7 +239,7 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns the members that are not learners. It copies their health from known.
+// votersAmong returns the members that are not learners. It copies their health from the known voters.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {

@@ -213,8 +213,8 @@ func (c *Cluster) watchLost(cause error) {
 	}
 }
 
-// etcdFailed records why this node's etcd is down. next is the delay before the restart, or 0 if there will be none. A
-// repeated cause is reported only once.
+// etcdFailed records why this node's etcd is down. The parameter next is the delay before the restart, or 0 if there
+// will be none. A repeated cause is reported only once.
 func (c *Cluster) etcdFailed(cause error, next time.Duration) {
 	c.mu.Lock()
 	k := &c.state

@@ -40,7 +40,7 @@ type supervisor struct {
 	cluster  *Cluster
 	joins    string                                       // etcd's member list, set only when joining a running cluster; see candidate
 	expelled atomic.Bool                                  // etcd found that it was removed from its cluster, or could not join one
-	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls up once etcd has started
+	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls its callback once etcd has started
 
 	ctx    context.Context // canceled by stop
 	cancel context.CancelFunc

@@ -122,7 +122,8 @@ func (c Config) addresses() []string {
 	return list
 }
 
-// differences describes the entries that list lacks or adds, compared with from. It returns "" if there are none.
+// differences describes the entries that the second list lacks or adds, compared with the first. It returns "" if there
+// are none.
 func differences(from, list []string) string {
 	var parts []string
 	if more := without(from, list); len(more) > 0 {

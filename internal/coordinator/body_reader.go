@@ -36,7 +36,7 @@ func (c *Coordinator) fill(ctx context.Context, t *bodyReader, size int64) {
 	}
 }
 
-// finish records the result of Stage. unwanted tells that nobody will use the staged value.
+// finish records the result of Stage. The result unwanted says that nobody will use the staged value.
 func (t *bodyReader) finish(value register.Value, err error) (unwanted bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -95,7 +95,7 @@ type Config struct {
 	// Missed is called when a replica gave no answer to an accept, so that it may lack the write. It must be
 	// quick, and may be nil.
 	Missed     func(node ring.NodeID, k key.Key)
-	Jitter     func(most time.Duration) time.Duration // picks a random pause up to most; defaults to a uniform choice
+	Jitter     func(most time.Duration) time.Duration // picks a random pause up to its argument; defaults to a uniform choice
 	Operations int                                    // limit of concurrent operations; 0: OperationsMax
 	Patience   time.Duration                          // time limit of an operation; 0: Patience
 	Events     Events
@@ -189,9 +189,9 @@ func (c *Coordinator) overload(ctx context.Context, where string) error {
 	return register.ErrOverload
 }
 
-// coordinate runs a write at this node until its outcome is known. The value is staged already. turn is the longest
-// wait for the key's turn. If no other node can take the write over, the order has no operation stamp yet. The stamp is
-// then drawn once the write has its turn.
+// coordinate runs a write at this node until its outcome is known. The value is staged already. The parameter turn is
+// the longest wait for the key's turn. If no other node can take the write over, the order has no operation stamp yet.
+// The stamp is then drawn once the write has its turn.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, turn time.Duration, until time.Time) register.Report {
 	urgent := o.Entry.SentBefore // refusing this write for overload would leave its outcome unknown
 	if err := c.take(ctx, k, turn, urgent); err != nil {

@@ -76,8 +76,8 @@ func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 	}
 }
 
-// late marks the replicas that have not answered yet in that round. before is when the round began. For a while, these
-// replicas are asked last.
+// late marks the replicas that have not answered yet in that round. The parameter before is when the round began. For a
+// while, these replicas are asked last.
 func (r *proposer) late(ctx context.Context, round uint32, before time.Time) {
 	for i := range r.fan.exchanges {
 		if h := &r.fan.exchanges[i]; h.waiting && h.round == round {
@@ -124,7 +124,7 @@ func (r *proposer) dispatch(ctx context.Context, out []register.Message, now tim
 }
 
 // fail reports that the replicas of some messages are down. It copies these messages first, because a step of the
-// operation may overwrite out.
+// operation may overwrite the slice out.
 func (r *proposer) fail(ctx context.Context, out []register.Message, down []uint8) {
 	gone := make([]register.Message, len(down))
 	for j, i := range down {
@@ -140,7 +140,8 @@ func (r *proposer) fail(ctx context.Context, out []register.Message, down []uint
 }
 
 // rank sorts the messages into sending order: this node first, then those that were not slow lately, then the others.
-// order gets their indexes in out. down gets the indexes of messages whose replicas are down.
+// The array order gets their indexes in the slice out. The array down gets the indexes of messages whose replicas are
+// down.
 func (r *proposer) rank(out []register.Message, now time.Time, order, down *[membersMax]uint8) (n, downs int) {
 	var tardy [membersMax]uint8
 	slow := 0
@@ -210,7 +211,8 @@ func (c *Coordinator) askFor(ctx context.Context, k key.Key, m register.Message,
 	}
 }
 
-// ask sends one message and waits for the answer until the context asking ends. An opened body outlives that context.
+// ask sends one message and waits for the answer until the second context (asking) ends. An opened body outlives that
+// context.
 func (c *Coordinator) ask(ctx, asking context.Context, k key.Key, m register.Message, opens bool) reply {
 	answered := reply{message: m, err: register.ErrUnreachable}
 	if opens {

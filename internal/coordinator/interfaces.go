@@ -30,7 +30,7 @@ type Local interface {
 	// Mend replaces this node's damaged copy of k with the result of round. It calls round only if the copy is damaged.
 	Mend(ctx context.Context, k key.Key, round func(ctx context.Context) (register.Found, error)) error
 	// Prompt tells whether m will most likely be answered without a wait for the disk or for another request. The
-	// caller sets opens if it will pass m to Open instead of Ask.
+	// caller sets the parameter opens if it will pass m to Open instead of Ask.
 	Prompt(k key.Key, m register.Message, opens bool) bool
 	// Fresh tells whether k is being written here, or was written within that time. It knows only what is in memory.
 	Fresh(k key.Key, within time.Duration) bool

@@ -18,7 +18,8 @@ const lineageMax = 28 << 10
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {
 	mu sync.Mutex // guards the fields below
-	// Both maps hold the predecessor of each state. Versions are unique across keys. When young is full, it replaces old.
+	// Both maps hold the predecessor of each state. Versions are unique across keys. When the young map is full, it
+	// replaces the old one.
 	young, old map[register.Past]register.Past
 }
 

@@ -37,8 +37,8 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 	return c.forward(ctx, k, set)
 }
 
-// readOnlyCopy reads a key whose only replica is this node; otherwise mine is false. mine is also false if the ring
-// changed during the read, because the new replicas may never accept the record.
+// readOnlyCopy reads a key whose only replica is this node; otherwise the result mine is false. It is also false if the
+// ring changed during the read, because the new replicas may never accept the record.
 func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, mine bool, err error) {
 	_, set := c.place(k)
 	if !c.mine(set) {

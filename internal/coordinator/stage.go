@@ -63,8 +63,8 @@ func (c *Coordinator) inline(ctx context.Context, id register.Stamp, body io.Rea
 	return value, err
 }
 
-// unstage drops the staged value of a finished write. used says that the write may have used the value. Then
-// unstage first gives accepts that are under way the time to arrive. Once an accept has used a value, it is no
+// unstage drops the staged value of a finished write. The parameter used says that the write may have used the value.
+// Then unstage first gives accepts that are under way the time to arrive. Once an accept has used a value, it is no
 // longer staged, and stays.
 func (c *Coordinator) unstage(set ring.Set, value register.Value, used bool) {
 	switch {

@@ -193,7 +193,8 @@ func (p *delegation) reportTurn(ctx context.Context, to ring.NodeID) {
 	}
 }
 
-// here coordinates the write at this node. If an earlier coordinator is still at work, here also waits for its report.
+// here coordinates the write at this node. If an earlier coordinator is still at work, the method also waits for its
+// report.
 func (p *delegation) here(ctx context.Context) {
 	turn, entry := p.BeginTurn(register.Stamp{})
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value}

@@ -135,7 +135,7 @@ const (
 	tellEvery = 5 * time.Second
 )
 
-// tellWaiting logs which nodes this one waits for, and why, until over is closed.
+// tellWaiting logs which nodes this one waits for, and why, until the channel over is closed.
 func (n *Node) tellWaiting(over <-chan struct{}) {
 	for next := time.After(tellFirst); ; next = time.After(tellEvery) {
 		select {

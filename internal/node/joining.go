@@ -47,7 +47,7 @@ func (n *Node) joins(t *ring.Table) (parts []int) {
 }
 
 // discardEarlier discards stale copies in the partitions that this node joins in t. The node refuses requests for these
-// partitions until joined is called. The caller holds tables.mu.
+// partitions until the method joined is called. The caller holds tables.mu.
 func (n *Node) discardEarlier(t *ring.Table) error {
 	parts := n.joins(t)
 	if len(parts) == 0 {

@@ -163,7 +163,7 @@ func (c *caller) Ask(ctx context.Context, k key.Key, m register.Message) (regist
 	return a, err
 }
 
-// endAnswer ends the span of an Ask with its answer. about names the node or the key.
+// endAnswer ends the span of an Ask with its answer. The parameter about names the node or the key.
 func endAnswer(span telemetry.Span, a *register.Answer, err error, about attribute.KeyValue) {
 	if err != nil {
 		end(span, resultOf(err), err, about)

@@ -86,7 +86,7 @@ func (r *request) Value(key any) any {
 	return r.Context.Value(key)
 }
 
-// requestOf returns the request that started put into ctx, or nil if ctx belongs to none.
+// requestOf returns the request that the method started put into ctx, or nil if ctx belongs to none.
 func requestOf(ctx context.Context) *request {
 	if r, ok := ctx.(*request); ok {
 		return r

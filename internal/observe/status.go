@@ -25,7 +25,7 @@ type Status struct {
 	Cluster     func() cluster.Status
 	Rebalancer  func() rebalance.Status
 	Node        func() (state string, ready bool)  // state is one of States
-	Expires     func() time.Time                   // the certificate; zero: there is none
+	Expires     func() time.Time                   // when the certificate expires; zero: there is none
 	Impaired    func() (degraded, unavailable int) // partitions, as ring.Table.Impaired counts them
 	Tokens      func() (refused bool)              // whether the newest version of the token file is not in use
 }

@@ -32,8 +32,8 @@ func (s *session) deliver(e *wire.Envelope) {
 	c.done <- result{answer: e}
 }
 
-// do sends an operation and waits for its answer. sent tells whether the other node may have begun the operation. It is
-// always true on success.
+// do sends an operation and waits for its answer. The result sent tells whether the other node may have begun the
+// operation. It is always true on success.
 func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	c := &call{item: item{envelope: e}, done: make(chan result, 1)}
 	c.deadline, _ = ctx.Deadline()

@@ -47,10 +47,10 @@ type Events struct {
 	Message func(kind Kind, out bool)
 	// Frame: a gRPC message of so many bytes was sent (out) or received.
 	Frame func(out bool, bytes int)
-	// Refused: a connection or stream was refused, or a message could not be read. from is a node or an address; text
-	// says what is wrong.
+	// Refused: a connection or stream was refused, or a message could not be read. The argument from is a node or an
+	// address; text says what is wrong.
 	Refused func(reason, from, text string)
-	// Up: a session with the node has begun. after is how long the node was down.
+	// Up: a session with the node has begun. The argument after is how long the node was down.
 	Up func(node ring.NodeID, start uint64, after time.Duration)
 	// Down: the session with the node ended.
 	Down func(node ring.NodeID, reason string, cause error)

@@ -67,8 +67,8 @@ type Local interface {
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	Unstage(v register.Value)
-	// Prompt tells whether Ask can most likely answer m without waiting. If opens is set, the value must be readable
-	// without waiting, too.
+	// Prompt tells whether Ask can most likely answer m without waiting. If the parameter opens is set, the value must
+	// be readable without waiting, too.
 	Prompt(k key.Key, m register.Message, opens bool) bool
 	// Execute coordinates a write that entered the cluster at another node. ctx ends when that node gives up, or when
 	// its connection breaks.
@@ -109,7 +109,7 @@ type Config struct {
 	// Otherwise a delegated write could expire on its way to a coordinator whose clock is ahead. May be nil.
 	Heard func(State)
 	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
-	// (ErrExpelled). why is the peer's reason. May be nil.
+	// (ErrExpelled). The argument why is the peer's reason. May be nil.
 	Outdated func(by ring.NodeID, why error)
 	Events   Events
 	// Mistaken is called when a node of another cluster addresses this node as a member of that cluster. May be nil.

@@ -99,7 +99,8 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 }
 
 // judge checks that h comes from its node's newest life. If so, judge records that life and returns "". Otherwise it
-// returns the reason for refusal. started is the highest start number that Config.Started knows. The caller holds mu.
+// returns the reason for refusal. The parameter started is the highest start number that Config.Started knows. The
+// caller holds mu.
 func (p *Peers) judge(h *wire.Hello, started uint64) (why string) {
 	past := h.GetPast()
 	was := p.progress[ring.NodeID(h.GetNode())]

@@ -227,7 +227,8 @@ func (p *Peer) outlived(start uint64) {
 	}
 }
 
-// drop fails the calls that were not sent; with all set, it fails all calls. The outbox must be closed already.
+// drop fails the calls that were not sent. If the parameter all is set, it fails every call. The outbox must be closed
+// already.
 func (s *session) drop(all bool) {
 	s.mu.Lock()
 	var dropped []*call

@@ -103,8 +103,8 @@ func (u *upload) keepAlive(over <-chan struct{}) {
 	}
 }
 
-// close waits for the peer's answer. failed is the error of the last send; io.EOF means that the answer is there
-// already.
+// close waits for the peer's answer. The parameter failed is the error of the last send; io.EOF means that the answer
+// is there already.
 func (u *upload) close(failed error) (v register.Value, err error) {
 	if failed != nil && !errors.Is(failed, io.EOF) {
 		return v, u.session.cutOff(u.ctx, failed)

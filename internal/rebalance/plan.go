@@ -44,9 +44,9 @@ func Duration(moves, partitions int) time.Duration {
 // A tally counts the progress of a rebalancing.
 type tally struct {
 	left      int       // partitions that are not where they should be
-	most      int       // peak of left since it was last 0
-	began     time.Time // when left reached that peak
-	changed   time.Time // when the table last changed, or left was last 0
+	most      int       // peak of the field left since it was last 0
+	began     time.Time // when the field left reached that peak
+	changed   time.Time // when the table last changed, or the field left was last 0
 	completed uint64    // number of completed moves
 	takenBack uint64
 	counted   time.Time

@@ -23,15 +23,15 @@ const MaxPromises = 1 << 16
 //
 // So the acceptor can forget promises below the floor, which keeps its table small. After a restart, the floor begins
 // at the ceiling, above everything that the node may have promised. The acceptor can also forget a promise at the
-// ballot of the durable record, since the disk shows that ballot. If this copy is damaged later, top still bounds the
-// ballots that were accepted.
+// ballot of the durable record, since the disk shows that ballot. If this copy is damaged later, the field top still
+// bounds the ballots that were accepted.
 //
 // An Acceptor is not safe for concurrent use: the runner guards it.
 type Acceptor struct {
 	floor   Time
 	ceiling Time
 	top     Stamp           // upper bound of all ballots stored here, including those before the last restart
-	cells   map[string]cell // per-key state; only keys whose turn is taken may exceed limit
+	cells   map[string]cell // per-key state; only keys whose turn is taken may exceed the limit on their number
 	limit   int
 	marks   map[string]mark   // proven tombstones, by key; at most MaxProven
 	mends   map[string]uint64 // number of each key's latest running mend; storing a record removes the key
@@ -102,8 +102,8 @@ func (a *Acceptor) Raise(floor Time) {
 func (a *Acceptor) under() Stamp { return Stamp{Time: a.floor} }
 
 // miss notes that a key's copy is damaged. The disk no longer shows what was accepted, but all of it lies at or below
-// top. So the replica promises top, and from then on takes only higher ballots. Like any promise, this one is forgotten
-// once the floor has passed it. The next request then promises top again, which may be higher by then.
+// a.top. So the replica promises a.top, and from then on takes only higher ballots. Like any promise, this one is
+// forgotten once the floor has passed it. The next request then promises a.top again, which may be higher by then.
 func (a *Acceptor) miss(c cell) cell {
 	c.lost, c.promised = a.top, highest(c.promised, a.top)
 	c.accepted, c.known = Stamp{}, false

@@ -14,8 +14,8 @@ type Time uint64
 
 const counterBits = 16
 
-// slowly is the real time per counter increment while hybrid time is ahead of the wall clock. An increment normally
-// stands for 15 ns, so hybrid time then runs at just under half speed.
+// The constant slowly is the real time per counter increment while hybrid time is ahead of the wall clock. An increment
+// normally stands for 15 ns, so hybrid time then runs at just under half speed.
 const slowly = 32 * time.Nanosecond
 
 // maxPassed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.
@@ -54,7 +54,7 @@ func NewClock(node ring.NodeID, ceiling Time) Clock {
 	return Clock{node: node, last: ceiling}
 }
 
-// Now draws a stamp. It lies above every earlier stamp, and not before wall.
+// Now draws a stamp. It lies above every earlier stamp, and is not earlier than the given wall-clock time.
 func (c *Clock) Now(wall time.Time) Stamp {
 	c.last = max(c.last+1, c.Time(wall))
 	return Stamp{c.last, c.node}
@@ -73,7 +73,7 @@ func (c *Clock) Time(wall time.Time) Time {
 // Merge takes note of a time that another node sent. If that time is new and more than MaxAhead in the future, Merge
 // fails with *SkewError and changes nothing. The caller must then ignore the message that carried the time.
 func (c *Clock) Merge(heard Time, wall time.Time) error {
-	if heard <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to heard
+	if heard <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}
 	if heard > TimeOf(wall.Add(MaxAhead)) {

@@ -69,9 +69,9 @@ type Delegation struct {
 // NewDelegation begins the delegation of a write. operation is the write's name, a stamp drawn at the entry node.
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
-// BeginTurn begins the next turn and returns what its coordinator must know. last is the highest ballot that the
-// coordinator may use, the LastBallot of a future time. last is zero if the entry node itself coordinates, because a
-// local turn always runs until it reports.
+// BeginTurn begins the next turn and returns what its coordinator must know. The parameter last is the highest ballot
+// that the coordinator may use, the LastBallot of a future time. It is zero if the entry node itself coordinates,
+// because a local turn always runs until it reports.
 func (p *Delegation) BeginTurn(last Stamp) (turn int, e Entry) {
 	p.turn++
 	p.last = last
@@ -124,7 +124,7 @@ func (p *Delegation) Overdue() { p.unclear() }
 // there.
 func (p *Delegation) Passed() Time { return p.passed }
 
-// GiveUp ends the delegation. cause says why: no coordinator is left, or no time.
+// GiveUp ends the delegation. cause says why: no coordinator is left, or the time is up.
 func (p *Delegation) GiveUp(cause error) {
 	if p.decided {
 		return

@@ -4,11 +4,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// NewMend begins the round that decides what replaces self's damaged copy. It asks the other replicas only, since self
-// has no record to show. A majority of them shares a replica with every quorum that self may have been part of. While
-// the partition moves, this holds for both sets. So no round at a lower ballot can complete without this round seeing
-// its record. Reading alone would not be enough. Self may have acknowledged an accept and then lost the record, while
-// the same accept is still on its way to another replica. That replica could then complete the write.
+// NewMend begins the round that decides what replaces the damaged copy on the node self. It asks the other replicas
+// only, since that node has no record to show. A majority of them shares a replica with every quorum that the node may
+// have been part of. While the partition moves, this holds for both sets. So no round at a lower ballot can complete
+// without this round seeing its record. Reading alone would not be enough. The node may have acknowledged an accept and
+// then lost the record, while the same accept is still on its way to another replica. That replica could then complete
+// the write.
 //
 // State is the record to install, at the round's own ballot. If there is no record, Floor is the highest floor of the
 // replicas that promised.

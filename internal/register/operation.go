@@ -186,7 +186,7 @@ func (o *Operation) Pause() time.Duration {
 	return pauseFirst << min(o.rounds-1, doublings)
 }
 
-// NeedsBallot tells whether the next round proposes something. Its ballot must then lie above Rests.
+// NeedsBallot tells whether the next round proposes something. Its ballot must then lie above o.Rests().
 func (o *Operation) NeedsBallot() bool { return !o.look }
 
 // Rests is the highest ballot that a refusal has named.

@@ -38,8 +38,8 @@ func (a *Acceptor) unmark(k string, ballot Stamp) {
 // Proven is how many proven tombstones are still here.
 func (a *Acceptor) Proven() int { return len(a.marks) }
 
-// Due returns a request to remove each tombstone that is due. most limits their number. The caller must carry out each
-// request or call its Fail, for example if the key's epoch is no longer the message's.
+// Due returns a request to remove each tombstone that is due. The parameter most limits their number. The caller must
+// carry out each request or call its Fail, for example if the key's epoch is no longer the message's.
 func (a *Acceptor) Due(most int) []Request {
 	var due []Request
 	if len(a.marks) == 0 {
@@ -74,8 +74,8 @@ func (q *Request) prove(c cell) Step {
 	return q.acknowledge()
 }
 
-// unlink has a proven tombstone removed once the floor has passed its mark. The request has the key's turn. So no write
-// of the key is queued in the store, and none can arrive before the tombstone is gone.
+// unlink requests the removal of a proven tombstone once the floor has passed its mark. The request has the key's turn.
+// So no write of the key is queued in the store, and none can arrive before the tombstone is gone.
 func (q *Request) unlink(c cell) Step {
 	m, newest := q.a.marks[q.Key], &q.answer.Record
 	if !q.a.proves(q.Key, newest, q.Message.Epoch) || newest.Ballot != q.Message.Ballot || !m.due(q.a.floor) {

@@ -9,11 +9,11 @@ const (
 	Done         Step = iota // the request is over
 	AwaitTurn                // another request has the key's turn: wait until that request is over
 	RaiseCeiling             // make a ceiling above the message's Time durable and tell Acceptor.Raised
-	LoadRecord               // read the key's newest durable record, then Loaded, Unreadable or Fail
-	StoreRecord              // make the message's record durable, then Stored or Fail
-	UnlinkRecord             // durably remove the tombstone of the message's ballot, then Stored or Fail
-	GatherRecord             // run an operation of NewMend for the key, then Gathered or Fail
-	ClearRecord              // durably discard the damaged copy, which leaves no record, then Stored or Fail
+	LoadRecord               // read the key's newest durable record, then call Loaded, Unreadable or Fail
+	StoreRecord              // make the message's record durable, then call Stored or Fail
+	UnlinkRecord             // durably remove the tombstone of the message's ballot, then call Stored or Fail
+	GatherRecord             // run an operation of NewMend for the key, then call Gathered or Fail
+	ClearRecord              // durably discard the damaged copy, which leaves no record, then call Stored or Fail
 )
 
 // A Request is one message at an acceptor. Requests for one key take turns, except Look: while one reads the key's
@@ -215,8 +215,8 @@ func (q *Request) accept(c cell) Step {
 	return q.write(c)
 }
 
-// write has the message's record made durable. The record replaces whatever is here, even a proven tombstone or a
-// damaged copy.
+// write asks the runner to make the message's record durable. The record replaces whatever is here, even a proven
+// tombstone or a damaged copy.
 func (q *Request) write(c cell) Step {
 	delete(q.a.marks, q.Key)
 	delete(q.a.mends, q.Key)

@@ -108,9 +108,9 @@ func (s *Survey) proven(ballot Stamp) bool {
 	return slices.ContainsFunc(s.responses, func(t response) bool { return t.Proven && t.Record.Ballot == ballot })
 }
 
-// CatchUp returns the message by which a replica learns the chosen state. The replica need not have answered. behind is
-// false if it showed the chosen state, or if no state is known to be chosen. The runner may fill in
-// Record.Value.Inline.
+// CatchUp returns the message by which a replica learns the chosen state. The replica need not have answered. The
+// result behind is false if the replica showed the chosen state, or if no state is known to be chosen. The runner may
+// fill in Record.Value.Inline.
 func (s *Survey) CatchUp(node ring.NodeID) (m Message, behind bool) {
 	v, chosen := s.Verdict()
 	if t := s.response(node); v != ring.Won || chosen.Ballot.IsZero() || t != nil && t.Record.Ballot == chosen.Ballot {

@@ -151,7 +151,8 @@ func (t *tally) known(newest *Record) bool {
 	return false
 }
 
-// holders returns the replicas that showed newest's version, if the value's bytes are not available here.
+// holders returns the replicas that showed the version of the newest record, if the value's bytes are not available
+// here.
 func (t *tally) holders(newest *Record) (nodes []ring.NodeID) {
 	if newest.Value.Inline != nil || newest.Value.Length == 0 {
 		return nil

@@ -91,8 +91,8 @@ func (o *Operation) lose(why error) {
 // trace looks for an earlier attempt of this same write, by this coordinator or an earlier one, before the change is
 // evaluated. An interrupted accept may have reached a minority, and another round may complete it.
 //
-// trace either decides the operation, or proves that no attempt was applied or ever will be. In the second case it
-// returns fresh, and the change may be evaluated. If the last attempt replaced the same state, version is that
+// trace either decides the operation, or proves that no attempt was applied or ever will be. In the second case the
+// result fresh is true, and the change may be evaluated. If the last attempt replaced the same state, version is that
 // attempt's version, which the next proposal keeps. Otherwise version is zero.
 func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh bool) {
 	tried, none := o.sent, newest.Ballot.IsZero()
@@ -124,8 +124,8 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh boo
 }
 
 // search looks for this write in a history, and then in the lineage behind it. The argument first is the lowest version
-// that the write can have. If the write is not found, complete tells whether the search covered all states since that
-// version.
+// that the write can have. If the write is not found, the result complete tells whether the search covered all states
+// since that version.
 func (o *Operation) search(history []Past, first Stamp) (found *Past, complete bool) {
 	for i := range history {
 		if history[i].Operation == o.entry.Operation {
@@ -175,7 +175,7 @@ func (o *Operation) refuse(newest *Record, err error) {
 }
 
 // build proposes the change on top of the newest state. If an earlier attempt built on the same state, version is that
-// attempt's version. Otherwise version is zero. replaces says that the key has a value, or may have one.
+// attempt's version. Otherwise version is zero. The parameter replaces says that the key has a value, or may have one.
 func (o *Operation) build(newest *Record, floor, version Stamp, replaces bool) {
 	o.base = newest.Version
 	if version.IsZero() {

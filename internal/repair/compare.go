@@ -61,7 +61,7 @@ func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeI
 }
 
 // askForHints asks all nodes that are up whether they have hints for this node. It also returns how long this round's
-// peer (with) has been catching up.
+// peer has been catching up. The parameter with names that peer.
 func (r *Repairer) askForHints(ctx context.Context, with ring.NodeID, up map[ring.NodeID]bool) (hints bool, catching time.Duration) {
 	for node, is := range up {
 		if !is {

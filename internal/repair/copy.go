@@ -41,7 +41,7 @@ type CopyRepair struct {
 	reserved int64            // bytes that the rate limit has granted
 	used     bool             // these bytes were transferred, or may have been
 	value    []byte           // bytes of a short value, which travel with the record
-	of       register.Stamp   // the version that value belongs to
+	of       register.Stamp   // the version whose bytes the field value holds
 
 	result Result // empty: not over
 	err    error
@@ -54,14 +54,14 @@ const (
 	BeginSurvey  CopyStep = iota // look the replica set up, draw a stamp, and call Begin
 	AskReplicas                  // send Questions, call Deliver for each answer, and then Asked
 	SettleKey                    // settle the key in a Paxos round, and call Settled
-	ReserveBytes                 // wait until the rate limit grants Lacking bytes, and call Reserved
+	ReserveBytes                 // wait until the rate limit grants Lacking() bytes, and call Reserved
 	ReadValue                    // read the value of Update's record from one of its sources, and call Provide
 	SendUpdate                   // send Update, and call Answered
 	CopyDone
 )
 
-// NewCopyRepair begins the repair of a node's copy. last names a replica to ask only if the others prove nothing. If
-// last is 0, all replicas are asked at once.
+// NewCopyRepair begins the repair of a node's copy. The parameter last names a replica to ask only if the others prove
+// nothing. If it is 0, all replicas are asked at once.
 func NewCopyRepair(node, last ring.NodeID) *CopyRepair { return &CopyRepair{node: node, last: last} }
 
 // Step returns what to do next.
@@ -89,8 +89,8 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 	return SendUpdate
 }
 
-// Begin begins a survey of the replicas in set. The stamp's time is the evidence. The caller reads now before it draws
-// the stamp.
+// Begin begins a survey of the replicas in set. The stamp's time is the evidence. The caller must read the clock for
+// the parameter now before it draws the stamp.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound

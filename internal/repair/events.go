@@ -56,7 +56,7 @@ func ObstacleOf(err error) Obstacle {
 // Events are callbacks that report what a repairer does. Each may be nil. They run outside of all locks,
 // and must be quick.
 type Events struct {
-	// Hinted: a replica did not take a write; kept is false if there are too many such hints already.
+	// Hinted: a replica did not take a write. The argument kept is false if there are too many such hints already.
 	Hinted func(node ring.NodeID, kept bool)
 	// Drained: no hints are left for a replica.
 	Drained func(d Drain)
@@ -73,8 +73,8 @@ type Events struct {
 	Purging func(ctx context.Context, k key.Key, err error)
 	// SuspectCleared: the repair of a suspect leaf has ended. err is nil if all its keys were mended.
 	SuspectCleared func(s inventory.Suspect, keys int, err error)
-	// Begin is called when the work on a key begins, for that cause. It returns the context of this work, and end,
-	// which is called when the work is over.
+	// Begin is called when the work on a key begins, for that cause. It returns the context of this work, and the
+	// function end, which is called when the work is over.
 	Begin func(ctx context.Context, cause Cause) (_ context.Context, end func(err error))
 }
 

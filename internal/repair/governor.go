@@ -29,8 +29,8 @@ type governor struct {
 	paused time.Time                            // when the baseline measurement began; zero outside a pause
 }
 
-// limits returns the rate limits at that moment. While there is a pause, wait tells when to ask again. tight tells
-// whether the limits have held anything up lately.
+// limits returns the rate limits at that moment. During a pause, the result wait tells when to ask again. The parameter
+// tight tells whether the limits have held anything up lately.
 func (g *governor) limits(now time.Time, tight bool) (_ limits, wait time.Duration) {
 	if g.idle(now) { // the old figures mean nothing any more
 		*g = governor{p99: g.p99, judged: now}

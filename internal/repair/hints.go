@@ -64,8 +64,8 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	return taken
 }
 
-// ended takes in the result of an attempt at a key. pause tells the caller to pause, because the key was put off. What
-// happens after a failure depends on its cause:
+// ended takes in the result of an attempt at a key. The result pause tells the caller to pause, because the key was put
+// off. What happens after a failure depends on its cause:
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for hintTries attempts.

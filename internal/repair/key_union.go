@@ -12,12 +12,12 @@ import (
 // A KeyUnion collects the keys that a suspect leaf should hold: all that its own node lists, and all that the other
 // nodes list. The listing nodes must intersect every quorum that included the leaf's node. Then every key that this
 // node acknowledged and lost is on some list. A node whose own leaf is suspect does not count, because it may have lost
-// the same keys. But once all nodes have listed, that is enough in any case: if an acknowledged key is on no list, a
-// majority has lost it.
+// the same keys. But once all nodes have listed their keys, that is enough in any case: if an acknowledged key is on no
+// list, a majority has lost it.
 type KeyUnion struct {
 	self  ring.NodeID
 	epoch uint64               // epoch of the replica set
-	own   bool                 // the node itself has listed
+	own   bool                 // the node itself has listed its keys
 	alone bool                 // there are no other replicas
 	votes ring.Votes           // counts the other nodes that have listed, unless their own leaf is suspect
 	still map[ring.NodeID]bool // other nodes that have not listed their keys yet
@@ -61,7 +61,7 @@ func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 // must raise its own floor that high before it answers 'no record' for a key.
 func (c *KeyUnion) Floor() register.Time { return c.floor }
 
-// Keys returns the keys, sorted, once enough nodes have listed theirs. cut tells that there are more keys.
+// Keys returns the keys, sorted, once enough nodes have listed theirs. The result cut says that there are more keys.
 func (c *KeyUnion) Keys() (keys []key.Key, cut, enough bool) {
 	if sound := c.votes.Verdict() == ring.Won; c.alone || !c.own || !sound && len(c.still) > 0 {
 		return nil, false, false

@@ -21,10 +21,10 @@ type LeafRepair struct {
 	listings []inventory.Listing // pieces that are still to be mended
 	union    *KeyUnion           // collects the listings of the current piece
 	keys     []key.Key           // keys to mend in the current piece
-	listed   bool                // keys is complete
+	listed   bool                // the field keys is complete
 	mended   int
 	floor    register.Time // highest floor of the nodes that listed their keys
-	raised   bool          // this node's floor has been raised to floor
+	raised   bool          // this node's floor has been raised to that highest floor
 	over     bool
 	err      error
 }

@@ -32,8 +32,8 @@ func (p *pace) take(now time.Time, keys, bytes float64, l limits) time.Duration 
 // tight tells whether a limit is used up, so that callers wait.
 func (p *pace) tight() bool { return p.keys.level < 0 || p.bytes.level < 0 }
 
-// Duration estimates the time to copy keys and bytes to one node. rest is for an idle node; busy is the upper bound
-// under load.
+// Duration estimates the time to copy keys and bytes to one node. The result rest is for an idle node; the result busy
+// is the upper bound under load.
 func Duration(keys, bytes int64) (rest, busy time.Duration) {
 	at := func(keysPerSecond, bytesPerSecond float64) time.Duration {
 		return time.Duration(max(float64(keys)/keysPerSecond, float64(bytes)/bytesPerSecond) * float64(time.Second))
@@ -114,7 +114,7 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 // join delays a key until the next group of keys begins, if the node is busy. Alone, a key costs several times as much
 // processor time as in a group. The keys of a group share messages, wake-ups and journal syncs, here and at the other
 // nodes. Groups are small, so they delay client requests only briefly. If ctx ends first, join returns false and gives
-// back what pay reserved for the key.
+// back what the method pay reserved for the key.
 func (r *Repairer) join(ctx context.Context) bool {
 	if !r.c.Busy() {
 		return true
@@ -127,8 +127,8 @@ func (r *Repairer) join(ctx context.Context) bool {
 	return false
 }
 
-// payForPurge is pay for a purge. Purges queue one at a time, so repairs get most of the budget. While there is nothing
-// to repair, purges get all of it.
+// payForPurge works like the method pay, but for a purge. Purges queue one at a time, so repairs get most of the
+// budget. While there is nothing to repair, purges get all of it.
 func (r *Repairer) payForPurge(ctx context.Context) bool {
 	select {
 	case r.purging <- struct{}{}:
@@ -139,7 +139,7 @@ func (r *Repairer) payForPurge(ctx context.Context) bool {
 	return r.pay(ctx, 1, 0)
 }
 
-// refund gives back what pay has reserved and nobody has used.
+// refund gives back what the method pay has reserved and nobody has used.
 func (r *Repairer) refund(keys float64, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -26,7 +26,7 @@ type Store interface {
 	// Doubted tells whether a leaf is suspect, even if Suspects does not return it yet.
 	Doubted(s inventory.Suspect) bool
 	// ClearSuspect makes a leaf count as sound again. The caller has mended all keys of the leaf that the other nodes
-	// list. listed is a time before the first of these nodes was asked.
+	// list. The parameter listed is a time before the first of these nodes was asked.
 	ClearSuspect(ctx context.Context, s inventory.Suspect, listed time.Time) error
 }
 

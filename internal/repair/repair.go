@@ -107,7 +107,7 @@ type Config struct {
 	Hash        func(k key.Key) uint64                 // uses the cluster's seed
 	Busy        func() bool                            // requests are under way, so repair must slow down
 	P99         func() (reads, writes time.Duration)   // returns client latencies since the last call, or 0 if unknown
-	Jitter      func(most time.Duration) time.Duration // picks a random pause up to most; defaults to a uniform choice
+	Jitter      func(most time.Duration) time.Duration // picks a random pause up to its argument; defaults to a uniform choice
 	Tombstones  time.Duration                          // minimum age for purging a tombstone; defaults to TombstoneAge
 	Events      Events
 }

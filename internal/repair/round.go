@@ -188,8 +188,8 @@ func (c *Comparison) examine(part int, keys []key.Key) {
 }
 
 // differences returns the keys whose copy is newer at the other node (lacking), and those whose copy is newer at this
-// node (newerHere). It skips this node's damaged copies, which are mended elsewhere. damaged tells whether either node
-// has a damaged copy, which may hide a difference.
+// node (newerHere). It skips this node's damaged copies, which are mended elsewhere. The result damaged tells whether
+// either node has a damaged copy, which may hide a difference.
 func differences(own, theirs []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
 	type ballots struct {
 		own, theirs register.Stamp
@@ -247,7 +247,8 @@ func (c *Comparison) Examined(results []Result) {
 }
 
 // Complete returns the partitions in which this node now has all of the other node's records. The other node may have
-// purged tombstones below floor. So the caller must raise this node's floor before it relies on the result.
+// purged tombstones below the returned floor. So the caller must raise this node's floor before it relies on the
+// result.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	for _, p := range c.parts {
 		if !c.unsure[p] {

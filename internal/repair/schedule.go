@@ -15,7 +15,7 @@ type schedule struct {
 	// other nodes that are up. Meanwhile the others postpone their rounds with this node, because it has nothing that
 	// they lack. If two nodes are catching up, the one that came back later pulls first.
 	catching time.Time
-	begun    bool // see was called
+	begun    bool // the method see was called
 }
 
 // A turn is the schedule of rounds with one other holder of this node's partitions.
@@ -36,7 +36,7 @@ func newSchedule(jitter func(time.Duration) time.Duration) schedule {
 	return schedule{turns: map[ring.NodeID]*turn{}, jitter: jitter}
 }
 
-// see updates the schedule with the other holders; up tells for each whether it can be reached.
+// see updates the schedule with the other holders. The map up tells for each holder whether it can be reached.
 func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 	if !o.begun {
 		o.begun, o.catching = true, now
@@ -77,7 +77,7 @@ func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 func (o *schedule) behind(now time.Time) time.Duration {
 	switch {
 	case !o.begun:
-		return time.Millisecond // unknown before the first call of see
+		return time.Millisecond // unknown before the first call of the method see
 	case o.catching.IsZero():
 		return 0
 	}
@@ -97,8 +97,8 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 
 // postpone delays the round with node if other work is probably repairing the differences. There are two such cases.
 // Either hints wait to be replayed to one of the two nodes. Or the other node is catching up and pulls first. If both
-// are catching up, the node that returned later pulls first. theirs is how long the other node has been catching up. No
-// round is put off for longer than putOffMax.
+// are catching up, the node that returned later pulls first. The parameter theirs is how long the other node has been
+// catching up. No round is put off for longer than putOffMax.
 func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, theirs time.Duration) bool {
 	t, own := o.turns[node], o.behind(now)
 	if !hints && (theirs == 0 || own > 0 && own <= theirs) {

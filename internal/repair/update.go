@@ -70,7 +70,7 @@ func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step 
 }
 
 // ask sends questions to several replicas at once. The callback take receives each answer, and tells whether the
-// answers so far are enough. From then on ask waits no longer than lookGrace.
+// answers so far are enough. Once they are, the method waits no longer than lookGrace.
 func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Message, take func(from ring.NodeID, a register.Answer) (enough bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -29,7 +29,7 @@ type Verification struct {
 type move struct {
 	epoch    uint64 // epoch of the joint set
 	current  []ring.NodeID
-	compared []ring.NodeID // members of current whose records this node has; may include this node
+	compared []ring.NodeID // members of the current set whose records this node has; may include this node
 }
 
 func (m *move) complete() bool { return len(m.compared) > len(m.current)/2 }

@@ -18,7 +18,8 @@ type Store interface {
 	// Read is Head, together with the value's bytes. The caller closes body, which is nil unless rec.Present().
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
 	// Glance looks k up in memory only. ballot belongs to the newest durable record, and is zero if that record is
-	// unknown or absent. near says that Head will probably not read the disk. If bytes is set, near covers Read as well.
+	// unknown or absent. The result near says that Head will probably not read the disk. If the parameter bytes is set,
+	// this covers Read as well.
 	Glance(k key.Key, bytes bool) (ballot register.Stamp, near bool)
 	// Stage takes a value's bytes from body, before it is known whether any write will use them. Values of up to
 	// register.InlineMax come back inline. Longer ones are on disk, synced, under id. size is the expected length, or
@@ -57,7 +58,8 @@ type Events struct {
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched: the replica tried to fetch a value from another node, because the local copy had another version.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// Raised: the replica tried to make a higher ceiling durable. asked tells whether a request waited for the ceiling.
+	// Raised: the replica tried to make a higher ceiling durable. The argument asked tells whether a request waited for
+	// the ceiling.
 	Raised func(ceiling register.Time, took time.Duration, asked bool, err error)
 }
 

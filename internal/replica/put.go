@@ -56,8 +56,9 @@ func bare(err error) error {
 	return err
 }
 
-// putFetched fetches a record's value from another replica and stores the record. lacking is the store's error about
-// the missing value. The fetch holds the key's turn, but coordinators can get promises from other replicas meanwhile.
+// putFetched fetches a record's value from another replica and stores the record. The parameter lacking is the store's
+// error about the missing value. The fetch holds the key's turn, but coordinators can get promises from other replicas
+// meanwhile.
 func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, lacking error) error {
 	rec, err := *q.Message.Record, lacking
 	for _, from := range q.Message.Sources {

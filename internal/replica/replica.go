@@ -117,8 +117,8 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 }
 
 // Prompt tells whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine of its
-// own. The record must be in memory, and if opens is set, the value as well. A Prepare must not have to wait for the
-// key's turn or a higher ceiling.
+// own. The record must be in memory. If the parameter opens is set, the value must be in memory too. A Prepare must not
+// have to wait for the key's turn or a higher ceiling.
 func (r *Replica) Prompt(k key.Key, m register.Message, opens bool) bool {
 	if m.Phase > register.Prepare || m.Evidence != 0 { // a look for evidence may need a higher ceiling first
 		return false

@@ -23,8 +23,8 @@ type report struct {
 }
 
 // Report notes that a node uses the partition's set of that epoch. For a joining node, this implies that it has
-// discarded its earlier copies. complete tells whether the node has every record that a majority of Current had when
-// the move began.
+// discarded its earlier copies. The parameter complete tells whether the node has every record that a majority of
+// Current had when the move began.
 func (p *Progress) Report(node NodeID, partition int, epoch uint64, complete bool) {
 	if p.reports == nil {
 		p.reports = map[report]bool{}
@@ -32,9 +32,9 @@ func (p *Progress) Report(node NodeID, partition int, epoch uint64, complete boo
 	p.reports[report{node, partition, epoch}] = complete
 }
 
-// Advance returns the next table on the way from now to target. It returns now if there is nothing to do yet. One table
-// may begin, complete and roll back many moves. A move exchanges at most one node for another. The parameter most
-// limits the concurrent moves that one node takes part in.
+// Advance returns the next table on the way from the present table (the parameter now) to the target. It returns the
+// present table if there is nothing to do yet. One table may begin, complete and roll back many moves. A move exchanges
+// at most one node for another. The parameter most limits the concurrent moves that one node takes part in.
 func Advance(now, target *Table, p *Progress, most int) *Table {
 	next := &Table{Epoch: now.Epoch + 1, Sets: slices.Clone(now.Sets)}
 	moves := map[NodeID]int{}
@@ -124,8 +124,8 @@ func (p *Progress) begin(s Set, wanted []NodeID) Set {
 	return joint
 }
 
-// exchange returns the nodes after one move from current towards wanted. A partition that only grows or only shrinks
-// gets there at once. Otherwise one node replaces another. Nodes that are down are replaced first.
+// exchange returns the nodes after one move from the current nodes towards the wanted ones. A partition that only grows
+// or only shrinks gets there at once. Otherwise one node replaces another. Nodes that are down are replaced first.
 func exchange(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	leaves, joins := Without(current, wanted), Without(wanted, current)
 	if len(leaves) == 0 || len(joins) == 0 {

@@ -19,7 +19,7 @@ type assignment struct {
 	places  int     // nodes that each partition gets
 	apart   int     // maximum replicas of one partition in one zone
 	old     [][]int // by partition: the previous nodes, which cost nothing
-	allowed [][]int // by partition: the nodes that it may have, including old; nil: any
+	allowed [][]int // by partition: the nodes that it may have, including the previous ones; nil: any
 	// The ID of each node. Ties are broken by ID, not by index, so that the next plan breaks them in the same way.
 	id        []NodeID
 	zone      []int   // by node
@@ -41,8 +41,8 @@ func newAssignment(members []Member, zone []int, shares []share) *assignment {
 	return a
 }
 
-// solve fills every place. It takes paths of cost 0 while there are any. Then it takes the paths of fill, which all
-// cost 1 and so are shortest. Last, it takes the paths that search finds.
+// solve fills every place. It takes paths of cost 0 while there are any. Then it takes the paths that the method fill
+// finds, which all cost 1 and so are shortest. Last, it takes the paths that a search finds.
 func (a *assignment) solve() [][]int {
 	a.nodes = make([][]int, len(a.old))
 	a.pool = a.places * len(a.old)

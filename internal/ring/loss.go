@@ -66,7 +66,7 @@ func numbers(of []int) string {
 }
 
 // GiveUp returns the successor of t. Each partition that has lost its majority shrinks to its surviving copies, even if
-// that loses records. heir gets the partitions that have no copy left.
+// that loses records. The node given as heir gets the partitions that have no copy left.
 func GiveUp(t *Table, gone func(NodeID) bool, heir NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false

@@ -52,8 +52,8 @@ type Member struct {
 //
 // The result is the destination, in which no partition is moving. It may take many tables to get there. Plan starts
 // from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the result
-// is current itself. Otherwise the result has the next epoch. A set gets that epoch if its members changed. A set keeps
-// its epoch if only its order changed. The result shares parts with current.
+// is the current table itself. Otherwise the result has the next epoch. A set gets that epoch if its members changed. A
+// set keeps its epoch if only its order changed. The result shares parts with the current table.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err
@@ -179,7 +179,7 @@ func firstOf(order, list []int) []int {
 	return nil
 }
 
-// table returns the planned table, or current if nothing has changed.
+// table returns the planned table, or the current table if nothing has changed.
 func (p *planner) table(current *Table) *Table {
 	next := &Table{Epoch: current.Epoch + 1, Sets: make([]Set, len(p.after))}
 	changed := false

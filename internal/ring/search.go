@@ -29,7 +29,7 @@ type search struct {
 	queued []bool
 
 	worst   []int // by zone: upper bound on its nodes' costs
-	highest int   // upper bound on worst
+	highest int   // upper bound on all elements of the field worst
 
 	taken []bool // by vertex: an applied path uses it; a slot is recorded under its partition
 }
@@ -48,8 +48,8 @@ func (s *search) node(n int) int    { return len(s.nodes) + n }
 func (s *search) slot(i, k int) int { return len(s.nodes) + len(s.partitions) + i*s.places + k }
 func (s *search) poolVertex() int   { return s.slot(len(s.nodes), 0) }
 
-// augment fills more places by the cheapest paths and returns whether there were any. If free is set, the paths must
-// cost nothing.
+// augment fills more places by the cheapest paths and returns whether there were any. If the parameter free is set, the
+// paths must cost nothing.
 func (s *search) augment(free bool) bool {
 	s.free = free
 	for v := range s.cost {

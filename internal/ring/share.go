@@ -1,7 +1,7 @@
 package ring
 
-// A share is how many replicas a node should hold: low plus a fraction. A share with a fraction may be rounded either
-// way.
+// A share is how many replicas a node should hold: a whole number (the field low) plus a fraction. A share with a
+// fraction may be rounded either way.
 type share struct {
 	low      int
 	fraction uint64 // in units of 2^-20, rounded up
@@ -27,8 +27,8 @@ func Expected(members []Member, replicas, partitions int) map[NodeID]float64 {
 	return expected
 }
 
-// idealShares divides replicas times partitions among the nodes by weight, as far as rule 1 of Plan allows. It also
-// returns apart, the number of replicas of one partition that a zone may hold.
+// idealShares divides replicas times partitions among the nodes by weight, as far as rule 1 of Plan allows. The result
+// apart is the number of replicas of one partition that a zone may hold.
 //
 // The method is max-min fairness (Bertsekas and Gallager, 'Data Networks', 1992, section 6.5.2). Think of connected
 // vessels that are filled with water. A node is a vessel as wide as its weight, and the water level is what a unit of
@@ -62,7 +62,7 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (apart 
 	return apart, shares
 }
 
-// capacity returns how many replicas of one partition fit into the zones. apart is the limit per zone.
+// capacity returns how many replicas of one partition fit into the zones. The parameter apart is the limit per zone.
 func capacity(zones [][]uint64, apart int) int {
 	sum := 0
 	for _, weights := range zones {
@@ -81,8 +81,8 @@ type level struct {
 	water, width uint64 // at most 2^19 and 2^32
 }
 
-// level returns the water level after total has been poured in. A vessel that is full at one level is full at every
-// higher level. So each pass can only find more full vessels, and the loop ends.
+// level returns the water level after the given total has been poured in. A vessel that is full at one level is full at
+// every higher level. So each pass can only find more full vessels, and the loop ends.
 func (w water) level(zones [][]uint64, total uint64) level {
 	l := level{0, 1}
 	for {

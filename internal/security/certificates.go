@@ -233,7 +233,8 @@ func (c *Certificates) Name() string {
 	return ""
 }
 
-// Server returns the configuration of a server. With mutual, clients must show a certificate signed by a trusted CA.
+// Server returns the configuration of a server. If the parameter mutual is set, clients must show a certificate signed
+// by a trusted CA.
 func (c *Certificates) Server(mutual bool, protocols ...string) *tls.Config {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: protocols,

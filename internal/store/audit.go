@@ -30,7 +30,7 @@ type audit struct {
 	gen    uint32
 	folder string
 
-	// The store's lock guards the fields below, except files.
+	// The store's lock guards the fields below, except the field files.
 	digest      [leafCount]uint64 // the digest at the beginning
 	tally       journal.Tally     // the tally at the beginning
 	shares      map[uint64]share  // by the key's hash: the key's initial state
@@ -56,7 +56,7 @@ func shareOf(hash uint64, was journal.Prior, fixed bool) share {
 	return share{was, mix(hash, was.Ballot), fixed}
 }
 
-// audit starts an audit, which must be ended by close. It lists the folders, but reads no file yet.
+// audit starts an audit, which the caller must close. It lists the folders, but reads no file yet.
 func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 	a := &audit{s: s, part: part, wanted: wanted, shares: make(map[uint64]share), newer: make(map[uint64]bool), bad: make(map[uint64]bool)}
 	s.mu.Lock()
@@ -84,7 +84,7 @@ func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 
 // list collects the names of the files that may belong to the wanted leaves.
 func (a *audit) list() error {
-	for _, kind := range []register.Kind{register.Tombstone, register.Data} { // next begins at the end, with the values
+	for _, kind := range []register.Kind{register.Tombstone, register.Data} { // the method next reads the list from its end, so values come first
 		err := a.s.fs.Walk(parent(listedFile{kind: kind}.path(a.folder)), func(name string) error {
 			k, known, err := key.FromFileName(name)
 			if err == nil && known {
@@ -131,7 +131,8 @@ type fileReport struct {
 	wanted bool  // the key belongs to the wanted leaves
 }
 
-// next looks at one file. If values is set, it reads all bytes of the file. more is false if no file was left.
+// next looks at one file. If the parameter values is set, it reads all bytes of the file. The result more is false if
+// no file was left.
 func (a *audit) next(values bool, pace func(bytes int64) error) (seen fileReport, more bool, err error) {
 	if len(a.files) == 0 {
 		return fileReport{}, false, nil
@@ -257,8 +258,8 @@ func (a *audit) touch(it *item) {
 	}
 }
 
-// differences returns the XOR of digest and files for each leaf. Leaves that cannot be judged get 0. current is false
-// if the partition was discarded. All files must have been looked at, and the caller holds the store's lock.
+// differences returns the XOR of digest and files for each leaf. Leaves that cannot be judged get 0. The result current
+// is false if the partition was discarded. All files must have been looked at, and the caller holds the store's lock.
 func (a *audit) differences() (off [leafCount]uint64, current bool) {
 	if a.discarded || a.s.m.gens[a.part] != a.gen {
 		return off, false
@@ -279,8 +280,9 @@ func (a *audit) differences() (off [leafCount]uint64, current bool) {
 	return off, true
 }
 
-// surplus returns how far the partition's tally exceeds its files. The audit must cover all leaves. sound is false if a
-// damaged file is not marked yet, or if the tally was corrected meanwhile. The preconditions of differences apply.
+// surplus returns how far the partition's tally exceeds its files. The audit must cover all leaves. The result sound is
+// false if a damaged file is not marked yet, or if the tally was corrected meanwhile. The preconditions of
+// audit.differences apply.
 func (a *audit) surplus() (off journal.Tally, sound bool) {
 	off = a.tally
 	for hash, sh := range a.shares {
@@ -307,7 +309,8 @@ func (a *audit) assumeDurable(items []*item) {
 }
 
 // stale checks the trusted keys of a suspect leaf. It returns the hashes of keys whose files lack the latest write. It
-// skips keys written during the audit: memory or a later audit covers them. The preconditions of differences apply.
+// skips keys written during the audit: memory or a later audit covers them. The preconditions of audit.differences
+// apply.
 func (a *audit) stale(leaf int) (hashes []uint64) {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if u == nil || a.unsure[leaf] {
@@ -323,7 +326,7 @@ func (a *audit) stale(leaf int) (hashes []uint64) {
 }
 
 // unrepaired tells whether a suspect leaf still has a file that predates the suspicion. Marked copies do not count. The
-// preconditions of differences apply.
+// preconditions of audit.differences apply.
 func (a *audit) unrepaired(leaf int) bool {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	unknown := func(hash uint64) bool {

@@ -98,13 +98,13 @@ func (c *Config) segmentSize() int64 { return c.SegmentBytes + 2*c.BatchBytes }
 type Events struct {
 	// Synced: a batch of the journal has become durable, or failed to.
 	Synced func(Synced)
-	// Durable: the entry of one call is durable. batch is the number of its batch, and queued is how long the entry
-	// waited for that batch to begin.
+	// Durable: the entry of one call is durable. The argument batch is the number of its batch. The argument queued is
+	// how long the entry waited for that batch to begin.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
 	// Filed: one key file was written after its record was acknowledged, or could not be written.
 	Filed func(bytes int64, took time.Duration, err error)
-	// Checkpointed: one checkpoint ended, or failed. took is the time from the creation of the new segment to the
-	// removal of the old ones.
+	// Checkpointed: one checkpoint ended, or failed. The argument took is the time from the creation of the new segment
+	// to the removal of the old ones.
 	Checkpointed func(took time.Duration, err error)
 	// Recovered: Open has replayed the journal.
 	Recovered func(Recovered)

@@ -41,8 +41,8 @@ type mark struct {
 	part  int
 	leaf  int
 	prior journal.Prior // the copy's state, as far as it could be read
-	// known: the digest holds exactly what prior says. Otherwise the copy's share is unknown, and only a recount
-	// corrects the leaf.
+	// known: the digest holds exactly what the field prior says. Otherwise the copy's share is unknown, and only a
+	// recount corrects the leaf.
 	known bool
 }
 
@@ -228,7 +228,7 @@ var (
 var errDiscarded = errors.New("the partition was discarded meanwhile")
 
 // ClearSuspect makes a suspect leaf trusted again. The caller must first list the leaf at other nodes and repair all
-// those keys. listed is a time before the first listing was requested.
+// those keys. The parameter listed is a time before the first listing was requested.
 //
 // Each file must hold exactly what was written since the leaf became suspect. If so, ClearSuspect recomputes the leaf's
 // digest from the files. Otherwise the mismatching keys become untrusted again. Lost files leave the partition's
@@ -240,7 +240,7 @@ func (s *Store) ClearSuspect(ctx context.Context, at inventory.Suspect, listed t
 }
 
 func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed time.Time, write func(context.Context, *item) error) error {
-	last := s.isLast(at) // then the whole partition is counted
+	last := s.isLast(at) // for the last suspect leaf, the whole partition is counted
 	a, err := s.audit(at.Partition, func(leaf int) bool { return last || leaf == at.Leaf })
 	if err != nil {
 		return err
@@ -269,8 +269,8 @@ func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed t
 	return err
 }
 
-// clearance turns the audit of a suspect leaf into a ClearSuspect or a Recheck entry. If last is set, the audit covers
-// the whole partition. The caller holds mu.
+// clearance turns the audit of a suspect leaf into a ClearSuspect or a Recheck entry. If the parameter last is set, the
+// audit covers the whole partition. The caller holds mu.
 func (s *Store) clearance(a *audit, at inventory.Suspect, last bool, listed time.Time) (none journal.Entry, err error) {
 	off, current := a.differences()
 	u := s.m.state.doubts.suspects[at]

@@ -34,8 +34,8 @@ func (s *Store) openKey(folder string, k key.Key) (*openFile, error) {
 	return s.openFile(s.keyPath(folder, k, register.Tombstone), k, false)
 }
 
-// openFile opens one file and reads its trailer. If fresh is set, it reads from the disk, not from the page cache. It
-// returns nil if there is no such file.
+// openFile opens one file and reads its trailer. If the parameter fresh is set, it reads from the disk, not from the
+// page cache. It returns nil if there is no such file.
 func (s *Store) openFile(name string, k key.Key, fresh bool) (*openFile, error) {
 	f, err := s.fs.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -20,11 +20,11 @@ import (
 type machine struct {
 	limits limits
 	state  snapshot // reflects exactly the durable entries
-	gens   []uint32 // per partition, the generation for its next entry; ahead of state while a discard is queued
+	gens   []uint32 // per partition, the generation for its next entry; ahead of the field state while a discard is queued
 
 	slots   map[key.Key]*slot // keys whose newest record is not in its file yet; bounded by the size of the journal
 	queue   []*item           // waiting for a batch
-	queued  int64             // estimated bytes of queue and flight
+	queued  int64             // estimated bytes of the queue and of the batch in flight
 	flight  *batch            // the batch that is being written and synced; one at a time
 	batches uint64            // number of batches started
 	durable journal.Place     // the end of the synced part of the journal
@@ -211,7 +211,7 @@ func (m *machine) show(it *item) {
 	m.enqueue(it.Key, s)
 }
 
-// replaced records that old needs no key file any more, because a newer durable record has replaced it.
+// replaced records that the old item needs no key file any more, because a newer durable record has replaced it.
 func (m *machine) replaced(s *slot, old *item) {
 	m.segmentOf(old).unfiled--
 	m.unfiledBytes -= int64(len(old.Rec.Value.Inline))
@@ -311,8 +311,8 @@ func (m *machine) unsettled(k key.Key) error {
 	return fmt.Errorf("%w: %w: %w", register.ErrUnsettled, register.ErrFailed, m.failed)
 }
 
-// holds tells whether k's newest record is the tombstone with that ballot. filed is the state of k's file; it counts if
-// no record is pending.
+// holds tells whether k's newest record is the tombstone with that ballot. The parameter filed is the state of k's
+// file; it counts if no record is pending.
 func (m *machine) holds(k key.Key, ballot register.Stamp, filed journal.Prior) bool {
 	if s := m.slots[k]; s != nil && s.last != nil {
 		filed = journal.PriorOf(&s.last.Rec)

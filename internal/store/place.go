@@ -207,7 +207,7 @@ func (s *Store) placeInline(job fileJob, target string) error {
 // before any read uses it. A reader that overlaps the write sees a new sequence number of the stripe and retries
 // (overlapped, readSettled).
 //
-// done is false if the caller must replace the file instead:
+// The result done is false if the caller must replace the file instead:
 //   - There is no file yet.
 //   - The file has a hashed name, so a torn file could not be traced to its key.
 //   - The file is large, so a reader may be streaming it block by block.

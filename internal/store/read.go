@@ -25,8 +25,8 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return rec, err
 }
 
-// head does the work of Head. If doubted is set, it also returns the record of a copy that is not trusted. The record
-// remains current while the key's stripe has the sequence number seq.
+// head does the work of Head. If the parameter doubted is set, it also returns the record of a copy that is not
+// trusted. The record remains current while the key's stripe has the sequence number seq.
 func (s *Store) head(ctx context.Context, k key.Key, doubted bool) (rec register.Record, seq uint64, err error) {
 	for {
 		v, err := s.view(k)
@@ -262,7 +262,8 @@ func (s *Store) rememberHead(v *view, rec *register.Record, sound bool) bool {
 	return true
 }
 
-// remember caches what was read from a file, if nothing has become durable since and the value is small.
+// remember caches what was read from a file, if nothing has become durable since the view was taken and the value is
+// small.
 func (s *Store) remember(v *view, rec *register.Record) {
 	if f := s.cfg.Events.CacheMiss; f != nil {
 		f()
@@ -289,8 +290,8 @@ func (s *Store) cacheWritten(job fileJob) {
 	}
 }
 
-// Glance looks k up in memory only. ballot is the newest durable ballot, or zero if none is known. near predicts that
-// Head needs no disk access now. If bytes is set, near predicts this for Read instead.
+// Glance looks k up in memory only. ballot is the newest durable ballot, or zero if none is known. The result near
+// predicts that Head needs no disk access now. If the parameter bytes is set, the prediction is for Read instead.
 func (s *Store) Glance(k key.Key, bytes bool) (ballot register.Stamp, near bool) {
 	v, _ := s.view(k)
 	if v.unfiled != nil {

@@ -45,8 +45,8 @@ func (s *Store) Run(ctx context.Context) error {
 	return err
 }
 
-// loop calls turn as long as there is work, then waits for a signal on the work channel. A turn that failed asks for a
-// pause instead.
+// loop calls the function turn as long as there is work, then waits for a signal on the work channel. A turn that
+// failed asks for a pause instead.
 func (s *Store) loop(ctx context.Context, work chan struct{}, turn func() (more bool, pause time.Duration)) {
 	for ctx.Err() == nil {
 		more, pause := turn()
@@ -122,7 +122,7 @@ func (s *Store) fail(err error) error {
 	return err
 }
 
-// refuseQueue fails all queued writes with cause.
+// refuseQueue fails all queued writes with the given error.
 func (s *Store) refuseQueue(cause error) {
 	s.mu.Lock()
 	refused := s.m.refuse()

@@ -67,7 +67,8 @@ type scrubber struct {
 	slice  *audit // nil between slices
 }
 
-// step looks at one file, or ends a slice. over means that the pass is done. After an error the slice begins again.
+// step looks at one file, or ends a slice. The result over means that the pass is done. After an error the slice begins
+// again.
 func (c *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sliced, over bool, err error) {
 	if c.slice == nil {
 		if err := c.begin(); err != nil {
@@ -115,7 +116,7 @@ func (c *scrubber) width() int {
 	return max(1, int(leafCount/slices))
 }
 
-// advance moves on to the next slice. over means that there is none.
+// advance moves on to the next slice. The result over means that there is none.
 func (c *scrubber) advance() (over bool) {
 	c.leaf = c.end
 	if c.leaf < leafCount {
@@ -156,7 +157,8 @@ func (c *scrubber) report(ctx context.Context, seen *fileReport, pace func(bytes
 	return nil
 }
 
-// mark journals that a copy is damaged. found is false if the key is being written or its copy can be read now.
+// mark journals that a copy is damaged. The result found is false if the key is being written or its copy can be read
+// now.
 func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err error) {
 	s := c.s
 	damage, _ := errors.AsType[*register.DamageError](seen.damage)
@@ -226,7 +228,8 @@ func (c *scrubber) compare(ctx context.Context) error {
 	return c.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
-// suspect journals the entry that decide returns for a leaf. decide runs at queueing time, so it sees the latest state.
+// suspect journals the entry that the callback decide returns for a leaf. The callback runs at queueing time, so it
+// sees the latest state.
 func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
 	err := c.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
 	if errors.Is(err, errSound) {

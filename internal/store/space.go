@@ -18,7 +18,7 @@ const (
 	fileCost         = 4 << 10 // bytes that a file takes besides its contents
 )
 
-// space tracks the free space of the disk. Between two calls of look it subtracts what the store itself takes.
+// space tracks the free space of the disk. Between two calls of space.look, it subtracts what the store itself takes.
 type space struct {
 	fs         vfs.FS
 	segment    int64 // bytes
@@ -27,7 +27,7 @@ type space struct {
 
 	mu     sync.Mutex
 	usage  Usage
-	bytes  int64 // budget until the next call of look
+	bytes  int64 // budget until the next call of space.look
 	inodes int64
 	full   bool
 }

@@ -44,7 +44,7 @@ func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, si
 	return s.stageFile(ctx, id, io.MultiReader(bytes.NewReader(head), body))
 }
 
-// readHead reads at most register.InlineMax+1 bytes. whole tells whether the body ended.
+// readHead reads at most register.InlineMax+1 bytes. The result whole tells whether the body ended.
 func readHead(body io.Reader, size int64) (head []byte, whole bool, err error) {
 	room := int64(bufferGuess)
 	if size >= 0 {

@@ -140,8 +140,8 @@ func (d *Stepped) report() {
 	}
 }
 
-// Batch takes the queued items as one batch of the journal. do writes the batch and makes it durable. Only one batch
-// can be under way.
+// Batch takes the queued items as one batch of the journal. The returned function writes the batch and makes it
+// durable. Only one batch can be under way.
 func (d *Stepped) Batch() (do func(), ok bool) {
 	b, ok := d.s.m.nextBatch()
 	if !ok {
@@ -155,7 +155,7 @@ func (d *Stepped) Batch() (do func(), ok bool) {
 	}, true
 }
 
-// File takes the next key file to be written; do writes it.
+// File takes the next key file to be written; the returned function writes it.
 func (d *Stepped) File() (do func(), ok bool) {
 	job, ok := d.s.m.nextFile(false)
 	if !ok {
@@ -167,8 +167,8 @@ func (d *Stepped) File() (do func(), ok bool) {
 	}, true
 }
 
-// Checkpoint takes the next step of a checkpoint, if one is due. do carries the step out and tells whether it was the
-// last.
+// Checkpoint takes the next step of a checkpoint, if one is due. The returned function carries the step out and tells
+// whether it was the last.
 func (d *Stepped) Checkpoint() (do func() (over bool), ok bool) {
 	st, ok := d.s.m.nextStep()
 	if !ok {
@@ -202,7 +202,7 @@ type Task struct {
 	stopped bool
 }
 
-// task starts work. done gets its result, unless the Task is stopped first.
+// task starts the given work. The callback done gets its result, unless the Task is stopped first.
 func (d *Stepped) task(work func(t *Task) error, done func(error)) *Task {
 	t := &Task{d: d}
 	t.next, t.end = iter.Pull(func(yield func(struct{}) bool) {
@@ -280,8 +280,8 @@ func (c pausingFS) Walk(dir string, yield func(name string) error) error {
 	return c.FS.Walk(dir, yield)
 }
 
-// Scrub makes one pass of the scrub. It calls begins before each slice of leaves. It calls judged once the slice's
-// findings are durable; sure tells which leaves could be judged.
+// Scrub makes one pass of the scrub. It calls the first callback (begins) before each slice of leaves, and the second
+// (judged) once the slice's findings are durable. The function passed to the second tells which leaves could be judged.
 func (d *Stepped) Scrub(begins func(part int), judged func(part int, sure func(leaf int) bool), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		c := &scrubber{s: d.s, write: t.write}
@@ -323,7 +323,7 @@ func (d *Stepped) MarkDamage() (*Task, bool) {
 	}, func(error) {}), true
 }
 
-// List works like Store.List. done gets the entries sorted by key.
+// List works like Store.List. The callback done gets the entries sorted by key.
 func (d *Stepped) List(part int, wanted func(leaf int) bool, done func([]inventory.Entry, error)) *Task {
 	var list []inventory.Entry
 	return d.task(func(*Task) error {
@@ -337,8 +337,8 @@ func (d *Stepped) List(part int, wanted func(leaf int) bool, done func([]invento
 	})
 }
 
-// ClearSuspect works like Store.ClearSuspect. The callback counts runs at the moment when the leaf becomes trusted
-// again.
+// ClearSuspect works like Store.ClearSuspect. The first callback (counts) runs at the moment when the leaf becomes
+// trusted again.
 func (d *Stepped) ClearSuspect(at inventory.Suspect, listed time.Time, counts func(), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		write := func(_ context.Context, it *item) error {

@@ -88,7 +88,7 @@ func (s *Store) syncAll() error {
 	s.recent.begins()
 	s.mu.Unlock()
 	if err := s.fs.SyncAll(); err != nil {
-		return s.fail(fmt.Errorf("sync the file system: %w", err)) // recent keeps the files that may be lost
+		return s.fail(fmt.Errorf("sync the file system: %w", err)) // s.recent still lists the files that may be lost
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

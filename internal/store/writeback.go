@@ -153,7 +153,7 @@ func (s *Store) stall(err error) {
 	s.stalled = nil
 }
 
-// fileDone records the end of a fileJob. If written is false, the file must be tried again.
+// fileDone records the end of a fileJob. If the parameter written is false, the file must be tried again.
 func (m *machine) fileDone(job fileJob, written bool) {
 	m.filing--
 	m.check.fileFailed = m.check.fileFailed || !written

@@ -115,7 +115,8 @@ func appendValue(b []byte, v attribute.Value) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), valid(v.String()))
 }
 
-// appendMessage appends a message that fill writes. Its length goes before it, so the message moves by a byte or two.
+// appendMessage appends a message that the callback fill writes. Its length goes before it, so the message moves by a
+// byte or two.
 func appendMessage(b []byte, field protowire.Number, fill func([]byte) []byte) []byte {
 	b = protowire.AppendTag(b, field, protowire.BytesType)
 	start := len(b)
@@ -151,7 +152,7 @@ func appendString(b []byte, field protowire.Number, v string) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), valid(v))
 }
 
-// valid replaces bytes that are no UTF-8, such as those of a strange Host header. Collectors refuse whole batches with
+// valid replaces bytes that are not UTF-8, such as those of a strange Host header. Collectors refuse whole batches with
 // such a text.
 func valid(text string) string {
 	if utf8.ValidString(text) { // several times as fast for ASCII

@@ -22,9 +22,9 @@ import (
 const (
 	spanQueue   = 8192             // spans; while so many wait, further ones are dropped
 	retryFor    = 10 * time.Second // a batch that the collector does not take is given up after this
-	retryPause  = time.Second      // before the second try; doubles up to retryMax
+	retryPause  = time.Second      // pause before the second try; doubles up to retryMax
 	retryMax    = 5 * time.Second
-	complaintIn = 30 * time.Second // between two log lines about failed exports
+	complaintIn = 30 * time.Second // pause between two log lines about failed exports
 )
 
 // about returns what every span says about its process. OTEL_RESOURCE_ATTRIBUTES and OTEL_SERVICE_NAME take precedence.
@@ -105,8 +105,8 @@ func disabled(getenv func(string) string, warn warner) bool {
 	return false
 }
 
-// collectorURL is where traces go; nil: nowhere. whole tells whether the URL's path is complete, so that nothing is
-// appended to it. Errors concern -otlp-endpoint only.
+// collectorURL returns where traces go, or nil if they go nowhere. The result whole tells whether the URL's path is
+// complete, so that nothing is appended to it. Errors concern -otlp-endpoint only.
 func collectorURL(cfg TraceConfig, warn warner) (u *url.URL, whole bool, err error) {
 	if flag := strings.TrimSpace(cfg.Endpoint); flag != "" {
 		if u, err = parseEndpoint(flag); err != nil {

@@ -8,7 +8,7 @@ import (
 // start, so no hot path ever looks up a label. Their series also start at 0, unless the row says that they appear with
 // their first event.
 type Family[H any] struct {
-	sizes   []int // values of each label, in the order of the table
+	sizes   []int // number of values of each label, in the order of the table
 	handles []H
 }
 
@@ -28,8 +28,8 @@ func (f *Family[H]) At(at ...int) H {
 	return f.handles[index(f.sizes, at)]
 }
 
-// fill makes a handle for each combination that fold leaves unchanged. All others share the handle of the combination
-// that they are folded to.
+// fill makes a handle for each combination that Metric.Fold leaves unchanged. All others share the handle of the
+// combination that they are folded to.
 func (f *Family[H]) fill(m *Metric, handle func(values []string, late bool) H) {
 	f.sizes = m.sizes()
 	made := make(map[int]H)
@@ -57,8 +57,8 @@ func index(sizes, at []int) int {
 	return i
 }
 
-// combinations calls do for every combination of positions. The last label changes fastest. Without labels there is one
-// call.
+// combinations calls the given function for every combination of positions. The last label changes fastest. Without
+// labels there is one call.
 func combinations(sizes []int, do func(at []int)) {
 	at := make([]int, len(sizes))
 	for {

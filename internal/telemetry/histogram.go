@@ -141,8 +141,8 @@ func (s *series) exemplify(v float64, t Trace) {
 	s.exemplars[bucket].Store(e)
 }
 
-// scrape returns the series in the form of client_golang, or nil if it is late and had no event yet. The sum and the
-// counts may differ by the values that are being observed.
+// scrape returns the series in the form of client_golang, or nil if the series appears only with its first event and
+// has had none. The sum and the counts may differ by the values that are being observed.
 func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 	var cells []atomic.Uint64
 	if made := s.cells.Load(); made != nil {
@@ -167,7 +167,7 @@ func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 			classic = append(classic, &dto.Bucket{UpperBound: new(split), CumulativeCount: new(count)})
 		}
 	}
-	for _, bound := range s.bounds[len(classic):] { // of a series without events
+	for _, bound := range s.bounds[len(classic):] { // a series without events gets empty buckets
 		classic = append(classic, &dto.Bucket{UpperBound: new(bound), CumulativeCount: new(uint64(0))})
 	}
 	threshold := math.Exp2(float64(s.lowest) / perDoubling)

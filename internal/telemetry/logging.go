@@ -102,20 +102,20 @@ func (l *lines) prefixed(level hclog.Level, p []byte) []byte {
 // patience keeps a blocked log from stopping the node. A paused terminal blocks, and so does a pipe that nobody reads.
 type patience struct {
 	late    chan struct{}      // closed when the blocked message has been written; nil: none is blocked
-	dropped int                // messages dropped since then
+	dropped int                // messages dropped since that message blocked
 	lost    func(messages int) // called with their number once the log works again
 }
 
-const logPatience = time.Second // for one message
+const logPatience = time.Second // longest wait for one message
 
-// with calls write, which writes one message to the log, and waits for it up to logPatience. While a write remains
-// blocked, all further messages are dropped. Calls must not overlap.
+// with runs the given function, which writes one message to the log, and waits for it up to logPatience. While a write
+// remains blocked, all further messages are dropped. Calls must not overlap.
 func (p *patience) with(write func()) {
 	if p.late != nil {
 		select {
 		case <-p.late:
 			if p.dropped > 0 {
-				go p.lost(p.dropped) // lost logs a message, so it calls with again
+				go p.lost(p.dropped) // p.lost logs a message, so it calls p.with again
 			}
 			p.late, p.dropped = nil, 0
 		default:

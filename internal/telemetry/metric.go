@@ -11,7 +11,7 @@ const Namespace = "estorajed_"
 // A Metric is one row of the catalogue: what is measured, and what an operator does with it.
 type Metric struct {
 	Name      string // <area>_<thing>_<unit>, counters with _total; without the Namespace
-	Unit      string // of the value; for counters of things, the thing
+	Unit      string // unit of the value; for a counter of things, what it counts
 	Labels    []Label
 	Help      string // one sentence
 	Use       string // when to look at the metric, and what to conclude
@@ -37,7 +37,7 @@ func (m *Metric) Type() string {
 	return "gauge"
 }
 
-// sizes, labelNames, values and folded read a row of the table.
+// The methods sizes, labelNames, values and folded read a row of the table.
 func (m *Metric) sizes() []int {
 	sizes := make([]int, len(m.Labels))
 	for i, l := range m.Labels {

@@ -25,7 +25,7 @@ type pipe struct {
 	queue int           // spans that may wait
 	most  int           // spans in one batch
 	every time.Duration // interval at which a partial batch is sent
-	limit time.Duration // for sending one batch
+	limit time.Duration // time limit for sending one batch
 
 	ended, exported, failed, dropped prometheus.Counter
 	took                             Histogram

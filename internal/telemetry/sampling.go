@@ -9,7 +9,7 @@ import (
 // A sampler decides which traces are kept. It decides once, where a request enters, before any span is built.
 type sampler struct {
 	share       float64 // of the traces that begin here
-	bound       uint64  // trace ids below this bound are that share
+	bound       uint64  // trace ids below this bound make up that share
 	parentBased bool    // follow a caller's decision
 }
 
@@ -54,7 +54,7 @@ func ratioOf(text string, warn warner) float64 {
 	return ratio
 }
 
-// keeps decides whether t is kept. caller tells whether t came with the request.
+// keeps decides whether t is kept. The parameter caller tells whether t came with the request.
 func (s sampler) keeps(t Trace, caller bool) bool {
 	if caller && s.parentBased {
 		return t.Sampled

@@ -56,7 +56,7 @@ func (t *Tracer) Start(ctx context.Context, name string) (context.Context, Span)
 	return t.Open(ctx, name, Opening{})
 }
 
-// Open is Start with more about the step.
+// Open works like Start, but takes further details of the step.
 func (t *Tracer) Open(ctx context.Context, name string, o Opening) (context.Context, Span) {
 	c := traceOf(ctx)
 	if t.pipe == nil || c == nil || !c.trace.Sampled {

@@ -66,7 +66,7 @@ func parseTraceparent(header string) (Trace, bool) {
 	return t, true
 }
 
-// decodeHex fills to from lower-case hexadecimal digits; others are refused.
+// decodeHex decodes lower-case hexadecimal digits into the given slice. It refuses all other characters.
 func decodeHex(to []byte, from string) bool {
 	for i := range to {
 		high, low := digit(from[2*i]), digit(from[2*i+1])

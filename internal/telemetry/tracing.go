@@ -138,7 +138,8 @@ func (t *Tracer) Continue(ctx context.Context, traceparent string) context.Conte
 	return t.begin(ctx, traceparent, "", func() bool { return true })
 }
 
-// begin asks follow only if the caller wants the trace to be kept.
+// begin does the work of Begin and Continue. It calls the function follow only if the request's sender wants the trace
+// to be kept.
 func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, follow func() bool) context.Context {
 	tr, caller := parseTraceparent(traceparent)
 	if caller {

@@ -133,7 +133,7 @@ func (d *FS) file(name string, flags int) (vfs.File, error) {
 	return &file{fd: fd, name: name}, nil
 }
 
-// Rename atomically replaces to with from.
+// Rename atomically gives a file a new name, and replaces any file of that name.
 func (d *FS) Rename(from, to string) error {
 	return d.at("rename", from, again(func() error { return unix.Renameat(d.fd, from, d.fd, to) }))
 }

@@ -70,7 +70,7 @@ func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []
 }
 
 // batchLength returns the length of the batch that begins with the header b. ok is false if b is not a header written
-// for the position at.
+// for the given place.
 func batchLength(b []byte, at Place) (int64, bool) {
 	le := binary.LittleEndian
 	if len(b) < batchHeader || le.Uint32(b) != batchMagic || le.Uint64(b[8:]) != at.Segment || le.Uint64(b[64:]) != uint64(at.Offset) {
@@ -80,7 +80,7 @@ func batchLength(b []byte, at Place) (int64, bool) {
 }
 
 // decodeBatch reads the batch at the start of b. size includes the padding. ok is false if b holds no complete batch
-// written for the position at.
+// written for the given place.
 func decodeBatch(b []byte, at Place, salt uint32) (got Batch, size int64, ok bool) {
 	le := binary.LittleEndian
 	whole, ok := batchLength(b, at)

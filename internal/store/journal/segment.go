@@ -144,7 +144,7 @@ func Trim(segments []Segment) error {
 	return nil
 }
 
-// trimEarlier truncates the earlier segments at end, which a later segment recorded as the journal's end.
+// trimEarlier truncates the earlier segments at the given place, which a later segment recorded as the journal's end.
 func trimEarlier(earlier []Segment, end Place) error {
 	for i := range earlier {
 		s := &earlier[i]

@@ -14,7 +14,8 @@ type FS interface {
 	Open(name string) (File, error)
 	// Update opens a file for reading and writing.
 	Update(name string) (File, error)
-	// Rename atomically replaces to, if it exists, with from. It is durable after SyncDir of both folders, or SyncAll.
+	// Rename atomically gives a file a new name, and replaces any file of that name. The change is durable after
+	// SyncDir of both folders, or SyncAll.
 	Rename(from, to string) error
 	// Remove removes a file or an empty folder.
 	Remove(name string) error
