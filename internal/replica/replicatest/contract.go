@@ -17,7 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/replica"
 )
 
-// Run checks that the stores returned by open keep the contract of replica.Store. open must return an empty store.
+// Run checks that the stores returned by open keep the contract of replica.Store. The function open must return an
+// empty store.
 func Run(t *testing.T, open func(t *testing.T) replica.Store) {
 	for name, check := range map[string]func(s *suite){
 		"what is put is what is shown":              (*suite).shown,
@@ -83,7 +84,7 @@ func (s *suite) put(k key.Key, r register.Record) {
 	}
 }
 
-// expect checks that k holds r, with those bytes.
+// expect checks that k holds the record r and the given value.
 func (s *suite) expect(k key.Key, r register.Record, value string) {
 	s.Helper()
 	head, err := s.store.Head(s.Context(), k)
@@ -117,7 +118,7 @@ func (s *suite) expect(k key.Key, r register.Record, value string) {
 	}
 }
 
-// same compares two records, except for the place of their bytes.
+// same compares two records, except for where their values' bytes are stored.
 func same(a, b register.Record) bool {
 	return bytes.Equal(a.AppendFields(nil), b.AppendFields(nil))
 }

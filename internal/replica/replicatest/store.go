@@ -26,10 +26,11 @@ type Call struct {
 
 // Store is a disk in memory. The zero Store is empty. It is safe for concurrent use.
 type Store struct {
-	// Before, if set, is called before a call takes effect. It may block, and the call is then in progress. If it
-	// returns an error, so does the call, and nothing has happened. Before must not change once the store is in use.
+	// Before is an optional hook that runs before a call takes effect. The call is in progress while the hook blocks.
+	// If the hook returns an error, the call returns that error and has no effect. The field must not change once the
+	// store is in use.
 	Before func(ctx context.Context, c Call) error
-	// After, if set, is called after a call has taken effect. If it returns an error, so does the call.
+	// After is an optional hook that runs after a call has taken effect. The call returns the hook's error.
 	After func(c Call) error
 
 	mu      sync.Mutex // guards the fields below
@@ -117,7 +118,8 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return s.copies[k].record, nil
 }
 
-// Glance implements replica.Store. Its second result is false if Before is set, because Before may delay a read.
+// Glance implements replica.Store. Its second result is false if the hook Before is set, because that hook may delay a
+// read.
 func (s *Store) Glance(k key.Key, _ bool) (register.Stamp, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

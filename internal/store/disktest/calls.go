@@ -52,7 +52,7 @@ func (d *Disk) handle(node *inode, name string) *handle {
 	return &handle{d: d, node: node, name: name}
 }
 
-// Rename atomically replaces to with from.
+// Rename atomically renames a file, and replaces any file that has the new name.
 func (d *Disk) Rename(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()

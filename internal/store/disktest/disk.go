@@ -28,7 +28,7 @@ type Disk struct {
 	rng     *rand.Rand
 	entries map[string]*inode // what the host sees
 	durable map[string]*inode // what certainly survives a power cut
-	pending []change          // changes that lead from durable to entries, in order
+	pending []change          // the changes, in order, that turn the map durable into the map entries
 	dirty   map[*inode]bool   // files with unsynced contents
 	fuse    int               // calls until the host crashes; 0 or less means no crash
 	dead    bool
@@ -38,7 +38,7 @@ type Disk struct {
 	handles int // open files
 }
 
-// An op changes one entry of a folder: name refers to node from here on; nil removes the entry.
+// An op changes one entry of a folder: it binds a name to an inode. A nil inode removes the entry.
 type op struct {
 	name string
 	node *inode
@@ -72,16 +72,16 @@ func (d *Disk) Crashed() bool {
 	return d.dead
 }
 
-// Inject makes each call ask f whether to fail, and with which error. A nil f ends this. The operations are create,
-// open, update, rename, remove, mkdir, list, syncdir, syncall, usage, read, write, size, truncate, allocate, sync and
-// close.
+// Inject makes each call ask f whether to fail, and with which error. A nil f ends the injection. The operations are
+// create, open, update, rename, remove, mkdir, list, syncdir, syncall, usage, read, write, size, truncate, allocate,
+// sync and close.
 func (d *Disk) Inject(f func(op, name string) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.inject = f
 }
 
-// SetUsage sets what Usage returns. Writes do not change it.
+// SetUsage sets what Usage returns. Writes do not change the reported usage.
 func (d *Disk) SetUsage(u vfs.Usage) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,7 +1,7 @@
 package disktest
 
-// Rot changes one byte of a file, on the disk and in the page cache, as if it had always been different. A negative at
-// counts from the end. Rot returns false if there is no such byte.
+// Rot changes one byte of a file, on the disk and in the page cache, as if it had always been different. A negative
+// offset counts from the end. Rot returns false if there is no such byte.
 func (d *Disk) Rot(name string, at int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -47,7 +47,7 @@ func (d *Disk) Decay(name string, at int64) bool {
 }
 
 // Vanish removes a file durably and without the host's knowledge, as an operator might by hand. It returns false if
-// there is none.
+// there is no such file.
 func (d *Disk) Vanish(name string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,10 +1,10 @@
 // Package freeport finds ports for daemons that tests start, stop and start again.
 //
 // A port that was free a moment ago may be taken when the daemon starts, and even more so when it comes back after a
-// kill: packages are tested in parallel, each by its own process. So this process claims a port for as long as it
-// lives, by a UDP socket of the same number, which does not disturb TCP listeners. No port is from the range that the
-// kernel gives to outgoing connections (32768 and up). So no client's own socket can occupy it, and no client can
-// connect to itself there.
+// kill: packages are tested in parallel, each by its own process. So this process claims a port until the process ends.
+// The claim is a UDP socket with the same port number, which does not disturb TCP listeners. No port is from the range
+// that the kernel gives to outgoing connections (32768 and up). So no client's own socket can occupy such a port, and
+// no client can connect to itself there.
 package freeport
 
 import (
@@ -21,7 +21,7 @@ const (
 	tries = 1000 // for each port
 )
 
-// claims stay open until the process ends. Only then may another process take the ports.
+// claims holds sockets that stay open until the process ends. Only then may another process take the ports.
 var claims struct {
 	sync.Mutex
 	held []net.PacketConn
@@ -44,8 +44,8 @@ func Free(n int, hosts ...string) (found []int, err error) {
 	return found, nil
 }
 
-// claimed tells whether this process has claimed the port. A port that turns out not to be free stays claimed: there
-// are enough.
+// claimed tries to claim the port for this process, and tells whether that succeeded. A port that turns out not to be
+// free stays claimed: there are enough ports.
 func claimed(port int) bool {
 	claim, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {

@@ -16,8 +16,8 @@ type Balancer struct {
 	Port int
 }
 
-// NewBalancer describes a balancer on Host and a port, in front of upstreams: host:port of each node's API. Port 0
-// stands for a free one. Caddy's own files and its log go to dir. Nothing is started.
+// NewBalancer describes a balancer on Host and a port. The parameter upstreams holds the host:port of each node's API.
+// Port 0 stands for a free one. Caddy's own files and its log go to dir. Nothing is started.
 func NewBalancer(binary, caddyfile, dir string, port int, upstreams ...string) (*Balancer, error) {
 	if port == 0 {
 		found, err := freeport.Free(1, Host)

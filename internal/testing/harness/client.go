@@ -14,10 +14,10 @@ import (
 	"time"
 )
 
-// RequestPatience bounds one request; the daemon's own limits lie below it.
+// RequestPatience bounds one request; the daemon's own timeouts are shorter.
 const RequestPatience = 30 * time.Second
 
-// A client speaks HTTP to one daemon, or to the balancer. It is safe for use by many goroutines.
+// A Client speaks HTTP to one daemon, or to the balancer. It is safe for use by many goroutines.
 type Client struct {
 	HTTP *http.Client
 	Host string // with the port
@@ -34,7 +34,7 @@ func NewClient(server Server, conns int) Client {
 	}
 }
 
-// An answer is a response whose body was read to its end.
+// An Answer is a response whose body was read to its end.
 type Answer struct {
 	Status int
 	Header http.Header
@@ -51,12 +51,12 @@ func (a Answer) String() string {
 	return fmt.Sprintf("%d %s", a.Status, a.Body)
 }
 
-// Do sends one request for a key and reads the whole answer. header is name, value, name, value...
+// Do sends one request for a key and reads the whole answer. The parameter header alternates names and values.
 func (c Client) Do(ctx context.Context, method, key string, body io.Reader, header ...string) (Answer, error) {
 	return c.send(ctx, method, url.URL{Path: "/" + key}, body, header...)
 }
 
-// send is Do for any path and query.
+// send works like the method Do, for any path and query.
 func (c Client) send(ctx context.Context, method string, target url.URL, body io.Reader, header ...string) (Answer, error) {
 	target.Scheme, target.Host = "http", c.Host
 	req, err := http.NewRequestWithContext(ctx, method, target.String(), body)

@@ -72,8 +72,8 @@ func (c *Cluster) Addresses() (list []string) {
 	return list
 }
 
-// Start launches all nodes, one after the other, and waits until all serve. order holds their indexes; nil stands for
-// the usual order. The first node that fails ends the wait.
+// Start launches all nodes, one after the other, and waits until all serve. The parameter order holds the nodes'
+// indexes; nil stands for the usual order. The first node that fails ends the wait.
 func (c *Cluster) Start(ctx context.Context, order []int) error {
 	for i := range c.Nodes {
 		if order != nil {

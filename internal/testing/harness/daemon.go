@@ -38,17 +38,17 @@ func Build(dir string, flags ...string) (string, error) {
 	return binary, nil
 }
 
-// A Daemon is one estorajed process under test, over all its restarts: same data directory, same ports, one log.
-// Its methods are for one goroutine, except URL, Address, Log and Ready.
+// A Daemon is one estorajed process under test, over all its restarts: same data directory, same ports, one log. Its
+// methods are not safe for concurrent use, except URL, Address, Log and Ready.
 type Daemon struct {
 	Process
 	Binary   string
 	DataPath string
 	Host     string   // the address that it listens on
 	Ports    Ports    // constant after New
-	Flags    []string // besides those for the data directory, the host and the ports
+	Flags    []string // in addition to the flags for the data directory, the host and the ports
 	Scheme   string   // https, or "" for http
-	Wrap     []string // a command line to run it under, which must end in exec: prlimit, strace -D
+	Wrap     []string // a command line that wraps the daemon and must exec it, such as prlimit, strace -D
 }
 
 // New describes a daemon with its data directory in dir/data and its log in dir/log; it starts nothing.
@@ -89,7 +89,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 	return d.AwaitReady(ctx)
 }
 
-// AwaitReady waits until the launched process serves. If the process or ctx ends before, the error holds the end of the
+// AwaitReady waits until the launched process serves. If the process or ctx ends first, the error holds the end of the
 // log.
 func (d *Daemon) AwaitReady(ctx context.Context) error {
 	ctx, cancel := d.whileItRuns(ctx)
@@ -116,11 +116,11 @@ func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa
 const (
 	awaitLeast = 5 * time.Millisecond // the pause between two tries, at first
 	awaitMost  = 50 * time.Millisecond
-	awaitShare = 50 // the pause grows to this part of the time so far, so measured times stay within 2 %
+	awaitShare = 50 // the pause grows to the elapsed time divided by this number, so measured times stay within 2 %
 )
 
-// Await calls try until it returns nil, or ctx ends. Then Await returns the last error that ctx did not cause. It tries
-// less often in the course of time, because tries cost the nodes processor time.
+// Await repeats the function try until that function returns nil, or ctx ends. Then Await returns the last error that
+// ctx did not cause. The pauses grow over time, because attempts cost the nodes processor time.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
 	var last error
@@ -145,7 +145,7 @@ type Ports struct {
 	API, Peer, EtcdClient, EtcdPeer int
 }
 
-// FreePorts finds four ports that are free on each of the hosts; without hosts, on Host.
+// FreePorts finds four ports that are free on each of the hosts. The default host is the constant Host.
 func FreePorts(hosts ...string) (Ports, error) {
 	if len(hosts) == 0 {
 		hosts = []string{Host}

@@ -64,7 +64,7 @@ type Historian struct {
 	Causes map[string]int // failed requests by cause
 }
 
-// NewHistorian begins an era with that many keys. No request takes longer than patience.
+// NewHistorian begins an era with the given number of keys. The parameter patience is the timeout of each request.
 func NewHistorian(era string, keys int, patience time.Duration) *Historian {
 	return &Historian{era: era, began: time.Now(), patience: patience, doubts: make([]atomic.Int64, keys), Causes: map[string]int{}}
 }
@@ -89,7 +89,7 @@ func (h *Historian) Operations() (all []porcupine.Operation, unknown int) {
 	return all, unknown
 }
 
-// Witness returns another client, for one goroutine. It calls told after each request; told may be nil.
+// Witness returns another client, for one goroutine. The callback told runs after each request, and may be nil.
 func (h *Historian) Witness(server Server, rng *rand.Rand, told func(Request)) *Witness {
 	h.Clients++
 	c := NewClient(server, 1)
@@ -112,8 +112,8 @@ type version struct {
 	etag  string
 }
 
-// Work sends requests until ctx ends. It pauses up to pause between them, and up to rest after a failed request. That
-// keeps the history short enough to be judged.
+// Work sends requests until ctx ends. The parameter pause limits the wait between requests, and the parameter rest
+// limits the wait after a failed request. These waits keep the history short enough to be judged.
 func (w *Witness) Work(ctx context.Context, pause, rest time.Duration) {
 	for ctx.Err() == nil {
 		wait := pause
@@ -149,15 +149,15 @@ func (w *Witness) ReadAll(ctx context.Context) error {
 	return nil
 }
 
-// UpTo draws a time below d.
+// UpTo returns a random duration below d.
 func UpTo(rng *rand.Rand, d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
 
-// turn returns how many keys the n-th place has had before its present one.
+// turn returns how often the era's n-th key has been replaced by a fresh key.
 func (h *Historian) turn(n int) int { return int(h.doubts[n].Load() / perKey) }
 
 func (h *Historian) key(n, turn int) string { return fmt.Sprintf("era/%s/%d/%d", h.era, n, turn) }
 
-// witnessed are the kinds of operations that a Witness draws from.
+// witnessed lists the kinds of operations that a Witness draws from.
 var witnessed = [...]history.Kind{history.Get, history.Put, history.Delete, history.PutIfMatch, history.PutIfAbsent}
 
 // kindName names a kind in statistics.
@@ -228,7 +228,7 @@ func resultOf(op *history.Operation, happened bool) Result {
 	return OK
 }
 
-// conclude enters an answer into op. happened is false if op is no part of the history: a write that surely had no
+// conclude records an answer in op. It returns false if op is not part of the history: a write that surely had no
 // effect, or a read without an answer.
 func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happened bool) {
 	switch {
@@ -258,7 +258,7 @@ func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happen
 }
 
 const (
-	judgePatience   = 2 * time.Minute // a verdict takes seconds, or cannot be had at all
+	judgePatience   = 2 * time.Minute // a verdict takes seconds, or never comes
 	picturePatience = 20 * time.Second
 )
 

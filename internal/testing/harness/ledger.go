@@ -28,13 +28,13 @@ func (s state) String() string {
 	return "nothing"
 }
 
-// An account is what the only writer of a key knows about it.
+// An Account is what the only writer of a key knows about it.
 type Account struct {
 	Key   string
 	Tried uint64   // sequence number of the last write that was tried
 	Acked state    // the newest state that was acknowledged or read
-	ETag  string   // of Acked; "" if it is not known
-	open  []state  // from writes with unknown outcome: each may take effect until the daemon is dead
+	ETag  string   // the ETag of the state Acked; "" if unknown
+	open  []state  // the states of writes with an unknown outcome: each may take effect until the daemon is dead
 	story []string // the last events, for error messages
 }
 
@@ -79,7 +79,8 @@ func (a *Account) Forget() {
 	a.Note("restart")
 }
 
-// seen returns the state that an answer shows. If the key is absent, that is the allowed state without a value, if any.
+// seen returns the state that an answer shows. For an absent key, it returns an allowed state without a value, if there
+// is one.
 func (a *Account) seen(got Answer) (state, error) {
 	switch got.Status {
 	case http.StatusNotFound:

@@ -13,8 +13,8 @@ import (
 )
 
 // A LedgerClient has many keys of its own. Most are written once and left alone, and few are written again or deleted.
-// No other client writes them, so each answer can be checked against the ledger. Its methods are for one goroutine,
-// except Keys.
+// No other client writes them, so each answer can be checked against the ledger. Its methods are not safe for
+// concurrent use, except Keys.
 type LedgerClient struct {
 	clients  []Client // used in turn
 	accounts []*Account
@@ -25,8 +25,8 @@ type LedgerClient struct {
 	keys     atomic.Int64
 }
 
-// NewLedgerClient returns a client that uses up to most keys, which begin with prefix. No request takes longer than
-// patience. The client calls told after each request.
+// NewLedgerClient returns a client whose keys begin with the given prefix. The parameter most limits the number of
+// keys. The parameter patience is the timeout of each request. The callback told runs after each request.
 func NewLedgerClient(servers []Server, prefix string, most int, patience time.Duration, rng *rand.Rand, told func(Request)) *LedgerClient {
 	k := &LedgerClient{prefix: prefix, most: most, rng: rng, told: told}
 	for _, s := range servers {
@@ -40,15 +40,15 @@ func NewLedgerClient(servers []Server, prefix string, most int, patience time.Du
 // Keys returns how many keys the client has written.
 func (k *LedgerClient) Keys() int { return int(k.keys.Load()) }
 
-// Of a hundred steps, how many read, write or delete an old key. The others write a new one.
+// These are the percentages of steps that read, write or delete an old key. The other steps write a new key.
 const (
 	ledgerReads   = 35
 	ledgerAnew    = 10
 	ledgerDeletes = 10
 )
 
-// Work does one step after the other, until ctx ends or an answer breaks a promise. It pauses up to pause between
-// steps, and up to rest after a failed request.
+// Work does one step after the other, until ctx ends or an answer breaks a promise. The parameter pause limits the wait
+// between steps, and the parameter rest limits the wait after a failed request.
 func (k *LedgerClient) Work(ctx context.Context, pause, rest time.Duration) error {
 	for n := 0; ctx.Err() == nil; n++ {
 		wait := pause

@@ -12,8 +12,8 @@ import (
 	"syscall"
 )
 
-// A Process is a program under test over all its restarts, with one log.
-// Its methods are for one goroutine, except Log and Ended.
+// A Process is a program under test over all its restarts, with one log. Its methods are not safe for concurrent use,
+// except Log and Ended.
 type Process struct {
 	LogPath string   // standard output and error of all runs
 	Env     []string // in addition to the environment of the test
@@ -34,8 +34,8 @@ func (p *Process) launch(args []string) error {
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), p.Env...)
 	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Pdeathsig: syscall.SIGKILL, // it must not outlive a test that panics
-		Setpgid:   true,            // Ctrl-C reaches only the program that started it, which then stops it
+		Pdeathsig: syscall.SIGKILL, // the child must not outlive a test that panics
+		Setpgid:   true,            // Ctrl-C reaches only the parent, which then stops the child
 	}
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("launch: %w", err)
@@ -64,7 +64,7 @@ func (p *Process) whileItRuns(ctx context.Context) (context.Context, context.Can
 	return ctx, func() { cancel(nil) }
 }
 
-// Ended is closed when the process that was launched last has ended.
+// Ended returns a channel that is closed when the process that was launched last has ended.
 func (p *Process) Ended() <-chan struct{} { return p.ended }
 
 // Kill ends the process with SIGKILL, if it runs, and returns when it is gone.
@@ -112,7 +112,7 @@ func (p *Process) Wait(ctx context.Context) (int, error) {
 // PID is the process ID, while the process runs.
 func (p *Process) PID() int { return p.process.Pid }
 
-// Running tells whether it was launched and has not ended.
+// Running tells whether the process was launched and has not ended.
 func (p *Process) Running() bool {
 	if p.process == nil {
 		return false
@@ -211,7 +211,7 @@ func (tr *Tracer) Detach() {
 	if tr.cmd == nil {
 		return
 	}
-	_ = tr.cmd.Process.Signal(syscall.SIGTERM) // it may have ended with its process
-	_ = tr.cmd.Wait()                          // ended by the signal: always an error
+	_ = tr.cmd.Process.Signal(syscall.SIGTERM) // strace may have ended with the traced process
+	_ = tr.cmd.Wait()                          // always returns an error, because the signal ends strace
 	tr.cmd = nil
 }

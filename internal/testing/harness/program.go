@@ -28,7 +28,7 @@ func (p *Program) Start(ctx context.Context) error {
 	return nil
 }
 
-// probes does not check certificates, as it only asks whether something serves.
+// probes is the client for health checks. It does not check certificates, as it only asks whether a server is up.
 var probes = http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
 // healthy returns nil if a GET request for that URL is answered with 200.

@@ -1,7 +1,7 @@
 // Package history judges what the clients of keys were told. Each key must behave as if there were a single copy of it.
 //
 // A history consists of porcupine's operations, whose Input is an Operation. Porcupine looks for an order in which
-// every answer is true. In that order, no operation comes before one that had ended when it began (Herlihy and Wing,
+// every answer is true. In that order, operation A precedes operation B if A ended before B began (Herlihy and Wing,
 // 'Linearizability', 1990). Operations that surely had no effect are no part of a history, nor are reads without an
 // answer.
 package history
@@ -39,7 +39,7 @@ type Result uint8
 
 // The results.
 const (
-	Unknown Result = iota // it may take effect at any time after its begin, or never
+	Unknown Result = iota // the operation may take effect at any time after its start, or never
 	Done
 	Absent  // nothing was there to delete
 	Refused // the condition did not hold
@@ -52,7 +52,7 @@ type Operation struct {
 	Key      string
 	Kind     Kind
 	Value    uint64 // of a put: the number of its value
-	Expected uint64 // of If-Match: the number of the expected value; none matches if no value has it
+	Expected uint64 // of If-Match: the number of the expected value; an unused number matches nothing
 	Result   Result
 	Got      uint64 // of a successful read: the number of the value
 	Created  bool   // of a successful write: it surely replaced no value
@@ -76,7 +76,8 @@ func (o *Operation) String() string {
 	return s + ": " + o.Result.String()
 }
 
-// apply tells whether the operation can have its result if the key has the value now, and which value the key has then.
+// apply tells whether the operation can have its result given the key's current value (the parameter now). It also
+// returns the key's value after the operation.
 func (o *Operation) apply(now uint64) (possible bool, next uint64) {
 	holds := true // the condition holds
 	switch o.Kind {
@@ -135,8 +136,8 @@ func byKey(all []porcupine.Operation) (parts [][]porcupine.Operation) {
 	return parts
 }
 
-// Judge returns an error if a history is not linearizable. If porcupine cannot tell within patience, that is an error
-// too.
+// Judge returns an error if a history is not linearizable. It also returns an error if porcupine times out. The
+// parameter patience is the timeout.
 func Judge(all []porcupine.Operation, patience time.Duration) error {
 	switch porcupine.CheckOperationsTimeout(model(), all, patience) {
 	case porcupine.Illegal:

@@ -1,8 +1,8 @@
 // Package mutation makes deliberate bugs, to check that a test would catch them.
 //
 // A mutant is a test binary of the product's own code in which one place, or a few, are changed. The go command takes
-// the changed files from an overlay, so the product needs no switch for it. If the code to be changed is gone, the
-// mutant fails by name.
+// the changed files from an overlay, so the product needs no switch for the bug. If the code to be changed is gone, the
+// mutant's test fails.
 package mutation
 
 import (
@@ -22,7 +22,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rotation"
 )
 
-// A Change puts New in the place of Old in a file. Old must be there exactly once.
+// A Change replaces the text Old with the text New in a file. The old text must occur exactly once.
 type Change struct {
 	File     string // below internal/
 	Old, New string
@@ -34,8 +34,8 @@ func init() {
 	flag.Var(&part, "part", "make only one part of the mutants, such as 3/7: every seventh from the third on")
 }
 
-// Turn checks that all mutants still fit the code. It returns the mutants of this run: all, or those of -part. It
-// builds nothing.
+// Turn checks that all mutants still fit the code. It returns the mutants of this run: all of them, or those that the
+// flag -part selects. It builds nothing.
 func Turn[M any](t *testing.T, all []M, changes func(M) []Change) []M {
 	t.Helper()
 	internal := root(t)
@@ -78,7 +78,7 @@ func Build(t *testing.T, pkg string, changes ...Change) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	files := make(map[string]string) // of the overlay: changed files by original path
+	files := make(map[string]string) // the overlay: maps each original path to the changed file
 	for path, source := range sources {
 		files[path] = filepath.Join(folder, strconv.Itoa(len(files))+".go")
 		if err := os.WriteFile(files[path], []byte(source), 0o600); err != nil {
@@ -101,8 +101,8 @@ func Build(t *testing.T, pkg string, changes ...Change) string {
 	return binary
 }
 
-// Run runs the tests of that name in a binary of Build, in the package's folder, for at most limit. It returns the
-// output and whether the binary failed.
+// Run runs the named tests of a binary that Build made, in the package's folder. The parameter limit is the timeout.
+// Run returns the output and whether the binary failed.
 func Run(t *testing.T, pkg, binary, tests string, limit time.Duration, args ...string) (out string, failed bool) {
 	t.Helper()
 	const grace = 15 * time.Second // for the binary to report a timeout

@@ -15,7 +15,7 @@ import (
 // the configuration. It changes only where the targets are, and how often everything happens. Labels and relabelling
 // stay.
 //
-// targets holds the addresses of each job's targets, by target name.
+// The parameter targets holds the addresses of each job's targets, by target name.
 func adapt(shipped, dir string, targets map[string]map[string]string) (string, error) {
 	rules, err := os.ReadFile(filepath.Join(shipped, "rules.yml"))
 	if err != nil {

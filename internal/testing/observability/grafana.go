@@ -109,8 +109,8 @@ func (d Dashboard) queries(panels []Panel) (list []Query) {
 // labelValues matches the only function that the dashboards' variables call.
 var labelValues = regexp.MustCompile(`^label_values\((?:(.+), *)?([a-z_]+)\)$`)
 
-// Source returns the selector ("" for all series) and the label whose values the variable offers. asks is false if the
-// variable asks nothing of Prometheus.
+// Source returns the selector ("" for all series) and the label whose values the variable offers. The result named asks
+// is false if the variable does not query Prometheus.
 func (v Variable) Source() (selector, label string, asks bool, err error) {
 	if v.Type != "query" {
 		return "", "", false, nil
@@ -144,8 +144,8 @@ func (v Variable) All(values []string) string {
 // variableName matches $name, ${name} and ${name:format}, but not the $1 of label_replace.
 var variableName = regexp.MustCompile(`\$(?:([A-Za-z_]\w*)|\{(\w+)(?::\w+)?\})`)
 
-// Interpolate inserts values for Grafana's variables. It knows Grafana's own variables for a panel that shows the time
-// span seen. An unknown variable is an error, because Grafana would pass it on as it is.
+// Interpolate inserts values for Grafana's variables. It knows Grafana's own variables too; the parameter seen is the
+// panel's time range. An unknown variable is an error, because Grafana would pass it on as it is.
 func Interpolate(expr string, values map[string]string, seen time.Duration) (string, error) {
 	seconds := func(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
 	own := map[string]string{

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// haste is the factor by which the rules look back and wait for less time than as shipped.
+	// haste is the number by which the test divides the windows and waits of the shipped rules.
 	haste = 60
 	// scrapeEvery replaces the shipped interval of scrapes and rules.
 	scrapeEvery = time.Second
@@ -104,7 +104,7 @@ func conditions(expr string) ([]string, error) {
 	return parts, nil
 }
 
-// operands returns what and, or and unless connect. Of absent(x) it returns x.
+// operands returns the operands of the operators 'and', 'or' and 'unless'. For absent(x) it returns x.
 func operands(tree parser.Expr) []parser.Expr {
 	switch node := tree.(type) {
 	case *parser.ParenExpr:

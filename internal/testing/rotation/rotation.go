@@ -3,8 +3,8 @@ package rotation
 
 import "fmt"
 
-// A Part is one of Of equal parts of a list, counted from 1. The zero Part is the whole list. A Part is a flag.Value,
-// written as 3/7.
+// A Part is one of several equal parts of a list. The field Of is their count, and the field Number starts at 1. The
+// zero Part is the whole list. A Part is a flag.Value, written as 3/7.
 type Part struct{ Number, Of int }
 
 func (p *Part) String() string {
@@ -14,7 +14,7 @@ func (p *Part) String() string {
 	return fmt.Sprintf("%d/%d", p.Number, p.Of)
 }
 
-// Set parses the text of a flag; an empty one means the whole.
+// Set parses the text of a flag; an empty text means the whole list.
 func (p *Part) Set(text string) error {
 	var q Part
 	if text != "" {

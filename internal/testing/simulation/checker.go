@@ -139,14 +139,14 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 	}
 }
 
-// checkGone checks that a record that was stored before a discard is not there after it.
+// checkGone checks that a record that was stored before a discard is gone after the discard.
 func (w *world) checkGone(n *node, c *checker, old *register.Record) {
 	if r, err := n.store.Head(c.key); err == nil && r.Ballot == old.Ballot && n.durable[c] != old.Ballot {
 		w.fail("%v has discarded its copies of partition %d, and stored %v of %s, which it accepted before", n.id, c.part, old.Ballot, c.key)
 	}
 }
 
-// isQuorum tells whether the nodes of a bit set are a quorum of the set that a key has since that epoch.
+// isQuorum tells whether the nodes of a bit set are a quorum of the key's replica set in the given epoch.
 func (w *world) isQuorum(c *checker, epoch uint64, nodes uint16) bool {
 	votes := w.tables[epoch-1].Sets[c.part].Votes()
 	for _, n := range w.nodes {
@@ -210,9 +210,9 @@ func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 	return version
 }
 
-// resolve returns the version that 'no record' stands for in the answer to an operation. before is the newest version
-// that any client had been told of when the operation began. So 'no record' stands for the first proven tombstone that
-// is before or descends from it.
+// resolve returns the version that 'no record' stands for in the answer to an operation. The parameter before is the
+// newest version that any client had been told of when the operation began. So 'no record' stands for the first proven
+// tombstone that is that version or descends from it.
 func (c *checker) resolve(before, version register.Stamp) register.Stamp {
 	if !version.IsZero() || before.IsZero() {
 		return version
@@ -282,7 +282,7 @@ func (w *world) checkStillChosen(c *checker) {
 	}
 }
 
-// noteChosen notes that a majority has held r. The states that were chosen at lower ballots must be in its past.
+// noteChosen notes that a majority has held r. The states that were chosen at lower ballots must be ancestors of r.
 func (w *world) noteChosen(c *checker, r *register.Record) {
 	older, newer := &c.chosen, r
 	if newer.Ballot.Less(older.Ballot) {
@@ -298,8 +298,9 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 	c.chosen = *newer
 }
 
-// overwritten tells whether a blind write may have replaced old, which was chosen at ballot. The blind write is version
-// or in its past. If so, old becomes the predecessor of the first such write above ballot.
+// overwritten tells whether a blind write may have replaced the version old, which was chosen at the given ballot. The
+// blind write must be the parameter version or one of its ancestors. If so, the version old becomes the predecessor of
+// the first such write above that ballot.
 func (c *checker) overwritten(old, ballot, version register.Stamp) bool {
 	var first register.Stamp
 	for ; !version.IsZero(); version = c.parent[version] {
@@ -317,14 +318,15 @@ func (c *checker) overwritten(old, ballot, version register.Stamp) bool {
 	return true
 }
 
-// keeps tells whether a node that shows this record respects version. Either version is in the record's past, or the
-// record would replace it, such as a blind write that is not chosen yet.
+// keeps tells whether a node that shows this record respects the given version. Either that version is in the record's
+// past, or the record would replace that version, as does a blind write that is not chosen yet.
 func (c *checker) keeps(version, ballot register.Stamp, shown *register.Record) bool {
 	newest := c.newestTombstone(shown)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)
 }
 
-// isAncestor tells whether old is version or in its past. The zero version is in every past.
+// isAncestor tells whether the parameter old equals the parameter version or is one of its ancestors. The zero version
+// is an ancestor of every version.
 func (c *checker) isAncestor(old, version register.Stamp) bool {
 	for ; !version.IsZero(); version = c.parent[version] {
 		if version == old {
@@ -334,8 +336,8 @@ func (c *checker) isAncestor(old, version register.Stamp) bool {
 	return old.IsZero()
 }
 
-// checkReturned checks a version that a client is told of. It must be chosen. It must also descend from every version
-// that any client had been told of before this operation began.
+// checkReturned checks a version that a client is told of. The version must be chosen. It must also descend from every
+// version that any client had been told of before this operation began.
 func (w *world) checkReturned(c *checker, before, version register.Stamp, what string) {
 	if !c.isAncestor(before, version) {
 		w.fail("%s: a %s returned version %v, though clients had seen %v before it began", c.key, what, version, before)

@@ -8,7 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// client does this many operations, one after the other.
+// client runs a client's operations one after the other. The parameter left is how many remain.
 func (w *world) client(id, left int) {
 	if left == 0 {
 		w.activeClients--
@@ -45,7 +45,7 @@ func (w *world) client(id, left int) {
 	})
 }
 
-// newOp records that a client begins an operation. It calls then as soon as the client has its answer.
+// newOp records that a client begins an operation. It runs the callback as soon as the client has its answer.
 func (w *world) newOp(client int, c *checker, k kind, then func()) *clientOp {
 	a := &clientOp{client: client, checker: c, kind: k, began: w.tick(), before: c.newestReturned, then: then}
 	w.history = append(w.history, a)

@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// handOver names one hand-over of a write to a coordinator. A node begins it at most once, and only in the life that it
-// names.
+// handOver names one hand-over of a write to a coordinator. A node begins a hand-over at most once, and only in the
+// life that the hand-over names.
 type handOver struct {
 	operation register.Stamp
 	turn      int
@@ -29,7 +29,7 @@ type entry struct {
 	id         register.Stamp
 	delegation *register.Delegation
 	tried      []ring.NodeID // the write's coordinators so far
-	waiting    bool          // for the report of the latest coordinator
+	waiting    bool          // the entry waits for the report of the latest coordinator
 	own        *proposer     // set while this node is the coordinator
 	deadline   time.Duration
 	last       error // why the latest coordinator gave up
@@ -116,7 +116,7 @@ func (e *entry) timeUp() {
 		return
 	}
 	if e.own != nil {
-		e.own.expire() // this calls answer with the outcome
+		e.own.expire() // this reports the outcome to the delegation
 	} else if e.waiting {
 		e.delegation.Overdue()
 		e.waiting = false

@@ -22,8 +22,8 @@
 //   - A write has no effect if its client was told that nothing happened.
 //
 // In some runs partitions move between nodes (moves.go). ring.Advance decides on the tables, and repair.Verification on
-// when a node's copies are complete. Whenever a new set takes over, a majority of it must hold everything that was
-// chosen.
+// when a node's copies are complete. Whenever a new set takes over, a majority of that set must hold everything that
+// was chosen.
 //
 // Key files may also vanish, or revert to an older state, without the node's knowledge (tamper.go). The product
 // promises nothing about such keys until a scrub has passed over them, so until then the simulated node gives no answer

@@ -8,7 +8,8 @@ import (
 )
 
 // The ring's table says which nodes hold which partition. Tables with new epochs appear, and nodes learn of them late.
-// In most runs the sets of nodes stay the same, as if each move had been cancelled. See moves.go for the others.
+// In most runs the sets of nodes stay the same, as if each move had been cancelled. See moves.go for runs in which the
+// sets change.
 
 // firstTable makes the table with which a run begins.
 func (w *world) firstTable() *ring.Table {

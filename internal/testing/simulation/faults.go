@@ -60,7 +60,7 @@ func (f fault) String() string {
 	}[f]
 }
 
-// everyFault is the default list of faults. A profile uses it if the profile names no faults. A fault that stands here
+// everyFault is the default list of faults. A profile uses it if the profile names no faults. A fault that is listed
 // twice is twice as likely.
 var everyFault = []fault{crashOne, crashOne, crashAtDisk, crashAll, cutOne, cutOne, cutOne, slowOne, stallOne, stallOne, stallForGood, slowNode, fullOne, jumpOne, jumpOne, awayOne}
 

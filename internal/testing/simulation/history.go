@@ -62,7 +62,7 @@ type clientOp struct {
 	result   result
 	got      int32          // of a read: the number of the value; 0: absent
 	replaced bool           // of a successful put: it replaced a value
-	exact    bool           // replaced is reliable
+	exact    bool           // the field replaced is reliable
 	final    bool           // a read after the faults
 	late     bool           // the client had disconnected before the answer
 	before   register.Stamp // the newest version that any client had been told of when the operation began
@@ -77,7 +77,7 @@ func (a *clientOp) String() string {
 	return o.String()
 }
 
-// operation converts the act for package history. An act that surely had no effect cannot be converted.
+// operation converts the clientOp for package history. An operation that surely had no effect cannot be converted.
 func (a *clientOp) operation() history.Operation {
 	return history.Operation{
 		Key: string(a.checker.key), Kind: a.kind, Value: uint64(a.value), Expected: uint64(a.expected), Got: uint64(a.got),
@@ -92,7 +92,7 @@ func (w *world) tick() int64 {
 	return w.clock
 }
 
-// undecided is how long porcupine may take for one key.
+// undecided is porcupine's timeout for one key.
 const undecided = 20 * time.Second
 
 // checkHistory fails the run unless each key's history is linearizable.
@@ -107,10 +107,10 @@ func (w *world) checkHistory() {
 // historyOf returns what the clients of a key saw. It leaves out operations that surely had no effect, and reads
 // without an answer.
 //
-// A write without an answer may take effect at any time after its begin. With many such writes porcupine would never
+// A write without an answer may take effect at any time after its start. With many such writes porcupine would never
 // end, but the checker knows more. If a write is not among the chosen states, it has not happened, and must not excuse
 // what other clients saw. If it is among them, its place in their order is known. Then it may as well have happened as
-// early as that place allows: right after the last begin of any operation that was told of an earlier state.
+// early as that place allows: right after the latest start of any operation that was told of an earlier state.
 func (w *world) historyOf(c *checker) (list []porcupine.Operation) {
 	earliest := w.earliest(c)
 	for i, a := range w.history {
@@ -138,7 +138,7 @@ const chainMax = 1 << 12
 // earliest returns the writes that are among the chosen states, each with the earliest moment at which it may have
 // happened.
 func (w *world) earliest(c *checker) map[*clientOp]int64 {
-	begun := make(map[register.Stamp]int64) // by version: the last begin of an operation that was told of it
+	begun := make(map[register.Stamp]int64) // by version: the latest start of an operation that was told of it
 	for _, a := range w.history {
 		if a.checker == c && a.result != noEffect && a.result != unknownOutcome {
 			begun[a.version] = max(begun[a.version], a.began)

@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// The runner of repair.LeafRepair, which mends suspect leaves. A node may stall between the steps, and then goes on
-// with what it knew.
+// This file is the runner of repair.LeafRepair, which mends suspect leaves. A node may stall between the steps, and
+// then goes on with what it knew.
 
 const (
 	entriesMax = 3                // entries in one listing
@@ -71,8 +71,8 @@ func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
 	}
 }
 
-// listKeys has a node and the other replicas list a leaf. It calls then once enough of them have listed, or after
-// listLimit.
+// listKeys has a node and the other replicas list a leaf. It runs the callback once enough replicas have answered, or
+// after listLimit.
 func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 	over := false
 	end := func() {

@@ -72,8 +72,8 @@ func (w *world) advance(n *node) {
 	})
 }
 
-// checkTakeover checks the next set of a joint one at the moment when it takes over. A majority must hold the newest
-// chosen record of each key. And no node that joined may hold anything from before.
+// checkTakeover checks the next holders in a joint set at the moment when they take over. A majority must hold the
+// newest chosen record of each key. And no node that joined may hold anything from before it joined.
 func (w *world) checkTakeover(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {
@@ -97,8 +97,8 @@ func (w *world) checkTakeover(part int, s ring.Set) {
 	}
 }
 
-// discardOld makes a node give up the copies that it had of partitions which it now joins. Until it uses the new table, it
-// answers no questions about them.
+// discardOld makes a node give up the copies that it had of partitions which it now joins. The node answers no
+// questions about these partitions until it uses the new table.
 func (w *world) discardOld(n *node, t *ring.Table, then func(error)) {
 	left, failed := 1, error(nil)
 	end := func(err error) {
@@ -132,7 +132,7 @@ func (w *world) discard(n *node, part int, epoch uint64, then func(error)) {
 	w.maybeCrashSoon(n)
 }
 
-// noteDiscards notes, as soon as it is visible, that a node holds nothing of a partition any more.
+// noteDiscards notes that a node has discarded a partition, as soon as the discard is visible.
 func (w *world) noteDiscards(n *node) {
 	for part := range partCount {
 		gen := n.store.Generation(part)
@@ -151,7 +151,7 @@ func (w *world) noteDiscards(n *node) {
 	}
 }
 
-// release makes a node discard a partition that it has left, once every node knows.
+// release makes a node discard a partition that it has left, once every node knows of the move.
 func (w *world) release(n *node) {
 	for part, s := range w.tableOf(n).Sets {
 		behind := slices.ContainsFunc(w.nodes, func(o *node) bool { return w.tableOf(o).Epoch < s.Epoch })
@@ -194,7 +194,7 @@ func (w *world) verify(n *node) {
 	})
 }
 
-// stepComparison takes a comparison through its steps. If an answer never comes, it ends there.
+// stepComparison takes a comparison through its steps. If an answer never comes, the comparison ends there.
 func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func() bool, then func()) {
 	if over() || other.id == w.mute {
 		return
@@ -318,7 +318,7 @@ func (w *world) finishMoves() {
 	w.runUntil(func() bool { return over })
 }
 
-// moveOn does what a node does for moves from time to time.
+// moveOn does a node's periodic work for moves.
 func (w *world) moveOn(n *node) {
 	w.learn(n)
 	w.release(n)

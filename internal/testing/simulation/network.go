@@ -10,8 +10,9 @@ const nodesMax = 7
 
 var errUnreachable = errors.New("the node cannot be reached")
 
-// send makes do happen at another node. The message may be lost, late, duplicated or overtaken. If the other node is
-// down, the sender may learn that: then refused happens at the sender instead. refused may be nil.
+// send sends a message, which runs the callback do at another node. The message may be lost, late, duplicated or
+// overtaken. If the other node is down, the sender may learn that. Then the callback named refused runs at the sender
+// instead, unless that callback is nil.
 func (w *world) send(from, to *node, do, refused func()) {
 	if from == to {
 		w.on(from, w.upTo(50*time.Microsecond), do)
@@ -37,8 +38,8 @@ func (w *world) send(from, to *node, do, refused func()) {
 	}
 }
 
-// replyTo returns a way to answer a node in its present life. A later life knows nothing of the question, so the answer
-// is dropped.
+// replyTo returns a function that answers a node in its present life. A later life knows nothing of the question, so
+// the answer is dropped.
 func (w *world) replyTo(to *node) func(from *node, do func()) {
 	life := to.life
 	return func(from *node, do func()) {

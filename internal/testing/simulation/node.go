@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 
-// A node is one member of the cluster. A crash takes away the fields below 'memory', except those that hold for any
-// life.
+// A node is one member of the cluster. A crash resets the fields below the comment 'memory', except those marked 'in
+// any life'.
 type node struct {
 	id           ring.NodeID
 	up           bool
@@ -38,7 +38,7 @@ type node struct {
 	readFailed   map[string]bool             // files whose read has failed once
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
-	oldFiles     map[*checker]oldFile        // files that tamper may put back
+	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
 	clearing     map[inventory.Suspect]bool  // leaves whose clearing may be durable already
 	away         bool                        // it reaches no node, and no node reaches it
 	clockStopped bool                        // its wall clock stands still while world.skipped grows
@@ -225,7 +225,7 @@ func (w *world) diskError(n *node, op, name string) error {
 }
 
 // readError makes the read of a key file fail once. It does so for a minority of the copies at most, because a write at
-// that moment takes the copy for damaged.
+// that moment treats the copy as damaged.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tampering > 0 || n.readFailed[name] {
@@ -257,7 +257,7 @@ func (w *world) periodicWork(n *node) {
 	}
 }
 
-// raise makes a ceiling above t durable and then calls then, with an error if that failed.
+// raise makes a ceiling above t durable and then runs the callback, with an error if the raise failed.
 func (w *world) raise(n *node, t register.Time, then func(error)) {
 	if n.acceptor.Covers(t) {
 		then(nil)
@@ -295,7 +295,8 @@ func (w *world) raise(n *node, t register.Time, then func(error)) {
 	w.journal(n)
 }
 
-// stamp draws a stamp of the node's own above the given time. It calls then once the durable ceiling covers the stamp.
+// stamp draws a stamp of the node's own above the given time. It runs the callback once the durable ceiling covers the
+// stamp.
 func (w *world) stamp(n *node, above register.Time, then func(register.Stamp, error)) {
 	if err := n.clock.Merge(above, w.wallClock(n)); err != nil {
 		w.counts.fault(skewRefused)
@@ -308,7 +309,7 @@ func (w *world) stamp(n *node, above register.Time, then func(register.Stamp, er
 
 var errDisk = errors.New("the disk gives an error")
 
-// locate is Locate of store.Config: a key's name says where the key belongs.
+// locate implements store.Config.Locate: a key's name says where the key belongs.
 func (w *world) locate(k key.Key) (hash uint64, partition int) {
 	c := w.checkerOf(string(k))
 	return c.hash, c.part

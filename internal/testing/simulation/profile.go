@@ -13,13 +13,13 @@ type profile struct {
 	name string
 
 	nodes, replicas, keys, cold int
-	clients, operations         int           // operations of each client
+	clients, operations         int           // the number of clients; the number of operations per client
 	think                       time.Duration // the longest pause between two operations of a client
 	patience                    time.Duration // how long a client waits for an answer
 	kinds                       []kind        // what clients do; a kind that is named twice is twice as likely
 
 	gossip                  bool // every message carries its sender's time, not only those that must
-	drop, duplicate, late   int  // rates of messages
+	drop, duplicate, late   int  // rates of lost, duplicated and late messages
 	lateMax                 time.Duration
 	sync, syncLate          time.Duration // the longest sync, and the longest slow one
 	slowSync                int           // rate of slow syncs
@@ -27,13 +27,13 @@ type profile struct {
 	ahead                   time.Duration // how far ahead of the clock a ceiling is raised
 	segment                 int64         // entries in a journal segment
 	staged                  int           // rate of values that are staged at the replicas instead of sent with the accept
-	turns, otherCoordinator int           // most coordinators of one write; percent of turns that do not go to the first replica
+	turns, otherCoordinator int           // maximum number of coordinators per write; percent of turns that do not go to the first replica
 	wait                    time.Duration // the longest wait for a coordinator
 	interrupts              int           // rate of proposals that a crash or stall of the coordinator interrupts
 	crashSoon               int           // rate of crashes shortly after a node has promised or stored something
-	faults                  time.Duration // average time between two faults of list; 0: no faults
+	faults                  time.Duration // average time between two faults from the field list; 0: no faults
 	list                    []fault       // a fault that is named twice is twice as likely
-	stall                   time.Duration // the longest stall, except for those to the end
+	stall                   time.Duration // the longest stall, except for stalls that last to the end
 	jump                    time.Duration // the largest jump of a wall clock
 	skewedClocks            bool          // some clocks jump further ahead than other nodes accept
 	repairs                 time.Duration // average time between two repairs; 0: none
@@ -81,7 +81,8 @@ func defaultProfile(r *rand.Rand) profile {
 // pick returns one of the given values at random.
 func pick[T any](r *rand.Rand, from ...T) T { return from[r.IntN(len(from))] }
 
-// profiles are the named profiles. Each changes a default one. Half of the runs use an unchanged one, named mixed.
+// profiles are the named profiles. Each modifies the default profile. Half of the runs use the unmodified default,
+// named "mixed".
 var profiles = []struct {
 	name  string
 	shape func(r *rand.Rand, p *profile)
@@ -236,7 +237,7 @@ var profiles = []struct {
 	}},
 }
 
-// movesProfile makes partitions move. Disks keep what they hold, so that only moves can lose it.
+// movesProfile makes partitions move. Disks lose no data, so only moves can cause a loss.
 func movesProfile(r *rand.Rand, p *profile) {
 	ms := time.Millisecond
 	p.moves, p.sizes, p.replicas, p.nodes = pick[time.Duration](r, 30, 100)*ms, []int{3}, 3, 4+r.IntN(2)

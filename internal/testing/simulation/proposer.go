@@ -24,7 +24,8 @@ type proposer struct {
 	done      func()
 }
 
-// runOperation runs an operation until it is decided or given up. Then it calls done, unless the node crashes first.
+// runOperation runs an operation until it is decided or given up. Then it runs the callback done, unless the node
+// crashes first.
 func (w *world) runOperation(n *node, c *checker, op *register.Operation, done func()) *proposer {
 	p := &proposer{world: w, n: n, checker: c, op: op, done: done}
 	w.on(n, patience, p.expire)
@@ -178,7 +179,7 @@ func (p *proposer) deliver(m register.Message, a register.Answer, err error) {
 	}
 	if err == nil && a.Reply == register.Refused {
 		p.counts.Conflicts++
-		err = p.n.clock.Merge(a.Rests.Time, p.wallClock(p.n)) // a refusal from too far ahead does not count: no ballot could lie above it
+		err = p.n.clock.Merge(a.Rests.Time, p.wallClock(p.n)) // a refusal whose time is too far ahead does not count: no ballot could exceed that time
 	}
 	if a.Reply == register.Stale && a.Epoch > p.set().Epoch {
 		p.learn(p.n)

@@ -2,8 +2,8 @@ package simulation
 
 import "time"
 
-// An event happens at a moment of simulated time. If it belongs to a node, it happens only in that life of the node, or
-// in any life with anyLife. It waits while the node is stalled.
+// An event happens at a moment of simulated time. A node's event happens only in the life that the event names; anyLife
+// matches every life. The event waits while the node is stalled.
 type event struct {
 	at   time.Duration
 	seq  uint64 // order of planning, for events of the same moment

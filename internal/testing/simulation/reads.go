@@ -14,7 +14,7 @@ const (
 	getLimit   = 2 * time.Second // for one forwarded read
 )
 
-// A readResult is the result of a read. ok is false if the read failed.
+// A readResult is the result of a read. The field ok is false if the read failed.
 type readResult struct {
 	version register.Stamp
 	present bool

@@ -9,9 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The runners of package repair's decisions: they bring copies up to date, and prove tombstones. Each may stall between
-// what it learns and what it does. What to repair is drawn at random. The product finds it by hints and rounds. They
-// decide only how soon a copy is repaired, so package virtual tests them.
+// These runners carry out package repair's decisions: they bring copies up to date, and prove tombstones. Each may
+// stall between what it learns and what it does. What to repair is drawn at random. The product finds stale copies by
+// hints and rounds. Hints and rounds decide only how soon a copy is repaired, so package virtual tests them.
 
 const (
 	backgroundMax = 150              // background work of each kind in one run
@@ -189,8 +189,8 @@ func (w *world) repairDelay() time.Duration {
 	return 0
 }
 
-// askAll sends questions to replicas, one of them perhaps after a stall, and takes in the answers. It calls then when
-// all have answered, or when the node waits no longer.
+// askAll sends questions to replicas, one of them perhaps after a stall, and takes in the answers. The callback named
+// then runs when all replicas have answered, or when the node waits no longer.
 func (w *world) askAll(n *node, c *checker, questions []register.Message, take func(from ring.NodeID, a register.Answer), then func()) {
 	heard, over := make(map[ring.NodeID]bool), false
 	end := func() {
@@ -222,7 +222,7 @@ func (w *world) askAll(n *node, c *checker, questions []register.Message, take f
 	}
 }
 
-// askReplica sends a message. reply may never be called.
+// askReplica sends a message. The callback reply might never be called.
 func (w *world) askReplica(n *node, c *checker, m register.Message, reply func(register.Answer, error)) {
 	to, back := w.node(m.To), w.replyTo(n)
 	w.send(n, to, func() {

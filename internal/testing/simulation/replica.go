@@ -9,7 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The runner of a node's acceptor. It stands in for the goroutines of package replica and the messages of package peer.
+// This file is the runner of a node's acceptor. It stands in for the goroutines of package replica and the messages of
+// package peer.
 
 // Limits of a replica.
 const (
@@ -17,7 +18,8 @@ const (
 	waitingMax = 16                     // requests that wait for a key's turn
 )
 
-// ask makes a node answer a message. reply may never be called, and is not called once the node has crashed.
+// ask makes a node answer a message. The callback reply might never be called, and is not called once the node has
+// crashed.
 func (w *world) ask(n *node, c *checker, m register.Message, reply func(register.Answer, error)) {
 	if w.answerStale(n, c, m.Epoch, reply) {
 		return
@@ -206,7 +208,8 @@ func (w *world) storeRecord(n *node, c *checker, q *register.Request, rec regist
 	w.journal(n)
 }
 
-// fetch asks the sources, one after the other, for the bytes of a version. It returns nil if no source has them.
+// fetch asks the sources, one after the other, for the bytes of a version. The callback gets nil if no source has the
+// bytes.
 func (w *world) fetch(n *node, c *checker, sources []ring.NodeID, version register.Stamp, then func([]byte)) {
 	if len(sources) == 0 {
 		then(nil)

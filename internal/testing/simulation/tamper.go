@@ -24,7 +24,7 @@ type oldFile struct {
 	bytes  []byte
 }
 
-// errUnscrubbed: a file was tampered with, and no scrub has read it yet.
+// errUnscrubbed means that a file was tampered with, and no scrub has read it yet.
 var errUnscrubbed = errors.New("the file is not read yet")
 
 // tamperSoon sometimes tampers with the file of a record that has just become durable, once the file is written.
@@ -60,7 +60,7 @@ func (w *world) tamperWith(n *node, c *checker, tries int) {
 	}
 }
 
-// keepOldFile keeps the file of a key, so that tamper can put it back later.
+// keepOldFile keeps the file of a key, so that world.tamper can put the file back later.
 func (w *world) keepOldFile(n *node, c *checker, rec *register.Record) {
 	if rec.Kind == register.None || w.percent(50) {
 		return
@@ -86,7 +86,7 @@ func (w *world) files(n *node, c *checker) (paths []string) {
 }
 
 // tamper damages, removes or reverts the file of a key, which holds a record of that ballot and kind. Other keys come
-// into doubt with it; each of them keeps a majority of its copies.
+// into doubt with that key; each of them keeps a majority of its copies.
 func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register.Kind) {
 	if !w.expendable(n, c) {
 		return
@@ -169,7 +169,7 @@ func (w *world) doubtful(n *node, c *checker) bool {
 	}
 	_, err := n.store.Head(c.key)
 	if n.disk.Crashed() {
-		w.on(n, 0, func() {}) // an event, so that step notices the crash
+		w.on(n, 0, func() {}) // an event, so that world.step notices the crash
 	}
 	return err != nil
 }
@@ -200,7 +200,7 @@ func (w *world) scrub(n *node) {
 		return
 	}
 	n.scrubbing, n.scrubAgain = true, false
-	var ahead map[*checker]register.Stamp // held when the scrub came to the partition; later writes wait for the next
+	var ahead map[*checker]register.Stamp // the ballots held when the scrub reached the partition; later writes wait for the next scrub
 	w.runTask(n, n.store.Scrub(func(part int) {
 		ahead = make(map[*checker]register.Stamp)
 		for _, c := range w.checkers {

@@ -12,7 +12,7 @@ import (
 // Limits of one run.
 const (
 	eventsMax      = 4_000_000        // a run with more events is taken to be stuck
-	linger         = 3 * time.Second  // after the faults and the longest delay, for what is still on its way
+	linger         = 3 * time.Second  // extra wait for work in flight, after the faults and the longest delay
 	endOfTime      = 400 * time.Hour  // limit of simulated time
 	finalReadLimit = 30 * time.Second // for a read after the faults
 	workPeriod     = 1 * time.Second  // between two turns of a node's periodic work
@@ -73,22 +73,22 @@ func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rng
 // between draws a duration from a to b.
 func (w *world) between(a, b time.Duration) time.Duration { return a + w.upTo(b-a) }
 
-// chance is true in so many of a thousand cases, and never when the faults are over.
+// chance returns true with probability perMille/1000, and never once the faults are over.
 func (w *world) chance(perMille int) bool {
 	return perMille > 0 && !w.healed && w.rng.IntN(1000) < perMille
 }
 
-// percent is true in so many of a hundred cases.
+// percent returns true with probability n/100.
 func (w *world) percent(n int) bool { return w.rng.IntN(100) < n }
 
 func (w *world) node(id ring.NodeID) *node { return w.nodes[id-1] }
 
-// after plans something that happens at no node.
+// after schedules an event that belongs to no node.
 func (w *world) after(d time.Duration, do func()) {
 	w.queue.push(event{at: w.now + d, do: do})
 }
 
-// on plans something that happens at a node, unless the node crashes before.
+// on schedules an event at a node. The event is dropped if the node crashes first.
 func (w *world) on(n *node, d time.Duration, do func()) {
 	w.queue.push(event{at: w.now + d, node: n, life: n.life, do: do})
 }
@@ -115,7 +115,7 @@ func (w *world) step() {
 	}
 }
 
-// runUntil lets events happen until over returns true, no event is left, or an invariant is violated.
+// runUntil lets events happen until the function over returns true, no event is left, or an invariant is violated.
 func (w *world) runUntil(over func() bool) {
 	for w.queue.len() > 0 && w.violation == "" && !over() {
 		w.step()

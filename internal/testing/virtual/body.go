@@ -8,7 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// piece is how much of a value flows at once, in bytes.
+// piece is the size of one chunk of a streamed value, in bytes.
 const piece = 64 << 10
 
 // A farBody is a value that streams from another node while it is read.

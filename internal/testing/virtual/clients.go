@@ -35,7 +35,7 @@ type observation struct {
 	version register.Stamp
 }
 
-// work does operations for the time of the load.
+// work does operations while the load lasts.
 func (c *client) work() {
 	for time.Since(c.began) < c.p.span {
 		c.sleep(c.rng.within(c.p.think))
@@ -56,7 +56,8 @@ func (c *client) work() {
 	}
 }
 
-// keyAt returns the present key of a place. Places get a fresh key after doubtsMax unknown outcomes.
+// keyAt returns the current key of a place, which is a slot for one key. A place gets a fresh key after doubtsMax
+// unknown outcomes.
 func (w *world) keyAt(place int) key.Key {
 	return key.Key(fmt.Sprintf("k%d.%d", place, w.doubts[place].Load()/doubtsMax))
 }
@@ -221,7 +222,8 @@ func (c *client) value(number uint64) []byte {
 	return content(number, size)
 }
 
-// content returns the value of that number and size. It begins with the number, in 8 bytes; the rest depends on both.
+// content returns the value of that number and size. The first 8 bytes hold the number; the rest depends on the number
+// and the size.
 func content(number uint64, size int) []byte {
 	b := make([]byte, 0, size+8)
 	for x := number; len(b) < size; x = x*0x9e3779b97f4a7c15 + uint64(size) {
@@ -244,7 +246,7 @@ type upload struct {
 	*client
 	rest  []byte
 	pause time.Duration // the longest pause before a piece
-	ends  int           // bytes after which it is broken off; negative: never
+	ends  int           // bytes after which the upload is aborted; negative: never
 }
 
 func (c *client) upload(b []byte) io.Reader {

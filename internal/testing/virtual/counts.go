@@ -8,13 +8,13 @@ import (
 	"sync"
 )
 
-// Counts count events over all runs. They are safe for concurrent use.
+// Counts holds the counters of events over all runs. It is safe for concurrent use.
 type Counts struct {
 	mu sync.Mutex
 	of map[string]int
 }
 
-// NewCounts returns counts without any event.
+// NewCounts returns an empty Counts.
 func NewCounts() *Counts { return &Counts{of: map[string]int{}} }
 
 func (c *Counts) add(what string, n int) {

@@ -8,17 +8,17 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// A slowDisk is a simulated disk that takes its time. A call ends the node if it finds that the node's host has
+// A slowDisk is a simulated disk with latency. A call ends the node's life if the call finds that the node's host has
 // crashed.
 type slowDisk struct {
 	*disktest.Disk
 	life *life
 }
 
-// begins delays a call while the node is frozen.
+// begins runs at the start of a disk call, and blocks while the node is frozen.
 func (d *slowDisk) begins() { d.life.stand(d.life.ctx) }
 
-// turns waits for as long as a sync takes.
+// turns simulates the latency of a sync.
 func (d *slowDisk) turns() {
 	p := &d.life.p
 	most := p.sync
@@ -30,7 +30,7 @@ func (d *slowDisk) turns() {
 	d.life.pause(d.life.rng.within(most))
 }
 
-// ends ends the node if its host has just crashed.
+// ends runs at the end of a disk call. It crashes the node if the node's host has just crashed.
 func (d *slowDisk) ends(err error) error {
 	if errors.Is(err, disktest.ErrCrashed) && d.life.serving.Load() && d.life.machine.crash(d.life, true) {
 		d.life.counts.one("nodes that end at a call to the disk")

@@ -18,7 +18,7 @@
 //
 // A seed sets the conditions: the load of each client, the faults and their times, and the random choices of each
 // network path, as far as they are drawn in the same order. It does not set the order in which goroutines run. So a
-// seed that failed once fails again most likely, but not surely.
+// seed that failed once is likely, but not certain, to fail again.
 //
 // Two things differ from a real node. A frozen node stops only where it uses its disk, clock, network or clients: its
 // goroutines run on in between, and its timers do not wait. And a starting node does not ask a majority whether its

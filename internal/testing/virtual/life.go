@@ -29,7 +29,7 @@ type machine struct {
 	full  atomic.Bool          // its disk is full
 	lives atomic.Uint64
 
-	mu    sync.Mutex    // guards still
+	mu    sync.Mutex    // guards the field still
 	still chan struct{} // closed when the node continues; nil while it is not frozen
 }
 
@@ -78,7 +78,7 @@ type life struct {
 	ended    atomic.Bool
 	serving  atomic.Bool
 	handlers atomic.Int64   // requests of other nodes that are being served
-	work     sync.WaitGroup // the goroutines of serve
+	work     sync.WaitGroup // the goroutines that life.serve starts
 }
 
 // stand waits while the node is frozen, at most until ctx or the life ends.
@@ -96,8 +96,8 @@ func (l *life) stand(ctx context.Context) {
 	}
 }
 
-// start begins a life on a disk. If fuse is not 0, the host loses its power at that call of the recovery, and starts
-// again.
+// start begins a life on a disk. If the parameter fuse is n > 0, the host loses its power at the n-th disk call of the
+// recovery, and starts again.
 func (s *machine) start(disk *disktest.Disk, again bool, fuse int) {
 	for {
 		if fuse > 0 {
@@ -167,8 +167,9 @@ func (l *life) serve() {
 	l.serving.Store(true)
 }
 
-// crash ends a life at once, and starts the next one after a while. If power is set, the host loses its power, and what
-// was not synced may be lost. Otherwise only the process is killed. crash returns false if the life has already ended.
+// crash ends a life at once, and starts the next one after a while. If the parameter power is true, the host loses its
+// power, and what was not synced may be lost. Otherwise only the process is killed. crash returns false if the life has
+// already ended.
 func (s *machine) crash(l *life, power bool) bool {
 	if !l.ended.CompareAndSwap(false, true) {
 		return false

@@ -32,9 +32,9 @@ func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
 
-// exchange runs do at the other node and waits for the answer. If err is nil or sent is true, do may have begun there.
-// If twice is set, the request may be duplicated. An answer that nobody waits for any more goes to lose, which may be
-// nil.
+// exchange runs the callback do at the other node and waits for the answer. If err is nil or the result sent is true,
+// the callback may have begun there. If the parameter twice is true, the request may be duplicated. An answer that
+// nobody waits for any more goes to the callback lose, which may be nil.
 func exchange[T any](ctx context.Context, l link, twice bool, do func(ctx context.Context, s *session) T, lose func(T)) (answer T, sent bool, err error) {
 	l.from.stand(ctx)
 	s := l.open()
@@ -79,8 +79,8 @@ func exchange[T any](ctx context.Context, l link, twice bool, do func(ctx contex
 	return answer, true, err
 }
 
-// serve is the receiving side of exchange. The request may be lost. Otherwise do may run until the caller's deadline,
-// or until a message says that the caller has given up.
+// serve is the receiving side of exchange. The request may be lost. Otherwise the callback do may run until the
+// caller's deadline, or until a message says that the caller has given up.
 func serve[T any](ctx context.Context, s *session, do func(ctx context.Context, s *session) T) (answer T, ok bool) {
 	if !s.travel(s.way, "requests lost") {
 		return answer, false
@@ -109,7 +109,7 @@ func serve[T any](ctx context.Context, s *session, do func(ctx context.Context, 
 	return answer, true
 }
 
-// An answered is an answer, or why there is none.
+// answered holds an answer, or the error that prevented one.
 type answered[T any] struct {
 	is  T
 	err error
@@ -207,7 +207,7 @@ func (l link) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekC
 	})
 }
 
-// A given is a record with its bytes.
+// given holds the result of a remote read: a record and its bytes.
 type given struct {
 	rec  register.Record
 	body *farBody // nil unless the record is Present

@@ -30,7 +30,7 @@ type way struct {
 	cut      atomic.Bool // messages do not arrive
 	slow     atomic.Bool // many messages are late
 	session  atomic.Pointer[session]
-	heard    time.Time // used by notice only
+	heard    time.Time // used only by way.notice
 }
 
 // A session is a connection between one life of a node and one life of another. When it ends, requests under way get no
@@ -59,7 +59,7 @@ func (w *world) beat(ctx context.Context) {
 	}
 }
 
-// notice is one heartbeat. It needs both directions.
+// notice simulates one heartbeat, which succeeds only if both directions work.
 func (y *way) notice() {
 	from, to, s := y.from.life.Load(), y.to.life.Load(), y.session.Load()
 	now := time.Now()
@@ -110,7 +110,7 @@ func (y *way) fate() (delay time.Duration, lost bool) {
 	return delay, lost
 }
 
-// travel lets a message take its time, and tells whether it arrives.
+// travel waits for a message's delay, and tells whether the message arrives.
 func (s *session) travel(y *way, lost string) bool {
 	delay, gone := y.fate()
 	switch {
@@ -126,8 +126,8 @@ func (s *session) travel(y *way, lost string) bool {
 	return true
 }
 
-// flows lets a piece of a stream take its time. The piece is never lost, but waits while the path is cut. flows returns
-// false if the session ends.
+// flows waits for the delay of one piece of a stream. The piece is never lost, but waits while the path is cut. The
+// result is false if the session ends.
 func (s *session) flows(y *way) bool {
 	delay, _ := y.fate()
 	for s.wait(delay) {

@@ -13,7 +13,7 @@ type profile struct {
 	think                          time.Duration // the longest pause between two operations of a client
 	kinds                          []history.Kind
 	long                           int // rate of values that have to be staged
-	slow, broken                   int // rates of uploads
+	slow, broken                   int // rates of slow and of aborted uploads
 	hangUp                         int // rate of clients that soon hang up
 
 	delay, lateMost   time.Duration // the longest delay of a message, and of a late one

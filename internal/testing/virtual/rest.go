@@ -35,7 +35,7 @@ func (w *world) rest() {
 	w.until(equalLimit, w.atWork)
 }
 
-// until waits until matter returns "", which means that all is well.
+// until polls the callback matter until the callback returns "", which means that all is well.
 func (w *world) until(limit time.Duration, matter func() string) {
 	began := time.Now()
 	for {
@@ -51,7 +51,7 @@ func (w *world) until(limit time.Duration, matter func() string) {
 	}
 }
 
-// unequal names copies that differ.
+// unequal returns a description of copies that differ.
 func (w *world) unequal() string {
 	for _, s := range w.machines {
 		if s.life.Load() == nil {
@@ -91,7 +91,7 @@ func (c *client) look(s *machine, k key.Key) {
 	}
 }
 
-// damaged names a node with damaged copies or suspect leaves.
+// damaged returns a description of a node with damaged copies or suspect leaves.
 func (w *world) damaged() string {
 	for _, s := range w.machines {
 		if st := s.life.Load().store.Status(); st.Damaged > 0 || st.Suspects > 0 {
@@ -101,7 +101,7 @@ func (w *world) damaged() string {
 	return ""
 }
 
-// unclear names a node that still has something staged.
+// unclear returns a description of a node that still has something staged.
 func (w *world) unclear() string {
 	for _, s := range w.machines {
 		n := s.life.Load()
@@ -134,7 +134,7 @@ func (w *world) atWork() string {
 	return ""
 }
 
-// stop stops the nodes in good order.
+// stop stops the nodes gracefully.
 func (w *world) stop() {
 	for _, s := range w.machines {
 		n := s.life.Load()

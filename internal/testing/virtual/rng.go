@@ -28,7 +28,7 @@ func (l *rng) upTo(n int) int {
 	return l.r.IntN(n)
 }
 
-// strikes is true in so many of a thousand cases.
+// strikes returns true with the given probability, in thousandths.
 func (l *rng) strikes(thousandths int) bool { return l.upTo(1000) < thousandths }
 
 // within draws a duration of at most d.

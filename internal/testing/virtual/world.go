@@ -47,7 +47,7 @@ type world struct {
 
 	traffic sync.WaitGroup // messages and what they cause
 	clients sync.WaitGroup // requests of clients at the nodes
-	chores  sync.WaitGroup // ends of faults, and restarts
+	chores  sync.WaitGroup // goroutines that end faults or restart nodes
 
 	mu       sync.Mutex // guards the fields below
 	history  []porcupine.Operation
@@ -122,7 +122,7 @@ func (w *world) run() {
 	})
 }
 
-// live starts all nodes, calls meanwhile, and then lets the cluster come to rest.
+// live starts all nodes, runs the callback, and then lets the cluster come to rest.
 func (w *world) live(meanwhile func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var pulses sync.WaitGroup

@@ -42,7 +42,7 @@ const (
 	readWithin   = time.Minute      // to read the keys of an era at one node
 	repairWithin = 5 * time.Minute  // from the end of the last fault until no damage is left; a scrub has to find the damage
 	auditWithin  = 10 * time.Minute // to read all keys at one node
-	commonWithin = 3 * time.Minute  // from this length on, a campaign lasts until all common faults have come
+	commonWithin = 3 * time.Minute  // a campaign of at least this length runs until all common faults have occurred
 )
 
 // A campaign is one run.
@@ -54,7 +54,7 @@ type campaign struct {
 	began   time.Time
 	ledgers []*harness.LedgerClient
 
-	clients uint64 // clients that have got a source of choices so far
+	clients uint64 // clients that have got a random generator so far
 
 	judging   errgroup.Group
 	eras      []era
@@ -76,7 +76,7 @@ func (c *campaign) run(ctx context.Context, steps *schedule, lasts time.Duration
 	for n := 0; (time.Since(c.began) < lasts || lasts >= commonWithin && steps.incomplete()) && err == nil && !c.broken(); n++ {
 		err = c.reportViolation(c.runStep(ctx, n, c.keepDamageAtOneNode(ctx, steps.next())))
 	}
-	_ = c.judging.Wait() // judge reports what it finds
+	_ = c.judging.Wait() // campaign.judge reports what it finds
 	c.report.lasted = time.Since(c.began)
 	if err != nil {
 		return err
@@ -200,7 +200,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 		return broken("%s: no request for a key succeeded for %s", s, seconds(worst))
 	}
 	over := era{n, history, c.seen}
-	c.eras = append(c.eras, era{n, history, nil}) // without seen: a long campaign sees too many requests to keep them
+	c.eras = append(c.eras, era{n, history, nil}) // omits the field seen: a long campaign has too many requests to keep
 	if err := c.readEra(ctx, over); err != nil {
 		return err
 	}
@@ -219,8 +219,8 @@ func (c *campaign) judge(e era) {
 	}
 }
 
-// list writes all requests of an era to a file, including failed ones. It returns the file's name, or why there is
-// none.
+// list writes all requests of an era to a file, including failed ones. It returns the file's name, or the reason why no
+// file was written.
 func (c *campaign) list(n int, seen []clientRequest) string {
 	if len(seen) == 0 {
 		return "its requests were not kept for so long"
@@ -308,7 +308,7 @@ func (c *campaign) note(format string, args ...any) {
 	c.report.notes = append(c.report.notes, fmt.Sprintf(format, args...))
 }
 
-// rng returns a source of choices for a client.
+// rng returns a random generator for a client.
 func (c *campaign) rng(n int, of uint64) *rand.Rand {
 	c.clients++
 	return rand.New(rand.NewPCG(c.seed+of, uint64(n)<<32+c.clients))

@@ -13,7 +13,7 @@ import (
 
 // A static Go program cannot be given another wall clock from outside. So the daemon under test is built with an
 // overlay. The go command takes time.Now from a changed copy of Go's own file, and adds a file to the daemon's main
-// package. That file reads the error of the clock from a file. The product's code does not change, and its binaries
+// package. The added code reads the clock's offset from a file. The product's code does not change, and its binaries
 // have no such switch.
 
 // clockEnv is the environment variable that names the file with the clock's error.
@@ -34,8 +34,8 @@ const (
 //go:embed testdata/follow.go
 var follower []byte
 
-// buildSkewable compiles the daemon, with a clock that can be put wrong, into dir and returns the path of the binary.
-// It must be called from within the module.
+// buildSkewable compiles the daemon, with a clock that can be skewed, into dir and returns the path of the binary. It
+// must be called from within the module.
 func buildSkewable(ctx context.Context, dir string) (string, error) {
 	goroot, err := ask(ctx, "go", "env", "GOROOT")
 	if err != nil {

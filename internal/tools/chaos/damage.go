@@ -92,8 +92,8 @@ func (s *targets) copies(m *member, f keyFile) (n int) {
 	return n
 }
 
-// filesOf returns the key files of a data directory for one key: values and tombstones, of any generation. name is a
-// file of that key, maybe in another data directory.
+// filesOf returns the key files of a data directory for one key: values and tombstones, of any generation. The
+// parameter name is a file of that key, maybe in another data directory.
 func filesOf(dataPath, name string) (names []string, err error) {
 	for _, folder := range []string{partitionOf(name) + ".g*", partitionOf(name) + ".g*/deleted"} { // generations differ between nodes
 		paths, err := filepath.Glob(filepath.Join(dataPath, folder, filepath.Base(name)))

@@ -21,7 +21,7 @@ type damageLog struct {
 	files map[fileLocation]*fileDamage
 }
 
-// nobody stands for no node.
+// nobody is the node number that means 'no node'.
 const nobody = -1
 
 // A fileLocation is where a file is.
@@ -33,7 +33,7 @@ type fileLocation struct {
 // A fileDamage is the latest damage to a file.
 type fileDamage struct {
 	what     string
-	ballot   register.Stamp // of the record that it held
+	ballot   register.Stamp // the ballot of the record that the file held
 	at       time.Time
 	repaired bool
 }
@@ -47,7 +47,8 @@ func (h *damageLog) add(node int, f keyFile, what string, at time.Time) {
 	h.files[fileLocation{node, f.name}] = &fileDamage{what: what, ballot: f.ballot, at: at}
 }
 
-// of returns a function for one node. It tells whether a file was damaged, or any file in a partition's folder.
+// of returns a function that tells whether a file of the given node was damaged. For a partition's folder, the function
+// tells whether any file in the folder was damaged.
 func (h *damageLog) of(node int) func(name string) bool {
 	return func(name string) bool {
 		for at := range h.files {
@@ -112,7 +113,7 @@ const copiesOfKey = 3
 var errVanished = errors.New("no copy as new as it was is there, while there are files of its key")
 
 // checkRepaired returns nil if a damaged file is repaired. Its key must have a sound copy again, as new as the file
-// was; or no node may have a file of the key any more; or its partition has moved, and others have all copies.
+// was; or no node may have a file of the key any more; or its partition has moved, and other nodes have all copies.
 func (s *targets) checkRepaired(at fileLocation, w *fileDamage) error {
 	path := s.members[at.node].DataPath
 	names, err := filesOf(path, at.name)

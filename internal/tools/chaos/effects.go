@@ -16,7 +16,7 @@ import (
 )
 
 // A fault without an effect proves nothing. So the campaign looks for the effect of each fault before it ends the
-// fault. If there is none, the campaign is wrong, not the product.
+// fault. If there is no effect, the campaign is wrong, not the product.
 
 const (
 	proofWithin = 5 * time.Second

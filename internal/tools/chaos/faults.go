@@ -19,21 +19,21 @@ const (
 	refuseWithin = 30 * time.Second // from the start with a wrong directory to the refusal
 	startWithin  = 30 * time.Second // from Caddy's start until it answers
 	freezeWithin = 10 * time.Second
-	removeWithin = time.Minute     // until the others have its partitions, and it has ended
+	removeWithin = time.Minute     // until the other nodes have a removed node's partitions, and that node has exited
 	agedFor      = 2 * time.Second // how long a node runs between the copy of its directory and the return of that copy
 )
 
-// A targets is what faults act on.
+// targets holds everything that faults act on.
 type targets struct {
 	members  []*member
 	balancer *harness.Balancer
 	tracers  map[int]*harness.Tracer // by node: the strace that makes its syncs fail
 	damage   *damageLog
 	journal  journalDamage
-	log      func(format string, args ...any) // reports what was drawn or came out, beyond a fault's name
+	log      func(format string, args ...any) // reports a fault's random details and its outcome
 }
 
-// first returns the first node that a fault strikes, or nil if it strikes none.
+// first returns the first node that a fault strikes, or nil if the fault strikes no node.
 func (s *targets) first(f fault) *member {
 	if len(f.nodes) == 0 {
 		return nil
@@ -146,7 +146,7 @@ func (s *targets) heal(ctx context.Context, f fault) error {
 	return fmt.Errorf("nobody knows how to undo %q", f.kind)
 }
 
-// remove removes a node from the cluster, and what is left of it from its disk.
+// remove removes a node from the cluster, and deletes the node's data directory.
 func (s *targets) remove(ctx context.Context, m *member) error {
 	if err := m.command(ctx, "remove"); err != nil {
 		return err
@@ -230,13 +230,13 @@ func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 	return errors.Join(os.Rename(m.DataPath, m.aside("kept")), os.Rename(m.aside("older"), m.DataPath))
 }
 
-// restartIfAsked restarts a node that asks for it: its etcd may have run out of space and left something behind. A node
-// may also say only that its etcd does not run. Then restartIfAsked waits until the node knows more.
+// restartIfAsked restarts a node that asks for a restart: its etcd may have run out of space and left something behind.
+// A node may also say only that its etcd does not run. Then restartIfAsked waits until the node knows more.
 func (s *targets) restartIfAsked(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
 	asks := false
-	_ = harness.Await(ctx, func() error { // settle finds any other trouble
+	_ = harness.Await(ctx, func() error { // campaign.settle finds any other trouble
 		asking, cancel := context.WithTimeout(ctx, statusPatience)
 		defer cancel()
 		_, _, body, err := m.get(asking, "_cluster_status")
@@ -253,7 +253,7 @@ func (s *targets) restartIfAsked(ctx context.Context, m *member) error {
 	return m.Launch()
 }
 
-// restore checks that a node refuses the directory that it was given, and then gives back the node's own.
+// restore checks that a node refuses the directory that it was given, and then restores the node's own directory.
 func (s *targets) restore(ctx context.Context, m *member, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, refuseWithin)
 	defer cancel()

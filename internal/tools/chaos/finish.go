@@ -26,7 +26,7 @@ func (c *campaign) finish(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, e := range c.eras { // later steps may have damaged what was well after this one
+	for _, e := range c.eras { // later steps may have damaged keys that were sound after this era's step
 		if err := c.readEra(ctx, e); err != nil {
 			return err
 		}

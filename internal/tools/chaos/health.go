@@ -45,7 +45,8 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 // statusPatience limits the wait for a node's status.
 const statusPatience = 2 * time.Second
 
-// reportsHealthy returns nil if a node reports that many members, all of them ready, and an etcd that is healthy.
+// reportsHealthy returns nil if a node reports the given number of members, all of them ready, and an etcd that is
+// healthy.
 func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 	ctx, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()

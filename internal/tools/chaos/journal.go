@@ -15,17 +15,17 @@ import (
 
 // A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost. The
 // last batch is an exception: it looks as if a power cut had torn it. But then the other nodes know that the directory
-// had come further. And the flipped bit may not matter: behind an entry, or in a segment that a checkpoint covers.
+// had a newer state. And the flipped bit may not matter: behind an entry, or in a segment that a checkpoint covers.
 
-// journalDamage record the damage to journals.
+// journalDamage records the damage to journals.
 type journalDamage struct {
 	what            string // the latest damage
 	refused, served int    // starts with a damaged journal, by outcome
 }
 
-// damageJournal kills a node and flips a bit of its journal, half of the time in the last batch. First it copies the
-// whole directory. A node that misses its last batch removes the staged values that the batch named. Only later do the
-// other nodes tell it that it must not serve.
+// damageJournal kills a node and flips a bit of its journal, half of the time in the last batch. Before the flip, it
+// copies the whole directory. A node that misses its last batch removes the staged values that the batch named. Only
+// later do the other nodes tell that node not to serve.
 func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()

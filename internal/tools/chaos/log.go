@@ -24,8 +24,8 @@ func (m *member) newLogLines() (string, error) {
 	return string(b), err
 }
 
-// suspicious returns the lines of a log that nothing explains. errors tells that there is a reason for errors. Messages
-// about a damaged file, or about its folder, always have an explanation.
+// suspicious returns the lines of a log that nothing explains. The parameter errors is true if error messages are
+// expected. Messages about a damaged file, or about its folder, always have an explanation.
 func suspicious(log string, errors bool, wasDamaged func(name string) bool) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimSpace(line)

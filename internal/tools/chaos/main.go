@@ -7,7 +7,7 @@
 // are checked against what was acknowledged. By then all damaged files must be repaired, and every key file is
 // examined.
 //
-// During a step that stays within the product's promises, the cluster must keep answering. Steps marked as beyond go
+// During a step that stays within the product's promises, the cluster must keep answering. Steps marked as 'beyond' go
 // further: then the cluster may refuse requests, but must not give wrong answers.
 //
 // The campaign needs root, because nodes live in network namespaces and on ext4 images. All of it runs in namespaces of
@@ -38,7 +38,7 @@ import (
 const nodesMin = 5 // the faults of the schedule need this many nodes
 
 func main() {
-	runtime.LockOSThread() // the processes that it launches are killed when this thread ends, for whatever reason
+	runtime.LockOSThread() // child processes are killed when this thread ends, for whatever reason
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	code, err := run(ctx, os.Args, os.Stdout)
 	stop()

@@ -92,7 +92,7 @@ func (m *member) fill() error {
 	return nil
 }
 
-// freeSpace frees that space again.
+// freeSpace frees the space that member.fill took.
 func (m *member) freeSpace() error { return os.Remove(m.aside("ballast")) }
 
 // cutPower cuts the node's power. What was not synced is lost, and nothing that the node was about to send gets out.
@@ -130,8 +130,8 @@ func (m *member) join() error {
 	return m.Launch()
 }
 
-// startsWithDirectory starts the node with a data directory that was tampered with, and tells whether it serves. If
-// not, it must refuse in one line that gives the reason.
+// startsWithDirectory starts the node with a data directory that was tampered with, and tells whether the node serves.
+// A node that does not serve must refuse in one line that gives the reason.
 func (m *member) startsWithDirectory(ctx context.Context, directory string) (serves bool, err error) {
 	before := len(m.Log())
 	if err := m.Launch(); err != nil {

@@ -59,13 +59,14 @@ func runInside(args []string) (int, error) {
 	return inside.ProcessState.ExitCode(), nil
 }
 
-// address returns where node i listens, from 0. The balancer and the clients are outside of the nodes' namespaces.
+// address returns where node i listens; nodes count from 0. The balancer and the clients are outside of the nodes'
+// namespaces.
 func address(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
 // host returns the name under which all others know the node.
 func host(i int) string { return fmt.Sprintf("h%d", i+1) }
 
-// nameHosts makes these names known, in the campaign's namespaces only.
+// nameHosts makes the nodes' host names resolvable, in the campaign's namespaces only.
 func nameHosts(nodes int) error {
 	var lines strings.Builder
 	lines.WriteString("127.0.0.1 localhost\n")
@@ -88,7 +89,7 @@ const outside = "10.0.0.254/24"
 func networkNamespace(i int) string { return fmt.Sprintf("n%d", i+1) }
 
 // makeNetwork makes the network: a namespace for each node, all joined by one bridge. In each namespace a rule drops
-// and counts what comes from the addresses in the set deaf. The set is empty at first.
+// and counts what comes from the addresses in the nftables set "deaf". The set is empty at first.
 func makeNetwork(nodes int) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts private: %w", err)
@@ -143,7 +144,7 @@ func within(i int) []string { return []string{"nsenter", "--net=/run/netns/" + n
 // rules passes a command to nft in a node's network.
 func rules(i int, what string) error { return tool(append(within(i), "nft", what)...) }
 
-// cut makes node to deaf to node from. What to sends still arrives.
+// cut drops the packets that the first node sends to the second. Packets in the other direction still arrive.
 func cut(from, to int) error { return rules(to, "add element ip chaos deaf { "+address(from)+" }") }
 
 // join lets a node hear all others again.

@@ -18,8 +18,8 @@ type clientRequest struct {
 	unaffected bool // it was sent to the balancer, or to a node without a part in the fault
 }
 
-// longestPause returns the longest time between from and to in which no unaffected request for one of the keys
-// succeeded. The clients ask for all keys all the time.
+// longestPause returns the longest time within the interval [from, to] in which no unaffected request for one of the
+// keys succeeded. The clients ask for all keys all the time.
 func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
 	last := map[string]time.Time{} // the last success, by the key's place
 	var longest time.Duration

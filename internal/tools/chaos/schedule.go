@@ -38,7 +38,7 @@ const (
 	balancerKilled     kind = "Caddy killed" // strikes no node
 )
 
-// Kinds that exceed what the product promises to answer through. It may refuse requests, but must not give wrong
+// Kinds that exceed the product's promise of availability. The product may refuse requests, but must not give wrong
 // answers.
 const (
 	manyKilled    kind = "majority killed"
@@ -53,7 +53,7 @@ func single() []kind {
 	return append(common(), restarted, mute, linkCut, oneWay, powerCut, rolledBack, journalFlipped, backWithWrongClock, diskLost, drained, removed, balancerKilled)
 }
 
-// common returns the single kinds that every campaign must include, even one of three minutes.
+// common returns the kinds from the function single that every campaign must include, even one of three minutes.
 func common() []kind {
 	return []kind{killed, paused, isolated, deaf, diskFull, syncFailed, damaged, wiped, skewed}
 }
@@ -70,7 +70,7 @@ func besides() []kind {
 // A fault is one thing that goes wrong.
 type fault struct {
 	kind  kind
-	nodes []int         // the nodes that it strikes, from 0; none if that is the balancer
+	nodes []int         // the nodes that it strikes, from 0; empty if it strikes the balancer
 	skew  time.Duration // of a wrong clock
 	seed  uint64        // for its other random choices
 }
@@ -139,7 +139,7 @@ const (
 	lengthMin  = 2 * time.Second
 	lengthMost = 5 * time.Second
 	restMost   = time.Second
-	skewMost   = 10 * time.Hour // in either direction: two clocks then differ by less than a day, from which on messages are refused
+	skewMost   = 10 * time.Hour // in either direction: two clocks then differ by less than a day, the skew at which messages are refused
 )
 
 // A schedule deals the steps of a campaign, all drawn from its seed. It deals kinds like cards from a deck: each comes
@@ -147,8 +147,8 @@ const (
 type schedule struct {
 	rng   *rand.Rand
 	nodes int
-	only  string        // if not empty: the name of each step must contain it
-	part  rotation.Part // the part of all steps to deal; all of that part comes
+	only  string        // if not empty: the name of each step must contain this text
+	part  rotation.Part // the part of all steps to deal; every step of that part is dealt
 	deck  []func() step
 	dealt int
 }
@@ -173,8 +173,8 @@ func (s *schedule) next() step {
 	return st
 }
 
-// incomplete tells whether a common kind has not come yet. If only a part of the steps is dealt, it tells that for any
-// step.
+// incomplete tells whether a common kind has not come yet. If only a part of the steps is dealt, it tells whether any
+// step of that part has not come yet.
 func (s *schedule) incomplete() bool {
 	first, others := s.steps()
 	owed := len(first)

@@ -30,11 +30,11 @@ type board struct {
 // matters most.
 type section struct {
 	title     string
-	collapsed bool // for what is rarely needed; Grafana asks for its data only when it is opened
+	collapsed bool // for what is rarely needed; Grafana queries the data only when the row is opened
 	panels    []cog.Builder[dashboard.Panel]
 }
 
-// build makes the dashboard and adds what is the same on all of them.
+// build makes the dashboard and adds what is the same on all dashboards.
 func (b board) build() dashboard.Dashboard {
 	d := dashboard.NewDashboardBuilder("estorajed / "+b.title).
 		Uid(prefix+b.name).

@@ -20,7 +20,8 @@ const (
 	stateBlind = 99 // others reach it, but Prometheus does not
 )
 
-// nodeState is a number for the state of each node. A node that is down reports nothing, so the other nodes report it.
+// nodeState is a number for the state of each node. A node that is down reports nothing, so its state comes from the
+// other nodes.
 func nodeState() string {
 	var own []string
 	for at, state := range observe.States.Values {
@@ -48,7 +49,7 @@ func nodeStates() dashboard.ValueMapping {
 // A column is one fact about each node.
 type column struct {
 	title, unit, expr string
-	colours           []step                  // of the cell: each from a value on
+	colours           []step                  // the cell's colours, each with its threshold
 	states            *dashboard.ValueMapping // words and colours that replace values
 }
 

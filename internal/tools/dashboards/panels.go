@@ -29,7 +29,7 @@ const (
 	half    = columns / 2
 )
 
-// byNode is the legend of series of which each node has one.
+// byNode is the legend of a query with one series per node.
 const byNode = "{{instance}}"
 
 // orNone turns an expression without a result into 0. If no node delivers metrics, there is still no result, because
@@ -47,7 +47,7 @@ func query(legend, expr string) target {
 // traced is a query that shows exemplars too: points that lead to a trace in Jaeger.
 func traced(legend, expr string) target { return query(legend, expr).Exemplar(true) }
 
-// now is an expression at the end of the time range.
+// now is an instant query, evaluated at the end of the time range.
 func now(legend, expr string) target {
 	return prometheus.NewDataqueryBuilder().Expr(expr).LegendFormat(legend).Instant()
 }
@@ -100,7 +100,7 @@ func number(id uint32, title, unit, description string, t target) *stat.PanelBui
 		NoValue("no data")
 }
 
-// named is a number that also shows the name of its node.
+// named is like the function number, but also shows the name of its node.
 func named(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
 	return number(id, title, unit, description, t).TextMode(common.BigValueTextModeValueAndName)
 }
@@ -171,7 +171,7 @@ func timeline(id uint32, title, description string, states dashboard.ValueMappin
 	return p
 }
 
-// A step is a colour from a value on.
+// A step is a threshold: its colour applies to values at or above the threshold.
 type step struct {
 	from   float64
 	colour string
@@ -190,7 +190,7 @@ func from(base string, steps ...step) cog.Builder[dashboard.ThresholdsConfig] {
 	return dashboard.NewThresholdsConfigBuilder().Mode(dashboard.ThresholdsModeAbsolute).Steps(all)
 }
 
-// A word replaces a value.
+// A word is a coloured text that a panel shows instead of a value.
 type word struct{ text, colour string }
 
 // words replaces values by words.

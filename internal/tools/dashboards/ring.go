@@ -5,7 +5,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
-// stuckAfter is the age in seconds from which on a move is looked at by the alert EstorajedMoveStuck.
+// stuckAfter is the age in seconds at which the alert EstorajedMoveStuck begins to consider a move.
 const stuckAfter = 900
 
 func ringBalance() board {

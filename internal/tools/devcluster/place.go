@@ -18,8 +18,8 @@ const (
 	formerAddress = "127.0.0.1" // of clusters without that file
 )
 
-// hosts returns the addresses of the nodes whose data is in the folder. A new cluster gets first and the next
-// addresses.
+// hosts returns the addresses of the nodes whose data is in the folder. A new cluster gets consecutive addresses,
+// starting at the parameter first.
 func hosts(data, first string) ([]string, error) {
 	file := filepath.Join(data, addressFile)
 	b, err := os.ReadFile(file)

@@ -1,5 +1,5 @@
-// Package promql checks the expressions of dashboards and rules against the catalogue of metrics, so that none asks for
-// something that no node has.
+// Package promql checks the expressions of dashboards and rules against the catalogue of metrics, so that no expression
+// asks for something that no node has.
 package promql
 
 import (
@@ -27,8 +27,8 @@ var foreign = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prometheus)_.+
 // expression, such as $1.
 var variable = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
 
-// Plain replaces Grafana's variables, so that Prometheus accepts the expression. Variables that stand for a time become
-// window; the others match all nodes.
+// Plain replaces Grafana's variables, so that Prometheus accepts the expression. Variables that stand for a duration
+// are replaced by the parameter window; the other variables match all nodes.
 func Plain(expr, window string) string {
 	return variable.ReplaceAllStringFunc(expr, func(name string) string {
 		if strings.HasPrefix(name, "$__") || strings.HasPrefix(name, "${__") {
@@ -62,7 +62,7 @@ func Metrics(expr string) ([]string, error) {
 }
 
 // Check returns an error if the syntax of an expression is wrong, or if it names a metric, a label or a label's value
-// that does not exist. recorded are the names of recording rules, whose labels are not known.
+// that does not exist. The parameter recorded holds the names of recording rules, whose labels are not known.
 func Check(expr string, recorded ...string) error {
 	tree, err := Parse(expr)
 	if err != nil {
@@ -98,7 +98,8 @@ func selectors(tree parser.Node) (list []*parser.VectorSelector) {
 	return list
 }
 
-// lookUp finds the catalogue's row for a scraped name. suffix is what the name has beyond the row's name.
+// lookUp finds the catalogue's row for a scraped name. The result suffix is the part of the name that follows the row's
+// name.
 func lookUp(name string) (m telemetry.Metric, suffix string, known bool) {
 	for _, m := range observe.Catalogue() {
 		suffix, begins := strings.CutPrefix(name, m.FullName())
@@ -171,7 +172,8 @@ func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 	return nil
 }
 
-// checkGrouping checks the labels by which results are grouped or joined. A metric below must have each of them.
+// checkGrouping checks the labels by which results are grouped or joined. Each label must exist on a metric in the
+// operands.
 func checkGrouping(tree parser.Expr, recorded []string) (err error) {
 	parser.Inspect(tree, func(node parser.Node, _ []parser.Node) error {
 		var wanted []string
@@ -193,7 +195,7 @@ func checkGrouping(tree parser.Expr, recorded []string) (err error) {
 	return err
 }
 
-// carried tells whether a metric below the node may have the label, or a function there makes it.
+// carried tells whether a metric in the syntax tree may have the label, or a function in the tree creates the label.
 func carried(tree parser.Node, label string, recorded []string) (found bool) {
 	if slices.Contains(targetLabels(), label) {
 		return true
