@@ -10,6 +10,7 @@ import (
 type Family[H any] struct {
 	sizes   []int // number of values of each label, in the order of the table
 	handles []H
+	few     [3]int // memory of sizes, to spare At a cache miss
 }
 
 // The kinds of families that are updated while the daemon works.
@@ -31,7 +32,7 @@ func (f *Family[H]) At(at ...int) H {
 // fill makes a handle for each combination that Metric.Fold leaves unchanged. All others share the handle of the
 // combination that they are folded to.
 func (f *Family[H]) fill(m *Metric, handle func(values []string, late bool) H) {
-	f.sizes = m.sizes()
+	f.sizes = append(f.few[:0], m.sizes()...)
 	made := make(map[int]H)
 	combinations(f.sizes, func(at []int) {
 		at = m.folded(at)

@@ -52,9 +52,9 @@ func nativeIndex(v float64) int {
 // A scale says which cell counts a value. The cells of a native bucket i are 2i and 2i+1, counted from the lowest. A
 // classic bound inside the bucket separates them. Classic bounds are so far apart that a bucket contains at most one.
 type scale struct {
-	bounds []float64 // of the classic buckets
 	lowest int       // index of the first native bucket. It counts all lower values too, as the zero bucket
 	splits []float64 // the classic bound inside each native bucket, or +Inf
+	bounds []float64 // of the classic buckets
 }
 
 // The native buckets reach from a 256th of the lowest classic bound to 4096 times the highest. The last one also counts
@@ -91,30 +91,34 @@ func (s *scale) cell(v float64) int {
 
 // A series is one combination of a histogram's label values.
 type series struct {
-	*scale
+	// Observe uses these fields. They stand together, because cache misses are most of its cost.
+	sum   atomic.Uint64 // the bits of a float64
+	used  atomic.Bool   // a value was observed
+	cells []atomic.Uint64
+	scale
+
 	labels  []string
 	late    bool // appears with its first event
 	created time.Time
-	cells   atomic.Pointer[[]atomic.Uint64] // nil before the first event
-	sum     atomic.Uint64                   // the bits of a float64
 
 	exemplars []atomic.Pointer[prometheus.Exemplar] // the latest of each classic bucket
 	latest    atomic.Pointer[prometheus.Exemplar]
 }
 
 func newSeries(s *scale, labels []string, late bool) *series {
-	return &series{scale: s, labels: labels, late: late, created: time.Now(), exemplars: make([]atomic.Pointer[prometheus.Exemplar], len(s.bounds)+1)}
+	return &series{
+		scale: *s, cells: make([]atomic.Uint64, 2*len(s.splits)),
+		labels: labels, late: late, created: time.Now(), exemplars: make([]atomic.Pointer[prometheus.Exemplar], len(s.bounds)+1),
+	}
 }
 
 // Observe counts v, in the unit of the metric's name, as part of trace t.
 func (h Histogram) Observe(v float64, t Trace) {
 	s := h.series
-	cells := s.cells.Load()
-	if cells == nil {
-		s.cells.CompareAndSwap(nil, new(make([]atomic.Uint64, 2*len(s.splits))))
-		cells = s.cells.Load()
+	if !s.used.Load() {
+		s.used.Store(true)
 	}
-	(*cells)[s.cell(v)].Add(1)
+	s.cells[s.cell(v)].Add(1)
 	for {
 		sum := s.sum.Load()
 		if s.sum.CompareAndSwap(sum, math.Float64bits(math.Float64frombits(sum)+v)) {
@@ -145,8 +149,8 @@ func (s *series) exemplify(v float64, t Trace) {
 // has had none. The sum and the counts may differ by the values that are being observed.
 func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 	var cells []atomic.Uint64
-	if made := s.cells.Load(); made != nil {
-		cells = *made
+	if s.used.Load() {
+		cells = s.cells
 	} else if s.late {
 		return nil, nil
 	}
