@@ -98,7 +98,7 @@ var mutants = []mutant{
 	{name: "onlyCopyAcross", what: "a read of the only copy counts although other nodes have joined it meanwhile", changes: one("coordinator/read.go", "now.Epoch == set.Epoch", "now.Epoch >= set.Epoch"), pkg: "coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
 	{name: "learnUnchosen", what: "a state that is not known to be chosen is sent", changes: one(survey, "if s.holders(newest.Ballot) {", "if true {"), profile: "repair", seeds: 400},
 	{name: "learnNoFloor", what: "an update may rest on evidence from below the floor", changes: one(request, "if q.Message.Evidence < q.a.floor {", "if false {"), profile: "purge", seeds: 400},
-	{name: "learnLate", what: "evidence carries the time when it was complete, not when it began", changes: one(survey, "Phase: Learn, Record: &chosen, Evidence: s.began}", "Phase: Learn, Record: &chosen, Evidence: max(s.began, s.clock)}"), profile: "purge", seeds: 4000},
+	{name: "learnLate", what: "evidence carries the time when it was complete, not when it began", changes: one(survey, "Phase: Learn, Record: &chosen, Evidence: s.began}", "Phase: Learn, Record: &chosen, Evidence: max(s.began, s.clock)}"), profile: "purge", seeds: 8000},
 	{name: "purgeMajority", what: "a tombstone is purged although only a majority holds it", changes: one(survey, "len(s.responses) == 0 || !s.Complete() {", "len(s.responses) <= len(s.set.Current)/2 {"), profile: "purge", seeds: 400},
 	{
 		name: "purgeByAge", what: "a tombstone is purged once a majority has held it for ten days",
@@ -115,7 +115,7 @@ var mutants = []mutant{
 	{name: "purgeEarlyP", what: "a tombstone is purged once the floor has passed the start of its proof", changes: one(survey, "Evidence: max(s.clock, tombstone.Ballot.Time)})", "Evidence: s.began})"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
 	{name: "purgeUntold", what: "a tombstone is purged once the floor has passed its ballot", changes: one(survey, "Evidence: max(s.clock, tombstone.Ballot.Time)})", "Evidence: tombstone.Ballot.Time})"), profile: "purge", seeds: 4000},
 	{name: "purgeNoFloor", what: "a tombstone is purged whatever the floor is", changes: one(proof, "return m.after < floor", "return true"), profile: "purge", seeds: 400},
-	{name: "noneNoFloor1", what: "'no record' counts as a version below all others", changes: one(writing, "		top = floor // purged records lay at or below the floor\n", "		top = Stamp{}\n"), profile: "purge", seeds: 400},
+	{name: "noneNoFloor1", what: "'no record' counts as a version below all others", changes: one(writing, "		top = floor // purged records lay at or below the floor\n", "		top = Stamp{}\n"), profile: "purge", seeds: 1000},
 	{name: "noneNoFloor2", what: "a write on top of 'no record' puts no floor into its history", changes: one(writing, "return []Past{{Version: floor}}", "return []Past{{}}"), profile: "purge", seeds: 400},
 	{name: "noneEqTomb", what: "an unproven tombstone counts as 'no record'", changes: one(counting, "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Proven {", "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Record.Kind == Tombstone {"), profile: "purge", seeds: 400},
 	{name: "damagedNone", what: "a damaged copy answers 'no record'", changes: one(request, "	if !goesOn {", "	if !goesOn {\n		q.Loaded(Record{})\n		return true\n	}\n	if false {"), profile: "mend", seeds: 400},
