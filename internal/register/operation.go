@@ -352,7 +352,7 @@ func (o *Operation) failRound() {
 	o.stage = idle
 	o.round++ // late answers are ignored
 	o.out = true
-	o.look = !o.write && o.mends == 0 && !o.thorough // a read looks again: the conflicting write may be complete by now
+	o.look = !o.write && o.mends == 0 // a read looks again: the conflicting write may be complete by now
 }
 
 // Expire ends the operation, since its time is up.

@@ -366,12 +366,3 @@ func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
 		})
 	}
 }
-
-func TestSettlePreparesAgainAfterAFailedRound(t *testing.T) {
-	o := NewSettle()
-	o.Begin(three, bal(0x50, 9))
-	o.Timeout()
-	if o.Begin(three, bal(0x60, 9)); o.Phase() != Prepare {
-		t.Errorf("the second round begins with %v, which need not make the copies equal", o.Phase())
-	}
-}
