@@ -17,10 +17,10 @@ func TestCostsFromMetrics(t *testing.T) {
 		allocations:  {{"mallocs", ""}},
 		bytesBetween: {{"bytes", `to="2"`}},
 		syncs:        {{"syncs", ""}, {"mallocs", ""}},
-		roundTrips:   {{"bytes", ""}, {"-mallocs", ""}},
+		roundTrips:   {{"bytes", ""}, {"mallocs", ""}},
 	}}
 	c, err := s.told("mallocs 5\nbytes{to=\"1\"} 6\nbytes{to=\"2\"} 7\n")
-	if err != nil || c[allocations] != 5 || c[bytesBetween] != 7 || c[roundTrips] != 8 {
+	if err != nil || c[allocations] != 5 || c[bytesBetween] != 7 || c[roundTrips] != 18 {
 		t.Errorf("told = %v, %v", c, err)
 	}
 	for _, kind := range []int{cpuMillis, syncs} {
