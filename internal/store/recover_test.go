@@ -2,6 +2,7 @@ package store
 
 import (
 	"bytes"
+	"encoding/binary"
 	"errors"
 	"reflect"
 	"slices"
@@ -168,7 +169,8 @@ func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
 	if got, err := decodeSnapshot(sound); err != nil || got.first != 7 {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	older := bytes.Replace(sound, []byte("checkpoint 3"), []byte("checkpoint 2"), 1)
+	older := bytes.Replace(sound[:len(sound)-4], []byte("checkpoint 3"), []byte("checkpoint 2"), 1)
+	older = binary.LittleEndian.AppendUint32(older, checksum(older))
 	if _, err := decodeSnapshot(older); !errors.Is(err, errFormat) {
 		t.Errorf("of an older version: %v", err)
 	}
@@ -239,6 +241,21 @@ func TestDamagedCheckpointIsReadFromItsCopy(t *testing.T) {
 		if spare != (name == checkpointName) {
 			t.Errorf("with %s damaged, the copy was used: %v", name, spare)
 		}
+	}
+}
+
+func TestDamagedVersionOfCheckpointDoesNotStopTheStart(t *testing.T) {
+	d := simulated(t)
+	s := start(t, Config{FS: d})
+	s.mustPut("k", 1, []byte("v"))
+	s.stop()
+	for at := range int64(len(checkpointMagic)) {
+		if !d.Rot(checkpointName, at) {
+			t.Fatal("there is no checkpoint to damage")
+		}
+		s = start(t, Config{FS: d})
+		s.mustGet("k", []byte("v"))
+		s.stop()
 	}
 }
 

@@ -220,7 +220,7 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 	case len(b) < head+4, !bytes.HasPrefix(b, []byte(checkpointKind)):
 		return snapshot{}, errCheckpoint
 	case !bytes.HasPrefix(b, []byte(checkpointMagic)) && !bytes.HasPrefix(b, []byte(sparseMagic)):
-		return snapshot{}, errFormat
+		return snapshot{}, unknownVersion(b)
 	}
 	sparse := bytes.HasPrefix(b, []byte(sparseMagic))
 	if le.Uint32(b[len(b)-4:]) != checksum(b[:len(b)-4]) {
@@ -319,3 +319,15 @@ func decodeDoubts(b []byte, parts int) (doubts, error) {
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
+
+// unknownVersion tells a checkpoint of another release from one whose version is damaged. The checksum of a damaged
+// checkpoint fits again once a known version is put back.
+func unknownVersion(b []byte) error {
+	contents, sum := b[len(checkpointMagic):len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
+	for _, magic := range []string{checkpointMagic, sparseMagic} {
+		if checksum(append([]byte(magic), contents...)) == sum {
+			return errCheckpoint
+		}
+	}
+	return errFormat
+}
