@@ -45,6 +45,7 @@ type upload struct {
 
 	mu   sync.Mutex   // held while a piece is sent
 	next *wire.Upload // message for the next piece; nil after the last piece, or after an error
+	err  error        // of the latest send
 }
 
 func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.Value, err error) {
@@ -76,14 +77,14 @@ func (u *upload) send(piece []byte, last bool) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if u.next == nil {
-		return nil
+		return u.err
 	}
 	u.next.Piece = piece
-	err := u.dog.during(func() error { return u.stream.Send(u.next) })
-	if u.next = nil; !last && err == nil {
+	u.err = u.dog.during(func() error { return u.stream.Send(u.next) })
+	if u.next = nil; !last && u.err == nil {
 		u.next = &wire.Upload{}
 	}
-	return err
+	return u.err
 }
 
 // keepAlive sends empty pieces while body returns nothing. Clients may pause for minutes, and the peer ends an upload
@@ -95,7 +96,7 @@ func (u *upload) keepAlive(over <-chan struct{}) {
 		select {
 		case <-ticker.C:
 			if u.send(nil, false) != nil {
-				return // later pieces are dropped, and close reports the failure
+				return // the next piece gets the same error
 			}
 		case <-over:
 			return

@@ -259,6 +259,24 @@ func TestPausingClientKeepsItsStream(t *testing.T) {
 	}
 }
 
+// The peer refuses a value while its client pauses. So a keep-alive is the first message to fail.
+func TestUploadThatFailedDuringAPauseStopsReading(t *testing.T) {
+	server, to := pair(t, nil)
+	to.peers.stall = time.Second
+	release := make(chan struct{})
+	server.local.stage = func(context.Context, register.Stamp, io.Reader, int64) (register.Value, error) {
+		time.AfterFunc(time.Second, func() { close(release) }) // the length of the client's pause
+		return register.Value{}, register.ErrFull
+	}
+	body := &pattern{length: 64 * mebibyte, wait: release}
+	if _, err := to.Stage(t.Context(), at(1, 1), body, -1); !errors.Is(err, register.ErrFull) {
+		t.Errorf("the error is %v, want %v", err, register.ErrFull)
+	}
+	if body.at.Load() == body.length {
+		t.Error("the whole body was read, although the peer had refused it")
+	}
+}
+
 func TestAbandonedValueIsClosed(t *testing.T) {
 	server, to := pair(t, nil)
 	source := &pattern{length: 64 * mebibyte}
