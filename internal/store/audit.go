@@ -16,13 +16,14 @@ import (
 // An audit checks some leaves of a partition's digest against the key files, while writes continue.
 //
 // The audit compares the digest and the files as they were when it began. No lock freezes the files, but every durable
-// entry names the state that it replaces. So the audit can reconstruct each key's initial state:
-//   - If memory held a record of the key at that moment, this record is the state.
-//   - Otherwise, the key's first entry that becomes durable during the audit names the state.
-//   - Without such an entry, the key's file still holds the state, because no file changes without an entry.
+// journal entry records the state that it replaces. So the audit can reconstruct each key's initial state:
+//   - If a record of the key was awaiting writeback when the audit began, that record is the initial state.
+//   - Otherwise, the key's first entry that becomes durable during the audit has the initial state as its Prior.
+//   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
 //
-// A write changes the digest and the files by the same amount. So writes preserve any difference, which can be
-// corrected later. The difference holds until the partition is discarded or the leaf is no longer suspect.
+// A write changes the digest and the files by the same amount. So a difference that the audit finds is unaffected by
+// writes, and can be corrected later. The difference remains valid until the partition is discarded or the leaf is no
+// longer suspect.
 type audit struct {
 	s      *Store
 	part   int
@@ -30,17 +31,17 @@ type audit struct {
 	gen    uint32
 	folder string
 
-	// The store's lock guards the fields below, except the field files.
-	digest      [leafCount]uint64 // the digest at the beginning
-	tally       journal.Tally     // the tally at the beginning
-	shares      map[uint64]share  // by the key's hash: the key's initial state
-	touched     []key.Key         // keys with entries that became durable since the beginning
-	newer       map[uint64]bool   // by the key's hash: the key has entries newer than its initial state
-	bad         map[uint64]bool   // by the key's hash: one of its files cannot be read
+	// The store's lock guards the fields below, except audit.files. The maps are indexed by key hash.
+	digest      [leafCount]uint64 // the digest when the audit began
+	tally       journal.Tally     // the partition's record and byte counts when the audit began
+	shares      map[uint64]share  // each key's initial state
+	touched     []key.Key         // keys with entries that became durable during the audit
+	newer       map[uint64]bool   // keys that have entries newer than their initial state
+	bad         map[uint64]bool   // keys that have an unreadable file
 	discarded   bool              // the partition was discarded
 	recount     bool              // the partition's tally was corrected meanwhile
 	provisional bool              // the result assumes that the queued entries become durable
-	unsure      [leafCount]bool   // these leaves cannot be judged in this audit
+	unsure      [leafCount]bool   // leaves for which this audit is inconclusive
 
 	files []listedFile // files not examined yet
 }
@@ -84,7 +85,8 @@ func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 
 // list collects the names of the files that may belong to the wanted leaves.
 func (a *audit) list() error {
-	for _, kind := range []register.Kind{register.Tombstone, register.Data} { // the method next reads the list from its end, so values come first
+	// List tombstones first: audit.next reads the list backwards, and must see values before tombstones.
+	for _, kind := range []register.Kind{register.Tombstone, register.Data} {
 		err := a.s.fs.Walk(parent(listedFile{kind: kind}.path(a.folder)), func(name string) error {
 			k, known, err := key.FromFileName(name)
 			if err == nil && known {
@@ -131,21 +133,21 @@ type fileReport struct {
 	wanted bool  // the key belongs to the wanted leaves
 }
 
-// next looks at one file. If the parameter values is set, it reads all bytes of the file. The result more is false if
-// no file was left.
-func (a *audit) next(values bool, pace func(bytes int64) error) (seen fileReport, more bool, err error) {
+// next checks one file. It reads the whole file if readValues is set, and only the trailer otherwise. It returns false
+// if no file was left.
+func (a *audit) next(readValues bool, pace func(bytes int64) error) (seen fileReport, more bool, err error) {
 	if len(a.files) == 0 {
 		return fileReport{}, false, nil
 	}
 	f := a.files[len(a.files)-1]
-	if seen, err = a.look(f, values, pace); err != nil {
+	if seen, err = a.look(f, readValues, pace); err != nil {
 		return seen, true, err
 	}
 	a.files = a.files[:len(a.files)-1]
 	return seen, true, nil
 }
 
-func (a *audit) look(f listedFile, values bool, pace func(bytes int64) error) (fileReport, error) {
+func (a *audit) look(f listedFile, readValues bool, pace func(bytes int64) error) (fileReport, error) {
 	seen := fileReport{path: f.path(a.folder)}
 	k, known, err := key.FromFileName(f.name)
 	switch {
@@ -170,7 +172,7 @@ func (a *audit) look(f listedFile, values bool, pace func(bytes int64) error) (f
 		return seen, nil
 	}
 	seen.rec, err = a.s.readSettled(seen.key, func() (register.Record, error) {
-		if values {
+		if readValues {
 			return a.s.verify(seen.path, seen.key, pace)
 		}
 		return a.s.readTrailer(seen.path, seen.key)
@@ -233,7 +235,7 @@ func (s *Store) readSettled(k key.Key, read func() (register.Record, error)) (re
 	}
 }
 
-// touch tells the audit of an entry just before the entry takes effect. The caller holds the store's lock.
+// touch notifies the audit of an entry just before the entry takes effect. The caller holds the store's lock.
 func (a *audit) touch(it *item) {
 	if it.Part != a.part {
 		return
@@ -250,7 +252,7 @@ func (a *audit) touch(it *item) {
 		}
 		a.newer[it.hash] = true
 		if it.Kind == journal.Mark && it.Prior.Ballot.IsZero() && a.shares[it.hash].fixed {
-			a.unsure[leafOf(it.hash)] = true // the digest includes the copy, but the mark lacks its ballot
+			a.unsure[leafOf(it.hash)] = true // the digest includes the copy, but the Mark entry lacks its ballot
 		}
 		if !a.shares[it.hash].fixed {
 			a.shares[it.hash] = shareOf(it.hash, it.Prior, true)
@@ -258,8 +260,9 @@ func (a *audit) touch(it *item) {
 	}
 }
 
-// differences returns the XOR of digest and files for each leaf. Leaves that cannot be judged get 0. The result current
-// is false if the partition was discarded. All files must have been looked at, and the caller holds the store's lock.
+// differences returns, for each leaf, the stored digest XORed with the digest computed from the files. Inconclusive
+// leaves get 0. It returns false if the partition was discarded. The caller must have checked all files with
+// audit.next, and must hold the store's lock.
 func (a *audit) differences() (off [leafCount]uint64, current bool) {
 	if a.discarded || a.s.m.gens[a.part] != a.gen {
 		return off, false
@@ -280,10 +283,10 @@ func (a *audit) differences() (off [leafCount]uint64, current bool) {
 	return off, true
 }
 
-// surplus returns how far the partition's tally exceeds its files. The audit must cover all leaves. The result sound is
-// false if a damaged file is not marked yet, or if the tally was corrected meanwhile. The preconditions of
-// audit.differences apply.
-func (a *audit) surplus() (off journal.Tally, sound bool) {
+// surplus returns the partition's tally minus the tally computed from its files. The audit must cover all leaves. ok is
+// false if a file's damage is not recorded in the journal yet, or if the tally was corrected meanwhile. The
+// preconditions of audit.differences apply.
+func (a *audit) surplus() (off journal.Tally, ok bool) {
 	off = a.tally
 	for hash, sh := range a.shares {
 		if a.bad[hash] && !sh.fixed {
@@ -292,15 +295,15 @@ func (a *audit) surplus() (off journal.Tally, sound bool) {
 		off.Count(sh.Kind, sh.Length, -1)
 	}
 	for hash := range a.bad {
-		if _, told := a.shares[hash]; !told {
+		if _, counted := a.shares[hash]; !counted {
 			return journal.Tally{}, false
 		}
 	}
 	return off, !a.recount
 }
 
-// assumeDurable treats queued entries as durable, because they name the states that will leave the digest. The caller
-// holds the store's lock.
+// assumeDurable treats queued entries as durable, because they identify the old records that are about to be removed
+// from the digest. The caller holds the store's lock.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
 		a.provisional = a.provisional || it.OfKey() && it.Part == a.part
@@ -309,8 +312,8 @@ func (a *audit) assumeDurable(items []*item) {
 }
 
 // stale checks the trusted keys of a suspect leaf. It returns the hashes of keys whose files lack the latest write. It
-// skips keys written during the audit: memory or a later audit covers them. The preconditions of audit.differences
-// apply.
+// skips keys written during the audit: their records are still in memory, or a later audit will check them. The
+// preconditions of audit.differences apply.
 func (a *audit) stale(leaf int) (hashes []uint64) {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if u == nil || a.unsure[leaf] {
@@ -325,8 +328,8 @@ func (a *audit) stale(leaf int) (hashes []uint64) {
 	return hashes
 }
 
-// unrepaired tells whether a suspect leaf still has a file that predates the suspicion. Marked copies do not count. The
-// preconditions of audit.differences apply.
+// unrepaired reports whether a suspect leaf still has a file from before the leaf became suspect. Copies that are
+// marked as damaged are ignored. The preconditions of audit.differences apply.
 func (a *audit) unrepaired(leaf int) bool {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	unknown := func(hash uint64) bool {

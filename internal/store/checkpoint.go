@@ -14,9 +14,9 @@ type phase int
 
 const (
 	phaseIdle     phase = iota
-	phaseCreating       // the next segment is being made
+	phaseCreating       // the next segment is being created
 	phaseWaiting        // waiting for the batch in flight; later batches go to the next segment
-	phaseFiling         // waiting for the files of all records in the old segments
+	phaseFiling         // waiting until all records of the old segments are written to their key files
 	phaseSyncing        // those files are being made durable
 	phaseSaving         // the snapshot is being written; it was taken when writing moved to the new segment
 	phaseDropping       // the old segments are being removed
@@ -26,21 +26,21 @@ func (p phase) String() string {
 	return [...]string{"idle", "creating", "waiting", "filing", "syncing", "saving", "dropping"}[p]
 }
 
-// checkpointer is the part of the machine that bounds the journal with checkpoints.
+// checkpointer is the part of the store's state machine that runs checkpoints, which limit the journal's size.
 type checkpointer struct {
 	phase phase
-	began time.Time // when the first step began; the runner sets it for Events
+	began time.Time // when the first step began; stepTurn sets it for Events
 	busy  bool      // the step of this phase is being carried out
 	asked bool      // a checkpoint was requested although the segment is not full
-	// fileFailed: a key file could not be written. Writeback then also handles files that the checkpoint does not need,
-	// because deletes may free space.
+	// fileFailed is true if a key file could not be written. Writeback then also handles files that the checkpoint does
+	// not need, because deletes may free space.
 	fileFailed bool
-	next       uint64        // the segment being made
+	next       uint64        // ID of the segment being created
 	state      snapshot      // taken when writing moved to the new segment
 	dropped    journal.Place // the end of the last segment that was dropped
 }
 
-// A step is one piece of work of a checkpoint; its end is reported to stepDone.
+// A step is one piece of work of a checkpoint. Its result is reported to stepDone.
 type step struct {
 	phase    phase
 	segment  uint64   // the segment to create
@@ -122,7 +122,8 @@ func (s *Store) carryOut(st step) error {
 	return fmt.Errorf("a checkpoint has no step %v", st.phase)
 }
 
-// createSegment creates a segment's file and allocates its space. Both are durable before the first batch goes there.
+// createSegment creates a segment's file and allocates its space. The file and its space are durable before the first
+// batch is written to it.
 func (s *Store) createSegment(id uint64) error {
 	name := journal.FileName(id)
 	if err := s.removeFile(name); err != nil { // left by an interrupted attempt
@@ -188,11 +189,11 @@ func (s *Store) finishStep(st step, err error) {
 	}
 }
 
-// stepDone records that a step was carried out. If done is false, the step must be tried again.
-func (m *machine) stepDone(st step, done bool) {
+// stepDone records that a step was carried out. If ok is false, the step must be tried again.
+func (m *machine) stepDone(st step, ok bool) {
 	c := &m.check
 	c.busy = false
-	if !done {
+	if !ok {
 		return
 	}
 	switch st.phase {
@@ -210,8 +211,8 @@ func (m *machine) stepDone(st step, done bool) {
 	}
 }
 
-// switchSegment directs batches to the next segment, once no batch of the old segment is under way. So the snapshot
-// covers exactly the entries of the old segments.
+// switchSegment directs batches to the next segment, once no batch of the old segment is under way. Waiting for that
+// batch ensures that the snapshot covers exactly the entries of the old segments.
 func (m *machine) switchSegment() {
 	c := &m.check
 	if c.phase != phaseWaiting || m.flight != nil {

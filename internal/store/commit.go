@@ -9,9 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// journalTurn returns a function that writes one batch and makes it durable. Gosched first lets the runnable goroutines
-// queue their entries. Otherwise the first entry would get a sync of its own, and all others would wait for the next.
-// Gosched costs nothing if no goroutine is runnable.
+// journalTurn returns a function that writes one batch and makes it durable. The function first calls Gosched, so that
+// runnable goroutines can queue their entries. Otherwise the first entry would get a sync of its own, and all others
+// would wait for the next sync. Gosched costs nothing if no goroutine is runnable.
 func (s *Store) journalTurn() func() (more bool, pause time.Duration) {
 	var buf []byte
 	return func() (bool, time.Duration) {
@@ -35,7 +35,7 @@ func (s *Store) journalTurn() func() (more bool, pause time.Duration) {
 	}
 }
 
-// nextBatch returns waiting entries as one batch, if none is under way.
+// nextBatch returns waiting entries as one batch, unless another batch is in flight.
 func (m *machine) nextBatch() (*batch, bool) {
 	if m.flight != nil || len(m.queue) == 0 || m.failed != nil {
 		return nil, false
@@ -69,7 +69,7 @@ func (m *machine) before() journal.Place {
 	return journal.Place{Segment: s.id, Offset: s.end}
 }
 
-// writeBatch carries out a batch: one write, one sync.
+// writeBatch appends a batch to the journal with one write and one sync.
 func (s *Store) writeBatch(b *batch, buf []byte) (Synced, error) {
 	s.mu.RLock()
 	f := s.journal[b.header.At.Segment]
@@ -127,7 +127,7 @@ func (s *Store) finishBatch(b *batch, length int64, failure error) {
 		}
 	}
 	s.written = time.Now()
-	if s.m.room() { // entries are queued with an upper bound of their size; the batch may have taken less
+	if s.m.room() { // entries are counted at their maximum size while queued, so there may be room again
 		s.wakeWriters()
 	}
 	s.mu.Unlock()
@@ -162,14 +162,15 @@ func (s *Store) invalidate(it *item) {
 			s.stripes[i].seq++
 			s.stripes[i].memo = nil
 		}
-		if s.cache != nil && it.Kind == journal.ClearSuspect { // a discard need not clear the cache: it changes the generation
+		// A discard need not clear the cache, because reads ignore cached records of older generations.
+		if s.cache != nil && it.Kind == journal.ClearSuspect {
 			s.cache.InvalidateAll()
 		}
 	}
 }
 
-// batchDone records that the batch under way, which took length bytes, is durable. From here on its records may be read
-// and acknowledged.
+// batchDone records that the batch in flight is durable. Its size in the journal is length bytes. From here on its
+// records may be read and acknowledged.
 func (m *machine) batchDone(length int64) {
 	b := m.flight
 	m.flight = nil

@@ -14,35 +14,36 @@ import (
 type Config struct {
 	FS         vfs.FS
 	Partitions int
-	// Locate returns a key's hash and its partition. Both must never change.
+	// Locate returns a key's hash and its partition. Neither result may ever change for a given key.
 	Locate func(key.Key) (hash uint64, partition int)
-	// Existing means that the directory was initialized before. Open then reports missing parts and creates no new
-	// store.
+	// Existing means that the directory was initialized before. If parts of it are missing, Open fails instead of
+	// creating a new store.
 	Existing bool
-	// SyncEach syncs each file and folder by itself, for file systems whose syncfs is not known to work.
+	// SyncEach syncs each file and folder individually, for file systems whose syncfs is not known to work.
 	SyncEach bool
 
-	Salt func() uint32 // draws the salt of a new store's journal; nil: from the system's random source
+	// Salt returns the seed for the journal checksums of a new store. If Salt is nil, the seed is random.
+	Salt func() uint32
 
 	// SegmentBytes is the size of a journal segment at which a checkpoint begins. Writes wait until the checkpoint has
-	// created the next segment. 0: chosen by the disk's size.
+	// created the next segment. If SegmentBytes is zero, it is derived from the size of the disk.
 	SegmentBytes   int64
-	SegmentEntries int64         // the same limit, in entries
+	SegmentEntries int64         // number of entries in a segment at which a checkpoint begins
 	BatchBytes     int64         // size limit of a journal batch; the last entry may exceed it
 	CacheBytes     int64         // size of the cache of small values; negative disables it
 	FileWriters    int           // goroutines that write key files
 	IdleCheckpoint time.Duration // time without a write after which a checkpoint drops the journal
 
-	Clock func() time.Time // measures the age of suspect leaves and staged values; nil: time.Now
+	Clock func() time.Time // measures the age of suspect leaves and staged values; defaults to time.Now
 
 	Events Events
 }
 
-// Defaults of Config. The size of a segment is a share of the disk's size, between a minimum and a maximum.
+// Defaults of Config. The size of a segment is a fraction of the disk's size, between a minimum and a maximum.
 const (
 	segmentBytesMin       = 16 << 20
 	segmentBytesMax       = 64 << 20
-	segmentShare          = 128 // segments take 1/128 of the disk
+	segmentShare          = 128 // one segment takes 1/128 of the disk
 	defaultSegmentEntries = 64 << 10
 	defaultBatchBytes     = 1 << 20
 	defaultCacheBytes     = 32 << 20
@@ -98,13 +99,13 @@ func (c *Config) segmentSize() int64 { return c.SegmentBytes + 2*c.BatchBytes }
 type Events struct {
 	// Synced: a batch of the journal has become durable, or failed to.
 	Synced func(Synced)
-	// Durable: the entry of one call is durable. The argument batch is the number of its batch. The argument queued is
-	// how long the entry waited for that batch to begin.
+	// Durable: the journal entry of one call is durable. The callback receives the number of the entry's batch, and how
+	// long the entry waited for that batch to start.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
 	// Filed: one key file was written after its record was acknowledged, or could not be written.
 	Filed func(bytes int64, took time.Duration, err error)
-	// Checkpointed: one checkpoint ended, or failed. The argument took is the time from the creation of the new segment
-	// to the removal of the old ones.
+	// Checkpointed: one checkpoint ended, or failed. The duration is measured from the creation of the new segment to
+	// the removal of the old ones.
 	Checkpointed func(took time.Duration, err error)
 	// Recovered: Open has replayed the journal.
 	Recovered func(Recovered)
@@ -112,12 +113,12 @@ type Events struct {
 	Unclaimed func(files int, bytes int64)
 	// Damaged: a copy cannot be trusted; foundBy is "read" or "scrub".
 	Damaged func(ctx context.Context, file, what, foundBy string)
-	// Suspected: a scrub found that the files of a leaf do not match their digest: some vanished, or older ones
-	// appeared.
+	// Suspected: a scrub found that the files of a leaf do not match their digest. Files have vanished or were replaced
+	// by older versions.
 	Suspected func(folder string, leaf int)
 	// Stray: a scrub found a file that belongs to no key of its partition, and left it alone.
 	Stray func(file string)
-	// Scrubbed: a scrub read a file; damage is nil for a sound one.
+	// Scrubbed: a scrub read a file; damage is nil if the file is intact.
 	Scrubbed func(bytes int64, damage error)
 	// ScrubPassed: all files have been read once. ScrubFailed: an error other than a damaged file interrupted the
 	// scrub, which will retry.
@@ -151,9 +152,9 @@ type Recovered struct {
 	Batches  int
 	Entries  int
 	Bytes    int64 // bytes read from the journal
-	Torn     int64 // bytes of an unfinished batch that were cut off
+	Torn     int64 // bytes of an unfinished batch that recovery discarded
 	Pending  int   // keys whose files are to be written again
-	Staged   int   // staged values removed because no durable record named them
+	Staged   int   // staged values removed because no durable record referred to them
 	Spare    bool  // the checkpoint was damaged, and its copy was used
 	Took     time.Duration
 }

@@ -13,13 +13,15 @@ import (
 )
 
 // A read that finds a damaged copy reports it at once and leaves the rest to markTurn. markTurn verifies the file again
-// while no write of the key is pending, and journals a damage mark. Until then, each read detects the damage itself.
-// Afterwards the mark makes reads fail, whatever happens to the file.
+// while no write of the key is pending, and journals a mark: an entry that declares the copy damaged. Until the mark is
+// durable, each read detects the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
 //
-// After the mark is durable, the file moves to quarantine. The move is an ordinary file job: it never overlaps another
-// job of the key, and a newer entry supersedes it. A copy that passes the second verification is not marked.
+// After the mark is durable, the file moves to the quarantine folder. The move is an ordinary writeback job: it never
+// overlaps another job of the key, and a newer entry supersedes it. A copy that passes the second verification is not
+// marked.
 
-// foundMax bounds the damaged files that wait for markTurn. If there are more, later reads find them again.
+// foundMax bounds the damaged files that wait for markTurn. Further files are not queued; a later read will find their
+// damage again.
 const foundMax = 1024
 
 // A finding is a file that a read found damaged.
@@ -61,7 +63,7 @@ func (s *Store) markTurn(ctx context.Context, write func(context.Context, *item)
 	f := s.toMark[0]
 	s.toMark = s.toMark[1:]
 	s.mu.Unlock()
-	_ = write(ctx, s.markFor(ctx, f.key)) // after an error, the next read that finds the damage causes another try
+	_ = write(ctx, s.markFor(ctx, f.key)) // if this fails, the next read of the damaged file triggers a retry
 	s.mu.Lock()
 	if s.found[f.name] == f {
 		delete(s.found, f.name)
@@ -71,7 +73,7 @@ func (s *Store) markTurn(ctx context.Context, write func(context.Context, *item)
 }
 
 // errSound means that the copy is no longer damaged, or that a write of it is pending.
-var errSound = errors.New("the copy is not damaged, or no longer")
+var errSound = errors.New("the copy is not damaged, or is no longer damaged")
 
 // markFor returns the item that marks the copy of a key as damaged. If there are too many marks already, the key's
 // whole leaf becomes suspect instead.
@@ -92,8 +94,8 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// learnDamage verifies the copy that is to be marked. It returns the stripe's sequence number from before the
-// verification.
+// learnDamage verifies the copy that is to be marked. It returns the sequence number that the key's stripe (its hash
+// bucket) had before the verification, so that the caller can detect a concurrent write.
 func (s *Store) learnDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq
@@ -140,7 +142,7 @@ func (s *Store) quarantine(job fileJob) error {
 
 // setAside moves a key's file into quarantine, for the operator to examine. The new name has four parts: the
 // partition's folder, a number that makes the name unique, the kind of the record, and the old name. A new name that is
-// too long is cut off.
+// too long is truncated.
 func (s *Store) setAside(job fileJob, kind register.Kind) error {
 	name := s.keyPath(job.folder, job.key, kind)
 	f, err := s.fs.Open(name)
@@ -168,8 +170,8 @@ func (s *Store) setAside(job fileJob, kind register.Kind) error {
 	}
 }
 
-// Damaged yields the keys whose copies are marked as damaged. A key in a suspect leaf counts only if it has a mark. At
-// most marksMax keys are marked; further damage makes whole leaves suspect.
+// Damaged yields the keys whose copies are marked as damaged. A key in a suspect leaf is included only if it has a
+// mark. At most marksMax keys are marked; further damage makes whole leaves suspect.
 func (s *Store) Damaged(yield func(k key.Key) bool) {
 	s.mu.RLock()
 	keys := make([]key.Key, 0, len(s.m.state.doubts.marks))

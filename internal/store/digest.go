@@ -14,15 +14,15 @@ import (
 // leafCount is the number of leaves of one partition's digest; a power of two.
 const leafCount = 256
 
-// A partition is the summary of one partition that the store keeps in memory. It is exact for all durable entries.
+// A partition is the summary of one partition that the store keeps in memory. It reflects exactly the durable entries.
 type partition struct {
 	gen uint32 // generation of the current folder
 	journal.Tally
-	digest *digest // nil: all leaves are 0, as in most partitions of a large ring
+	digest *digest // nil means that all leaves are 0, as they are in most partitions of a large ring
 }
 
-// A digest has the leaves of a partition. Each leaf is the XOR of mix(hash, accepted ballot) over its keys. Equal
-// leaves hold equal records, except with a probability of 2^-64.
+// A digest summarizes a partition's records as an array of hashes, called leaves. Each leaf is the XOR of mix(hash,
+// accepted ballot) over its keys. Equal leaves hold equal records, except with a probability of 2^-64.
 type digest [leafCount]uint64
 
 // leaves returns a copy of the digest.
@@ -33,7 +33,7 @@ func (p *partition) leaves() digest {
 	return *p.digest
 }
 
-// toggle adds records to a leaf, or removes them.
+// toggle XORs a value into a leaf. Because XOR is its own inverse, the same call adds or removes a record.
 func (p *partition) toggle(leaf int, by uint64) {
 	if by == 0 {
 		return
@@ -44,7 +44,7 @@ func (p *partition) toggle(leaf int, by uint64) {
 	p.digest[leaf] ^= by
 }
 
-// replace removes the old record of a key from the digest and the tally, and adds rec.
+// replace removes the old record of a key from the digest and the record counts, and adds rec.
 func (p *partition) replace(hash uint64, old journal.Prior, rec *register.Record) {
 	p.toggle(leafOf(hash), mix(hash, old.Ballot)^mix(hash, rec.Ballot))
 	p.Count(old.Kind, old.Length, -1)
@@ -66,7 +66,7 @@ func mix(hash uint64, ballot register.Stamp) uint64 {
 	return x ^ x>>31
 }
 
-// Digest returns a copy of the leaves of a partition's digest, exact for all durable entries.
+// Digest returns a copy of the leaves of a partition's digest. They reflect exactly the durable journal entries.
 func (s *Store) Digest(part int) []uint64 {
 	s.mu.RLock()
 	leaves := s.m.state.parts[part].leaves()
@@ -74,7 +74,7 @@ func (s *Store) Digest(part int) []uint64 {
 	return leaves[:]
 }
 
-// Empty tells whether the store holds no record of a partition.
+// Empty reports whether the store holds no record of a partition.
 func (s *Store) Empty(part int) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -82,16 +82,17 @@ func (s *Store) Empty(part int) bool {
 	return p.Tally == journal.Tally{} && p.leaves() == digest{}
 }
 
-// Tally counts what the store holds of a partition.
+// Tally returns the number of keys, tombstones and value bytes in a partition.
 func (s *Store) Tally(part int) journal.Tally {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.m.state.parts[part].Tally
 }
 
-// List yields every record of the wanted leaves of a partition, in no order, whether or not its file is written yet. If
-// a key is written meanwhile, List may yield it twice or in an older state. It misses no record that exists throughout
-// the call. List reads no values, and holds no lock while it reads or yields. Errors come from the disk, ctx or yield.
+// List yields every record of the wanted leaves of a partition, in no particular order, whether or not its file is
+// written yet. If a key is written meanwhile, List may yield it twice or in an older state. It misses no record that
+// exists throughout the call. List reads no values, and holds no lock while it reads or yields. Errors come from the
+// disk, ctx or yield.
 func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, yield func(e inventory.Entry) error) error {
 	shown := make(map[key.Key]bool)
 	a, err := s.audit(part, wanted)
@@ -145,8 +146,8 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	return nil
 }
 
-// Tombstones yields the tombstones of a partition, in no order, under the same conditions as List. It costs next to
-// nothing if there are none.
+// Tombstones yields the tombstones of a partition, in no particular order, with the same guarantees as List. It costs
+// next to nothing if there are none.
 func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, ballot register.Stamp) error) error {
 	s.mu.RLock()
 	none := s.m.state.parts[part].Tombstones == 0

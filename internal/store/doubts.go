@@ -17,19 +17,22 @@ import (
 // doubts lists the copies that are not trusted: damaged ones, and those that may be older than what was acknowledged.
 // Reads of such a copy fail until its key is written again.
 //
+// There are two kinds of doubt. A mark records that one key's copy is damaged. A suspicion covers all keys of a leaf
+// whose files do not match the digest. A record's share is the value that it contributes to its leaf of the digest.
+//
 // Doubts must survive a restart, so they are part of the snapshot. Each doubt begins and ends with a journal entry. A
-// replay applies these entries in their original order, and the checkpoint saves the result. Files are moved only after
-// such an entry is durable. If a power cut undoes the move, the doubt remains, and the file that is back in place is
-// not trusted.
+// replay applies these entries in their original order, and the checkpoint saves the result. Damaged files are moved to
+// quarantine only after such an entry is durable. If a power cut undoes the move, the doubt remains, and the file that
+// is back in place is not trusted.
 type doubts struct {
-	marks       map[key.Key]mark // damaged copies; at most marksMax, beyond which whole leaves become suspect
+	marks       map[key.Key]mark // damaged copies; once there are marksMax, further damage makes leaves suspect
 	suspects    map[inventory.Suspect]*suspicion
 	trustedKeys int       // number of trusted keys in all suspect leaves
-	now         time.Time // when the batch that is being applied became durable; set by the runner
+	now         time.Time // when the batch that is being applied became durable; set by Store.finishBatch
 }
 
 const (
-	marksMax = 4096 // damaged copies that are marked one by one
+	marksMax = 4096 // maximum number of damaged copies that are marked individually
 	// trustsMax bounds the number of trusted keys in all suspect leaves. At the bound the store refuses writes that
 	// replace untrusted copies.
 	trustsMax = 1 << 20
@@ -41,8 +44,8 @@ type mark struct {
 	part  int
 	leaf  int
 	prior journal.Prior // the copy's state, as far as it could be read
-	// known: the digest holds exactly what the field prior says. Otherwise the copy's share is unknown, and only a
-	// recount corrects the leaf.
+	// known is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the copy's
+	// share is unknown, and only a recount corrects the leaf.
 	known bool
 }
 
@@ -50,12 +53,12 @@ type mark struct {
 type suspicion struct {
 	trusted trusted
 	since   time.Time // when the leaf last became suspect or was rechecked, in this process
-	segment uint64    // the journal segment that recorded this event; 0 if loaded from the checkpoint
+	segment uint64    // the segment with that Suspect or Recheck entry; 0 if loaded from the checkpoint
 }
 
 // trusted holds the keys of a suspect leaf that have been written since it became suspect. It maps the hash of each key
-// to the record's share of the digest, which is 0 if the key was cleared. If the key's file has another share, the file
-// was changed outside the store.
+// to the record's share of the digest, which is 0 if the key was cleared. If the key's file yields a different share,
+// the file was changed outside the store.
 type trusted map[uint64]uint64
 
 func newDoubts() doubts {
@@ -70,23 +73,23 @@ func (d *doubts) clone() doubts {
 	return c
 }
 
-// of returns why the copy of a key is not trusted, or "" if it is.
+// of returns the reason why a key's copy is not trusted. It returns "" for a trusted copy.
 func (d *doubts) of(part int, hash uint64, k key.Key) string {
 	if len(d.marks) == 0 && len(d.suspects) == 0 {
 		return ""
 	}
 	if _, marked := d.marks[k]; marked {
-		return "it was found damaged, and was not written anew since"
+		return "it was found damaged and has not been rewritten since"
 	}
 	if u := d.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]; u != nil {
 		if _, ok := u.trusted[hash]; !ok {
-			return "files of its leaf vanished or became older, and it was not written anew since"
+			return "files of its leaf vanished or reverted to older versions, and the key has not been rewritten since"
 		}
 	}
 	return ""
 }
 
-// knowsShare tells whether the digest share of the item's previous copy is known.
+// knowsShare reports whether the digest share of the item's previous copy is known.
 func (d *doubts) knowsShare(it *item) bool {
 	m, marked := d.marks[it.Key]
 	if marked {
@@ -103,8 +106,8 @@ func (d *doubts) mark(it *item) {
 	}
 }
 
-// trust makes a key trusted again, because the item writes or clears it. It sets the item's prior to what the digest
-// holds of the key.
+// trust makes a key trusted again, because the item writes or clears it. If the copy was marked, trust sets item.Prior
+// to the record that the digest still includes for the key.
 func (d *doubts) trust(it *item) {
 	if m, marked := d.marks[it.Key]; marked {
 		it.Prior, it.Damaged = m.prior, true
@@ -171,7 +174,7 @@ func (d *doubts) discard(part int) {
 	}
 }
 
-// begin sets the time of all suspicions that were restored at the start.
+// begin starts the clearAfter wait for all suspect leaves that were restored at startup.
 func (d *doubts) begin(now time.Time) {
 	for _, u := range d.suspects {
 		u.since = now
@@ -187,7 +190,7 @@ func (d *doubts) leaves() []inventory.Suspect {
 
 // Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, clearAfter has
 // passed, so other nodes can be asked what the leaf should hold (see ClearSuspect). Second, a checkpoint has dropped
-// the journal entries from before the leaf became suspect. If that checkpoint is missing, Suspects requests it.
+// the journal entries from before the leaf became suspect. If no such checkpoint has run yet, Suspects requests one.
 func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -204,22 +207,23 @@ func (s *Store) Suspects() []inventory.Suspect {
 	})
 }
 
-// Doubted tells whether a leaf is suspect. A suspect leaf may have lost files.
+// Doubted reports whether a leaf is suspect. A suspect leaf may have lost files.
 func (s *Store) Doubted(at inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return s.m.state.doubts.suspects[at] != nil
 }
 
-// clearAfter is how long repair waits before it lists a suspect leaf at other nodes. A recheck restarts the wait.
+// clearAfter is how long repair waits before it asks other nodes for the keys of a suspect leaf. A recheck restarts the
+// wait.
 //
-// This node may have acknowledged a record and then lost it. The record may still be queued at another node, invisible
-// to listings. A record stays queued for at most a coordinator's timeout.
+// The wait is needed because this node may have acknowledged a record and then lost it. The record may still be queued
+// at another node, invisible to listings. A record stays queued for at most a coordinator's timeout.
 const clearAfter = 6 * time.Second
 
 var (
-	errTooSoon   = errors.New("the other nodes were asked too early what the leaf should hold: a write may still have been on its way to them")
-	errReplay    = errors.New("the journal still holds what was written to the leaf before it became suspect: a checkpoint is under way")
+	errTooSoon   = errors.New("the other nodes were asked for the leaf's keys too early: a write may still have been on its way to them")
+	errReplay    = errors.New("the journal still holds writes to the leaf from before it became suspect: a checkpoint is under way")
 	errUncounted = errors.New("the partition's records cannot be counted now: a damaged file is still to be marked, or another leaf was just cleared")
 	errChanged   = errors.New("files of the leaf have changed since they were repaired")
 )
@@ -227,16 +231,16 @@ var (
 // errDiscarded means that the partition was discarded, or that its leaf is no longer suspect.
 var errDiscarded = errors.New("the partition was discarded meanwhile")
 
-// ClearSuspect makes a suspect leaf trusted again. The caller must first list the leaf at other nodes and repair all
-// those keys. The parameter listed is a time before the first listing was requested.
+// ClearSuspect makes a suspect leaf trusted again. The caller must first ask other nodes to list the leaf's keys, and
+// repair all those keys. listedAt must be a time before the first of those requests was sent.
 //
 // Each file must hold exactly what was written since the leaf became suspect. If so, ClearSuspect recomputes the leaf's
 // digest from the files. Otherwise the mismatching keys become untrusted again. Lost files leave the partition's
 // journal.Tally wrong; clearing its last suspect leaf corrects the tally.
 //
 // ClearSuspect returns the errors above, the errors of Put, and disk errors.
-func (s *Store) ClearSuspect(ctx context.Context, at inventory.Suspect, listed time.Time) error {
-	return s.clearSuspect(ctx, at, listed, s.write)
+func (s *Store) ClearSuspect(ctx context.Context, at inventory.Suspect, listedAt time.Time) error {
+	return s.clearSuspect(ctx, at, listedAt, s.write)
 }
 
 func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed time.Time, write func(context.Context, *item) error) error {
@@ -252,7 +256,7 @@ func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed t
 			return err
 		}
 		if seen.damage != nil && seen.key != "" {
-			_ = s.damage(ctx, seen.key, seen.damage) // the copy gets a mark, and a later try clears the leaf
+			_ = s.damage(ctx, seen.key, seen.damage) // the copy gets a mark, and a later attempt clears the leaf
 		}
 		if err := ctx.Err(); err != nil {
 			return err
@@ -269,9 +273,9 @@ func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed t
 	return err
 }
 
-// clearance turns the audit of a suspect leaf into a ClearSuspect or a Recheck entry. If the parameter last is set, the
-// audit covers the whole partition. The caller holds mu.
-func (s *Store) clearance(a *audit, at inventory.Suspect, last bool, listed time.Time) (none journal.Entry, err error) {
+// clearance turns the audit of a suspect leaf into a ClearSuspect or a Recheck entry. If lastSuspect is set, the
+// partition has no other suspect leaf, and the audit covers the whole partition. The caller holds mu.
+func (s *Store) clearance(a *audit, at inventory.Suspect, lastSuspect bool, listed time.Time) (none journal.Entry, err error) {
 	off, current := a.differences()
 	u := s.m.state.doubts.suspects[at]
 	if !current || u == nil {
@@ -289,10 +293,11 @@ func (s *Store) clearance(a *audit, at inventory.Suspect, last bool, listed time
 		return none, errReplay
 	}
 	cleared := journal.Entry{Kind: journal.ClearSuspect, Part: at.Partition, Leaf: at.Leaf, Delta: off[at.Leaf]}
-	if last {
+	if lastSuspect {
 		var known bool
 		cleared.Surplus, known = a.surplus()
-		// At marksMax, no further copy is marked, so waiting would not help. Leave the tally uncorrected then.
+		// An unmarked damaged file prevents the count, so the caller should retry once the file is marked. But with
+		// marksMax marks, no further file gets one. In that case, leave the tally uncorrected.
 		if !known && len(s.m.state.doubts.marks) < marksMax {
 			return none, errUncounted
 		}
@@ -300,12 +305,13 @@ func (s *Store) clearance(a *audit, at inventory.Suspect, last bool, listed time
 	return cleared, nil
 }
 
-// recheckOf returns the entry that revokes the trust in the stale keys of a suspect leaf.
+// recheckOf returns the entry that revokes the trust in the stale keys of a suspect leaf. A key is stale if its file
+// does not hold its latest write.
 func recheckOf(at inventory.Suspect, stale []uint64) journal.Entry {
 	return journal.Entry{Kind: journal.Recheck, Part: at.Partition, Leaf: at.Leaf, Hashes: stale[:min(len(stale), staleMax)]}
 }
 
-// isLast tells whether a leaf is the only suspect one of its partition.
+// isLast reports whether a leaf is the only suspect one of its partition.
 func (s *Store) isLast(at inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

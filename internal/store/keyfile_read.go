@@ -34,9 +34,9 @@ func (s *Store) openKey(folder string, k key.Key) (*openFile, error) {
 	return s.openFile(s.keyPath(folder, k, register.Tombstone), k, false)
 }
 
-// openFile opens one file and reads its trailer. If the parameter fresh is set, it reads from the disk, not from the
-// page cache. It returns nil if there is no such file.
-func (s *Store) openFile(name string, k key.Key, fresh bool) (*openFile, error) {
+// openFile opens one file and reads its trailer. If bypassCache is set, it reads from the disk, not from the page
+// cache. It returns nil if there is no such file.
+func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, error) {
 	f, err := s.fs.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
@@ -47,7 +47,7 @@ func (s *Store) openFile(name string, k key.Key, fresh bool) (*openFile, error) 
 	if err != nil {
 		return nil, diskError("open a key file", err)
 	}
-	if fresh {
+	if bypassCache {
 		f.Forget()
 	}
 	t, err := keyfile.ReadTrailer(f)
@@ -81,9 +81,9 @@ func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 	return f.Rec, nil
 }
 
-// verify reads a whole key file from the disk and returns what its trailer says, even if the value is damaged. If there
-// is no such file, it returns the zero Record and no error. After each block it calls pace with the number of bytes
-// read.
+// verify reads a whole key file from the disk and returns the record in its trailer, even if the value is damaged. If
+// there is no such file, it returns the zero Record and no error. After each block it calls pace with the number of
+// bytes read.
 func (s *Store) verify(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
 	f, err := s.openFresh(name, k)
 	if f == nil || err != nil {
@@ -96,8 +96,8 @@ func (s *Store) verify(name string, k key.Key, pace func(bytes int64) error) (re
 	return f.Rec, err
 }
 
-// checkAll reads every block and returns the first damage. After each block it calls pace, if not nil, with the number
-// of bytes that it read.
+// checkAll reads every block and returns an error for the first damaged one. After each block it calls pace, if not
+// nil, with the number of bytes that it read.
 func (f *openFile) checkAll(pace func(bytes int64) error) error {
 	buf := make([]byte, keyfile.BlockSize)
 	for i := range f.Blocks {
@@ -132,8 +132,8 @@ func (f *openFile) value() ([]byte, error) {
 	return f.block(0, make([]byte, f.Rec.Value.Length))
 }
 
-// Examine verifies a whole key file. It returns the key, and the record without the value. It needs no open store.
-// Errors: *register.DamageError, also if the file has the name of another key.
+// Examine verifies a whole key file. It returns the key, and the record without the value. It needs no open store. It
+// returns a *register.DamageError if the file is damaged, or if its name does not match the key inside it.
 func Examine(files vfs.FS, name string) (key.Key, register.Record, error) {
 	f, err := files.Open(name)
 	if err != nil {
@@ -176,7 +176,7 @@ type fileBody struct {
 	buf    *[keyfile.BlockSize]byte // from the store's pool, nil until the first read
 }
 
-// Read returns bytes of one block at most. Errors: *register.DamageError.
+// Read reads from at most one block per call. Errors: *register.DamageError.
 func (b *fileBody) Read(p []byte) (int, error) {
 	if b.at >= b.Rec.Value.Length {
 		return 0, io.EOF

@@ -18,12 +18,12 @@ import (
 //	checkpoint                  digests, generations and the first live segment
 //	checkpoint.copy             a copy of the checkpoint
 //	scrub                       the progress of the scrub
-//	folded                      empty; exists if file names do not distinguish upper from lower case (see detectFolding)
+//	folded                      an empty marker file; exists if the file system is case-insensitive (see detectFolding)
 //	journal/0000000000000001    segments
 //	keys/p0311.g7/k-NAME        values of partition 311, generation 7
 //	keys/p0311.g7/deleted/k-NAME  its tombstones
 //	keys/p0311.g7/tkNAME        a temporary file, to be renamed
-//	staging/                    large values: u-ID until a record names them, then s-ID
+//	staging/                    large values: u-ID until a record refers to them, then s-ID
 //	quarantine/                 files that were found damaged
 const (
 	checkpointName = "checkpoint"
@@ -65,7 +65,7 @@ func parseFolder(name string) (part int, gen uint32, ok bool) {
 	return int(p), uint32(g), err == nil
 }
 
-// keyPath returns the path of a key's file. Values and tombstones lie in different folders.
+// keyPath returns the path of a key's file. Values and tombstones are kept in different folders.
 func (s *Store) keyPath(folder string, k key.Key, kind register.Kind) string {
 	if kind == register.Tombstone {
 		folder += "/" + deletedDir
@@ -80,21 +80,21 @@ func (s *Store) fileName(k key.Key) string {
 	return key.FileName(k)
 }
 
-// isOwn tells whether a name in a partition's folder is the tombstone folder or a temporary file.
+// isOwn reports whether a name in a partition's folder is the tombstone folder or a temporary file.
 func isOwn(name string) bool {
 	return name == deletedDir || strings.HasPrefix(name, "tk") || strings.HasPrefix(name, "th")
 }
 
-// uploadPath returns the path of a staged value that no record names yet.
+// uploadPath returns the path of a staged value that no record refers to yet.
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a record's staged value. The file is complete with its trailer and waits to be renamed
 // to its final place. id is unique: a fresh stamp, or the record's ballot if the value was copied from the local key
-// file. So a late removal never hits a file that is needed again.
+// file. So a delayed removal can never delete a newer file of the same name.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
-// tempOf returns the temporary file in which a key's file is written. It lies beside the target, and no other key uses
-// it.
+// tempOf returns the temporary file in which a key's file is written. It is in the target's folder, and no other key
+// uses it.
 func tempOf(target string) string {
 	i := strings.LastIndexByte(target, '/') + 1
 	return target[:i] + "t" + target[i:i+1] + target[i+2:]
@@ -109,8 +109,8 @@ func (s *Store) removeFile(name string) error {
 	return nil
 }
 
-// dropEmpty removes a folder of tombstones if it is empty; the system refuses if it is not. If every partition kept its
-// folder, the folders would use more inodes than the tombstones.
+// dropEmpty removes a folder of tombstones if it is empty; the system refuses if it is not. If every partition kept an
+// empty tombstone folder, those folders would use more inodes than the tombstones.
 func (s *Store) dropEmpty(folder string) {
 	if s.fs.Remove(folder) == nil {
 		s.dirty.add(parent(folder))
@@ -122,19 +122,19 @@ var errMissing = errors.New("a part of the data directory is missing: restore it
 
 // layOut creates the folders that are missing. keys/ and journal/ may be missing only if there was never a checkpoint.
 func (s *Store) layOut() error {
-	begun := s.cfg.Existing
+	initialized := s.cfg.Existing
 	f, err := s.fs.Open(checkpointName)
 	switch {
 	case err == nil:
-		begun = true
+		initialized = true
 		f.Close()
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
-	case begun:
+	case initialized:
 		return s.lostCheckpoint()
 	}
 	for _, dir := range []string{keysDir, journal.Dir, stagingDir, quarantineDir} {
-		if begun && (dir == keysDir || dir == journal.Dir) {
+		if initialized && (dir == keysDir || dir == journal.Dir) {
 			if _, err := s.fs.List(dir); errors.Is(err, fs.ErrNotExist) {
 				return fmt.Errorf("%s/: %w", dir, errMissing)
 			}
@@ -161,7 +161,7 @@ func (s *Store) lostCheckpoint() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", checkpointName, errMissing)
 	}
-	return fmt.Errorf("the file %[1]s is missing, but not its copy: copy %[2]s there to %[1]s", checkpointName, checkpointCopy)
+	return fmt.Errorf("the file %[1]s is missing, but its copy exists: copy %[2]s there to %[1]s", checkpointName, checkpointCopy)
 }
 
 func (s *Store) firstCheckpoint() (snapshot, error) {
@@ -202,9 +202,9 @@ func (s *Store) firstCheckpoint() (snapshot, error) {
 // and is an option of ext4 and XFS. On such a file system, the file of a key with a capital letter is named after the
 // key's hash.
 
-// detectFolding finds out whether the file system ignores case, and renames key files whose names are wrong for it.
-// Earlier versions did not check, and may have left wrong names. A directory that was copied from another file system
-// may also have wrong names. The file foldedName records that the directory uses case-insensitive names.
+// detectFolding finds out whether the file system ignores case, and renames key files whose names are wrong for it. A
+// version of estorajed without this check may have left wrong names. A directory that was copied from another file
+// system may also have wrong names. The file foldedName records that the directory uses case-insensitive names.
 func (s *Store) detectFolding() error {
 	_, err := s.fs.List(strings.ToUpper(journal.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -234,7 +234,8 @@ func (s *Store) detectFolding() error {
 	if s.folds {
 		return nil
 	}
-	if err := s.syncFiles(); err != nil { // once foldedName is gone, nobody checks the names again
+	// Make the renames durable first: once the marker file is removed, no later start checks the names.
+	if err := s.syncFiles(); err != nil {
 		return err
 	}
 	return s.removeFile(foldedName)
@@ -251,7 +252,8 @@ func (s *Store) isFolded() (bool, error) {
 	return true, f.Close()
 }
 
-// markFolded creates foldedName before any file has a folded name. If the disk is full, the next start tries again.
+// markFolded creates the marker file foldedName. It runs before any key file gets a case-insensitive name. If the disk
+// is full, the next start tries again.
 func (s *Store) markFolded() error {
 	f, err := s.fs.Create(foldedName)
 	if err == nil {

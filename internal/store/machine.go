@@ -14,21 +14,25 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// The machine decides what is done in which order. Its methods are events (submit, batchDone, fileDone, stepDone, ...)
-// and requests for work (nextBatch, nextFile, nextStep, nextSweep). A caller that takes work must report its
-// completion. The machine is not safe for concurrent use: the store's lock guards it.
+// A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Its
+// methods are events (submit, batchDone, fileDone, stepDone, ...) and requests for work (nextBatch, nextFile, nextStep,
+// nextSweep). A caller that takes work must report its completion. The machine is not safe for concurrent use: the
+// store's lock guards it.
 type machine struct {
 	limits limits
 	state  snapshot // reflects exactly the durable entries
-	gens   []uint32 // per partition, the generation for its next entry; ahead of the field state while a discard is queued
+	// gens holds the generation that each partition's next entry will get. While a discard is queued, this generation
+	// is higher than the durable one in machine.state.
+	gens []uint32
 
-	slots   map[key.Key]*slot // keys whose newest record is not in its file yet; bounded by the size of the journal
-	queue   []*item           // waiting for a batch
-	queued  int64             // estimated bytes of the queue and of the batch in flight
-	flight  *batch            // the batch that is being written and synced; one at a time
-	batches uint64            // number of batches started
-	durable journal.Place     // the end of the synced part of the journal
-	lsn     atomic.Uint64     // see Store.LSN
+	// slots holds the keys whose newest record is not in its file yet. The journal's size limits their number.
+	slots   map[key.Key]*slot
+	queue   []*item       // items waiting for a batch
+	queued  int64         // estimated bytes of the queue and of the batch in flight
+	flight  *batch        // the batch that is being written and synced; one at a time
+	batches uint64        // number of batches started
+	durable journal.Place // the end of the synced part of the journal
+	lsn     atomic.Uint64 // see Store.LSN
 
 	files  []key.Key  // keys whose durable record waits for its file, oldest first
 	filing int        // files being written
@@ -46,7 +50,7 @@ type machine struct {
 	failed error // why writing ended: the first failed sync or other disk error; never cleared
 }
 
-// limits bound the journal, and so memory and the time of recovery.
+// limits holds the size limits of the journal, which also limit memory use and recovery time.
 type limits struct {
 	segmentBytes   int64 // a checkpoint begins when a segment reaches this size
 	segmentEntries int64
@@ -68,8 +72,8 @@ type item struct {
 	hash             uint64
 	segment          uint64 // the segment that holds it, once durable
 	mayHaveOtherFile bool   // the key may have a file of the other kind (value or tombstone) to remove
-	// recovered: this item, or one that it replaces, was replayed from the journal. An earlier run may have left files
-	// in any state.
+	// recovered is true if this item, or one that it replaces, was replayed from the journal. An earlier run may have
+	// left files in any state.
 	recovered bool
 	epoch     uint64 // epoch of the replica set that accepted the record
 
@@ -78,9 +82,9 @@ type item struct {
 	decide func() (journal.Entry, error)
 
 	ctx    context.Context
-	queued time.Time // for Events only, like waited
-	waited time.Duration
-	done   chan error // gets exactly one result
+	queued time.Time     // when the item was queued; used only for Events
+	waited time.Duration // how long the item waited for its batch; used only for Events
+	done   chan error    // gets exactly one result
 }
 
 // A segment is one file of the journal.
@@ -91,7 +95,7 @@ type segment struct {
 	unfiled int // records that still need a key file; superseded records do not count
 }
 
-// A batch is one group commit. The runner writes and syncs its entries, then calls batchDone or batchFailed.
+// A batch is one group commit. The Store writes and syncs its entries, then calls batchDone or batchFailed.
 type batch struct {
 	header journal.Header
 	items  []*item
@@ -119,7 +123,8 @@ func newMachine(l limits, s snapshot) *machine {
 	return m
 }
 
-// submit queues an entry. For a record, it.Prior is the state of the key's file; a pending record overrides it.
+// submit queues an entry. For a record, the caller sets item.Prior to the state of the key's file. If the key has a
+// pending record, submit uses that record as the Prior instead.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.Mark:
@@ -150,7 +155,7 @@ func (m *machine) submit(it *item) {
 
 func (m *machine) current() *segment { return m.segments[len(m.segments)-1] }
 
-// room tells whether the journal may grow. A full segment takes no more entries: its disk space was allocated in
+// room reports whether the journal may grow. A full segment takes no more entries: its disk space was allocated in
 // advance, and a write beyond that space could fail. Writes then wait until the checkpoint has created the next
 // segment.
 func (m *machine) room() bool {
@@ -189,7 +194,7 @@ func (m *machine) show(it *item) {
 	p := &m.state.parts[it.Part]
 	s := m.slots[it.Key]
 	s.unsynced--
-	if !m.state.doubts.knowsShare(it) { // the share of the old copy in the digest is unknown
+	if !m.state.doubts.knowsShare(it) { // the old copy's contribution to the digest is unknown
 		m.suspect(it.Part, leafOf(it.hash), it.segment)
 	}
 	if it.Kind == journal.Mark {
@@ -229,7 +234,7 @@ func (m *machine) segmentOf(it *item) *segment {
 	panic("store: an item outlived its segment")
 }
 
-// discard raises a partition's generation. Nothing of an older generation counts any more.
+// discard raises a partition's generation. All records of older generations become obsolete.
 func (m *machine) discard(part int, gen uint32) {
 	p := &m.state.parts[part]
 	if gen <= p.gen {
@@ -268,7 +273,7 @@ func (m *machine) suspect(part, leaf int, segment uint64) {
 	m.state.doubts.suspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.inMemory(part, leaf), segment)
 }
 
-// inMemory returns the digest shares of a leaf's records that await writeback.
+// inMemory finds a leaf's records that await writeback, and returns what each contributes to the digest.
 func (m *machine) inMemory(part, leaf int) trusted {
 	t := make(trusted)
 	for _, s := range m.slots {
@@ -279,13 +284,13 @@ func (m *machine) inMemory(part, leaf int) trusted {
 	return t
 }
 
-// mayReplay tells whether the journal may still hold records of the leaf from before it became suspect. Such a leaf
+// mayReplay reports whether the journal may still hold records of the leaf from before it became suspect. Such a leaf
 // must not be cleared yet. A replay would bring these records back, whatever happened to their files, and the digest
 // would be wrong.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
-// pending tells whether the newest record of k is not in its file yet. Then the machine knows what a new record
-// replaces.
+// pending reports whether the newest record of k is not in its file yet. In that case, the record that a new write
+// replaces is known without reading the file.
 func (m *machine) pending(k key.Key) bool {
 	s := m.slots[k]
 	return s != nil && s.last != nil
@@ -311,22 +316,22 @@ func (m *machine) unsettled(k key.Key) error {
 	return fmt.Errorf("%w: %w: %w", register.ErrUnsettled, register.ErrFailed, m.failed)
 }
 
-// holds tells whether k's newest record is the tombstone with that ballot. The parameter filed is the state of k's
-// file; it counts if no record is pending.
-func (m *machine) holds(k key.Key, ballot register.Stamp, filed journal.Prior) bool {
+// holds reports whether k's newest record is the tombstone with the given ballot. onDisk is the state of k's file,
+// which is used only if no record is pending.
+func (m *machine) holds(k key.Key, ballot register.Stamp, onDisk journal.Prior) bool {
 	if s := m.slots[k]; s != nil && s.last != nil {
-		filed = journal.PriorOf(&s.last.Rec)
+		onDisk = journal.PriorOf(&s.last.Rec)
 	}
-	return filed.Kind == register.Tombstone && filed.Ballot == ballot
+	return onDisk.Kind == register.Tombstone && onDisk.Ballot == ballot
 }
 
-// idle tells whether nothing is queued or being made durable, and no checkpoint is under way.
+// idle reports whether nothing is queued or being made durable, and no checkpoint is under way.
 func (m *machine) idle() bool {
 	return m.flight == nil && len(m.queue) == 0 && m.check.phase == phaseIdle && !m.check.asked
 }
 
-// atRest tells whether every record has its file and the journal is empty, or a failure or a full disk prevents
-// progress.
+// atRest reports whether shutdown has nothing left to wait for. That is the case when all key files are written and the
+// journal is empty. It is also the case when a failure or a full disk prevents progress.
 func (m *machine) atRest() bool {
 	if m.flight == nil && (m.failed != nil || m.sealed && len(m.slots) == 0 && len(m.queue) == 0) {
 		return true

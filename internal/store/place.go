@@ -17,7 +17,7 @@ import (
 func (s *Store) writeFile(job fileJob) error {
 	err := s.tryFile(job)
 	if err != nil && s.discarded(job.item) {
-		return nil // a sweep removed the folder meanwhile
+		return nil // the partition was discarded, so its folder may have been removed meanwhile
 	}
 	return err
 }
@@ -71,13 +71,13 @@ func (s *Store) removeOther(it *item, target, other string) error {
 	return nil
 }
 
-// newerOnDisk tells whether the key's file has a higher ballot than a record that was replayed from the journal. Such a
-// file stays. Only an operator who restores a copy by hand can cause this.
+// newerOnDisk reports whether the key's file has a higher ballot than a record that was replayed from the journal. Such
+// a file is kept. It can exist only if an operator has restored it by hand.
 func (s *Store) newerOnDisk(job fileJob) (bool, error) {
 	file, err := s.openKey(job.folder, job.key)
 	var damage *register.DamageError
 	if errors.As(err, &damage) || file == nil && err == nil {
-		return false, nil // torn or missing: the journal's record counts
+		return false, nil // the file is torn or missing, so the journal's record wins
 	}
 	if err != nil {
 		return false, err
@@ -90,7 +90,7 @@ func (s *Store) newerOnDisk(job fileJob) (bool, error) {
 	return ballot.Less(file.Rec.Ballot), nil
 }
 
-// discarded tells whether the item's generation no longer counts.
+// discarded reports whether the item's partition was discarded after the item was written.
 func (s *Store) discarded(it *item) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -146,8 +146,8 @@ func (s *Store) makeFolderDurable(job fileJob) error {
 	return nil
 }
 
-// isPlaced tells whether target is the item's file. The staged file is gone, so a damaged target counts as the item's
-// file. Reads must detect the damage, but the store need not fail.
+// isPlaced reports whether target is the item's file. It is called when the staged file is gone, so a damaged target is
+// assumed to be the item's file. Reads will report the damage, and the store can keep running.
 func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	file, err := s.openFile(target, job.key, false)
 	if isDamage(err) {
@@ -160,7 +160,7 @@ func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	return file.Rec.Ballot == job.item.Rec.Ballot, nil
 }
 
-// isRenamed tells whether an earlier run has already renamed the item's staged file to its place. If so, the key file
+// isRenamed reports whether an earlier run has already renamed the item's staged file to its place. If so, the key file
 // belongs to the item, even if it is damaged.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
@@ -173,8 +173,8 @@ func (s *Store) isRenamed(it *item) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// placeEmpty puts an empty file in place of a value whose bytes are lost here. Reads then report damage rather than a
-// missing key, and the store need not fail. A file that is there already is older and goes to quarantine.
+// placeEmpty puts an empty file in place of a value whose bytes this node has lost. Reads then report damage rather
+// than a missing key, and the store need not fail. Any existing file holds an older record and is moved to quarantine.
 func (s *Store) placeEmpty(job fileJob, target string) error {
 	if err := s.setAside(job, job.item.Rec.Kind); err != nil {
 		return err
@@ -204,18 +204,18 @@ func (s *Store) placeInline(job fileJob, target string) error {
 
 // overwrite writes the new contents into the existing file. This costs a fraction of creating a new file and removing
 // the old one. The journal holds the record until the next checkpoint. If a crash tears the file, recovery rewrites it
-// before any read uses it. A reader that overlaps the write sees a new sequence number of the stripe and retries
-// (overlapped, readSettled).
+// before any read uses it. A reader that overlaps the write sees that the sequence number of the key's hash bucket has
+// changed, and retries (see Store.overlapped and Store.readSettled).
 //
-// The result done is false if the caller must replace the file instead:
+// overwrite returns false if the caller must replace the file instead:
 //   - There is no file yet.
 //   - The file has a hashed name, so a torn file could not be traced to its key.
 //   - The file is large, so a reader may be streaming it block by block.
 //   - The file cannot be opened or written, for example because of a bad block under the old contents. A new file may
 //     work.
 //
-// err is the error of a sync.
-func (s *Store) overwrite(target string, b []byte) (done bool, err error) {
+// Only syncing the file, or closing it after the sync, can return an error.
+func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error) {
 	if !key.Tells(target[len(parent(target))+1:]) {
 		return false, nil
 	}
@@ -224,20 +224,20 @@ func (s *Store) overwrite(target string, b []byte) (done bool, err error) {
 		return false, nil
 	}
 	size, err := f.Size()
-	done = err == nil && size <= register.InlineMax
-	if done {
+	overwritten = err == nil && size <= register.InlineMax
+	if overwritten {
 		_, err = f.WriteAt(b, 0)
 		if err == nil && size > int64(len(b)) {
 			err = f.Truncate(int64(len(b)))
 		}
-		done = err == nil
+		overwritten = err == nil
 	}
-	if done && s.cfg.SyncEach {
+	if overwritten && s.cfg.SyncEach {
 		err = s.syncFile(f, target)
 		return true, errors.Join(err, f.Close())
 	}
 	closed := f.Close() == nil
-	return done && closed, nil
+	return overwritten && closed, nil
 }
 
 // folderTries bounds how often a missing folder is created for one file. A second try is needed only if dropEmpty

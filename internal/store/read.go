@@ -15,8 +15,8 @@ import (
 // Head and Read take the same steps. They answer from memory if they can. Otherwise they read the key's file, and retry
 // if a write interfered.
 //
-// Their retry rules differ. Head retries after any write to the key's stripe, because writers need the exact state that
-// they replace. Read retries only if the write may explain a damaged, missing or outdated file.
+// Their retry rules differ. Head retries after any write to the key's stripe (its hash bucket), because writers need
+// the exact state that they replace. Read retries only if the write may explain a damaged, missing or outdated file.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -25,12 +25,12 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return rec, err
 }
 
-// head does the work of Head. If the parameter doubted is set, it also returns the record of a copy that is not
-// trusted. The record remains current while the key's stripe has the sequence number seq.
-func (s *Store) head(ctx context.Context, k key.Key, doubted bool) (rec register.Record, seq uint64, err error) {
+// head does the work of Head. If allowUntrusted is set, it also returns the record of a copy that is not trusted. The
+// record remains current while the key's stripe has the sequence number seq.
+func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec register.Record, seq uint64, err error) {
 	for {
 		v, err := s.view(k)
-		if err == nil && !doubted {
+		if err == nil && !allowUntrusted {
 			err = s.checkTrusted(&v)
 		}
 		if err != nil {
@@ -39,7 +39,7 @@ func (s *Store) head(ctx context.Context, k key.Key, doubted bool) (rec register
 		if v.unfiled != nil {
 			return v.unfiled.Rec, v.seq, nil
 		}
-		if v.doubt == "" { // an untrusted copy bypasses the cache: the digest follows its file
+		if v.doubt == "" { // an untrusted copy bypasses the cache, because the digest must track the file
 			if rec, ok := s.cachedHead(&v); ok {
 				return rec, v.seq, nil
 			}
@@ -52,7 +52,8 @@ func (s *Store) head(ctx context.Context, k key.Key, doubted bool) (rec register
 		switch {
 		case err != nil:
 			return register.Record{}, v.seq, s.damage(ctx, k, err)
-		case outdated && doubted: // the digest counts the record that was written, not the outdated file
+		// Return the record that was last written, because the digest includes that record, not the outdated file.
+		case outdated && allowUntrusted:
 			return register.Record{Ballot: v.least.Ballot, Kind: v.least.Kind, Value: register.Value{Length: v.least.Length}}, v.seq, nil
 		case outdated:
 			return register.Record{}, v.seq, s.outdated(v.folder, k)
@@ -106,10 +107,10 @@ type view struct {
 	gen     uint32           // the partition's generation
 	seq     uint64           // the sequence number of the key's stripe
 	unfiled *item            // the newest durable record, if its file is still to be written
-	head    *register.Record // the file's record, if the stripe's memo has it
+	head    *register.Record // the file's record, if the stripe has cached it
 	folder  string
-	doubt   string        // why the copy is not trusted; "" if it is
-	least   journal.Prior // the oldest state that the key's file may have
+	doubt   string        // why the copy is not trusted; "" for a trusted copy
+	least   journal.Prior // the record recently written to the key's file; the file must not be older
 }
 
 // view returns the view of k. It fails if the newest record of the key is unknown.
@@ -136,9 +137,9 @@ func (s *Store) checkTrusted(v *view) error {
 	return &register.DamageError{Where: s.keyPath(v.folder, v.key, register.Data), What: v.doubt}
 }
 
-// overlapped tells whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
-// have been half written, or may have moved between the value and tombstone folders. A record is sound if it is at
-// least as new as the view.
+// overlapped reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
+// have been half written, or may have moved between the value and tombstone folders. A record that is at least as new
+// as the view needs no retry.
 func (s *Store) overlapped(v *view, rec *register.Record, err error) bool {
 	sound := rec.Kind != register.None && !rec.Ballot.Less(v.least.Ballot) && (v.unfiled == nil || !rec.Ballot.Less(v.unfiled.Rec.Ballot))
 	if err == nil && sound || err != nil && !isDamage(err) {
@@ -219,7 +220,7 @@ func newCache(bytes int64, evictions *atomic.Int64) *otter.Cache[key.Key, cached
 	})
 }
 
-// cachedHead returns the key's record if memory has it.
+// cachedHead returns the key's record if it is cached.
 func (s *Store) cachedHead(v *view) (register.Record, bool) {
 	if v.head != nil {
 		return *v.head, true
@@ -232,7 +233,7 @@ func (s *Store) cachedHead(v *view) (register.Record, bool) {
 	return register.Record{}, false
 }
 
-// cachedValue returns the key's record if memory has it with its value.
+// cachedValue returns the key's record if both the record and its value are in memory.
 func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
 	if v.unfiled != nil && v.unfiled.Kind != journal.Staged {
 		rec, ok = v.unfiled.Rec, true
@@ -247,23 +248,23 @@ func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
 	return rec, ok
 }
 
-// rememberHead keeps a record that was read without its value, if it is sound. It returns false, and keeps nothing, if
-// an entry of the key's stripe has become durable since the view.
-func (s *Store) rememberHead(v *view, rec *register.Record, sound bool) bool {
+// rememberHead caches a record that was read without its value, if cacheable is set. If a write to the key's stripe has
+// become durable since v was taken, it caches nothing and returns false.
+func (s *Store) rememberHead(v *view, rec *register.Record, cacheable bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.stripe(v.hash)
 	if st.seq != v.seq {
 		return false
 	}
-	if sound {
+	if cacheable {
 		st.memo = &memo{v.key, *rec}
 	}
 	return true
 }
 
-// remember caches what was read from a file, if nothing has become durable since the view was taken and the value is
-// small.
+// remember caches a record with a small value that was read from a file. It caches nothing if a write to the key's
+// stripe has become durable since v was taken.
 func (s *Store) remember(v *view, rec *register.Record) {
 	if f := s.cfg.Events.CacheMiss; f != nil {
 		f()
@@ -278,9 +279,9 @@ func (s *Store) remember(v *view, rec *register.Record) {
 	}
 }
 
-// cacheWritten caches a record when its file is written and the machine is about to forget it. Until then reads are
-// answered from the machine, and the cache has nothing of the key. A key that was just written is often read again, and
-// each further write needs its head. The caller holds mu for writing.
+// cacheWritten caches a record when its file is written and the record is about to leave the writeback queue. Until
+// then, reads are answered from that queue, and the cache has no entry for the key. A key that was just written is
+// often read again, and each further write needs the record that it replaces. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {
 	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // the file may be newer than a recovered item
 		return
@@ -290,12 +291,12 @@ func (s *Store) cacheWritten(job fileJob) {
 	}
 }
 
-// Glance looks k up in memory only. ballot is the newest durable ballot, or zero if none is known. The result near
-// predicts that Head needs no disk access now. If the parameter bytes is set, the prediction is for Read instead.
-func (s *Store) Glance(k key.Key, bytes bool) (ballot register.Stamp, near bool) {
+// Glance looks k up in memory only. ballot is the newest durable ballot, or zero if none is known. noDisk predicts that
+// Head needs no disk access now. If withValue is set, the prediction is for Read instead.
+func (s *Store) Glance(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
 	v, _ := s.view(k)
 	if v.unfiled != nil {
-		return v.unfiled.Rec.Ballot, v.unfiled.Kind != journal.Staged || !bytes
+		return v.unfiled.Rec.Ballot, v.unfiled.Kind != journal.Staged || !withValue
 	}
 	if s.cache != nil {
 		if c, ok := s.cache.GetEntryQuietly(k); ok && c.Value.gen == v.gen {
@@ -303,7 +304,7 @@ func (s *Store) Glance(k key.Key, bytes bool) (ballot register.Stamp, near bool)
 		}
 	}
 	if v.head != nil {
-		return v.head.Ballot, !bytes || !v.head.Present()
+		return v.head.Ballot, !withValue || !v.head.Present()
 	}
 	return register.Stamp{}, false
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// load reads the checkpoint and the journal into the machine, or initializes an empty data directory.
+// load reads the checkpoint and the journal into the store's state machine, or initializes an empty data directory.
 func (s *Store) load() (Recovered, error) {
 	var got Recovered
 	if err := s.layOut(); err != nil {
@@ -67,7 +67,7 @@ func (s *Store) segmentIDs() ([]uint64, error) {
 	for _, name := range names {
 		id, ok := journal.ParseFileName(name)
 		if !ok {
-			return nil, fmt.Errorf("%s/%s is not a journal segment: take it away", journal.Dir, name)
+			return nil, fmt.Errorf("%s/%s is not a journal segment: move it out of that folder", journal.Dir, name)
 		}
 		ids = append(ids, id)
 	}
@@ -92,7 +92,7 @@ func consecutive(live []uint64, first uint64) error {
 	return nil
 }
 
-// readSegment reads a segment from the disk, not from the system's cache. It syncs the file first, because recovered
+// readSegment reads a segment from the disk, not from the page cache. It syncs the file first, because recovered
 // records must be durable before reads see them.
 func (s *Store) readSegment(id uint64, salt uint32) (journal.Segment, error) {
 	f, err := s.fs.Open(journal.FileName(id))
@@ -115,7 +115,7 @@ func (s *Store) readSegment(id uint64, salt uint32) (journal.Segment, error) {
 	return p, nil
 }
 
-// replay applies the entries of the segments to a machine that holds the checkpoint's state.
+// replay applies the entries of the segments to the state machine, which must already hold the checkpoint's state.
 func (m *machine) replay(segments []journal.Segment, hash func(key.Key) uint64) (batches, entries int, err error) {
 	for _, s := range segments {
 		seg := &segment{id: s.ID, end: s.End}
@@ -161,9 +161,9 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 		purge := e.Kind == journal.Purge
 		switch {
 		case s.durable == nil:
-		case e.Kind == journal.Mark: // always applies: it marks the durable record's copy as damaged
+		case e.Kind == journal.Mark: // a damage mark always applies, whatever the ballot of the durable record
 		case purge && !e.Damaged && !e.Prior.Ballot.IsZero() && s.durable.Rec.Ballot != e.Prior.Ballot:
-			return // the purge was of an older record
+			return // the purge targeted an older record
 		case !purge && !s.durable.Rec.Ballot.Less(e.Rec.Ballot):
 			return
 		}
@@ -200,11 +200,11 @@ func (s *Store) begin(next uint64, old []uint64, got *Recovered) error {
 	return s.sweepOldFolders()
 }
 
-// recovered returns the journal position of the LSN after a replay: the end of the last entry. An empty journal gives
-// the start of its first segment.
+// recovered returns the journal position that determines the log sequence number (LSN) after a replay. It is the end of
+// the last entry, or the start of the first segment if the journal is empty.
 //
-// Empty segments do not count, because every start creates one. Otherwise restarts alone would raise the LSN of an old
-// backup.
+// Empty segments do not count, because every start creates one. Otherwise restarts alone would raise the LSN of a
+// restored backup, and hide the rollback.
 func (m *machine) recovered() journal.Place {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {
@@ -214,7 +214,7 @@ func (m *machine) recovered() journal.Place {
 	return journal.Place{Segment: m.state.first, Offset: 0}
 }
 
-// clearStaging removes the staged files that no durable record names.
+// clearStaging removes the staged files that no durable record refers to.
 func (s *Store) clearStaging(got *Recovered) error {
 	wanted := make(map[string]bool)
 	for _, sl := range s.m.slots {
@@ -245,7 +245,7 @@ func (s *Store) sweepOldFolders() error {
 	if err != nil {
 		return err
 	}
-	s.m.sweeps = nil // the loop below finds them again
+	s.m.sweeps = nil // the loop below finds the obsolete folders again
 	s.dirty.add(keysDir)
 	for _, name := range names {
 		s.dirty.add(keysDir + "/" + name) // a killed process may have left unsynced files in it

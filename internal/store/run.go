@@ -10,14 +10,14 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Pace of the runner.
+// Timing and limits of the store's background goroutines.
 const (
 	retryPause    = 500 * time.Millisecond // pause before a retryable operation is tried again
 	restAfter     = 100 * time.Millisecond // idle time of the journal after which writeback starts
 	housekeep     = time.Second            // interval between rounds of housekeeping
 	drainPatience = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
 	bufferKept    = 2 * defaultBatchBytes  // bytes; a larger batch buffer is freed after its batch
-	membersKept   = 128                    // callers that a Synced event names, at most
+	membersKept   = 128                    // maximum number of callers listed in a Synced event
 )
 
 // Run serves writes until ctx ends. Then it refuses new ones, writes all key files, drops the journal with a checkpoint
@@ -45,8 +45,8 @@ func (s *Store) Run(ctx context.Context) error {
 	return err
 }
 
-// loop calls the function turn as long as there is work, then waits for a signal on the work channel. A turn that
-// failed asks for a pause instead.
+// loop calls turn() repeatedly while there is more to do, then waits for a signal on the work channel. After a failure,
+// turn() may return a pause; loop then waits that long instead of waiting for a signal.
 func (s *Store) loop(ctx context.Context, work chan struct{}, turn func() (more bool, pause time.Duration)) {
 	for ctx.Err() == nil {
 		more, pause := turn()
@@ -67,7 +67,7 @@ func (s *Store) loop(ctx context.Context, work chan struct{}, turn func() (more 
 }
 
 // drain refuses new writes and waits until all files are written and the journal is empty. It gives up if the store has
-// failed or after drainPatience. Records without a file then remain in the journal.
+// failed or after drainPatience. In that case, records whose key files were not written remain in the journal.
 func (s *Store) drain() {
 	s.mu.Lock()
 	s.stopped = true
@@ -106,8 +106,8 @@ func (s *Store) wakeWriters() {
 	s.journalRoom = make(chan struct{})
 }
 
-// fail ends writing for good. After a failed sync nobody knows what the disk holds, and a second sync might succeed
-// although data was lost.
+// fail makes the store refuse all further writes. After a failed sync the disk's contents are unknown, and a second
+// sync might succeed although data was lost.
 func (s *Store) fail(err error) error {
 	s.mu.Lock()
 	first := s.m.failed == nil

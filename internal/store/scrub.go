@@ -11,11 +11,12 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// The scrub reads every key file once in a period and compares the files with the digest. It reads from the disk, not
+// The scrub reads every key file once per period and compares the files with the digest. It reads from the disk, not
 // from the page cache. So it finds damaged and missing files while other nodes still have their records.
 //
-// The scrub goes through the partitions one after the other, one slice of leaves at a time. A slice is an audit of some
-// thousand files. This bounds the memory that the scrub takes and the work that a restart repeats.
+// The scrub goes through the partitions one after the other, one slice of leaves at a time. A slice covers a few
+// thousand files, which one audit (see audit.go) checks. Working in slices limits the memory that the scrub takes and
+// the work that a restart repeats.
 //
 // The scrub journals a slice's findings before it saves its progress. So if a power cut loses a finding, it loses the
 // progress, too, and the slice is scrubbed again.
@@ -23,9 +24,9 @@ import (
 // Bounds of the scrub.
 const (
 	sliceFiles = 4096    // files in one slice, roughly
-	sliceBytes = 1 << 30 // the same limit in bytes
+	sliceBytes = 1 << 30 // bytes in one slice, roughly
 
-	scrubRateMin  = 64 << 10         // lowest rate, in bytes a second: a pass over little data ends early
+	scrubRateMin  = 64 << 10         // minimum rate in bytes per second, so a small store finishes its pass early
 	scrubShare    = 0.8              // planned duration of a pass, as a fraction of the period
 	planEvery     = time.Minute      // interval between updates of the planned rate
 	saveEvery     = 30 * time.Second // interval between saves of the progress
@@ -46,30 +47,30 @@ type Pace struct {
 
 // A ScrubStatus is the progress of the scrub.
 type ScrubStatus struct {
-	Started  time.Time // when the latest pass began; zero: never
-	Finished time.Time // when the last pass ended; zero: never
-	Done     float64   // share of the pass that is done, by partitions; 1: the pass is over
-	Files    int64     // read in this pass
-	Bytes    int64     // read in this pass
+	Started  time.Time // when the latest pass began; zero if none has begun
+	Finished time.Time // when the last pass ended; zero if none has ended
+	Done     float64   // fraction of the partitions scrubbed in this pass; 1 when the pass is complete
+	Files    int64     // files read in this pass
+	Bytes    int64     // bytes read in this pass
 	Damaged  int64     // files found damaged
 	Suspects int64     // leaves found to have lost files, or to have outdated ones
 	Strays   int64     // files that belong to no key of their partition
 }
 
-// scrubber holds the progress of a scrub. The runner and simulations share its steps.
+// scrubber holds the progress of a scrub. Both Store.Scrub and the simulations drive it by calling step.
 type scrubber struct {
 	s      *Store
 	write  func(context.Context, *item) error // Store.write, or its counterpart in a simulation
 	status ScrubStatus
 	part   int    // the partition of the next slice
 	leaf   int    // the first leaf of the next slice
-	end    int    // the leaf after the last one of the slice under way
+	end    int    // the end of the current slice's range of leaves, exclusive
 	slice  *audit // nil between slices
 }
 
-// step looks at one file, or ends a slice. The result over means that the pass is done. After an error the slice begins
-// again.
-func (c *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sliced, over bool, err error) {
+// step checks one file, or finishes the current slice if no file is left. After an error, the next call restarts the
+// slice.
+func (c *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sliceDone, passDone bool, err error) {
 	if c.slice == nil {
 		if err := c.begin(); err != nil {
 			return false, false, err
@@ -111,13 +112,13 @@ func (c *scrubber) width() int {
 	p := &c.s.m.state.parts[c.part]
 	files, bytes := p.Keys+p.Tombstones, p.Bytes
 	c.s.mu.RUnlock()
-	// Lost files leave the tallies wrong, maybe negative, until they are recounted.
+	// Lost files leave these counts wrong, maybe negative, until they are recounted.
 	slices := 1 + max(0, files/sliceFiles, bytes/sliceBytes)
 	return max(1, int(leafCount/slices))
 }
 
-// advance moves on to the next slice. The result over means that there is none.
-func (c *scrubber) advance() (over bool) {
+// advance moves on to the next slice. It returns true if no slice is left in this pass.
+func (c *scrubber) advance() (passDone bool) {
 	c.leaf = c.end
 	if c.leaf < leafCount {
 		return false
@@ -157,13 +158,12 @@ func (c *scrubber) report(ctx context.Context, seen *fileReport, pace func(bytes
 	return nil
 }
 
-// mark journals that a copy is damaged. The result found is false if the key is being written or its copy can be read
-// now.
+// mark journals that a copy is damaged. It returns false if the key is being written or its copy can be read now.
 func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err error) {
 	s := c.s
 	damage, _ := errors.AsType[*register.DamageError](seen.damage)
-	// The file's key is unknown, so no copy can be marked. The file adds no share, so its leaf will not match the
-	// digest.
+	// If the file's key is unknown, no copy can be marked. The damage is still detected: the audit cannot count the
+	// file, so its leaf will not match the digest.
 	if seen.key == "" {
 		if c.leaf > 0 {
 			return false, nil
@@ -184,15 +184,15 @@ func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err 
 		}
 	}
 	s.mu.Lock()
-	_, told := s.found[seen.path]
+	_, reported := s.found[seen.path]
 	s.mu.Unlock()
-	if f := s.cfg.Events.Damaged; f != nil && !told {
+	if f := s.cfg.Events.Damaged; f != nil && !reported {
 		f(ctx, damage.Where, damage.What, "scrub")
 	}
 	return true, nil
 }
 
-// compare compares the digest with the files of a slice, after all of them were looked at. Leaves that do not match
+// compare compares the digest with the files of a slice, after all of them have been read. Leaves that do not match
 // become suspect.
 func (c *scrubber) compare(ctx context.Context) error {
 	s, a := c.s, c.slice
@@ -228,8 +228,8 @@ func (c *scrubber) compare(ctx context.Context) error {
 	return c.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
-// suspect journals the entry that the callback decide returns for a leaf. The callback runs at queueing time, so it
-// sees the latest state.
+// suspect journals the entry that the callback returns for a leaf. The callback runs at queueing time, so it sees the
+// latest state.
 func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
 	err := c.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
 	if errors.Is(err, errSound) {
@@ -245,7 +245,7 @@ func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) 
 	return nil
 }
 
-// suspect returns the entry that makes a leaf suspect, unless it is so already.
+// suspect returns the entry that makes a leaf suspect, unless the leaf is already suspect.
 func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	m := a.s.m
 	_, known := m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]

@@ -12,7 +12,7 @@ import (
 // This file runs the scrub: it sets the pace, starts one pass after the other, and saves the progress for the next
 // start.
 
-// Scrub reads all key files again and again until ctx ends, at the given pace. It continues where the last run of the
+// Scrub reads all key files repeatedly, at the given pace, until ctx ends. It continues where the last run of the
 // process stopped.
 func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 	c := &scrubber{s: s, write: s.write}
@@ -33,7 +33,7 @@ func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 	for ctx.Err() == nil {
 		if c.status.Done == 1 {
 			wait := time.Until(c.status.Started.Add(pace.Period))
-			if wait > pace.Period { // the pass seems to begin in the future: the clock was wrong, so do not wait
+			if wait > pace.Period { // the last pass has a start time in the future: the clock was wrong, so do not wait
 				wait = 0
 			}
 			if sleep(ctx, wait) != nil {
@@ -55,7 +55,7 @@ func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 	return nil
 }
 
-// pass continues a pass until it is over.
+// pass runs the current pass over all key files to its end.
 func (c *scrubber) pass(ctx context.Context, spend func(bytes int64) error) error {
 	saved := time.Now()
 	for {
@@ -96,7 +96,7 @@ type pacer struct {
 	planned time.Time // when rate was computed
 }
 
-// spend returns the pause due after reading some bytes. Idle time earns no credit.
+// spend returns how long to pause after reading the given number of bytes. Idle time does not allow a later burst.
 func (p *pacer) spend(now time.Time, bytes int64) time.Duration {
 	if p.free.Before(now) {
 		p.free = now
@@ -111,7 +111,7 @@ func (p Pace) rate(bytes, files int64) float64 {
 	return max(min(planned, float64(p.BytesPerSecond)), scrubRateMin)
 }
 
-// contents returns how much there is to read.
+// contents returns the total size of the store's values and the number of its key files.
 func (s *Store) contents() (bytes, files int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -150,20 +150,21 @@ func (c *scrubber) publish() {
 // progressLine is the format of the progress file. A checksum follows it.
 const progressLine = progressMagic + " started %d finished %d over %t partition %d leaf %d files %d bytes %d damaged %d suspects %d strays %d\n"
 
-// save writes the progress to a file. All findings up to that point are already in the journal. If the file is lost or
-// torn, the pass begins again.
+// save writes the progress to a file. All damage found so far is already in the journal. If the file is lost or torn,
+// the pass begins again.
 func (c *scrubber) save() error {
 	s := c.s
 	line := fmt.Sprintf(progressLine, seconds(c.status.Started), seconds(c.status.Finished), c.status.Done == 1, c.part, c.leaf,
 		c.status.Files, c.status.Bytes, c.status.Damaged, c.status.Suspects, c.status.Strays)
 	line += fmt.Sprintf("%08x\n", checksum([]byte(line)))
 	if err := s.replaceFile(progressName, progressTemp, []byte(line)); err != nil {
-		return diskError("note the scrub's progress", err)
+		return diskError("save the scrub's progress", err)
 	}
 	return nil
 }
 
-// load restores the progress of the last run. If there is none, or it cannot be read, the scrub begins anew.
+// load restores the progress of the last run. If there is none, or it cannot be read, the scrub starts from the
+// beginning.
 func (c *scrubber) load() {
 	b, err := c.s.readFile(progressName)
 	if errors.Is(err, fs.ErrNotExist) || err != nil {

@@ -19,11 +19,11 @@ import (
 // A snapshot is the state that a checkpoint saves. It holds what the key files alone cannot restore once the journal is
 // dropped.
 type snapshot struct {
-	first   uint64 // the segment at which replay begins; older ones only wait for their removal
-	salt    uint32 // seeds the journal's checksums; chosen once, then constant
-	ceiling register.Time
+	first   uint64        // the segment at which replay begins; older ones only wait for their removal
+	salt    uint32        // seeds the journal's checksums; chosen once, then constant
+	ceiling register.Time // upper bound on the time of all promised ballots; see Store.Ceiling
 	parts   []partition
-	doubts  doubts
+	doubts  doubts // the copies and leaves that are not trusted
 }
 
 func (s *snapshot) clone() snapshot {
@@ -36,8 +36,9 @@ func (s *snapshot) clone() snapshot {
 	return snapshot{first: s.first, salt: s.salt, ceiling: s.ceiling, parts: parts, doubts: s.doubts.clone()}
 }
 
-// saveCheckpoint durably replaces the checkpoint, and then its copy, because the store cannot start without a
-// checkpoint. Old segments are dropped only after both files are written. So either file suffices at any time.
+// saveCheckpoint durably replaces the checkpoint, and then its copy. The copy is kept because the store cannot start
+// without a checkpoint. Old segments are dropped only after both files are written. So either file suffices at any
+// time.
 func (s *Store) saveCheckpoint(state *snapshot) error {
 	b := state.encode()
 	for _, name := range []string{checkpointName, checkpointCopy} {
@@ -107,7 +108,8 @@ func (s *Store) loadCheckpoint(got *Recovered) (snapshot, error) {
 	return state, nil
 }
 
-// mendCopy makes the checkpoint's copy equal to the checkpoint. On a full disk the next checkpoint does this.
+// mendCopy makes the checkpoint's copy equal to the checkpoint. If the disk is full, it leaves that to the next
+// checkpoint.
 func (s *Store) mendCopy(checkpoint []byte) error {
 	if b, err := s.readFile(checkpointCopy); err == nil && bytes.Equal(b, checkpoint) {
 		return nil
@@ -119,7 +121,8 @@ func (s *Store) mendCopy(checkpoint []byte) error {
 }
 
 // spareCheckpoint reads the copy of a damaged checkpoint and rewrites both files. The copy may be older than the
-// checkpoint was. Its segments should then still exist. If one is missing, recovery reports it.
+// checkpoint was. In that case, the journal segments written since the copy should still exist. Recovery reports any
+// that are missing.
 func (s *Store) spareCheckpoint(damage error) (snapshot, error) {
 	b, err := s.readFile(checkpointCopy)
 	if err != nil {
@@ -138,8 +141,11 @@ func (s *Store) spareCheckpoint(damage error) (snapshot, error) {
 const (
 	checkpointKind  = "estorajed checkpoint "
 	checkpointMagic = checkpointKind + "3\n"
-	sparseMagic     = checkpointKind + "4\n" // omits the leaves of empty partitions; used above denseMost partitions
-	denseMost       = 1 << 14                // the first release's largest ring; up to this size, checkpoints keep that release's format
+	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
+	sparseMagic = checkpointKind + "4\n"
+	// denseMost is the largest number of partitions that the first release supports. Up to this number, checkpoints use
+	// that release's format. Above it, they use the sparse format.
+	denseMost = 1 << 14
 )
 
 // Sizes of the fixed parts of an encoded checkpoint, in bytes.
@@ -210,7 +216,7 @@ func (d *doubts) append(b []byte) []byte {
 
 var (
 	errCheckpoint = errors.New("the checkpoint file is damaged")
-	errFormat     = errors.New("the checkpoint file is of another version of estorajed: start the one that wrote it")
+	errFormat     = errors.New("the checkpoint file comes from another version of estorajed: start the version that wrote it")
 )
 
 func decodeSnapshot(b []byte) (snapshot, error) {
@@ -270,7 +276,7 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 	return s, err
 }
 
-// decodeDoubts decodes what append wrote. The checkpoint's checksum was verified before.
+// decodeDoubts decodes what append wrote. The caller has already verified the checkpoint's checksum.
 func decodeDoubts(b []byte, parts int) (doubts, error) {
 	d := newDoubts()
 	le := binary.LittleEndian
@@ -320,8 +326,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// unknownVersion tells a checkpoint of another release from one whose version is damaged. The checksum of a damaged
-// checkpoint fits again once a known version is put back.
+// unknownVersion returns the error for a checkpoint with an unknown version number. Either another release wrote the
+// file, or the number is damaged. If the checksum matches after substituting a known version, the number is damaged.
 func unknownVersion(b []byte) error {
 	contents, sum := b[len(checkpointMagic):len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	for _, magic := range []string{checkpointMagic, sparseMagic} {

@@ -9,8 +9,8 @@ import (
 )
 
 // The reserve is the disk space that stays free for deletes, checkpoints and writeback. It is a twentieth of the disk,
-// up to a limit, plus the space of the journal's next segment. Each partition gets its folder with its first key. So if
-// inodes are scarce, the reserve includes one for each missing folder.
+// up to a limit, plus the space of the journal's next segment. A partition's folder is created only when its first key
+// is written. So if inodes are scarce, the reserve includes one inode for each missing folder.
 const (
 	reserveShare     = 20
 	reserveBytesMax  = 1 << 30
@@ -18,16 +18,17 @@ const (
 	fileCost         = 4 << 10 // bytes that a file takes besides its contents
 )
 
-// space tracks the free space of the disk. Between two calls of space.look, it subtracts what the store itself takes.
+// space tracks the free space of the disk. It queries the file system only occasionally (see space.look). Between
+// queries, it deducts the store's own writes from a budget.
 type space struct {
 	fs         vfs.FS
-	segment    int64 // bytes
+	segment    int64 // size of a journal segment, in bytes
 	partitions int
 	owed       func() (bytes, files int64)
 
 	mu     sync.Mutex
 	usage  Usage
-	bytes  int64 // budget until the next call of space.look
+	bytes  int64 // bytes that may be written before the next query
 	inodes int64
 	full   bool
 }
@@ -59,7 +60,7 @@ func (sp *space) look() error {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	sp.usage = u
-	// Budget only a part of the free space, so that the next look notices other programs' usage in time.
+	// Budget only a part of the free space, so that the next query notices other programs' usage in time.
 	sp.bytes = (u.Free - u.ReserveBytes) / 4
 	sp.inodes = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {
@@ -106,7 +107,7 @@ func (sp *space) fits(size int64) error {
 	return sp.check(size+fileCost, 1)
 }
 
-// check returns an error if the bytes and files would cut into the reserve. It uses the result of the last look.
+// check returns an error if the bytes and files would cut into the reserve. It uses the result of the last query.
 func (sp *space) check(bytes, files int64) error {
 	sp.mu.Lock()
 	u := sp.usage

@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// A stagedValue is a large value on the disk that no record names yet.
+// A stagedValue is a large value on the disk that no record refers to yet.
 type stagedValue struct {
 	file   vfs.File
 	length int64
@@ -29,7 +29,8 @@ type stagedValue struct {
 
 // Stage reads a value's bytes from body before the write is decided. Values of up to register.InlineMax bytes are
 // returned inline. Longer ones are written to the disk under id and synced. size is the expected length, or -1; it is
-// only a hint. Errors: register.ErrFull, register.ErrFailed, or the error of body; nothing is left behind then.
+// only a hint. Errors: register.ErrFull, register.ErrFailed, or the error of body; after an error, no file is left
+// behind.
 func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	head, whole, err := readHead(body, size)
 	if err != nil {
@@ -44,7 +45,7 @@ func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, si
 	return s.stageFile(ctx, id, io.MultiReader(bytes.NewReader(head), body))
 }
 
-// readHead reads at most register.InlineMax+1 bytes. The result whole tells whether the body ended.
+// readHead reads at most register.InlineMax+1 bytes. It also reports whether those bytes are the whole body.
 func readHead(body io.Reader, size int64) (head []byte, whole bool, err error) {
 	room := int64(bufferGuess)
 	if size >= 0 {
@@ -71,7 +72,7 @@ func readHead(body io.Reader, size int64) (head []byte, whole bool, err error) {
 // bufferGuess is the size of the first buffer for a value of unknown length, in bytes.
 const bufferGuess = 4 << 10
 
-// readBlock is valueio.Fill, with an error that names the body.
+// readBlock calls valueio.Fill and adds context to its error.
 func readBlock(r io.Reader, b []byte) (n int, last bool, err error) {
 	if n, last, err = valueio.Fill(r, b); err != nil {
 		err = fmt.Errorf("read the body: %w", err)
@@ -133,7 +134,7 @@ func (s *Store) fill(ctx context.Context, f vfs.File, body io.Reader) (*stagedVa
 	return v, nil
 }
 
-// Unstage removes a staged value that no record names. It does nothing for inline values and for accepted ones.
+// Unstage removes a staged value that no record refers to. It does nothing for inline values and for accepted ones.
 func (s *Store) Unstage(v register.Value) {
 	if !v.Stage.IsZero() {
 		s.unstage(v.Stage)
@@ -148,14 +149,14 @@ func (s *Store) unstage(id register.Stamp) *stagedValue {
 	s.mu.Unlock()
 	if st != nil {
 		st.file.Close()
-		_ = s.fs.Remove(uploadPath(id)) // recovery clears what is left
+		_ = s.fs.Remove(uploadPath(id)) // recovery removes the file if this fails
 	}
 	return st
 }
 
-// expireStaged removes values that were staged for longer than any write takes. Most likely the coordinator has died,
-// or can no longer report that the write is over. A write that names such a value later finds it gone and is refused.
-// If the write races with the expiry, exactly one of them gets the value.
+// expireStaged removes values that have remained staged for longer than any write takes. Most likely the coordinator
+// has died, or can no longer report that the write is over. A write that later refers to such a value finds it gone and
+// is refused. If the write races with the expiry, exactly one of them gets the value.
 func (s *Store) expireStaged() {
 	now := s.cfg.Clock()
 	var over []register.Stamp
@@ -204,8 +205,8 @@ func (s *Store) stageBytes(ctx context.Context, it *item) error {
 	return nil
 }
 
-// seal completes a staged file with the trailer of its record, makes it durable, and renames it, so that recovery can
-// tell it from an upload.
+// seal completes a staged file with the trailer of its record, makes it durable, and renames it. The new name lets
+// recovery distinguish the file from an unfinished upload.
 func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, name string) error {
 	trailer := keyfile.AppendTrailer(nil, k, rec, st.blocks)
 	if _, err := st.file.WriteAt(trailer, st.length); err != nil {
@@ -223,8 +224,8 @@ func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, n
 	return st.file.Close()
 }
 
-// reuseBytes serves a record that is proposed again. It takes the value's bytes from the local copy, which must have
-// the same version. A small value becomes inline; a large one is staged again.
+// reuseBytes handles a record that is proposed again without its value. It takes the value's bytes from the local copy,
+// which must have the same version. A small value becomes inline; a large one is staged again.
 func (s *Store) reuseBytes(ctx context.Context, it *item) (*stagedValue, error) {
 	cur, body, err := s.Read(ctx, it.Key)
 	if damage, is := errors.AsType[*register.DamageError](err); is {

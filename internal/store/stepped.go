@@ -17,8 +17,8 @@ import (
 
 // A Stepped is a Store for simulations, in which one goroutine decides what happens when. It splits the work of Run
 // into steps, between which other events may occur. The simulation gets each step as a function and calls it later. The
-// step never runs if the simulated process ends first. A call reports its result to its done function as soon as the
-// result is known.
+// step never runs if the simulated process ends first. Methods that would block take a callback instead, and call it as
+// soon as the result is known.
 //
 // It is not safe for concurrent use. To simulate a crash, drop the Stepped and open its disk again.
 type Stepped struct {
@@ -107,7 +107,7 @@ func (d *Stepped) Stage(id register.Stamp, body io.Reader) (register.Value, erro
 // Unstage works like Store.Unstage.
 func (d *Stepped) Unstage(v register.Value) { d.s.Unstage(v) }
 
-// write queues a call, or keeps it while the journal has no room.
+// write queues a call, or holds it back while the journal has no room.
 func (d *Stepped) write(c call) {
 	c.it.done = make(chan error, 1)
 	wait, err := d.s.enqueue(context.Background(), c.it)
@@ -167,8 +167,8 @@ func (d *Stepped) File() (do func(), ok bool) {
 	}, true
 }
 
-// Checkpoint takes the next step of a checkpoint, if one is due. The returned function carries the step out and tells
-// whether it was the last.
+// Checkpoint takes the next step of a checkpoint, if one is due. The returned function carries the step out and reports
+// whether the checkpoint is complete.
 func (d *Stepped) Checkpoint() (do func() (over bool), ok bool) {
 	st, ok := d.s.m.nextStep()
 	if !ok {
@@ -202,7 +202,7 @@ type Task struct {
 	stopped bool
 }
 
-// task starts the given work. The callback done gets its result, unless the Task is stopped first.
+// task starts the given work. The callback receives the work's result, unless the Task is stopped first.
 func (d *Stepped) task(work func(t *Task) error, done func(error)) *Task {
 	t := &Task{d: d}
 	t.next, t.end = iter.Pull(func(yield func(struct{}) bool) {
@@ -280,9 +280,9 @@ func (c pausingFS) Walk(dir string, yield func(name string) error) error {
 	return c.FS.Walk(dir, yield)
 }
 
-// Scrub makes one pass of the scrub. It calls the first callback (begins) before each slice of leaves, and the second
-// (judged) once the slice's findings are durable. The function passed to the second tells which leaves could be judged.
-func (d *Stepped) Scrub(begins func(part int), judged func(part int, sure func(leaf int) bool), done func(error)) *Task {
+// Scrub makes one pass of the scrub. It calls beforeSlice before each slice (range of leaves), and afterSlice once the
+// slice's findings are durable. afterSlice receives a function that reports whether the check of a leaf was conclusive.
+func (d *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, conclusive func(leaf int) bool), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		c := &scrubber{s: d.s, write: t.write}
 		defer func() {
@@ -292,7 +292,7 @@ func (d *Stepped) Scrub(begins func(part int), judged func(part int, sure func(l
 		}()
 		for {
 			if c.slice == nil {
-				begins(c.part)
+				beforeSlice(c.part)
 				if err := c.begin(); err != nil {
 					return err
 				}
@@ -303,7 +303,7 @@ func (d *Stepped) Scrub(begins func(part int), judged func(part int, sure func(l
 				return err
 			}
 			if sliced && !a.discarded {
-				judged(a.part, func(leaf int) bool { return from <= leaf && leaf < c.end && !a.unsure[leaf] })
+				afterSlice(a.part, func(leaf int) bool { return from <= leaf && leaf < c.end && !a.unsure[leaf] })
 			}
 			if over {
 				return nil
@@ -312,7 +312,8 @@ func (d *Stepped) Scrub(begins func(part int), judged func(part int, sure func(l
 	}, done)
 }
 
-// MarkDamage marks one of the copies that reads found damaged. It returns false if there is none.
+// MarkDamage returns a Task that records in the journal one of the damaged copies that reads found. It returns false if
+// there is none.
 func (d *Stepped) MarkDamage() (*Task, bool) {
 	if len(d.s.toMark) == 0 {
 		return nil, false
@@ -323,7 +324,7 @@ func (d *Stepped) MarkDamage() (*Task, bool) {
 	}, func(error) {}), true
 }
 
-// List works like Store.List. The callback done gets the entries sorted by key.
+// List works like Store.List. The callback receives the entries sorted by key.
 func (d *Stepped) List(part int, wanted func(leaf int) bool, done func([]inventory.Entry, error)) *Task {
 	var list []inventory.Entry
 	return d.task(func(*Task) error {
@@ -337,15 +338,14 @@ func (d *Stepped) List(part int, wanted func(leaf int) bool, done func([]invento
 	})
 }
 
-// ClearSuspect works like Store.ClearSuspect. The first callback (counts) runs at the moment when the leaf becomes
-// trusted again.
-func (d *Stepped) ClearSuspect(at inventory.Suspect, listed time.Time, counts func(), done func(error)) *Task {
+// ClearSuspect works like Store.ClearSuspect. It calls onTrusted at the moment when the leaf becomes trusted again.
+func (d *Stepped) ClearSuspect(at inventory.Suspect, listed time.Time, onTrusted func(), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		write := func(_ context.Context, it *item) error {
 			return t.await(func(done func(error)) {
 				t.d.write(call{it, func(err error) {
 					if err == nil && it.Kind == journal.ClearSuspect {
-						counts()
+						onTrusted()
 					}
 					done(err)
 				}})
@@ -364,22 +364,22 @@ func (d *Stepped) Suspects() []inventory.Suspect { return d.s.Suspects() }
 // Doubted works like Store.Doubted.
 func (d *Stepped) Doubted(at inventory.Suspect) bool { return d.s.Doubted(at) }
 
-// AllSuspects returns all suspect leaves, including those that Suspects still holds back.
+// AllSuspects returns all suspect leaves, including those that Suspects omits because they are not ready for repair.
 func (d *Stepped) AllSuspects() []inventory.Suspect { return d.s.m.state.doubts.leaves() }
 
-// Doubts tells whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.
+// Doubts reports whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.
 func (d *Stepped) Doubts(k key.Key) bool {
 	hash, part := d.s.cfg.Locate(k)
 	return d.s.m.state.doubts.of(part, hash, k) != ""
 }
 
-// Leaf returns the leaf of the digest that counts a key.
+// Leaf returns the leaf of the digest that a key belongs to.
 func (d *Stepped) Leaf(k key.Key) inventory.Suspect {
 	hash, part := d.s.cfg.Locate(k)
 	return inventory.Suspect{Partition: part, Leaf: leafOf(hash)}
 }
 
-// Filed tells whether a key has no writes pending, in the journal or to its file.
+// Filed reports whether a key has no writes pending, in the journal or to its file.
 func (d *Stepped) Filed(k key.Key) bool { return d.s.m.slots[k] == nil }
 
 // Digest works like Store.Digest.

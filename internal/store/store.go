@@ -1,25 +1,27 @@
 // Package store keeps the records of one node on its disk: one file per key, behind a write-ahead journal. The file
-// system is the index of the keys; there is no other.
+// system is the only index of the keys.
 //
 // A write takes three steps:
 //   - Its entry is appended to the journal. One sync of the journal serves all writes that wait for it (group commit).
-//   - After the sync the record may be read and acknowledged. Reads get it from memory until it has its file.
+//   - After the sync the record may be read and acknowledged. Reads are served from memory until the key file is
+//     written.
 //   - The key file is written later (writeback), without a sync of its own. A small file is overwritten in place;
 //     otherwise a temporary file is renamed over the old one.
 //
-// A value that is too long for the journal is staged. The value and its folder are synced first, then the journal entry
-// that refers to the value. After that, the file is renamed into its place.
+// A value that is too long for the journal is staged: it is written to a file in the staging folder. That file and its
+// folder are synced first, then the journal entry that refers to the value. After that, the file is renamed into its
+// place.
 //
-// A checkpoint bounds the journal, and with it memory and the time of recovery. It starts a new journal segment and
-// waits until every record of the old segments has its file. Then it syncs the whole file system once, saves the
-// partitions' digests and drops the old segments.
+// A checkpoint limits the size of the journal, which also limits memory use and recovery time. It starts a new journal
+// segment and waits until every record of the old segments has been written to its key file. Then it syncs the whole
+// file system once, saves the partitions' digests and drops the old segments.
 //
 // Recovery replays the journal over the files. For each key the higher ballot wins, so replaying twice changes nothing.
 // A crash may leave a key file torn. The journal still holds its record, which is served from memory until the file is
 // rewritten. Leftovers in the staging folder are cleared only after the replay.
 //
 // The name of a partition's folder ends in a generation (keys/p0311.g7). A journal entry that raises the generation
-// discards the partition, so neither a replay nor a slow removal can bring old records back. Tombstones lie in the
+// discards the partition, so neither a replay nor a slow removal can bring old records back. Tombstones are kept in the
 // subfolder deleted/, so they can be listed without reading any values.
 //
 // A state machine (type machine) decides what happens in which order. It has no goroutines, no clock and no disk: it
@@ -29,7 +31,7 @@
 // and removals reach the disk.
 //
 // To follow a write, read write.go, machine.go, commit.go, writeback.go, place.go and checkpoint.go in this order.
-// After a crash, recover.go takes over. For damaged and lost files read doubts.go, and scrub.go for how they are found.
+// After a crash, recover.go takes over. doubts.go tracks damaged and lost files, and scrub.go finds them.
 package store
 
 import (
@@ -45,14 +47,14 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// stripeCount is the number of stripes. A read of a key file compares the sequence number of the key's stripe before
-// and after, to notice a write that overlapped it.
+// stripeCount is the number of stripes, the hash buckets into which keys are divided. A reader checks the sequence
+// number of the key's stripe before and after it reads a key file. A change reveals a concurrent write.
 const stripeCount = 1024
 
 // A stripe is the state that all keys of one hash bucket share.
 type stripe struct {
 	seq  uint64 // rises whenever an entry for one of its keys becomes durable
-	memo *memo  // the last record that head read from a file; nil if none is current
+	memo *memo  // the last record that Store.head read from a file; nil once a write invalidates it
 }
 
 type memo struct {
@@ -65,16 +67,17 @@ type Store struct {
 	cfg       Config
 	fs        vfs.FS
 	space     *space
-	dirty     dirtyFolders // only with SyncEach
+	dirty     dirtyFolders // used only if Config.SyncEach is set
 	blocks    blockPool
 	evictions atomic.Int64 // number of cache evictions
 	waiters   sync.Pool    // holds the chan error values reused by write
-	folds     bool         // file names do not distinguish upper from lower case; set by open, then constant
+	folds     bool         // the file system is case-insensitive; set by open, then constant
 	syncing   sync.Mutex   // held while the whole file system is synced
 
 	generations []atomic.Uint32 // per partition, the current generation; changed under mu
 
-	journalWork chan struct{} // these four signal that there may be work; capacity 1
+	// Each of these channels wakes a worker goroutine when there may be work for it. Each has capacity 1.
+	journalWork chan struct{}
 	fileWork    chan struct{}
 	stepWork    chan struct{}
 	markWork    chan struct{}
@@ -89,13 +92,13 @@ type Store struct {
 	cache       *otter.Cache[key.Key, cached]
 	recent      recent // key files written since the last sync of the whole file system
 	staged      map[register.Stamp]*stagedValue
-	journal     map[uint64]vfs.File // open segments of this run
-	found       map[string]*finding // damaged files that reads found, until they are marked; at most foundMax
+	journal     map[uint64]vfs.File // the open segment files that this process created, by segment ID
+	found       map[string]*finding // damaged files found by reads and not yet journalled; at most foundMax
 	toMark      []*finding          // findings that markTurn has not examined yet
-	audits      []*audit            // running audits; each is told of every entry that becomes durable
+	audits      []*audit            // running audits; each is notified of every entry that becomes durable
 	scrubbed    ScrubStatus
 	journalRoom chan struct{} // closed and replaced when the journal has room again
-	stalled     error         // the last retryable error of writing files or checkpoints; nil after a success
+	stalled     error         // last retryable writeback or checkpoint error; nil after a success
 	writersWait bool          // a writer waits for journalRoom
 	stopped     bool
 	written     time.Time // when the last batch became durable
@@ -175,16 +178,17 @@ func notify(c chan struct{}) {
 	}
 }
 
-// LSN is the log sequence number: the place in the journal where the last durable entry ends. It rises with everything
-// that becomes durable here, across restarts. It falls only if an older copy of the data directory is put in place. So
-// a node that has seen a higher LSN can detect the rollback.
+// LSN is the log sequence number: the place in the journal where the last durable entry ends. It increases with every
+// durable write, and a restart does not reset it. It falls only if an older copy of the data directory is put in place.
+// So a node that has seen a higher LSN can detect the rollback.
 //
 // Entries are appended within a segment, and segment numbers rise and are never reused. A torn end of the journal was
 // never durable, so no LSN included it. If a checkpoint has dropped all entries, the LSN after a restart is the start
 // of the next segment, which is higher.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
-// Ceiling returns the durable promise ceiling.
+// Ceiling returns the promise ceiling: a durable upper bound on the time of every ballot that this node has promised,
+// accepted or issued.
 func (s *Store) Ceiling() register.Time {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -197,13 +201,13 @@ type Status struct {
 	Tombstones int64
 	Bytes      int64 // total size of the values
 
-	JournalBytes   int64 // in live segments
+	JournalBytes   int64 // bytes in live segments
 	JournalLimit   int64 // size at which writes wait for the checkpoint
-	JournalEntries int64 // in live segments
+	JournalEntries int64 // entries in live segments
 	JournalQueue   int   // entries that wait for their batch
 	Segments       int
 	Pending        int // keys whose files are still to be written
-	Staged         int // staged values that no record names yet
+	Staged         int // staged values that no record refers to yet
 	StagedBytes    int64
 	Damaged        int // copies found damaged, not counting suspect leaves
 	Suspects       int // leaves whose files do not match their digest
@@ -218,8 +222,8 @@ type Status struct {
 	Full   bool  // free space is below the reserve: writes get ErrFull
 	Failed error // the failed sync or other disk error that ended writing, or nil
 
-	CheckpointAge time.Duration // since the last checkpoint was saved
-	SyncsFiles    bool          // each file is synced by itself: syncfs is not trusted on this file system
+	CheckpointAge time.Duration // time since the last checkpoint was saved
+	SyncsFiles    bool          // each file is synced individually, because syncfs is not trusted on this file system
 }
 
 // Usage is how full the file system under the data directory is.

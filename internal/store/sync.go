@@ -14,14 +14,15 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// recent remembers which records were written to key files since the file system was last synced as a whole.
+// Type recent tracks which records were written to key files since the file system was last synced as a whole.
 //
 // The kernel may fail to write such a file back, and only the next sync reports it. Reads return the new contents while
-// they are in the page cache. After eviction, reads return the old contents, which look sound but are out of date
+// they are in the page cache. After eviction, reads return the old contents, which look valid but are out of date
 // (Rebello and others, 'Can Applications Recover from fsync Failures?', ATC 2020). The sync that reports the failure
-// may be minutes away. So every read of a key file compares the file with what is remembered here.
+// may be minutes away. So every read of a key file compares the file with the record that is tracked here.
 type recent struct {
-	since  map[uint64]filedRecord // by the key's hash: written since the latest sync began; bounded by the journal
+	// Both maps are indexed by key hash. The journal's size limits the number of their entries.
+	since  map[uint64]filedRecord // written since the latest sync began
 	before map[uint64]filedRecord // written before the latest sync began; kept until the sync has succeeded
 }
 
@@ -44,7 +45,8 @@ func (r *recent) note(it *item) {
 	r.since[it.hash] = filedRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
-// of returns the oldest state that the key's file may have, or the zero Prior if nothing is remembered.
+// of returns the record that was last written to the key's file; the file must not be older. It returns the zero Prior
+// if the file was not written recently.
 func (r *recent) of(hash uint64) journal.Prior {
 	if f, ok := r.since[hash]; ok {
 		return f.Prior
@@ -58,7 +60,7 @@ func (r *recent) begins() { r.before, r.since = r.since, nil }
 // ends records that the sync succeeded.
 func (r *recent) ends() { r.before = nil }
 
-// has tells whether a remembered file belongs to the partition.
+// has reports whether any recently written file belongs to the partition.
 func (r *recent) has(part int) bool {
 	for _, filings := range []map[uint64]filedRecord{r.since, r.before} {
 		for _, f := range filings {
@@ -76,12 +78,14 @@ func (r *recent) discard(part int) {
 	}
 }
 
-// syncAll makes everything durable that was written before the call.
+// syncAll ensures that everything written before the call is durable.
 func (s *Store) syncAll() error {
 	s.syncing.Lock()
 	defer s.syncing.Unlock()
 	s.mu.Lock()
-	if err := s.m.failed; err != nil { // the system reports an error once: another sync would succeed and prove nothing
+	// Do not sync again after a failure. The kernel reports an error only once, so a second sync would succeed even if
+	// data was lost.
+	if err := s.m.failed; err != nil {
 		s.mu.Unlock()
 		return fmt.Errorf("%w: %w", register.ErrFailed, err)
 	}
@@ -109,16 +113,16 @@ func (s *Store) syncPartition(part int) error {
 
 // outdated returns the error for a copy whose file is missing, or older than what was last written there. It also
 // requests a checkpoint, whose sync reveals the cause. If the disk lost the write, the sync fails, and the next start
-// recovers the record from the journal. Otherwise the file was changed outside the store.
+// recovers the record from the journal. If the sync succeeds, the file was changed outside the store.
 func (s *Store) outdated(folder string, k key.Key) error {
 	s.mu.Lock()
 	s.m.askCheckpoint()
 	s.mu.Unlock()
 	notify(s.stepWork)
-	return &register.DamageError{Where: s.keyPath(folder, k, register.Data), What: "the disk does not have what was written there last"}
+	return &register.DamageError{Where: s.keyPath(folder, k, register.Data), What: "the file is missing, or older than its last write"}
 }
 
-// dirtyFolders are the folders whose entries a checkpoint must sync, where syncfs is not trusted.
+// dirtyFolders are the folders whose entries a checkpoint must sync. They are tracked only if syncfs is not trusted.
 type dirtyFolders struct {
 	each bool
 	mu   sync.Mutex
@@ -145,7 +149,7 @@ func (d *dirtyFolders) take() []string {
 	return folders
 }
 
-// syncFiles makes all key files durable that were written before the call.
+// syncFiles ensures that all key files written before the call are durable.
 func (s *Store) syncFiles() error {
 	if !s.cfg.SyncEach {
 		return s.syncAll()

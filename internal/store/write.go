@@ -21,9 +21,9 @@ import (
 // epoch identifies the replica set that accepted the record. Put refuses the record if the partition was discarded in a
 // later epoch.
 //
-// Errors: *register.NothingError: nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
-// ErrFailed, ErrStopped, ErrOverload, the error of ctx, or what was wrong with the value's bytes.
-// *register.UnknownError: the sync failed, so nobody knows whether the record is on the disk.
+// A *register.NothingError means that nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
+// ErrFailed, ErrStopped, ErrOverload, the error of ctx, or a problem with the value's bytes. A *register.UnknownError
+// means that the sync failed, so the record may or may not be on the disk.
 func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
 	it, err := s.entryFor(ctx, k, epoch, rec)
 	if err != nil {
@@ -44,7 +44,8 @@ func (s *Store) Discard(ctx context.Context, part int, epoch uint64) error {
 // Generation returns the epoch in which a partition's records were last discarded; 1 if they never were.
 func (s *Store) Generation(part int) uint64 { return uint64(s.generations[part].Load()) }
 
-// RaiseCeiling makes a higher promise ceiling durable before it returns.
+// RaiseCeiling raises the promise ceiling to t, and returns once the change is durable. The ceiling is an upper bound
+// on the time of every ballot that this node has promised, accepted or issued.
 func (s *Store) RaiseCeiling(ctx context.Context, t register.Time) error {
 	return s.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: t}, ctx: ctx})
 }
@@ -53,7 +54,7 @@ func (s *Store) RaiseCeiling(ctx context.Context, t register.Time) error {
 func (s *Store) entryFor(ctx context.Context, k key.Key, epoch uint64, rec register.Record) (*item, error) {
 	it := &item{Entry: journal.Entry{Kind: journal.Put, Key: k, Rec: rec}, epoch: epoch, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
-	if rec.Kind != register.Tombstone { // deletes may use the reserve
+	if rec.Kind != register.Tombstone { // deletes may use the disk space that is kept in reserve
 		if err := s.reserve(ctx, k, &rec); err != nil {
 			s.Unstage(rec.Value)
 			return nil, err
@@ -129,10 +130,11 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 	}
 }
 
-// errOvertaken means that a newer record became durable and got its file after the prior state was read.
+// errOvertaken means that a newer record reached the key's file after the writer had read that file.
 var errOvertaken = errors.New("the prior state is out of date")
 
-// submit queues an item whose prior state was learned when the key's stripe was at seq.
+// submit queues an item. seq is the sequence number that the key's stripe (its hash bucket) had when item.Prior was
+// read. If the number has changed since, item.Prior may be out of date.
 func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -141,7 +143,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	}
 	if !s.m.room() {
 		if s.stalled != nil {
-			return nil, diskError("the journal waits for room on the disk", s.stalled)
+			return nil, diskError("the journal is waiting for room on the disk", s.stalled)
 		}
 		s.writersWait = true
 		return s.journalRoom, nil
@@ -158,7 +160,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 		}
 	}
 	if it.OfKey() && it.Damaged && s.m.state.doubts.trustedKeys >= trustsMax {
-		return nil, fmt.Errorf("%w: too many damaged copies were written anew before their leaves were repaired", register.ErrOverload)
+		return nil, fmt.Errorf("%w: too many damaged copies were rewritten before their leaves were repaired", register.ErrOverload)
 	}
 	if s.cfg.Events.Durable != nil {
 		it.queued = time.Now()
@@ -169,11 +171,11 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 
 // errEarlierEpoch refuses a record that was accepted before the partition's records were discarded. The key may have
 // been deleted since, and its tombstone purged.
-var errEarlierEpoch = errors.New("the partition's copies were discarded since this record was accepted")
+var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// learnPrior finds the durable state that a new record replaces. It returns the sequence number of the key's stripe. An
-// untrusted copy counts too, because the digest follows its file. If the file is unreadable, only the record's kind is
-// known, from the folder.
+// learnPrior finds the durable state that a new record replaces. It returns the sequence number of the key's stripe. It
+// reads even an untrusted copy, because the digest must track what the files hold. If the file is unreadable, only the
+// record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
@@ -188,7 +190,7 @@ func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error
 	}
 	s.mu.RLock()
 	it.Damaged = s.m.state.doubts.of(it.Part, it.hash, it.Key) != ""
-	if len(s.found) > 0 { // a read may have found the value damaged although the trailer is sound
+	if len(s.found) > 0 { // a read may have found the value damaged although the trailer is intact
 		_, found := s.found[s.keyPath(s.folders[it.Part], it.Key, rec.Kind)]
 		it.Damaged = it.Damaged || found
 	}
@@ -199,13 +201,13 @@ func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error
 // giveUp removes what was staged for an item that was not queued, and returns the error for its caller.
 func (s *Store) giveUp(it *item, cause error) error {
 	if it.Kind == journal.Staged {
-		_ = s.removeFile(stagePath(it.Rec.Value.Stage)) // recovery clears what is left
+		_ = s.removeFile(stagePath(it.Rec.Value.Stage)) // if this fails, the next start removes the file
 	}
 	return &register.NothingError{Cause: cause}
 }
 
 // Writable returns an error if a value of that size would be refused now. A size of -1 means unknown. For a small value
-// only Put can tell whether the disk is too full, because the value may replace another.
+// only Put can tell whether the disk is too full, because the value may fit into the key's existing file.
 func (s *Store) Writable(size int64) error {
 	s.mu.RLock()
 	err := s.writable()
@@ -234,8 +236,8 @@ func (s *Store) writable() error {
 // it never removes anything else. In a replay, a purge replaces the key's earlier entries, and later entries replace
 // the purge.
 
-// Purge removes the tombstone with that ballot if it is the newest record of k. Otherwise it does nothing. It returns
-// when its journal entry is on stable storage, and takes effect at that moment. Errors as for Put.
+// Purge removes the tombstone with the given ballot if it is the newest record of k. Otherwise it does nothing. It
+// returns when its journal entry is on stable storage, and takes effect at that moment. Errors as for Put.
 func (s *Store) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
 	return ignore(s.write(ctx, s.purgeFor(ctx, k, ballot)))
 }
@@ -256,8 +258,8 @@ func ignore(err error) error {
 	return err
 }
 
-// purgeFor returns the item that purges the tombstone with that ballot. With a zero ballot the item drops a damaged
-// copy.
+// purgeFor returns the item that purges the tombstone with the given ballot. With a zero ballot the item drops a
+// damaged copy.
 func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Purge, Key: k}, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
@@ -279,8 +281,8 @@ func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) 
 	return it
 }
 
-// unlink carries out the file job of a purge or of a mark. The key may have files of both kinds. If a tombstone is
-// purged before writeback, the old value's file still exists.
+// unlink removes a key's files after a purge, or moves them to quarantine if the copy is damaged. The key may have both
+// a value file and a tombstone file. If a tombstone is purged before writeback, the old value's file still exists.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
 	gone := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }
@@ -321,22 +323,22 @@ func diskError(doing string, err error) error {
 	return fmt.Errorf("%s: %w", doing, err)
 }
 
-// isFull tells whether the file system has no space at the moment.
+// isFull reports whether the file system has no space at the moment.
 func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// isShort tells whether the process or the system lacks descriptors or memory at the moment. The call that failed did
+// isShort reports whether the process or the system lacks descriptors or memory at the moment. The call that failed did
 // nothing. A sync never returns such an error.
 func isShort(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
-// retryable tells whether an operation may succeed later, because the disk was full or the system lacked resources. A
+// retryable reports whether an operation may succeed later, because the disk was full or the system lacked resources. A
 // failed sync or another disk error is not retryable.
 func retryable(err error) bool { return isFull(err) || isShort(err) }
 
-// isRot tells whether the disk or the file system cannot return the contents of the file.
+// isRot reports whether err indicates corruption: the disk or the file system cannot return the file's contents.
 func isRot(err error) bool {
 	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EUCLEAN) || errors.Is(err, syscall.EBADMSG)
 }

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A fileJob writes the key file of a durable record. The runner reports the result to fileDone.
+// A fileJob writes the key file of a durable record. The Store reports the result to fileDone.
 type fileJob struct {
 	key    key.Key
 	item   *item
@@ -44,31 +44,32 @@ func (s *Store) fileTurn() (bool, time.Duration) {
 	return true, 0
 }
 
-// filesDue tells whether it is time to write key files. While the journal is busy, writeback is deferred, up to a
+// filesDue reports whether it is time to write key files. While the journal is busy, writeback is deferred, up to a
 // memory limit. A key that is written again meanwhile needs only one file write, and the processor is free for
 // requests.
 func (m *machine) filesDue(resting bool) bool {
 	return resting || m.check.phase == phaseFiling || m.crowded()
 }
 
-// crowded tells whether the records that wait for their files take much memory.
+// crowded reports whether the records that wait for their files take too much memory to defer writeback any longer.
 func (m *machine) crowded() bool {
 	return int64(len(m.slots)) > m.limits.segmentEntries/4 || m.unfiledBytes > m.limits.segmentBytes/4
 }
 
 // nextFile returns the record whose file has waited longest.
 //
-// While a checkpoint waits, nextFile returns only the files that it needs. The checkpoint must end before the journal
-// fills again, or all writes stop. Deferring the other files also saves writes of hot keys. For the two exceptions, see
-// crowded and checkpointer.fileFailed.
+// While a checkpoint waits, nextFile returns only the files that the checkpoint needs. The checkpoint must end before
+// the journal fills again, or all writes stop. Deferring the other files also saves writes of hot keys. This
+// restriction is lifted if pending records take too much memory (see crowded), or if a file write has failed (see
+// checkpointer.fileFailed).
 //
-// On a full disk deletions come first, because they free space for the others.
+// On a full disk deletions come first, because they free space for the other files.
 func (m *machine) nextFile(full bool) (fileJob, bool) {
 	if full {
 		m.deletionFirst()
 	}
-	only := m.check.phase == phaseFiling && !m.check.fileFailed && !m.crowded()
-	if only && m.awaited() <= m.filing {
+	checkpointOnly := m.check.phase == phaseFiling && !m.check.fileFailed && !m.crowded()
+	if checkpointOnly && m.awaited() <= m.filing {
 		return fileJob{}, false // every file that the checkpoint waits for is already being written
 	}
 	for tries := len(m.files); tries > 0 && m.failed == nil; tries-- {
@@ -78,7 +79,7 @@ func (m *machine) nextFile(full bool) (fileJob, bool) {
 		if s == nil || !s.enqueued {
 			continue // discarded meanwhile
 		}
-		if only && s.durable != nil && s.durable.segment == m.current().id {
+		if checkpointOnly && s.durable != nil && s.durable.segment == m.current().id {
 			m.files = append(m.files, k)
 			continue
 		}
@@ -107,7 +108,7 @@ func (m *machine) deletionFirst() {
 	}
 }
 
-// deletes tells whether the item's file job frees space.
+// deletes reports whether the item's file job frees space.
 func (it *item) deletes() bool { return it.Kind == journal.Purge || it.Rec.Kind == register.Tombstone }
 
 // awaited returns how many files a checkpoint waits for.
@@ -118,8 +119,8 @@ func (m *machine) awaited() (n int) {
 	return n
 }
 
-// finishFile records the end of a fileJob. A retryable failure is tried again; after any other, the store takes no more
-// writes.
+// finishFile records the end of a fileJob. After a retryable error, the job is tried again. After any other error, the
+// store takes no more writes.
 func (s *Store) finishFile(job fileJob, err error) {
 	s.mu.Lock()
 	if err == nil {
@@ -153,15 +154,15 @@ func (s *Store) stall(err error) {
 	s.stalled = nil
 }
 
-// fileDone records the end of a fileJob. If the parameter written is false, the file must be tried again.
-func (m *machine) fileDone(job fileJob, written bool) {
+// fileDone records the end of a fileJob. If ok is false, the file must be tried again.
+func (m *machine) fileDone(job fileJob, ok bool) {
 	m.filing--
-	m.check.fileFailed = m.check.fileFailed || !written
+	m.check.fileFailed = m.check.fileFailed || !ok
 	s := m.slots[job.key]
 	s.filing = nil
 	switch {
 	case s.durable == nil: // discarded meanwhile
-	case written && s.durable == job.item:
+	case ok && s.durable == job.item:
 		m.segmentOf(job.item).unfiled--
 		m.unfiledBytes -= int64(len(job.item.Rec.Value.Inline))
 		if s.last == job.item {
@@ -215,9 +216,9 @@ func (s *Store) sweepTurn() (bool, time.Duration) {
 		s.mu.Lock()
 		s.m.sweepAgain(job)
 		s.mu.Unlock()
-		return false, 0 // tried again at the next signal
+		return false, 0 // the sweep is retried when a worker is next woken
 	}
-	_ = s.fail(fmt.Errorf("remove what no longer counts: %w", err))
+	_ = s.fail(fmt.Errorf("remove obsolete files: %w", err))
 	return false, 0
 }
 
@@ -270,4 +271,4 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 	return false, nil
 }
 
-var errEnough = errors.New("these are enough files for now")
+var errEnough = errors.New("the limit of files for one sweep is reached")

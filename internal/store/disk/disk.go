@@ -1,11 +1,11 @@
-// Package disk implements vfs.FS with the system's own calls: it is the real file system below a data directory.
+// Package disk implements vfs.FS with system calls: it is the real file system below a data directory.
 //
 // Files are plain descriptors without the runtime's poller, which does not help with regular files. This saves two
 // system calls for each key file that is opened and closed.
 //
-// Open opens a descriptor of the root before the first write. All names are looked up from it, so the directory stays
-// the same even if something is moved or mounted in its place. SyncAll uses this descriptor, too. The kernel reports a
-// failed writeback to every descriptor that was open when it happened, so no failure is missed.
+// Open opens a descriptor of the root before the first write. All names are resolved relative to that descriptor, so
+// the directory stays the same even if something is moved or mounted in its place. SyncAll uses this descriptor, too.
+// The kernel reports a failed writeback to every descriptor that was open when it happened, so no failure is missed.
 package disk
 
 import (
@@ -33,7 +33,8 @@ type FS struct {
 	each bool
 }
 
-// trusted tells whether a file system's syncfs writes everything and reports errors. magic identifies the file system.
+// trusted reports whether a file system's syncfs writes everything and reports errors. magic identifies the file
+// system.
 func trusted(magic int64) (kind string, ok bool) {
 	switch magic {
 	case unix.EXT4_SUPER_MAGIC:
@@ -72,7 +73,7 @@ func Open(root string) (*FS, error) {
 	return &FS{root: root, fd: fd, kind: kind, each: !ok}, nil
 }
 
-// reportsErrors tells whether syncfs reports all errors in that release of the kernel. Linux reports writeback errors
+// reportsErrors reports whether syncfs reports all errors in the given kernel release. Linux reports writeback errors
 // since 5.8, and errors of the file system's journal since 5.17. A release that cannot be parsed counts as old.
 func reportsErrors(release string) bool {
 	var major, minor int
@@ -82,7 +83,8 @@ func reportsErrors(release string) bool {
 	return major > 5 || major == 5 && minor >= 17
 }
 
-// Kind names the file system, and the kernel if it is too old. SyncEach tells whether syncfs is not trusted there.
+// Kind returns the type of the file system, plus the kernel release if the kernel is too old for a reliable syncfs.
+// SyncEach reports whether files must be synced individually, because syncfs is not trusted.
 func (d *FS) Kind() string   { return d.kind }
 func (d *FS) SyncEach() bool { return d.each }
 
@@ -97,7 +99,7 @@ func (d *FS) at(op, name string, err error) error {
 	return &os.PathError{Op: op, Path: d.root + "/" + name, Err: err}
 }
 
-// again repeats a call while signals interrupt it.
+// again retries a system call for as long as it fails with EINTR.
 func again(call func() error) error {
 	for {
 		if err := call(); err != unix.EINTR {
@@ -199,7 +201,7 @@ func (d *FS) SyncDir(dir string) error {
 	return errors.Join(d.at("fsync", dir, again(func() error { return unix.Fsync(fd) })), d.at("close", dir, unix.Close(fd)))
 }
 
-// SyncAll makes everything durable that was written to the file system.
+// SyncAll ensures that everything written to the file system is durable.
 func (d *FS) SyncAll() error {
 	if err := unix.Syncfs(d.fd); err != nil {
 		return &os.PathError{Op: "syncfs", Path: d.root, Err: err}
@@ -207,8 +209,8 @@ func (d *FS) SyncAll() error {
 	return nil
 }
 
-// Usage returns how full the file system is, as far as this process may use it. Blocks are counted in f_frsize. f_bsize
-// is the preferred size of reads and writes and may be larger (NFS, FUSE).
+// Usage returns how full the file system is. Only space that is available to this process counts as free. Block counts
+// are in units of f_frsize, not f_bsize. The latter is the preferred I/O size and may be larger (NFS, FUSE).
 func (d *FS) Usage() (vfs.Usage, error) {
 	var st unix.Statfs_t
 	if err := unix.Fstatfs(d.fd, &st); err != nil {

@@ -69,7 +69,7 @@ func (f *file) Truncate(size int64) error {
 	return nil
 }
 
-// Allocate reserves space. Where the file system cannot do so, Allocate writes zeros.
+// Allocate reserves space. If the file system does not support fallocate, Allocate writes zeros.
 func (f *file) Allocate(size int64) error {
 	for {
 		err := unix.Fallocate(f.fd, 0, 0, size)
@@ -113,8 +113,8 @@ func (f *file) Sync() error {
 // Forget asks the kernel to drop the file's clean pages.
 func (f *file) Forget() { _ = unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED) }
 
-// Close closes the descriptor. A second Close does nothing, because the kernel may reuse the number even after an
-// error.
+// Close closes the descriptor. A second Close does nothing, even if the first one failed, because the kernel may
+// already have reused the descriptor's number.
 func (f *file) Close() error {
 	if f.fd < 0 {
 		return nil

@@ -179,7 +179,7 @@ func (d *Disk) SyncAll() error {
 	return nil
 }
 
-// Usage returns what SetUsage set.
+// Usage returns the value last passed to SetUsage, or the default from New.
 func (d *Disk) Usage() (vfs.Usage, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -1,9 +1,9 @@
 // Package disktest is a simulated disk for tests of the store. It gives only the guarantees of vfs.FS.
 //
 // After a power cut, what was not synced may be lost, torn at sector boundaries, reordered or turned to garbage. The
-// entries of folders and the contents of files reach the disk independently. One seeded generator draws all faults, so
-// a run can be repeated. Real file systems show these faults: see Pillai and others, 'All File Systems Are Not Created
-// Equal' (OSDI 2014).
+// entries of folders and the contents of files reach the disk independently. One seeded generator chooses all faults,
+// so a run can be repeated. Real file systems show these faults: see Pillai and others, 'All File Systems Are Not
+// Created Equal' (OSDI 2014).
 package disktest
 
 import (
@@ -28,7 +28,7 @@ type Disk struct {
 	rng     *rand.Rand
 	entries map[string]*inode // what the host sees
 	durable map[string]*inode // what certainly survives a power cut
-	pending []change          // the changes, in order, that turn the map durable into the map entries
+	pending []change          // unsynced changes, in order; applying them to Disk.durable gives Disk.entries
 	dirty   map[*inode]bool   // files with unsynced contents
 	fuse    int               // calls until the host crashes; 0 or less means no crash
 	dead    bool
@@ -44,7 +44,7 @@ type op struct {
 	node *inode
 }
 
-// A change is what one call did to folders. It reaches the disk as a whole or not at all.
+// A change holds all updates of folder entries that one call made. It reaches the disk as a whole or not at all.
 type change []op
 
 // New creates an empty disk with plenty of space.
@@ -65,7 +65,7 @@ func (d *Disk) CrashAfter(n int) {
 	d.fuse = n
 }
 
-// Crashed tells whether the host has crashed.
+// Crashed reports whether the host has crashed.
 func (d *Disk) Crashed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -143,7 +143,8 @@ func (d *Disk) Cut() *Disk {
 	return n
 }
 
-// Image returns a copy of the disk as the host sees it now. A test can use it later to put an older disk in place.
+// Image returns a copy of the disk as the host sees it now. A test can use it later to simulate restoring an old
+// backup.
 func (d *Disk) Image() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -151,7 +152,7 @@ func (d *Disk) Image() *Disk {
 	for name, node := range d.entries {
 		c := newInode()
 		c.folder, c.size, c.oldSize = node.folder, node.size, node.size
-		c.sectors, c.old = maps.Clone(node.sectors), maps.Clone(node.sectors) // a folder has none
+		c.sectors, c.old = maps.Clone(node.sectors), maps.Clone(node.sectors) // a folder has no sectors
 		n.entries[name], n.durable[name] = c, c
 	}
 	return n
@@ -194,23 +195,24 @@ func parent(name string) string {
 	return "."
 }
 
-// enter begins a call. The caller holds mu.
+// enter counts a file system call, and returns an error if the host has crashed or a fault is injected. The caller
+// holds mu.
 func (d *Disk) enter(op, name string) error {
 	_, err := d.begin(op, name)
 	return err
 }
 
-// begin works like enter, but also tells whether the host crashes in this very call. Only then may the call do a part
+// begin works like enter, but also reports whether the host crashes in this very call. Only then may the call do a part
 // of its work. The caller holds mu.
-func (d *Disk) begin(op, name string) (now bool, err error) {
+func (d *Disk) begin(op, name string) (crashesNow bool, err error) {
 	d.calls++
 	if d.fuse > 0 && !d.dead {
 		d.fuse--
-		now = d.fuse == 0
-		d.dead = now
+		crashesNow = d.fuse == 0
+		d.dead = crashesNow
 	}
 	if d.dead {
-		return now, fmt.Errorf("%s %s: %w", op, name, ErrCrashed)
+		return crashesNow, fmt.Errorf("%s %s: %w", op, name, ErrCrashed)
 	}
 	if d.inject != nil {
 		if err := d.inject(op, name); err != nil {

@@ -18,9 +18,9 @@ type inode struct {
 	size    int64
 	sectors map[int64]*sector
 
-	oldSize int64 // as of the last sync
-	old     map[int64]*sector
-	touched map[int64]bool // sectors written since the last sync
+	oldSize int64             // the size as of the last sync
+	old     map[int64]*sector // the sectors as they are on the disk
+	touched map[int64]bool    // sectors written since the last sync
 	// lost holds the sectors that a sync failed to write. The page cache treats them as clean, so reads return data
 	// that is not on the disk.
 	lost map[int64]bool
@@ -55,8 +55,8 @@ func (n *inode) fail(rng *rand.Rand) {
 	}
 }
 
-// tear simulates the effect of a power cut on the file. An unsynced sector has its old contents, its new ones, or
-// rarely garbage. The file has its old or its new size.
+// tear simulates the effect of a power cut on the file. Afterwards, each unsynced sector has its old contents, its new
+// ones, or rarely garbage. The file has its old or its new size.
 func (n *inode) tear(rng *rand.Rand) {
 	for _, i := range slices.Sorted(maps.Keys(n.touched)) {
 		switch rng.IntN(8) {
@@ -110,7 +110,7 @@ func (h *handle) ReadAt(b []byte, at int64) (int, error) {
 	return int(n), nil
 }
 
-// WriteAt writes b at the offset. If the host crashes in this call, any part of b may be written.
+// WriteAt writes b at the offset. If the host crashes in this call, only a random prefix of b is written.
 func (h *handle) WriteAt(b []byte, at int64) (int, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
@@ -201,7 +201,7 @@ func (h *handle) Sync() error {
 	return nil
 }
 
-// Forget evicts the lost sectors from the page cache, so reads return what the disk holds.
+// Forget evicts the sectors in inode.lost from the page cache, so reads return what the disk holds.
 func (h *handle) Forget() {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()

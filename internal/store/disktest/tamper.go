@@ -1,6 +1,6 @@
 package disktest
 
-// Rot changes one byte of a file, on the disk and in the page cache, as if it had always been different. A negative
+// Rot simulates bit rot: it silently changes one byte of a file, both on the disk and in the page cache. A negative
 // offset counts from the end. Rot returns false if there is no such byte.
 func (d *Disk) Rot(name string, at int64) bool {
 	d.mu.Lock()
@@ -28,7 +28,7 @@ func (d *Disk) Rot(name string, at int64) bool {
 }
 
 // Decay changes one byte on the disk only. Reads return the old byte while the file is in the page cache. Decay returns
-// false if the disk does not hold that byte.
+// false if that byte does not exist or has not been synced.
 func (d *Disk) Decay(name string, at int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

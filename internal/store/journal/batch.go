@@ -13,7 +13,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 const (
 	batchMagic  = 0x316a6265 // "ebj1"
 	batchHeader = 72
-	sectorSize  = 512 // batches begin at sector boundaries, so that none shares a sector with an earlier, durable batch
+	// Batches begin at sector boundaries, so that a new batch never shares a sector with a durable one.
+	sectorSize = 512
 )
 
 // A Place is a position in the journal.
@@ -41,8 +42,8 @@ type Header struct {
 	Number  uint64 // sequence number of the batch; restarts with the process
 }
 
-// EncodeBatch writes a batch of entries into buf[:0]. The checksum starts from the store's salt and covers the batch's
-// place. So no value that a client sends can pass for a batch.
+// EncodeBatch writes a batch of entries into buf[:0]. The checksum is seeded with the store's random salt and covers
+// the batch's position. So recovery cannot mistake bytes inside a client's value for a batch.
 func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []byte {
 	var zero [sectorSize]byte
 	b := append(buf[:0], zero[:batchHeader]...)
@@ -69,8 +70,8 @@ func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []
 	return b
 }
 
-// batchLength returns the length of the batch that begins with the header b. ok is false if b is not a header written
-// for the given place.
+// batchLength returns the length of the batch that begins with the header b. It returns false if b is not a header
+// written for the given place.
 func batchLength(b []byte, at Place) (int64, bool) {
 	le := binary.LittleEndian
 	if len(b) < batchHeader || le.Uint32(b) != batchMagic || le.Uint64(b[8:]) != at.Segment || le.Uint64(b[64:]) != uint64(at.Offset) {
@@ -97,14 +98,14 @@ func decodeBatch(b []byte, at Place, salt uint32) (got Batch, size int64, ok boo
 	return Batch{h, int(le.Uint32(b[20:])), b[batchHeader:whole]}, size, true
 }
 
-// A Batch is a batch that was read back.
+// A Batch is a batch that was read from a segment file.
 type Batch struct {
 	Header
 	count int // number of entries
 	bytes []byte
 }
 
-// Entries yields the batch's entries, up to the first that is malformed.
+// Entries yields the batch's entries. At the first malformed entry, it yields an error and stops.
 func (b *Batch) Entries() iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		rest := b.bytes

@@ -1,5 +1,5 @@
-// Package journal is the format of the store's write-ahead journal. Entries are grouped into batches, and batches into
-// segments. The package opens no files and starts no goroutines.
+// Package journal implements the format of the store's write-ahead journal. Entries are grouped into batches, and
+// batches into segments. The package opens no files and starts no goroutines.
 package journal
 
 import (
@@ -15,16 +15,19 @@ import (
 type Kind byte
 
 const (
-	Put     Kind = 1 // a record; a value's bytes follow it
-	Staged  Kind = 2 // a record whose value lies in the staging folder, synced
-	Discard Kind = 3 // the partition's generation is Gen from here on; older records do not count
-	Ceiling Kind = 4 // the promise ceiling
+	Put     Kind = 1 // a record, followed by the bytes of its value, if any
+	Staged  Kind = 2 // a record whose value is in a synced file in the staging folder
+	Discard Kind = 3 // raises the partition's generation to Gen, which discards all its older records
+	Ceiling Kind = 4 // raises the upper bound on the time of the ballots that this node may promise or accept
 	Purge   Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
 	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
 	// Recheck revokes the trust in some keys of a suspect leaf, because their files changed after the repair.
 	Recheck Kind = 9
-	Suspect Kind = 10 // the files of a leaf do not match its digest; an earlier format used 7, which nothing reads any more
-	// A suspect leaf was recounted and is trusted again. Delta corrects the digest, and Surplus the partition's tally.
+	// Suspect records that the files of a leaf do not match its digest. Number 7 belongs to an obsolete format and is
+	// not decoded.
+	Suspect Kind = 10
+	// ClearSuspect records that a suspect leaf was recounted and is trusted again. Delta corrects the digest, and
+	// Surplus corrects the partition's record counts.
 	ClearSuspect Kind = 11
 )
 
@@ -44,7 +47,7 @@ type Entry struct {
 	Ceiling register.Time
 }
 
-// OfKey tells whether the entry is about one key.
+// OfKey reports whether the entry is about one key.
 func (e *Entry) OfKey() bool {
 	return e.Kind == Put || e.Kind == Staged || e.Kind == Purge || e.Kind == Mark
 }
@@ -92,7 +95,7 @@ func (e *Entry) append(b []byte) []byte {
 // slack bounds the bytes that an entry takes in the journal besides its key, its value and its metadata.
 const slack = 320
 
-// Size estimates what the entry takes in the journal and in memory, in bytes.
+// Size estimates the space that the entry takes in the journal and in memory, in bytes.
 func (e *Entry) Size() int64 {
 	n := slack + len(e.Key) + len(e.Rec.Value.Inline) + 8*len(e.Hashes)
 	for _, f := range e.Rec.Metadata {

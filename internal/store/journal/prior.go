@@ -6,7 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A Prior is the state that a record replaces. The digest needs it to remove the old record's share.
+// A Prior describes the old record that a new record replaces. The store needs it to remove the old record from the
+// partition's digest.
 type Prior struct {
 	Ballot register.Stamp
 	Kind   register.Kind
@@ -51,7 +52,7 @@ type Tally struct {
 	Bytes      int64 // total size of the values
 }
 
-// Count adds a record; with a sign of -1 it removes one.
+// Count adds a record to the tally if sign is +1, and subtracts the record if sign is -1.
 func (t *Tally) Count(kind register.Kind, length, sign int64) {
 	switch kind {
 	case register.Data:

@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// An Error means that the journal lost entries that had been durable. Acknowledged writes may be lost, and nobody
-// can tell which.
+// An Error means that the journal lost entries that had been durable. Acknowledged writes may be lost, and it is
+// unknown which ones.
 type Error struct {
 	File   string // the segment, below the data directory
 	Offset int64  // offset of the first byte that cannot be trusted
@@ -40,8 +40,8 @@ type Segment struct {
 	Chain []Batch
 	End   int64 // offset at which the chain ends
 	size  int64 // size of the file
-	// claimed is the furthest place that any complete batch of this segment recorded as durable. The batch need not be
-	// in the chain.
+	// Each batch header records how far the journal was durable when the batch was written. Segment.claimed is the
+	// highest such position in any complete batch of this segment, even a batch outside the chain.
 	claimed Place
 	Stray   int64 // bytes from the end of the chain to the last sector that is not zero; 0 if there is none
 }
@@ -117,21 +117,22 @@ func (s *Segment) searchRest(r io.ReaderAt) error {
 	return nil
 }
 
-// claim notes what a batch recorded as durable.
+// claim advances s.claimed to the position that a batch header records as durable.
 func (s *Segment) claim(h Header) {
 	if s.claimed.before(h.Durable) {
 		s.claimed = h.Durable
 	}
 }
 
-// Trim decides where each segment ends. An incomplete batch is the torn end of the journal and is cut off. If a later
-// batch recorded it as durable, it is damage instead. What an earlier recovery cut off stays cut off.
+// Trim decides where each segment ends. An incomplete batch is normally a write torn by a crash, and is discarded. But
+// if a later batch recorded it as durable, Trim reports the journal as damaged. Batches that an earlier recovery
+// discarded are discarded again.
 func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]
 		for _, later := range segments[i:] {
 			if later.claimed.Segment == s.ID && later.claimed.Offset > s.End {
-				return &Error{FileName(s.ID), s.End, "a later batch knew what stood there to be durable"}
+				return &Error{FileName(s.ID), s.End, "a later batch records that the data at this offset was durable"}
 			}
 		}
 		if i == 0 || len(s.Chain) == 0 {
@@ -150,7 +151,7 @@ func trimEarlier(earlier []Segment, end Place) error {
 		s := &earlier[i]
 		switch {
 		case s.ID == end.Segment && s.End < end.Offset:
-			return &Error{FileName(s.ID), s.End, "the next segment knew more of it to be durable"}
+			return &Error{FileName(s.ID), s.End, "the next segment records that data beyond this offset was durable"}
 		case s.ID == end.Segment && s.End > end.Offset:
 			s.Chain = slices.DeleteFunc(s.Chain, func(b Batch) bool { return b.At.Offset >= end.Offset })
 			s.End = end.Offset

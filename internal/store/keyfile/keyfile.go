@@ -1,5 +1,5 @@
-// Package keyfile is the format of a key's file: the value's bytes, followed by the key, the record's fields and
-// checksums.
+// Package keyfile implements the format of a key's file: the value's bytes, followed by the key, the record's fields
+// and checksums.
 package keyfile
 
 import (
@@ -18,8 +18,8 @@ import (
 const BlockSize = 64 << 10
 
 // A key file consists of the value's bytes, a trailer and a footer. The trailer holds the full key, the record's fields
-// and a checksum for each block. The footer is one line of text of fixed width. So one read of the file's end gives the
-// ballot and the version, to programs and to people:
+// and a checksum for each block. The footer is one line of text of fixed width. So both programs and people can find
+// the ballot and the version by reading just the end of the file:
 //
 //	estoraje1 value     length 00000000000000001024 trailer 00000096 ballot TIME-NODE version TIME-NODE crc 1a2b3c4d
 //
@@ -28,7 +28,7 @@ const (
 	footerMagic = "\nestoraje1 "
 	footerSize  = len(footerMagic) + 9 + len(" length ") + 20 + len(" trailer ") + 8 +
 		len(" ballot ") + 25 + len(" version ") + 25 + len(" crc ") + 8 + 1
-	trailerMax = 1 << 20 // bytes; a trailer that claims more is damage
+	trailerMax = 1 << 20 // maximum trailer size in bytes; a larger size in the footer means that the file is damaged
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -113,7 +113,7 @@ func ReadTrailer(f File) (Trailer, error) {
 		return Trailer{}, err
 	}
 	if size < int64(footerSize) {
-		return Trailer{}, fmt.Errorf("%d bytes are too few for a key file", size)
+		return Trailer{}, fmt.Errorf("the file has only %d bytes, too few for a key file", size)
 	}
 	tail := make([]byte, min(size, tailGuess))
 	if err := readFull(f, tail, size-int64(len(tail))); err != nil {
@@ -155,22 +155,23 @@ func (t *Trailer) ReadBlock(f io.ReaderAt, block int, buf []byte) ([]byte, error
 	return b, nil
 }
 
-// trailerLength returns the length of the trailer. footer is the last footerSize bytes of a file of that size.
+// trailerLength returns the length of the trailer. footer is the last footerSize bytes of the file, and size is the
+// file's total length.
 func trailerLength(footer []byte, size int64) (int, error) {
 	if len(footer) != footerSize || !bytes.HasPrefix(footer, []byte(footerMagic)) {
-		return 0, fmt.Errorf("%d bytes that do not end in a footer", size)
+		return 0, fmt.Errorf("the file of %d bytes does not end in a footer", size)
 	}
 	at := len(footerMagic) + 9 + len(" length ")
 	length, err1 := strconv.ParseUint(string(footer[at:at+20]), 10, 63)
 	at += 20 + len(" trailer ")
 	trailer, err2 := strconv.ParseUint(string(footer[at:at+8]), 10, 31)
 	if err1 != nil || err2 != nil || trailer > trailerMax || int64(length) != size-int64(trailer)-int64(footerSize) {
-		return 0, fmt.Errorf("%d bytes that do not agree with the lengths in the footer", size)
+		return 0, fmt.Errorf("the file's size of %d bytes does not agree with the lengths in the footer", size)
 	}
 	return int(trailer), nil
 }
 
-// parseTrailer checks and decodes b, the trailer and the footer of a file of that size.
+// parseTrailer checks and decodes b, which holds a file's trailer and footer. size is the file's total length.
 func parseTrailer(b []byte, size int64) (Trailer, error) {
 	crcAt := len(b) - 9
 	var room [9]byte
@@ -189,7 +190,7 @@ func parseTrailer(b []byte, size int64) (Trailer, error) {
 	}
 	blocks := make([]uint32, blockCount(rec.Value.Length))
 	if len(rest) != 4*len(blocks) || rec.Value.Length+int64(len(b)+footerSize) != size {
-		return Trailer{}, fmt.Errorf("the trailer does not fit a value of %d bytes", rec.Value.Length)
+		return Trailer{}, fmt.Errorf("the trailer does not match a value of %d bytes", rec.Value.Length)
 	}
 	for i := range blocks {
 		blocks[i] = binary.LittleEndian.Uint32(rest[4*i:])

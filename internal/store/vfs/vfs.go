@@ -1,6 +1,6 @@
 // Package vfs defines what the store needs from a file system. The interface is small, so that a simulated disk can
 // replace a real one. The simulated disk tears, reorders and loses writes, fills up and fails. Implementations:
-// store/disk (the system's) and store/disktest (simulated).
+// store/disk (real) and store/disktest (simulated).
 package vfs
 
 import "io"
@@ -24,11 +24,11 @@ type FS interface {
 	// List returns the names in a folder, in any order.
 	List(dir string) ([]string, error)
 	// Walk calls yield with each name in a folder, in any order, until yield returns an error. It does not keep all
-	// names in memory. Names that come or go meanwhile may be missing.
+	// names in memory. Names that are added or removed during the walk may be skipped.
 	Walk(dir string, yield func(name string) error) error
 	// SyncDir makes the entries of a folder durable.
 	SyncDir(dir string) error
-	// SyncAll makes everything durable that was written to the file system before the call.
+	// SyncAll ensures that everything written to the file system before the call is durable.
 	SyncAll() error
 	// Usage returns how full the file system is.
 	Usage() (Usage, error)
@@ -41,17 +41,17 @@ type File interface {
 	Size() (int64, error)
 	// Allocate reserves space for size bytes and sets the size; the bytes are zero.
 	Allocate(size int64) error
-	// Truncate cuts the file off after size bytes.
+	// Truncate shortens the file to size bytes.
 	Truncate(size int64) error
 	// Sync makes the file's bytes and size durable, but not its name: for that, sync its folder.
 	Sync() error
-	// Forget drops the file from the system's cache, so that the next read comes from the disk. It is only a hint.
+	// Forget drops the file from the page cache, so that the next read comes from the disk. It is only a hint.
 	Forget()
 	Close() error
 }
 
-// Usage is how full a file system is, as far as this process may use it.
+// Usage describes how full a file system is. Only space that is available to this process counts as free.
 type Usage struct {
 	Size, Free         int64 // bytes
-	Inodes, FreeInodes int64 // both 0: the file system does not count them
+	Inodes, FreeInodes int64 // both are 0 if the file system does not count inodes
 }
