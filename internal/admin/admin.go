@@ -1,5 +1,5 @@
-// Package admin serves the commands that change the cluster. They have a listener of their own, which only this machine
-// reaches, because the port of the API is open to all clients.
+// Package admin serves the commands that change the cluster. The API port is open to all clients, so these commands use
+// a separate listener that is reachable only from this machine.
 //
 // Handler has the routes. node/commands.go carries the commands out, and cmd/estorajed/change.go sends them.
 package admin
@@ -16,28 +16,28 @@ import (
 	"time"
 )
 
-// Commands carry out the operator's commands. Each returns one line that says what happens now. An error is one line,
-// too, and means that nothing was changed.
+// Commands carry out the operator's commands. Each command returns a one-line description of its effect. An error is
+// also a single line, and means that nothing was changed.
 type Commands interface {
 	Cluster() string // returns the cluster's id, or "" if it is not known yet
 	Drain(ctx context.Context, node string) (string, error)
 	Remove(ctx context.Context, node string) (string, error)
-	Forget(ctx context.Context, node string, sure bool) (string, error) // if sure is false, only reports what would be lost
+	Forget(ctx context.Context, node string, confirmed bool) (string, error) // a dry run unless confirmed
 	Undrain(ctx context.Context, node string) (string, error)
 	Weigh(ctx context.Context, node string, weight float64) (string, error)        // weight 0 restores the node's -weight
-	Plan(ctx context.Context, change, node string, weight float64) (string, error) // changes nothing
+	Plan(ctx context.Context, change, node string, weight float64) (string, error) // previews a change
 	Pause(ctx context.Context) (string, error)
 	Resume(ctx context.Context) (string, error)
 	Cancel(ctx context.Context) (string, error)
 }
 
 const (
-	timeout     = 20 * time.Second // for a command
+	timeout     = 20 * time.Second // time limit for one command
 	headerBytes = 16 << 10
 )
 
-// Address is where a node with this -host and -admin-port listens. Several nodes on one machine may each have a loopback
-// address of their own.
+// Address returns the admin address of a node with the given -host and -admin-port. It uses 127.0.0.1 unless the host
+// is itself a loopback address, since several nodes on one machine may each have a loopback address of their own.
 func Address(host string, port int) string {
 	if a, err := netip.ParseAddr(host); err != nil || !a.IsLoopback() {
 		host = "127.0.0.1"
@@ -45,7 +45,7 @@ func Address(host string, port int) string {
 	return net.JoinHostPort(host, strconv.Itoa(port))
 }
 
-// Serve answers until ctx ends.
+// Serve serves admin commands on l until ctx ends.
 func Serve(ctx context.Context, l net.Listener, c Commands) error {
 	s := &http.Server{Handler: Handler(c), ReadTimeout: timeout, WriteTimeout: 2 * timeout, MaxHeaderBytes: headerBytes}
 	defer context.AfterFunc(ctx, func() { s.Close() })()
@@ -55,7 +55,7 @@ func Serve(ctx context.Context, l net.Listener, c Commands) error {
 	return nil
 }
 
-// Handler returns the routes.
+// Handler returns the HTTP handler for all admin routes.
 func Handler(c Commands) http.Handler {
 	routes := http.NewServeMux()
 	add := func(pattern string, do func(r *http.Request) (string, error)) {
@@ -130,7 +130,7 @@ func local(next http.Handler) http.Handler {
 	})
 }
 
-// answer reports the outcome of a command: 202 if the change has begun, 409 if it failed.
+// answer reports the outcome of a command: 202 if the change has started, 409 if it failed.
 func answer(w http.ResponseWriter, said string, err error) {
 	if err != nil {
 		write(w, http.StatusConflict, "error", err.Error())

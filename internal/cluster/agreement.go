@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Keys in etcd. The replicated cluster state is stored under the prefix agreed. Nodes watch only that prefix, so
+// Keys in etcd. The replicated cluster state is stored under /estorajed/agreed/. Nodes watch only that prefix, so
 // changes to other keys do not wake them.
 const (
 	prefix       = "/estorajed/"
@@ -22,18 +22,18 @@ const (
 	settingsKey  = agreed + "settings"      // JSON of Settings; never changed
 	initialKey   = agreed + "initial"       // JSON: names of the nodes that the cluster began with; never changed
 	numberKey    = agreed + "number"        // highest node number given so far; only grows
-	memberPrefix = agreed + "members/"      // followed by the name; JSON of Member
+	memberPrefix = agreed + "members/"      // one key per node name; JSON of Member
 	tableKey     = agreed + "ring"          // ring.Table, encoded
 	wishesKey    = agreed + "wishes"        // JSON of Wishes
 	formerKey    = agreed + "former"        // JSON: names of the nodes that were removed
 	expelledKey  = agreed + "expelled"      // JSON: numbers of the nodes that were removed or replaced
 	rescuedKey   = agreed + "rescued"       // JSON: epoch of the first table after a rescue; see Refound
 	candidateKey = agreed + "candidate"     // JSON of candidate
-	alivePrefix  = prefix + "alive/"        // followed by the name; holds the node's start count while its lease lasts
+	alivePrefix  = prefix + "alive/"        // one key per node name, bound to its lease; holds its start count
 	defragKey    = prefix + "defragmenting" // name of the voter that defragments now; bound to its lease
 )
 
-// An agreement is a snapshot of the etcd keys under the prefix agreed.
+// An agreement is a snapshot of the etcd keys under /estorajed/agreed/.
 type agreement map[string]*mvccpb.KeyValue
 
 // newest returns the highest revision of all keys, and the number of keys. If both are the same as before, nothing has
@@ -59,7 +59,7 @@ func (a agreement) decode(key string, into any) error {
 
 func (a agreement) settings() (s Settings, err error) { return s, a.decode(settingsKey, &s) }
 
-// member is the registration of that name; kv is nil if there is none.
+// member returns the registration of the named node; kv is nil if there is none.
 func (a agreement) member(name string) (m Member, kv *mvccpb.KeyValue, err error) {
 	kv = a[memberPrefix+name]
 	if kv == nil {
@@ -68,7 +68,7 @@ func (a agreement) member(name string) (m Member, kv *mvccpb.KeyValue, err error
 	return m, kv, a.decode(memberPrefix+name, &m)
 }
 
-// joined tells whether the named node joined after the cluster was formed.
+// joined reports whether the named node joined after the cluster was formed.
 func (a agreement) joined(name string) bool {
 	var began []string
 	return a.decode(initialKey, &began) == nil && !slices.Contains(began, name)
@@ -81,7 +81,7 @@ func (a agreement) candidate() (c candidate, err error) {
 	return c, a.decode(candidateKey, &c)
 }
 
-// members are the registered nodes, by number.
+// members returns the registered nodes, sorted by node number.
 func (a agreement) members() ([]Member, error) {
 	var list []Member
 	for key := range a {
@@ -99,8 +99,8 @@ func (a agreement) members() ([]Member, error) {
 	return list, nil
 }
 
-// errIncomplete: the cluster is still being formed.
-var errIncomplete = errors.New("etcd holds no whole view yet")
+// errIncomplete means that the cluster is still being formed.
+var errIncomplete = errors.New("etcd holds no complete view yet")
 
 // view returns the agreement as a View. It fails if something is missing.
 func (a agreement) view() (v View, err error) {
@@ -136,9 +136,9 @@ func encoded(v any) string {
 	return string(b)
 }
 
-// same makes a transaction fail if the key has changed since it was read. Every such transaction also checks the
-// settings, because they hold the cluster's id. This prevents writes to another cluster's etcd that has taken over a
-// voter's address.
+// same returns a condition that makes a transaction fail if the key has changed since it was read. Every such
+// transaction also checks the settings, because they hold the cluster's id. This prevents writes to another cluster's
+// etcd that has taken over a voter's address.
 func (a agreement) same(key string) clientv3.Cmp {
 	kv := a[key]
 	switch {
@@ -150,7 +150,8 @@ func (a agreement) same(key string) clientv3.Cmp {
 	return clientv3.Compare(clientv3.ModRevision(key), "=", kv.ModRevision)
 }
 
-// unchanged makes a transaction fail if the settings or one of the keys have changed since they were read.
+// unchanged returns conditions that make a transaction fail if the settings or one of the keys have changed since they
+// were read.
 func (a agreement) unchanged(keys ...string) []clientv3.Cmp {
 	conditions := []clientv3.Cmp{a.same(settingsKey)}
 	for _, key := range keys {
@@ -161,7 +162,7 @@ func (a agreement) unchanged(keys ...string) []clientv3.Cmp {
 
 func absent(key string) clientv3.Cmp { return clientv3.Compare(clientv3.CreateRevision(key), "=", 0) }
 
-// change applies one event.
+// change applies one watch event to the snapshot.
 func (a agreement) change(e *clientv3.Event) {
 	if e.Type == mvccpb.DELETE {
 		delete(a, string(e.Kv.Key))

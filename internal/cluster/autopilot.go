@@ -17,9 +17,9 @@ import (
 )
 
 // The autopilot adds and removes voters as nodes come and go. It runs on the node of etcd's leader, and makes one
-// change at a time. A new voter begins as a learner, and votes once it has all data. The autopilot removes a voter
-// whose node has left the cluster or is being removed. It also removes a voter that has been down for voterGone, if
-// another node can vote instead.
+// change at a time. A new voter starts as a learner (a non-voting etcd member), and is promoted once it has caught up.
+// The autopilot removes a voter whose node has left the cluster or is being removed. It also removes a voter that has
+// been down for voterGone, if another node can vote instead.
 //
 // Every node says in its registration whether it votes (Member.Vote). The choice of voters depends only on etcd's
 // state, so a new leader continues the work of the old one.
@@ -46,24 +46,24 @@ const noVote = "0"
 // An electorate is the input for choosing the voters.
 type electorate struct {
 	etcd    []*pb.Member
-	nodes   []Member // by number
+	nodes   []Member // sorted by node number
 	most    int      // largest number of voters
 	pair    bool     // the cluster began with two nodes, and both vote
 	leaving func(Member) bool
 	ready   func(Member) bool     // the node can begin to vote now
-	soon    func(Member) bool     // like ready, but the node may have been down for up to voterGone
+	soon    func(Member) bool     // the node is ready, or would be but went down within the last voterGone
 	up      func(*pb.Member) bool // this etcd answers
 	gone    func(*pb.Member) bool // this etcd has not answered for voterGone
 }
 
-// A voterChange is one step towards the right voters. At most one field is set.
+// A voterChange is one step towards the desired set of voters. At most one field is set.
 type voterChange struct {
 	remove  *pb.Member
 	promote *pb.Member
 	add     *Member
 }
 
-// next returns the next step; the zero voterChange if there is nothing to do. Learners can be added only while all
+// next returns the next step, or the zero voterChange if there is nothing to do. Learners can be added only while all
 // voters are up, so voters that are down are removed first.
 func (e *electorate) next() voterChange {
 	var voters, down, leaving []*pb.Member
@@ -86,7 +86,9 @@ func (e *electorate) next() voterChange {
 		}
 	}
 	wanted, spares := e.wanted(len(voters)), e.spares(e.ready)
-	missing := 1 // an even number of voters survives no more failures than the odd number below it
+	// Count the voters needed to reach the next odd number. An even number of voters survives no more failures than the
+	// odd number below it.
+	missing := 1
 	if len(voters)%2 == 1 {
 		missing = 2
 	}
@@ -134,7 +136,7 @@ func (e *electorate) removable(list, voters []*pb.Member) *pb.Member {
 	return first
 }
 
-// owner returns the node that a member of etcd belongs to; nil if that node was removed, or replaced.
+// owner returns the node that a member of etcd belongs to, or nil if that node was removed, or replaced.
 func (e *electorate) owner(v *pb.Member) *Member {
 	for i, m := range e.nodes {
 		if m.Vote == memberID(v.ID) || m.Vote == "" && m.Name == v.Name {
@@ -159,7 +161,7 @@ func (e *electorate) wanted(now int) int {
 }
 
 // spares returns the nodes that do not vote, are not leaving, and pass the given filter. Nodes in zones with fewer
-// voters come first; then the lower number wins.
+// voters come first. Ties go to the lower node number.
 func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 	zones := map[string]int{}
 	for _, m := range e.nodes {
@@ -181,8 +183,8 @@ type autopilot struct {
 	seen    map[ring.NodeID]time.Time // when a node was last alive
 	voted   map[uint64]time.Time      // when a member of etcd last answered
 	failed  map[ring.NodeID]time.Time // when a node failed as a learner
-	learner string                    // the learner that is starting
-	since   time.Time                 // when learner was first seen
+	learner string                    // etcd member id of the learner that is starting
+	since   time.Time                 // when that learner was first seen
 }
 
 // lookAfterVoters runs the autopilot while this node's etcd is the leader.
@@ -198,7 +200,9 @@ func (c *Cluster) lookAfterVoters(ctx context.Context) error {
 			p = &autopilot{seen: map[ring.NodeID]time.Time{}, voted: map[uint64]time.Time{}, failed: map[ring.NodeID]time.Time{}}
 		}
 		if etcd, err := c.etcd(); err == nil {
-			_ = c.changeVoters(ctx, etcd, running.Server, p, time.Now()) // the next tick retries; etcd refuses changes for a few seconds after each one
+			// Errors are expected, because etcd refuses membership changes for a few seconds after each change. The
+			// next tick retries.
+			_ = c.changeVoters(ctx, etcd, running.Server, p, time.Now())
 		}
 	}
 	return nil

@@ -27,7 +27,7 @@ const (
 // An introduction is what a new voter answers on its peer port until its etcd starts.
 type introduction struct {
 	Name      string   `json:"name"`
-	Initial   []string `json:"initial"` // see addresses
+	Initial   []string `json:"initial"` // the voter's -initialCluster, as formatted by Config.addresses
 	MaxVoters int      `json:"max_voters"`
 }
 
@@ -35,7 +35,7 @@ type introduction struct {
 type etcdMember struct {
 	Name       string   `json:"name"`
 	PeerURLs   []string `json:"peerURLs"`
-	ClientURLs []string `json:"clientURLs"` // none until its etcd has run
+	ClientURLs []string `json:"clientURLs"` // empty until the voter's etcd has run
 	Learner    bool     `json:"isLearner"`
 }
 
@@ -43,7 +43,7 @@ type etcdMember struct {
 type answer struct {
 	newcomer *introduction
 	members  []etcdMember
-	cluster  uint64 // etcd's id of the cluster; 0 for a newcomer
+	cluster  uint64 // etcd's id of the cluster; 0 if the answer is an introduction
 }
 
 // A voter serves its introduction or its member list at membersPath. clusterHeader holds etcd's cluster id in
@@ -74,7 +74,7 @@ func askVoter(ctx context.Context, client *http.Client, v Initial) (answer, erro
 		return answer{}, fmt.Errorf("it answers %s", response.Status)
 	}
 	a, err := parseAnswer(body)
-	a.cluster, _ = strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64) // a newcomer has none
+	a.cluster, _ = strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64) // missing until the voter's etcd runs
 	return a, err
 }
 
@@ -85,7 +85,7 @@ func parseAnswer(body []byte) (a answer, err error) {
 		err = json.Unmarshal(body, &a.newcomer)
 	}
 	if err == nil && a.newcomer != nil && a.newcomer.Name == "" || err == nil && a.newcomer == nil && a.members == nil {
-		err = errors.New("it is no estorajed")
+		err = errors.New("the server is not an estorajed node")
 	}
 	return a, err
 }
@@ -111,7 +111,7 @@ func openBootstrap(c Config, p ports) *bootstrap {
 		_, _ = io.WriteString(w, encoded(introduction{c.Name, c.addresses(), c.Wanted.MaxVoters}))
 	})
 	b := &bootstrap{ports: p, server: &http.Server{Handler: mux, ReadHeaderTimeout: headerLimit}}
-	b.served.Go(func() { _ = b.server.Serve(c.Network.Listen(p.peer)) }) // ends with close
+	b.served.Go(func() { _ = b.server.Serve(c.Network.Listen(p.peer)) }) // runs until b.close is called
 	return b
 }
 
@@ -125,8 +125,8 @@ func (b *bootstrap) close() {
 	b.served.Wait()
 }
 
-// judge checks another voter's answer against this node's configuration. An empty complaint means that the two may
-// start together. Errors: *RefusalError.
+// judge checks another voter's answer against this node's configuration. The complaint describes any mismatch for the
+// operator. It is empty if both voters may start in the same cluster. Errors: *RefusalError.
 func (c Config) judge(voters []Initial, other Initial, a answer) (complaint string, err error) {
 	if n := a.newcomer; n != nil {
 		switch {
@@ -135,7 +135,7 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 		case differences(c.addresses(), n.Initial) != "":
 			return fmt.Sprintf("%s, which was started with another -initialCluster (%s): give all nodes the same list", other, differences(c.addresses(), n.Initial)), nil
 		case n.MaxVoters != c.Wanted.MaxVoters:
-			return fmt.Sprintf("%s, which was started with -max-voters %d, this node with %d: give all nodes the same", other, n.MaxVoters, c.Wanted.MaxVoters), nil
+			return fmt.Sprintf("%s, which was started with -max-voters %d, this node with %d: give all nodes the same value", other, n.MaxVoters, c.Wanted.MaxVoters), nil
 		}
 		return "", nil
 	}
@@ -152,7 +152,7 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 		wanted = append(wanted, v.address())
 	}
 	if d := differences(wanted, known); d != "" {
-		return fmt.Sprintf("%s, whose etcd has other voters than -initialCluster makes here (%s): give all nodes the same list; if that cluster is formed already, start this node with -add", other, d), nil
+		return fmt.Sprintf("%s, whose etcd has other voters than this node's -initialCluster implies (%s): give all nodes the same list; if that cluster is formed already, start this node with -add", other, d), nil
 	}
 	return "", nil
 }
@@ -182,8 +182,8 @@ func (c *Cluster) meet(ctx context.Context) error {
 	}
 }
 
-// askAll asks the voters in parallel, and returns a complaint for each. The complaint is "" if the voter gave an
-// acceptable answer.
+// askAll asks the voters in parallel, and returns a complaint for each, by name: the reason to keep waiting for that
+// voter. The complaint is "" if the voter gave an acceptable answer.
 func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Initial) (map[string]string, error) {
 	var (
 		mu         sync.Mutex

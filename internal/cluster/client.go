@@ -19,7 +19,7 @@ import (
 // Limits for requests to etcd.
 const (
 	etcdTimeout   = 5 * time.Second  // timeout of one request; long enough to outlast an election
-	pingPeriod    = 10 * time.Second // the shortest that gRPC allows
+	pingPeriod    = 10 * time.Second // the shortest keepalive interval that gRPC allows
 	pingTimeout   = 3 * time.Second
 	retryPause    = 300 * time.Millisecond
 	retryPauseMax = 3 * time.Second
@@ -28,7 +28,7 @@ const (
 var errNoVoter = errors.New("no voter is known yet")
 
 // etcd returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until gRPC
-// notices. So the client uses only the voters that were healthy at the last poll, or all if none was.
+// notices. So the client uses only the voters that were healthy at the last poll, or all voters if none was healthy.
 func (c *Cluster) etcd() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()
@@ -66,13 +66,13 @@ func newClient(urls []string, n *security.Network, log *zap.Logger) (*clientv3.C
 	return client, nil
 }
 
-// withTimeout limits the time of one request. A voter without a leader refuses the request at once, so that the client
-// asks another voter.
+// withTimeout limits the time of one request. The returned context also makes a voter without a leader refuse the
+// request at once, so that the client asks another voter.
 func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }
 
-// read does a linearizable read of the whole agreement. The header holds etcd's cluster id and the revision.
+// read does a linearizable read of all cluster state in etcd. The header holds etcd's cluster id and the revision.
 func (c *Cluster) read(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

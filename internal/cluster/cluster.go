@@ -4,34 +4,34 @@
 // The agreement comes from etcd, which uses Raft (Ongaro and Ousterhout, 'In Search of an Understandable Consensus
 // Algorithm', 2014). etcd runs inside some of the nodes, the voters. All nodes are clients of the voters. etcd holds no
 // user data and is not on the request path. So while it is slow or down, reads and writes go on; only the membership
-// and the ring cannot change. Three things follow:
+// and the ring cannot change. This has three consequences:
 //
-//   - A restart needs no answer from etcd: Run begins with what the data directory remembers.
+//   - A restart needs no answer from etcd: Run starts from the view stored in the data directory.
 //   - If the etcd inside this node fails, the process keeps serving. The supervisor starts etcd again. Status.Trouble
 //     says what the operator should do.
-//   - The timeouts here are long.
+//   - The timeouts in this package can be long, because no user request waits for them.
 //
 // A new cluster forms once, in this order:
 //
 //	meet       new voters answer each other on the peer port, before any of them starts its etcd
 //	agree      the first proposal of settings wins, by a transaction; all other nodes adopt it or refuse to start
-//	register   each node takes a number that no node ever had, and stores who and where it is
-//	plan       once every node of -initialCluster has registered, the first table is made
+//	register   each node takes a number that no node ever had, and stores its name and address
+//	plan       once every node of -initialCluster has registered, the first ring table is created
 //
-// The first step prevents a failure that etcd may miss. A voter that lost its files, and starts with its old command,
-// has the same identity but no memory of its votes. etcd notices that only if another voter happens to answer at that
-// moment. Here, a voter without files starts its etcd only after every other voter has answered. The answers tell
-// whether the cluster exists already.
+// The "meet" step guards against a fault that etcd may not detect. A voter that lost its files, and starts with its old
+// command, has the same identity but no memory of its votes. etcd notices that only if another voter happens to answer
+// at that moment. In this package, a voter without files starts its etcd only after every other voter has answered. The
+// answers tell whether the cluster exists already.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
 // removes voters as nodes come and go. wishes.go stores what operators ask for, such as a drain.
 //
-// A watch reports later changes, but it may fall behind without failing. So the node repeats a full linearizable read
-// once per watchPeriod, and whenever the watch breaks.
+// An etcd watch reports later changes, but it may fall behind without failing. So the node repeats a full linearizable
+// read once per watchPeriod, and whenever the watch breaks.
 //
-// Where to read on: this file has the API, and agreement.go lists what etcd stores. form.go creates a cluster, and
-// watch.go follows it. supervisor.go starts and restarts this node's etcd (server.go).
+// A guide to the files: this file has the API, and agreement.go lists what etcd stores. form.go creates a cluster, and
+// watch.go watches it for changes. supervisor.go starts and restarts this node's etcd (server.go).
 package cluster
 
 import (
@@ -53,21 +53,25 @@ import (
 // Config is what Start needs. Fields are required unless their comments say otherwise.
 type Config struct {
 	Name       string
-	Dir        string // for etcd's files; used if this node votes
+	Dir        string // directory for etcd's files; used only if this node is a voter
 	Bind       string // address to listen on; "" is all interfaces
 	Host       string // address or name by which other nodes reach this node
 	ClientPort int    // etcd's client port, used by all nodes
 	PeerPort   int    // etcd's peer port, used by the other voters
 
-	Network *security.Network           // TLS between nodes; nil means plain text
-	Quota   int64                       // size limit of etcd's database, in bytes; 0 selects the default
-	Initial []Initial                   // all nodes of the new cluster; empty for a single node
-	Join    bool                        // on the first start, join the cluster of the other nodes in Initial
-	Wanted  Settings                    // from the flags, except Cluster and HashSeed, which the data directory stores or proposes
-	Known   *View                       // the view stored in the data directory; nil on a first start
-	Self    Member                      // Node is 0 if the directory has no number yet
-	Check   func(database string) error // reads etcd's database in a separate process before etcd does; nil: no check
-	Changed func(View)                  // called by Run with each new view, one call at a time; may be nil
+	Network *security.Network // TLS between nodes; nil means plain text
+	Quota   int64             // size limit of etcd's database, in bytes; 0 selects the default
+	Initial []Initial         // all nodes of the new cluster; empty for a single node
+	Join    bool              // on the first start, join the cluster of the other nodes in Initial
+	// Wanted holds the settings that this node proposes or expects. Cluster and HashSeed come from the data directory,
+	// and the other fields from the flags.
+	Wanted Settings
+	Known  *View  // the view stored in the data directory; nil on a first start
+	Self   Member // this node's registration; Self.Node is 0 until a number is assigned
+	// Check verifies etcd's database file in a separate process before etcd opens it. If Check is nil, the file is not
+	// verified.
+	Check   func(database string) error
+	Changed func(View) // called by Run with each new view, one call at a time; may be nil
 	Events  Events
 }
 
@@ -77,12 +81,12 @@ type Events struct {
 	Failed       func(err error, next time.Duration)       // this node's etcd failed, and restarts after the given delay
 	Over         func(err error)                           // this node's etcd failed, and stays down until the process restarts
 	Back         func(tries int)                           // this node's etcd runs again
-	WatchLost    func(cause error)                         // changes in etcd reach this node late
-	LeaseLost    func(cause error)                         // the other nodes may consider this node dead
+	WatchLost    func(cause error)                         // the watch broke, so changes in etcd reach this node late
+	LeaseLost    func(cause error)                         // the lease was lost, so others may consider this node dead
 	Full         func()                                    // etcd accepts no changes: its database reached the quota
-	Roomy        func(err error)                           // etcd accepts changes again, unless err says why freeing space failed
+	Roomy        func(err error)                           // etcd has space again (err is nil), or freeing space failed
 	Votes        func(votes bool)                          // this node became a voter, or stopped being one
-	Defragmented func(before, after int64, err error)      // sizes of etcd's database, in bytes
+	Defragmented func(before, after int64, err error)      // etcd's database was defragmented; sizes are in bytes
 }
 
 // WeightMax is the largest weight of a member.
@@ -100,13 +104,14 @@ type Member struct {
 	Zone           string      `json:"zone,omitempty"`
 	Weight         float64     `json:"weight"`
 	Version        string      `json:"version"`
-	Scheme         string      `json:"scheme,omitempty"`         // of the API: https, or "" for http
+	Scheme         string      `json:"scheme,omitempty"`         // URL scheme of the API: "https", or "" for http
 	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
 	Start          uint64      `json:"start"`                    // how often the node was started with this directory
 	Moves          bool        `json:"moves,omitempty"`          // the node's release can move partitions; the first release cannot
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
-	Vote           string      `json:"vote,omitempty"`           // etcd member id; "0" for a non-voter; older releases leave it empty
+	// Vote is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.
+	Vote string `json:"vote,omitempty"`
 }
 
 // clientURL is where that node's etcd serves clients, if the node is a voter.
@@ -117,24 +122,26 @@ func (m Member) clientURL() string {
 // A View is all that the nodes have agreed on, at one moment.
 type View struct {
 	Settings      Settings
-	Members       []Member // by number
+	Members       []Member // sorted by node number
 	Table         *ring.Table
-	TableRevision int64         // revision of etcd that wrote the table
-	Former        []string      // names of the nodes that were removed; -initialCluster may still have them
+	TableRevision int64         // etcd revision at which Table was written
+	Former        []string      // names of the nodes that were removed; -initialCluster may still list them
 	Expelled      []ring.NodeID // numbers of the nodes that were removed or replaced
 }
 
-// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start makes it. Form joins
-// this node to a new cluster, Run follows the cluster's changes, and Stop ends both.
+// A Cluster connects this node to the voters and, if the node is a voter, runs its etcd. Start creates it. Form joins
+// this node to a new cluster, Run follows the cluster's changes, and Stop closes the connections and stops etcd.
 type Cluster struct {
-	config                Config
-	started               time.Time
-	voters                []Initial                  // those of Initial that vote
-	log                   *zap.Logger                // for etcd's client
-	supervisor            atomic.Pointer[supervisor] // nil: this node does not vote
-	bootstrap             *bootstrap                 // nil unless this node is a voter of a new cluster
-	monitor               *voterMonitor
-	rivalSince, rivalSeen time.Time // when a live node with this name was first and last seen; only Form uses them
+	config     Config
+	started    time.Time
+	voters     []Initial                  // the voters known at startup
+	log        *zap.Logger                // for etcd's client
+	supervisor atomic.Pointer[supervisor] // nil: this node does not vote
+	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
+	monitor    *voterMonitor
+	// rivalSince and rivalSeen record when another live node with this node's name was first and last seen. Only Form
+	// uses them.
+	rivalSince, rivalSeen time.Time
 
 	mu      sync.Mutex
 	client  *clientv3.Client // nil until a voter's address is known
@@ -144,7 +151,7 @@ type Cluster struct {
 }
 
 // Start opens etcd's ports, if this node is a voter. It neither waits for other nodes nor starts etcd: Form and Run do.
-// Its errors are one line for the user.
+// Its errors are one-line messages for the user.
 func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if len(c.Initial) == 0 && c.Known == nil {
 		c.Initial = []Initial{{c.Name, c.Host, c.PeerPort}}
@@ -164,7 +171,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	voted := hasFiles(c.Dir)
 	votes := isIn(cl.voters, c.Name)
 	if voted && c.joins() {
-		return nil, refuse("-add is for a new node, and the data directory of %s has begun a cluster already: start without -add, or give an empty directory", c.Name)
+		return nil, refuse("-add is for a new node, and the data directory of %s has already started a cluster: start without -add, or give an empty directory", c.Name)
 	}
 	if !voted && votes && c.Known != nil {
 		cl.etcdFailed(fmt.Errorf("etcd's files are gone from %s: this node goes on without a vote", c.Dir), 0)
@@ -192,7 +199,7 @@ func (c *Cluster) tell(level, message string, fields []any) {
 	}
 }
 
-// Waiting says in one line what Form waits for; "" for nothing.
+// Waiting describes in one line what Form is waiting for. It returns "" if Form is not waiting.
 func (c *Cluster) Waiting() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -205,8 +212,8 @@ func (c *Cluster) wait(format string, args ...any) {
 	c.waiting = fmt.Sprintf(format, args...)
 }
 
-// Stop first ends this node's requests to the voters, and then its etcd. etcd has stopLimit to stop cleanly. Form and
-// Run must have returned, or be about to.
+// Stop cancels this node's requests to the voters, and then stops its etcd. It waits up to stopLimit for a clean
+// shutdown. Form and Run must have returned, or be about to.
 func (c *Cluster) Stop() {
 	c.mu.Lock()
 	c.stopped = true

@@ -84,7 +84,7 @@ func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 	})
 	until(t, "it is over", func() bool { return broken.running.Status().Over })
 	s := broken.running.Status()
-	for _, want := range []string{"no space left", "while it was closed, failed to close Raft storage", "start the node again"} {
+	for _, want := range []string{"no space left", "while etcd was being closed, failed to close Raft storage", "start the node again"} {
 		if !strings.Contains(s.Trouble(), want) {
 			t.Errorf("its trouble is %q, want %q in it", s.Trouble(), want)
 		}

@@ -11,16 +11,16 @@ import (
 )
 
 // A drainer intercepts all requests to this node's etcd, so that etcd can stop gracefully. It refuses new requests,
-// ends streams, and waits for the rest. etcd itself would wait for clients to end their watches, which they never do.
-// After a panic in a request, the drainer ends etcd, but not the process.
+// ends streams, and waits for requests in flight. etcd itself would wait for clients to end their watches, which they
+// never do. After a panic in a request, the drainer ends etcd, but not the process.
 type drainer struct {
-	streams    context.Context // canceled by shut
+	streams    context.Context // canceled by drainer.shut
 	endStreams context.CancelFunc
 	panicked   func(error)
 
 	mu     sync.Mutex
 	isShut bool
-	inside sync.WaitGroup // requests under way; none is added after shut
+	inside sync.WaitGroup // counts requests in flight; none is added once isShut is set
 }
 
 func newDrainer(panicked func(error)) *drainer {
@@ -29,7 +29,7 @@ func newDrainer(panicked func(error)) *drainer {
 	return d
 }
 
-// options make etcd's server pass all requests through the drainer.
+// options returns the gRPC options that make etcd's server pass all requests through the drainer.
 func (d *drainer) options() []grpc.ServerOption {
 	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(d.call), grpc.ChainStreamInterceptor(d.stream)}
 }
@@ -48,7 +48,8 @@ func (d *drainer) shut() <-chan struct{} {
 	return empty
 }
 
-// enter admits a request. After shut, it refuses the request with an error that makes clients ask another voter.
+// enter admits a request. Once the drainer is shut, it refuses the request with an error that makes clients ask another
+// voter.
 func (d *drainer) enter() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -87,7 +88,7 @@ func (d *drainer) stream(srv any, stream grpc.ServerStream, _ *grpc.StreamServer
 	return next(srv, boundStream{stream, ctx})
 }
 
-// A boundStream is a stream that shut can end.
+// A boundStream is a stream whose context is canceled when the drainer is shut.
 type boundStream struct {
 	grpc.ServerStream
 	ctx context.Context

@@ -15,7 +15,7 @@ import (
 // to do. Trying again does not help.
 type RefusalError struct {
 	What    string
-	Removed bool // the node is no member any more, so its data directory is of no use
+	Removed bool // the node is no longer a member, so its data directory is of no use
 }
 
 func (e *RefusalError) Error() string { return e.What }
@@ -38,7 +38,7 @@ func Unreached(err error) string {
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return "no route to the host: check the address and the network"
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
-		return "no answer in time: the machine is down, a firewall is between, or it is busy"
+		return "no answer in time: the machine is down, a firewall blocks the connection, or the node is busy"
 	}
 	for next := errors.Unwrap(err); next != nil; next = errors.Unwrap(err) {
 		err = next
@@ -46,12 +46,13 @@ func Unreached(err error) string {
 	return err.Error()
 }
 
-// retryable tells whether etcd may start again after this error. Such an error may be temporary, and has certainly left
-// etcd's files intact.
+// retryable reports whether etcd may start again after this error. That requires an error that may be temporary and has
+// certainly left etcd's files intact.
 //
-// A failed sync is never retryable. Neither is an error that names no operation, because syncs of etcd's log return
-// such errors. An operation that changes no data is retryable after any temporary error. A write is retryable only
-// after a full disk, because then none of it reaches the disk. The next start syncs the earlier writes.
+// A failed sync is never retryable. Neither is an error that names no operation, because syncs of etcd's write-ahead
+// log return such errors. An operation that changes no data is retryable after any temporary error. A write is
+// retryable only if it failed because the disk was full, since none of its data then reaches the disk. The next start
+// syncs the earlier writes.
 func retryable(err error) bool {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {
@@ -67,7 +68,7 @@ func retryable(err error) bool {
 	return false
 }
 
-// operation returns the operation that failed; "" if the error does not name it.
+// operation returns the operation that failed, or "" if the error does not name it.
 func operation(err error) string {
 	var path *fs.PathError
 	var network *net.OpError

@@ -20,7 +20,7 @@ import (
 const (
 	heartbeat  = 200 * time.Millisecond
 	election   = 2 * time.Second
-	quota      = 512 << 20 // bytes; a thousand nodes need 1% of it
+	quota      = 512 << 20 // database size limit in bytes; a thousand nodes need 1% of it
 	retention  = "1h"      // how long old revisions are kept; a node that is further behind rereads everything
 	streamsMax = 1000      // concurrent streams per client
 	pingsMin   = time.Second
@@ -29,21 +29,21 @@ const (
 // token distinguishes estorajed's etcd clusters from unrelated ones.
 const token = "estorajed"
 
-// etcdConfig returns the settings of this node's etcd. For a new cluster, the parameter voters lists etcd's members.
-// For an existing cluster, the parameter joins lists them; see candidate.Initial.
-func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config {
+// etcdConfig returns the settings of this node's etcd. For a new cluster, initialVoters lists etcd's members.
+// For an existing cluster, existingMembers lists them; see candidate.Initial.
+func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p ports) *embed.Config {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.Dir
 	e.ListenPeerUrls, e.ListenClientUrls = urls(p.peer.Addr().String()), urls(p.client.Addr().String())
 	secured := c.Network != nil
 	self := Initial{c.Name, c.Host, c.PeerPort}
-	for _, v := range voters {
-		if v.Name == c.Name && joins == "" {
+	for _, v := range initialVoters {
+		if v.Name == c.Name && existingMembers == "" {
 			self = v
 		}
 	}
-	if joins != "" {
-		secured = strings.Contains(joins, c.Name+"="+self.peerURL(true)) // the leader's node chose the scheme
+	if existingMembers != "" {
+		secured = strings.Contains(existingMembers, c.Name+"="+self.peerURL(true)) // the leader's node chose the scheme
 	}
 	e.AdvertisePeerUrls = urls(self.address())
 	if secured {
@@ -51,15 +51,15 @@ func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config
 	}
 	e.AdvertiseClientUrls = urls(net.JoinHostPort(c.Host, strconv.Itoa(c.ClientPort)))
 	var list []string
-	for _, v := range voters {
+	for _, v := range initialVoters {
 		list = append(list, v.Name+"="+v.peerURL(secured))
 	}
-	if !isIn(voters, c.Name) { // the cluster exists already, and etcd knows its members
+	if !isIn(initialVoters, c.Name) { // the cluster exists already, and etcd knows its members
 		list = []string{self.Name + "=" + self.peerURL(secured)}
 	}
 	e.InitialCluster, e.InitialClusterToken = strings.Join(list, ","), token
-	if joins != "" {
-		e.InitialCluster, e.ClusterState = joins, embed.ClusterStateFlagExisting
+	if existingMembers != "" {
+		e.InitialCluster, e.ClusterState = existingMembers, embed.ClusterStateFlagExisting
 	}
 
 	e.TickMs, e.ElectionMs = uint(heartbeat.Milliseconds()), uint(election.Milliseconds())
@@ -69,8 +69,8 @@ func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config
 	e.MaxConcurrentStreams = streamsMax
 	e.GRPCKeepAliveMinTime = pingsMin
 	e.EnableGRPCGateway = false
-	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. With it,
-	// voters that start together block each other, because each answers only after its own check.
+	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. If it
+	// were on, voters that start together would block each other, because each answers only after its own check.
 	if gates, is := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); is {
 		_ = gates.SetFromMap(map[string]bool{string(features.CompactHashCheck): true}) // fails for unknown names only
 	}
@@ -79,7 +79,7 @@ func etcdConfig(c Config, voters []Initial, joins string, p ports) *embed.Config
 
 func urls(address string) []url.URL { return []url.URL{{Scheme: "http", Host: address}} }
 
-// ports are etcd's two listeners. This node opens them when it starts, so that it reports at once if a port is taken.
+// ports holds etcd's two listeners. This node opens them when it starts, so that it reports at once if a port is taken.
 // It closes them just before etcd opens them.
 type ports struct {
 	peer, client net.Listener

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Disk space that etcd may soon need. etcd allocates the files of its log in advance, each in full. Its database needs
-// a megabyte or two for what this package stores. On a disk with less free space, etcd would use up the rest and then
-// fail while it serves. Such a failure may leak etcd's goroutines and locks: see supervisor.
+// Disk space that etcd may soon need. etcd preallocates each file of its write-ahead log (WAL) at full size. Its
+// database needs a megabyte or two for what this package stores. If it started without enough free space, etcd would
+// fill the disk and then fail while serving. Such a failure may leak etcd's goroutines and locks: see supervisor.
 const (
 	databaseRoom = 8 << 20 // bytes
 	marginRoom   = 8 << 20
@@ -27,10 +27,10 @@ func walDir(dir string) string { return filepath.Join(dir, "member", "wal") }
 
 func databaseFile(dir string) string { return filepath.Join(dir, "member", "snap", "db") }
 
-// hasFiles tells whether dir holds the files of an etcd that ran before.
+// hasFiles reports whether dir holds the files of an etcd that ran before.
 func hasFiles(dir string) bool { return wal.Exist(walDir(dir)) }
 
-// walNames returns the files in the directory of etcd's log whose names have that ending.
+// walNames returns the files in etcd's WAL directory whose names have the given suffix.
 func walNames(dir, ending string) (list []string, err error) {
 	entries, err := os.ReadDir(walDir(dir))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +50,7 @@ const (
 	preallocatedEnding = ".tmp"
 )
 
-// walFiles identifies the files of etcd's log by name, device and inode. So a file that was replaced is noticed.
+// walFiles identifies etcd's WAL files by name, device and inode, so that the caller can detect a replaced file.
 func walFiles(dir string) ([]string, error) {
 	names, err := walNames(dir, walEnding)
 	if err != nil {
@@ -202,8 +202,9 @@ func ReadDatabase(name string) error {
 	return db.Close()
 }
 
-// walkDatabase reads all keys, and so visits every page in use. bbolt's own walk is not enough, because it runs in a
-// separate goroutine. A panic there would race with this process's successful exit.
+// walkDatabase reads all keys, and so visits every page in use. The page scan that bbolt does to load its freelist is
+// not enough, because it runs in a separate goroutine. This process could exit successfully before a panic in that
+// goroutine crashes it.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {
@@ -222,8 +223,8 @@ func walkDatabase(name string) (err error) {
 	})
 }
 
-// checkDatabase returns what is wrong with etcd's database before etcd starts. With a damaged one, etcd would crash
-// this process.
+// checkDatabase returns an error if etcd's database is damaged. It runs before etcd starts, because etcd would crash
+// this process on a damaged database.
 func checkDatabase(c Config) error {
 	name := databaseFile(c.Dir)
 	if _, err := os.Stat(name); c.Check == nil || errors.Is(err, fs.ErrNotExist) {

@@ -16,9 +16,9 @@ import (
 )
 
 // Form makes this node a member of a new cluster. It returns once the settings are agreed on, all nodes of Initial have
-// registered, and the first table is made. A node may call Form again after a restart, wherever the earlier call was
-// interrupted. Waiting reports the progress. Errors: ctx's, *RefusalError, and any error that prevents the first start
-// of this node's etcd.
+// registered, and the first ring table exists. A node may call Form again after a restart, wherever the earlier call
+// was interrupted. Cluster.Waiting reports the progress. Errors: ctx.Err(), *RefusalError, and any error that prevents
+// the first start of this node's etcd.
 func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	if c.bootstrap != nil {
 		if err := c.meet(ctx); err != nil {
@@ -49,7 +49,7 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 			return View{}, Member{}, err
 		}
 		if failed != nil {
-			c.wait("waiting for this node's etcd, which is started again and again: %v", failed)
+			c.wait("waiting for this node's etcd, which keeps failing and restarting: %v", failed)
 		}
 		if err := pause(ctx, retryPause); err != nil {
 			return View{}, Member{}, err
@@ -83,8 +83,8 @@ func (c *Cluster) ownURL() string {
 	return "http://" + net.JoinHostPort(c.config.Host, strconv.Itoa(c.config.ClientPort))
 }
 
-// errWaiting: the cluster cannot be formed yet. Waiting says why.
-var errWaiting = errors.New("not everybody is there yet")
+// errWaiting means that the cluster cannot be formed yet. Cluster.Waiting returns the reason.
+var errWaiting = errors.New("still waiting for other nodes")
 
 // takeSteps takes all steps of forming a cluster that are possible now: agree, register and plan. Each step may be
 // repeated.
@@ -123,8 +123,8 @@ func (c *Cluster) takeSteps(ctx context.Context) (View, Member, error) {
 	return view, self, err
 }
 
-// agree proposes this node's settings if there are none yet. Otherwise it compares the settings with this node's flags.
-// A node that ran alone before has a number already. Its proposal reserves that number, and all below it.
+// agree proposes this node's settings if etcd holds none yet. If etcd has settings, it compares them with this node's
+// flags. A node that ran alone before already has a node number. Its proposal reserves that number, and all below it.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if s, err := a.settings(); err == nil && s.possible() != nil && a[tableKey] == nil && !c.config.joins() {
 		return true, c.replaceSettings(ctx, etcd, a)
@@ -144,7 +144,7 @@ func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement)
 		clientv3.OpPut(initialKey, encoded(names(c.config.Initial))),
 		clientv3.OpPut(numberKey, number),
 	).Commit()
-	return true, err // another node may have been first; then its proposal counts
+	return true, err // if another node proposed first, that node's settings apply
 }
 
 // replaceSettings replaces stored settings that allow no valid ring. Earlier releases could propose such settings, and
@@ -153,7 +153,7 @@ func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, a 
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	_, err := etcd.Txn(ctx).If(a.same(settingsKey), absent(tableKey)).Then(clientv3.OpPut(settingsKey, encoded(c.config.Wanted))).Commit()
-	return err // another node may have been first; then its proposal counts
+	return err // if another node proposed first, that node's settings apply
 }
 
 // checkSettings checks this node's flags and data directory against the settings that exist already.
@@ -202,7 +202,7 @@ func (c *Cluster) checkJoined(a agreement) error {
 	return refuse("the cluster at the addresses in -initialCluster has the nodes %s, and the list names none of them: correct the names, or the addresses", strings.Join(there, ", "))
 }
 
-// plan makes the first table, once all nodes have registered.
+// plan creates the first ring table, once all nodes have registered.
 func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if a[tableKey] != nil {
 		return false, nil
@@ -241,14 +241,14 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 	return true, err
 }
 
-// errRaced: a key changed between the read and the transaction.
+// errRaced means that a key changed between the read and the transaction.
 var errRaced = errors.New("etcd changed meanwhile")
 
-// weightSteps is the planner's number for a weight of 1. The number is smaller if the heaviest weight would otherwise
-// exceed ring.WeightMax.
+// weightSteps is the factor that scales members' weights to the integers that the ring planner uses. A smaller factor
+// is used if the largest weight would otherwise exceed ring.WeightMax.
 const weightSteps = 1000
 
-// firstTable is the table that a new cluster begins with.
+// firstTable returns the initial ring table of a new cluster.
 func firstTable(s Settings, members []Member) (*ring.Table, error) {
 	empty, err := ring.New(s.Partitions)
 	if err != nil {

@@ -15,19 +15,21 @@ import (
 )
 
 // With TLS between nodes, etcd listens on two unix sockets in its folder. A front is a proxy from etcd's ports to these
-// sockets. So etcd's ports check certificates in the same way as the peer port. They can also accept both TLS and plain
-// text, which etcd's own listeners cannot.
+// sockets. The proxy checks certificates in the same way as the node's own peer port does. It can also accept both TLS
+// and plain text, which etcd's own listeners cannot.
 
 // writeLimit is how long a write may block. etcd has the same limit for its own TCP connections.
 const writeLimit = 5 * time.Second
 
 type front struct {
-	folder       *os.File // gives the sockets a short path below /proc/self/fd; the limit is 107 bytes
-	peer, client string   // sockets
+	// folder is etcd's directory. It stays open so that the sockets have short paths under /proc/self/fd, because a
+	// socket's path is limited to 107 bytes.
+	folder       *os.File
+	peer, client string // paths of the unix sockets
 	ports        ports
 }
 
-// openFront takes etcd's ports, and makes e listen on sockets instead.
+// openFront listens on etcd's TCP ports, and changes the configuration e so that etcd listens on unix sockets instead.
 func openFront(c Config, e *embed.Config) (*front, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
@@ -93,7 +95,7 @@ func relay(l net.Listener, socket string) {
 	}
 }
 
-// limited bounds the time of each write.
+// limited is a connection whose writes time out after writeLimit.
 type limited struct{ net.Conn }
 
 func (l limited) Write(p []byte) (int, error) {

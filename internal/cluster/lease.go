@@ -15,7 +15,7 @@ import (
 const leaseTime = 10 * time.Second
 
 const (
-	leasePause    = time.Second // between attempts
+	leasePause    = time.Second // delay between attempts to get a lease
 	revokeTimeout = time.Second // timeout for revoking the lease at shutdown
 	renewPeriod   = 3 * time.Second
 	renewLimit    = 1500 * time.Millisecond // timeout of one renewal; three attempts fit before the lease expires
@@ -37,7 +37,7 @@ func (c *Cluster) stayAlive(ctx context.Context) error {
 	}
 }
 
-// holdLease takes a lease and renews it until it is lost, or until ctx ends. In the latter case it revokes the lease,
+// holdLease takes a lease and renews it until it is lost, or until ctx ends. When ctx ends, it revokes the lease,
 // so that nobody has to wait until the lease expires.
 func (c *Cluster) holdLease(ctx context.Context) error {
 	if !c.monitor.knowsCluster() {

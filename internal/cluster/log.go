@@ -12,7 +12,7 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// The same message is passed on at most logTimes in each logPeriod. Further repetitions tell nothing new.
+// Repeated messages are rate-limited: each is logged at most logTimes times per logPeriod.
 const (
 	logPeriod = time.Minute
 	logTimes  = 3
@@ -29,11 +29,11 @@ func ignoredWarnings() []string {
 	}
 }
 
-// newLogger makes a logger for etcd's code. It passes warnings and worse to the callback tell. Where etcd would end the
-// process, or panic, the logger calls fatal with the reason, and ends only the goroutine.
-func newLogger(tell func(level, message string, fields []any), fatal func(error)) *zap.Logger {
-	core := zapcore.NewSamplerWithOptions(logCore{tell: tell}, logPeriod, logTimes, 0)
-	last := onFatal(fatal)
+// newLogger makes a logger for etcd's code. It passes messages of level warn and above to logFunc. Where etcd would
+// exit or panic, the logger instead calls fatalFunc with the reason, and ends only the calling goroutine.
+func newLogger(logFunc func(level, message string, fields []any), fatalFunc func(error)) *zap.Logger {
+	core := zapcore.NewSamplerWithOptions(logCore{tell: logFunc}, logPeriod, logTimes, 0)
+	last := onFatal(fatalFunc)
 	return zap.New(core, zap.WithFatalHook(last), zap.WithPanicHook(last))
 }
 

@@ -20,8 +20,8 @@ const (
 	wasteMin          = 32 << 20 // at least this many bytes must be unused
 	wasteShare        = 2        // at least 1/wasteShare of the file must be unused
 	defragLimit       = time.Minute
-	roomPause         = 30 * time.Second // after a failed makeRoom
-	compactLimit      = 5 * time.Second  // for all voters to drop the old revisions
+	roomPause         = 30 * time.Second // delay after a failed makeRoom
+	compactLimit      = 5 * time.Second  // longest wait for all voters to drop the old revisions
 )
 
 // maintain defragments this node's etcd when that frees enough space. etcd does not serve meanwhile, so only one voter
@@ -44,7 +44,7 @@ func (c *Cluster) maintain(ctx context.Context) error {
 
 func wasteful(size, used int64) bool { return size-used >= wasteMin && (size-used)*wasteShare >= size }
 
-// defragment defragments etcd's database if all voters are healthy, and no other voter does the same.
+// defragment defragments etcd's database if all voters are healthy, and no other voter is defragmenting.
 func (c *Cluster) defragment(ctx context.Context, running *embed.Etcd) {
 	for _, v := range c.monitor.status().voters {
 		if !v.Healthy {
@@ -73,8 +73,8 @@ func (c *Cluster) defragment(ctx context.Context, running *embed.Etcd) {
 	}
 }
 
-// keepRoom makes etcd accept changes again after its database reached the quota. Only the leader's node does that. The
-// nodes cannot use a lock in etcd instead, because etcd accepts no writes until there is room.
+// keepRoom makes etcd accept changes again after its database reached the quota. Only the leader's node does that. A
+// lock in etcd could not be used to choose the node, because a full etcd accepts no writes.
 func (c *Cluster) keepRoom(ctx context.Context) error {
 	told := false
 	for {
@@ -106,9 +106,9 @@ func (c *Cluster) keepRoom(ctx context.Context) error {
 	}
 }
 
-// makeRoom drops all old revisions, defragments the healthy voters one after the other, and clears the alarm. It skips
-// a voter that does not answer, since the voter may have gone down a moment ago. Such a voter raises the alarm again if
-// it comes back with a database that is too large.
+// makeRoom drops all old revisions, defragments the healthy voters one after the other, and clears etcd's NOSPACE
+// alarm. It skips a voter that does not answer, since the voter may have gone down a moment ago. Such a voter raises
+// the alarm again if it comes back with a database that is too large.
 func (c *Cluster) makeRoom(ctx context.Context) error {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -137,8 +137,8 @@ func (c *Cluster) makeRoom(ctx context.Context) error {
 }
 
 // awaitCompaction waits until all voters have dropped the old revisions; before that, defragmentation cannot shrink
-// their files. etcd confirms a compaction for one voter only. All voters hold the same data, so similar sizes show that
-// the others are done. awaitCompaction returns the voters that answer.
+// their files. etcd confirms a compaction for one voter only. All voters hold the same data, so the others are done
+// once all report a similar number of bytes in use. awaitCompaction returns the voters that answer.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (answer []string) {
 	for began := time.Now(); ; {
 		answer = nil

@@ -13,14 +13,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A node that leaves gives its partitions to the others first. Its registration ends once no set of the ring names it,
-// and then the node stops.
+// A node that leaves gives its partitions to the others first. Its registration ends once no replica set in the ring
+// table includes it, and then the node stops.
 //
 // If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
 // number, so nobody mistakes its copies for the lost ones. The ring still names the old number, which is no longer
 // registered. The other nodes treat that number as gone for good, and move its partitions.
 
-// Retire ends the registration of a node that an operator has asked to remove. It fails while the ring names the node.
+// Retire ends the registration of a node that an operator has asked to remove. It fails while the ring table still
+// includes the node.
 func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -44,23 +45,24 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[at].Name)
 }
 
-// succeed registers this node as the successor of old, which has the same name and lost its data directory. It waits
-// while old is alive. conditions and changes form the transaction that register has prepared.
-func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreement, old Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
+// succeed registers this node in place of its predecessor, a node of the same name that lost its data directory. It
+// returns errWaiting while the predecessor is alive. It extends and commits the transaction (conditions and changes)
+// that the method register has prepared.
+func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
 	view, wishes, err := a.wished()
 	if err != nil {
 		return err
 	}
-	if _, loss := view.giveUp(old.Node); !loss.None() {
-		return refuse("%s cannot be replaced yet: %s; give back the data directory that it had or, if that is lost, accept this first: estorajed forget %s", old.Name, loss, old.Name)
+	if _, loss := view.giveUp(predecessor.Node); !loss.None() {
+		return refuse("%s cannot be replaced yet: %s; restore its data directory or, if the directory is gone, accept the loss first: estorajed forget %s", predecessor.Name, loss, predecessor.Name)
 	}
-	delete(wishes.Nodes, old.Name) // the wishes applied to the predecessor
-	if err := c.awaitEnd(ctx, etcd, old.Name); err != nil {
+	delete(wishes.Nodes, predecessor.Name) // the wishes applied to the predecessor
+	if err := c.awaitEnd(ctx, etcd, predecessor.Name); err != nil {
 		return err
 	}
-	conditions = append(append(conditions, absent(alivePrefix+old.Name)), a.unchanged(tableKey, wishesKey, expelledKey)...)
+	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), a.unchanged(tableKey, wishesKey, expelledKey)...)
 	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpPut(wishesKey, encoded(wishes)), clientv3.OpPut(expelledKey, encoded(with(view.Expelled, old.Node))),
+		changes, clientv3.OpPut(wishesKey, encoded(wishes)), clientv3.OpPut(expelledKey, encoded(with(view.Expelled, predecessor.Node))),
 	)...)
 }
 
@@ -74,7 +76,8 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 		return err
 	}
 	now := time.Now()
-	if now.Sub(c.rivalSeen) > leaseTime/2 { // after an election, etcd renews all leases
+	// Restart the clock after a gap between checks. The gap may be due to an election, which renews all leases.
+	if now.Sub(c.rivalSeen) > leaseTime/2 {
 		c.rivalSince = now
 	}
 	c.rivalSeen = now
@@ -85,8 +88,8 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 	return errWaiting
 }
 
-// giveUp returns the table without the copies of these nodes, and the resulting loss. The copies of unregistered nodes
-// count as lost, too.
+// giveUp returns the ring table without the copies held by the given nodes, and the resulting data loss. The copies of
+// unregistered nodes count as lost, too.
 func (v *View) giveUp(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
 	left := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return slices.Contains(nodes, m.Node) })
 	gone := func(n ring.NodeID) bool {
@@ -104,9 +107,9 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 	return loss
 }
 
-// Forget ends the registration of a node whose data directory is gone for good, even if keys are lost with it. If sure
-// is false, this is a dry run. It returns what is lost.
-func (c *Cluster) Forget(ctx context.Context, name string, sure bool) (ring.Loss, error) {
+// Forget ends the registration of a node whose data directory is gone for good, even if keys are lost with it. If
+// confirmed is false, this is a dry run. It returns what is lost.
+func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring.Loss, error) {
 	etcd, err := c.etcd()
 	if err != nil {
 		return ring.Loss{}, err
@@ -124,7 +127,7 @@ func (c *Cluster) Forget(ctx context.Context, name string, sure bool) (ring.Loss
 		return ring.Loss{}, errors.Join(errRaced, err)
 	}
 	table, loss := view.giveUp(m.Node)
-	if !sure {
+	if !confirmed {
 		return loss, nil
 	}
 	value, err := table.Encode()
@@ -134,7 +137,7 @@ func (c *Cluster) Forget(ctx context.Context, name string, sure bool) (ring.Loss
 	return loss, c.unregister(ctx, etcd, a, &view, wishes, name, clientv3.OpPut(tableKey, string(value)))
 }
 
-// unregister ends the registration of a node. It makes further changes in the same transaction.
+// unregister ends the registration of a node. It applies any additional changes in the same transaction.
 func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agreement, v *View, wishes Wishes, name string, changes ...clientv3.Op) error {
 	delete(wishes.Nodes, name)
 	former := with(v.Former, name)
@@ -146,7 +149,9 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 	}
 	conditions := append(a.unchanged(tableKey, wishesKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
 	if len(changes) == 0 {
-		conditions = conditions[:len(conditions)-1] // the node is alive until it learns that it was removed
+		// Retire passes no changes. Drop the condition that the node is down, because a retiring node keeps running
+		// until it learns of its removal.
+		conditions = conditions[:len(conditions)-1]
 	}
 	return c.commit(ctx, etcd, conditions, append(
 		changes, clientv3.OpDelete(memberPrefix+name), clientv3.OpPut(wishesKey, encoded(wishes)), clientv3.OpPut(formerKey, encoded(former)),
@@ -154,7 +159,7 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 	)...)
 }
 
-// with returns the sorted list with one more element.
+// with returns a sorted copy of list that includes the given element and has no duplicates.
 func with[T cmp.Ordered](list []T, more T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(list), more))))
 }
@@ -186,8 +191,9 @@ func removed(format string, args ...any) error {
 	return &RefusalError{What: fmt.Sprintf(format, args...), Removed: true}
 }
 
-// Latest reads the members from etcd before Run. A node that was away may remember members that are gone. Errors:
-// *RefusalError if this node is no member any more; any other error means that etcd is unavailable.
+// Latest reads the current view from etcd, and can be called before Run. A node needs it after downtime, when its
+// stored view may list members that have left. Errors: *RefusalError if this node is no longer a member; any other
+// error means that etcd is unavailable.
 func (c *Cluster) Latest(ctx context.Context) (View, error) {
 	if len(c.monitor.urls()) == 0 {
 		c.monitor.setVoters(c.knownVoters())

@@ -27,7 +27,7 @@ const (
 	connectLimit = 3 * time.Second
 )
 
-// A Voter is a node with an etcd inside, as seen from here.
+// A Voter is a node that runs an etcd member, as this node sees it.
 type Voter struct {
 	Name    string
 	URL     string // client URL; "" until the voter's etcd has run
@@ -42,19 +42,19 @@ type voterMonitor struct {
 	network *security.Network
 
 	mu      sync.Mutex
-	conns   map[string]*grpc.ClientConn // by URL; only for those in latest.voters
+	conns   map[string]*grpc.ClientConn // keyed by client URL; only for the voters in latest.voters
 	cluster uint64                      // etcd's cluster id; 0 until setCluster is called
 	latest  etcdStatus
 	closed  bool
 }
 
-// An etcdStatus is what the voters said at the last poll. Every field except voters comes from the voter that is
-// furthest ahead.
+// An etcdStatus is what the voters said at the last poll. Apart from the list of voters, all fields come from the
+// healthy voter with the highest applied Raft index.
 type etcdStatus struct {
-	voters   []Voter // by name
+	voters   []Voter // sorted by name
 	term     uint64
 	revision int64
-	size     int64 // of the database, in bytes
+	size     int64 // size of the database, in bytes
 	full     bool  // a voter's database reached the quota: etcd accepts no changes
 }
 
@@ -110,7 +110,7 @@ func (m *voterMonitor) setVoters(voters []Voter) {
 	m.latest.voters = voters
 }
 
-// status returns what the voters said at the last poll. The caller may change it.
+// status returns what the voters said at the last poll. The result is a copy, which the caller may modify.
 func (m *voterMonitor) status() etcdStatus {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -136,10 +136,11 @@ func (m *voterMonitor) knowsCluster() bool {
 	return m.cluster != 0
 }
 
-// errOtherCluster: the etcd that answered belongs to another cluster.
+// errOtherCluster means that the etcd that answered belongs to another cluster.
 var errOtherCluster = errors.New("another cluster's etcd answers at the address of a voter")
 
-// checkCluster returns errOtherCluster if cluster is not the expected id. Before setCluster, it accepts any id.
+// checkCluster returns errOtherCluster if the given cluster id is not the expected one. Until setCluster is called, it
+// accepts any id.
 func (m *voterMonitor) checkCluster(cluster uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -167,7 +168,8 @@ func (m *voterMonitor) urls() []string {
 	return all
 }
 
-// poll asks each voter for its status, and healthy ones for the list of all voters. It needs no quorum.
+// poll asks each voter for its status, and updates the list of voters from a healthy voter's answer. It needs no
+// quorum.
 func (m *voterMonitor) poll(ctx context.Context) {
 	voters := m.status().voters
 	reports := make([]*report, len(voters))

@@ -128,7 +128,7 @@ func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
 		{"its etcd runs already", etcd("a b c", ""), "", ""},
 		{"and has formed with others", etcd("a b c", "b c"), "", ""},
 		{"with a voter of my name", etcd("a b c", "a b"), "", "this cluster knows a with another data directory"},
-		{"without me", etcd("b c", "b c"), "b (hb:2380), whose etcd has other voters than -initialCluster makes here (it lacks ha:2380)", ""},
+		{"without me", etcd("b c", "b c"), "b (hb:2380), whose etcd has other voters than this node's -initialCluster implies (it lacks ha:2380)", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			complaint, err := c.judge(votersOf(c.Initial, 5), c.Initial[1], tc.a)

@@ -16,11 +16,14 @@ import (
 )
 
 // If a majority of the voters has lost its disks, etcd can never decide anything again. Refound then creates a new etcd
-// from one node's view. The other surviving nodes use the new etcd once the operator has removed their old etcd files.
+// from one node's stored view. This procedure is called a rescue. The other surviving nodes use the new etcd once the
+// operator has removed their old etcd files.
 
 const (
 	refoundLimit = time.Minute
-	RescueAhead  = 1000 // a rescue skips this many node numbers and epochs, since the lost etcd may have used some
+	// RescueAhead is how many node numbers and epochs a rescue skips. The lost etcd may have assigned some that this
+	// node never saw.
+	RescueAhead = 1000
 )
 
 // Without returns the view without the named nodes, whose disks are lost. It also returns the resulting loss of data.
@@ -49,9 +52,9 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	return &after, loss
 }
 
-// Quorate tells whether the surviving voters form a majority that includes a node other than self. If self is the only
-// surviving voter, a rescue is safe: no old etcd can run beside the new one.
-func (v *View) Quorate(lost []string, self string) bool {
+// Quorate reports whether the surviving voters form a majority that includes a node other than this one (selfName). If
+// this node is the only surviving voter, a rescue is safe: no old etcd can run beside the new one.
+func (v *View) Quorate(lost []string, selfName string) bool {
 	left, others, all := 0, 0, 0
 	for _, i := range v.voters() {
 		all++
@@ -59,7 +62,7 @@ func (v *View) Quorate(lost []string, self string) bool {
 			continue
 		}
 		left++
-		if i.Name != self {
+		if i.Name != selfName {
 			others++
 		}
 	}
@@ -105,8 +108,8 @@ func Refound(ctx context.Context, c Config, v *View) error {
 	return store(ctx, client, c.Name, memberID(uint64(s.now().etcd.Server.MemberID())), v)
 }
 
-// store writes the whole view. vote is this node's member id in etcd.
-func store(ctx context.Context, client *clientv3.Client, name, vote string, v *View) error {
+// store writes the whole view to etcd. selfID is this node's member id in etcd.
+func store(ctx context.Context, client *clientv3.Client, name, selfID string, v *View) error {
 	table, err := v.Table.Encode()
 	if err != nil {
 		return err
@@ -116,7 +119,7 @@ func store(ctx context.Context, client *clientv3.Client, name, vote string, v *V
 	for i := range v.Members {
 		m := &v.Members[i]
 		if m.Vote = noVote; m.Name == name {
-			m.Vote = vote
+			m.Vote = selfID
 		}
 		if !m.Joined {
 			founders = append(founders, m.Name)
@@ -147,4 +150,4 @@ func store(ctx context.Context, client *clientv3.Client, name, vote string, v *V
 	return nil
 }
 
-const txnMax = 100 // etcd takes up to 128 changes at once
+const txnMax = 100 // operations per transaction; etcd allows up to 128

@@ -11,8 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// register stores this node with a number of its own. The same transaction updates the counter, so no number is given
-// twice. A node that joins under the name of another takes its place: see succeed.
+// register stores this node's Member record in etcd, with a unique node number. The same transaction updates the
+// counter at numberKey, so no number is assigned twice. A node that joins under an existing member's name replaces that
+// member; see Cluster.succeed.
 func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	old, kv, err := a.member(c.config.Name)
 	if err != nil {
@@ -44,7 +45,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	}
 	self := c.config.Self
 	self.Joined, self.Vote = c.config.joins() || a.joined(self.Name), c.vote("")
-	if self.Node == 0 { // a node that ran alone keeps its number: see agree
+	if self.Node == 0 { // a node that ran alone keeps its number; see Cluster.agree
 		number++
 		self.Node = ring.NodeID(number)
 	}
@@ -72,8 +73,8 @@ func (c *Cluster) renew(ctx context.Context, etcd *clientv3.Client, a agreement,
 	return true, c.commit(ctx, etcd, a.unchanged(key), clientv3.OpPut(key, encoded(self)))
 }
 
-// renewed returns the registration that replaces m when the node starts again as self. It refuses another data
-// directory, and an older copy of the right one.
+// renewed returns the registration that replaces m after a restart, given the node's current description of itself. It
+// fails if the node uses a different data directory, or an older copy of the registered directory.
 func (m Member) renewed(self Member) (Member, error) {
 	switch {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:
@@ -90,7 +91,7 @@ func foreign(name string) error {
 	return refuse("this cluster knows %s with another data directory, and this one is empty or another node's: give it the directory back; %s", name, Lost)
 }
 
-// Lost says what to do if a node's newest data directory is lost.
+// Lost is the advice that error messages give in case a node's newest data directory is lost.
 const Lost = "if that is lost, start the node with -add and an empty directory: it then rejoins under its old name"
 
 // confirm checks that etcd holds the cluster that this node remembers, and that the registration there is this node's

@@ -18,10 +18,10 @@ const (
 )
 
 // A server is one run of the etcd inside this node. After a failure it does not run again, and the node goes on as a
-// client of the other voters. The supervisor decides whether another server follows.
+// client of the other voters. The supervisor decides whether to start a new server.
 //
-// etcd may fail at any time and in any of its goroutines. fail records only the first failure, and ignores failures
-// after stop.
+// etcd may fail at any time and in any of its goroutines. server.fail records only the first failure, and ignores
+// failures once server.stop has been called.
 type server struct {
 	node    Config
 	config  *embed.Config
@@ -44,10 +44,10 @@ type serverState struct {
 	front    *front      // nil without TLS
 	stopping bool        // stop was called
 	err      error       // why etcd failed
-	doubt    error       // a second error, after which etcd's files may not be durable
+	doubt    error       // an error while closing a failed etcd; if set, etcd's files may not be durable
 }
 
-// closing tells whether etcd is being stopped, or has failed.
+// closing reports whether etcd is being stopped, or has failed.
 func (s serverState) closing() bool { return s.stopping || s.err != nil }
 
 func newServer(c Config, voters []Initial, joins string, p ports, belongs func(cluster uint64) error) *server {
@@ -75,7 +75,7 @@ func (s *server) now() serverState {
 	return s.state
 }
 
-// running returns the etcd that runs; nil if none does.
+// running returns the running etcd, or nil if there is none.
 func (s *server) running() *embed.Etcd {
 	now := s.now()
 	if now.closing() {
@@ -84,7 +84,7 @@ func (s *server) running() *embed.Etcd {
 	return now.etcd
 }
 
-// start begins to start etcd and returns at once. The channel startDone is closed when the attempt is over. Only the
+// start starts etcd in the background. The channel startDone is closed when the attempt is over. Only the
 // first call has an effect.
 func (s *server) start() {
 	s.mu.Lock()
@@ -131,7 +131,7 @@ func (s *server) onStart(etcd *embed.Etcd) {
 	case now.err != nil: // etcd failed during the start
 		tearDown(etcd)
 		return
-	case now.stopping: // stop waits for the start, and then closes etcd
+	case now.stopping: // server.stop waits for the start to finish, and then closes etcd
 		return
 	}
 	if err := s.belongs(uint64(etcd.Server.Cluster().ID())); err != nil {
@@ -152,15 +152,15 @@ func (s *server) onStart(etcd *embed.Etcd) {
 }
 
 // closeLostListeners closes the listeners of an etcd that failed during its start. Nothing refers to them any more, so
-// the garbage collector closes them.
+// it forces a garbage collection, which closes them.
 func (s *server) closeLostListeners() {
 	if s.now().etcd == nil {
 		runtime.GC()
 	}
 }
 
-// onFatal is called where etcd would end the process, or panic. If etcd has failed before and is being closed, such an
-// error may leave its files in doubt.
+// onFatal is called where etcd would end the process, or panic. If etcd has already failed and is being closed, a
+// further error may mean that its files are not durable. onFatal records such an error for the supervisor.
 func (s *server) onFatal(err error) {
 	s.mu.Lock()
 	if s.state.err != nil && s.state.doubt == nil && !retryable(err) {
@@ -201,8 +201,8 @@ func (s *server) closeFront() {
 	}
 }
 
-// tearDown closes what is left of an etcd that failed. The listeners come first, so that other nodes notice at once.
-// The rest may hang, or panic because of what the failure left behind.
+// tearDown closes what is left of an etcd that failed. It closes the listeners first, so that other nodes notice at
+// once. It closes the rest in the background, because closing a failed etcd may hang or panic.
 func tearDown(etcd *embed.Etcd) {
 	for _, l := range etcd.Clients {
 		l.Close()
@@ -239,8 +239,8 @@ func (s *server) stop() {
 	s.closeFront()
 }
 
-// closeHealthy closes an etcd that has not failed. etcd itself would try for a long time to find a new leader, even
-// when no other voter is left.
+// closeHealthy closes an etcd that has not failed. It limits the time for the leadership transfer, because etcd itself
+// would try for a long time to find a new leader, even when no other voter is left.
 func (s *server) closeHealthy(etcd *embed.Etcd) {
 	transferred := make(chan struct{})
 	go func() { // returns at the latest when etcd stops
@@ -254,7 +254,7 @@ func (s *server) closeHealthy(etcd *embed.Etcd) {
 	etcd.Close()
 }
 
-// within waits for done, but not for longer than limit. It tells whether done came in time.
+// within waits for the channel to be closed, and reports whether that happened within the time limit.
 func within(limit time.Duration, done <-chan struct{}) bool {
 	select {
 	case <-done:
@@ -264,7 +264,7 @@ func within(limit time.Duration, done <-chan struct{}) bool {
 	}
 }
 
-// explained rewords an error of etcd's start for the operator.
+// explained rewords an etcd startup error for the operator.
 func explained(err error, name string) error {
 	if strings.Contains(err.Error(), "has already been bootstrapped") {
 		return foreign(name)

@@ -8,7 +8,7 @@ import (
 
 // Settings are fixed when the cluster is created.
 type Settings struct {
-	Cluster    string `json:"cluster"`   // 32 hexadecimal digits
+	Cluster    string `json:"cluster"`   // the cluster's id: 32 hexadecimal digits
 	HashSeed   uint64 `json:"hash_seed"` // at most 53 bits, so that every JSON reader keeps it exact
 	Partitions int    `json:"partitions"`
 	Replicas   int    `json:"replicas"`
@@ -21,24 +21,25 @@ func (s Settings) possible() error {
 		return refuse("-partitions %d: %v", s.Partitions, err)
 	}
 	if s.Replicas < 1 || s.Replicas > ring.ReplicasMax {
-		return refuse("-replicas %d: take 1 to %d", s.Replicas, ring.ReplicasMax)
+		return refuse("-replicas %d: use 1 to %d", s.Replicas, ring.ReplicasMax)
 	}
-	if 2*s.Partitions*s.Replicas > ring.PlacesMax { // a moving copy takes two places in the table, and all may move at once
-		return refuse("-partitions %d with -replicas %d: take half as many partitions", s.Partitions, s.Replicas)
+	// A moving copy needs two entries in the ring table, for its old and its new node. All copies may move at once.
+	if 2*s.Partitions*s.Replicas > ring.PlacesMax {
+		return refuse("-partitions %d with -replicas %d: use half as many partitions", s.Partitions, s.Replicas)
 	}
 	return nil
 }
 
-// compare refuses flags that differ from the cluster's settings. It skips fields of wanted that are 0, which means
-// unset.
-func (s Settings) compare(wanted Settings) error {
+// compare refuses flags that differ from the cluster's settings. A field of fromFlags that is 0 is unset, and is not
+// compared.
+func (s Settings) compare(fromFlags Settings) error {
 	for _, f := range []struct {
 		flag        string
 		fixed, want int
 	}{
-		{"partitions", s.Partitions, wanted.Partitions},
-		{"replicas", s.Replicas, wanted.Replicas},
-		{"max-voters", s.MaxVoters, wanted.MaxVoters},
+		{"partitions", s.Partitions, fromFlags.Partitions},
+		{"replicas", s.Replicas, fromFlags.Replicas},
+		{"max-voters", s.MaxVoters, fromFlags.MaxVoters},
 	} {
 		if f.want != 0 && f.fixed != f.want {
 			return refuse("-%s is %d here, but %d in the cluster: it is fixed when the cluster is created, so start with -%s %d", f.flag, f.want, f.fixed, f.flag, f.fixed)

@@ -13,22 +13,22 @@ import (
 // node is asked.
 type Status struct {
 	Votes     bool    // this node runs an etcd, which has not failed
-	Voters    []Voter // by name
+	Voters    []Voter // sorted by name
 	HasLeader bool
-	Leader    string // name; "" if there is none
+	Leader    string // name of etcd's leader, or "" if there is none
 	Term      uint64
 	Revision  int64
 	Size      int64 // size of etcd's database in bytes; a non-voter reports a voter's size
 	Full      bool  // etcd accepts no changes, because its database reached the quota
 
 	Starting      bool // this node started a moment ago, so it is normal that there is no leader yet
-	Connected     bool // this node has read the agreement and is watching for changes
+	Connected     bool // this node has read the cluster state from etcd and is watching for changes
 	WatchRestarts uint64
 	LastError     error         // why Connected is false; nil while it is true
 	Failed        error         // why this node's etcd is down, or nil
 	Over          bool          // this node's etcd failed, and stays down until the node restarts
-	NextTry       time.Duration // time until etcd starts again, unless Over; 0 during an attempt
-	Tries         uint64        // attempts to start etcd again
+	NextTry       time.Duration // time until etcd is restarted; 0 during a restart, or if Over is set
+	Tries         uint64        // number of attempts to restart etcd
 	Lease         time.Duration // time until this node's lease expires; 0 if there is none
 
 	Members  int
@@ -58,19 +58,19 @@ func (s Status) Trouble() string {
 	switch {
 	case s.Failed == nil:
 	case s.Over:
-		parts = append(parts, fmt.Sprintf("this node's etcd is over (%v): make sure of its disk, then start the node again", s.Failed))
+		parts = append(parts, fmt.Sprintf("this node's etcd is over (%v): check its disk, then start the node again", s.Failed))
 	default:
-		parts = append(parts, fmt.Sprintf("this node's etcd does not run (%v): mend that, and it runs again by itself; next try in %v", s.Failed, s.NextTry.Round(time.Second)))
+		parts = append(parts, fmt.Sprintf("this node's etcd does not run (%v): fix the cause, and etcd restarts by itself; next try in %v", s.Failed, s.NextTry.Round(time.Second)))
 	}
 	switch {
 	case len(s.Voters) > 0 && !s.HasLeader && s.Starting:
 		parts = append(parts, "etcd is starting")
 	case len(s.Voters) > 0 && !s.HasLeader:
-		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are well (not %s): start them, or mend the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
+		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are well (not %s): start them, or repair the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
 	case s.Full:
-		parts = append(parts, "etcd's file reached its quota: its leader's node makes room, and says in its log if it cannot")
+		parts = append(parts, "etcd's file reached its quota: the node of etcd's leader makes room, and logs the reason if that fails")
 	case !s.Connected && s.LastError != nil:
-		parts = append(parts, fmt.Sprintf("etcd cannot be followed (%v): look at the voters and the network", s.LastError))
+		parts = append(parts, fmt.Sprintf("etcd cannot be watched for changes (%v): check the voters and the network", s.LastError))
 	}
 	if len(parts) == 0 {
 		return ""
@@ -78,12 +78,12 @@ func (s Status) Trouble() string {
 	return strings.Join(parts, "; ") + "; members and ring do not change meanwhile"
 }
 
-// state is what a Cluster remembers for Status, and for its next change.
+// state holds what a Cluster reports in Status, and what it needs to process the next change from etcd.
 type state struct {
 	view          View
 	wishes        Wishes
 	candidate     candidate
-	revision      int64 // of the newest key in the last reported view
+	revision      int64 // etcd revision of the newest key in the last reported view
 	keys          int   // number of keys in the last reported view
 	connected     bool
 	watchRestarts uint64
@@ -96,7 +96,7 @@ type state struct {
 	leaseless     bool // LeaseLost was already called for this loss
 	replicas      int
 	primary       int
-	expected      float64 // expected partitions, primary and others together
+	expected      float64 // this node's fair share of partitions, as primary or as another replica
 }
 
 // Status returns the current status.
@@ -179,7 +179,7 @@ func countHeld(t *ring.Table, node ring.NodeID) (primary, replicas int) {
 	return primary, replicas
 }
 
-// isNews tells whether the revision or the number of keys has changed since the last call.
+// isNews reports whether the revision or the number of keys has changed since the last call.
 func (c *Cluster) isNews(revision int64, keys int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -190,15 +190,14 @@ func (c *Cluster) isNews(revision int64, keys int) bool {
 	return true
 }
 
-// watchHeld records that the agreement was read and the watch is starting.
+// watchHeld records that the cluster state was read from etcd and the watch is starting.
 func (c *Cluster) watchHeld() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.state.connected, c.state.lastError = true, nil
 }
 
-// watchLost records that the watch broke, or could not begin. It reports only the first loss until the watch works
-// again.
+// watchLost records that the watch broke, or could not be started. It calls Events.WatchLost only once per outage.
 func (c *Cluster) watchLost(cause error) {
 	c.mu.Lock()
 	broke := c.state.connected
@@ -213,24 +212,25 @@ func (c *Cluster) watchLost(cause error) {
 	}
 }
 
-// etcdFailed records why this node's etcd is down. The parameter next is the delay before the restart, or 0 if there
-// will be none. A repeated cause is reported only once.
-func (c *Cluster) etcdFailed(cause error, next time.Duration) {
+// etcdFailed records why this node's etcd is down. retryDelay is the time until the restart, or 0 if etcd will not be
+// restarted. A repeated cause is reported only once.
+func (c *Cluster) etcdFailed(cause error, retryDelay time.Duration) {
 	c.mu.Lock()
 	k := &c.state
-	told := k.failed != nil && k.failed.Error() == cause.Error() && k.over == (next == 0)
-	k.failed, k.over, k.nextTry = cause, next == 0, time.Now().Add(next)
+	told := k.failed != nil && k.failed.Error() == cause.Error() && k.over == (retryDelay == 0)
+	k.failed, k.over, k.nextTry = cause, retryDelay == 0, time.Now().Add(retryDelay)
 	c.mu.Unlock()
 	switch {
 	case told:
-	case next == 0 && c.config.Events.Over != nil:
+	case retryDelay == 0 && c.config.Events.Over != nil:
 		c.config.Events.Over(cause)
-	case next > 0 && c.config.Events.Failed != nil:
-		c.config.Events.Failed(cause, next)
+	case retryDelay > 0 && c.config.Events.Failed != nil:
+		c.config.Events.Failed(cause, retryDelay)
 	}
 }
 
-// etcdFailure returns why this node's etcd does not run, and whether that is final; nil while etcd runs.
+// etcdFailure returns why this node's etcd does not run, and whether the failure is permanent. The error is nil while
+// etcd runs.
 func (c *Cluster) etcdFailure() (err error, over bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -261,7 +261,7 @@ func (c *Cluster) leaseHeld(until time.Time) {
 	c.state.leaseEnd, c.state.leaseless = until, false
 }
 
-// leaseLost reports the loss of the lease, but only once until there is a lease again.
+// leaseLost calls Events.LeaseLost, unless it has already done so since the lease was last held.
 func (c *Cluster) leaseLost(cause error) {
 	c.mu.Lock()
 	first := !c.state.leaseless

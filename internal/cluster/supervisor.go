@@ -23,17 +23,17 @@ const (
 // etcd trusts its files, and cannot retract what it told the other voters. So a restart is safe only if the files hold
 // the previous run's whole state, and that run has fully ended:
 //
-//   - A failed sync is final. The kernel may have dropped the write, but kept its pages in the cache as clean. Then a
-//     new etcd would read data that no disk holds, treat it as durable, and acknowledge it to the other voters. So an
-//     operator must check the disk first. An error that may come from a sync counts as a failed sync: see retryable. So
-//     does an error while a failed etcd is being closed.
+//   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
+//     cache as clean. A new etcd would then read data that no disk holds, treat it as durable, and acknowledge it to
+//     the other voters. So an operator must check the disk first. The same rule applies to any error that may come from
+//     a sync (see retryable), even if it occurs while a failed etcd is being closed.
 //   - All files are synced before each start. They may hold data that the last etcd wrote but did not sync, and the new
 //     etcd would treat that data as durable.
 //   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may stay
-//     forever. Those that hold the log's files may still vote, and those that hold the database may still write to it.
-//     So before each start, the supervisor checks that nobody holds these locks.
+//     forever. Those that hold the write-ahead log (WAL) may still vote, and those that hold the database may still
+//     write to it. So before each start, the supervisor checks that nobody holds these locks.
 //   - The files must not have been replaced since the node started or etcd last ran. An operator who replaces them must
-//     restart the node, which then runs the rollback check with its peers.
+//     restart the node, which then asks its peers whether its data directory is an outdated copy.
 //   - Some failures are never retried: damaged files, a panic, an interrupted first start, and removal from etcd's
 //     members.
 type supervisor struct {
@@ -42,16 +42,16 @@ type supervisor struct {
 	expelled atomic.Bool                                  // etcd found that it was removed from its cluster, or could not join one
 	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls its callback once etcd has started
 
-	ctx    context.Context // canceled by stop
+	ctx    context.Context // canceled by supervisor.stop
 	cancel context.CancelFunc
-	done   chan struct{} // closed when no other etcd will start
+	done   chan struct{} // closed once etcd will not be restarted again
 
 	mu      sync.Mutex // guards the fields below
 	begun   bool       // start was called
 	opened  *ports     // listeners that reserve etcd's ports until its first start
 	current *server
 	files   []string // etcd's WAL files, as found at startup or after etcd's last run
-	lastErr error    // why the last etcd ended; nil before the first one
+	lastErr error    // why etcd's previous run ended; nil until a run has ended
 }
 
 // A failure says why etcd is down, and whether a restart may be tried.
@@ -62,13 +62,14 @@ type failure struct {
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
 	s := &supervisor{cluster: c, opened: &p, done: make(chan struct{})}
-	s.files, _ = walFiles(c.config.Dir) // after an error, files is empty, and precheck refuses whatever files it finds
+	// Ignoring the error is safe: s.files stays empty, so precheck treats any WAL files that it finds as replaced.
+	s.files, _ = walFiles(c.config.Dir)
 	s.runEtcd = s.runServer
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
 
-// start begins to start etcd and returns at once. Only the first call has an effect.
+// start starts etcd in the background. Only the first call has an effect.
 func (s *supervisor) start() {
 	if s == nil {
 		return
@@ -82,7 +83,7 @@ func (s *supervisor) start() {
 	go s.run()
 }
 
-// run starts and restarts etcd, until stop is called or a failure is final.
+// run starts and restarts etcd, until stop is called or a failure is not retryable.
 func (s *supervisor) run() {
 	defer close(s.done)
 	wait := restartWaitMin
@@ -194,7 +195,7 @@ func (s *supervisor) checkLeftovers() failure {
 	s.mu.Unlock()
 	if last != nil {
 		if doubt := last.now().doubt; doubt != nil {
-			return failure{err: fmt.Errorf("%w; and, while it was closed, %w", lastErr, doubt)}
+			return failure{err: fmt.Errorf("%w; and, while etcd was being closed, %w", lastErr, doubt)}
 		}
 	}
 	files, err := walFiles(dir)
@@ -207,16 +208,16 @@ func (s *supervisor) checkLeftovers() failure {
 	}
 	switch {
 	case name != "" && lastErr == nil:
-		return failure{fmt.Errorf("%s is locked by another process: stop that", name), true}
+		return failure{fmt.Errorf("%s is locked by another process: stop that process", name), true}
 	case name != "":
-		return failure{fmt.Errorf("%s is locked by what is left of the etcd that failed (%w): if that stays so, start the node again", name, lastErr), true}
+		return failure{fmt.Errorf("%s is locked by what is left of the etcd that failed (%w): if the lock persists, start the node again", name, lastErr), true}
 	case !slices.Equal(files, left):
 		return failure{err: fmt.Errorf("the files in %s are not those that were there when this node was started, or when its etcd failed", dir)}
 	}
 	return failure{}
 }
 
-// setCurrent makes server the current one, unless stop was called.
+// setCurrent records the current server. It returns false instead if the supervisor has been stopped.
 func (s *supervisor) setCurrent(server *server) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -233,7 +234,7 @@ func (s *supervisor) server() *server {
 	return s.current
 }
 
-// running returns the etcd that runs; nil if none does.
+// running returns the running etcd, or nil if there is none.
 func (s *supervisor) running() *embed.Etcd {
 	if s == nil {
 		return nil
@@ -244,7 +245,7 @@ func (s *supervisor) running() *embed.Etcd {
 	return nil
 }
 
-// closing tells whether etcd is being stopped, or has failed.
+// closing reports whether etcd is being stopped, or has failed.
 func (s *supervisor) closing() bool {
 	if s == nil {
 		return false

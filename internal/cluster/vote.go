@@ -13,10 +13,10 @@ import (
 	"go.uber.org/zap"
 )
 
-// errNotMember: etcd found that it was removed from its cluster.
+// errNotMember means that this node's etcd found that it was removed from its cluster.
 var errNotMember = errors.New("etcd ended by itself: this node is not among its members any more")
 
-// own returns the supervisor of this node's etcd; nil if the node does not vote.
+// own returns the supervisor of this node's etcd, or nil if the node does not vote.
 func (c *Cluster) own() *supervisor { return c.supervisor.Load() }
 
 // vote returns the value of Member.Vote for this node. While the node's etcd is down, vote returns its argument
@@ -32,7 +32,7 @@ func (c *Cluster) vote(before string) string {
 	return before
 }
 
-// registerVote updates this node's registration after it began to vote, or ceased to.
+// registerVote updates this node's registration after the node has become a voter, or has stopped being one.
 func (c *Cluster) registerVote(ctx context.Context, etcd *clientv3.Client) {
 	self, known := c.self()
 	if !known || self.Vote == c.vote(self.Vote) {
@@ -54,7 +54,7 @@ func (c *Cluster) self() (Member, bool) {
 }
 
 // followVoters starts this node's etcd when the autopilot chooses the node as a voter. It removes etcd's files after
-// the node has lost its vote.
+// the node has been removed from the voters.
 func (c *Cluster) followVoters(ctx context.Context) error {
 	for pause(ctx, votersPeriod) == nil {
 		etcd, err := c.etcd()
@@ -67,7 +67,7 @@ func (c *Cluster) followVoters(ctx context.Context) error {
 			err = c.ceaseToVote(ctx, etcd, own)
 		}
 		if err != nil && ctx.Err() == nil {
-			c.log.Warn("this node cannot begin or cease to vote yet", zap.Error(err))
+			c.log.Warn("this node cannot start or stop voting yet", zap.Error(err))
 		}
 	}
 	return nil
@@ -80,7 +80,8 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 		return nil
 	}
 	member, err := findMember(ctx, etcd, wanted.Member)
-	if err != nil || member == nil || member.Name != "" { // the request is outdated
+	// The autopilot's choice is stale if the etcd member was removed, or has already started and so has a name.
+	if err != nil || member == nil || member.Name != "" {
 		return err
 	}
 	ports, err := openPorts(ctx, c.config)
@@ -138,7 +139,7 @@ func (c *Cluster) tellVote(votes bool) {
 	}
 }
 
-// member returns the member id of this node's etcd; noVote if etcd has not started.
+// member returns the member id of this node's etcd, or noVote if etcd has not started.
 func (s *supervisor) member() string {
 	if server := s.server(); server != nil {
 		if etcd := server.now().etcd; etcd != nil {
@@ -148,7 +149,7 @@ func (s *supervisor) member() string {
 	return noVote
 }
 
-// findMember returns the member of etcd with that id; nil if there is none.
+// findMember returns the member of etcd with that id, or nil if there is none.
 func findMember(ctx context.Context, etcd *clientv3.Client, id string) (*pb.Member, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

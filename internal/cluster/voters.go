@@ -19,18 +19,18 @@ type Initial struct {
 // String returns the node's name and address, for messages.
 func (i Initial) String() string { return fmt.Sprintf("%s (%s)", i.Name, i.address()) }
 
-// votersOf returns the voters of a new cluster: the first nodes by name. The parameter most limits their number. The
-// number is odd, except in a cluster of two, where both nodes vote. The result does not depend on the order of initial.
-func votersOf(initial []Initial, most int) []Initial {
-	sorted := slices.SortedFunc(slices.Values(initial), func(a, b Initial) int { return cmp.Compare(a.Name, b.Name) })
-	if len(sorted) == 2 && most >= 2 {
+// votersOf returns the voters of a new cluster: the first nodes in order of name, up to maxVoters. The number of voters
+// is odd, except in a cluster of two, where both nodes vote. The result does not depend on the order of the input.
+func votersOf(nodes []Initial, maxVoters int) []Initial {
+	sorted := slices.SortedFunc(slices.Values(nodes), func(a, b Initial) int { return cmp.Compare(a.Name, b.Name) })
+	if len(sorted) == 2 && maxVoters >= 2 {
 		return sorted
 	}
-	return sorted[:oddAtMost(min(len(sorted), most))]
+	return sorted[:oddAtMost(min(len(sorted), maxVoters))]
 }
 
-// oddAtMost returns the largest odd number up to n; 0 for 0. An even number of voters survives no more failures than the
-// odd number below it.
+// oddAtMost returns the largest odd number up to n, or 0 if n is 0. An even number of voters survives no more failures
+// than the odd number below it.
 func oddAtMost(n int) int {
 	if n%2 == 0 && n > 0 {
 		n--
@@ -39,8 +39,8 @@ func oddAtMost(n int) int {
 }
 
 // voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters
-// from Initial. Later, Member.Vote says who votes. The first release does not set that field, so its voters follow from
-// the founders' names. An address in Initial overrides a registered one.
+// from Initial. Later, Member.Vote says who votes. The first release does not set that field, so for its nodes,
+// votersOf repeats the original choice among the founding members. An address in Initial overrides a registered one.
 func (c Config) voters() []Initial {
 	if c.joins() { // any of the others may vote
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })
@@ -59,7 +59,7 @@ func (c Config) voters() []Initial {
 	return list
 }
 
-// voters returns the members that vote, as far as v tells. The port is 0 if it is not known.
+// voters returns the members that are voters according to v. A voter's port is 0 if it is not known.
 func (v *View) voters() (list []Initial) {
 	var founders []Initial
 	for _, m := range v.Members {
@@ -76,7 +76,7 @@ func (v *View) voters() (list []Initial) {
 	return list
 }
 
-// joins tells whether this start joins a cluster that exists already.
+// joins reports whether this is the first start of a node that joins an existing cluster.
 func (c Config) joins() bool { return c.Join && c.Known == nil }
 
 func isIn(list []Initial, name string) bool {
@@ -135,12 +135,12 @@ func differences(from, list []string) string {
 	return strings.Join(parts, " and ")
 }
 
-// without returns the elements of list that are not in other.
+// without returns the elements of the first list that are not in the second.
 func without(list, other []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(other, s) })
 }
 
-// names are the nodes' names, sorted.
+// names returns the nodes' names, sorted.
 func names(initial []Initial) []string {
 	var list []string
 	for _, i := range initial {

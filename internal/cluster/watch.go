@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// watchPeriod is how long a watch is trusted. A watch may fall behind without failing, so the whole agreement is read
-// again after this time.
+// watchPeriod is how long a watch is trusted. A watch may fall behind without failing, so the whole cluster state is
+// read again after this time.
 const watchPeriod = time.Minute
 
 // Run keeps this node's registration and lease up to date, reports every change, and maintains etcd, until ctx ends. It
@@ -46,7 +46,7 @@ func (c *Cluster) knownVoters() (list []Voter) {
 	return list
 }
 
-// pollVoters polls the voters every pollPeriod. If none has a leader, it looks for others.
+// pollVoters polls the voters every pollPeriod. If none has a leader, it searches for other voters.
 func (c *Cluster) pollVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	for {
@@ -66,7 +66,7 @@ func (c *Cluster) pollVoters(ctx context.Context) error {
 	}
 }
 
-const membersAsked = 5 // members per call of askMembers
+const membersAsked = 5 // number of members that each call of askMembers contacts
 
 // askMembers looks for a voter among a few random members. The voters may have changed while this node was away.
 func (c *Cluster) askMembers(ctx context.Context) {
@@ -91,8 +91,8 @@ func (c *Cluster) trustOwnEtcd() {
 	}
 }
 
-// follow reports every change. It reads everything, and then watches from that revision on, for as long as the watch
-// holds. Errors: *RefusalError.
+// follow reports every change of the cluster state. It reads the whole state, watches from that revision on, and starts
+// over when the watch ends. Errors: *RefusalError.
 func (c *Cluster) follow(ctx context.Context) error {
 	wait := retryPause
 	for {
@@ -119,7 +119,8 @@ func (c *Cluster) follow(ctx context.Context) error {
 	}
 }
 
-// watchOnce reads everything once, and then watches. It returns nil if the watch lasted for watchPeriod.
+// watchOnce reads the whole cluster state, and then watches it for changes. It returns nil if the watch lasted for
+// watchPeriod.
 func (c *Cluster) watchOnce(ctx context.Context) error {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -176,7 +177,7 @@ func (c *Cluster) updatePeerURL(ctx context.Context, etcd *clientv3.Client) {
 	}
 	url := running.Config().AdvertisePeerUrls[0]
 	url.Scheme = "http"
-	if c.secured(c.view().Members) { // the URL turns to https once the last voter has certificates
+	if c.secured(c.view().Members) { // the URL switches to https once all voters have certificates
 		url.Scheme = "https"
 	}
 	id, now := running.Server.MemberID(), []string{url.String()}
@@ -188,12 +189,12 @@ func (c *Cluster) updatePeerURL(ctx context.Context, etcd *clientv3.Client) {
 	_, _ = etcd.MemberUpdate(ctx, uint64(id), now)
 }
 
-// secured tells whether all voters accept TLS on etcd's ports, so that their peer URLs can use https.
+// secured reports whether all voters accept TLS on etcd's ports, so that their peer URLs can use https.
 func (c *Cluster) secured(members []Member) bool {
 	return c.config.Network != nil && plainVoter(members) == ""
 }
 
-// plainVoter names a voter that has not been started with certificates yet; "" if there is none.
+// plainVoter names a voter that has not been started with certificates yet, or "" if there is none.
 func plainVoter(members []Member) string {
 	for _, m := range members {
 		if !m.TLS && m.Vote != noVote {
@@ -203,8 +204,8 @@ func plainVoter(members []Member) string {
 	return ""
 }
 
-// publish adopts a new view and reports it. The table never goes back to an earlier epoch, even if etcd has lost the
-// newest one.
+// publish adopts a new view and passes it to Config.Changed. The ring table never goes back to an earlier epoch, even
+// if etcd has lost the newest table.
 func (c *Cluster) publish(a agreement) error {
 	v, err := a.view()
 	if err != nil {

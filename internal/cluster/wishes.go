@@ -15,7 +15,7 @@ import (
 // package rebalance carries them out.
 type Wishes struct {
 	Hold  Hold            `json:"hold,omitempty"`
-	Nodes map[string]Wish `json:"nodes,omitempty"` // by name
+	Nodes map[string]Wish `json:"nodes,omitempty"` // keyed by node name
 }
 
 // Hold says whether partitions may move.
@@ -26,16 +26,18 @@ const (
 	Canceled Hold = "canceled" // no move begins, and moves in progress are rolled back
 )
 
-// A Wish is about one node.
+// A Wish holds what operators have requested for one node.
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start makes the drain temporary: the drain ends once Member.Start exceeds this number. With 0, the drain outlasts
-	// restarts.
+	// Start, if not 0, makes the drain temporary: the drain ends once the node's start count (Member.Start) exceeds it.
+	// If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
-	Weight  float64 `json:"weight,omitempty"`  // overrides the node's -weight; 0: no override
-	Instead float64 `json:"instead,omitempty"` // the node's -weight when Weight was set; another -weight disables the override
+	Weight float64 `json:"weight,omitempty"` // overrides the node's -weight, unless it is 0
+	// Instead is the value that the node's -weight flag had when Weight was set. The override applies only while the
+	// flag still has that value.
+	Instead float64 `json:"instead,omitempty"`
 }
 
 // Clone returns a copy that can be changed.
@@ -46,7 +48,7 @@ func (w Wishes) Clone() Wishes {
 	return w
 }
 
-// Drains tells whether a drain or a removal is in effect for a member.
+// Drains reports whether a drain or a removal is in effect for a member.
 func (w Wishes) Drains(m Member) bool {
 	wish := w.Nodes[m.Name]
 	return wish.Remove || wish.Drain && (wish.Start == 0 || m.Start <= wish.Start)
@@ -82,10 +84,10 @@ func (a agreement) wished() (v View, w Wishes, err error) {
 	return v, w, err
 }
 
-const wishTries = 10 // attempts, if other nodes change the wishes at the same time
+const wishTries = 10 // maximum number of attempts when other nodes change the wishes at the same time
 
-// Change updates the wishes in etcd. It calls change with the current wishes and all members. An error from change
-// cancels the update.
+// Change updates the wishes in etcd. It passes the current wishes and all members to the callback, which edits the
+// wishes. If the callback returns an error, nothing is updated.
 func (c *Cluster) Change(ctx context.Context, change func(w *Wishes, members []Member) error) error {
 	etcd, err := c.etcd()
 	if err != nil {

@@ -1,7 +1,7 @@
 // Package datadir opens a node's data directory, and keeps the node's own small files there.
 //
-// The identity says whose directory it is (identity.go). The other small files say what the node knew of its cluster and
-// of the other nodes (keptfile.go). The store and etcd have their own files in the same directory.
+// The identity says whose directory it is (identity.go). The other small files hold the last known cluster state and
+// the progress of the other nodes (keptfile.go). The store and etcd have their own files in the same directory.
 package datadir
 
 import (
@@ -31,12 +31,12 @@ func (e *Error) Error() string { return fmt.Sprintf("-dataPath %s %s", e.Path, e
 type Dir struct {
 	Path     string
 	Identity *Identity // nil: the directory is new
-	Mended   []string  // small files that were damaged and restored from their copies
+	Mended   []string  // small files that were damaged and restored from their backup copies
 	lock     *os.File
 }
 
-// Errorf returns an *Error about the directory. It leaves out the paths of errors in args, because the message names the
-// directory already.
+// Errorf returns an *Error about the directory. It strips the path from any *fs.PathError in args, because the message
+// names the directory already.
 func (d *Dir) Errorf(format string, args ...any) error {
 	for i, arg := range args {
 		if err, is := arg.(error); is {
@@ -66,7 +66,7 @@ func Open(path string) (*Dir, error) {
 			if held.Holder != "" {
 				who = "another process, " + held.Holder
 			}
-			return nil, d.Errorf("is held by %s: stop that one, or give another directory", who)
+			return nil, d.Errorf("is held by %s: stop that process, or give another directory", who)
 		}
 		return nil, d.Errorf("cannot be locked: %v: give a directory on a local file system", err)
 	}
@@ -81,8 +81,8 @@ func Open(path string) (*Dir, error) {
 // Close unlocks the directory for other processes.
 func (d *Dir) Close() { d.lock.Close() }
 
-// mustBeEmpty checks a directory without an identity, which is new only if it is empty. lost+found does not count,
-// because it belongs to the file system.
+// mustBeEmpty returns an error unless the directory is empty. A directory without an identity file is accepted as new
+// only in that case. lost+found does not count, because it belongs to the file system.
 func (d *Dir) mustBeEmpty() error {
 	entries, err := os.ReadDir(d.Path)
 	if err != nil {
@@ -100,8 +100,8 @@ func (d *Dir) mustBeEmpty() error {
 	return nil
 }
 
-// forget removes the leftover copy of a missing optional file. Otherwise the copy could later replace newer contents of
-// that file.
+// forget removes the leftover backup copy of a missing optional file. Otherwise the copy could later replace newer
+// contents of that file.
 func (d *Dir) forget(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
 
 // lost returns the error for a missing required file.

@@ -18,8 +18,9 @@ import (
 
 const identityName = "identity"
 
-// identitySize is the length to which the identity is padded with spaces, in bytes. It is one block. The previous
-// identity is kept as NAME.new, and the next write reuses its block. So replacing the identity needs no free space.
+// identitySize is the length to which the identity is padded with spaces, in bytes. It equals one file system block.
+// The previous identity is kept as identity.new, and the next write reuses its block. So replacing the identity needs
+// no free space.
 const identitySize = 4 << 10
 
 // identityFormat is the version of the data directory as a whole.
@@ -27,22 +28,24 @@ const identityFormat = 1
 
 // An Identity says whose data directory this is. It is stored as JSON and always replaced as a whole.
 type Identity struct {
-	Format     int         `json:"format"`
-	Directory  string      `json:"directory"` // the directory's random ID: 32 hexadecimal digits
-	Cluster    string      `json:"cluster"`   // the cluster's random ID; only a proposal until Node is set
-	Name       string      `json:"name"`
-	Node       ring.NodeID `json:"node"`      // 0 until the cluster has assigned a number
-	Start      uint64      `json:"start"`     // how often the node was started with this directory
-	Life       string      `json:"life"`      // the latest start's random ID: 32 hexadecimal digits
-	Served     Served      `json:"served"`    // the last start that took part in the cluster
-	LaidOut    bool        `json:"laid_out"`  // the store was initialized, so missing files mean data loss
-	HashSeed   uint64      `json:"hash_seed"` // cluster-wide and random, so that outsiders cannot aim keys at a partition
-	Partitions int         `json:"partitions"`
-	Replicas   int         `json:"replicas"`
-	MaxVoters  int         `json:"max_voters"`
+	Format    int         `json:"format"`
+	Directory string      `json:"directory"` // the directory's random ID: 32 hexadecimal digits
+	Cluster   string      `json:"cluster"`   // the cluster's random ID; only a proposal until Node is set
+	Name      string      `json:"name"`
+	Node      ring.NodeID `json:"node"`     // 0 until the cluster has assigned a number
+	Start     uint64      `json:"start"`    // how often the node was started with this directory
+	Life      string      `json:"life"`     // the latest start's random ID: 32 hexadecimal digits
+	Served    Served      `json:"served"`   // the last run in which the node took part in the cluster
+	LaidOut   bool        `json:"laid_out"` // the store was initialized, so missing files mean data loss
+	// HashSeed is the cluster-wide seed for hashing keys. It is random, so that outsiders cannot craft keys that all
+	// fall into one partition.
+	HashSeed   uint64 `json:"hash_seed"`
+	Partitions int    `json:"partitions"`
+	Replicas   int    `json:"replicas"`
+	MaxVoters  int    `json:"max_voters"`
 }
 
-// A Served identifies a start that took part in the cluster.
+// A Served identifies a run of the node in which it took part in the cluster.
 type Served struct {
 	Start uint64 `json:"start"` // 0 if the node has never served
 	Life  string `json:"life"`
@@ -58,13 +61,13 @@ func (d *Dir) read() (*Identity, error) {
 		return nil, err
 	}
 	if id.Format != identityFormat {
-		return nil, d.Errorf("is of format %d, and this build knows format %d: run the build that wrote it", id.Format, identityFormat)
+		return nil, d.Errorf("has format %d, and this build knows format %d: run the build that wrote it", id.Format, identityFormat)
 	}
 	return id, nil
 }
 
-// Settings are the part of the identity that comes from the node's flags. A joining node leaves a number at 0 to adopt
-// the cluster's value.
+// Settings are the part of the identity that comes from the node's flags. A joining node leaves a numeric field at 0 to
+// adopt the cluster's value.
 type Settings struct {
 	Name       string
 	Partitions int
@@ -72,7 +75,7 @@ type Settings struct {
 	MaxVoters  int
 }
 
-// Begin checks that the directory belongs to this node, and counts the start durably. Errors: *Error.
+// Begin checks that the directory belongs to this node, and durably increments the start count. Errors: *Error.
 func (d *Dir) Begin(s Settings) error {
 	if d.Identity == nil {
 		d.Identity = newIdentity(s)
@@ -80,7 +83,8 @@ func (d *Dir) Begin(s Settings) error {
 	id := d.Identity
 	if id.Node == 0 && !id.LaidOut { // the node has joined no cluster yet, so its settings may still change
 		id.Partitions, id.Replicas, id.MaxVoters = s.Partitions, s.Replicas, s.MaxVoters
-		if _, err := os.Stat(filepath.Join(d.Path, EtcdFolder)); errors.Is(err, fs.ErrNotExist) { // etcd's files also contain the name
+		// The name can change only until etcd has created its files, because they also contain the name.
+		if _, err := os.Stat(filepath.Join(d.Path, EtcdFolder)); errors.Is(err, fs.ErrNotExist) {
 			id.Name = s.Name
 		}
 	}
@@ -99,10 +103,10 @@ func (d *Dir) Begin(s Settings) error {
 			return d.Errorf("belongs to a cluster with -%s %d, not %d: it is fixed when the cluster is created, so start with -%s %d", c.flag, c.stored, c.want, c.flag, c.stored)
 		}
 	}
-	if id.Directory == "" { // made by a version without clusters
+	if id.Directory == "" { // written by a version without cluster support
 		id.Directory = drawName()
 	}
-	if id.Life == "" { // made by a version that had no Life
+	if id.Life == "" { // written by a version without the Life field
 		id.Served = Served{Start: id.Start}
 	}
 	id.Start++
@@ -133,16 +137,17 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 	if id.Cluster == cluster && id.HashSeed == hashSeed && id.Node == node {
 		return nil
 	}
-	if id.Node != 0 { // stored keys depend on the old seed, and promises on the old node number
+	// These values cannot change once set: stored keys depend on the hash seed, and Paxos promises on the node number.
+	if id.Node != 0 {
 		return d.Errorf(
-			"is node %d of cluster %s, but etcd says node %d of cluster %s: restore what etcd kept, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,
+			"is node %d of cluster %s, but etcd says node %d of cluster %s: restore etcd's files, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,
 		)
 	}
 	id.Cluster, id.HashSeed, id.Node = cluster, hashSeed, node
 	return d.write()
 }
 
-// MarkLaidOut notes durably that the store exists. Errors: *Error.
+// MarkLaidOut durably records that the store has been initialized. Errors: *Error.
 func (d *Dir) MarkLaidOut() error {
 	if d.Identity.LaidOut {
 		return nil
@@ -151,7 +156,7 @@ func (d *Dir) MarkLaidOut() error {
 	return d.write()
 }
 
-// MarkServed notes durably that this start takes part in the cluster from now on. Errors: *Error.
+// MarkServed durably records that the current run of the node takes part in the cluster from now on. Errors: *Error.
 func (d *Dir) MarkServed() error {
 	d.Identity.Served = Served{d.Identity.Start, d.Identity.Life}
 	return d.write()

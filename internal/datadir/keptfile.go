@@ -14,27 +14,27 @@ import (
 
 // The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
 // written first, then its copy. Both are durable before anything relies on them. So either file, if intact, is recent
-// enough. A copy that cannot be written is removed, because an old copy is worse than none.
+// enough. A copy that cannot be written is removed, because restoring from a stale copy would roll the file back.
 //
-// The checksum is at the end of the text, written in tabs and spaces. JSON allows both there, so jq and older versions
-// can read the file as before. A text without a checksum was written by an older version or by hand. It is accepted if
-// it can be parsed.
+// Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older versions
+// can still read the file. A file without a checksum was written by an older version or by hand. It is accepted if it
+// can be parsed.
 
 const (
 	copySuffix = ".copy"
 	newSuffix  = ".new" // holds the new contents during a write, and the previous contents afterwards
 )
 
-// The small files beside the identity.
+// The small files other than the identity file.
 const (
 	ViewFile  = "cluster" // holds a View
-	HeardFile = "heard"   // holds what this node has heard from the others; optional
+	HeardFile = "heard"   // holds the last known progress of the other nodes; optional
 )
 
-// Load reads one of the small files beside the identity. If an optional file is missing, Load leaves *into unchanged.
-// Errors: *Error.
-func Load[T any](d *Dir, name string, into *T) (found bool, err error) {
-	err = load(d, name, into)
+// Load reads one of the small files other than the identity file. If an optional file is missing, Load leaves *dst
+// unchanged. Errors: *Error.
+func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
+	err = load(d, name, dst)
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err == nil, err
 	}
@@ -47,14 +47,14 @@ func Load[T any](d *Dir, name string, into *T) (found bool, err error) {
 
 // load reads a small file. If the file is damaged, load restores it from its copy. Errors: *Error, or fs.ErrNotExist if
 // the file is missing. A missing file is not restored from its copy, because somebody must have removed it.
-func load[T any](d *Dir, name string, into *T) error {
+func load[T any](d *Dir, name string, dst *T) error {
 	path := filepath.Join(d.Path, name)
 	text, damage := os.ReadFile(path)
 	switch {
 	case errors.Is(damage, fs.ErrNotExist):
 		return fs.ErrNotExist
 	case damage == nil:
-		damage = decode(text, into)
+		damage = decode(text, dst)
 	case !isRot(damage):
 		return d.unreadable(damage)
 	}
@@ -65,26 +65,26 @@ func load[T any](d *Dir, name string, into *T) error {
 		}
 		return nil
 	}
-	if fits, _ := sound(old); err == nil && fits && decode(old, into) == nil {
+	if fits, _ := sound(old); err == nil && fits && decode(old, dst) == nil {
 		d.Mended = append(d.Mended, name)
 		return d.unreadable(d.replace(name, old))
 	}
 	remedy := "restore the directory from a backup, or give an empty one"
 	if name == HeardFile {
-		remedy = "remove that file; the node only knows less of the others then"
+		remedy = "remove that file; the node then only forgets the progress of the other nodes"
 	}
 	return d.Errorf("has a damaged file %s (%s): %s", name, damage, remedy)
 }
 
-// decode sets *into only if the whole text is valid.
-func decode[T any](text []byte, into *T) error {
+// decode sets *dst only if the whole text is valid.
+func decode[T any](text []byte, dst *T) error {
 	if fits, sealed := sound(text); sealed && !fits {
-		return errors.New("it does not fit its checksum")
+		return errors.New("it does not match its checksum")
 	}
 	var v T
 	err := json.Unmarshal(text, &v)
 	if err == nil {
-		*into = v
+		*dst = v
 	}
 	return err
 }
@@ -97,7 +97,7 @@ func (d *Dir) unreadable(err error) error {
 	return d.Errorf("cannot be read: %v: let this user read it", err)
 }
 
-// Save durably replaces one of the small files beside the identity. Errors: *Error.
+// Save durably replaces one of the small files other than the identity file. Errors: *Error.
 func (d *Dir) Save(name string, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {
@@ -136,8 +136,8 @@ func (d *Dir) replace(name string, text []byte) error {
 	return syncFolder(d.Path)
 }
 
-// saveCopy overwrites the copy in place, which needs no free space on a full disk. If this fails midway, the checksum
-// shows it.
+// saveCopy overwrites the copy in place, which needs no free space on a full disk. The checksum reveals a partial
+// write.
 func (d *Dir) saveCopy(name string, text []byte) error {
 	path := filepath.Join(d.Path, name+copySuffix)
 	_, missing := os.Lstat(path)
@@ -161,7 +161,7 @@ func overwrite(path string, text []byte) error {
 	return errors.Join(err, f.Truncate(int64(len(text))), f.Sync(), f.Close())
 }
 
-// isRot tells whether err means that the disk or the file system cannot give a file's contents back.
+// isRot reports whether err means that the disk or the file system has lost or corrupted a file's contents.
 func isRot(err error) bool {
 	return errors.Is(err, unix.EIO) || errors.Is(err, unix.EUCLEAN) || errors.Is(err, unix.EBADMSG)
 }
@@ -181,7 +181,7 @@ func seal(text []byte) []byte {
 	return append(text, '\n')
 }
 
-// sound tells whether the text matches its checksum, and whether it has one.
+// sound reports whether the text matches its checksum, and whether it has a checksum at all.
 func sound(text []byte) (fits, sealed bool) {
 	end := len(text) - sealSize - 1
 	if end < 0 || text[end] != '\t' || len(bytes.Trim(text[end:], " \t\n")) > 0 {

@@ -31,11 +31,11 @@ type parts struct {
 	peers           *peer.Peers
 	repair          *repair.Repairer
 	rebalancer      *rebalance.Rebalancer
-	progressAtStart peer.Progress // the directory's progress before this start
+	progressAtStart peer.Progress // how up to date the data directory was at startup; see rollback.go
 	observedPeers   sync.Map      // ring.NodeID → coordinator.Peer; caches the instrumented connections
 }
 
-// busy tells whether repair should give way to other operations.
+// busy reports whether repair should give way to other operations.
 func (p *parts) busy() bool { return p.coord.Status().Operations > 0 }
 
 // seams wraps the interfaces between the parts with metrics, traces and logs. The build tag 'unobserved' disables that.
@@ -50,7 +50,7 @@ func (n *Node) observe() {
 	n.observer.Scrape(observe.Status{Node: n.scraped, Impaired: n.impaired, Expires: n.certificateExpires, Tokens: n.config.Tokens.Refused})
 }
 
-// serveHTTP builds the API, which exists before the parts do.
+// serveHTTP builds the API server. The server is created before the node knows its cluster, while n.parts is still nil.
 func (n *Node) serveHTTP() (*api.Server, error) {
 	o := n.observer
 	var secure *tls.Config
@@ -69,8 +69,8 @@ func (n *Node) serveHTTP() (*api.Server, error) {
 	})
 }
 
-// build makes the parts from the bottom up, each with its decorator. This is the whole stack in one place. It may be
-// called once.
+// build creates all of the node's components from the store upwards, and wraps them with metrics, traces and logs. It
+// must be called at most once.
 func (n *Node) build(view *cluster.View) (err error) {
 	n.hashSeed.Store(view.Settings.HashSeed)
 	n.view.Store(view)
@@ -79,7 +79,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		FS: n.fs, SyncEach: n.fs.SyncEach(), Existing: n.identity.LaidOut, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
 	})
 	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w: let this user read and write all below it (chown -R)", err)
+		err = fmt.Errorf("%w: let this user read and write everything in the directory (chown -R)", err)
 	}
 	if err != nil {
 		return n.config.Directory.Errorf("cannot be recovered: %s", err.Error())

@@ -25,10 +25,10 @@ func (n *Node) follow() string {
 	if n.cluster.Wishes().Hold != "" {
 		return "; but it waits, as moves are on hold: 'estorajed resume' lets them go on"
 	}
-	return "; 'estorajed status' shows how far it is"
+	return "; 'estorajed status' shows the progress"
 }
 
-// listenAdmin opens the port for commands. The node also starts if the port is taken, since several nodes may run on
+// listenAdmin opens the port for commands. The node starts even if the port is taken, since several nodes may run on
 // one machine.
 func (n *Node) listenAdmin(ctx context.Context) {
 	if n.config.AdminPort == 0 {
@@ -59,11 +59,11 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 	return c.drainNode(ctx, node, 0)
 }
 
-// drainNode asks for a drain. If start is the node's start number, the drain ends at its next start. If start is 0, the
-// drain lasts until an undrain.
-func (n *Node) drainNode(ctx context.Context, node string, start uint64) (string, error) {
+// drainNode asks for a drain. If startNumber is the node's current start number, the drain ends when the node restarts.
+// If it is 0, the drain lasts until 'estorajed undrain'.
+func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (string, error) {
 	err := n.change(ctx, "drain "+node, func(w *cluster.Wishes, members []cluster.Member) error {
-		return askDrain(w, members, node, start, n.view.Load().Settings.Replicas)
+		return askDrain(w, members, node, startNumber, n.view.Load().Settings.Replicas)
 	})
 	if err != nil {
 		return "", err
@@ -80,7 +80,7 @@ func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start ui
 	if wish.Remove && start == 0 {
 		return fmt.Errorf("%s is being removed, and gives its partitions away for that; 'estorajed undrain %s' ends the removal; nothing was changed", node, node)
 	}
-	if !w.Drains(m) || start == 0 { // a temporary drain must not replace a lasting one
+	if !w.Drains(m) || start == 0 { // a temporary drain must not replace a permanent one
 		wish.Drain, wish.Start = true, start
 	}
 	w.Nodes[node] = wish
@@ -96,7 +96,7 @@ func capable(members []cluster.Member) error {
 	return fmt.Errorf("the version of %s cannot move partitions: upgrade all nodes first; nothing was changed", names(old))
 }
 
-// enough refuses a change after which there would be fewer copies of each key.
+// enough returns an error if a change leaves too few nodes to keep the current number of copies of each key.
 func enough(before, after []ring.Member, replicas int) error {
 	if left := holders(after); left < min(replicas, holders(before)) {
 		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left for them; nothing was changed", min(replicas, holders(before)), left)
@@ -152,8 +152,8 @@ func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replic
 	return copies, capable(others) // skip a dead node that is being removed: it cannot be upgraded
 }
 
-// Forget ends the membership of a node whose disk is lost. If sure is false, it only reports what would be lost.
-func (c commands) Forget(ctx context.Context, node string, sure bool) (string, error) {
+// Forget ends the membership of a node whose disk is lost. If confirmed is false, it only reports what would be lost.
+func (c commands) Forget(ctx context.Context, node string, confirmed bool) (string, error) {
 	if c.parts.Load() == nil {
 		return "", errors.New("the node does not know its cluster yet; nothing was changed")
 	}
@@ -165,11 +165,11 @@ func (c commands) Forget(ctx context.Context, node string, sure bool) (string, e
 	if !c.lost(m.Node) {
 		return "", fmt.Errorf("%s was reachable in the last %v: this is only for a node whose data directory is gone for good; nothing was changed", node, lostAfter)
 	}
-	loss, err := c.cluster.Forget(ctx, node, sure)
+	loss, err := c.cluster.Forget(ctx, node, confirmed)
 	switch {
 	case err != nil:
 		return "", err
-	case !sure:
+	case !confirmed:
 		return "", fmt.Errorf("nothing was changed yet; without %s: %s%s; to accept that, and to give up its data directory: estorajed forget %s -yes", node, loss, c.lossWithOthers(view, m.Node), node)
 	}
 	c.logger.Warn("a node was given up", "node", node, "lost", loss.String())
@@ -227,7 +227,7 @@ func askWeight(w *cluster.Wishes, members []cluster.Member, node string, weight 
 	if err != nil {
 		return 0, err
 	}
-	if !(weight >= 0 && weight <= cluster.WeightMax) { // this form also refuses NaN
+	if !(weight >= 0 && weight <= cluster.WeightMax) { // negated so that NaN is refused, too
 		return 0, fmt.Errorf("a weight is more than 0 and at most %.0f; 0 stands for the node's own; nothing was changed", cluster.WeightMax)
 	}
 	if wish.Weight, wish.Instead = weight, m.Weight; weight == 0 {
@@ -242,11 +242,11 @@ func (c commands) Pause(ctx context.Context) (string, error) {
 }
 
 func (c commands) Cancel(ctx context.Context) (string, error) {
-	return "no moves begin until 'estorajed resume', and any in progress are taken back", c.hold(ctx, "cancel", cluster.Canceled)
+	return "no moves begin until 'estorajed resume', and any in progress are rolled back", c.hold(ctx, "cancel", cluster.Canceled)
 }
 
 func (c commands) Resume(ctx context.Context) (string, error) {
-	return "partitions move again; 'estorajed status' shows how far they are", c.hold(ctx, "resume", "")
+	return "partitions move again; 'estorajed status' shows the progress", c.hold(ctx, "resume", "")
 }
 
 func (c commands) hold(ctx context.Context, what string, hold cluster.Hold) error {
@@ -272,7 +272,7 @@ func (n *Node) change(ctx context.Context, what string, change func(*cluster.Wis
 	}
 	err := n.cluster.Change(ctx, change)
 	if err == nil {
-		n.logger.Info("the cluster is asked for a change", "change", strings.ToValidUTF8(what, "?"))
+		n.logger.Info("requested a change of the cluster", "change", strings.ToValidUTF8(what, "?"))
 	}
 	return err
 }

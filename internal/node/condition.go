@@ -10,10 +10,10 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Condition describes the node's state in one line for people: "forming: waiting for node_3 to register".
+// Condition describes the node's state in one human-readable line, such as "forming: waiting for node_3 to register".
 //
-// It takes the locks that requests need, one after the other, and waits for neither disk nor network. So it does not
-// return while the node hangs, and a watchdog can detect that.
+// Condition also serves as a liveness check. It takes, one at a time, the locks that requests need, and waits for
+// neither disk nor network. So it blocks if the node is deadlocked, which a watchdog can detect.
 func (n *Node) Condition() string {
 	if parts := n.parts.Load(); parts != nil {
 		parts.coord.Status()
@@ -44,7 +44,7 @@ func (n *Node) Condition() string {
 	return state + ": " + why
 }
 
-// scraped is the node's state as /metrics shows it.
+// scraped returns the node's state as /metrics shows it.
 func (n *Node) scraped() (state string, ready bool) {
 	at := int(n.state.Load())
 	if parts := n.parts.Load(); at == observe.StateServing && parts.store.Status().Failed != nil {
@@ -65,7 +65,7 @@ func (n *Node) ready() error {
 		return why
 	}
 	if failed := n.parts.Load().store.Status().Failed; failed != nil {
-		return fmt.Errorf("%w: %w; put this very directory on a good disk and start there; the others go on without this node", register.ErrFailed, failed)
+		return fmt.Errorf("%w: %w; move this data directory to a healthy disk and start the node there; the others go on without this node", register.ErrFailed, failed)
 	}
 	return nil
 }

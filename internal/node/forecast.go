@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// Plan says what a change would move, and changes nothing.
+// Plan is a dry run: it describes the data that a change would move.
 func (c commands) Plan(_ context.Context, change, node string, weight float64) (string, error) {
 	view := c.view.Load()
 	if view == nil || c.parts.Load() == nil {
@@ -56,10 +56,10 @@ func (c commands) Plan(_ context.Context, change, node string, weight float64) (
 	return fmt.Sprintf("%s %s would %s; nothing was changed", change, node, f.text(c.nameOf)), nil
 }
 
-// A forecast is what a change of the ring costs.
+// A forecast estimates the cost of a change to the ring.
 type forecast struct {
-	copies int                           // new copies of partitions
-	to     map[ring.NodeID]journal.Tally // what each node gets, estimated from the partitions that this node holds
+	copies int                           // number of partition copies to create
+	to     map[ring.NodeID]journal.Tally // keys and bytes that each node receives, estimated from local partitions
 	moves  map[ring.NodeID]int           // number of moves that each node takes part in
 	sized  bool                          // sizes are known, because this node holds partitions
 	least  int                           // fewest reachable copies of any partition during the change

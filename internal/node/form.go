@@ -25,7 +25,7 @@ func (n *Node) recall() (*cluster.View, error) {
 	}
 	if known.Settings.Cluster != n.identity.Cluster {
 		return nil, n.config.Directory.Errorf(
-			"is of cluster %s, but its file %s of cluster %s: restore the directory from one backup, or give an empty one",
+			"belongs to cluster %s, but its file %s belongs to cluster %s: restore the directory from one backup, or give an empty one",
 			n.identity.Cluster, datadir.ViewFile, known.Settings.Cluster,
 		)
 	}
@@ -33,9 +33,10 @@ func (n *Node) recall() (*cluster.View, error) {
 }
 
 // compare checks -initialCluster against the cluster that the directory belongs to. A list that differs does not change
-// the cluster, and usually causes only a warning. Refusing it would stop every node that starts with the new list.
-// compare refuses a list with unknown nodes in two cases. First, this node is a single-node cluster, and would silently
-// remain one. Second, the list names no other member, which indicates a wrong directory.
+// the cluster, and usually causes only a warning. Refusing every such list would stop all nodes that restart with an
+// edited list. A list that names unknown nodes is an error in only two cases. In the first, this node is a single-node
+// cluster, and would silently remain one. In the second, the list names no other current member, which suggests the
+// wrong data directory.
 func (n *Node) compare(known *cluster.View) error {
 	member := func(name string) bool {
 		return slices.ContainsFunc(known.Members, func(m cluster.Member) bool { return m.Name == name })
@@ -62,13 +63,13 @@ func (n *Node) compare(known *cluster.View) error {
 		)
 	case len(strangers) > 0 && len(fellows) == 0:
 		return n.config.Directory.Errorf(
-			"is of the cluster of %s, and -initialCluster names none of its other nodes, but %s: give the directory that belongs to that list, or correct the list", names(known.Members), more,
+			"belongs to the cluster of %s, and -initialCluster names none of its other nodes, but %s: give the directory that belongs to that list, or correct the list", names(known.Members), more,
 		)
 	case len(strangers) > 0:
 		n.logger.Warn("-initialCluster names nodes that the cluster does not have; the membership is unchanged, and they join when they are started with -add", "strangers", more, "members", names(known.Members))
 		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !member(i.Name) })
 	case given > 0 && given < len(known.Members):
-		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; it goes by what its directory says", "given", given, "members", len(known.Members))
+		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; this node uses the members stored in its data directory", "given", given, "members", len(known.Members))
 	}
 	return nil
 }
@@ -135,11 +136,11 @@ const (
 	tellEvery = 5 * time.Second
 )
 
-// tellWaiting logs which nodes this one waits for, and why, until the channel over is closed.
-func (n *Node) tellWaiting(over <-chan struct{}) {
+// tellWaiting logs which nodes this one waits for, and why, until the done channel is closed.
+func (n *Node) tellWaiting(done <-chan struct{}) {
 	for next := time.After(tellFirst); ; next = time.After(tellEvery) {
 		select {
-		case <-over:
+		case <-done:
 			return
 		case <-next:
 			if why := n.cluster.Waiting(); why != "" { // "" means that the node waits only for its own etcd

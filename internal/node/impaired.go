@@ -10,7 +10,7 @@ import (
 )
 
 // An impairment caches the number of partitions with unreachable replicas. Counting a large ring takes milliseconds,
-// too long for each scrape. So the counts are updated only when the table or the unreachable nodes change.
+// too long for each metrics scrape. So the counts are updated only when the table or the unreachable nodes change.
 type impairment struct {
 	mu                    sync.Mutex // guards the fields below
 	table                 *ring.Table
@@ -28,7 +28,8 @@ func (i *impairment) of(table *ring.Table, missing []ring.NodeID) (degraded, una
 	return i.degraded, i.unavailable
 }
 
-// impaired counts the partitions with replicas that this node cannot reach. It returns zeros until peersMet is closed.
+// impaired counts the partitions with replicas that this node cannot reach. It returns zeros while the starting node is
+// still connecting to its peers.
 func (n *Node) impaired() (degraded, unavailable int) {
 	select {
 	case <-n.peersMet:
@@ -75,7 +76,7 @@ func (n *Node) clusterTrouble() string {
 		names = append(names, n.nameOf(id))
 	}
 	slices.Sort(names)
-	keys := fmt.Sprintf("the keys of %d of %d partitions cannot be served, but for eventual reads, as a majority of their nodes does not answer (not %s): start them, or mend the network",
+	keys := fmt.Sprintf("the keys of %d of %d partitions cannot be served, except for eventual reads, as a majority of their nodes does not answer (not %s): start them, or repair the network",
 		unavailable, len(n.table().Sets), strings.Join(names, ", "))
 	if said == "" {
 		return keys

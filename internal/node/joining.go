@@ -18,12 +18,13 @@ import (
 
 const (
 	discardsAtOnce = 64              // concurrent discards share syncs of the journal
-	discardLimit   = 1 * time.Minute // timeout for all discards that one table requires
+	discardLimit   = 1 * time.Minute // timeout for all discards that one new ring table requires
 	releaseEvery   = 5 * time.Second
 )
 
-// epoch returns the epoch of the key's partition, or 0 while this node refuses requests for that partition. The epoch
-// is never below that of the last discard, even if the node crashed before it stored the table.
+// epoch returns the epoch of the key's partition, or 0 while this node refuses requests for that partition. The result
+// is never lower than the epoch at which the store last discarded the partition. That holds even if the node crashed
+// between the discard and saving the new ring table.
 func (n *Node) epoch(k key.Key) uint64 {
 	_, part := n.locate(k)
 	if joining := n.tables.joining.Load(); joining != nil && slices.Contains(*joining, part) {
@@ -47,7 +48,7 @@ func (n *Node) joins(t *ring.Table) (parts []int) {
 }
 
 // discardEarlier discards stale copies in the partitions that this node joins in t. The node refuses requests for these
-// partitions until the method joined is called. The caller holds tables.mu.
+// partitions until Node.joined is called. The caller holds tables.mu.
 func (n *Node) discardEarlier(t *ring.Table) error {
 	parts := n.joins(t)
 	if len(parts) == 0 {
@@ -63,7 +64,7 @@ func (n *Node) discardEarlier(t *ring.Table) error {
 		all.Go(func() error { return p.store.Discard(ctx, part, t.Sets[part].Epoch) })
 	}
 	err := all.Wait()
-	p.replica.Forget(func(k key.Key) bool { // also after an error, since some discards may have succeeded
+	p.replica.Forget(func(k key.Key) bool { // needed even after an error, since some discards may have succeeded
 		_, part := n.locate(k)
 		return slices.Contains(parts, part)
 	})
@@ -82,7 +83,8 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()
 		var err error
-		if latest := n.tables.latest; latest == nil || latest == n.view.Load() { // otherwise a newer view is pending, and adopt does the discards
+		// Skip the discards if a newer view is waiting to be saved, because Node.adopt then does them.
+		if latest := n.tables.latest; latest == nil || latest == n.view.Load() {
 			if err = n.discardEarlier(n.table()); err == nil {
 				n.joined()
 			}
@@ -117,7 +119,7 @@ func (n *Node) releaseLeft(ctx context.Context) error {
 	}
 }
 
-// allUse tells whether all nodes that are up use the ring table of that epoch, or a later one.
+// allUse reports whether all nodes that are up use the ring table of the given epoch, or a later one.
 func (n *Node) allUse(epoch uint64) bool {
 	for _, p := range n.parts.Load().peers.Status() {
 		if p.Up && p.Epoch < epoch {

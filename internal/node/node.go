@@ -8,10 +8,11 @@
 // It stops from the top down (run.go).
 //
 // On its first start a node does not know its cluster, not even the seed for hashing keys. So the API opens before
-// there is a store, to say what the node waits for (readiness.go). Everything else is built once the cluster has formed
-// (form.go). The node then stores the agreed settings, members and ring table in its data directory. Later starts use
-// this stored view, so they need no etcd quorum. etcd reports changes once it is available. Each change goes to disk
-// before the node uses it. So a restart never brings back an older ring table than the node has used.
+// there is a store, so that it can report what the node is waiting for (readiness.go). Everything else is built once
+// the cluster has formed (form.go). The node then stores the agreed settings, members and ring table in its data
+// directory. Later starts use this stored view, so they need no etcd quorum. etcd reports changes once it is available.
+// Each change goes to disk before the node uses it. So a restart never brings back an older ring table than the node
+// has used.
 //
 // Before the node and its etcd take part in the cluster, its peers confirm that its data directory was not rolled back
 // (rollback.go).
@@ -43,7 +44,7 @@ import (
 
 // Config is what a node is built from. All fields are required unless they say otherwise.
 type Config struct {
-	Directory *datadir.Dir // opened by the caller; Open calls its Begin
+	Directory *datadir.Dir // opened by the caller; Open calls Directory.Begin
 	Settings  datadir.Settings
 
 	Host           string // address or name by which peers and clients reach this node
@@ -53,7 +54,7 @@ type Config struct {
 	AdminPort      int    // loopback port for commands that change the cluster; 0 disables it
 	EtcdClientPort int
 	EtcdPeerPort   int
-	InitialCluster []cluster.Initial // nil: this node alone
+	InitialCluster []cluster.Initial // nil for a single-node cluster
 	Add            bool              // a new node joins the cluster of the others in InitialCluster
 	Zone           string            // may be ""
 	Weight         float64
@@ -63,8 +64,8 @@ type Config struct {
 	Version        string
 	Revision       string
 
-	Certificates *security.Certificates // for TLS; nil: plain text
-	PlainText    bool                   // with Certificates: plain text is accepted on the same ports, too
+	Certificates *security.Certificates // TLS certificates; nil means plain text
+	PlainText    bool                   // accept plain text as well as TLS on the same ports, if Certificates is set
 	Mutual       bool                   // the API's clients must have a certificate
 	Network      *security.Network      // TLS between nodes; nil means plain text
 
@@ -73,7 +74,7 @@ type Config struct {
 
 	MaxValueSize int64         // bytes
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long
-	ScrubPeriod  time.Duration // the scrub reads every file once per period
+	ScrubPeriod  time.Duration // a background check for damage reads every file once per period
 	TraceSample  float64
 	OTLPEndpoint string // may be ""
 	Getenv       func(string) string
@@ -84,15 +85,15 @@ type Config struct {
 	CheckDatabase func(name string) error // see cluster.Config.Check; nil skips the check
 }
 
-// A Node is one running node. Open makes it, Run serves it.
+// A Node is one running node. Open creates it, and Run runs it.
 type Node struct {
 	config   Config
 	logger   hclog.Logger
-	identity *datadir.Identity // constant once parts is set
+	identity *datadir.Identity // constant once n.parts is set
 
-	listener      net.Listener // of the API
+	listener      net.Listener // for the public API
 	peerListener  net.Listener
-	adminListener net.Listener // nil: another process has the port
+	adminListener net.Listener // nil if the admin port is disabled or could not be opened
 	fs            *disk.FS
 	tracer        *telemetry.Tracer
 	observer      seams
@@ -101,14 +102,16 @@ type Node struct {
 	leave         func()         // stops n.cluster; idempotent
 	alone         cluster.Member // this node's member record, for use until the cluster has formed
 
-	state           atomic.Int32                 // one of observe's states; the state 'read only' comes from the store instead
+	// state is one of the State constants of package observe. It is never StateReadOnly, which is derived from the
+	// store's status instead.
+	state           atomic.Int32
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
 	peersMet        chan struct{}                // closed once all peers are connected, or the wait for them has timed out
 	unconfirmed     chan struct{}                // closed if the rollback check is slow, or the node stops; see readiness
-	markUnconfirmed func()                       // closes unconfirmed; idempotent
-	refusal         atomic.Pointer[string]       // if not nil, why requests are refused although parts is set
+	markUnconfirmed func()                       // closes n.unconfirmed; idempotent
+	refusal         atomic.Pointer[string]       // if not nil, why requests are refused even though n.parts is set
 	halting         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
 	tables          tables
@@ -118,7 +121,8 @@ type Node struct {
 }
 
 // Open binds the ports, including etcd's. If the node has been in its cluster before, Open also recovers the store and
-// builds all parts. Nothing is served or requested before Run. Its errors are one line for the user.
+// builds all parts. The node neither serves nor sends requests until Run is called. Open's errors are one-line messages
+// for the user.
 func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n := &Node{config: c, logger: c.Logger, peersMet: make(chan struct{}), unconfirmed: make(chan struct{})}
 	n.markUnconfirmed = sync.OnceFunc(func() { close(n.unconfirmed) })
@@ -173,11 +177,12 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	return n, nil
 }
 
-// reportMended logs which small files were restored from their copies since the last call.
+// reportMended logs which of the data directory's metadata files were restored from their backup copies since the last
+// call.
 func (n *Node) reportMended() {
 	d := n.config.Directory
 	for _, name := range d.Mended {
-		n.logger.Warn("a small file of the data directory was damaged and came back from its copy: look at the disk", "file", name)
+		n.logger.Warn("a small file of the data directory was damaged and was restored from its copy: check the disk", "file", name)
 	}
 	d.Mended = nil
 }

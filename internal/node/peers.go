@@ -60,8 +60,8 @@ func (l local) List(ctx context.Context, wanted inventory.Listing) (inventory.En
 	return l.node.parts.Load().repair.List(ctx, wanted)
 }
 
-// heard handles a peer's reported state: it merges the peer's clock and checks for a newer epoch. A clock that is too
-// far ahead is ignored; messages with such a clock are refused, too.
+// heard handles a peer's reported state: it merges the peer's clock into this node's, and checks whether the peer has a
+// newer ring table. A clock that is too far ahead is ignored; messages with such a clock are refused, too.
 func (n *Node) heard(s peer.State) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)
@@ -69,7 +69,7 @@ func (n *Node) heard(s peer.State) {
 	}
 }
 
-// peerAt returns the connection to another node, or nil if that node is no member.
+// peerAt returns the connection to another node, or nil if that node is not a member.
 func (n *Node) peerAt(id ring.NodeID) coordinator.Peer {
 	parts := n.parts.Load()
 	if parts == nil {
@@ -95,13 +95,13 @@ func (n *Node) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 	return p.Read(ctx, k)
 }
 
-// A distant adapts a peer connection to repair.Peer.
+// The type distant adapts a peer connection to repair.Peer.
 type distant struct {
 	coordinator.Peer
 	wire *peer.Peer
 }
 
-// distantAt returns the connection to another node, or nil if that node is no member.
+// distantAt returns the connection to another node, or nil if that node is not a member.
 func (n *Node) distantAt(id ring.NodeID) repair.Peer {
 	observed, wire := n.peerAt(id), n.parts.Load().peers.To(id)
 	if observed == nil || wire == nil {

@@ -11,9 +11,9 @@ import (
 
 // readiness holds requests for keys back until the node can serve them. The API opens before the node knows its
 // cluster, so that it can say what the node waits for. Requests for keys are refused until there is a coordinator. A
-// restarted node has a coordinator at once, but needs a moment to connect to its peers. Requests then wait for the
-// peers, because a load balancer may not have noticed that the node was away. If the rollback check takes longer than
-// unconfirmedAfter, requests are refused instead of waiting.
+// restarted node has a coordinator at once, but needs a moment to connect to its peers. During that moment requests
+// wait instead of failing, because a load balancer may not have noticed the restart. If the check for an outdated data
+// directory (rollback.go) takes longer than unconfirmedAfter, requests are refused instead of waiting.
 type readiness struct{ *Node }
 
 func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
@@ -62,7 +62,7 @@ func (n *Node) writable(size int64) error {
 	}
 	err := parts.store.Writable(size)
 	if errors.Is(err, register.ErrFull) && len(n.view.Load().Members) > 1 {
-		return nil // other nodes may have space: the write itself decides
+		return nil // other nodes may have space, so attempt the write
 	}
 	return err
 }

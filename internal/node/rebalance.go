@@ -16,8 +16,8 @@ func (n *Node) newRebalancer() *rebalance.Rebalancer {
 	return rebalance.New(rebalance.Config{Node: n.identity.Node, ReplaceAfter: n.config.ReplaceAfter, Name: n.nameOf, View: n.rebalanced, Ask: n.askMoves, Publish: n.publishTable})
 }
 
-// rebalanced returns the Rebalancer's view of the cluster. known is false while etcd is unreachable, because this node
-// cannot publish a table then.
+// rebalanced returns the Rebalancer's view of the cluster. The boolean is false while etcd is unreachable, because this
+// node cannot publish a table then.
 func (n *Node) rebalanced() (v rebalance.View, known bool) {
 	view, wishes := n.view.Load(), n.cluster.Wishes()
 	up := map[ring.NodeID]bool{n.identity.Node: n.ready() == nil}
@@ -30,7 +30,8 @@ func (n *Node) rebalanced() (v rebalance.View, known bool) {
 	}
 	for i, m := range wishes.Planned(view.Members) {
 		of := view.Members[i]
-		lost := wishes.Nodes[of.Name].Remove && n.lost(m.ID) // a dead node that is being removed must not block moves, whatever its release
+		// A dead node that is being removed must not block moves, even if its release is too old to support them.
+		lost := wishes.Nodes[of.Name].Remove && n.lost(m.ID)
 		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], Moves: of.Moves || lost})
 	}
 	return v, n.cluster.Status().Connected
@@ -38,7 +39,7 @@ func (n *Node) rebalanced() (v rebalance.View, known bool) {
 
 const lostAfter = 30 * time.Second
 
-// lost tells whether a node has been down for lostAfter.
+// lost reports whether a node has been down for lostAfter.
 func (n *Node) lost(id ring.NodeID) bool {
 	for _, p := range n.parts.Load().peers.Status() {
 		if p.Node == id {
@@ -55,7 +56,7 @@ func (n *Node) askMoves(ctx context.Context, node ring.NodeID) (inventory.Digest
 	}
 	p := n.parts.Load().peers.To(node)
 	if p == nil {
-		return inventory.Digests{}, errors.New("it is no member")
+		return inventory.Digests{}, errors.New("the node is not a member")
 	}
 	return p.Digests(ctx, inventory.Inquiry{})
 }
@@ -72,7 +73,7 @@ func (n *Node) publishTable(ctx context.Context, after, next *ring.Table) error 
 
 const retireEvery = time.Second
 
-// retireRemoved unregisters the nodes that are being removed, once no table in use names them.
+// retireRemoved unregisters the nodes that are being removed, once no ring table in use includes them.
 func (n *Node) retireRemoved(ctx context.Context) error {
 	tick := time.NewTicker(retireEvery)
 	defer tick.Stop()
@@ -87,7 +88,8 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 			if !wishes.Nodes[m.Name].Remove || view.Table.Names(m.Node) || !n.allUse(view.Table.Epoch) {
 				continue
 			}
-			if n.cluster.Retire(ctx, m.Node) == nil { // otherwise another node was faster, or the next tick tries again
+			// Errors are ignored: either another node has already unregistered the member, or the next tick retries.
+			if n.cluster.Retire(ctx, m.Node) == nil {
 				n.logger.Info("a node has left the cluster", "node", m.Name, "number", int(m.Node))
 			}
 		}
@@ -97,12 +99,12 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 // Timing of -drain-on-stop.
 const (
 	leaveLook  = 200 * time.Millisecond
-	leaveLimit = time.Minute      // longest wait while no partition moves; then the node stops and keeps the rest
+	leaveLimit = time.Minute      // longest wait while no partition moves; the node then stops without moving the rest
 	moveLimit  = 15 * time.Minute // longest wait while partitions move, but no move completes
 )
 
-// giveAway makes the others take over this node's partitions, and returns once they have. The drain ends when the node
-// starts again.
+// giveAway drains this node, and waits until other nodes have taken over its partitions or the moves stall. The drain
+// ends when the node starts again.
 func (n *Node) giveAway(ctx context.Context) {
 	if n.parts.Load() == nil {
 		return
@@ -132,7 +134,7 @@ func (n *Node) giveAway(ctx context.Context) {
 	n.logger.Info("all partitions are with the other nodes", "took", time.Since(began).Round(time.Millisecond).String())
 }
 
-// leaveTimeout returns how long a stopping node waits for its next partition to leave.
+// leaveTimeout returns how long a stopping node waits for the next of its partitions to finish moving away.
 func leaveTimeout(at rebalance.Status, self ring.NodeID) time.Duration {
 	moving := slices.ContainsFunc(at.Moves, func(m rebalance.Move) bool { return m.Set.Leaves(self) })
 	switch {
@@ -154,5 +156,5 @@ func (n *Node) held() (count int) {
 	return count
 }
 
-// Leaving tells whether this node gives its partitions away before it stops.
+// Leaving reports whether this node is currently handing its partitions to other nodes before it stops.
 func (n *Node) Leaving() bool { return n.leaving.Load() }

@@ -15,9 +15,9 @@ import (
 )
 
 // Rescue lets the cluster go on without nodes whose disks are lost, after etcd has lost its majority for good. It works
-// on the data directory of a stopped node, and creates a new etcd from the stored view. If sure is false, this is a dry
-// run. It returns what is lost.
-func Rescue(ctx context.Context, c Config, lost []string, sure bool) (ring.Loss, error) {
+// on the data directory of a stopped node, and creates a new etcd from the stored view. If confirmed is false, this is
+// a dry run. Rescue returns the resulting data loss.
+func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.Loss, error) {
 	n := &Node{config: c, logger: c.Logger, identity: c.Directory.Identity}
 	if n.identity == nil || n.identity.Node == 0 {
 		return ring.Loss{}, c.Directory.Errorf("has never been in a cluster: nothing was changed")
@@ -41,7 +41,7 @@ func Rescue(ctx context.Context, c Config, lost []string, sure bool) (ring.Loss,
 		}
 	}
 	after, loss := known.Without(lost)
-	if !sure {
+	if !confirmed {
 		return loss, nil
 	}
 	at := slices.IndexFunc(after.Members, func(m cluster.Member) bool { return m.Node == n.identity.Node })
@@ -53,7 +53,7 @@ func Rescue(ctx context.Context, c Config, lost []string, sure bool) (ring.Loss,
 	return loss, c.Directory.Save(datadir.ViewFile, (*storedView)(after))
 }
 
-// answers tells whether a node's port is open.
+// answers reports whether a node's peer port accepts connections.
 func answers(ctx context.Context, m cluster.Member) bool {
 	ctx, cancel := context.WithTimeout(ctx, recallLimit)
 	defer cancel()

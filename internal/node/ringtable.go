@@ -20,16 +20,16 @@ import (
 //
 // A node that cannot write the table goes on with the old one. It still answers for partitions that have not changed.
 // But as soon as others use a newer table, it must not coordinate requests, because replicas would refuse many of its
-// messages. So it leaves requests to the others (outdatedTable).
+// messages. So it lets other nodes coordinate; see outdatedTable.
 
 // tables holds the state for fetching and storing new ring tables.
 type tables struct {
 	mu     sync.Mutex    // held while a newer view is written to disk
-	latest *cluster.View // the newest view, possibly not on disk yet; nil means Node.view
+	latest *cluster.View // the newest view, possibly not on disk yet; if nil, Node.view is the newest
 
 	joining atomic.Pointer[[]int] // partitions for which this node still refuses requests; see joining.go
 
-	unwritten atomic.Pointer[error]      // why writing latest failed; nil after a successful write
+	unwritten atomic.Pointer[error]      // why saving the newest view failed; nil after a successful write
 	newer     atomic.Pointer[newerTable] // the latest sign that another node uses a newer table
 	fetching  atomic.Bool                // a newer table is being fetched or written
 	failed    atomic.Pointer[time.Time]  // when fetching or writing a table last failed
@@ -49,7 +49,7 @@ const (
 	fetchPause  = time.Second     // delay after a failed fetch
 )
 
-// changed takes in a change of the cluster that etcd has reported.
+// changed applies a change of the cluster that etcd has reported.
 func (n *Node) changed(v cluster.View) {
 	_ = n.adopt(func(was *cluster.View) *cluster.View {
 		if v.Table.Epoch < was.Table.Epoch {
@@ -59,7 +59,7 @@ func (n *Node) changed(v cluster.View) {
 	})
 }
 
-// adopt changes the view. The node uses the new one once it is on disk. If the write fails, adopt logs the error, and
+// adopt changes the view. The node uses the new view once it is on disk. If the write fails, adopt logs the error, and
 // the next change builds on the unwritten view.
 func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 	t := &n.tables
@@ -81,7 +81,7 @@ func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 	}
 	if err != nil {
 		if t.unwritten.Swap(&err) == nil {
-			n.logger.Error("the change of the cluster cannot be written down, so this node goes on with what it knew", "epoch", t.latest.Table.Epoch, "error", err)
+			n.logger.Error("the change of the cluster cannot be written to disk, so this node keeps its previous view", "epoch", t.latest.Table.Epoch, "error", err)
 		}
 		return err
 	}
@@ -109,7 +109,7 @@ func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 // leftFor is how long the other nodes still answer a removed node, so that it can finish its clients' requests.
 const leftFor = time.Minute
 
-// noteLeavers records the time for each member that is missing from the new view.
+// noteLeavers records the time of departure for each member that is missing from the new view.
 func (n *Node) noteLeavers(was, is *cluster.View) {
 	for _, m := range was.Members {
 		if !slices.ContainsFunc(is.Members, func(other cluster.Member) bool { return other.Node == m.Node }) {
@@ -123,13 +123,13 @@ func (n *Node) hasJustLeft(id ring.NodeID) bool {
 	return left && time.Since(at.(time.Time)) < leftFor
 }
 
-// isExpelled tells whether a node was removed or replaced. Peers refuse such a node once leftFor has passed.
+// isExpelled reports whether a node was removed or replaced. Peers refuse such a node once leftFor has passed.
 func (n *Node) isExpelled(id ring.NodeID) bool {
 	return slices.Contains(n.view.Load().Expelled, id) && !n.hasJustLeft(id)
 }
 
 // outdatedTable returns an error if other nodes use a newer ring table that this node cannot write to disk. This node
-// then leaves requests to them.
+// then lets those nodes coordinate requests.
 func (n *Node) outdatedTable() error {
 	why, newer, epoch := n.tables.unwritten.Load(), n.tables.newer.Load(), n.table().Epoch
 	if why == nil || newer == nil || newer.epoch <= epoch || time.Since(newer.at) > newerCounts {
@@ -138,8 +138,8 @@ func (n *Node) outdatedTable() error {
 	return fmt.Errorf("others use a newer ring table than that of epoch %d, and it cannot be written here: %w", epoch, *why)
 }
 
-// behind notes that another node uses the ring table of that epoch. If this node's table is older, it begins to fetch
-// the newer one, because etcd's report may be late. It also retries a failed write of the view.
+// behind notes that another node uses the ring table of the given epoch. If this node's table is older, it begins to
+// fetch the newer one, because etcd's report may be late. It also retries a failed write of the view.
 func (n *Node) behind(epoch uint64) {
 	t, view := &n.tables, n.view.Load()
 	if view == nil {
@@ -166,8 +166,8 @@ func (n *Node) behind(epoch uint64) {
 
 var errNoTable = errors.New("no peer gave a newer table")
 
-// fetchTable adopts a ring table of at least that epoch. It first retries a failed write of the view. If that view is
-// too old, it asks the peers.
+// fetchTable adopts a ring table of at least the given epoch. It first retries a failed write of the view. If that view
+// is too old, it asks the peers.
 func (n *Node) fetchTable(epoch uint64) error {
 	var known *cluster.View
 	same := func(v *cluster.View) *cluster.View { known = v; return v }
@@ -191,7 +191,8 @@ func (n *Node) fetchTable(epoch uint64) error {
 			continue
 		}
 		table, err := ring.Decode(b)
-		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueAhead { // a table from after a rescue must come from etcd
+		// 'estorajed rescue' advances the epoch by RescueAhead. A table that far ahead is accepted only from etcd.
+		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueAhead {
 			continue
 		}
 		return n.adopt(func(was *cluster.View) *cluster.View {

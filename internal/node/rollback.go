@@ -20,14 +20,16 @@ import (
 )
 
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
-// writes. Its own files cannot show this, but the other nodes can. Each node stores the latest progress that it has
-// heard of for every other node (peer.KnownProgress). So a starting node first asks the others. It takes part only when
-// a majority, itself included, finds nothing missing in the directory. It needs a majority for serving anyway.
+// writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the
+// latest progress that it has heard of for every other node (peer.KnownProgress). Progress includes the start number,
+// the log sequence number and the ring epoch. So a starting node first asks the others. It takes part in the cluster
+// only when a majority, itself included, finds nothing missing in the directory. The node could not serve without a
+// majority anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
-// example. One case remains: the node was rolled back, and all peers that know its later progress are down. They refuse
-// the node as soon as they reconnect, and the node then stops (see outdated).
+// example. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
+// are down. They refuse the node as soon as they reconnect, and the node then stops (see Node.outdated).
 //
 // A node reports its progress with each answer and each heartbeat (peer.BeatEvery). It may acknowledge a write that it
 // coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
@@ -70,9 +72,9 @@ type recollection struct {
 	err      error // this node was expelled, or its directory belongs to another cluster
 }
 
-// checkRollback asks the peers for this node's last known progress, and waits for a majority.
-// It fails if a peer knows of more progress than the directory has. If the membership changed while this node was down,
-// checkRollback returns the newer view. Errors: *datadir.Error; *cluster.RefusalError if this node was removed; ctx's.
+// checkRollback asks the peers for this node's last known progress, and waits for a majority. It fails if a peer knows
+// of more progress than the directory has. If the membership changed while this node was down, checkRollback returns
+// the newer view. Errors: *datadir.Error; *cluster.RefusalError if this node was removed; ctx.Err().
 func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
 	members := n.witnesses(view)
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
@@ -131,15 +133,15 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 // A lookup is news from etcd: the members have changed, or this node was removed.
 type lookup struct {
 	view *cluster.View
-	err  error // this node is no member any more
+	err  error // this node is no longer a member
 }
 
-// lookUp reads the members from etcd. It sends a result only if the witnesses have changed, or if the cluster refuses
-// this node.
+// lookUp reads the members from etcd. It sends a result only if the members to ask (see Node.witnesses) have changed,
+// or if the cluster refuses this node.
 func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- lookup) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
-		return // etcd may have no quorum until this node votes
+		return // etcd may have no quorum until this node's etcd runs
 	}
 	same := func(a, b cluster.Member) bool {
 		return a.Node == b.Node && a.Host == b.Host && a.PeerPort == b.PeerPort
@@ -171,9 +173,10 @@ func reasons(silent []cluster.Member, quiet map[ring.NodeID]*silence) string {
 	return strings.Join(list, ", ")
 }
 
-// waits notes, for clients and /_ready, which nodes are awaited and whether a majority has answered already.
+// waits sets the message that clients and /_ready get during the rollback check. The message lists the nodes that have
+// not answered, and depends on whether a majority has.
 func (n *Node) waits(silent []cluster.Member, quiet map[ring.NodeID]*silence, majority bool) {
-	why := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's directory is the newest; no answer from %s: start them, or look at the network; if their disks are lost, see 'estorajed rescue'", reasons(silent, quiet))
+	why := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's directory is the newest; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", reasons(silent, quiet))
 	if majority {
 		why = fmt.Sprintf("waiting, for %v at most, for %s to say whether this node's directory is the newest, as they may be starting", recallStart, reasons(silent, quiet))
 	}
@@ -208,9 +211,11 @@ func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers ch
 				s.listens.Store(true)
 			}
 			progress, err := n.parts.Load().peers.Recall(attempt, m.Node, address)
-			found = found || refused == nil && attempt.Err() != nil // a timeout suggests a starting node; another program would answer or hang up
+			// An open port that times out suggests a node that is starting. An unrelated program would answer or hang
+			// up.
+			found = found || refused == nil && attempt.Err() != nil
 			cancel()
-			why := "it listens, and does not answer yet"
+			why := "its port is open, but it does not answer yet"
 			if refused != nil {
 				why = address + ": " + cluster.Unreached(refused)
 			}
@@ -259,7 +264,7 @@ func (n *Node) addresses(m cluster.Member) (list []string) {
 
 func (n *Node) foreign(m cluster.Member, address string) error {
 	return n.config.Directory.Errorf(
-		"is of cluster %s, but -initialCluster names %s, and at %s answers a node of another: give this node the directory that it had there, or an empty one where it is new",
+		"is of cluster %s, but -initialCluster names %s, and at %s answers a node of another: give this node the directory that it had there, or an empty one if the node is new",
 		n.identity.Cluster, m.Name, address,
 	)
 }
@@ -282,14 +287,14 @@ func (n *Node) compareWith(a recollection) error {
 	return nil
 }
 
-// older returns the error for a directory that is not the node's newest.
+// older returns the error for a directory that was rolled back to an older copy.
 func (n *Node) older(by, why string) error {
 	return n.config.Directory.Errorf(
 		"is an older copy of this node's directory (%s knows: %s), so acknowledged writes would be missing: give the newest one back; %s", by, why, cluster.Lost,
 	)
 }
 
-// expelled returns the error for a node that is no member any more.
+// expelled returns the error for a node that is no longer a member.
 func expelled(by string) error {
 	return &cluster.RefusalError{Removed: true, What: by + " knows that this node was removed from the cluster, or replaced: its data directory is not needed any more"}
 }
@@ -297,7 +302,8 @@ func expelled(by string) error {
 // outdated stops the node when a peer that missed the check at startup reports a rollback.
 func (n *Node) outdated(by ring.NodeID, why error) {
 	if errors.Is(why, peer.ErrExpelled) {
-		// A node stops as removed only when etcd says so. After a mistaken rescue, the peer may be wrong.
+		// Only log the peer's claim, because the peer may be wrong after a needless 'estorajed rescue'. The node stops
+		// only when etcd confirms its removal.
 		if n.disowned.Swap(true) {
 			return
 		}
@@ -306,15 +312,16 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 	}
 	err := n.older(n.nameOf(by), why.Error())
 	if what := err.Error(); n.refusal.Swap(&what) == nil {
-		n.logger.Error("this node ends at once: its directory is an older copy", "known_by", n.nameOf(by), "why", why)
+		n.logger.Error("this node stops immediately: its directory is an older copy", "known_by", n.nameOf(by), "why", why)
 	}
 	n.halt(err)
 }
 
 const mistakeLimit = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
 
-// awaitMistake delays the first start of a lone node, so that another cluster can claim it (see mistaken). A node on a
-// loopback address without -initialCluster does not wait.
+// awaitMistake delays the first start of a single-node cluster. If an existing cluster considers this node a member,
+// the delay gives its nodes time to connect (see Node.mistaken). A node on a loopback address without -initialCluster
+// does not wait.
 func (n *Node) awaitMistake(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
 	inside := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
@@ -329,7 +336,7 @@ func (n *Node) awaitMistake(ctx context.Context) {
 }
 
 // mistaken stops an empty single node if another cluster considers it a member. Most likely the node lost its disk and
-// was restarted with its usual flags. It would serve an empty store.
+// was restarted with its usual flags. If it kept running, it would serve an empty store.
 func (n *Node) mistaken(by string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {
@@ -365,7 +372,7 @@ func (n *Node) remember(ctx context.Context, peers *peer.Peers) {
 				written = now
 			}
 			if err != nil && !failed {
-				n.logger.Warn("what is heard of the other nodes cannot be written down; a copy of their directories may pass unnoticed", "error", err)
+				n.logger.Warn("the progress of the other nodes cannot be saved; a rollback of their data directories may go unnoticed", "error", err)
 			}
 			failed = err != nil
 		}

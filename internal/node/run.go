@@ -9,9 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// Run forms the cluster if necessary, and serves until ctx ends. Run returns nil after a clean end. A
+// Run forms the cluster if necessary, and serves until ctx ends. Run returns nil after a clean shutdown. A
 // *cluster.RefusalError means that the cluster does not accept this node with its current flags and data directory. A
-// *datadir.Error means that the data directory cannot be used, for example because it is not the node's newest.
+// *datadir.Error means that the data directory cannot be used, for example because it was rolled back to an older copy.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.release()
 	running, giveUp := context.WithCancel(ctx) // also ends when a task fails
@@ -34,10 +34,10 @@ func (n *Node) Run(ctx context.Context) error {
 	return err
 }
 
-// start starts the API first, because the API tells what the node waits for. Then it starts the other parts from the
-// bottom up. It returns early if ctx ends.
+// start starts the API first, because the API reports what the node is waiting for. Then it starts the other parts from
+// the bottom up. It returns early if ctx ends.
 func (n *Node) start(ctx context.Context, t *tasks) error {
-	lasting := context.WithoutCancel(ctx) // for tasks that go on until stop ends them
+	lasting := context.WithoutCancel(ctx) // for tasks that run until Node.stop ends them
 	t.api = t.launch(lasting, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates)
 	t.admin = t.launch(lasting, n.serveAdmin)
 	if n.parts.Load() == nil {
@@ -47,8 +47,9 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	p := n.parts.Load()
 
-	// Starting nodes need each other for the rollback check, so the peer server starts before takePart. The server stops
-	// as soon as the node learns that its directory was rolled back.
+	// Starting nodes need each other to check that their data directories were not rolled back (rollback.go), so the
+	// peer server starts before takePart. The server stops as soon as the node learns that its directory was rolled
+	// back.
 	t.peers = t.launch(n.halting, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
 	if err := n.takePart(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())
@@ -81,8 +82,8 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	return nil
 }
 
-// stop ends the node from the top down. Each part uses the parts below it, so each step finishes before the next
-// begins.
+// stop shuts the node's parts down from the top (the API) to the bottom (the store). Each part uses the parts below it,
+// so each step finishes before the next begins.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
 	end := func(t *task) { errs = append(errs, t.stop()) }
@@ -96,7 +97,7 @@ func (n *Node) stop(t *tasks) error {
 	end(t.peers)    // peer requests in flight finish, and new ones are refused
 	n.disconnect()  // no remaining task sends requests to peers
 	end(t.store)    // pending records are written to their files
-	n.leave()       // this node's etcd votes as long as possible, since the others may need its vote
+	n.leave()       // etcd stops as late as possible, since the other voters may need its vote
 	n.flushTraces() // all of the above may be traced
 	return errors.Join(errs...)
 }
@@ -141,7 +142,7 @@ func (n *Node) drain(api *task) {
 }
 
 // disconnect waits for the coordinator's background work, and closes the connections to other nodes. It waits for
-// fetches of the ring table last, because any heartbeat can start one.
+// fetches of the ring table last, because any heartbeat can start a fetch while the connections are open.
 func (n *Node) disconnect() {
 	if p := n.parts.Load(); p != nil {
 		p.coord.Wait()
@@ -160,14 +161,14 @@ func (n *Node) runStore(ctx context.Context) error {
 	return err
 }
 
-// flushLimit bounds the wait for the collector of traces when the node ends.
+// flushLimit bounds the wait for the trace collector at shutdown.
 const flushLimit = 3 * time.Second
 
 func (n *Node) flushTraces() {
 	ctx, cancel := context.WithTimeout(context.Background(), flushLimit)
 	defer cancel()
 	if err := n.tracer.Shutdown(ctx); err != nil {
-		n.logger.Warn("traces were lost at the end", "error", err)
+		n.logger.Warn("traces were lost at shutdown", "error", err)
 	}
 }
 

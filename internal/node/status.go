@@ -41,7 +41,7 @@ type Status struct {
 
 // Rebalance is the progress of moving partitions between nodes.
 type Rebalance struct {
-	Decides string  `json:"decides"`                    // the node that begins and ends moves now
+	Decides string  `json:"decides"`                    // the node that currently starts and completes moves
 	Hold    string  `json:"hold,omitempty"`             // paused or canceled
 	Left    int     `json:"partitions_left"`            // partitions that still have to move
 	Done    int     `json:"partitions_done"`            // partitions moved since this rebalancing began
@@ -58,10 +58,12 @@ type Repair struct {
 
 // PeerCopies says how a node's copies compare with another node's.
 type PeerCopies struct {
-	Name          string  `json:"name"`
-	OwedKeys      int     `json:"owed_keys"`                // keys whose writes the peer missed and has not received yet
-	Differing     int     `json:"differing_partitions"`     // partitions that differed at the last comparison
-	AgreedSeconds float64 `json:"agreed_seconds,omitempty"` // time since the copies last matched; 0 if they have not since the peer came up
+	Name      string `json:"name"`
+	OwedKeys  int    `json:"owed_keys"`            // keys whose writes the peer missed and has not received yet
+	Differing int    `json:"differing_partitions"` // partitions that differed at the last comparison
+	// AgreedSeconds is the time since the copies of both nodes last matched. It is 0 if they have not matched since the
+	// peer came up.
+	AgreedSeconds float64 `json:"agreed_seconds,omitempty"`
 }
 
 // Etcd is the state of etcd, as the node that answers sees it.
@@ -82,10 +84,10 @@ type Voter struct {
 	Leader  bool   `json:"leader,omitempty"`
 }
 
-// A Member is what a Status says of one node.
+// A Member describes one node in a Status.
 type Member struct {
 	api.Node
-	State       string  `json:"state"` // one of observe.States, or down, or unknown
+	State       string  `json:"state"` // "down", "unknown", or one of observe.States
 	Ready       bool    `json:"ready"`
 	Reason      string  `json:"reason,omitempty"` // why it is not ready
 	DownSeconds float64 `json:"down_seconds,omitempty"`
@@ -276,7 +278,7 @@ func etcdOf(at cluster.Status) Etcd {
 	return e
 }
 
-// fewest returns the smallest number of copies of a partition.
+// fewest returns the smallest number of copies that any partition has.
 func fewest(t *ring.Table) int {
 	least := ring.ReplicasMax
 	for _, s := range t.Sets {
@@ -322,7 +324,7 @@ func (n *Node) describe(m cluster.Member) Member {
 func (m *Member) judge(p peer.Status) {
 	switch {
 	case !p.Up:
-		m.State, m.Reason = stateDown, "it is not heard of"
+		m.State, m.Reason = stateDown, "no heartbeats arrive from it"
 		if !p.Since.IsZero() {
 			m.DownSeconds = time.Since(p.Since).Round(time.Millisecond).Seconds()
 		}

@@ -12,15 +12,15 @@ type tasks struct {
 	admin  *task  // takes commands that change the cluster
 	peers  *task  // answers other nodes
 	store  *task  // runs the store, the replica and the cluster's background work
-	repair *task  // makes copies equal, and moves partitions
+	repair *task  // repairs copies, and moves partitions
 	failed func() // called when any task fails
 }
 
 // A task runs until it is stopped or its context ends.
 type task struct {
 	end  context.CancelFunc
-	over chan struct{} // closed when it has ended
-	err  error         // set before over is closed
+	over chan struct{} // closed when the task has ended
+	err  error         // the task's result; valid once the task has ended
 }
 
 // launch runs functions together as one task.

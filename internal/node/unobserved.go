@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// This build shows what observation costs, by leaving it out: no part is observed, and its events go nowhere. Only the
-// benchmark uses this build. The message warns anybody who runs it by accident.
+// This build leaves out the metrics, traces and logs around the node's components, so that their cost can be measured.
+// Only the benchmark uses this build. The message below warns anybody who runs it by accident.
 var _, _ = fmt.Fprintln(os.Stderr, "THIS BUILD OBSERVES NOTHING: it has no metrics, traces and log lines of requests, and is for measurements only")
 
 func (seams) Keys(next api.Keys) api.Keys                           { return next }
