@@ -11,9 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// A resumingBody reads a value from one replica, and continues at another one if that fails in mid-stream. The reason
-// may be a damaged copy or a lost connection. The bytes of a version are the same everywhere, so the next replica
-// continues where the last one ended.
+// A resumingBody reads a value from one replica, and continues at another one if the first fails in mid-stream. The
+// reason may be a damaged copy or a lost connection. The bytes of a version are the same everywhere, so the next
+// replica continues where the last one ended.
 type resumingBody struct {
 	*Coordinator
 	ctx     context.Context
@@ -27,8 +27,8 @@ type resumingBody struct {
 	at    int64             // offset of the next byte to return
 }
 
-// resuming wraps a body from node, so that other replicas can continue the stream. A short local value needs no
-// wrapper: it is in memory, and its checksum was verified. A nil body stays nil.
+// resuming wraps a body that comes from the given node, so that other replicas can continue the stream. A short local
+// value needs no wrapper: it is in memory, and its checksum was verified. A nil body stays nil.
 func (c *Coordinator) resuming(ctx context.Context, k key.Key, set ring.Set, node ring.NodeID, rec *register.Record, body io.ReadSeekCloser) io.ReadSeekCloser {
 	if body == nil || node == c.node && rec.Value.Length <= register.InlineMax {
 		return body
@@ -39,8 +39,8 @@ func (c *Coordinator) resuming(ctx context.Context, k key.Key, set ring.Set, nod
 	}
 }
 
-// Read returns the next bytes. If the replica fails and no other one can continue, Read returns the error of that
-// replica.
+// Read returns the next bytes. If the replica fails and no other one can continue, Read returns the failed replica's
+// error.
 func (b *resumingBody) Read(p []byte) (int, error) {
 	if b.at >= b.length {
 		return 0, io.EOF
@@ -63,7 +63,8 @@ func (b *resumingBody) Read(p []byte) (int, error) {
 	}
 }
 
-// resume finds another replica that gives the same version, from the current offset on.
+// resume switches to another replica that has the same version, and seeks to the current offset. It reports whether it
+// succeeded.
 func (b *resumingBody) resume() bool {
 	for node := range b.set.Members() {
 		if slices.Contains(b.tried, node) || !b.up(node) || b.ctx.Err() != nil {

@@ -9,14 +9,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A bodyReader gives the body of a write to one replica: it reads from the window of a spread.
+// A bodyReader feeds the body of a write to one replica. All bodyReaders of a write share a spread, which buffers a
+// sliding window of the body's chunks.
 type bodyReader struct {
 	*spread
 	node ring.NodeID
-	more chan struct{} // capacity 1: another chunk was written, or the end is known
+	more chan struct{} // signals that a chunk was added or the body has ended; capacity 1
 
 	at       int  // index of the chunk to read next
-	offset   int  // within that chunk
+	offset   int  // read position within that chunk
 	detached bool // the replica has finished, or the spread no longer waits for it
 	done     bool // Stage has returned
 	value    register.Value
@@ -36,7 +37,7 @@ func (c *Coordinator) fill(ctx context.Context, t *bodyReader, size int64) {
 	}
 }
 
-// finish records the result of Stage. The result unwanted says that nobody will use the staged value.
+// finish records the result of Stage. It returns true if nobody will use the staged value.
 func (t *bodyReader) finish(value register.Value, err error) (unwanted bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -52,7 +53,7 @@ func (t *bodyReader) finish(value register.Value, err error) (unwanted bool) {
 	return unwanted
 }
 
-// staged tells whether the replica has staged the value. If the write has failed, that value must be dropped.
+// staged reports whether the replica has staged the value. If the write has failed, that value must be dropped.
 func (t *bodyReader) staged() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -72,10 +73,10 @@ func (t *bodyReader) Read(p []byte) (int, error) {
 	}
 }
 
-var errBehind = errors.New("too slow for the others, and left behind")
+var errBehind = errors.New("could not keep up with the other replicas and was left behind")
 
-// next copies the next bytes to p; ok is false if there are none yet. The caller holds the lock: a reader that was left
-// behind must not touch a chunk that is being overwritten.
+// next copies the next bytes to p; ok is false if there are none yet. The caller holds the lock: the window no longer
+// waits for a detached reader, so without the lock that reader could copy a chunk while it is being overwritten.
 func (t *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	switch {
 	case t.detached && t.end != nil && t.end != io.EOF:
@@ -96,8 +97,8 @@ func (t *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	return 0, false, nil
 }
 
-// full tells whether the reader lags by a whole window, so that no further chunk can be written.
+// full reports whether the reader lags by a whole window, so that no further chunk can be written.
 func (t *bodyReader) full() bool { return !t.detached && t.written-t.at >= windowChunks }
 
-// busy tells whether the replica is still staging.
+// busy reports whether the replica is still staging.
 func (t *bodyReader) busy() bool { return !t.detached }

@@ -5,14 +5,15 @@
 // replicas hold the key, and each replica decides its answers. This package does the I/O between them:
 //
 //  1. It stages the bytes of a new value at the replicas, before anything else.
-//  2. A write waits for its turn: a node coordinates one write of a key at a time.
-//  3. It sends the messages that the operation wants sent, delivers the answers, and reports when time is up.
+//  2. It makes a write wait for its key's turn, a per-key lock, so that a node coordinates one write of a key at a
+//     time.
+//  3. It sends the operation's messages, delivers the answers, and reports when time is up.
 //
 // If this node is the key's only replica, an operation runs on its caller's goroutine from end to end. A read of such a
 // key needs no operation at all: a record is chosen as soon as the only copy is durable.
 //
-// To read on: Write (write.go) and Read (read.go) are the entry points. Both use a proposer (proposer.go), which runs
-// an operation round by round.
+// Write (write.go) and Read (read.go) are the entry points. Both use a proposer (proposer.go), which runs an operation
+// round by round.
 //
 // # Forwarding
 //
@@ -21,9 +22,10 @@
 // forwarded requests, never forward again.
 //
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
-// competing with their ballots. Contention may begin at any moment, so any other replica makes just one optimistic
-// round. If that round fails, the first replica takes the write over. Its Lineage tells whether the round's proposal
-// was applied, even if many writes have followed.
+// competing with their ballots. Contention may begin at any moment, so any other replica that receives a write tries
+// just one round itself (the optimistic round). If that round fails, the first replica takes the write over. The first
+// replica remembers the key's recent states (Lineage), so it can tell whether that round's proposal was applied, even
+// if many writes have followed.
 //
 // # Takeover
 //
@@ -35,16 +37,16 @@
 //
 // # The nearest majority
 //
-// Questions (look, prepare) go to just enough replicas for a majority: this node first, then those that were not slow
-// lately. The other replicas are asked only if an answer is missing, disagrees, or is later than usual (a hedge: Dean
-// and Barroso, 'The Tail at Scale', 2013). Accepts go to all replicas. A replica that is known to be down is neither
-// asked nor waited for.
+// Requests for a replica's state (Look and Prepare) go to just enough replicas for a majority: this node first, then
+// those that have not been slow recently. The other replicas are asked only if an answer is missing, disagrees, or is
+// later than usual (a hedge: Dean and Barroso, 'The Tail at Scale', 2013). Accepts go to all replicas. A replica that
+// is known to be down is neither asked nor waited for.
 //
 // # Long values
 //
 // A value that is too long to travel in its record is staged at all replicas at once, while the body is still being
-// read. All replicas read from one bounded window. A replica that does not keep up is left behind, as long as a
-// majority remains. After the write, the staged values that it did not use are dropped.
+// read. All replicas read from one sliding window of bounded size. A replica that does not keep up is left behind, as
+// long as a majority remains. Staged values that remain unused after the write are dropped.
 package coordinator
 
 import (
@@ -71,7 +73,8 @@ const (
 	contention      = 50 * time.Millisecond // a key counts as contended for this long after a write
 	turnPatience    = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
 	coordinatorsMax = 4                     // most coordinators that may try one write
-	// A remote coordinator reserves this time for the write itself. Only the rest may go into waiting for the key's turn.
+	// roundTime is the part of its time limit that a remote coordinator reserves for the write itself. It may spend
+	// only the remainder waiting for the key's turn.
 	roundTime   = 250 * time.Millisecond
 	askPatience = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
@@ -80,24 +83,27 @@ const (
 
 // Config has the dependencies and limits of a Coordinator.
 type Config struct {
-	Node  ring.NodeID                   // this node
-	Local Local                         // this node's replica
-	Peer  func(node ring.NodeID) Peer   // returns another node, or nil if unknown; required if a set names other nodes
+	Node  ring.NodeID // this node
+	Local Local       // this node's replica
+	// Peer returns the given remote node, or nil if that node is unknown. It is required if any replica set includes
+	// other nodes.
+	Peer  func(node ring.NodeID) Peer
 	Clock Clock                         // this node's hybrid clock
 	Table func() *ring.Table            // the newest ring table that this node knows
-	Hash  func(k key.Key) uint64        // uses the cluster's seed
+	Hash  func(k key.Key) uint64        // hashes a key with the cluster's seed
 	Name  func(node ring.NodeID) string // names a node in error messages; defaults to the node's number
 	// Behind is called when a replica knows a newer epoch of the ring. It must be quick, and may be nil.
 	Behind func(epoch uint64)
-	// Outdated tells whether Table is outdated and cannot be replaced. Then other nodes coordinate the requests, as long
-	// as any is up. Outdated must be quick, and may be nil.
+	// Outdated reports whether Table is outdated and cannot be replaced. In that case this node forwards requests, as
+	// long as another node is up to coordinate them. Outdated must be quick, and may be nil.
 	Outdated func() bool
-	// Missed is called when a replica gave no answer to an accept, so that it may lack the write. It must be
+	// Missed is called when a replica gave no answer to an accept, and may therefore lack the write. Missed must be
 	// quick, and may be nil.
-	Missed     func(node ring.NodeID, k key.Key)
-	Jitter     func(most time.Duration) time.Duration // picks a random pause up to its argument; defaults to a uniform choice
-	Operations int                                    // limit of concurrent operations; 0: OperationsMax
-	Patience   time.Duration                          // time limit of an operation; 0: Patience
+	Missed func(node ring.NodeID, k key.Key)
+	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
+	Jitter     func(most time.Duration) time.Duration
+	Operations int           // limit of concurrent operations; defaults to OperationsMax
+	Patience   time.Duration // time limit of an operation; defaults to the constant Patience
 	Events     Events
 }
 
@@ -189,12 +195,12 @@ func (c *Coordinator) overload(ctx context.Context, where string) error {
 	return register.ErrOverload
 }
 
-// coordinate runs a write at this node until its outcome is known. The value is staged already. The parameter turn is
-// the longest wait for the key's turn. If no other node can take the write over, the order has no operation stamp yet.
-// The stamp is then drawn once the write has its turn.
-func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, turn time.Duration, until time.Time) register.Report {
+// coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
+// for the key's turn. If no other node can take the write over, o.Entry.Operation is still zero, and is generated once
+// the write has its turn.
+func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, until time.Time) register.Report {
 	urgent := o.Entry.SentBefore // refusing this write for overload would leave its outcome unknown
-	if err := c.take(ctx, k, turn, urgent); err != nil {
+	if err := c.take(ctx, k, maxWait, urgent); err != nil {
 		return register.Report{Err: err}
 	}
 	defer c.turns.leave(k)
@@ -235,14 +241,14 @@ func (c *Coordinator) take(ctx context.Context, k key.Key, patience time.Duratio
 	return err
 }
 
-// place returns the key's partition and its replica set, by the newest ring table.
+// place returns the key's partition and its replica set, according to the newest ring table.
 func (c *Coordinator) place(k key.Key) (int, ring.Set) {
 	t := c.table()
 	p := ring.Partition(c.hash(k), len(t.Sets))
 	return p, t.Sets[p]
 }
 
-// mine tells whether this node holds the only copy.
+// mine reports whether this node holds the only copy.
 func (c *Coordinator) mine(set ring.Set) bool {
 	return register.Alone(set) && set.Current[0] == c.node
 }
@@ -258,7 +264,7 @@ func (c *Coordinator) at(node ring.NodeID) Replica {
 	return nil
 }
 
-// up tells whether that node was heard from lately, so that it is worth asking.
+// up reports whether the node was heard from recently, so that it is worth asking.
 func (c *Coordinator) up(node ring.NodeID) bool {
 	if node == c.node {
 		return true
@@ -267,7 +273,7 @@ func (c *Coordinator) up(node ring.NodeID) bool {
 	return p != nil && p.Up()
 }
 
-// ready tells whether that node can coordinate operations.
+// ready reports whether that node can coordinate operations.
 func (c *Coordinator) ready(node ring.NodeID) bool {
 	if node == c.node {
 		return !c.outdated()

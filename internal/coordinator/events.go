@@ -12,29 +12,29 @@ import (
 // Events are callbacks that report what a coordinator does. Each may be nil. They run on the operation's goroutine,
 // outside of all locks, and must be quick. ctx is the operation's context.
 type Events struct {
-	// Overloaded: an operation was refused. where is OverloadOperations or OverloadTurn.
-	Overloaded func(ctx context.Context, where string)
+	// Overloaded: an operation was refused. limitName is OverloadOperations or OverloadTurn.
+	Overloaded func(ctx context.Context, limitName string)
 	// Waited: a write had to wait for other writes of its key at this node.
 	Waited func(ctx context.Context, took time.Duration)
 	// Forwarded: another node coordinates the operation. reason is ReasonNoCopy or ReasonPreferred.
 	Forwarded func(ctx context.Context, to ring.NodeID, reason string)
 	// TakenOver: a coordinator did not finish the operation, so the next node takes over. The next node may be this one.
 	TakenOver func(ctx context.Context, from, to ring.NodeID, cause error)
-	// Hedged: a replica outside the nearest majority is asked, too, because that majority is late or does not agree.
+	// Hedged: an additional replica is asked, because the majority that was asked first is slow or does not agree.
 	Hedged func(ctx context.Context, to ring.NodeID)
 	// Late: a replica has not answered in the time that replicas usually need.
 	Late func(ctx context.Context, from ring.NodeID)
-	// Quorum: enough replicas have answered in that phase of a round. took is the time since the phase began.
+	// Quorum: enough replicas have answered in the given phase of a round. The duration is measured from the start of
+	// the phase.
 	Quorum func(ctx context.Context, phase register.Phase, took time.Duration)
-	// Conflict: a replica refused because it has seen a higher ballot. The argument rests is the stamp that the next
-	// ballot must exceed.
-	Conflict func(ctx context.Context, from ring.NodeID, phase register.Phase, rests register.Stamp)
+	// Conflict: a replica refused because it has seen a higher ballot. The next ballot must exceed lowerBound.
+	Conflict func(ctx context.Context, from ring.NodeID, phase register.Phase, lowerBound register.Stamp)
 	// Silent: a replica gave no answer.
 	Silent func(ctx context.Context, from ring.NodeID, phase register.Phase, cause error)
 	// Retry: the round failed, or a read found differing states. Another round begins after the pause.
 	Retry func(ctx context.Context, round int, pause time.Duration)
-	// Settle: the operation proposes again a state that it found unsettled. That state may come from its own earlier
-	// attempt or from another operation.
+	// Settle: the operation found a state that is not known to be chosen, and proposes it again. That state may come
+	// from its own earlier attempt or from another operation.
 	Settle func(ctx context.Context, version register.Stamp)
 	// Overwrote: a write replaces a state that nobody can read any more, because too many copies of the key are
 	// damaged.
@@ -49,7 +49,7 @@ const (
 	OverloadTurn       = "turn"       // too many writes wait for the key, or this write waited too long
 )
 
-// The reasons of Forwarded.
+// The reasons that Forwarded can report.
 const (
 	ReasonNoCopy    = "no_copy"   // this node has no copy of the key
 	ReasonPreferred = "preferred" // the key is contended, and another replica comes first in its preference order
@@ -57,8 +57,10 @@ const (
 
 // Status is the load of a coordinator at one moment.
 type Status struct {
-	Operations int // operations in progress, including those that wait or stage; streaming a read's value is not counted
+	// Operations counts the operations in progress, including those that are waiting or staging a value. A read no
+	// longer counts while its value is being streamed.
+	Operations int
 	Limit      int // upper limit for Operations
 	Turns      int // keys that are being written
-	Waiting    int // writes that wait for their key's turn
+	Waiting    int // writes that are queued behind another write of the same key
 }

@@ -9,21 +9,22 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// membersMax is the most replicas that a set can have: while it is moving, it has old and new ones.
+// membersMax is the maximum size of a replica set. While a partition moves, its set has both the old and the new
+// replicas.
 const membersMax = 2 * ring.ReplicasMax
 
-// A fan is the state that an operation needs to ask other nodes.
+// A fan holds the state that an operation needs to fan out messages to other nodes and collect their answers.
 type fan struct {
-	replies   chan reply         // answers, also to earlier rounds
-	asking    context.Context    // context of the questions; ends with the operation
-	over      context.CancelFunc // ends asking
+	replies   chan reply         // incoming answers, including late ones from earlier rounds
+	asking    context.Context    // context of Look and Prepare requests; ends with the operation
+	over      context.CancelFunc // cancels the context above
 	expire    *time.Timer        // fires at the operation's deadline
-	timer     *time.Timer        // times the phase: fires first for the hedge, then for the round's timeout
+	timer     *time.Timer        // fires first to send the held messages, then when the round times out
 	agreed    bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted bool               // a replica has refused the ballot of this phase
 	held      []register.Message // messages of the phase that are sent only if needed
 	exchanges []exchange         // the latest message to each replica, and what came of it
-	own       opened             // this node's copy, from the latest look
+	own       opened             // this node's copy, as opened by the latest Look
 
 	fewExchanges [membersMax / 2]exchange // backing array for exchanges, to save an allocation
 }
@@ -32,7 +33,7 @@ type fan struct {
 type reply struct {
 	message register.Message
 	answer  register.Answer
-	body    io.ReadSeekCloser // the local copy's value, if a look opened it
+	body    io.ReadSeekCloser // the local copy's value, if a Look opened it
 	err     error
 }
 
@@ -47,7 +48,7 @@ type exchange struct {
 	err     error
 }
 
-// An opened is a record with its bytes.
+// An opened holds a record together with an open reader for its value.
 type opened struct {
 	record register.Record
 	body   io.ReadSeekCloser // nil unless the record is Present
@@ -71,7 +72,7 @@ func (r *proposer) open(ctx context.Context) *fan {
 	return r.fan
 }
 
-// close cancels the questions that are still under way. Accepts go on.
+// close cancels the Look and Prepare requests that are still in flight. Accepts are not cancelled.
 func (r *proposer) close() {
 	if f := r.fan; f != nil {
 		f.over()
@@ -83,12 +84,13 @@ func (r *proposer) close() {
 	}
 }
 
-// agrees tells whether a sound copy showed its state or promised. Replies to other rounds always agree.
+// agrees reports whether the reply is a Shown or Promised answer from an undamaged copy. It also returns true for
+// replies to other rounds, so that they do not affect the given round.
 func (d *reply) agrees(round uint32) bool {
 	return d.message.Round != round || d.err == nil && !d.answer.Damaged && (d.answer.Reply == register.Shown || d.answer.Reply == register.Promised)
 }
 
-// waits tells whether an answer of that round is still to come.
+// waits reports whether an answer to the given round is still outstanding.
 func (f *fan) waits(round uint32) bool {
 	for i := range f.exchanges {
 		if f.exchanges[i].waiting && f.exchanges[i].round == round {
@@ -118,7 +120,8 @@ func (r *proposer) track(h exchange) {
 	r.fan.exchanges = append(r.fan.exchanges, h)
 }
 
-// record records a reply, and the copy that came with it.
+// record updates the replica's exchange with a reply. If the reply carries this node's opened copy, record keeps that
+// too.
 func (r *proposer) record(d *reply) {
 	f := r.fan
 	if f == nil {

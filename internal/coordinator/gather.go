@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
-// gather runs a phase that asks several replicas, or one on another node. It returns when the phase is over.
+// gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.
 func (r *proposer) gather(ctx context.Context, out []register.Message, now time.Time) error {
 	f := r.open(ctx)
 	round, phase := out[0].Round, out[0].Phase
@@ -25,7 +25,7 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 		own.Now = true
 		answered := r.ask(ctx, f.asking, r.k, own, r.opens && own.Phase == register.Look)
 		if own.Now = false; answered.err == nil && answered.answer.Reply == 0 {
-			r.send(ctx, own, now) // another request came first, so this one has to wait
+			r.send(ctx, own, now) // the local replica would have blocked, so ask it from a goroutine
 		} else {
 			r.take(ctx, round, answered)
 		}
@@ -58,8 +58,8 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 	return nil
 }
 
-// take delivers an answer. If the answers of that round disagree, or no more are to come, it also asks the replicas
-// that were held back.
+// take delivers an answer. If the answers to the given round disagree, or none is outstanding, it also asks the
+// replicas that were held back.
 func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 	f, rests := r.fan, r.op.Rests()
 	r.deliver(ctx, answered)
@@ -69,20 +69,21 @@ func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 		f.setTimer(roundLimit)
 	}
 	if r.op.Rests() != rests && r.op.Awaits(round) {
-		// A replica has seen a higher ballot, so this round may now depend on the slowest replica. A new round is quicker.
-		// The wait grows with each round, so that competing rounds end even if all disks are slow.
+		// A replica has seen a higher ballot, so this round may now depend on the slowest replica. Starting a new round
+		// is quicker, so shorten the timeout. The timeout grows with each round, so that competing rounds end even if
+		// all disks are slow.
 		f.preempted = true
 		f.setTimer(min(r.latency.late()*time.Duration(r.op.Rounds()), roundLimit))
 	}
 }
 
-// late marks the replicas that have not answered yet in that round. The parameter before is when the round began. For a
-// while, these replicas are asked last.
-func (r *proposer) late(ctx context.Context, round uint32, before time.Time) {
+// late marks the replicas that have not yet answered in the given round as slow. Until slowFor after roundStart,
+// operations ask these replicas last.
+func (r *proposer) late(ctx context.Context, round uint32, roundStart time.Time) {
 	for i := range r.fan.exchanges {
 		if h := &r.fan.exchanges[i]; h.waiting && h.round == round {
 			h.late = true
-			r.slow.mark(h.node, before.Add(slowFor))
+			r.slow.mark(h.node, roundStart.Add(slowFor))
 			if report := r.events.Late; report != nil {
 				report(ctx, h.node)
 			}
@@ -90,9 +91,10 @@ func (r *proposer) late(ctx context.Context, round uint32, before time.Time) {
 	}
 }
 
-// dispatch sends the messages of a phase, or holds them back. Messages to replicas that are known to be down fail at
-// once. If this node's own replica will answer promptly, dispatch returns that message unsent (own). The caller then
-// asks the local replica while the other messages are in flight.
+// dispatch sends the messages of a phase. In the first round, it may hold back those that a majority does not need.
+// Messages to replicas that are known to be down fail at once. If this node's own replica will answer promptly,
+// dispatch does not send the message for that replica, but returns it along with true. The caller then asks the local
+// replica while the other messages are in flight.
 func (r *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (own register.Message, prompt bool) {
 	var order, down [membersMax]uint8
 	n, downs := r.rank(out, now, &order, &down)
@@ -123,8 +125,8 @@ func (r *proposer) dispatch(ctx context.Context, out []register.Message, now tim
 	return own, prompt
 }
 
-// fail reports that the replicas of some messages are down. It copies these messages first, because a step of the
-// operation may overwrite the slice out.
+// fail tells the operation that the messages at the given indexes cannot be delivered, because their replicas are down.
+// It copies these messages first, because the operation may overwrite its outbox as it handles each failure.
 func (r *proposer) fail(ctx context.Context, out []register.Message, down []uint8) {
 	gone := make([]register.Message, len(down))
 	for j, i := range down {
@@ -139,30 +141,30 @@ func (r *proposer) fail(ctx context.Context, out []register.Message, down []uint
 	}
 }
 
-// rank sorts the messages into sending order: this node first, then those that were not slow lately, then the others.
-// The array order gets their indexes in the slice out. The array down gets the indexes of messages whose replicas are
-// down.
-func (r *proposer) rank(out []register.Message, now time.Time, order, down *[membersMax]uint8) (n, downs int) {
+// rank sorts the messages into sending order: this node first, then replicas that have not been slow recently, then the
+// others. It writes the sorted message indexes to sendOrder, except that messages for replicas that are down go to
+// downIndexes. It returns the number of indexes in each array.
+func (r *proposer) rank(out []register.Message, now time.Time, sendOrder, downIndexes *[membersMax]uint8) (n, downs int) {
 	var tardy [membersMax]uint8
 	slow := 0
 	for i := range out {
 		switch node := out[i].To; {
 		case node == r.node:
-			copy(order[1:n+1], order[:n])
-			order[0] = uint8(i)
+			copy(sendOrder[1:n+1], sendOrder[:n])
+			sendOrder[0] = uint8(i)
 			n++
 		case !r.up(node):
-			down[downs] = uint8(i)
+			downIndexes[downs] = uint8(i)
 			downs++
 		case r.slow.is(node, now):
 			tardy[slow] = uint8(i)
 			slow++
 		default:
-			order[n] = uint8(i)
+			sendOrder[n] = uint8(i)
 			n++
 		}
 	}
-	copy(order[n:], tardy[:slow])
+	copy(sendOrder[n:], tardy[:slow])
 	return n + slow, downs
 }
 
@@ -181,8 +183,8 @@ func (r *proposer) release(ctx context.Context) {
 	r.fan.held = r.fan.held[:0]
 }
 
-// send sends a message from a goroutine of its own. That goes for this node's replica, too: its disk may be the slow
-// one.
+// send sends a message from a goroutine of its own. It does so even for this node's replica, because the local disk may
+// be the slowest.
 func (r *proposer) send(ctx context.Context, m register.Message, now time.Time) {
 	r.track(exchange{node: m.To, round: m.Round, waiting: true, asked: now})
 	c, k, f, opens := r.Coordinator, r.k, r.fan, r.opens && m.To == r.node && m.Phase == register.Look
@@ -192,8 +194,8 @@ func (r *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 	})
 }
 
-// askFor sends one message and hands the answer to the operation. An accept goes to its replica even if others have
-// decided the operation meanwhile.
+// askFor sends one message and hands the answer to the operation. An accept goes to its replica even if other replicas
+// have decided the operation meanwhile.
 func (c *Coordinator) askFor(ctx context.Context, k key.Key, m register.Message, f *fan, opens bool) {
 	asking := f.asking
 	if m.Phase == register.Accept {
@@ -211,14 +213,14 @@ func (c *Coordinator) askFor(ctx context.Context, k key.Key, m register.Message,
 	}
 }
 
-// ask sends one message and waits for the answer until the second context (asking) ends. An opened body outlives that
-// context.
-func (c *Coordinator) ask(ctx, asking context.Context, k key.Key, m register.Message, opens bool) reply {
+// ask sends one message and waits for the answer until askCtx ends. A local value is opened under ctx instead, so that
+// its body stays readable after askCtx has ended.
+func (c *Coordinator) ask(ctx, askCtx context.Context, k key.Key, m register.Message, opens bool) reply {
 	answered := reply{message: m, err: register.ErrUnreachable}
 	if opens {
 		answered.answer, answered.body, answered.err = c.local.Open(ctx, k, m)
 	} else if replica := c.at(m.To); replica != nil {
-		answered.answer, answered.err = replica.Ask(asking, k, m)
+		answered.answer, answered.err = replica.Ask(askCtx, k, m)
 	}
 	if m.Phase == register.Accept && (answered.err != nil || answered.answer.Reply == register.Stale) {
 		c.missed(m.To, k)

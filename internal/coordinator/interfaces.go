@@ -27,12 +27,14 @@ type Local interface {
 	Replica
 	// Open answers a Look. If the record in the answer is Present, Open also returns its bytes. The caller closes body.
 	Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error)
-	// Mend replaces this node's damaged copy of k with the result of round. It calls round only if the copy is damaged.
-	Mend(ctx context.Context, k key.Key, round func(ctx context.Context) (register.Found, error)) error
-	// Prompt tells whether m will most likely be answered without a wait for the disk or for another request. The
-	// caller sets the parameter opens if it will pass m to Open instead of Ask.
-	Prompt(k key.Key, m register.Message, opens bool) bool
-	// Fresh tells whether k is being written here, or was written within that time. It knows only what is in memory.
+	// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas.
+	// It calls runRound only if the copy is damaged.
+	Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.Found, error)) error
+	// Prompt reports whether m will most likely be answered without a wait for the disk or for another request. The
+	// caller sets withValue if it will pass m to Open instead of Ask.
+	Prompt(k key.Key, m register.Message, withValue bool) bool
+	// Fresh reports whether k is being written here, or was written within the given duration. It consults only what is
+	// in memory.
 	Fresh(k key.Key, within time.Duration) bool
 }
 
@@ -41,24 +43,26 @@ type Local interface {
 type Peer interface {
 	Replica
 	// Execute delegates a write to that node and returns the node's report. If the report's Err is
-	// register.ErrUnreachable and Sent is false, the write was certainly not begun there. An error means that no report
-	// came: the write may have been begun.
+	// register.ErrUnreachable and Sent is false, the write was certainly not started there. An error means that no
+	// report came: the write may have been started.
 	Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error)
-	// Get has that node coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body, and
-	// must not cancel ctx until then.
+	// Get asks that node to coordinate a linearizable read. body is nil unless rec.Present(). The caller closes body,
+	// and must not cancel ctx until then.
 	Get(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
-	// Up tells whether the node was heard from in the last moments, so that it is worth asking.
+	// Up reports whether the node was heard from recently, so that it is worth asking.
 	Up() bool
-	// Ready tells whether the node also coordinates operations. A node that drains answers for its copies, but
+	// Ready reports whether the node also coordinates operations. A draining node still answers for its copies, but
 	// coordinates nothing new.
 	Ready() bool
-	// KeepsLineage tells whether the node has a Lineage. Nodes of the first release have none.
+	// KeepsLineage reports whether the node remembers the earlier states of hot keys in a Lineage. Nodes of the first
+	// release do not.
 	KeepsLineage() bool
 }
 
-// Clock draws this node's stamps. Each lies above the given time and below the durable ceiling.
+// Clock generates this node's stamps. Each stamp lies above the given time, and below an upper bound that the node
+// keeps on disk, so that no stamp repeats after a restart.
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
-	// Merge advances the clock to a time that another node's message named. It fails if that time is too far ahead.
+	// Merge advances the clock to a time received from another node. It fails if that time is too far ahead.
 	Merge(heard register.Time) error
 }

@@ -7,17 +7,18 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Limits of the time after which an answer is late.
+// Parameters of the adaptive timeout after which an answer counts as late.
 const (
 	lateLeast  = 20 * time.Millisecond
 	lateMost   = 250 * time.Millisecond
-	smoothOver = 32 // answers over which the average is smoothed, roughly
+	smoothOver = 32 // approximate number of answers that the moving average covers
 )
 
 // latency measures how long other nodes take to answer. An answer is late if it takes longer than nearly all others. A
-// fixed limit would not do: while all nodes are busy, most answers would exceed it, and each question would be asked
-// twice. The estimate is that of TCP's timer (Jacobson, 'Congestion Avoidance and Control', 1988): mean and mean
-// deviation, both smoothed. A node that does not answer at all adds nothing.
+// fixed limit would not work: while all nodes are busy, most answers would exceed it, and most requests would be sent
+// to additional replicas. The estimator is the same as for TCP's retransmission timeout (Jacobson, 'Congestion
+// Avoidance and Control', 1988): mean and mean deviation, both smoothed. A node that does not answer at all does not
+// affect the estimate.
 type latency struct {
 	mean, deviation atomic.Int64 // nanoseconds
 }
@@ -41,11 +42,11 @@ type slow struct {
 
 func (s *slow) at(node ring.NodeID) *atomic.Int64 { return &s.until[int(node)%len(s.until)] }
 
-// is tells whether the node was late a moment ago.
+// is reports whether the node was late a moment ago.
 func (s *slow) is(node ring.NodeID, now time.Time) bool {
 	until := s.at(node).Load()
 	return until > 0 && now.UnixNano() < until
 }
 
-// mark notes that the node was late.
+// mark records that the node counts as slow until the given time.
 func (s *slow) mark(node ring.NodeID, until time.Time) { s.at(node).Store(until.UnixNano()) }

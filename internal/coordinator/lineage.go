@@ -6,25 +6,25 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// lineageMax is how many states one generation of a Lineage holds. Both generations together take some 8 MiB.
+// lineageMax is how many states each of a Lineage's two maps holds. Together they take about 8 MiB.
 const lineageMax = 28 << 10
 
 // A Lineage remembers the order of the states of hot keys, further back than their records' histories.
 //
-// A write that is taken over must find out whether its earlier attempt was applied. Dozens of writes may have followed
-// that attempt, and a history names only the last eight. The lineage is in memory only, and covers only what this
-// coordinator has seen. Where it has a gap, the outcome is unknown.
+// A coordinator that takes over a write must find out whether an earlier attempt was applied. Dozens of writes may have
+// followed that attempt, and a history names only the last eight. The lineage is in memory only, and covers only what
+// this coordinator has seen. If the search hits a gap in the lineage, the write's outcome is unknown.
 //
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {
 	mu sync.Mutex // guards the fields below
-	// Both maps hold the predecessor of each state. Versions are unique across keys. When the young map is full, it
-	// replaces the old one.
+	// Both maps hold the predecessor of each state. Versions are unique across keys, so all keys can share the maps.
+	// When the young map is full, it replaces the old one.
 	young, old map[register.Past]register.Past
 }
 
-// Note remembers the history of a chosen record, if its key is hot. A key is hot if half of its history is younger than
-// Patience.
+// Note remembers the history of a chosen record, if its key is hot. A key is hot if at least HistoryDepth/2 of the
+// states in the history were written within Patience of the record's ballot.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

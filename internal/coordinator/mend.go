@@ -10,13 +10,13 @@ import (
 )
 
 var (
-	errOnlyCopy = errors.New("there is no other copy to mend this one from: the key answers no reads until it is written anew")
+	errOnlyCopy = errors.New("there is no other copy to repair from: the key cannot be read until it is overwritten")
 	errNoCopy   = errors.New("this node holds no copy of the key any more")
 )
 
-// Mend replaces this node's damaged copy of k, by a round over a majority of the other replicas. A sound copy stays as
-// it is. Mend fails if there is no other copy. Other errors: *register.QuorumError, register.ErrOverload, context and
-// store errors.
+// Mend replaces this node's damaged copy of k with the result of a Paxos round among a majority of the other replicas.
+// An undamaged copy is left as it is. Mend fails if there is no other copy. Other errors: *register.QuorumError,
+// register.ErrOverload, context and store errors.
 func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 	switch _, set := c.place(k); {
 	case !set.Holds(c.node):

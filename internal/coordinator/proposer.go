@@ -16,15 +16,15 @@ type proposer struct {
 	k     key.Key
 	op    *register.Operation
 	until time.Time // deadline; it applies only if other nodes are asked
-	opens bool      // for a read: the look at this node's copy opens the value as well
-	all   bool      // ask all replicas at once: any single one may hold the newest state
+	opens bool      // set for a read that opens the local value together with its record
+	all   bool      // ask all replicas at once, because the newest state may exist on just one of them
 
 	set ring.Set // replica set of the current round
 	fan *fan     // made when other nodes are first asked
 }
 
-// run steps the operation until it is decided. An error means that nothing has happened: ctx ended, or no ballot could
-// be drawn. The operation itself reports all other failures.
+// run drives the operation until it is decided. An error means that nothing has happened: ctx ended, or no ballot could
+// be generated. The operation itself reports all other failures.
 func (r *proposer) run(ctx context.Context) error {
 	for !r.op.Decided() {
 		if err := r.begin(ctx); err != nil {
@@ -41,7 +41,7 @@ func (r *proposer) run(ctx context.Context) error {
 	return nil
 }
 
-// exchange runs the phases of a round until the round is over, or ctx ends before an accept was sent.
+// exchange runs the phases of a round until the round is over. It stops early if ctx ends before an accept was sent.
 func (r *proposer) exchange(ctx context.Context) error {
 	for !r.op.Decided() && !r.op.Idle() {
 		if !r.op.Sent() && ctx.Err() != nil {
@@ -54,10 +54,10 @@ func (r *proposer) exchange(ctx context.Context) error {
 	return nil
 }
 
-var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another one must coordinate")
+var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another node must coordinate")
 
-// begin starts a round if one is due. Before each round but the first it pauses. It gives up with errOutdated if the
-// round before may have failed because of an outdated table.
+// begin starts a round if one is due. It pauses before every round except the first. It gives up with errOutdated if
+// the previous round may have failed because of an outdated table.
 func (r *proposer) begin(ctx context.Context) error {
 	if !r.op.Idle() {
 		return nil
@@ -73,7 +73,8 @@ func (r *proposer) begin(ctx context.Context) error {
 			return err
 		}
 	}
-	// Each round uses one ring table, the newest. If a replica finds that table outdated, the next round uses another.
+	// Each round uses one ring table, the newest. If a replica finds that table outdated, the next round can use a
+	// newer table.
 	_, r.set = r.place(r.k)
 	var ballot register.Stamp
 	if r.op.NeedsBallot() {
@@ -118,7 +119,7 @@ func (r *proposer) phase(ctx context.Context, out []register.Message) error {
 		answer, err := r.local.Ask(ctx, r.k, m)
 		r.deliver(ctx, reply{message: m, answer: answer, err: err})
 		if r.op.Awaits(m.Round) {
-			r.op.Timeout() // the answer does not fit the question
+			r.op.Timeout() // the reply is not valid for this phase
 		}
 	} else if err := r.gather(ctx, out, began); err != nil {
 		return err
@@ -134,8 +135,8 @@ func (r *proposer) deliver(ctx context.Context, d reply) {
 	m := &d.message
 	if m.To != r.node && d.err == nil {
 		// A record that a replica shows is valid even if its writer's clock was wrong. So a time too far ahead is
-		// ignored here. But a refusal that names such a time counts as no answer: this node could draw no ballot above
-		// that time.
+		// ignored here. But a refusal that names such a time counts as no answer: this node could not generate a ballot
+		// above that time.
 		_ = r.clock.Merge(d.answer.Record.Ballot.Time)
 		if d.answer.Reply == register.Refused {
 			d.err = r.clock.Merge(d.answer.Rests.Time)
@@ -158,7 +159,8 @@ func (r *proposer) deliver(ctx context.Context, d reply) {
 	r.op.Deliver(m.To, m.Round, d.answer)
 }
 
-// cancelled fires when ctx ends, but only until an accept was sent. After that, the operation waits for its outcome.
+// cancelled returns ctx.Done(), or nil once an accept has been sent. From that point on, the operation ignores
+// cancellation and waits for its outcome.
 func (r *proposer) cancelled(ctx context.Context) <-chan struct{} {
 	if r.op.Sent() {
 		return nil

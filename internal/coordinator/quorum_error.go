@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// account completes the *register.QuorumError of a decided operation. The pure operation does not know the partition,
-// or why replicas gave no answer.
+// account completes the *register.QuorumError of a decided operation. The register.Operation itself does not know the
+// partition, or why replicas gave no answer.
 func (r *proposer) account() {
 	_, err := r.op.Outcome()
 	quorum, is := errors.AsType[*register.QuorumError](err)
@@ -29,15 +29,16 @@ func (r *proposer) exchanges() []exchange {
 	return r.fan.exchanges
 }
 
-// lacking returns the error of an operation that found too few replicas, for that cause.
+// lacking returns a *register.QuorumError with the given cause, for an operation that reached too few replicas.
 func (c *Coordinator) lacking(k key.Key, set ring.Set, cause error, exchanges []exchange) error {
 	quorum := &register.QuorumError{Cause: cause}
 	c.explain(k, set, quorum, exchanges)
 	return quorum
 }
 
-// explain adds the partition and the silent replicas to a quorum error. If a quorum was out of reach anyway, some
-// replicas were not asked or not waited for. These count as replicas that answered.
+// explain fills in a quorum error's partition, and lists the replicas that failed to answer. An operation stops asking
+// and waiting as soon as a quorum is impossible. Live replicas that it skipped for this reason are counted as having
+// answered.
 func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumError, exchanges []exchange) {
 	quorum.Partition, _ = c.place(k)
 	quorum.RetryAfter = retryAfter
@@ -66,7 +67,7 @@ func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumEr
 // adviceAnew is added to the error if damaged copies prevent a quorum.
 const adviceAnew = "a PUT or POST without a condition, or a DELETE, makes the key good again"
 
-// silence explains to people why a replica gave no answer. It returns "" if the replica answered.
+// silence returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered.
 func (c *Coordinator) silence(node ring.NodeID, exchanges []exchange) string {
 	reached := c.up(node)
 	if i := slices.IndexFunc(exchanges, func(h exchange) bool { return h.node == node }); i >= 0 {
@@ -102,7 +103,7 @@ func shortReason(err error) string {
 		{register.ErrFailed, "has a failed disk"},
 		{register.ErrOverload, "is overloaded"},
 		{register.ErrStopped, "is shutting down"},
-		{register.ErrNoBytes, "has not got the value's bytes"},
+		{register.ErrNoBytes, "does not have the value's bytes"},
 	} {
 		if errors.Is(err, known.is) {
 			return known.text

@@ -12,9 +12,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Read returns the key's state and, if it is Present, its bytes from the start. The caller closes body, and must not
-// cancel ctx until then. If eventual is set, one replica's copy is enough, and it may be outdated. Errors:
-// *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.
+// Read returns the key's state and, if it is Present, a reader positioned at the start of its value. The caller closes
+// body, and must not cancel ctx until then. If eventual is set, one replica's copy is enough, and it may be outdated.
+// Errors: *register.DamageError, register.ErrOverload, *register.QuorumError, context errors.
 func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
 	if err := c.admit(ctx); err != nil {
 		return register.Record{}, nil, err
@@ -37,9 +37,9 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 	return c.forward(ctx, k, set)
 }
 
-// readOnlyCopy reads a key whose only replica is this node; otherwise the result mine is false. It is also false if the
-// ring changed during the read, because the new replicas may never accept the record.
-func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, mine bool, err error) {
+// readOnlyCopy reads a key whose only replica is this node. For any other key, isOnlyCopy is false. isOnlyCopy is also
+// false if the ring changed during the read, because the new replicas may never accept the record.
+func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isOnlyCopy bool, err error) {
 	_, set := c.place(k)
 	if !c.mine(set) {
 		return register.Record{}, nil, false, nil
@@ -54,7 +54,7 @@ func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register
 	return register.Record{}, nil, false, nil
 }
 
-// forward has a replica coordinate the read. It tries the live replicas in preference order, and finally this node
+// forward asks a replica to coordinate the read. It tries the live replicas in preference order, and finally this node
 // itself.
 func (c *Coordinator) forward(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
 	asked, until := ring.NodeID(0), time.Now().Add(c.patience)
@@ -90,13 +90,13 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 
 // read coordinates a linearizable read at this node.
 //
-// If this node holds a copy, its look opens that copy: the record and its bytes come from one read of the store, and
-// the record is the answer to the look. This is sound for two reasons. The copy obeys the replica's rules like any
-// answer: it is durable, its floor was taken after it was read, and it was read after the round began. And the bytes
-// belong to the very record that is counted.
+// If this node holds a copy, a single read of the store returns both the record and its bytes. That record serves as
+// this node's answer to the Look message, which is safe for two reasons. First, the usual rules for an answer hold: the
+// record is durable, and was read after the round began and before Answer.Floor. Second, the bytes belong to the same
+// record that counts towards the quorum.
 //
-// If a majority shows the same ballot, these bytes are sent as they are. If not, or if the copy is damaged, the bytes
-// come from a replica that showed the chosen version.
+// If a majority shows the same ballot as the local copy, read returns the local bytes. If not, or if the copy is
+// damaged, the bytes come from a replica that showed the chosen version.
 func (c *Coordinator) read(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
 	until := time.Now().Add(c.patience)
 	var cause error
@@ -110,10 +110,10 @@ func (c *Coordinator) read(ctx context.Context, k key.Key, set ring.Set) (regist
 	return register.Record{}, nil, c.lacking(k, set, cause, nil)
 }
 
-var errMoved = errors.New("the value that was found is nowhere to be had: it is being replaced faster than it can be read, or cannot be read")
+var errMoved = errors.New("no replica could supply the value: it is unreadable, or is being replaced faster than it can be read")
 
 // read runs the operation and finds the bytes of the state that it returns. The error is errMoved if no
-// replica gives them.
+// replica can supply the bytes.
 func (r *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser, error) {
 	defer r.close()
 	if err := r.run(ctx); err != nil {
@@ -157,7 +157,7 @@ func (r *proposer) elsewhere(ctx context.Context, version register.Stamp) (regis
 	return register.Record{}, nil, missing
 }
 
-// showed tells whether the replica showed or accepted that version.
+// showed reports whether the replica showed or accepted that version.
 func (r *proposer) showed(node ring.NodeID, version register.Stamp) bool {
 	for _, h := range r.fan.exchanges {
 		if h.node == node {
@@ -167,8 +167,8 @@ func (r *proposer) showed(node ring.NodeID, version register.Stamp) bool {
 	return false
 }
 
-// readAny returns the first copy that it gets. It tries this node's own copy, then the live replicas, then the others. It
-// asks no node that is only joining the partition, because such a node may lack keys.
+// readAny returns the first copy that it gets. It tries this node's own copy, then the live replicas, then the others.
+// It skips nodes that are still joining the partition, because such a node may lack keys.
 func (c *Coordinator) readAny(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
 	var exchanges []exchange
 	var cause error
@@ -191,11 +191,11 @@ func (c *Coordinator) readAny(ctx context.Context, k key.Key, set ring.Set) (reg
 	return register.Record{}, nil, c.lacking(k, set, cause, exchanges)
 }
 
-// Distances of a node.
+// Distances rank the nodes in the order in which readAny tries them.
 const (
 	here    = iota // this node
-	live           // heard from lately
-	unheard        // not heard from lately
+	live           // heard from recently
+	unheard        // not heard from recently
 )
 
 func (c *Coordinator) distance(node ring.NodeID) int {
@@ -222,7 +222,7 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 	late := time.AfterFunc(askPatience, func() { cancel(context.DeadlineExceeded) })
 	rec, body, err := from(peer, asking, k)
 	if !late.Stop() && err == nil {
-		err = context.DeadlineExceeded // the answer came at the last moment, and its body is cut off
+		err = context.DeadlineExceeded // the answer came at the last moment, and the timeout has cancelled its body
 	}
 	// The client's next write must get a version above the one that it sees here. A time too far ahead is ignored.
 	_ = c.clock.Merge(rec.Ballot.Time)
@@ -239,7 +239,7 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 	return rec, &lasting{body, cancel}, nil
 }
 
-// A lasting body keeps its context alive until the body is closed.
+// A lasting wraps a body, and keeps the body's context alive until the body is closed.
 type lasting struct {
 	io.ReadSeekCloser
 	cancel context.CancelCauseFunc

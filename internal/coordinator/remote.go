@@ -11,9 +11,10 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Execute coordinates a write that another node delegated by Peer.Execute. The write waits for the key's turn only as
-// long as a ballot can still be drawn below the order's last ballot. Once Execute has sent an accept, it goes on to the
-// outcome even if ctx ends.
+// Execute coordinates a write that another node delegated by Peer.Execute. The sender (the entry node) sets the highest
+// ballot that the write may use, o.Entry.Last. Ballots follow the clock, so this last ballot acts as a deadline. It
+// limits how long the write waits behind other writes of the key. Once Execute has sent an accept, it continues until
+// the write is decided, even if ctx ends.
 func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {
 	report := c.execute(ctx, k, o)
 	if now, err := c.clock.Stamp(ctx, 0); err == nil {
@@ -22,10 +23,10 @@ func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) 
 	return report
 }
 
-// errExpired says that too little time is left before the order's last ballot. The order was under way for too long, or
-// the two nodes' clocks are far apart. The report carries this node's clock, so that the entry node's next order will
-// have a last ballot that is high enough.
-var errExpired = errors.New("the order had run out, or nearly, when it came")
+// errExpired says that too little time is left before this node's clock passes the last ballot of the delegated write
+// (the order). The order was in transit for too long, or the two nodes' clocks are far apart. The report carries this
+// node's clock, so that the entry node's next order will have a last ballot that is high enough.
+var errExpired = errors.New("the forwarded write arrived after its deadline or too close to it")
 
 func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) register.Report {
 	if err := c.clock.Merge(o.Clock); err != nil {
@@ -52,7 +53,7 @@ func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) 
 	}
 	report := c.coordinate(ctx, k, o, max(min(c.patience, left-roundTime), 0), until)
 	if errors.Is(report.Err, register.ErrOverload) && left < given/2 {
-		report.Err = c.expired(k) // the order arrived late, which cut its wait for the turn short
+		report.Err = c.expired(k) // the order arrived late, so it had little time to wait for other writes
 	}
 	return report
 }
@@ -78,8 +79,8 @@ func (c *Coordinator) Get(ctx context.Context, k key.Key) (register.Record, io.R
 	return c.read(ctx, k, set)
 }
 
-// Settle makes the newest state of k chosen at all replicas that can be reached. Afterwards they hold the same state,
-// unless another write comes meanwhile. Errors: *register.QuorumError, context errors.
+// Settle proposes the newest state of k again to all reachable replicas, so that this state is chosen. Afterwards they
+// hold the same state, unless another write intervenes. Errors: *register.QuorumError, context errors.
 func (c *Coordinator) Settle(ctx context.Context, k key.Key) error {
 	r := proposer{Coordinator: c, k: k, op: register.NewSettle(), until: time.Now().Add(c.patience), all: true}
 	defer r.close()

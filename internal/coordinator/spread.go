@@ -16,22 +16,24 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// Limits of spreading one body.
+// Limits for streaming one body to several replicas.
 const (
-	chunk        = 64 << 10               // bytes read at once
-	windowChunks = 4                      // chunks by which the slowest replica may lag
-	stallLimit   = 2 * time.Second        // how long a replica may lag that far, while a majority keeps up
-	stallMax     = 30 * time.Second       // how long a majority may lag that far, or take for the final sync
-	lastGrace    = 250 * time.Millisecond // wait for the other replicas, once a majority has staged the value
+	chunk        = 64 << 10        // bytes read at once
+	windowChunks = 4               // chunks by which the slowest replica may lag
+	stallLimit   = 2 * time.Second // how long a minority of the replicas may lag by a full window
+	// stallMax is how long to wait for replicas that are needed for a majority. It applies when they lag by a full
+	// window, and to their final sync.
+	stallMax  = 30 * time.Second
+	lastGrace = 250 * time.Millisecond // extra time for the other replicas once a majority has staged the value
 )
 
 // A spread stages one body at several replicas at once. The body is read chunk by chunk into a window, from which each
-// replica reads at its own pace. The window moves on when the slowest replica that has not been dropped has read a
-// chunk.
+// replica reads at its own pace. The window advances once every replica has read its oldest chunk. Replicas that were
+// dropped for being slow do not count.
 type spread struct {
 	id     register.Stamp
 	window [windowChunks]*[chunk]byte // each chunk is allocated when it is first needed
-	moved  chan struct{}              // capacity 1: a replica has read a chunk, or is done
+	moved  chan struct{}              // signals that a replica has read a chunk or is done; capacity 1
 
 	mu      sync.Mutex // guards the fields below, the chunks written so far, and the fields of readers
 	lengths [windowChunks]int
@@ -119,7 +121,7 @@ func (s *spread) add(n int, last bool) {
 	s.wake()
 }
 
-// wake makes all replicas' readers look for more. The caller holds mu.
+// wake wakes all readers that are waiting for data. The caller holds mu.
 func (s *spread) wake() {
 	for _, t := range s.readers {
 		signal(t.more)
@@ -135,7 +137,7 @@ func signal(c chan struct{}) {
 
 var errNoMajority = errors.New("too few replicas have staged the value")
 
-// await waits until the window can move on. Readers that hold it back for too long are dropped, if the others still
+// await waits until the window can advance. Readers that hold it back for too long are dropped, if the others still
 // make up a majority.
 func (s *spread) await(ctx context.Context) error {
 	var stall *time.Timer // made only if there is a wait, which is rare
@@ -168,7 +170,7 @@ func (s *spread) await(ctx context.Context) error {
 	}
 }
 
-// look tells whether a majority is out of reach (lost), and whether a reader holds the window back (late).
+// look reports whether a majority is out of reach (lost), and whether a reader holds the window back (late).
 func (s *spread) look() (lost, late bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -178,7 +180,8 @@ func (s *spread) look() (lost, late bool) {
 	return s.votes.Verdict() == ring.Lost, late
 }
 
-// drop gives up the readers that hold the window back, if the others can still make up a majority.
+// drop detaches the readers that hold the window back, if the others can still make up a majority. It reports whether
+// it did so.
 func (s *spread) drop() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -229,9 +232,10 @@ func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
 	}
 }
 
-var errDiffers = errors.New("staged other bytes than were sent")
+var errDiffers = errors.New("the staged bytes differ from those that were sent")
 
-// judge counts the replicas that have staged exactly that value, and tells whether others are still staging.
+// judge counts the replicas that have staged a value with the expected length and checksum, and reports whether others
+// are still staging.
 func (s *spread) judge(value register.Value) (v ring.Verdict, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -14,16 +14,16 @@ import (
 )
 
 // stageUse is the longest time from the end of a body to the last use of its staged value. First a majority finishes
-// staging (stallMax and lastGrace). Three steps of up to Patience follow: starting the delegation's turns, running the
-// last turn, and delivering an accept.
+// staging (stallMax and lastGrace). Three steps follow, each of which takes up to Patience: trying coordinators one
+// after another, waiting for the last of them, and delivering an accept.
 const stageUse = stallMax + lastGrace + 3*Patience
 
 // Compile-time check: replicas keep a staged value for at least twice stageUse, to allow for slow machines.
 const _ = uint64(register.StageLife - 2*stageUse)
 
-// stage reads the body before the write takes the key's turn, so that a slow upload delays no other write. A value
-// that fits into its record is returned inline. A longer value is on stable storage at a majority of the replicas
-// when stage returns.
+// stage reads the body before the write takes the key's lock, so that a slow upload delays no other write. A value that
+// fits into its record is returned inline. A longer value is on stable storage at a majority of the replicas when stage
+// returns.
 func (c *Coordinator) stage(ctx context.Context, k key.Key, set ring.Set, body io.Reader, size int64) (register.Value, error) {
 	if body == nil {
 		return register.Value{}, nil
@@ -51,9 +51,9 @@ func (c *Coordinator) stage(ctx context.Context, k key.Key, set ring.Set, body i
 	return c.inline(ctx, id, bytes.NewReader(head), int64(len(head)))
 }
 
-var errLonger = errors.New("the body is longer than was said")
+var errLonger = errors.New("the body is longer than its declared size")
 
-// inline reads a short value into memory. Nothing of it is written to a disk.
+// inline reads a short value into memory. It writes nothing to disk.
 func (c *Coordinator) inline(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	value, err := c.local.Stage(ctx, id, body, size)
 	if err == nil && !value.Stage.IsZero() {
@@ -63,17 +63,17 @@ func (c *Coordinator) inline(ctx context.Context, id register.Stamp, body io.Rea
 	return value, err
 }
 
-// unstage drops the staged value of a finished write. The parameter used says that the write may have used the value.
-// Then unstage first gives accepts that are under way the time to arrive. Once an accept has used a value, it is no
-// longer staged, and stays.
-func (c *Coordinator) unstage(set ring.Set, value register.Value, used bool) {
+// unstage drops the staged value of a finished write. If maybeUsed is set, accepts that refer to the value may still be
+// in flight, so unstage first gives them time to arrive. A replica that has accepted the value keeps it, because the
+// value no longer counts as staged there.
+func (c *Coordinator) unstage(set ring.Set, value register.Value, maybeUsed bool) {
 	switch {
 	case value.Stage.IsZero():
 	case c.mine(set):
-		if !used {
+		if !maybeUsed {
 			c.local.Unstage(value)
 		}
-	case used:
+	case maybeUsed:
 		time.AfterFunc(2*c.patience, func() {
 			for node := range set.Members() {
 				if r := c.at(node); r != nil && c.up(node) {

@@ -10,25 +10,26 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// turnMax is how many writes may wait for one key's turn.
+// turnMax is how many writes may wait for one key's turn, that is, for the lock on that key.
 const turnMax = 1024
 
-// turns makes the writes of one key at this node take turns, in the order in which they came. If they ran at once,
-// their ballots would only compete. Other nodes may still write the same key: Paxos takes care of that.
+// turns is a set of per-key locks. It runs the writes of one key at this node one at a time, in order of arrival.
+// Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key: Paxos takes care
+// of that.
 type turns struct {
 	mu      sync.Mutex                  // guards the fields below
-	queues  map[key.Key][]chan struct{} // keys that are being written, each with the writes that wait for it, in order
+	queues  map[key.Key][]chan struct{} // the queue of waiting writes for each key that is being written
 	waiting int
 }
 
-// take waits for k's turn, but no longer than patience. If the error is nil, the caller has the turn and must call
+// take waits for k's turn, but no longer than maxWait. If the error is nil, the caller has the turn and must call
 // leave. An urgent write goes to the front of the queue. Errors: register.ErrOverload; context errors.
-func (t *turns) take(ctx context.Context, k key.Key, patience time.Duration, urgent bool) (waited bool, err error) {
+func (t *turns) take(ctx context.Context, k key.Key, maxWait time.Duration, urgent bool) (waited bool, err error) {
 	mine, err := t.queue(k, urgent)
 	if mine == nil {
 		return false, err
 	}
-	limit := time.NewTimer(patience)
+	limit := time.NewTimer(maxWait)
 	defer limit.Stop()
 	select {
 	case <-mine:
@@ -90,7 +91,7 @@ func (t *turns) leave(k key.Key) {
 	t.waiting--
 }
 
-// forgo leaves the queue. If the turn came at this very moment, forgo passes it on.
+// forgo leaves the queue. If the caller was given the turn in the meantime, forgo passes the turn to the next write.
 func (t *turns) forgo(k key.Key, mine chan struct{}) {
 	t.mu.Lock()
 	i := slices.Index(t.queues[k], mine)

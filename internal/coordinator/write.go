@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
-// Write makes the change. It returns when the change is durable at a majority of the key's replicas, or refused, or
-// given up. body holds the value's bytes, and size is their number, or -1 if unknown. For a tombstone, body is nil.
+// Write applies the change to k. It returns when the change is durable at a majority of the key's replicas, or refused,
+// or given up. body holds the value's bytes, and size is their number, or -1 if unknown. For a tombstone, body is nil.
 //
 // If ctx ends before an accept was sent, nothing has happened, and Write returns the error of ctx. Once an accept was
 // sent, or the write was delegated to another node, Write waits for the outcome.
@@ -56,8 +56,9 @@ var (
 	ErrLost = errors.New("the connection to the coordinator was lost")
 )
 
-// A delegation is a write as its entry node sees it. The entry node hands the write to one coordinator after another
-// until one decides it. The pure register.Delegation makes the decisions; this type does the I/O and keeps the time.
+// A delegation is the state of a write at its entry node, the node that received it from the client. The entry node
+// hands the write to one coordinator after another until one decides it. Each coordinator's attempt is called a turn.
+// The pure register.Delegation makes the decisions; this type does the I/O and runs the timers.
 type delegation struct {
 	*Coordinator
 	*register.Delegation
@@ -65,16 +66,16 @@ type delegation struct {
 	set    ring.Set
 	change register.Change
 	value  register.Value
-	until  time.Time      // no new turn begins after this
+	until  time.Time      // no new turn starts after this deadline
 	now    register.Stamp // drawn when the current turn began; its coordinator uses no lower ballot
 
-	turnsOf       []ring.NodeID // nodes that had a turn, in order; the optimistic round does not count
+	turnsOf       []ring.NodeID // nodes that had a turn, in order; the round of tryHere does not count
 	quorumsMissed int           // turns that ended because a quorum was missing
 	latest        error         // why the latest turn ended without a result
 	cause         error         // the most informative reason so far why the write was not applied
 	unknown       error         // why the outcome is unknown
 
-	// Set once another node works on the write.
+	// The fields below are set once another node works on the write.
 	reports  chan handed     // at most one for each turn
 	carrying context.Context // context for the coordinators; ends with the delegation
 	over     context.CancelFunc
@@ -101,7 +102,7 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	defer p.close()
 	p.tryHere(ctx)
 	if p.Sent() {
-		ctx = context.WithoutCancel(ctx) // an accept was sent, so the write goes on to its outcome
+		ctx = context.WithoutCancel(ctx) // an accept was sent, so the write can no longer be cancelled
 	}
 	for !p.Decided() {
 		to, ok := p.next(ctx)
@@ -124,8 +125,9 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return p.Report()
 }
 
-// tryHere makes one optimistic round at this node, if it holds a copy and nobody else seems to write the key. If the
-// round fails, the first live replica takes over. That replica needs a Lineage to tell the outcome.
+// tryHere makes one optimistic round at this node, if it holds a copy and nobody else seems to be writing the key. If
+// the round fails, the first live replica takes over. That replica needs a Lineage to find out whether the round was
+// applied, so tryHere does nothing if the replica has none.
 func (p *delegation) tryHere(ctx context.Context) {
 	first, ok := p.next(ctx)
 	if !ok || first == p.node || !p.set.Holds(p.node) || !p.ready(p.node) {
@@ -165,7 +167,7 @@ func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
 	return p.node, p.untried(p.node)
 }
 
-// untried tells whether the node has not had a turn yet.
+// untried reports whether the node has not had a turn yet.
 func (p *delegation) untried(node ring.NodeID) bool { return !slices.Contains(p.turnsOf, node) }
 
 // draw moves the clock past all ballots that earlier coordinators may still use.
@@ -193,8 +195,8 @@ func (p *delegation) reportTurn(ctx context.Context, to ring.NodeID) {
 	}
 }
 
-// here coordinates the write at this node. If an earlier coordinator is still at work, the method also waits for its
-// report.
+// The method here coordinates the write at this node. If an earlier coordinator is still at work, the method also waits
+// for its report.
 func (p *delegation) here(ctx context.Context) {
 	turn, entry := p.BeginTurn(register.Stamp{})
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value}
@@ -209,8 +211,8 @@ func (p *delegation) here(ctx context.Context) {
 	p.await(turn, 0)
 }
 
-// there delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the write is not
-// cancelled: nobody could tell whether the cancellation came in time.
+// The method there delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
+// write is not cancelled: nobody could tell whether the cancellation came in time.
 func (p *delegation) there(ctx context.Context, to ring.NodeID) {
 	patience := max(min(turnPatience, time.Until(p.until)), time.Millisecond) // 0 would mean no limit
 	turn, entry := p.BeginTurn(register.LastBallot(p.now.Time.Add(patience)))
@@ -232,12 +234,12 @@ func (p *delegation) there(ctx context.Context, to ring.NodeID) {
 	p.await(turn, patience)
 }
 
-// await takes in reports until the write is decided or the turn is over. The turn ends with its report, or after
-// patience. With patience 0 there is no time limit.
-func (p *delegation) await(turn int, patience time.Duration) {
+// await handles reports until the write is decided or the given turn is over. The turn ends when its report arrives or
+// the timeout expires. A timeout of 0 means no limit.
+func (p *delegation) await(turn int, timeout time.Duration) {
 	var late <-chan time.Time
-	if patience > 0 {
-		timer := time.NewTimer(patience)
+	if timeout > 0 {
+		timer := time.NewTimer(timeout)
 		defer timer.Stop()
 		late = timer.C
 	}
@@ -249,13 +251,13 @@ func (p *delegation) await(turn int, patience time.Duration) {
 				return
 			}
 		case <-late:
-			p.overdue(fmt.Errorf("%w: %s has said nothing for %v", ErrLate, p.name(p.turnsOf[len(p.turnsOf)-1]), patience.Round(time.Millisecond)))
+			p.overdue(fmt.Errorf("%w: %s has not responded for %v", ErrLate, p.name(p.turnsOf[len(p.turnsOf)-1]), timeout.Round(time.Millisecond)))
 			return
 		}
 	}
 }
 
-// handle takes in the result of a turn.
+// handle processes the result of a turn.
 func (p *delegation) handle(h handed) {
 	current := h.turn == p.Turns()
 	if h.err != nil {
@@ -266,7 +268,7 @@ func (p *delegation) handle(h handed) {
 	}
 	_ = p.clock.Merge(h.report.Clock) // a time that is too far ahead is ignored
 	if errors.Is(h.report.Err, context.Canceled) && h.node != p.node {
-		h.report.Err = register.ErrStopped // this node did not cancel it, so that node is shutting down
+		h.report.Err = register.ErrStopped // this node did not cancel, so the coordinator must be shutting down
 	}
 	p.Answer(h.turn, h.report)
 	if p.Decided() || !current {
@@ -312,7 +314,8 @@ func (p *delegation) giveUp(ctx context.Context) {
 	p.GiveUp(cause)
 }
 
-// close cancels the coordinators that are still at work. Those that have sent an accept go on to the outcome.
+// close cancels the coordinators that are still at work. Those that have sent an accept continue until the write is
+// decided.
 func (p *delegation) close() {
 	if p.over != nil {
 		p.over()

@@ -1,7 +1,7 @@
-// Package inventory describes what a node holds: entries of keys, digests of many entries, and the questions that nodes
-// ask each other about both.
+// Package inventory describes what a node holds: one entry per key, and digests that summarize many entries. It also
+// defines the requests with which nodes ask each other for entries and digests.
 //
-// The store lists its files in these terms, package repair compares copies in them, and package peer carries them
+// The store lists its files with these types, package repair uses them to compare copies, and package peer sends them
 // between nodes.
 package inventory
 
@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// An Entry is what a node's disk holds of one key.
+// An Entry describes a node's copy of one key.
 type Entry struct {
 	Key     key.Key
 	Ballot  register.Stamp
@@ -22,19 +22,20 @@ type Entry struct {
 }
 
 // A Suspect is a leaf of a partition whose files do not match its digest, although each file is intact. So a file is
-// missing, or older than it should be, and nobody knows which.
+// missing, or older than it should be, but the digest does not reveal which file.
 type Suspect struct {
 	Partition, Leaf int
 }
 
-// An Inquiry asks for digests. Depth says what Places are, and what is returned for each:
+// An Inquiry asks for digests. Depth determines what the numbers in Places refer to, and which digests are returned:
 //
-//   - 0: partitions; one value for each.
-//   - 1: partitions; one value for each of its groups of leaves.
-//   - 2: groups of leaves, where group g of partition p has the number p*Fan+g; one value for each leaf.
+//   - 0: each place is a partition. The answer has one digest per partition.
+//   - 1: each place is a partition. The answer has one digest per group of leaves in that partition.
+//   - 2: each place is a group of leaves; group g of partition p has the number p*Fan+g. The answer has one digest per
+//     leaf.
 //
-// Without places, an Inquiry asks only for the other fields of Digests. A node returns values only if the partitions'
-// replica sets have not changed since Epoch.
+// If Places is empty, an Inquiry asks only for the fields of Digests other than Values. A node returns values only if
+// the partitions' replica sets have not changed since Epoch.
 type Inquiry struct {
 	Epoch  uint64 // highest epoch of the partitions' replica sets, as the requester knows them
 	Depth  int
@@ -48,15 +49,15 @@ const Fan = 16
 type Digests struct {
 	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if no values are returned
 	Values []uint64 // in the order of the places
-	Owed   int      // number of missed keys that the responder will send to the requester
+	Owed   int      // number of keys whose writes the requester missed and the responder will send
 	// Catching is how long the responder has been catching up, in whole milliseconds. It is 0 if the responder is not
 	// catching up.
 	Catching time.Duration
-	// Floor is the responder's purge floor, read after the digests, as in Entries. Nodes of the first release leave it
-	// out.
+	// Floor is the time up to which the responder may have purged tombstones. It is read after the digests. Nodes of
+	// the first release do not set it.
 	Floor register.Time
-	// Moves lists the moving partitions whose next set includes the responder. Obstacle says why some of those copies
-	// are incomplete, if known. Both are set only for an Inquiry without places.
+	// Moves lists the moving partitions whose next set includes the responder. Obstacle says why the responder's copies
+	// of some of those partitions are incomplete, if known. Both are set only for an Inquiry without places.
 	Moves    []Move
 	Obstacle string
 }
@@ -69,8 +70,8 @@ type Move struct {
 	Keys      int64  // number of keys that the node holds in the partition
 }
 
-// A Listing asks for the entries in some leaves of a partition, or for one slice of them. A node lists them only if the
-// partition's set has been the same since Epoch.
+// A Listing asks for the entries in some leaves of a partition, or for one slice of those entries, a subset selected by
+// key hash. A node lists the entries only if the partition's set has been the same since Epoch.
 type Listing struct {
 	Epoch         uint64 // epoch of the partition's replica set, as the requester knows it
 	Partition     int
@@ -85,8 +86,8 @@ type Entries struct {
 	Cut   bool // the entries do not fit in one answer: ask for fewer
 
 	Doubted bool // the responder may itself have lost entries of these leaves
-	// Floor is the responder's purge floor, read after the entries. A key without an entry may have had a tombstone
-	// below the floor, which was purged.
+	// Floor is the time up to which the responder may have purged tombstones. It is read after the entries. A key
+	// without an entry may have had a tombstone below the floor, which was purged.
 	Floor register.Time
 }
 
@@ -103,11 +104,12 @@ func (l Listing) Halves() [2]Listing {
 	return [2]Listing{a, b}
 }
 
-// SliceBits is a bit position in a key's hash. The bits that choose the key's slice begin there. The position lies
-// above the bits that choose the leaf, and below those that choose the partition.
+// SliceBits is the position of the lowest hash bit that selects a key's slice. The position lies above the bits that
+// choose the leaf, and below those that choose the partition.
 const SliceBits = 16
 
-// Asks tells whether a key with that hash is in the listing's slice. The key must be in one of the listing's leaves.
+// Asks reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's
+// leaves.
 func (l Listing) Asks(hash uint64) bool {
 	return l.Slices == 0 || uint32(hash>>SliceBits)%l.Slices == l.Slice
 }

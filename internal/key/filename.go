@@ -16,9 +16,9 @@ const (
 
 const upperHex = "0123456789ABCDEF"
 
-// FileName is the name of the file that holds k. It is "k-" and the key in percent-encoding. Exactly the unreserved
-// bytes of RFC 3986 (A-Z a-z 0-9 - . _ ~) stand for themselves. If that name is longer than 255 bytes, FileName is "h-"
-// and the key's SHA-256 in lower-case hex instead.
+// FileName is the name of the file that holds k. It is "k-" followed by the percent-encoded key. Every byte is escaped
+// except the unreserved bytes of RFC 3986 (A-Z a-z 0-9 - . _ ~). If that name is longer than 255 bytes, FileName is
+// "h-" followed by the key's SHA-256 in lower-case hex instead.
 //
 // No two keys share a name. No name is special to the file system, and no name holds a character that is special to a
 // shell or to find(1).
@@ -61,7 +61,7 @@ func FileName(k Key) string {
 	return b.String()
 }
 
-// HashedName is the name with the prefix "h-". Any key may have one.
+// HashedName returns "h-" followed by the SHA-256 of k in hex. It works for any key, not only for long ones.
 func HashedName(k Key) string {
 	sum := sha256.Sum256([]byte(k))
 	return hashed + hex.EncodeToString(sum[:])
@@ -81,36 +81,36 @@ func FoldedName(k Key) string {
 // Tells reports whether the key can be decoded from a file name. For a hashed name, the key is only inside the file.
 func Tells(name string) bool { return strings.HasPrefix(name, readable) }
 
-// FromFileName is the inverse of FileName. known is false for a hashed name, which does not contain the key. A name
+// FromFileName is the inverse of FileName. For a hashed name, which does not contain the key, it returns false. A name
 // that FileName cannot produce is an error, so each readable name matches exactly one key.
 func FromFileName(name string) (k Key, known bool, err error) {
 	if len(name) > nameMax {
-		return "", false, fmt.Errorf("%.32q... is no key's file name: %d bytes, at most %d are possible", name, len(name), nameMax)
+		return "", false, fmt.Errorf("%.32q... is not a valid key file name: %d bytes, at most %d are possible", name, len(name), nameMax)
 	}
 	if digits, ok := strings.CutPrefix(name, hashed); ok {
 		return "", false, checkHashed(name, digits)
 	}
 	encoded, ok := strings.CutPrefix(name, readable)
 	if !ok {
-		return "", false, fmt.Errorf("%q is no key's file name: it begins with neither %s nor %s", name, readable, hashed)
+		return "", false, fmt.Errorf("%q is not a valid key file name: it begins with neither %s nor %s", name, readable, hashed)
 	}
 	if encoded == "" {
-		return "", false, fmt.Errorf("%q is no key's file name: the key would be empty", name)
+		return "", false, fmt.Errorf("%q is not a valid key file name: the key would be empty", name)
 	}
 	escapes, err := countEscapes(encoded)
 	if err != nil {
-		return "", false, fmt.Errorf("%q is no key's file name: a percent sign lacks its two digits", name)
+		return "", false, fmt.Errorf("%q is not a valid key file name: a percent sign lacks its two digits", name)
 	}
 	k = Key(unescape(encoded, len(encoded)-2*escapes))
 	if FileName(k) != name {
-		return "", false, fmt.Errorf("%q is no key's file name: that key's name is %q", name, FileName(k))
+		return "", false, fmt.Errorf("%q is not a valid key file name: the key that it encodes has the file name %q", name, FileName(k))
 	}
 	return k, true, nil
 }
 
 func checkHashed(name, digits string) error {
 	if len(digits) != hex.EncodedLen(sha256.Size) || strings.Trim(digits, "0123456789abcdef") != "" {
-		return fmt.Errorf("%q is no key's file name: 64 lower-case hexadecimal digits must follow %s", name, hashed)
+		return fmt.Errorf("%q is not a valid key file name: 64 lower-case hexadecimal digits must follow %s", name, hashed)
 	}
 	return nil
 }

@@ -2,10 +2,10 @@
 //
 //   - In a URL, it is the path without its first slash, percent-decoded once and otherwise unchanged (FromPath).
 //   - In the ring, it is a 64-bit hash (Hash).
-//   - On disk, it is a file name that a person can read, and make by hand (FileName).
+//   - On disk, it is a file name that a person can read and construct by hand (FileName).
 //
-// Paths and file names are exact: two different keys never share one. So no hostile key can reach another key's file,
-// and no unusual key gets lost.
+// Paths and file names are unambiguous: two different keys never share one. So no hostile key can reach another key's
+// file, and no unusual key gets lost.
 package key
 
 import (
@@ -15,14 +15,14 @@ import (
 	"github.com/cespare/xxhash/v2"
 )
 
-// Max is the longest key, in bytes.
+// Max is the maximum length of a key, in bytes.
 const Max = 1024
 
-// A Key is 1 to Max bytes, any bytes.
+// A Key is a string of 1 to Max arbitrary bytes.
 type Key string
 
-// Hash is the 64-bit xxhash of k's bytes under seed. Each cluster draws its seed once and keeps it, so that no outsider
-// can make keys that fall into one partition.
+// Hash is the 64-bit xxhash of k's bytes with the given seed. Each cluster picks a random seed once and keeps it, so
+// that no outsider can craft keys that all fall into one partition.
 func Hash(k Key, seed uint64) uint64 {
 	var d xxhash.Digest // on the stack: nothing is allocated
 	d.ResetWithSeed(seed)
@@ -38,10 +38,10 @@ const (
 	BadEscape Fault = iota + 1 // a percent sign without two hexadecimal digits after it
 	Empty                      // nothing follows the first slash, or the slash is missing
 	TooLong                    // more than Max bytes once decoded
-	Reserved                   // the daemon's own names: a first path segment that starts with "_", and "metrics" alone
+	Reserved                   // the key starts with "_" or is exactly "metrics"; the daemon uses these paths
 )
 
-// String is the fault as a metric's label.
+// String returns the fault's name for use as a metric label.
 func (f Fault) String() string {
 	switch f {
 	case BadEscape:
@@ -66,7 +66,7 @@ type PathError struct {
 func (e *PathError) Error() string {
 	switch e.Fault {
 	case BadEscape:
-		return fmt.Sprintf("bad escape %q in the path: a percent sign stands before two hexadecimal digits; write %%25 for a percent sign itself", e.Text)
+		return fmt.Sprintf("bad escape %q in the path: a percent sign must be followed by two hexadecimal digits; write %%25 for a percent sign itself", e.Text)
 	case Empty:
 		return fmt.Sprintf("key is empty: give 1 to %d bytes after the first slash", Max)
 	case TooLong:

@@ -6,24 +6,27 @@ import (
 	"time"
 )
 
-// Window is how long an acceptor remembers a promise that no accept followed. Older ballots are refused.
+// Window is how long an acceptor remembers a promise that was not followed by an accept. Older ballots are refused.
 const Window = 10 * time.Second
 
-// MaxPromises is how many keys an acceptor remembers promises for. Beyond that, the floor rises early.
+// MaxPromises is how many keys an acceptor remembers promises for. At this limit, it forgets its older promises before
+// Window has passed, and refuses their ballots.
 const MaxPromises = 1 << 16
 
 // An Acceptor holds what one replica must remember to answer for its keys: its promises, and the accepts that are being
-// made durable. The records themselves are on disk, and a runner reports them to the acceptor. The acceptor only
-// decides. The runner steps each request (Request) and carries out each Step.
+// made durable. The records themselves are on disk, and the acceptor does no I/O. Its caller, the runner, calls
+// Request.Step, carries out each Step and reports the result. A request that changes a key's state first takes the
+// key's turn, a per-key lock.
 //
-// Promises cost no sync. Two timestamps cover the promises that were lost in a restart or forgotten:
+// Promises are not synced to disk. Instead, two timestamps let the acceptor honor the promises that were lost in a
+// restart or forgotten:
 //   - The ceiling is durable. Every promise, every accept and every ballot that this node draws lies below it.
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
 //
 // So the acceptor can forget promises below the floor, which keeps its table small. After a restart, the floor begins
 // at the ceiling, above everything that the node may have promised. The acceptor can also forget a promise at the
-// ballot of the durable record, since the disk shows that ballot. If this copy is damaged later, the field top still
+// ballot of the durable record, since the disk shows that ballot. If that record is damaged later, Acceptor.top still
 // bounds the ballots that were accepted.
 //
 // An Acceptor is not safe for concurrent use: the runner guards it.
@@ -31,22 +34,26 @@ type Acceptor struct {
 	floor   Time
 	ceiling Time
 	top     Stamp           // upper bound of all ballots stored here, including those before the last restart
-	cells   map[string]cell // per-key state; only keys whose turn is taken may exceed the limit on their number
+	cells   map[string]cell // per-key state; grows beyond limit only by keys whose turn is taken
 	limit   int
-	marks   map[string]mark   // proven tombstones, by key; at most MaxProven
-	mends   map[string]uint64 // number of each key's latest running mend; storing a record removes the key
-	mended  uint64            // number of mends begun
+	marks   map[string]mark // tombstones that every replica is known to hold, by key; at most MaxProven
+	// mends holds, for each damaged key, the sequence number of the latest repair in progress. Storing a record removes
+	// the key's entry.
+	mends  map[string]uint64
+	mended uint64 // number of repairs started so far
 }
 
 // A cell is what the acceptor knows of one key beyond what the disk shows.
 type cell struct {
 	promised Stamp // lower ballots are not accepted; only higher ones are promised
-	accepted Stamp // ballot of the newest durable record, if known; zero: there is none
+	accepted Stamp // ballot of the newest durable record, or zero if there is none; valid only if known is set
 	known    bool
-	lost     Stamp // promised upper bound of the ballots that a damaged copy had accepted; zero if the copy is sound
-	writing  Stamp // ballot of the record that is being made durable, or zero
-	turn     bool  // a request holds the key's turn: it reads or writes the disk
-	forget   bool  // the copy was discarded during this turn, so the request's result must not be cached
+	// lost is an upper bound of the ballots that a damaged copy had accepted. The replica has promised this bound. It
+	// is zero if the copy is intact.
+	lost    Stamp
+	writing Stamp // ballot of the record that is being made durable, or zero
+	turn    bool  // a request holds the key's turn: it reads or writes the disk
+	forget  bool  // the copy was discarded during this turn, so the request's result must not be cached
 }
 
 // NewAcceptor makes the acceptor of a node that has just started: floor and clock begin at the durable ceiling.
@@ -63,21 +70,21 @@ func (a *Acceptor) Ceiling() Time { return a.ceiling }
 // Promises is how many keys have state held only in memory.
 func (a *Acceptor) Promises() int { return len(a.cells) }
 
-// Covers tells whether t lies below the durable ceiling. This node promises, accepts and issues only stamps below the
+// Covers reports whether t lies below the durable ceiling. This node promises, accepts and issues only stamps below the
 // ceiling.
 func (a *Acceptor) Covers(t Time) bool { return t < a.ceiling }
 
-// Free tells whether a prepare at time t can proceed at once, without waiting for the key's turn or a higher ceiling.
+// Free reports whether a prepare at time t can proceed at once, without waiting for the key's turn or a higher ceiling.
 func (a *Acceptor) Free(k string, t Time) bool { return !a.cells[k].turn && a.Covers(t) }
 
 // Promised is the highest ballot that the acceptor remembers as promised for k, or zero. Promises are forgotten once a
 // record at their ballot is durable, or the floor has passed them.
 func (a *Acceptor) Promised(k string) Stamp { return a.cells[k].promised }
 
-// Raised notes that a ceiling has become durable.
+// Raised records that a ceiling has become durable.
 func (a *Acceptor) Raised(ceiling Time) { a.ceiling = max(a.ceiling, ceiling) }
 
-// Tick raises the floor to Window before now, the node's hybrid time.
+// Tick raises the floor so that it trails the node's current hybrid time by Window.
 func (a *Acceptor) Tick(now Time) {
 	if now > Time(0).Add(Window) {
 		a.Raise(now.Add(-Window))
@@ -98,11 +105,11 @@ func (a *Acceptor) Raise(floor Time) {
 	}
 }
 
-// under is the floor as a ballot. No node draws a ballot equal to it.
+// under returns the floor as a ballot. No node draws a ballot equal to it.
 func (a *Acceptor) under() Stamp { return Stamp{Time: a.floor} }
 
-// miss notes that a key's copy is damaged. The disk no longer shows what was accepted, but all of it lies at or below
-// a.top. So the replica promises a.top, and from then on takes only higher ballots. Like any promise, this one is
+// miss records that a key's copy is damaged. The disk no longer shows what was accepted, but all of it lies at or below
+// a.top. So the replica promises a.top, and from then on accepts only higher ballots. Like any promise, this one is
 // forgotten once the floor has passed it. The next request then promises a.top again, which may be higher by then.
 func (a *Acceptor) miss(c cell) cell {
 	c.lost, c.promised = a.top, highest(c.promised, a.top)

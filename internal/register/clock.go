@@ -8,20 +8,20 @@ import (
 )
 
 // Time is a hybrid logical time (Kulkarni and others, 'Logical Physical Clocks', 2014): milliseconds since 1970 in the
-// upper 48 bits, a counter in the lower 16. It follows real time if the clocks are good. Safety does not depend on
-// that.
+// upper 48 bits, a counter in the lower 16. It follows real time if the wall clocks are accurate, but safety does not
+// depend on their accuracy.
 type Time uint64
 
 const counterBits = 16
 
-// The constant slowly is the real time per counter increment while hybrid time is ahead of the wall clock. An increment
-// normally stands for 15 ns, so hybrid time then runs at just under half speed.
+// This constant is the real time per counter increment while hybrid time is ahead of the wall clock. One increment
+// normally represents 15 ns, so hybrid time runs at just under half speed until the wall clock catches up.
 const slowly = 32 * time.Nanosecond
 
 // maxPassed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.
 const maxPassed = time.Second
 
-// TimeOf is the first hybrid time of that moment.
+// TimeOf converts t to a hybrid time whose counter is zero.
 func TimeOf(t time.Time) Time { return Time(max(t.UnixMilli(), 0)) << counterBits }
 
 // Wall is the moment that t stands for, to the millisecond.
@@ -31,30 +31,32 @@ func (t Time) Wall() time.Time { return time.UnixMilli(int64(t >> counterBits)) 
 func (t Time) Add(d time.Duration) Time { return t + Time(d.Milliseconds())<<counterBits }
 
 // MaxAhead is how far another node's time may be ahead of this node's wall clock. Messages from further ahead are
-// refused: one bad clock must not carry all others along.
+// refused: one bad clock must not drag all other clocks forward.
 const MaxAhead = 24 * time.Hour
 
-// A Clock is the hybrid logical clock of one node. Each stamp that it draws is unique in the cluster, and lies above
-// all stamps that the clock drew or heard of before. A stamp may leave the node only if it lies below the durable
-// ceiling (Acceptor.Covers), and after a restart the clock begins at that ceiling. So no stamp is drawn twice, even if
-// the wall clock was set back.
+// A Clock is the hybrid logical clock of one node. Each stamp that it generates is unique in the cluster, and lies
+// above all stamps that the clock has generated or received before. A stamp may leave the node only if it lies below
+// the ceiling, an upper bound that the node keeps on disk (Acceptor.Covers). After a restart the clock begins at that
+// ceiling. So no stamp is generated twice, even if the wall clock was set back.
 //
 // When a fast wall clock is set back, hybrid time may stay ahead for hours. Hybrid time then advances slowly until the
-// wall clock has caught up. It must not stand still: floors follow it, and proven tombstones wait for the floors.
+// wall clock has caught up. Hybrid time must not stand still, because it drives Acceptor.Floor, and tombstones are
+// purged only as that floor rises.
 //
 // A Clock is not safe for concurrent use: its owner guards it.
 type Clock struct {
 	node ring.NodeID
-	last Time      // latest time drawn or heard of
+	last Time      // latest time generated or received
 	wall time.Time // latest reading of the wall clock
 }
 
-// NewClock makes the clock of the given node. ceiling is the durable ceiling, 0 on the node's first start.
+// NewClock makes the clock of the given node. The clock starts at the ceiling that was read from disk, which is 0 on
+// the node's first start.
 func NewClock(node ring.NodeID, ceiling Time) Clock {
 	return Clock{node: node, last: ceiling}
 }
 
-// Now draws a stamp. It lies above every earlier stamp, and is not earlier than the given wall-clock time.
+// Now generates a stamp. It lies above every earlier stamp, and is not earlier than the given wall-clock time.
 func (c *Clock) Now(wall time.Time) Stamp {
 	c.last = max(c.last+1, c.Time(wall))
 	return Stamp{c.last, c.node}
@@ -70,8 +72,9 @@ func (c *Clock) Time(wall time.Time) Time {
 	return c.last
 }
 
-// Merge takes note of a time that another node sent. If that time is new and more than MaxAhead in the future, Merge
-// fails with *SkewError and changes nothing. The caller must then ignore the message that carried the time.
+// Merge advances the clock to a time that another node sent. If that time is ahead of this clock and more than MaxAhead
+// in the future, Merge fails with *SkewError and changes nothing. The caller must then ignore the message that carried
+// the time.
 func (c *Clock) Merge(heard Time, wall time.Time) error {
 	if heard <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back

@@ -6,7 +6,7 @@ import "slices"
 type Tags struct {
 	Sent     bool    // the header was sent, even if none of its tags can match
 	Any      bool    // "*"
-	Versions []Stamp // the tags that can be versions; all other tags match nothing
+	Versions []Stamp // the tags that parse as versions; all other tags match nothing
 }
 
 func (t Tags) match(r *Record) bool {
@@ -20,7 +20,7 @@ type Condition struct {
 	IfNoneMatch Tags
 }
 
-// Holds tells whether the condition holds if current is the key's state.
+// Holds reports whether the condition holds for the key's current state.
 func (c Condition) Holds(current *Record) bool {
 	if c.IfMatch.Sent && !c.IfMatch.match(current) {
 		return false
@@ -35,7 +35,7 @@ type Change struct {
 	Condition Condition
 }
 
-// An Outcome is what to tell the client of a finished write.
+// An Outcome is the result of a finished write, as reported to the client.
 type Outcome struct {
 	Version  Stamp // version of the key's current state
 	Replaced bool  // false only if the key is known to have had no value before

@@ -8,21 +8,21 @@ import (
 
 // A Report is a coordinator's final statement about a write.
 type Report struct {
-	// Outcome is the result for the client. After a failed optimistic round, it applies only if another round completes
-	// the proposal.
+	// Outcome is the result for the client. If the entry node's own single round (Entry.Optimistic) has failed, Outcome
+	// is valid only if another round later completes that round's proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
 	// proposal does not count, because the Delegation already tracks that proposal.
 	Sent bool
 	Lost bool  // Err is an *UnknownError, and no other coordinator could find out more
-	Err  error // the error of Operation.Outcome, or why the write was not begun
-	// Clock is the coordinator's time, or 0 if not reported. The entry node merges it, so that the next turn's limit
-	// (Entry.Last) lies above the coordinator's clock.
+	Err  error // the error of Operation.Outcome, or why the write was not started
+	// Clock is the coordinator's time, or 0 if not reported. The entry node merges it, so that the next ballot limit
+	// that it sets (Entry.Last) lies above this coordinator's clock.
 	Clock Time
 }
 
-// answers tells whether r decides the write: it was applied, or refused because of the key's state.
+// answers reports whether r decides the write: it was applied, or refused because of the key's state.
 func (r *Report) answers() bool {
 	return r.Err == nil || errors.Is(r.Err, ErrPrecondition)
 }
@@ -37,20 +37,21 @@ type Order struct {
 
 // A Delegation is a write at its entry node, the node where it entered the cluster. The entry node delegates the write
 // to one coordinator after the other, itself included, until one has decided it. The time during which one coordinator
-// is responsible is a turn. Like an Operation, a Delegation is pure. Its runner loops:
+// is responsible is a turn. Like an Operation, a Delegation does no I/O. Its caller, the runner, drives it with this
+// loop:
 //
 //	for !p.Decided() {
-//		turn, entry := p.BeginTurn(last)
+//		turn, entry := p.BeginTurn(lastBallot)
 //		have a coordinator work on the write, and call p.Answer with its report;
 //		or call p.Overdue if a remote coordinator takes too long,
 //		and move the clock past p.Passed() before the next p.BeginTurn;
 //		or call p.GiveUp
 //	}
 //
-// Two coordinators may work at the same time, since an earlier one may merely be slow. The last ballot keeps them from
-// undoing each other's work. The earlier coordinator prepares nothing above its last ballot, and the later coordinator
-// uses only ballots above that. So once the later coordinator has its promises, earlier coordinators cannot change the
-// state that it found.
+// Two coordinators may work at the same time, since an earlier one may merely be slow. Each remote coordinator gets a
+// ballot limit, its last ballot, which keeps the two from undoing each other's work. The earlier coordinator prepares
+// nothing above its last ballot, and the later coordinator uses only higher ballots. So once the later coordinator has
+// its promises, earlier coordinators cannot change the state that it found.
 //
 // A success counts from any coordinator, since a write is applied at most once. A refusal counts only from the
 // coordinator of the current turn. An earlier coordinator's refusal may be outdated: a later coordinator may have
@@ -59,7 +60,7 @@ type Delegation struct {
 	operation Stamp
 	turn      int
 	last      Stamp   // last ballot of the current turn; zero if the entry node itself has the turn
-	passed    Time    // the entry node's clock must pass this before the next turn
+	passed    Time    // the entry node's clock must pass this time before the next turn
 	sent      bool    // some coordinator may have sent an accept
 	proposed  Outcome // outcome of the first turn's proposal, if that turn was optimistic and failed
 	decided   bool
@@ -69,13 +70,13 @@ type Delegation struct {
 // NewDelegation begins the delegation of a write. operation is the write's name, a stamp drawn at the entry node.
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
-// BeginTurn begins the next turn and returns what its coordinator must know. The parameter last is the highest ballot
-// that the coordinator may use, the LastBallot of a future time. It is zero if the entry node itself coordinates,
-// because a local turn always runs until it reports.
-func (p *Delegation) BeginTurn(last Stamp) (turn int, e Entry) {
+// BeginTurn begins the next turn and returns what its coordinator must know. lastBallot is the highest ballot that the
+// coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero if the entry
+// node itself coordinates, because a local turn always runs until it reports.
+func (p *Delegation) BeginTurn(lastBallot Stamp) (turn int, e Entry) {
 	p.turn++
-	p.last = last
-	return p.turn, Entry{Operation: p.operation, Last: last, SentBefore: p.sent}
+	p.last = lastBallot
+	return p.turn, Entry{Operation: p.operation, Last: lastBallot, SentBefore: p.sent}
 }
 
 // LastBallot is the highest ballot that any node can draw at time t.
@@ -84,7 +85,7 @@ func LastBallot(t Time) Stamp { return Stamp{Time: t, Node: ^ring.NodeID(0)} }
 // Turns is how many turns have begun.
 func (p *Delegation) Turns() int { return p.turn }
 
-// Answer takes in the report for a turn. That turn may be over already. If the coordinator never began to work, Err
+// Answer processes the report for a turn. That turn may be over already. If the coordinator never began to work, Err
 // says why, and Sent is false.
 func (p *Delegation) Answer(turn int, r Report) {
 	current := turn == p.turn
@@ -109,19 +110,20 @@ func (p *Delegation) Answer(turn int, r Report) {
 	}
 }
 
-// unclear notes that accepts of the current coordinator may still be on their way, at ballots up to its last ballot.
+// unclear records that accepts of the current coordinator may still be on their way, at ballots up to its last ballot.
 // The coordinator's clock may be ahead of the entry node's, so it may have used all of these ballots already. The next
-// coordinator must work above them.
+// coordinator must use higher ballots.
 func (p *Delegation) unclear() {
 	p.sent = true
 	p.passed = max(p.passed, p.last.Time)
 }
 
-// Overdue notes that the entry node no longer waits for the remote coordinator of this turn, which may be dead or slow.
+// Overdue records that the entry node no longer waits for the remote coordinator of this turn, which may be dead or
+// slow.
 func (p *Delegation) Overdue() { p.unclear() }
 
-// Passed is the time that the entry node's clock must have passed before the next turn. The runner may move the clock
-// there.
+// Passed is the time that the entry node's clock must have passed before the next turn. The runner may advance the
+// clock to that time instead of waiting.
 func (p *Delegation) Passed() Time { return p.passed }
 
 // GiveUp ends the delegation. cause says why: no coordinator is left, or the time is up.
@@ -136,11 +138,12 @@ func (p *Delegation) GiveUp(cause error) {
 	p.report = Report{Sent: p.sent, Err: cause}
 }
 
-// Decided tells whether the delegation is over.
+// Decided reports whether the delegation is over.
 func (p *Delegation) Decided() bool { return p.decided }
 
-// Sent tells whether some coordinator may have sent an accept.
+// Sent reports whether some coordinator may have sent an accept.
 func (p *Delegation) Sent() bool { return p.sent }
 
-// Report is the latest report that counts. Once the delegation is decided, Report is what to tell the client.
+// Report returns the latest report that was not ignored as outdated. Once the delegation is decided, Report is what to
+// tell the client.
 func (p *Delegation) Report() Report { return p.report }

@@ -4,45 +4,48 @@
 // Each key runs Paxos on its own, in the form of Rystsov ('CASPaxos: Replicated State Machines without logs', 2018).
 // The state of a key at one replica is one accepted Record. A write takes two phases, each at a majority:
 //
-//  1. Prepare collects promises. They show the newest record.
+//  1. Prepare collects promises. Each promise carries the replica's record, so the coordinator finds the newest one.
 //  2. The coordinator applies the change to that record. Accept then stores the new record.
 //
-// So a later round may replace a chosen record, but only with a record that was made from the chosen one. Blind writes
-// are the exception; see below.
+// So a later round may replace a chosen record, but only with a record that was derived from the chosen one. Blind
+// writes are the exception; see below.
 //
 // # Terms
 //
-//   - A Stamp is a hybrid logical time and a node number. Ballots, versions and operations are Stamps. Time makes them
-//     grow; safety does not depend on time.
+//   - A Stamp is a hybrid logical time and a node number. Ballots, versions and operations are Stamps. Stamps increase
+//     with time, but safety does not depend on accurate clocks. To draw a stamp is to generate a new one.
 //   - A record's version is the ballot of its write's first proposal. Clients see the version as the ETag. Retries,
 //     repairs and settling raise a record's ballot but keep its version.
 //   - A record's operation is the unique name of its write. The node where the write entered the cluster (the entry
-//     node) draws it, before any ballot for that write.
+//     node) draws this name, before any ballot for that write.
 //   - A record's history lists the last eight states that the record replaced. Each state has a higher version than the
 //     states before it.
 //   - An epoch identifies the set of replicas that hold a key (ring.Set). Every message names its epoch, and a replica
 //     refuses any other epoch.
-//   - A replica's floor is a time: the replica promises and accepts nothing at or below it. Its ceiling is a durable
-//     time above all ballots that it has promised or stored, and above all stamps that its node has given out.
-//   - A request has a key's turn while it holds the lock of that key at one replica.
+//   - A replica's floor is a time: the replica promises and accepts nothing at or below it. Its ceiling is a time that
+//     it keeps on disk. The ceiling lies above all ballots that the replica has promised or stored, and above all
+//     stamps that its node has given out.
+//   - A key's turn is the lock on that key at one replica. A look is a request that only reads, and needs no turn.
 //   - To settle a state is to propose it again, unchanged, at a new ballot. Afterwards the state is known to be chosen.
 //   - To teach a replica is to send it a record that is known to be chosen (Learn). Such a message is a lesson.
-//   - A tombstone is the record of a delete. It is proven once every replica is known to hold it.
-//   - To mend a copy is to replace a damaged copy with what the other replicas decide.
+//   - A tombstone is the record of a delete. It is proven once every replica is known to hold it. Only a proven
+//     tombstone may be purged, that is, removed from the disks.
+//   - To mend a copy is to replace a damaged copy with what the other replicas decide. An undamaged copy is called
+//     sound.
 //
 // # Takeover
 //
-// A coordinator may fail in the middle of a write. So when the entry node delegates a write to another node, it sets a
-// last ballot, and that coordinator uses no ballot above it. If the coordinator does not answer, the entry node
-// delegates the write again, to another node or to itself. Each later coordinator uses ballots above all earlier ones,
-// so earlier coordinators cannot change what a later one finds. The later coordinator completes the write, or proves
-// that the write was never applied and never will be, or reports that the outcome is unknown. The operation and the
-// histories let it find an earlier attempt, so a write is applied at most once.
+// A coordinator may fail in the middle of a write. So when the entry node delegates a write to another node, it also
+// sets the highest ballot that this coordinator may use, called the last ballot. If the coordinator does not answer,
+// the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above
+// those of its predecessors, so they cannot change the state that it finds. The later coordinator completes the write,
+// or proves that the write was never applied and never will be, or reports that the outcome is unknown. It recognizes
+// an earlier attempt by the write's operation in a record or a history, so a write is applied at most once.
 //
 // An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
 // fails, the next coordinator takes over by the same rules.
 //
-// # Where to read on
+// # Structure of the package
 //
 // The package is pure: it has no goroutine, clock, disk or network. Four state machines take events and return what to
 // do next:
@@ -51,7 +54,8 @@
 //     counts.
 //   - Operation is a client's read or write at its coordinator, or the round of a mend. It decides which replicas to
 //     ask, and evaluates their answers.
-//   - Request is one such question at a replica. Acceptor is what the replica must remember to answer it.
+//   - Request is one message from an Operation, as a replica processes it. Acceptor is what the replica must remember
+//     to answer it.
 //   - Survey compares all copies of a key for repair. It decides what to teach, and which tombstones may be purged.
 //
 // Runners in the packages coordinator, replica and repair carry out the steps. A simulation carries out the same steps
@@ -65,37 +69,40 @@
 // round builds its proposal on the newest record in a majority of promises, and a promise refuses all lower ballots.
 // Two conditions must hold:
 //
-//   - A replica's answers are durable and in order. So requests for one key take turns, except mere looks (Request). A
-//     replica shows or acknowledges nothing before it is on stable storage.
-//   - Ballots are unique. So after a restart, a node draws ballots above its durable ceiling only (Clock).
+//   - A replica's answers are durable and in order. So requests for one key run one at a time, except for looks
+//     (Request). A replica shows or acknowledges nothing before it is on stable storage.
+//   - Ballots are unique. So after a restart, a node only draws ballots above its durable ceiling (Clock).
 //
-// Promises need no sync. A replica that restarts has forgotten its promises. Its new floor is its old ceiling, which
-// lies above all of them, and it refuses every ballot that is not above its floor. An acceptor also forgets old
-// promises as time passes, or when it holds too many. It raises its floor above them first (Acceptor).
+// Promises need not be synced to disk. A replica that restarts has forgotten its promises. Its new floor is its old
+// ceiling, which lies above all of those promises, and the replica refuses every ballot that is not above its floor. An
+// acceptor also forgets old promises as time passes, or when it holds too many. Before it forgets such a promise, it
+// raises its floor above that promise (Acceptor).
 //
 // Reads return chosen records. If a majority shows the same ballot, the record is chosen, and its proposer has seen
-// whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. A refused
-// condition is a read, too. It depends on the newest state of its quorum, never on an older state that is also chosen.
+// whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. A write
+// whose condition fails counts as a read, too. The refusal is based on the newest state of its quorum, never on an
+// older state that is also chosen.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique name, and its completion is recorded with the object. Here the name is
 // the operation. The write's own record names it, and so do the histories of the next eight records. The versions of a
-// write lie above its operation. So if a history reaches back below the operation without naming it, the write was not
-// applied. Nor will it be applied later: no earlier coordinator prepares above its last ballot, and the later
-// coordinator works above that (Delegation). A chosen state has one predecessor for ever. So a coordinator may continue
-// a history with what it remembers of earlier chosen records (Lineage).
+// write lie above its operation. So if a history goes back to a version below the operation and does not contain the
+// operation, the write was not applied. Nor will it be applied later: no earlier coordinator prepares above its last
+// ballot, and the later coordinator uses only higher ballots (Delegation). The predecessor of a chosen state never
+// changes. So a coordinator may extend a history with what it remembers of earlier chosen records (Lineage).
 //
 // Teaching is safe. A replica may store a record that is known to be chosen, whatever the replica has promised. Any
 // round at a higher ballot has seen this record, or a descendant, at some replica of its majority. A record that is not
-// known to be chosen travels as a proposal only.
+// known to be chosen is only ever sent as a proposal.
 //
 // # Why no deleted key returns
 //
-// Take a tombstone T at ballot t. T is purged by proof (Survey.Proof). For the proof, every replica of the set has
-// answered that it durably holds a record at ballot t itself. All answers are of one epoch, in which the partition does
-// not move. P is the latest of the replicas' clocks, each read after the replica had read its copy. Each replica is
-// then told of the proof. If it still holds T in that epoch, it marks T. It purges T once its floor has passed P and
-// the purge has the key's turn (Acceptor.Due).
+// Take a tombstone T at ballot t. T is purged only after a proof that all replicas hold it (Survey.Proof). The proof
+// consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All
+// answers come from the same epoch, in which the partition does not move. Each replica reads its copy first, then its
+// clock, and reports both. Let P be the latest of these clock readings. Each replica is then told of the proof. If it
+// still holds T in that epoch, it marks T as proven. It purges T once its floor has passed P and the purge has the
+// key's turn (Acceptor.Due).
 //
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
@@ -104,26 +111,27 @@
 //     clock never lies below a promise: it merges every time that it hears (Kulkarni and others, 'Logical Physical
 //     Clocks', 2014), and after a restart it begins at the ceiling. So j promised b later. With its promise j showed T,
 //     or a successor of T, or no record if j had purged T. The round at b therefore neither found V nor built on V.
-//   - By a lesson, whose evidence was gathered from time E on. If E is below the floor of i, i refuses the lesson, and
-//     that floor is above P. Otherwise E is above P. Each replica j that gave evidence had merged E before it read its
-//     copy, since the question carries E. A restart does not undo the merge, since the ceiling covers E. So j read its
-//     copy for the lesson after it had answered for the proof, when it held T. This is why evidence is dated to the
-//     beginning of its gathering. It is also why the proof needs every replica, not a majority, and the latest clock.
+//   - By a lesson. A lesson is based on evidence: the replicas' answers to a survey that started at time E. If E is
+//     below the floor of i, i refuses the lesson. Otherwise E is above P, because the floor of i is above P. Each
+//     replica j that gave evidence had merged E before it read its copy, since the survey's request carries E. A
+//     restart does not undo the merge, since the ceiling lies above E. So j read its copy for the lesson after it had
+//     answered for the proof, and by then j had stored T. This is why evidence carries the survey's start time. It is
+//     also why the proof needs every replica, not a majority, and the latest clock.
 //   - By any message of another epoch, in which a different set may hold the key without a tombstone. Messages, proofs
-//     and marks are each valid in one epoch only, and a transfer must be over before a proof begins.
+//     and marks are each valid in one epoch only, and a partition must have finished moving before a proof starts.
 //   - From the store of i itself. The purge has the key's turn, so it comes after all queued writes of that key. The
-//     purge is a journal entry, so a replay that finds V and T finds the purge behind them. A checkpoint drops that
+//     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that
 //     entry only after the files are gone (package store). A staged value counts only if a journal entry names it. A
 //     quarantined file never counts again.
 //   - From a disk that comes back empty or with older contents. Such a node is refused before it answers anything. For
 //     a disk that corrupts data, see the next section.
 //
-// After the purge, the replica has no record. 'No record' is a state like any other, and a majority of it means that
-// the key is absent. It is compared with a tombstone as follows:
+// After the purge, the replica has no record. 'No record' is a state like any other, and the key is absent if a
+// majority shows that state. 'No record' is compared with a tombstone as follows:
 //
 //   - A proven tombstone is the same state as 'no record', since every replica has held it.
 //   - An unproven tombstone is a different state. A replica that shows no record may have missed writes, and the
-//     tombstone may be newer than those.
+//     tombstone may be newer than those writes.
 //
 // Records at or below the floor may have been purged. So 'no record' counts as a version as high as the highest floor
 // in the quorum. A write on top of 'no record' puts that version into its history. Otherwise a later search for a
@@ -134,8 +142,8 @@
 // A replica does not answer from a damaged copy, since it may have acknowledged a newer record than any other replica
 // shows. Instead it runs a round among the other replicas and stores the outcome (NewMend). The round needs a majority
 // of the n-1 others, which is n/2 rounded up. Such a majority shares a replica with every majority of n that the
-// damaged copy was part of. That shared replica is never the damaged one. Consider any other round that had such a
-// majority:
+// damaged copy was part of. That shared replica is never the damaged one. Consider any other round whose majority
+// included the damaged copy:
 //
 //   - If its ballot is below the mend's, the mend sees its record at the shared replica, or that replica refuses the
 //     rest of the round.
@@ -146,16 +154,16 @@
 //
 // The outcome replaces only the damaged copy that the mend began with. Another record may have been stored since, and
 // been damaged too. That record may have been newer than the outcome: a tombstone, for example, that the other replicas
-// have purged since. So the request is bound to the copy that it found (Acceptor.mends), and to its epoch. While the
-// copy stays damaged, no new tombstone of this key can be proven: a proof needs an answer from every replica, and a
-// damaged copy gives none.
+// have purged since. So a mend is valid only for the damaged copy that it found (Acceptor.mends), and only in its
+// epoch. While the copy stays damaged, no new tombstone of this key can be proven: a proof needs an answer from every
+// replica, and a damaged copy gives none.
 //
 // The outcome may be 'no record'. The mended replica then first raises its floor, durably, to the highest floor of the
-// replicas that showed no record. Whatever they have purged lies below that.
+// replicas that showed no record. Whatever they have purged lies below that floor.
 //
-// A vanished file leaves no name behind. So its whole leaf of the digest is suspect. The node and a majority of the
-// other replicas list their keys of that leaf (package repair, KeyUnion). Every key on any of the lists is mended. A
-// key on none of the lists becomes 'no record' without a round, for two reasons:
+// If a file vanishes, the digest shows which leaf has changed, but not which key is missing. So the whole leaf is
+// suspect. The node and a majority of the other replicas list their keys of that leaf (package repair, KeyUnion). Every
+// key on any of the lists is mended. A key on none of the lists becomes 'no record' without a round, for two reasons:
 //
 //   - The lost copy did not help to choose a record that still exists. Otherwise one of the replicas asked would have
 //     accepted that record, too, and would list the key. They are asked only after every earlier accept has arrived or
@@ -164,9 +172,9 @@
 //
 // # Blind writes
 //
-// Sometimes so many copies are damaged that the sound ones are no majority. Then nobody can tell what was acknowledged,
-// and no operation that depends on it gets an answer. But an unconditional put or delete does not depend on the old
-// state, so it may replace whatever was there.
+// Sometimes so many copies are damaged that the sound ones do not form a majority. Then nobody can tell what was
+// acknowledged, and no operation that depends on the old state gets an answer. But an unconditional put or delete does
+// not depend on the old state, so it may replace whatever was there.
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below Acceptor.top; everything stored earlier lies
@@ -185,19 +193,19 @@
 // A round that has promises from damaged replicas continues in one of two ways. If a sound copy lies above all reported
 // bounds, it is the newest record of the majority, and the round continues as usual. Otherwise the newest record is
 // probably lost, and the round writes blindly. The history of a blind record has a single entry: the highest bound,
-// with no operation. Every replaced state has a version at or below that bound. It follows:
+// with no operation. Every replaced state has a version at or below that bound. This has the following consequences:
 //
 //   - No acknowledged write is lost, except those that the blind write replaces anyway. The order is: the old state,
 //     known or not, then the blind write. An accept that is still on its way to the sound replicas may yet complete its
 //     write, and the client is told of success. That write then comes right before the blind one.
-//   - Other writes are applied at most once. If a write's attempts lie at or below the bound, the blind write may have
-//     replaced it or not. Its coordinator finds that the history does not reach back far enough, and reports an unknown
-//     outcome. An attempt above the bound was not replaced.
+//   - Other writes are applied at most once. If a write's attempts lie at or below the bound, the blind write may or
+//     may not have replaced that write. The write's coordinator finds that the history does not reach back far enough,
+//     and reports an unknown outcome. An attempt above the bound was not replaced.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
-//     takes over. Its own attempt lies above the bounds under which it was granted. If a later round finds the attempt
-//     above all bounds of that round, the round completes it. If all bounds lie below the first attempt, the attempt is
-//     not among the lost records, and the coordinator may make another one. Otherwise the outcome is unknown, even if
-//     an attempt is found: a lost record may have replaced it.
+//     takes over. Its own attempt lies above the bounds that the damaged replicas reported in that attempt's round. If
+//     a later round finds the attempt above all bounds of that round, the round completes it. If all bounds lie below
+//     the first attempt, the attempt is not among the lost records, and the coordinator may make another one. Otherwise
+//     the outcome is unknown, even if an attempt is found: a lost record may have replaced it.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
 //     bound is at least as high. No round builds on an older record, or settles one. A blind delete leaves a tombstone,
 //     which needs the same proof.

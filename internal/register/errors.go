@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// The outcomes other than success. Functions that return them may wrap them with context. The HTTP API recognizes them
-// with errors.Is and errors.As, and has a status for each.
+// These errors describe why an operation failed. Functions that return them may wrap them with context. The HTTP API
+// recognizes them with errors.Is and errors.As, and has a status for each.
 var (
 	// ErrPrecondition: the condition that came with the operation does not hold; nothing was changed.
 	ErrPrecondition = errors.New("the condition does not hold")
@@ -15,28 +15,29 @@ var (
 	ErrFull = errors.New("the disk is full")
 	// ErrFailed: a sync or write of the store failed. The store takes no more writes until the node is replaced or
 	// repaired.
-	ErrFailed = errors.New("the store takes no writes since its disk failed")
+	ErrFailed = errors.New("the store takes no writes because its disk failed")
 	// ErrUnsettled: a write of the key was in progress when the disk failed. Its state here is unknown until the node
-	// restarts. ErrUnsettled comes together with ErrFailed.
-	ErrUnsettled = errors.New("a write of the key was cut short as the disk failed")
-	// ErrOverload: too many operations are in progress; nothing was begun.
+	// restarts. ErrUnsettled is always accompanied by ErrFailed.
+	ErrUnsettled = errors.New("a write of the key was interrupted when the disk failed")
+	// ErrOverload: too many operations are in progress; nothing was started.
 	ErrOverload = errors.New("too many operations are under way")
-	// ErrNoBytes: a replica lacks the bytes of a record's value, and none of the named sources supplied them.
+	// ErrNoBytes: a replica lacks the bytes of a record's value, and none of the replicas in Message.Sources supplied
+	// them.
 	ErrNoBytes = errors.New("the bytes of the value are not here")
-	// ErrUnreachable: the node cannot be reached now; nothing was begun there.
+	// ErrUnreachable: the node cannot be reached now; nothing was started there.
 	ErrUnreachable = errors.New("the node cannot be reached")
-	// ErrStopped: the node is shutting down; nothing was begun.
+	// ErrStopped: the node is shutting down; nothing was started.
 	ErrStopped = errors.New("the node is shutting down")
 )
 
-// A NotReadyError says that the node does not serve keys yet; nothing was begun.
+// A NotReadyError says that the node does not serve keys yet; nothing was started.
 type NotReadyError struct {
 	Why string
 }
 
 func (e *NotReadyError) Error() string { return "this node does not serve yet: " + e.Why }
 
-// An UnknownError says that a write was begun but its outcome is unknown. It may have been applied, or may be applied
+// An UnknownError says that a write was started but its outcome is unknown. It may have been applied, or may be applied
 // later.
 type UnknownError struct {
 	Cause error
@@ -54,7 +55,7 @@ type QuorumError struct {
 	Answered   int
 	Replicas   int
 	Damaged    int    // replicas that did not answer because their copies are damaged; 0 if nobody counted them
-	Detail     string // which replicas did not answer, and why; the runner fills it in; may be empty
+	Detail     string // which replicas did not answer, and why; set by package coordinator; may be empty
 	RetryAfter time.Duration
 	Cause      error // error of the replica that failed last; may be nil
 }

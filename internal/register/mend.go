@@ -4,15 +4,17 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// NewMend begins the round that decides what replaces the damaged copy on the node self. It asks the other replicas
-// only, since that node has no record to show. A majority of them shares a replica with every quorum that the node may
-// have been part of. While the partition moves, this holds for both sets. So no round at a lower ballot can complete
-// without this round seeing its record. Reading alone would not be enough. The node may have acknowledged an accept and
-// then lost the record, while the same accept is still on its way to another replica. That replica could then complete
-// the write.
+// NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
+// the other replicas, since this node has no record to show. Any majority of the others overlaps every quorum that this
+// node may have been part of. While the partition moves, this holds for both the current and the next replica set. So
+// no round at a lower ballot can complete without this round seeing its record.
 //
-// State is the record to install, at the round's own ballot. If there is no record, Floor is the highest floor of the
-// replicas that promised.
+// Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
+// record, while the same accept is still on its way to another replica. That replica could then complete the write.
+//
+// Once the operation is decided, State returns the record to install, at the round's own ballot. If there is no record,
+// Floor returns the highest floor of the replicas that promised. A replica's floor is the time up to which it may have
+// purged tombstones.
 func NewMend(self ring.NodeID) *Operation { return &Operation{task: task{mends: self}} }
 
 // Floor is the highest floor among the answers that decided the operation. It is set only if the operation found no
@@ -37,13 +39,13 @@ func (q *Request) Gathered(f Found) {
 	q.Message.Record = &f.Record
 }
 
-// install replaces a damaged copy, in two steps. First it registers the mend, releases the key's turn and requests the
-// round. So the round's ballot is drawn after the damage was found. Later it stores the outcome, but only if nothing
-// else was stored meanwhile. A newer record could be damaged too, and the outcome would say nothing about that second
-// damage.
+// install replaces a damaged copy, in two steps. First it registers the mend, releases the key's lock and asks the
+// caller to run the round. This ensures that the round's ballot is drawn after the damage was found. Second, it stores
+// the round's outcome, but only if nothing else was stored meanwhile. A newer record could be damaged too, and the
+// outcome would say nothing about that second damage.
 func (q *Request) install(c cell) Step {
 	switch {
-	case !q.answer.Damaged: // the copy is sound by now
+	case !q.answer.Damaged: // the copy is no longer damaged
 		q.leave(c)
 		return q.acknowledge()
 	case !q.found:

@@ -9,8 +9,8 @@ type Phase uint8
 
 // The phases. Look asks for the accepted state; the replica promises nothing. Prepare and Accept are the two phases of
 // a Paxos round. Learn delivers a record that is known to be chosen. Purge says that every replica holds the key's
-// tombstone. A node sends the last two phases only to itself: Unlink removes a proven tombstone, and Mend replaces a
-// damaged copy.
+// tombstone. A node sends the last two phases only to itself: Unlink removes a tombstone that a Purge has announced,
+// and Mend replaces a damaged copy.
 const (
 	Look Phase = iota + 1
 	Prepare
@@ -25,7 +25,7 @@ func (p Phase) String() string {
 	return [...]string{"none", "look", "prepare", "accept", "learn", "purge", "unlink", "mend"}[p]
 }
 
-// A Message is a request from an operation to one replica. The key is not part of it; the runner passes the key
+// A Message is a request from an operation to one replica. The key is not part of it; the caller passes the key
 // separately.
 type Message struct {
 	To    ring.NodeID
@@ -35,14 +35,14 @@ type Message struct {
 	// Anew marks a Prepare for an unconditional write. Even a replica with a damaged copy then promises, so that the key
 	// can be overwritten.
 	Anew bool
-	// Now makes the request non-blocking. Instead of waiting for the key's turn or a higher ceiling, the request ends
-	// without an answer. Now is never sent to another node.
+	// Now makes the request non-blocking. If the replica would have to wait for the key's lock or for a RaiseCeiling
+	// step, the request ends without an answer. Now is never sent to another node.
 	Now    bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
 	//   - Learn, and a Survey's Look: the sender's survey of the replicas began at or after this time.
-	//   - Purge: the tombstone may be removed once the floor has passed this time.
+	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
 	//   - Mend that found no record: this time is the highest floor of the other replicas.
 	Evidence Time
 	// Sources lists the replicas that hold the record's version (Accept, Learn). A receiver that lacks the value's bytes
@@ -58,7 +58,7 @@ func (m *Message) ballot() Stamp {
 	return m.Ballot
 }
 
-// Time is the latest hybrid time in the message. The receiver merges it.
+// Time is the latest hybrid time in the message. The receiver advances its clock to that time.
 func (m *Message) Time() Time { return max(m.ballot().Time, m.Evidence) }
 
 // Reply is how a replica answers a message.
@@ -77,7 +77,7 @@ func (r Reply) String() string {
 	return [...]string{"none", "refused", "stale", "shown", "promised", "accepted"}[r]
 }
 
-// Answers tells whether r can answer a message of phase p.
+// Answers reports whether r can answer a message of phase p.
 func (r Reply) Answers(p Phase) bool {
 	switch r {
 	case Refused, Stale:
@@ -94,16 +94,16 @@ func (r Reply) Answers(p Phase) bool {
 // An Answer is one replica's answer to one message. It shows and acknowledges only what is on stable storage there.
 type Answer struct {
 	Reply Reply
-	// Rests is a ballot bound. After Refused, the next ballot must exceed it. If Damaged is set, the replica has accepted
-	// no higher ballot.
+	// Rests has two uses. In a Refused reply, it is the ballot that the sender's next ballot must exceed. If Damaged is
+	// set, it is an upper bound of the ballots that the replica has accepted.
 	Rests Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised
-	// Record is set in Shown and Promised. A remote answer to a Look may hold only Ballot, Version and Kind, unless a
-	// Survey asked.
+	// Record is set in Shown and Promised. A remote answer to a Look may hold only Ballot, Version and Kind, unless the
+	// Look came from a Survey.
 	Record Record
 	Proven bool // Record is a tombstone that every replica is known to hold; set in Shown and Promised
-	// Clock is the replica's hybrid time after it read the record. The runner sets it when it answers a Survey's Look.
+	// Clock is the replica's hybrid time after it read the record. It is set only in answers to a Survey's Look.
 	Clock   Time
 	Damaged bool // the replica's copy is unreadable and may be overwritten; set in Promised
 }

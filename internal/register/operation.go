@@ -8,20 +8,21 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Limits of one operation. The runner sets the time limits (Timeout, Expire).
+// Limits of one operation. Time limits are up to the caller, which calls Timeout and Expire.
 const (
 	roundsMax      = 64                   // rounds before the operation gives up
 	roundsForTable = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
-	looksMax       = 2                    // how often a read looks again at differing states before it settles
-	pauseFirst     = 2 * time.Millisecond // limit of the pause after the first round; doubles with each round
+	looksMax       = 2                    // retries of a read that finds differing states, before it proposes
+	pauseFirst     = 2 * time.Millisecond // longest pause after the first round; doubles with each round
 	doublings      = 5                    // how often the pause doubles
 )
 
-// An Entry names a write, and says what its entry node knows of earlier coordinators' work on it.
+// An Entry identifies a write. It also carries what the entry node, which received the write from the client, knows
+// about the attempts of earlier coordinators.
 type Entry struct {
 	Operation Stamp // drawn at the entry node, before any ballot for the write
-	// Last is the highest ballot that the coordinator may use: a later coordinator works above it. Zero means no limit,
-	// since no other coordinator will take over.
+	// Last is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means no
+	// limit, since no other coordinator will take over.
 	Last       Stamp
 	SentBefore bool // an earlier coordinator may have sent an accept
 	// Optimistic limits the write to one round. Only the entry node's own attempt sets it, so the field is not on the
@@ -30,7 +31,7 @@ type Entry struct {
 }
 
 // An Operation is one client operation on one key, at its coordinator. It is a state machine: it holds no clock, starts
-// no goroutine and sends nothing. Its runner loops:
+// no goroutine and sends nothing. Its caller, the runner, drives it with this loop:
 //
 //	for !op.Decided() {
 //		if op.Idle() {
@@ -42,7 +43,11 @@ type Entry struct {
 //	return op.Outcome()
 //
 // Each round uses one Set. If the ring changes during an operation, the next round uses the new set. This file holds
-// the rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is special to writes and reads.
+// the rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is specific to writes and
+// reads.
+//
+// To look is to ask the replicas for their states without requesting promises. To settle a state is to propose it again
+// at a new ballot, so that it becomes chosen. A mend is an operation that repairs a damaged copy.
 type Operation struct {
 	task
 	roundState
@@ -85,7 +90,7 @@ type phaseState struct {
 	tally
 	round  uint32 // number of the phase, which its messages carry
 	outbox []Message
-	out    bool // Outbox has returned the outbox
+	out    bool // the runner has already fetched these messages by calling Outbox
 
 	oneMessage [1]Message // backing array for outbox; saves an allocation if there is one replica
 }
@@ -96,7 +101,7 @@ type latestProposal struct {
 	proposals int           // rounds that reached the accept phase, with a new record or a settled one
 	sources   []ring.NodeID // replicas that have the value's bytes, if the proposal settles a found state
 	settling  bool          // the proposal repeats a state found at the replicas, to make it chosen
-	blind     bool          // the proposal replaces a state that nobody can read
+	blind     bool          // the proposal replaces a state lost in damaged copies
 	then      end           // the outcome, once the proposal is accepted
 
 	oneRecord Record // holds the first proposal, to save an allocation
@@ -113,17 +118,17 @@ const (
 	decided
 )
 
-// An end is how an operation ends.
+// An end holds the final result of an operation.
 type end struct {
 	outcome Outcome
 	record  *Record
-	floor   Time // highest floor in the quorum, if a mend found no record
+	floor   Time // highest Answer.Floor in the quorum, if a mend found no record
 	err     error
 	changed bool // the change was applied; if false, record is the state that decided the outcome
-	lost    bool // no other attempt could find out more
+	lost    bool // the outcome is unknown, and no further attempt could determine it
 }
 
-// Decided tells whether the operation is over.
+// Decided reports whether the operation is over.
 func (o *Operation) Decided() bool { return o.stage == decided }
 
 // Outcome returns a decided write's result for the client. ErrPrecondition comes with the version that failed the
@@ -131,8 +136,9 @@ func (o *Operation) Decided() bool { return o.stage == decided }
 // single replica, Outcome may return that replica's error.
 func (o *Operation) Outcome() (Outcome, error) { return o.end.outcome, o.end.err }
 
-// State is the chosen state that a decided operation depends on. For a read, that is the key's state. If the operation
-// proposed nothing, the record is as a replica showed it, and may be incomplete. Outcome lists the errors.
+// State returns the chosen state on which the result of a decided operation is based. For a read, that is the key's
+// state. If the operation proposed nothing, the record is as a replica showed it, and may be incomplete. The errors are
+// the same as for Outcome.
 func (o *Operation) State() (Record, error) {
 	if o.end.record == nil {
 		return Record{}, o.end.err
@@ -149,19 +155,19 @@ func (o *Operation) Report() Report {
 	return r
 }
 
-// Sent tells whether an accept with the operation's own record may have reached a replica.
+// Sent reports whether an accept with the operation's own record may have reached a replica.
 func (o *Operation) Sent() bool { return o.sent }
 
-// Settles tells whether the operation is settling a state that it found.
+// Settles reports whether the operation is settling a state that it found.
 func (o *Operation) Settles() bool { return o.stage == accepting && o.settling }
 
-// Overwrites tells whether the operation is writing blindly, in place of a state that nobody can read.
+// Overwrites reports whether the operation is writing blindly, in place of a state lost in damaged copies.
 func (o *Operation) Overwrites() bool { return o.stage == accepting && o.blind }
 
 // Quorums is how many phases have reached their quorum.
 func (o *Operation) Quorums() int { return o.quorums }
 
-// Awaits tells whether the operation still waits for answers to that round.
+// Awaits reports whether the operation still waits for answers to the given round.
 func (o *Operation) Awaits(round uint32) bool {
 	return o.round == round && o.stage != idle && o.stage != decided
 }
@@ -171,14 +177,14 @@ func (o *Operation) Phase() Phase {
 	return [...]Phase{looking: Look, preparing: Prepare, accepting: Accept, decided: 0}[o.stage]
 }
 
-// Rounds is how many rounds were begun.
+// Rounds returns the number of rounds started.
 func (o *Operation) Rounds() int { return o.rounds }
 
-// Idle tells whether a new round must begin, after a pause.
+// Idle reports whether a new round must begin, after a pause.
 func (o *Operation) Idle() bool { return o.stage == idle }
 
-// Pause is the longest pause before the next round. The runner waits for a random part of it, so that competing
-// proposers do not block each other forever.
+// Pause is the longest pause before the next round. The runner waits for a random fraction of that time, so that
+// competing proposers do not block each other forever.
 func (o *Operation) Pause() time.Duration {
 	if o.rounds == 0 {
 		return 0
@@ -186,7 +192,7 @@ func (o *Operation) Pause() time.Duration {
 	return pauseFirst << min(o.rounds-1, doublings)
 }
 
-// NeedsBallot tells whether the next round proposes something. Its ballot must then lie above o.Rests().
+// NeedsBallot reports whether the next round proposes something. Its ballot must then lie above o.Rests().
 func (o *Operation) NeedsBallot() bool { return !o.look }
 
 // Rests is the highest ballot that a refusal has named.
@@ -246,8 +252,8 @@ func (o *Operation) Outbox() []Message {
 	return o.outbox
 }
 
-// Deliver takes in a replica's answer to a message of that round. Only the first answer of a replica in the current
-// round counts.
+// Deliver processes a replica's answer to a message of the given round. Only the first answer of a replica in the
+// current round counts.
 func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	if o.stage == decided || round != o.round || o.seen(from) {
 		return
@@ -277,7 +283,7 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 		o.without(from)
 	case answer.Reply == Stale && answer.Epoch < o.set.Epoch:
 		// The replica's ring table is outdated. If the others cannot form a quorum, retry while it catches up. After
-		// roundsForTable rounds, treat the replica as silent.
+		// roundsForTable rounds, treat the replica as if it had not answered.
 		o.cause = errOlderTable
 		o.refused = o.refused || o.rounds < roundsForTable
 		o.without(from)
@@ -287,13 +293,13 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	}
 }
 
-// count takes in the state that a sound copy showed.
+// count records the state that an undamaged copy showed.
 func (o *Operation) count(from ring.NodeID, answer Answer) {
 	o.add(from, answer)
 	o.answered = len(o.responses)
 }
 
-// Fail notes that a replica gives no answer in that round, and why.
+// Fail records that a replica gave no answer in the given round, and why.
 func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 	if o.stage == decided || o.stage == idle || round != o.round || o.seen(from) {
 		return
@@ -305,7 +311,7 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 	o.without(from)
 }
 
-// won tells whether the phase has its quorum.
+// won reports whether the phase has its quorum.
 func (o *Operation) won() bool {
 	if o.verdict() != ring.Won || o.awaitsRecord() {
 		return false
@@ -314,12 +320,12 @@ func (o *Operation) won() bool {
 	return true
 }
 
-// without notes that a replica does not count in this round, and decides how to go on.
+// without excludes a replica from this round's quorum, and decides how to continue.
 func (o *Operation) without(from ring.NodeID) {
 	o.refuseVote(from)
 	switch {
 	case o.refused && o.votes.Verdict() == ring.Lost:
-		o.failRound() // at a higher ballot, the sound copies may still suffice
+		o.failRound() // at a higher ballot, the undamaged copies may still suffice
 	case o.won():
 		o.decide()
 	case o.verdict() != ring.Lost:
@@ -331,11 +337,11 @@ func (o *Operation) without(from ring.NodeID) {
 	}
 }
 
-// Timeout says that the round has taken too long.
+// Timeout tells the operation that the round has taken too long.
 func (o *Operation) Timeout() {
 	switch {
 	case o.stage == decided || o.stage == idle:
-	case o.stage == preparing && !o.refused && o.promises.Verdict() == ring.Won: // the missing sound copies had enough time
+	case o.stage == preparing && !o.refused && o.promises.Verdict() == ring.Won: // stop waiting for undamaged copies
 		o.quorums++
 		o.decide()
 	default:
@@ -390,5 +396,6 @@ func (o *Operation) finish(e end) {
 
 func (o *Operation) alone() bool { return Alone(o.set) }
 
-// Alone tells whether set has a single replica. Whatever is durable there is chosen, and reading it needs no operation.
+// Alone reports whether set has a single replica. Whatever is durable there is chosen, and reading it needs no
+// operation.
 func Alone(set ring.Set) bool { return len(set.Current) == 1 && len(set.Next) == 0 }

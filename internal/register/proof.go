@@ -5,12 +5,14 @@ import (
 	"slices"
 )
 
-// MaxProven is how many proven tombstones an acceptor remembers. Beyond that, it refuses further proofs, and repair
-// will send them again.
+// MaxProven is how many proven tombstones an acceptor remembers. A tombstone is proven once every replica is known to
+// hold it, and a proof is the Purge message that says so. At this limit, the acceptor refuses further proofs, and
+// repair will send them again.
 const MaxProven = 1 << 16
 
-// A mark notes that every replica of the key durably held this tombstone. Once the floor has passed the time 'after',
-// the replicas refuse every ballot and all evidence from before the proof.
+// A mark records that every replica of the key durably held a tombstone. The tombstone is due for removal once
+// Acceptor.Floor has passed mark.after. From then on, the acceptor refuses all ballots and survey results that predate
+// the proof.
 type mark struct {
 	ballot Stamp
 	epoch  uint64 // the proof holds in this epoch only; other epochs may have other replicas
@@ -20,7 +22,7 @@ type mark struct {
 
 func (m mark) due(floor Time) bool { return m.after < floor }
 
-// proves tells whether r is a tombstone that is proven in that epoch.
+// proves reports whether r is a tombstone that is proven in the given epoch.
 func (a *Acceptor) proves(k string, r *Record, epoch uint64) bool {
 	if len(a.marks) == 0 || r.Kind != Tombstone {
 		return false
@@ -38,16 +40,17 @@ func (a *Acceptor) unmark(k string, ballot Stamp) {
 // Proven is how many proven tombstones are still here.
 func (a *Acceptor) Proven() int { return len(a.marks) }
 
-// Due returns a request to remove each tombstone that is due. The parameter most limits their number. The caller must
-// carry out each request or call its Fail, for example if the key's epoch is no longer the message's.
-func (a *Acceptor) Due(most int) []Request {
+// Due returns a request to remove each tombstone that is due, but at most maxCount requests. The caller must carry out
+// each request or call its Fail method. It calls Fail, for example, if the key's epoch no longer matches the epoch in
+// the request.
+func (a *Acceptor) Due(maxCount int) []Request {
 	var due []Request
 	if len(a.marks) == 0 {
 		return nil
 	}
 	for _, k := range slices.Sorted(maps.Keys(a.marks)) { // sorted, so that a simulation is repeatable
 		m := a.marks[k]
-		if len(due) == most {
+		if len(due) == maxCount {
 			break
 		}
 		if m.going || !m.due(a.floor) {
@@ -60,7 +63,8 @@ func (a *Acceptor) Due(most int) []Request {
 	return due
 }
 
-// prove notes that every replica holds the tombstone of that ballot, if it is still the newest state here.
+// prove handles a Purge message. It marks the tombstone with the message's ballot as proven, if that tombstone is still
+// the newest state here.
 func (q *Request) prove(c cell) Step {
 	q.leave(c)
 	newest := &q.answer.Record
@@ -68,14 +72,14 @@ func (q *Request) prove(c cell) Step {
 	switch {
 	case newest.Ballot != q.Message.Ballot || newest.Kind != Tombstone || !marked && len(q.a.marks) >= MaxProven:
 		return q.refuse(newest.Ballot)
-	case !q.a.proves(q.Key, newest, q.Message.Epoch): // an earlier proof is as good, and due sooner
+	case !q.a.proves(q.Key, newest, q.Message.Epoch): // keep an existing mark: it is due sooner
 		q.a.marks[q.Key] = mark{ballot: newest.Ballot, epoch: q.Message.Epoch, after: q.Message.Evidence}
 	}
 	return q.acknowledge()
 }
 
-// unlink requests the removal of a proven tombstone once the floor has passed its mark. The request has the key's turn.
-// So no write of the key is queued in the store, and none can arrive before the tombstone is gone.
+// unlink requests the removal of a proven tombstone once the floor has passed mark.after. The request holds the key's
+// lock. So no write of the key is queued in the store, and none can arrive before the tombstone is gone.
 func (q *Request) unlink(c cell) Step {
 	m, newest := q.a.marks[q.Key], &q.answer.Record
 	if !q.a.proves(q.Key, newest, q.Message.Epoch) || newest.Ballot != q.Message.Ballot || !m.due(q.a.floor) {

@@ -1,17 +1,19 @@
 package register
 
-// NewRead begins a read. The read first looks at a majority. If all of them show the same ballot, the state is chosen,
-// and the read ends without drawing a ballot or writing anything. If they differ, most likely a write is in flight, and
-// the read looks again. If they still differ, the read settles the newest state in a round of its own. After a refused
-// settle it goes back to looking; otherwise, readers could keep each other from finishing.
+// NewRead begins a read. The read first looks: it asks a majority of the replicas for their states, without requesting
+// promises. If all of them show the same ballot, the state is chosen, and the read ends without drawing a ballot or
+// writing anything. If they differ, most likely a write is in flight, and the read looks again. If they still differ,
+// the read settles the newest state: it proposes that state again at a new ballot, to make it chosen. If that round is
+// refused, the read goes back to looking. Readers that kept proposing could keep each other from finishing.
 func NewRead() *Operation { return &Operation{look: true} }
 
 // NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards
-// all replicas that accepted the proposal hold the same record. NewSettle leaves 'no record' alone.
+// all replicas that accepted the proposal hold the same record. If the round finds no record, it writes nothing.
 func NewSettle() *Operation { return &Operation{task: task{thorough: true}} }
 
-// awaitsRecord tells whether a settle waits for more promises than its quorum. It does so while no replica has shown a
-// record. Otherwise a record that only the slowest replica holds would never be found.
+// awaitsRecord reports whether an operation from NewSettle must wait for more promises even if it has a quorum. It
+// waits as long as no replica has shown a record. Otherwise a record that only the slowest replica holds would never be
+// found.
 func (o *Operation) awaitsRecord() bool {
 	if !o.thorough || o.stage != preparing {
 		return false
@@ -40,14 +42,15 @@ func (o *Operation) compare() {
 	}
 }
 
-// compareLate takes in a state that arrives while another round is due. It may make that round unnecessary.
+// compareLate handles an answer that arrives during the pause between two rounds. If a quorum now agrees, the next
+// round is unnecessary.
 func (o *Operation) compareLate() {
 	if i, ok := o.agreed(); ok {
 		o.finish(end{record: o.chosen(i)})
 	}
 }
 
-// settle proposes the newest state again, at this operation's ballot. If that is accepted, e is the outcome.
+// settle proposes the newest state again, at this operation's ballot. If the proposal is accepted, e is the outcome.
 func (o *Operation) settle(newest *Record, e end) {
 	again := *newest
 	again.Ballot = o.ballot

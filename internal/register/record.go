@@ -12,7 +12,8 @@ import (
 // Kind is what a record says about its key.
 type Kind uint8
 
-// The zero Kind means no record at all. A tombstone is a delete that was accepted. The two are different answers.
+// The zero Kind means no record at all. A tombstone is a delete that was accepted. The protocol treats these as
+// different states.
 const (
 	None Kind = iota
 	Data
@@ -26,13 +27,13 @@ func (k Kind) String() string {
 // HistoryDepth is how many replaced states a record remembers.
 const HistoryDepth = 8
 
-// InlineMax is the longest value, in bytes, that travels and is journalled inside its record. Longer values are staged
-// in files of their own.
+// InlineMax is the longest value, in bytes, that is sent and journalled inside its record. Longer values are staged in
+// files of their own.
 const InlineMax = 64 << 10
 
-// StageLife is how long a replica keeps a staged value for an accept that names it. It is longer than the time limit of
-// any operation, which the coordinator sets. Safety does not depend on it: a later accept finds no bytes and is
-// refused.
+// StageLife is how long a replica keeps a staged value while it waits for an accept that refers to the value. StageLife
+// is longer than the time limit of any operation, which the coordinator sets. Safety does not depend on StageLife: an
+// accept that comes too late finds no bytes and is refused.
 const StageLife = 2 * time.Minute
 
 // A Past is a state that a record replaced: its version, and the operation that wrote it.
@@ -55,21 +56,23 @@ type Value struct {
 	Length int64
 	Sum    uint64 // xxhash64 of all bytes
 	Inline []byte // the bytes, if available here; only if Length <= InlineMax; never changed once set
-	Stage  Stamp  // names the staged bytes at each replica until the record is accepted; unused for inline values
+	// Stage is the ID under which each replica keeps the staged bytes until the record is accepted. Inline values do
+	// not use it.
+	Stage Stamp
 }
 
 // A Record is what one replica has accepted for one key. The zero Record means 'no record'.
 type Record struct {
 	Ballot    Stamp  // ballot at which the record was accepted
 	Version   Stamp  // ballot of the write's first proposal; clients see it as the ETag
-	Operation Stamp  // name of the write, drawn at its entry node
+	Operation Stamp  // unique ID of the write, assigned by the node that received it from the client
 	History   []Past // the states that this record replaced, newest first; at most HistoryDepth
 	Kind      Kind
 	Metadata  []Field
 	Value     Value
 }
 
-// Present tells whether the key has a value.
+// Present reports whether the key has a value.
 func (r *Record) Present() bool { return r.Kind == Data }
 
 // MediaType is the content type that came with the value, or "".
@@ -82,7 +85,7 @@ func (r *Record) MediaType() string {
 	return ""
 }
 
-// Limits of a record's encoded fields. Decoding fails beyond them.
+// Limits of a record's encoded fields. Decoding fails if a record exceeds them.
 const (
 	metadataMax = 64      // fields
 	fieldMax    = 8 << 10 // bytes of one name or value
@@ -111,7 +114,7 @@ func (r *Record) AppendFields(b []byte) []byte {
 
 var errFields = errors.New("record fields are malformed")
 
-// DecodeFields reads what AppendFields wrote and returns what follows it.
+// DecodeFields reads what AppendFields wrote and also returns the remaining bytes.
 func DecodeFields(b []byte) (Record, []byte, error) {
 	d := decoder{rest: b}
 	r := Record{Kind: Kind(d.byte()), Ballot: d.stamp(), Version: d.stamp(), Operation: d.stamp()}

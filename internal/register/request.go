@@ -3,21 +3,24 @@ package register
 // A Step is what must happen before a request can be answered.
 type Step uint8
 
-// The steps. After each step but Done, the caller steps the request again. From LoadRecord on, the caller first reports
-// the step's result to the request.
+// The steps. After each step except Done, the caller calls Request.Step again. For LoadRecord and the steps listed
+// below it, the caller first reports the step's result to the request.
+//
+// A key's turn is a per-key lock. The ceiling is a time, kept on disk, that lies above every ballot promised or
+// accepted here. The floor is a time at or below which the acceptor refuses all ballots.
 const (
 	Done         Step = iota // the request is over
 	AwaitTurn                // another request has the key's turn: wait until that request is over
-	RaiseCeiling             // make a ceiling above the message's Time durable and tell Acceptor.Raised
+	RaiseCeiling             // persist a ceiling above the message's Time, then call Acceptor.Raised
 	LoadRecord               // read the key's newest durable record, then call Loaded, Unreadable or Fail
 	StoreRecord              // make the message's record durable, then call Stored or Fail
 	UnlinkRecord             // durably remove the tombstone of the message's ballot, then call Stored or Fail
-	GatherRecord             // run an operation of NewMend for the key, then call Gathered or Fail
+	GatherRecord             // run a repair round (NewMend) for the key, then call Gathered or Fail
 	ClearRecord              // durably discard the damaged copy, which leaves no record, then call Stored or Fail
 )
 
 // A Request is one message at an acceptor. Requests for one key take turns, except Look: while one reads the key's
-// record or makes an accept durable, the others wait. So promises and acknowledgements always rest on the newest
+// record or makes an accept durable, the others wait. So promises and acknowledgements are always based on the newest
 // durable state. If the process crashes, only the request and the acceptor are lost.
 type Request struct {
 	Key     string
@@ -25,7 +28,7 @@ type Request struct {
 
 	a      *Acceptor
 	held   bool // the request has the key's turn
-	todo   Step // LoadRecord or a later step, until its result is reported
+	todo   Step // the step whose result the caller has yet to report, or Done
 	loaded bool // answer.Record is what the disk holds
 	stored bool
 	mend   uint64 // sequence number of a Mend; 0 until the Mend requests its round
@@ -34,7 +37,7 @@ type Request struct {
 	answer Answer
 }
 
-// Begin takes in a message about key k. It changes nothing yet.
+// Begin creates the request for a message about key k. It changes nothing yet.
 func (a *Acceptor) Begin(k string, m Message) Request {
 	return Request{Key: k, Message: m, a: a}
 }
@@ -61,7 +64,7 @@ func (q *Request) next() Step {
 	case q.loaded:
 		return q.judge(q.a.cells[q.Key])
 	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.a.Covers(q.Message.Evidence):
-		return RaiseCeiling // after a restart, the clock must not lie below evidence that this node gave
+		return RaiseCeiling // the clock must stay above the survey's start time, even after a restart
 	case q.Message.Phase == Look:
 		return q.await(LoadRecord)
 	default:
@@ -78,8 +81,8 @@ func (q *Request) Loaded(newest Record) {
 }
 
 // Unreadable reports that the key's copy is damaged, and returns whether the request continues. If not, the request is
-// over without an answer: "a damaged copy gives no answer, never 'absent'". These requests continue:
-//   - A mend.
+// over without an answer, because a damaged copy must never be reported as absent. These requests continue:
+//   - A Mend, which repairs the copy.
 //   - A prepare for a change that does not depend on the old state (Anew). The replica can promise ballots above
 //     everything that it may have accepted.
 //   - An accept after such a promise.
@@ -103,8 +106,8 @@ func (q *Request) Unreadable() bool {
 func (q *Request) Stored() { q.stored, q.todo = true, Done }
 
 // Fail reports that the step failed or was given up. The request is over without an answer. If a record was being
-// stored, it may be durable or not. The next request reads the disk to find out. If the disk cannot tell either, that
-// request gets no answer (ErrUnsettled).
+// stored, it may or may not be durable. The next request reads the disk to find out. If the disk cannot tell either,
+// that request gets no answer (ErrUnsettled).
 func (q *Request) Fail() {
 	writing := q.todo >= StoreRecord && q.todo != GatherRecord
 	q.done, q.answer = true, Answer{}
@@ -119,7 +122,7 @@ func (q *Request) Fail() {
 	q.leave(c)
 }
 
-// enter decides what can be decided without the disk. Otherwise it takes the key's turn.
+// enter refuses the request if the state in memory already rules it out. Otherwise it tries to take the key's turn.
 func (q *Request) enter() Step {
 	c, b := q.a.cells[q.Key], q.Message.ballot()
 	if r := q.against(c); b.Less(r) || b == r && q.Message.Phase == Prepare {
@@ -147,8 +150,8 @@ func (q *Request) against(c cell) Stamp {
 	return highest(q.a.under(), c.promised, c.writing, c.accepted)
 }
 
-// covered tells whether the durable ceiling lies above everything that the request will promise, accept or raise the
-// floor to.
+// covered reports whether the durable ceiling lies above the ballot that the request will promise or store. For a Mend,
+// it checks the new floor instead.
 func (q *Request) covered() bool {
 	switch q.Message.Phase {
 	case Prepare, Accept, Learn: // after a restart, the floor begins at the ceiling, which must lie above everything stored
@@ -187,7 +190,8 @@ func (q *Request) judge(c cell) Step {
 }
 
 // promise is the prepare step of an acceptor: "Returns a conflict if it already saw a greater ballot number ...
-// persists the ballot number as a promise" (Rystsov 2018, 2.2). Here the ceiling stands for the promise on disk.
+// persists the ballot number as a promise" (Rystsov 2018, 2.2). This acceptor persists only the ceiling, not each
+// promise.
 func (q *Request) promise(c cell) Step {
 	if r := q.against(c); !r.Less(q.Message.Ballot) {
 		q.leave(c)
@@ -215,8 +219,8 @@ func (q *Request) accept(c cell) Step {
 	return q.write(c)
 }
 
-// write asks the runner to make the message's record durable. The record replaces whatever is here, even a proven
-// tombstone or a damaged copy.
+// write asks the caller to make the message's record durable. The record replaces whatever is here, even a tombstone
+// that is about to be purged or a damaged copy.
 func (q *Request) write(c cell) Step {
 	delete(q.a.marks, q.Key)
 	delete(q.a.mends, q.Key)
@@ -226,16 +230,17 @@ func (q *Request) write(c cell) Step {
 	return q.await(StoreRecord)
 }
 
-// learn stores a record that is known to be chosen, whatever the replica has promised. It refuses old evidence, because
-// a newer tombstone may have been purged here in the meantime.
+// learn stores a record that is known to be chosen, whatever the replica has promised. Message.Evidence is the start
+// time of the survey that found the record. If that time is below the floor, learn refuses, because a newer tombstone
+// may have been purged here in the meantime.
 //
 // The evidence is checked now, while the request has the key's turn. The store may be slow, as the value's bytes may
 // come from another replica, and the floor may pass the evidence meanwhile. That is safe:
 //   - Before the check, no tombstone newer than the record was purged here. Otherwise the floor would have passed the
 //     evidence.
-//   - After the check, the turn is kept until the record is durable. So no newer tombstone is stored here, and looks
-//     show none. Without this replica, no such tombstone can be proven. A purge would have to wait for the turn as
-//     well.
+//   - After the check, the turn is kept until the record is durable. So no newer tombstone is stored here, and no Look
+//     sees one. Such a tombstone therefore cannot be purged anywhere, since that requires every replica to show it. A
+//     purge would have to wait for the turn as well.
 func (q *Request) learn(c cell) Step {
 	if q.Message.Evidence < q.a.floor {
 		q.leave(c)
@@ -291,8 +296,8 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// show answers with the record. It reads the floor after the record was read, since 'no record' counts as a version as
-// high as that floor.
+// show answers with the record. The floor must be read after the record. If there is no record, the coordinator takes
+// the floor as an upper bound of any purged version.
 func (q *Request) show(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.a.floor
 	q.answer.Proven = q.a.proves(q.Key, &q.answer.Record, q.Message.Epoch)

@@ -11,9 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Stamp names one event of the cluster: a hybrid time, and the number of the node that drew the stamp. Stamps serve
-// as ballots, as versions and as names of operations. No node draws a stamp twice. The zero Stamp lies below all
-// others.
+// A Stamp identifies one event in the cluster: a hybrid time, and the number of the node that generated the stamp.
+// Stamps serve as ballots, as versions and as names of operations. No node generates the same stamp twice. The zero
+// Stamp lies below all others.
 type Stamp struct {
 	Time Time
 	Node ring.NodeID
@@ -27,10 +27,10 @@ func (s Stamp) Compare(o Stamp) int {
 	return cmp.Compare(s.Node, o.Node)
 }
 
-// Less tells whether s lies below o.
+// Less reports whether s lies below o.
 func (s Stamp) Less(o Stamp) bool { return s.Compare(o) < 0 }
 
-// IsZero tells whether s names nothing.
+// IsZero reports whether s is the zero Stamp.
 func (s Stamp) IsZero() bool { return s == Stamp{} }
 
 // String writes the stamp as "time-node", both in hexadecimal: the form of ETags, file footers and logs.

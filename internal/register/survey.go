@@ -7,14 +7,16 @@ import (
 )
 
 // A Survey compares all copies of a key, in one epoch, for repair. A state that is known to be chosen may be sent to
-// replicas that lack it. A tombstone that all replicas hold may be purged. The runner sends Outbox, delivers the
-// answers, and sends what CatchUp and Proof return. It may stop or stall at any point.
+// replicas that lack it. A tombstone that all replicas hold may be purged. The caller sends the messages from Outbox,
+// delivers the answers, and sends the messages from CatchUp and Proof. The caller may stop or stall at any point.
 //
-// Old evidence must not bring back a deleted value. So each question carries the hybrid time at which the survey began,
-// and the replica merges that time before it reads its copy. Suppose that the replica shows a state older than some
-// tombstone. Then it stores that tombstone later, after its clock has passed the survey's beginning. A proof of the
-// tombstone is dated at or above that clock. So wherever the tombstone has been purged, the floor has passed the
-// survey's beginning, and the acceptor refuses the older evidence.
+// The result of an old survey must not bring back a deleted value. So each request carries the survey's start time, and
+// the replica advances its clock to that time before it reads its copy.
+//
+// Suppose that a replica shows a state older than some tombstone. That replica can only store the tombstone later, when
+// its clock is past the survey's start. So any proof that all replicas hold the tombstone (see Proof) carries a time
+// past the survey's start. A replica purges the tombstone only after its floor (Acceptor.Floor) has passed the proof's
+// time. It refuses results of surveys that started below its floor, and therefore refuses the older state.
 type Survey struct {
 	set       ring.Set
 	began     Time
@@ -22,10 +24,11 @@ type Survey struct {
 	clock     Time // latest clock among the answers
 }
 
-// NewSurvey begins a survey of the given replica set. now is the asker's hybrid time, and must not be 0.
+// NewSurvey begins a survey of the given replica set. The start time is the caller's current hybrid time, which must
+// not be 0.
 func NewSurvey(set ring.Set, now Time) *Survey { return &Survey{set: set, began: now} }
 
-// Outbox returns one question for each replica.
+// Outbox returns one Look message for each replica.
 func (s *Survey) Outbox() []Message {
 	var out []Message
 	for node := range s.set.Members() {
@@ -34,9 +37,9 @@ func (s *Survey) Outbox() []Message {
 	return out
 }
 
-// Deliver takes in an answer and tells whether it counts. Only the first answer of a replica counts. Its clock must not
-// lie below the survey's beginning. Otherwise the replica did not merge that time, or does not report its clock, and a
-// proof would be dated too early.
+// Deliver records an answer and reports whether it counts. Only the first answer of a replica counts. An answer is also
+// ignored if its clock lies below the survey's start time. Such a replica has not advanced its clock, or does not
+// report it, so a proof would carry too early a time.
 func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	if a.Reply != Shown || a.Clock < s.began || s.response(from) != nil || !s.set.Holds(from) {
 		return false
@@ -47,7 +50,7 @@ func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	return true
 }
 
-// Complete tells whether every replica has answered.
+// Complete reports whether every replica has answered.
 func (s *Survey) Complete() bool {
 	for node := range s.set.Members() {
 		if s.response(node) == nil {
@@ -65,9 +68,9 @@ func (s *Survey) response(node ring.NodeID) *response {
 	return &s.responses[i]
 }
 
-// Verdict tells whether the newest state among the answers is known to be chosen. Won means chosen. Lost means that the
-// state should be settled. Open means that too few replicas have answered. If the key has no record, or only a proven
-// tombstone, the state is the zero Record.
+// Verdict reports whether the newest state among the answers is known to be chosen. Won means chosen. Lost means that
+// the state should be proposed again (NewSettle). Open means that too few replicas have answered. If the key has no
+// record, or only a tombstone that all replicas are known to hold, the state is the zero Record.
 func (s *Survey) Verdict() (ring.Verdict, Record) {
 	all, none := s.set.Votes(), s.set.Votes()
 	var newest Record
@@ -93,7 +96,7 @@ func (s *Survey) Verdict() (ring.Verdict, Record) {
 	return ring.Lost, newest
 }
 
-// holders tells whether a quorum showed that ballot.
+// holders reports whether a quorum showed the given ballot.
 func (s *Survey) holders(ballot Stamp) bool {
 	same := s.set.Votes()
 	for i := range s.responses {
@@ -108,10 +111,10 @@ func (s *Survey) proven(ballot Stamp) bool {
 	return slices.ContainsFunc(s.responses, func(t response) bool { return t.Proven && t.Record.Ballot == ballot })
 }
 
-// CatchUp returns the message by which a replica learns the chosen state. The replica need not have answered. The
-// result behind is false if the replica showed the chosen state, or if no state is known to be chosen. The runner may
-// fill in Record.Value.Inline.
-func (s *Survey) CatchUp(node ring.NodeID) (m Message, behind bool) {
+// CatchUp returns the message by which a replica learns the chosen state. The replica need not have answered. isBehind
+// is false if the replica showed the chosen state, or if no state is known to be chosen. The caller may fill in
+// Record.Value.Inline.
+func (s *Survey) CatchUp(node ring.NodeID) (m Message, isBehind bool) {
 	v, chosen := s.Verdict()
 	if t := s.response(node); v != ring.Won || chosen.Ballot.IsZero() || t != nil && t.Record.Ballot == chosen.Ballot {
 		return Message{}, false

@@ -2,15 +2,15 @@ package register
 
 import "github.com/estorajed/estorajed/internal/ring"
 
-// A tally collects the answers of one phase, and tells what they prove.
+// A tally collects the answers of one phase, and determines whether they form a quorum and agree on a state.
 type tally struct {
 	set       ring.Set
 	votes     ring.Votes
 	promises  ring.Votes // like votes, but also counts promises from damaged copies
 	gone      Stamp      // upper bound of the ballots that damaged copies have lost
-	responses []response // answers from sound copies that showed their state
+	responses []response // answers from undamaged copies that showed their state
 	failed    int        // replicas that refused, or gave no answer
-	none      Record     // the zero Record, for pointers to 'no record'
+	none      Record     // always zero; a pointer to it represents 'no record'
 
 	oneResponse [1]response // backing array for responses; saves an allocation if there is one replica
 }
@@ -21,7 +21,7 @@ type response struct {
 	Answer
 }
 
-// reset begins to count anew, for the next phase.
+// reset clears the tally for the next phase.
 func (t *tally) reset() {
 	t.votes = t.set.Votes()
 	t.promises, t.gone, t.failed = t.votes, Stamp{}, 0
@@ -31,13 +31,13 @@ func (t *tally) reset() {
 	t.responses = t.responses[:0]
 }
 
-// add takes in the state that a sound copy showed.
+// add records the state that an undamaged copy showed.
 func (t *tally) add(from ring.NodeID, answer Answer) {
 	t.responses = append(t.responses, response{from, answer})
 	t.ack(from)
 }
 
-// addDamaged takes in the promise of a damaged copy. The promise counts only if there are too few sound copies.
+// addDamaged records the promise of a damaged copy. The promise counts only if there are too few undamaged copies.
 func (t *tally) addDamaged(from ring.NodeID, answer Answer) {
 	if !answer.Rests.IsZero() {
 		t.promises.Ack(from)
@@ -64,8 +64,8 @@ func (t *tally) replicas() (n int) {
 	return n
 }
 
-// verdict tells whether the phase has its quorum. Promises from damaged copies count only once the sound copies cannot
-// form a quorum.
+// verdict reports whether the phase has its quorum. Promises from damaged copies count only once the undamaged copies
+// cannot form a quorum.
 func (t *tally) verdict() ring.Verdict {
 	if v := t.votes.Verdict(); v != ring.Lost {
 		return v
@@ -73,7 +73,7 @@ func (t *tally) verdict() ring.Verdict {
 	return t.promises.Verdict()
 }
 
-// seen tells whether the replica has shown its state.
+// seen reports whether the replica has shown its state.
 func (t *tally) seen(from ring.NodeID) bool {
 	for i := range t.responses {
 		if t.responses[i].from == from {
@@ -84,7 +84,8 @@ func (t *tally) seen(from ring.NodeID) bool {
 }
 
 // agreed finds a state that a quorum of the answers shows. It returns the state's index in responses, or -1 for 'no
-// record'. 'No record' and a proven tombstone are the same state; an unproven tombstone is a different one.
+// record'. A tombstone that every replica is known to hold (Answer.Proven) counts as 'no record'. Any other tombstone
+// is a separate state.
 func (t *tally) agreed() (int, bool) {
 	none := t.set.Votes()
 	for i := range t.responses {
@@ -116,8 +117,8 @@ func (t *tally) chosen(i int) *Record {
 	return &t.responses[i].Record
 }
 
-// newest returns the record with the highest ballot among the answers, or the zero Record. It also returns their
-// highest floor.
+// newest returns the record with the highest ballot among the answers, or the zero Record. It also returns the highest
+// Answer.Floor among them.
 func (t *tally) newest() (newest *Record, floor Stamp) {
 	newest = &t.none
 	for i := range t.responses {
@@ -130,8 +131,8 @@ func (t *tally) newest() (newest *Record, floor Stamp) {
 	return newest, floor
 }
 
-// known tells whether this quorum of promises proves that the newest state is chosen. Evidence for an older state does
-// not count.
+// known reports whether this quorum of promises proves that the newest state is chosen. A quorum that agrees on an
+// older state does not count.
 func (t *tally) known(newest *Record) bool {
 	i, ok := t.agreed()
 	if !ok {
@@ -151,8 +152,8 @@ func (t *tally) known(newest *Record) bool {
 	return false
 }
 
-// holders returns the replicas that showed the version of the newest record, if the value's bytes are not available
-// here.
+// holders returns the replicas that showed the version of the newest record. It returns nil if the value is inline or
+// empty, since no bytes need to be fetched.
 func (t *tally) holders(newest *Record) (nodes []ring.NodeID) {
 	if newest.Value.Inline != nil || newest.Value.Length == 0 {
 		return nil

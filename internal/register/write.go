@@ -6,7 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// NewWrite begins a write. It applies change if the change's condition holds. value describes the bytes.
+// NewWrite begins a write. The write applies the given change if its condition holds. The Value describes the bytes to
+// store.
 func NewWrite(change Change, value Value, entry Entry) *Operation {
 	return &Operation{task: task{write: true, change: change, value: value, entry: entry}}
 }
@@ -20,12 +21,13 @@ type Lineage interface {
 // UseLineage lets a write search for its earlier attempts beyond the end of a history.
 func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
 
-// anew tells whether the write may replace unreadable copies: its change has no condition on the old state.
+// anew reports whether the write may replace unreadable copies. It may if its change has no condition on the old state.
 func (o *Operation) anew() bool {
 	return o.write && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
 }
 
-// decide goes on from a quorum of promises.
+// decide chooses the next step once a quorum has promised. It may finish, propose a new record, or settle the newest
+// state. To settle a state is to propose it again at this round's ballot, so that it becomes chosen.
 func (o *Operation) decide() {
 	newest, floor := o.newest()
 	if !o.write {
@@ -50,11 +52,12 @@ func (o *Operation) decide() {
 	}
 }
 
-var errGone = errors.New("too many copies are damaged to tell what became of it")
+var errGone = errors.New("too many copies are damaged to tell whether the write was applied")
 
-// overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. The argument lost is
-// an upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
-// attempt lies at or below that bound. Clients may have seen that attempt. Its outcome is then unknown.
+// overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. Its argument is an
+// upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
+// attempt lies at or below that bound. Clients may have seen that attempt, so in this case the write ends with an
+// unknown outcome.
 func (o *Operation) overwrite(lost Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {
 		o.lose(errGone)
@@ -64,9 +67,9 @@ func (o *Operation) overwrite(lost Stamp) {
 	o.blind = true
 }
 
-// nothingToDelete tells whether the key certainly has no value. The answer 'no record' is not enough if this delete's
-// tombstone may have reached a replica. The round has no record to settle, so that tombstone could still be chosen
-// later. The delete is then written like any other.
+// nothingToDelete reports whether the write is a delete and the key certainly has no value. The answer 'no record' is
+// not enough if this delete's tombstone may have reached a replica. The round has no record to settle, so that
+// tombstone could still be chosen later. In that case the delete writes a tombstone as usual.
 func (o *Operation) nothingToDelete(newest *Record) bool {
 	unsettled := newest.Ballot.IsZero() && (o.sent || o.entry.SentBefore)
 	return o.change.Kind == Tombstone && !newest.Present() && !unsettled
@@ -80,9 +83,9 @@ func (o *Operation) settleRead(newest *Record, floor Stamp) {
 	o.settle(newest, end{})
 }
 
-var errLost = errors.New("other writes came in between, and the key's history does not reach back to this one")
+var errLost = errors.New("other writes have followed, and the key's history is too short to tell whether this write was applied")
 
-// lose ends a write whose outcome nobody can find out any more.
+// lose ends a write whose outcome can no longer be determined.
 func (o *Operation) lose(why error) {
 	o.unknown(why)
 	o.end.lost = true
@@ -91,10 +94,12 @@ func (o *Operation) lose(why error) {
 // trace looks for an earlier attempt of this same write, by this coordinator or an earlier one, before the change is
 // evaluated. An interrupted accept may have reached a minority, and another round may complete it.
 //
-// trace either decides the operation, or proves that no attempt was applied or ever will be. In the second case the
-// result fresh is true, and the change may be evaluated. If the last attempt replaced the same state, version is that
-// attempt's version, which the next proposal keeps. Otherwise version is zero.
-func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh bool) {
+// trace either decides the operation, or proves that no attempt was applied or ever will be. In the second case
+// notApplied is true, and the change may be evaluated. If the last attempt was based on the state that is still the
+// newest, trace returns that attempt's version for the next proposal to reuse. Otherwise it returns a zero version.
+//
+// The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
+func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
 	tried, none := o.sent, newest.Ballot.IsZero()
 	first := o.earliest()
 	top := newest.Version
@@ -123,10 +128,10 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, fresh boo
 	return Stamp{}, false
 }
 
-// search looks for this write in a history, and then in the lineage behind it. The argument first is the lowest version
-// that the write can have. If the write is not found, the result complete tells whether the search covered all states
-// since that version.
-func (o *Operation) search(history []Past, first Stamp) (found *Past, complete bool) {
+// search looks for this write in a history, and then among the older states that the Lineage remembers. minVersion is
+// the lowest version that the write can have. If the write is not found, searchedAll tells whether the search covered
+// all states since that version.
+func (o *Operation) search(history []Past, minVersion Stamp) (found *Past, searchedAll bool) {
 	for i := range history {
 		if history[i].Operation == o.entry.Operation {
 			return &history[i], true
@@ -136,7 +141,7 @@ func (o *Operation) search(history []Past, first Stamp) (found *Past, complete b
 		return nil, false
 	}
 	oldest := history[len(history)-1]
-	for (o.sent || o.entry.SentBefore) && o.lineage != nil && !oldest.Version.Less(first) {
+	for (o.sent || o.entry.SentBefore) && o.lineage != nil && !oldest.Version.Less(minVersion) {
 		before, known := o.lineage.Predecessor(oldest)
 		if !known || !before.Version.Less(oldest.Version) {
 			return nil, false
@@ -146,7 +151,7 @@ func (o *Operation) search(history []Past, first Stamp) (found *Past, complete b
 		}
 		oldest = before
 	}
-	return nil, oldest.Version.Less(first)
+	return nil, oldest.Version.Less(minVersion)
 }
 
 // earliest returns a lower bound for the versions of this write.
@@ -159,8 +164,8 @@ func (o *Operation) earliest() Stamp {
 
 // refuse ends the write without a change. err says why; it is nil if there was nothing to change. The refusal depends
 // on the newest state, which must be chosen, so refuse settles that state if necessary. If an accept of this write may
-// have reached a replica, refuse always settles, at this operation's ballot. If there is no record to settle, the
-// outcome is then unknown.
+// have reached a replica, refuse always settles, at this operation's ballot. If such an accept may exist but there is
+// no record to settle, the outcome is unknown.
 func (o *Operation) refuse(newest *Record, err error) {
 	e := end{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, none := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
@@ -174,13 +179,13 @@ func (o *Operation) refuse(newest *Record, err error) {
 	}
 }
 
-// build proposes the change on top of the newest state. If an earlier attempt built on the same state, version is that
-// attempt's version. Otherwise version is zero. The parameter replaces says that the key has a value, or may have one.
-func (o *Operation) build(newest *Record, floor, version Stamp, replaces bool) {
+// build proposes the change on top of the newest state. If an earlier attempt built on the same state, the caller
+// passes that attempt's version, and otherwise a zero version. hasValue says that the key has a value, or may have one.
+func (o *Operation) build(newest *Record, floor, version Stamp, hasValue bool) {
 	o.base = newest.Version
 	if version.IsZero() {
 		version = o.ballot
-		o.attempt(version, replaces)
+		o.attempt(version, hasValue)
 	}
 	r := Record{
 		Ballot:    o.ballot,
@@ -212,7 +217,7 @@ type attempt struct {
 	replaces bool
 }
 
-// attempt notes a proposal with a new version.
+// attempt records a proposal with a new version.
 func (a *attempts) attempt(version Stamp, replaces bool) {
 	a.last = version
 	if a.made == nil {
@@ -224,9 +229,10 @@ func (a *attempts) attempt(version Stamp, replaces bool) {
 	}
 }
 
-// success is the outcome if the attempt with that version was applied. That need not be the latest attempt: another
-// round may have completed an abandoned attempt. If another coordinator made the attempt, it is unknown what the
-// attempt replaced. Replaced is then true, so that the client is not told that the key is new.
+// success returns the outcome for the case that the attempt with the given version was applied. That attempt need not
+// be the latest attempt: another round may have completed an abandoned attempt. If another coordinator made the
+// attempt, it is unknown what the attempt replaced. Replaced is then true, so that the client is not told that the key
+// is new.
 func (o *Operation) success(version Stamp) end {
 	e := end{outcome: Outcome{Version: version, Replaced: true}, changed: true}
 	for _, a := range o.made {
@@ -237,8 +243,8 @@ func (o *Operation) success(version Stamp) end {
 	return e
 }
 
-// whole returns a record of this same operation, with the value's bytes if they are available here. Then no replica has
-// to fetch them.
+// whole returns a copy of r, a record of this same write, and adds the value's bytes if they are available here. This
+// saves the replicas from fetching the bytes.
 func (o *Operation) whole(r *Record) *Record {
 	own := *r
 	if own.Kind == Data {

@@ -9,9 +9,12 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Run keeps the ceiling ahead of the clock, lets the floor rise and removes the tombstones that are due, until ctx
-// ends. The replica works without Run, too. But then requests wait for each new ceiling, promises are forgotten late,
-// and tombstones stay.
+// Run does the replica's background work until ctx ends. It keeps the ceiling, the on-disk upper bound of this node's
+// ballots and promises, ahead of the clock. It raises the floor (see Floor), and removes the tombstones that are ready
+// to be purged.
+//
+// The replica also works without Run, but requests then wait for each new ceiling, promises are forgotten late, and
+// tombstones are never removed.
 func (r *Replica) Run(ctx context.Context) error {
 	var purges sync.WaitGroup
 	defer purges.Wait()
@@ -44,9 +47,9 @@ func (r *Replica) beat(ctx context.Context) {
 	_ = r.raise(ctx, now.Add(reserve), false) // reported as an event; a request that needs the ceiling tries again
 }
 
-// Stamp draws a stamp of this node's own. The stamp lies above the given time, and above all that this node drew or
-// heard of. Stamp waits until the durable ceiling lies above the stamp. Errors: *register.SkewError; those of the store
-// or ctx.
+// Stamp generates a new stamp for this node. The stamp lies above the given time, and above every stamp that this node
+// has generated or received. Stamp waits until the durable ceiling lies above the stamp. Errors: *register.SkewError;
+// those of the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
 	r.rely()
 	r.mu.Lock()
@@ -66,23 +69,23 @@ func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stam
 	return s, nil
 }
 
-// rely notes that the ceiling is in use, so that Run keeps it ahead.
+// rely records that the ceiling is in use, so that Run keeps it ahead of the clock.
 func (r *Replica) rely() {
 	if !r.active.Load() { // skip the redundant write, so that the cache line stays shared
 		r.active.Store(true)
 	}
 }
 
-// Merge takes note of a hybrid time that came with a message. It refuses a time that is too far ahead:
-// *register.SkewError.
+// Merge advances the clock to a hybrid time that came with a message. It returns a *register.SkewError if that time is
+// too far ahead.
 func (r *Replica) Merge(heard register.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.clock.Merge(heard, r.wall())
 }
 
-// Floor is the current floor. Nothing at or below it is promised or accepted here, and tombstones at or below it may
-// have been purged.
+// Floor returns the time at or below which this replica refuses all ballots. Tombstones at or below that time may have
+// been purged.
 func (r *Replica) Floor() register.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -104,9 +107,9 @@ func (r *Replica) Rise(ctx context.Context, floor register.Time) error {
 	return nil
 }
 
-// raise makes a ceiling above t durable. One caller at a time does so, and the waiting callers then usually find t
-// covered.
-func (r *Replica) raise(ctx context.Context, t register.Time, asked bool) error {
+// raise persists a ceiling above t. Callers run one at a time, so those that had to wait usually find the ceiling
+// already above t.
+func (r *Replica) raise(ctx context.Context, t register.Time, onDemand bool) error {
 	select {
 	case r.raising <- struct{}{}:
 		defer func() { <-r.raising }()
@@ -123,7 +126,7 @@ func (r *Replica) raise(ctx context.Context, t register.Time, asked bool) error 
 	began := time.Now()
 	err := r.store.RaiseCeiling(ctx, ceiling)
 	if r.events.Raised != nil {
-		r.events.Raised(ceiling, time.Since(began), asked, err)
+		r.events.Raised(ceiling, time.Since(began), onDemand, err)
 	}
 	if err != nil {
 		return fmt.Errorf("raise the promise ceiling: %w", bare(err))

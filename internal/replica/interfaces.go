@@ -15,42 +15,45 @@ type Store interface {
 	// Head returns the newest record of k that is durable here; its Value.Inline may be nil. The zero Record means that
 	// there is none. Errors: *register.DamageError; register.ErrUnsettled.
 	Head(ctx context.Context, k key.Key) (register.Record, error)
-	// Read is Head, together with the value's bytes. The caller closes body, which is nil unless rec.Present().
+	// Read is like Head, but also returns the value's bytes. The caller closes body, which is nil unless rec.Present().
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
-	// Glance looks k up in memory only. ballot belongs to the newest durable record, and is zero if that record is
-	// unknown or absent. The result near says that Head will probably not read the disk. If the parameter bytes is set,
-	// this covers Read as well.
-	Glance(k key.Key, bytes bool) (ballot register.Stamp, near bool)
+	// Glance looks k up in memory only. It returns the ballot of the newest durable record, or zero if that record is
+	// unknown or absent. inMemory reports that Head will probably not read the disk. If withValue is set, inMemory
+	// reports the same for Read.
+	Glance(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
 	// Stage takes a value's bytes from body, before it is known whether any write will use them. Values of up to
-	// register.InlineMax come back inline. Longer ones are on disk, synced, under id. size is the expected length, or
-	// -1. Errors: register.ErrFull, register.ErrFailed, those of body (wrapped with %w).
+	// register.InlineMax are returned inline. Longer ones are written to disk under id and synced. size is the expected
+	// length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, those of body (wrapped with %w).
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	// Unstage drops a staged value. It does nothing if the value is inline or was accepted.
 	Unstage(v register.Value)
 	// Put makes rec the only version of its key. It returns when rec is on stable storage. The caller ensures that the
-	// ballots of one key rise. If rec's value is neither inline nor staged, the copy here must have the same version, and
-	// Put keeps its bytes. Otherwise the error is a *register.NothingError for register.ErrNoBytes. epoch is the replica
-	// set's epoch when the record was accepted. If the partition's copies were discarded in a later epoch, Put refuses.
+	// ballots of each key increase. If rec's value is neither inline nor staged, the copy here must have the same
+	// version, and Put keeps its bytes. If the versions differ, Put returns a *register.NothingError that wraps
+	// register.ErrNoBytes. epoch is the replica set's epoch when the record was accepted. If the partition's copies
+	// were discarded in a later epoch, Put refuses.
 	//
 	// Once the record is queued, Put ignores the cancellation of ctx. These errors say that nothing was written:
-	// register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. All others leave the outcome open, such as
-	// *register.UnknownError after a failed sync.
+	// register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. After any other error, such as
+	// *register.UnknownError from a failed sync, the record may or may not have been written.
 	Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error
-	// Purge removes the tombstone of that ballot if it is the newest record of k; otherwise it does nothing. Once Purge
-	// has removed it, there is no record of k, even after a restart. It returns the same errors as Put.
+	// Purge removes the tombstone with the given ballot if it is the newest record of k; otherwise it does nothing.
+	// Once Purge has removed it, there is no record of k, even after a restart. It returns the same errors as Put.
 	Purge(ctx context.Context, k key.Key, ballot register.Stamp) error
-	// Clear gives up the damaged copy of k. Once Clear has returned, there is no record of k. If the copy is not damaged,
-	// Clear does nothing and returns an error. It returns the same errors as Put.
+	// Clear discards the damaged copy of k. Once Clear has returned, there is no record of k. If the copy is not
+	// damaged, Clear does nothing and returns an error. It returns the same errors as Put.
 	Clear(ctx context.Context, k key.Key) error
-	// Ceiling is the durable promise ceiling; RaiseCeiling makes a higher one durable before it returns.
+	// Ceiling returns a time, kept on disk, that lies above every ballot that this node has promised or generated.
+	// RaiseCeiling increases that time, and returns once the new value is durable.
 	Ceiling() register.Time
 	RaiseCeiling(ctx context.Context, t register.Time) error
 }
 
-// Events are the facts that a replica reports while it works. A nil function is not called. The functions are called on
-// the goroutine that answers, outside the replica's lock, and must be quick.
+// Events are callbacks that report what a replica does. A nil function is not called. The functions are called on the
+// goroutine that handles the request, outside the replica's lock, and must be quick.
 type Events struct {
-	// Refused: a prepare, accept or learn was refused, because of a higher ballot or the floor.
+	// Refused: a prepare, accept or learn was refused, because the replica has seen a higher ballot or the request is
+	// too old (see Replica.Floor).
 	Refused func(ctx context.Context, phase register.Phase, rests register.Stamp)
 	// Stale: a message's epoch differs from this node's epoch for the key.
 	Stale func(ctx context.Context, have, got uint64)
@@ -58,9 +61,9 @@ type Events struct {
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched: the replica tried to fetch a value from another node, because the local copy had another version.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// Raised: the replica tried to make a higher ceiling durable. The argument asked tells whether a request waited for
-	// the ceiling.
-	Raised func(ceiling register.Time, took time.Duration, asked bool, err error)
+	// Raised: the replica tried to make a higher ceiling durable. onDemand tells whether a request waited for the
+	// ceiling.
+	Raised func(ceiling register.Time, took time.Duration, onDemand bool, err error)
 }
 
 // Status describes a replica at one moment. Reading it takes one lock.
@@ -71,5 +74,5 @@ type Status struct {
 	Ceiling  register.Time
 	Proven   int // tombstones that every replica is known to hold, not removed yet
 	Promises int // keys with state held only in memory
-	Waiting  int // requests that wait for their key's turn
+	Waiting  int // requests that are queued behind another request for the same key
 }

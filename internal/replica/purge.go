@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// purge removes the tombstones that are due.
+// purge removes the tombstones that are ready to be purged (see register.Acceptor.Due).
 func (r *Replica) purge(ctx context.Context) {
 	defer r.purging.Store(false)
 	r.mu.Lock()
@@ -32,14 +32,17 @@ func (r *Replica) purge(ctx context.Context) {
 	g.Wait()
 }
 
-// unlink removes one tombstone, unless the key's replicas have changed. Such a change voids the proof.
+// unlink removes one tombstone, unless the key's replicas have changed. After such a change, it is no longer certain
+// that every replica holds the tombstone.
 func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 	k := key.Key(q.Key)
 	if r.epoch(k) != q.Message.Epoch {
 		r.giveUp(k, q)
 		return
 	}
-	_ = r.process(ctx, k, q, nil, nil) // after an error, the tombstone must be proven again; the store has reported why
+	// The store has already reported any error. After an error, the tombstone stays until repair confirms again that
+	// every replica holds it.
+	_ = r.process(ctx, k, q, nil, nil)
 }
 
 // stored reports a successful write or removal to the request.
@@ -50,16 +53,16 @@ func stored(q *register.Request, err error) error {
 	return bare(err)
 }
 
-var errOvertaken = errors.New("the copy was written meanwhile, and is damaged again: what was found does not count")
+var errOvertaken = errors.New("the copy was overwritten and damaged again during the repair, so the repair's result is outdated")
 
-// Mend replaces this node's damaged copy of k with the result of round, a Paxos round among the other replicas. This
-// replica's next answer about k rests on that outcome. Mend does nothing to a sound copy. Errors: why the round or the
-// store failed.
-func (r *Replica) Mend(ctx context.Context, k key.Key, round func(ctx context.Context) (register.Found, error)) error {
+// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas. This
+// replica's next answer about k is based on that result. Mend does nothing if the copy is not damaged. It returns an
+// error if the round or the store fails.
+func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.Found, error)) error {
 	r.rely()
 	q := r.acceptor.Begin(string(k), register.Message{Phase: register.Mend})
 	err := r.process(ctx, k, &q, nil, func(ctx context.Context, q *register.Request) error {
-		found, err := round(ctx)
+		found, err := runRound(ctx)
 		if err != nil {
 			return err
 		}
@@ -67,7 +70,7 @@ func (r *Replica) Mend(ctx context.Context, k key.Key, round func(ctx context.Co
 			return err
 		}
 		if have := r.epoch(k); have != found.Epoch {
-			return fmt.Errorf("the round was of epoch %d, the key's replicas are those of epoch %d", found.Epoch, have)
+			return fmt.Errorf("the round ran in epoch %d, but the key's replica set is now in epoch %d", found.Epoch, have)
 		}
 		q.Gathered(found)
 		return nil
@@ -76,7 +79,7 @@ func (r *Replica) Mend(ctx context.Context, k key.Key, round func(ctx context.Co
 		err = errOvertaken
 	}
 	if err != nil {
-		return fmt.Errorf("mend this node's copy: %w", err)
+		return fmt.Errorf("repair this node's copy: %w", err)
 	}
 	return nil
 }

@@ -34,7 +34,7 @@ func (r *Replica) put(ctx context.Context, k key.Key, q *register.Request) error
 	return bare(err)
 }
 
-// untouched tells whether an error of Store.Put guarantees that nothing was written.
+// untouched reports whether an error of Store.Put guarantees that nothing was written.
 func untouched(err error) bool {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown {
 		return false
@@ -47,8 +47,8 @@ func untouched(err error) bool {
 	return false
 }
 
-// bare strips the *register.UnknownError wrapper from a store error. Only the operation can tell whether its outcome is
-// unknown.
+// bare strips the *register.UnknownError wrapper from a store error. Only the coordinator, which sees all replicas, can
+// tell whether a write's outcome is unknown.
 func bare(err error) error {
 	if unknown, is := errors.AsType[*register.UnknownError](err); is {
 		return unknown.Cause
@@ -56,11 +56,11 @@ func bare(err error) error {
 	return err
 }
 
-// putFetched fetches a record's value from another replica and stores the record. The parameter lacking is the store's
-// error about the missing value. The fetch holds the key's turn, but coordinators can get promises from other replicas
-// meanwhile.
-func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, lacking error) error {
-	rec, err := *q.Message.Record, lacking
+// putFetched fetches a record's value from another replica and stores the record. noBytesErr is the store's error about
+// the missing value. The key stays locked at this replica during the fetch, but coordinators can get promises from
+// other replicas meanwhile.
+func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request, noBytesErr error) error {
+	rec, err := *q.Message.Record, noBytesErr
 	for _, from := range q.Message.Sources {
 		if from == r.node {
 			continue
@@ -83,7 +83,8 @@ func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request
 	return &register.NothingError{Cause: err}
 }
 
-// bytesFrom fetches the bytes of rec's value from another replica. Version, length and sum must match those of rec.
+// bytesFrom fetches the bytes of rec's value from another replica. Version, length and checksum must match those of
+// rec.
 func (r *Replica) bytesFrom(ctx context.Context, from ring.NodeID, k key.Key, rec *register.Record) (register.Value, error) {
 	there, body, err := r.fetch(ctx, from, k, rec.Version)
 	if body != nil {
@@ -93,7 +94,7 @@ func (r *Replica) bytesFrom(ctx context.Context, from ring.NodeID, k key.Key, re
 		return register.Value{}, err
 	}
 	if there.Version != rec.Version || body == nil {
-		return register.Value{}, fmt.Errorf("its copy is of version %v", there.Version)
+		return register.Value{}, fmt.Errorf("its copy has version %v", there.Version)
 	}
 	value, err := r.takeIn(ctx, rec, body)
 	if err != nil {
@@ -101,19 +102,19 @@ func (r *Replica) bytesFrom(ctx context.Context, from ring.NodeID, k key.Key, re
 	}
 	if value.Length != rec.Value.Length || value.Sum != rec.Value.Sum {
 		r.store.Unstage(value)
-		return register.Value{}, fmt.Errorf("%w: %d bytes of sum %x came for %d of sum %x", errOther, value.Length, value.Sum, rec.Value.Length, rec.Value.Sum)
+		return register.Value{}, fmt.Errorf("%w: got %d bytes with checksum %x, want %d bytes with checksum %x", errOther, value.Length, value.Sum, rec.Value.Length, rec.Value.Sum)
 	}
 	return value, nil
 }
 
-var errOther = errors.New("these are not the bytes of that version")
+var errOther = errors.New("the fetched bytes do not match the record")
 
-// takeIn reads the bytes of rec's value. It reads up to one byte more than rec says, to notice a body that is too long.
-// It stages a long value under a stamp of its own, so that no other staged value ever has the same name.
+// takeIn reads the bytes of rec's value. It reads up to one byte more than the expected length, to detect a body that
+// is too long. It stages a long value under a new stamp, so that no other staged value ever has the same name.
 func (r *Replica) takeIn(ctx context.Context, rec *register.Record, body io.Reader) (register.Value, error) {
 	body = io.LimitReader(body, rec.Value.Length+1)
 	if rec.Value.Length > register.InlineMax {
-		id, err := r.Stamp(ctx, 0) // also unique across restarts
+		id, err := r.Stamp(ctx, 0) // stamps are unique even across restarts
 		if err != nil {
 			return register.Value{}, err
 		}

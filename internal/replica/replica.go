@@ -1,17 +1,21 @@
-// Package replica answers for the copies of keys that this node holds.
+// Package replica serves requests for the copies of keys that this node holds.
 //
-// Each key is a register that several replicas hold (package register). This package is one such replica. It takes each
-// question of a coordinator, local or remote, through the rules of register.Acceptor, and carries out the resulting
-// steps on the store. Whatever it answers is on stable storage. All rules are in package register: who may promise or
-// accept what, and which request must wait. So a simulation can run the same rules without these goroutines, this clock
-// and this disk.
+// Each key is a register that several replicas hold (package register). This package is one such replica. It applies
+// the rules of register.Acceptor to each message from a local or remote coordinator, and carries out the resulting
+// steps on the store. Its answers only reflect state that is on stable storage. All rules are in package register: who
+// may promise or accept what, and which request must wait. So a simulation can run the same rules without goroutines, a
+// real clock or a real disk.
 //
 // A message may carry a record without the value's bytes. Usually the local copy has the same version, so the bytes are
 // here already. Otherwise the replica fetches, verifies and stores the bytes from a replica with that version.
 //
-// The package also keeps the node's hybrid clock, because one ceiling limits both the node's promises and its own
-// ballots. Run keeps the ceiling a few seconds ahead of the clock, so that requests rarely wait for it. A node without
-// requests writes nothing.
+// The package also keeps the node's hybrid clock, because the clock and the acceptor share the ceiling. The ceiling is
+// a time, kept on disk, that lies above every ballot that the node has promised or generated. Run keeps the ceiling a
+// few seconds ahead of the clock, so that requests rarely wait for it. A node without requests does not raise the
+// ceiling, and so writes nothing.
+//
+// The floor is the time at or below which the replica refuses all ballots. A key's turn is a per-key lock that
+// serializes the requests for that key.
 package replica
 
 import (
@@ -31,10 +35,10 @@ import (
 // Limits of a replica.
 const (
 	waitingMax = 16 << 10         // requests that wait for their key's turn
-	purgesMax  = 1 << 10          // tombstones removed after one heartbeat
+	purgesMax  = 1 << 10          // tombstones removed per tick of Run
 	purgers    = 64               // tombstones removed at the same time; they share syncs
 	ahead      = 6 * time.Second  // how far ahead of the clock a new ceiling is set
-	reserve    = 3 * time.Second  // Run raises the ceiling when it is less than this ahead
+	reserve    = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
 	heartbeat  = 1 * time.Second  // interval of Run
 	raiseLimit = 10 * time.Second // timeout when Run raises the ceiling
 )
@@ -65,7 +69,7 @@ type Replica struct {
 	wall   func() time.Time
 	events Events
 
-	active  atomic.Bool   // the ceiling was used since Run last looked
+	active  atomic.Bool   // the ceiling was used since Run last checked
 	raising chan struct{} // held by the goroutine that raises the ceiling; capacity 1
 	purging atomic.Bool   // tombstones are being removed
 
@@ -100,10 +104,10 @@ func New(c Config) *Replica {
 	}
 }
 
-// Ask answers one message about k. It returns when the answer is final and durable. ctx can end the wait, but not an
-// accept that the store already has. An error means that there is no answer: *register.DamageError;
-// register.ErrOverload; *register.SkewError; *register.NothingError if it is certain that no record was written; errors
-// of the store or ctx.
+// Ask answers one message about k. It returns when the answer is final and durable. Cancelling ctx ends the wait, but
+// does not abort an accept that was already passed to the store. An error means that there is no answer. Errors:
+// *register.DamageError; register.ErrOverload; *register.SkewError; *register.NothingError if it is certain that no
+// record was written; errors of the store or ctx.
 func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	return r.ask(ctx, k, m, nil)
 }
@@ -116,22 +120,23 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 	return a, body, err
 }
 
-// Prompt tells whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine of its
-// own. The record must be in memory. If the parameter opens is set, the value must be in memory too. A Prepare must not
-// have to wait for the key's turn or a higher ceiling.
-func (r *Replica) Prompt(k key.Key, m register.Message, opens bool) bool {
-	if m.Phase > register.Prepare || m.Evidence != 0 { // a look for evidence may need a higher ceiling first
+// Prompt reports whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine of
+// its own. This requires the record to be in memory. If withValue is set, the value must be in memory too. A Prepare
+// must not have to wait for the key's turn or a higher ceiling.
+func (r *Replica) Prompt(k key.Key, m register.Message, withValue bool) bool {
+	if m.Phase > register.Prepare || m.Evidence != 0 { // a Survey's Look may have to raise the ceiling first
 		return false
 	}
-	if _, near := r.store.Glance(k, opens); !near || m.Phase == register.Look {
-		return near
+	if _, inMemory := r.store.Glance(k, withValue); !inMemory || m.Phase == register.Look {
+		return inMemory
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.acceptor.Free(string(k), m.Ballot.Time)
 }
 
-// Fresh tells whether the copy here is being written, or was written within that time. It does not read the disk.
+// Fresh reports whether the copy here is being written, or was written within the given duration. It does not read the
+// disk.
 func (r *Replica) Fresh(k key.Key, within time.Duration) bool {
 	ballot, _ := r.store.Glance(k, false)
 	r.mu.Lock()
@@ -190,7 +195,8 @@ func (r *Replica) stale(ctx context.Context, have, got uint64) register.Answer {
 
 var errReplaced = errors.New("the key's replicas have changed, so the tombstone must be proven again")
 
-// process carries out the request's steps. gather runs the round of a mend.
+// process carries out the request's steps. For a Mend request, it calls gather to run the Paxos round that repairs the
+// damaged copy.
 func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, body *io.ReadSeekCloser, gather func(context.Context, *register.Request) error) error {
 	for {
 		step, turn := r.step(k, q)
@@ -225,8 +231,8 @@ func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, b
 	}
 }
 
-// step asks the request what to do next. If the request must wait, turn is closed when the other request's turn is
-// over. turn is nil if too many requests wait already.
+// step asks the request what to do next. If the request must wait, step also returns a channel that is closed when the
+// key's turn is released. The channel is nil if too many requests are already waiting.
 func (r *Replica) step(k key.Key, q *register.Request) (step register.Step, turn chan struct{}) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -254,8 +260,8 @@ func (r *Replica) giveUp(k key.Key, q *register.Request) {
 	r.wake(k)
 }
 
-// wake lets all requests that wait for k's turn try again. They are few, since a coordinator asks one question about a
-// key at a time.
+// wake lets all requests that wait for k's turn try again. There are few such requests, since each coordinator sends
+// only one request per key at a time.
 func (r *Replica) wake(k key.Key) {
 	if turn := r.turns[k]; turn != nil {
 		delete(r.turns, k)
@@ -321,13 +327,14 @@ func (r *Replica) Read(ctx context.Context, k key.Key) (rec register.Record, bod
 	return r.store.Read(ctx, k)
 }
 
-// Stage reads a value's bytes from body before their write begins. The write will name them by id, a stamp of their
-// own. size is the expected length, or -1. Errors: register.ErrFull, register.ErrFailed, those of body.
+// Stage reads a value's bytes from body before the write starts. The write will refer to the bytes by id, a stamp
+// generated for this purpose. size is the expected length, or -1 if unknown. Errors: register.ErrFull,
+// register.ErrFailed, those of body.
 func (r *Replica) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	return r.store.Stage(ctx, id, body, size)
 }
 
-// Unstage gives up a staged value. It does nothing if the value was accepted.
+// Unstage discards a staged value. It does nothing if the value was accepted.
 func (r *Replica) Unstage(v register.Value) { r.store.Unstage(v) }
 
 // Status describes the replica at this moment.

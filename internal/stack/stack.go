@@ -6,8 +6,8 @@
 // a move costs almost nothing while the stack is almost empty. So the goroutine calls Grow first.
 package stack
 
-// room exceeds the stack use of the deepest operation, in bytes. With a goroutine's initial frames, it results in a 16
-// KiB stack.
+// room is the number of stack bytes to reserve, which is more than the deepest operation uses. Together with a
+// goroutine's initial frames, it results in a 16 KiB stack.
 const room = 12 << 10
 
 // Grow makes the stack of the calling goroutine as large as an operation needs. Call it before anything else.

@@ -1,7 +1,8 @@
-// Package valueio has the two rules that every stream of a value's bytes follows: on disk, on the wire and in between.
+// Package valueio implements the two rules that every stream of a value's bytes follows: on disk, on the wire and in
+// between.
 //
-// Only io.EOF ends a value, so a body that was cut off is never stored as a shorter value. A seek may go beyond the
-// end of a value, but not before its start.
+// First, only io.EOF ends a value, so a body that was cut off is never stored as a shorter value. Second, a seek may go
+// beyond the end of a value, but not before its start.
 package valueio
 
 import (
@@ -9,8 +10,8 @@ import (
 	"io"
 )
 
-// Fill reads until b is full or r ends. Unlike io.ReadFull, it tells a short last block from a reader that fails with
-// io.ErrUnexpectedEOF.
+// Fill reads until b is full or r ends. Unlike io.ReadFull, it distinguishes a short last block from a reader that
+// fails with io.ErrUnexpectedEOF.
 func Fill(r io.Reader, b []byte) (n int, last bool, err error) {
 	for n < len(b) && err == nil {
 		var m int
@@ -23,16 +24,16 @@ func Fill(r io.Reader, b []byte) (n int, last bool, err error) {
 	return n, false, err
 }
 
-// Position returns where Seek(offset, whence) leads from position at, in a value of that length.
-func Position(at, length, offset int64, whence int) (int64, error) {
+// Position returns the position after Seek(offset, whence), given the current position pos and the value's length.
+func Position(pos, length, offset int64, whence int) (int64, error) {
 	switch whence {
 	case io.SeekCurrent:
-		offset += at
+		offset += pos
 	case io.SeekEnd:
 		offset += length
 	}
 	if offset < 0 {
-		return at, errors.New("seek before the start of a value")
+		return pos, errors.New("seek before the start of a value")
 	}
 	return offset, nil
 }

@@ -17,23 +17,23 @@ import (
 	"github.com/estorajed/estorajed/internal/replica"
 )
 
-// Run checks that the stores returned by open keep the contract of replica.Store. The function open must return an
-// empty store.
-func Run(t *testing.T, open func(t *testing.T) replica.Store) {
+// Run checks that the stores returned by newStore satisfy the contract of replica.Store. Each call of newStore must
+// return an empty store.
+func Run(t *testing.T, newStore func(t *testing.T) replica.Store) {
 	for name, check := range map[string]func(s *suite){
-		"what is put is what is shown":              (*suite).shown,
-		"values of all lengths come back":           (*suite).lengths,
-		"a tombstone is not the same as no record":  (*suite).tombstones,
-		"a value that was given up leaves no trace": (*suite).unstaged,
-		"what has no bytes here is not taken":       (*suite).noBytes,
-		"an error of the body is the caller's":      (*suite).brokenBody,
-		"the ceiling only rises":                    (*suite).ceiling,
-		"only that very tombstone is purged":        (*suite).purged,
-		"a sound copy is not given up":              (*suite).cleared,
-		"readers see whole records only":            (*suite).concurrent,
-		"a cancelled put is done or not":            (*suite).cancelled,
+		"a record reads back as it was put":        (*suite).shown,
+		"values of all lengths come back":          (*suite).lengths,
+		"a tombstone is not the same as no record": (*suite).tombstones,
+		"an unstaged value leaves no trace":        (*suite).unstaged,
+		"a record without its bytes is refused":    (*suite).noBytes,
+		"Stage returns the body's read error":      (*suite).brokenBody,
+		"the ceiling only rises":                   (*suite).ceiling,
+		"only the named tombstone is purged":       (*suite).purged,
+		"an undamaged copy is not cleared":         (*suite).cleared,
+		"readers see whole records only":           (*suite).concurrent,
+		"a cancelled put is all or nothing":        (*suite).cancelled,
 	} {
-		t.Run(name, func(t *testing.T) { check(&suite{t, open(t), 0}) })
+		t.Run(name, func(t *testing.T) { check(&suite{t, newStore(t), 0}) })
 	}
 }
 
@@ -114,7 +114,7 @@ func (s *suite) expect(k key.Key, r register.Record, value string) {
 		s.Fatalf("Seek to %d: %d, %v", half, at, err)
 	}
 	if got, err = io.ReadAll(body); err != nil || string(got) != value[half:] {
-		s.Fatalf("from %d on %q gives %d bytes (%v), want %d", half, k, len(got), err, len(value)-int(half))
+		s.Fatalf("reading from offset %d of %q gives %d bytes (%v), want %d", half, k, len(got), err, len(value)-int(half))
 	}
 }
 
@@ -181,7 +181,7 @@ func (s *suite) noBytes() {
 		var nothing *register.NothingError
 		refused := func() {
 			if err := s.store.Put(s.Context(), k, 1, r); !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &nothing) {
-				s.Errorf("put of %d bytes that are nowhere: %v", len(value), err)
+				s.Errorf("Put of a record whose %d bytes are missing: %v, want a NothingError that wraps ErrNoBytes", len(value), err)
 			}
 		}
 		refused()
@@ -204,7 +204,7 @@ func (s *suite) brokenBody() {
 	for _, n := range []int{0, 10, 2 * register.InlineMax} {
 		body := io.MultiReader(strings.NewReader(strings.Repeat("x", n)), iotest.ErrReader(broken))
 		if _, err := s.store.Stage(s.Context(), s.stamp(), body, -1); !errors.Is(err, broken) {
-			s.Errorf("after %d bytes: %v, want %v in it", n, err, broken)
+			s.Errorf("after %d bytes: %v, want an error that wraps %v", n, err, broken)
 		}
 	}
 }
@@ -244,7 +244,7 @@ func (s *suite) cleared() {
 			s.put("k", r)
 		}
 		if err := s.store.Clear(s.Context(), "k"); err == nil {
-			s.Error("a copy that is not damaged was given up, or so it says")
+			s.Error("Clear of an undamaged copy succeeded, want an error")
 		}
 		s.expect("k", r, value)
 	}
@@ -313,6 +313,6 @@ func (s *suite) cancelled() {
 	case errors.Is(err, context.Canceled):
 		s.expect("k", old, "old")
 	default:
-		s.Errorf("a cancelled Put says %v", err)
+		s.Errorf("a cancelled Put returned %v, want nil or context.Canceled", err)
 	}
 }

@@ -1,5 +1,5 @@
-// Package replicatest helps to test a replica and the packages above and below it. It has a Store in memory, with
-// faults on demand, and a test of the contract that every Store keeps.
+// Package replicatest helps to test a replica and the packages above and below it. It provides an in-memory Store with
+// fault injection, and a test of the contract that every Store must satisfy.
 package replicatest
 
 import (
@@ -17,14 +17,14 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A Call is one call of a Store's method. Key and record are set if the method has them.
+// A Call is one call of a Store's method. Key and Record are set if the method takes such arguments.
 type Call struct {
 	Method string
 	Key    key.Key
 	Record *register.Record
 }
 
-// Store is a disk in memory. The zero Store is empty. It is safe for concurrent use.
+// Store is an in-memory replica.Store. The zero Store is empty. It is safe for concurrent use.
 type Store struct {
 	// Before is an optional hook that runs before a call takes effect. The call is in progress while the hook blocks.
 	// If the hook returns an error, the call returns that error and has no effect. The field must not change once the
@@ -47,21 +47,21 @@ type stored struct {
 	bytes  []byte
 }
 
-// Calls is how often a method was called.
+// Calls returns how many times the method was called.
 func (s *Store) Calls(method string) int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.calls[method]
 }
 
-// Wrong lists what callers did in breach of the contract.
+// Wrong lists the callers' violations of the replica.Store contract.
 func (s *Store) Wrong() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.wrong
 }
 
-// Staged is how many staged values were neither accepted nor given up.
+// Staged returns the number of staged values that were neither accepted nor unstaged.
 func (s *Store) Staged() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -78,7 +78,8 @@ func (s *Store) Damage(k key.Key) {
 	s.damaged[k] = true
 }
 
-// Crash returns the disk as the node's next start finds it: everything durable is there, and no faults are set.
+// Crash returns the store as the node would find it after a restart. The new store has all durable state, including
+// damage, but no hooks.
 func (s *Store) Crash() *Store {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -199,7 +200,7 @@ func (s *Store) put(k key.Key, rec register.Record) error {
 	defer s.mu.Unlock()
 	old := s.copies[k]
 	if !old.record.Ballot.Less(rec.Ballot) {
-		s.wrong = append(s.wrong, fmt.Sprintf("ballot %v of %q was put over %v", rec.Ballot, k, old.record.Ballot))
+		s.wrong = append(s.wrong, fmt.Sprintf("ballot %v of %q does not exceed the stored ballot %v", rec.Ballot, k, old.record.Ballot))
 		return nil
 	}
 	b := rec.Value.Inline
@@ -211,7 +212,7 @@ func (s *Store) put(k key.Key, rec register.Record) error {
 		if old.record.Version != rec.Version || s.damaged[k] {
 			return fmt.Errorf("version %v: %w", rec.Version, register.ErrNoBytes)
 		}
-		b = old.bytes // a higher ballot for the version that is here
+		b = old.bytes // the stored version at a higher ballot: keep its bytes
 	}
 	rec.Value.Stage = register.Stamp{}
 	if s.copies == nil {
