@@ -32,8 +32,8 @@ func (s *session) deliver(e *wire.Envelope) {
 	c.done <- result{answer: e}
 }
 
-// do sends an operation and waits for its answer. The result sent tells whether the other node may have begun the
-// operation. It is always true on success.
+// do sends an operation and waits for its answer. The boolean result reports whether the other node may have started
+// the operation; it is always true on success.
 func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	c := &call{item: item{envelope: e}, done: make(chan result, 1)}
 	c.deadline, _ = ctx.Deadline()
@@ -81,7 +81,7 @@ func (s *session) enter(c *call) error {
 	return nil
 }
 
-// number returns an id for an envelope that gets no answer.
+// number allocates an id for an envelope that expects no answer.
 func (s *session) number() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,7 @@ func (s *session) number() uint64 {
 	return s.last
 }
 
-// leave removes the call. It returns false if the call's result has been delivered, or is about to be.
+// leave unregisters the call. It returns false if the call's result has been delivered, or is about to be.
 func (s *session) leave(c *call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// do has the peer carry out one operation. Errors: *DownError, register.ErrOverload, context errors, and the peer's own
-// errors. If sent is false, nothing was begun there.
+// do runs one operation on the peer. Errors: *DownError, register.ErrOverload, context errors, and the peer's own
+// errors. If the boolean result is false, the peer did not start the operation.
 func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, false, err
@@ -29,8 +29,8 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 }
 
 // Ask returns the peer's answer to one message about k. An error means that there is no answer. Errors: *DownError;
-// register.ErrOverload; context errors; the error of the peer's replica. For an accept, a *register.NothingError wraps
-// the error if the record was certainly not written there, and never will be.
+// register.ErrOverload; context errors; the error of the peer's replica. If a Paxos accept fails and the peer is
+// certain never to write the record, the error is wrapped in a *register.NothingError.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
 	if err != nil {
@@ -41,7 +41,7 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 	}
 	a, err := decodeAnswer(answer.GetAnswer())
 	if err == nil && !a.Reply.Answers(m.Phase) {
-		err = broken(fmt.Sprintf("%v is no answer to %v", a.Reply, m.Phase))
+		err = broken(fmt.Sprintf("%v is not a valid reply to %v", a.Reply, m.Phase))
 	}
 	if err != nil {
 		return register.Answer{}, p.misread(err)
@@ -61,7 +61,7 @@ func (p *Peer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSee
 	return p.copied(ctx, k, wire.Kind_READ)
 }
 
-// Get has the peer coordinate a linearizable read. Its results are like those of Read.
+// Get asks the peer to coordinate a linearizable read. Its results are like those of Read.
 func (p *Peer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	return p.copied(ctx, k, wire.Kind_GET)
 }
@@ -81,7 +81,7 @@ func (p *Peer) copied(ctx context.Context, k key.Key, how wire.Kind) (register.R
 func (p *Peer) whole(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
 	rec, err := decodeRecord(c.GetRecord())
 	if err == nil && rec.Present() && rec.Value.Inline == nil {
-		err = broken("a value's record without its bytes")
+		err = broken("the record arrived without its value")
 	}
 	if err != nil {
 		return register.Record{}, nil, p.misread(err)
@@ -106,9 +106,10 @@ func (p *Peer) Unstage(v register.Value) {
 	}
 }
 
-// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. If the report is
-// not Sent and its Err is a register.ErrUnreachable, ErrOverload or ErrStopped, the write certainly did not begin. An
-// error means that no report came: the write may have begun, and may still be in progress.
+// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. The write
+// certainly did not start if Report.Sent is false and Report.Err matches register.ErrUnreachable, ErrOverload or
+// ErrStopped. If Execute itself returns an error, no report arrived: the write may have started, and may still be in
+// progress.
 func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
 	answer, sent, err := p.execute(ctx, k, &o)
 	switch {
@@ -123,8 +124,8 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 }
 
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
-	// The peer may restart before the envelope is sent. The order names the peer's current life, so a restarted peer
-	// refuses the write.
+	// The peer may restart before the envelope is sent. The request carries the peer's current start number, so a
+	// restarted peer refuses the write.
 	life := p.link.Load().start
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, life)})
 	if err == nil && answer.GetReport() == nil {

@@ -76,19 +76,20 @@ func (p *Peer) outdated(err error) {
 	}
 }
 
-// withHandshake adds the handshake header to ctx. The header addresses the given life of the peer.
+// withHandshake adds the handshake header to ctx. The life argument is the start number that the peer must have, or 0
+// if any will do.
 func (s *session) withHandshake(ctx context.Context, life uint64) context.Context {
 	return metadata.NewOutgoingContext(ctx, encodeHandshake(s.peer.peers.handshake(s.peer.node, life)))
 }
 
-// checkServer checks the Hello of the node that answered.
+// checkServer checks the handshake message (Hello) of the node that answered.
 func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 	h, err := decodeHandshake(header)
 	if err == nil {
 		err = p.peers.admit(h)
 	}
 	if node := ring.NodeID(h.GetNode()); err == nil && node != p.node {
-		err = &refusal{ReasonAddressee, "at the address of " + p.node.String() + " answers " + node.String()}
+		err = &refusal{ReasonAddressee, "the address of " + p.node.String() + " leads to " + node.String() + " instead"}
 	}
 	if err != nil {
 		p.peers.refused(err, p.node.String())
@@ -132,7 +133,7 @@ func (p *Peer) setSession(s *session) {
 	}
 }
 
-// fail records why there is no session.
+// fail records why a connection attempt failed.
 func (p *Peer) fail(err error) {
 	was := *p.link.Load()
 	was.cause = plain(err)

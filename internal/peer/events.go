@@ -10,7 +10,8 @@ import (
 // Kind is the kind of a request to another node.
 type Kind uint8
 
-// The kinds. Stage and Fetch have a stream for each request; the others travel in envelopes.
+// The kinds of request. Each Stage or Fetch has its own stream; all other requests travel as envelopes on one shared
+// stream.
 const (
 	KindAsk Kind = iota
 	KindRead
@@ -29,35 +30,35 @@ func (k Kind) String() string {
 	return [...]string{"ask", "read", "carry", "get", "unstage", "table", "cancel", "digests", "list", "stage", "fetch"}[k]
 }
 
-// known tells whether this release can handle envelopes of kind k. A later release may send other kinds; this node
-// answers them with a fault.
+// known reports whether this release can handle envelopes of kind k. A later release may send other kinds; this node
+// answers them with an error.
 func known(k wire.Kind) bool { return k > wire.Kind_NONE && k <= wire.Kind_LIST }
 
 // Reasons for which a peer went down.
 const (
 	DownSilent  = "silent"  // nothing was received for DownAfter or longer
 	DownBroken  = "broken"  // the connection broke
-	DownStopped = "stopped" // the peer said that it stops
+	DownStopped = "stopped" // the peer said that it is stopping
 )
 
-// Events report what happens in this package. A nil func is not called. The funcs delay other work, so they must return
-// quickly. No locks are held during the calls.
+// Events report what happens in this package. A nil func is not called. The funcs are called synchronously, so they
+// must return quickly. No locks are held during the calls.
 type Events struct {
-	// Message: a request or an answer was sent (out) or received.
+	// Message is called for each request or answer. The flag is true if it was sent, and false if it was received.
 	Message func(kind Kind, out bool)
-	// Frame: a gRPC message of so many bytes was sent (out) or received.
+	// Frame is called with the size of each gRPC message. The flag is the same as for Message.
 	Frame func(out bool, bytes int)
-	// Refused: a connection or stream was refused, or a message could not be read. The argument from is a node or an
-	// address; text says what is wrong.
-	Refused func(reason, from, text string)
-	// Up: a session with the node has begun. The argument after is how long the node was down.
-	Up func(node ring.NodeID, start uint64, after time.Duration)
-	// Down: the session with the node ended.
+	// Refused is called when a connection or stream is refused, or a message cannot be decoded. The sender is a node or
+	// a network address, and the text says what is wrong.
+	Refused func(reason, sender, text string)
+	// Up is called when a session starts, with the node's start number and how long the node was down.
+	Up func(node ring.NodeID, start uint64, downtime time.Duration)
+	// Down is called when the session with the node ends.
 	Down func(node ring.NodeID, reason string, cause error)
-	// Failed: an attempt to open a session with the node failed.
+	// Failed is called when an attempt to open a session with the node fails.
 	Failed func(node ring.NodeID, cause error)
-	// Overloaded: an operation was refused. Either a queue to the node is full, or the node has too many operations in
-	// progress here.
+	// Overloaded is called when an operation is refused because of overload. Either a queue to the node is full, or the
+	// node has too many operations in progress here.
 	Overloaded func(node ring.NodeID)
 }
 

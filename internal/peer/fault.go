@@ -12,11 +12,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Errors keep their meaning across the wire: errors.Is and errors.As find the errors listed in this file at both ends.
-// Other errors are sent as text only, because they may be true only at the node that returned them. An example is
-// register.ErrUnreachable: a node that the other node cannot reach may be reachable from here.
+// A fault is an error encoded for the wire. Errors keep their meaning when sent: errors.Is and errors.As find the
+// errors listed in this file at both ends. Other errors are sent as text only, because they may be true only at the
+// node that returned them. An example is register.ErrUnreachable: the peer may fail to reach a third node that this
+// node can reach.
 
-// errOtherLife refuses an operation that was meant for another life of the server's node. It matches
+// errOtherLife refuses an operation that was addressed to another run of the server's process. It matches
 // register.ErrUnreachable at both ends.
 var errOtherLife error = &unbegunError{errors.New("it has been restarted")}
 
@@ -45,7 +46,7 @@ func encodeFault(err error) *wire.Fault {
 	return encodePart(err, faultDepth, &parts)
 }
 
-// encodePart encodes err and, within the limits, what it wraps.
+// encodePart encodes err and the errors that it wraps, up to depth levels and *parts errors in total.
 func encodePart(err error, depth int, parts *int) *wire.Fault {
 	*parts--
 	for _, s := range sentinels {
@@ -157,7 +158,7 @@ func decodePart(f *wire.Fault, depth int) error {
 	return &distantError{f.GetText(), causes}
 }
 
-// A distantError is an error of another node that has no type of its own.
+// A distantError is an error from another node that matches none of the known types and sentinels.
 type distantError struct {
 	text   string
 	causes []error
@@ -166,8 +167,8 @@ type distantError struct {
 func (e *distantError) Error() string   { return e.text }
 func (e *distantError) Unwrap() []error { return e.causes }
 
-// A DownError says that a node did not answer because it is, or went, down. If the request certainly never left this
-// process, the error also matches register.ErrUnreachable.
+// A DownError says that a node did not answer because it was down, or went down during the request. If the request
+// certainly never left this process, the error also matches register.ErrUnreachable.
 type DownError struct {
 	Node   ring.NodeID
 	Since  time.Time // when the last session ended, or when dialing began if there has been no session

@@ -14,9 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// fetch returns the peer's copy or, if coordinated, the key's state from a linearizable read. Its value follows on a
-// stream. Later writes do not change the value that the peer opened. ctx limits this call only; the stream lasts until
-// the body is closed.
+// fetch returns the peer's own copy of k. If coordinated is true, it returns the result of a linearizable read instead.
+// The value is streamed as the caller reads it, and later writes to the key do not affect it. ctx limits this call
+// only; the stream lasts until the body is closed.
 func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register.Record, io.ReadSeekCloser, error) {
 	s, err := p.open()
 	if err != nil {
@@ -46,8 +46,8 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	return *rec, f, nil
 }
 
-// A fetched streams a value from a peer on demand. The peer sends nothing before the first Read. After a Seek, it sends
-// from the new offset on.
+// fetched is a reader that streams a value from a peer on demand. The peer sends nothing before the first Read. After a
+// Seek, it sends from the new offset on.
 type fetched struct {
 	session *session
 	ctx     context.Context
@@ -59,7 +59,7 @@ type fetched struct {
 	flows   bool   // the peer was asked to stream from the current offset
 	number  uint32 // sequence number of the latest request; pieces for earlier requests are dropped
 	rest    []byte // unread part of the last piece
-	err     error  // why Read failed; it returns no more bytes
+	err     error  // first error from Read; all later calls return it too
 	closed  bool
 }
 
@@ -112,7 +112,7 @@ func (f *fetched) Read(b []byte) (int, error) {
 
 var errShut = errors.New("the value was closed")
 
-// next waits for the next piece. If the peer has not been asked for it yet, next does so first.
+// next waits for the next piece. If necessary, it first asks the peer to stream from the current offset.
 func (f *fetched) next() error {
 	return f.dog.during(func() error {
 		if !f.flows {
@@ -142,7 +142,8 @@ func (f *fetched) next() error {
 	})
 }
 
-// Seek moves to another offset. At most one window of bytes from the earlier offset is wasted.
+// Seek moves to another offset. Bytes already in flight for the old offset are discarded; they amount to one
+// flow-control window at most.
 func (f *fetched) Seek(offset int64, whence int) (int64, error) {
 	offset, err := valueio.Position(f.at, f.length, offset, whence)
 	if err != nil {
@@ -212,10 +213,10 @@ type valueSender struct {
 	*server
 	stream grpc.BidiStreamingServer[wire.Wanted, wire.Given]
 	body   io.ReadSeeker
-	wanted chan *wire.Wanted // capacity 1: the latest request; closed after the last one
+	wanted chan *wire.Wanted // holds only the latest request; closed when no more requests can arrive
 }
 
-// listen keeps the latest request in wanted, and drops earlier ones.
+// listen keeps the latest request in g.wanted, and drops earlier ones.
 func (g *valueSender) listen() {
 	defer close(g.wanted)
 	for {

@@ -15,18 +15,18 @@ import (
 
 // Reasons for which a connection, a stream or a frame is refused.
 const (
-	ReasonGarbage   = "garbage"   // not even HTTP/2
-	ReasonMalformed = "malformed" // no Hello, or an envelope that cannot be read
+	ReasonGarbage   = "garbage"   // the client does not speak HTTP/2
+	ReasonMalformed = "malformed" // the handshake message (Hello) is missing, or a message cannot be decoded
 	ReasonOversized = "oversized" // a frame above the limit
-	ReasonVersion   = "version"   // another version of the wire
+	ReasonVersion   = "version"   // another version of the wire protocol
 	ReasonCluster   = "cluster"   // a node of another cluster
 	ReasonNode      = "node"      // a node that is not known, or that claims this node's number
 	ReasonAddressee = "addressee" // meant for another node
-	ReasonLife      = "life"      // meant for another life of this node
+	ReasonLife      = "life"      // meant for another life (process run) of this node
 	ReasonStale     = "stale"     // the sender's life or data directory is older than one seen before
 )
 
-// reasonExpelled is reported as ReasonNode.
+// reasonExpelled means that the sender was removed from the cluster. Events.Refused reports it as ReasonNode.
 const reasonExpelled = "expelled"
 
 // handshakeKey is the header that carries a Hello.
@@ -54,8 +54,8 @@ func (r *refusal) GRPCStatus() *status.Status {
 	return status.New(codes.FailedPrecondition, r.Error())
 }
 
-// handshake returns this node's Hello for the given life of another node; life 0 stands for any. In an answer, both
-// arguments are 0.
+// handshake returns this node's Hello for another node. The life argument is the start number that the other node must
+// have, or 0 if any will do. When the server answers a Hello, it passes 0 for both arguments.
 func (p *Peers) handshake(to ring.NodeID, life uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
@@ -70,7 +70,7 @@ func encodeHandshake(h *wire.Hello) metadata.MD {
 	b, err := proto.Marshal(h)
 	if err != nil {
 		// Only invalid UTF-8 could cause this, and the texts were made valid.
-		panic("peer: a Hello has no form: " + err.Error())
+		panic("peer: cannot encode a Hello: " + err.Error())
 	}
 	return metadata.Pairs(handshakeKey, string(b))
 }
@@ -94,12 +94,12 @@ func (p *Peers) identify(h *wire.Hello) error {
 	_, member := p.config.Address(node)
 	switch {
 	case h.GetVersion() != Version:
-		return &refusal{ReasonVersion, fmt.Sprintf("it speaks version %d of the wire, %v speaks %d", h.GetVersion(), p.config.Node, Version)}
+		return &refusal{ReasonVersion, fmt.Sprintf("it speaks version %d of the wire protocol, but %v speaks %d", h.GetVersion(), p.config.Node, Version)}
 	case h.GetCluster() != p.config.Cluster:
 		if ring.NodeID(h.GetTo()) == p.config.Node && p.config.Mistaken != nil {
 			p.config.Mistaken(h.GetName())
 		}
-		return &refusal{ReasonCluster, fmt.Sprintf("it is of cluster %s, %v is of %s", clipped(h.GetCluster()), p.config.Node, p.config.Cluster)}
+		return &refusal{ReasonCluster, fmt.Sprintf("it belongs to cluster %s, but %v belongs to %s", clipped(h.GetCluster()), p.config.Node, p.config.Cluster)}
 	case !member && p.config.Expelled != nil && p.config.Expelled(node):
 		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", node)}
 	case node == p.config.Node || !member && (p.config.Left == nil || !p.config.Left(node)):
@@ -122,7 +122,7 @@ func (p *Peers) admit(h *wire.Hello) error {
 	why, to := p.judge(h, known), p.peers[node]
 	p.mu.Unlock()
 	if why != "" {
-		return &refusal{ReasonStale, fmt.Sprintf("the directory of %s is an older copy, or a second process runs from one: %s", h.GetName(), why)}
+		return &refusal{ReasonStale, fmt.Sprintf("the directory of %s is an older copy, or a second process runs from a copy of it: %s", h.GetName(), why)}
 	}
 	if to != nil {
 		to.outlived(h.GetStart())
@@ -133,10 +133,10 @@ func (p *Peers) admit(h *wire.Hello) error {
 // addressed checks that a caller's Hello is meant for this life of this node.
 func (p *Peers) addressed(h *wire.Hello) error {
 	if to := ring.NodeID(h.GetTo()); to != p.config.Node {
-		return &refusal{ReasonAddressee, fmt.Sprintf("it means to speak to %v, but this is %v: its address of that node is wrong", to, p.config.Node)}
+		return &refusal{ReasonAddressee, fmt.Sprintf("it is trying to reach %v, but this is %v: its address for that node is wrong", to, p.config.Node)}
 	}
 	if life := h.GetToStart(); life != 0 && life != p.config.Start {
-		return &refusal{ReasonLife, fmt.Sprintf("it means to speak to start %d of %v, but this is %d", life, p.config.Node, p.config.Start)}
+		return &refusal{ReasonLife, fmt.Sprintf("it is trying to reach start %d of %v, but this is start %d", life, p.config.Node, p.config.Start)}
 	}
 	return nil
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// sentTimes holds when the last few heartbeats were sent, in nanoseconds. A heartbeat's index is its number modulo the
-// length.
+// sentTimes is a ring buffer of the send times of recent heartbeats, in Unix nanoseconds. It is indexed by the
+// heartbeat's number modulo the buffer's length.
 type sentTimes [32]atomic.Int64
 
-// watch sends the heartbeats and measures the silence, until the session is over.
+// watch sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too long.
 //
-// Silence is counted in ticks, and a late tick counts as 1.5 ticks at most. Otherwise a suspended or starved process
-// would mistake unread answers for silence.
+// Silence is counted in ticks, and a late tick counts as 1.5 ticks at most. Without this cap, a suspended or starved
+// process would declare the peer down while the peer's answers were still waiting to be read.
 //
 // Under load, scheduling delays heartbeats, so watch allows more silence. A heartbeat waits to be scheduled several
 // times on its way, at both ends. So the limit grows with the scheduling delay that watch measures here, and with the
@@ -32,7 +32,7 @@ func (s *session) watch() {
 	last, latestBeat := time.Now(), time.Time{}
 	for {
 		now := time.Now()
-		runtime.Gosched() // returns after the scheduling delay
+		runtime.Gosched() // the time that this call takes is the scheduling delay
 		delay = max(time.Since(now), delay*7/8)
 		silence += min(now.Sub(last), watchTick*3/2)
 		last = now
@@ -40,7 +40,7 @@ func (s *session) watch() {
 			silence = 0
 		}
 		if silence >= downAfter(delay, time.Duration(s.rtt.Load())) {
-			s.end(DownSilent, fmt.Errorf("nothing was heard of it for %v", silence.Round(watchTick)))
+			s.end(DownSilent, fmt.Errorf("nothing was received from it for %v", silence.Round(watchTick)))
 		}
 		if now.Sub(latestBeat) >= BeatEvery-watchTick/2 {
 			latestBeat = now
@@ -59,7 +59,7 @@ func (s *session) watch() {
 	}
 }
 
-// downAfter returns the silence after which a node counts as down. delay is the scheduling delay; trip is the
+// downAfter returns how long a node may be silent before it counts as down, given the scheduling delay and the
 // round-trip time of heartbeats.
 func downAfter(delay, trip time.Duration) time.Duration {
 	return min(DownAfter+waitsOfBeat*delay+trip, downAtLast)
@@ -84,7 +84,7 @@ func (s *session) receiveHeartbeats() {
 	}
 }
 
-// A new round trip changes the smoothed time by 1/rttShare of the difference.
+// rttShare smooths the round-trip time: each new sample has a weight of 1/rttShare in the moving average.
 const rttShare = 4
 
 // learn records the state that the other node reports.
@@ -111,8 +111,8 @@ func (p *Peers) state() *wire.State {
 	return &wire.State{Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn()}
 }
 
-// Pulse answers another node's heartbeats until that node closes the stream. If this node stops, the other node learns
-// that on its Talk stream, and then closes both.
+// Pulse answers another node's heartbeats until that node closes the stream. If this node stops, the other node is
+// notified on its request stream (Talk), and then closes both streams.
 func (s *server) Pulse(stream grpc.BidiStreamingServer[wire.Beat, wire.Beat]) error {
 	for {
 		beat, err := stream.Recv()

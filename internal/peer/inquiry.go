@@ -13,11 +13,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Repair compares the copies of two nodes with these requests. They return digests of a node's copies, and lists of
-// what the node holds. If the two nodes disagree about a partition's replica set, the answer has neither digests nor
-// entries.
+// Package repair uses the requests in this file to compare the copies of two nodes. Digests returns hashes that
+// summarize a node's copies, and List returns one entry per key. If the two nodes disagree about a partition's replica
+// set, the answer has neither digests nor entries.
 
-// Digests gives digests of the peer's copies.
+// Digests returns digests of the peer's copies.
 func (p *Peer) Digests(ctx context.Context, s inventory.Inquiry) (inventory.Digests, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeInquiry(&s)})
 	if err != nil {
@@ -30,7 +30,7 @@ func (p *Peer) Digests(ctx context.Context, s inventory.Inquiry) (inventory.Dige
 	return d, nil
 }
 
-// List gives entries of the peer's copies.
+// List returns an entry for each of the peer's keys that l selects.
 func (p *Peer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_LIST, Listing: encodeListing(&l)})
 	if err != nil {
@@ -73,7 +73,7 @@ func encodeInquiry(i *inventory.Inquiry) *wire.Inquiry {
 
 func decodeInquiry(w *wire.Inquiry) (inventory.Inquiry, error) {
 	if len(w.GetPlaces()) > digestsMax {
-		return inventory.Inquiry{}, broken("an inquiry for more than an answer holds")
+		return inventory.Inquiry{}, broken("the inquiry asks for more digests than fit in one answer")
 	}
 	return inventory.Inquiry{Epoch: w.GetEpoch(), Depth: int(w.GetDepth()), Places: places(w.GetPlaces())}, nil
 }
@@ -91,7 +91,7 @@ func encodeDigests(d *inventory.Digests) *wire.Digests {
 
 func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 	if w == nil || len(w.GetValues()) > digestsMax {
-		return inventory.Digests{}, broken("no digests, or too many")
+		return inventory.Digests{}, broken("the digests are missing or exceed the limit")
 	}
 	if len(w.GetMoves()) > ring.PartitionsMax {
 		return inventory.Digests{}, broken("more moves than there are partitions")
@@ -107,7 +107,7 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 	return d, nil
 }
 
-// countMost limits counts from other nodes, so that no conversion overflows.
+// countMost caps the numbers received from other nodes, so that no conversion overflows.
 const countMost = 1 << 31
 
 func encodeListing(l *inventory.Listing) *wire.Listing {
@@ -137,7 +137,7 @@ func encodeEntries(e *inventory.Entries) *wire.Entries {
 
 func decodeEntries(w *wire.Entries) (inventory.Entries, error) {
 	if w == nil || len(w.GetEntries()) > entriesMax {
-		return inventory.Entries{}, broken("no entries, or too many")
+		return inventory.Entries{}, broken("the entries are missing or exceed the limit")
 	}
 	e := inventory.Entries{
 		Epoch: w.GetEpoch(), Cut: w.GetCut(), Doubted: w.GetDoubted(), Floor: register.Time(w.GetFloor()), List: make([]inventory.Entry, len(w.GetEntries())),
@@ -148,7 +148,7 @@ func decodeEntries(w *wire.Entries) (inventory.Entries, error) {
 			return inventory.Entries{}, err
 		}
 		if x.GetKind() > uint32(register.Tombstone) {
-			return inventory.Entries{}, broken("an entry of no kind that is known")
+			return inventory.Entries{}, broken("an entry has an unknown kind")
 		}
 		e.List[i] = inventory.Entry{Key: k, Ballot: stamp(x.GetBallotTime(), x.GetBallotNode()), Kind: register.Kind(x.GetKind()), Length: x.GetLength(), Damaged: x.GetDamaged()}
 	}

@@ -12,7 +12,7 @@ const (
 	watchTick = 50 * time.Millisecond  // interval between checks for silence
 
 	downAtLast  = 3 * time.Second // silence after which a peer is down, whatever the load
-	waitsOfBeat = 10              // how often a heartbeat and its answer wait to be scheduled, at both ends together
+	waitsOfBeat = 10              // number of scheduling delays in a heartbeat's round trip, over both nodes
 )
 
 // Connections.
@@ -23,26 +23,30 @@ const (
 	retryMost      = 200 * time.Millisecond
 	handshakeLimit = 5 * time.Second // timeout for a new client's HTTP/2 handshake
 	drainLimit     = 5 * time.Second // time that running operations get to finish when the server stops
-	answerLimit    = 5 * time.Second // keep-alive of the server; a vanished client machine is noticed within twice this time
+	// answerLimit is both the interval and the timeout of the server's keep-alive pings. The server therefore notices a
+	// dead client host within 2*answerLimit.
+	answerLimit = 5 * time.Second
 )
 
-// Queues, per peer.
+// Queue and message limits, per peer. An envelope is one request or answer.
 const (
-	waitingMax      = 4096     // envelopes that wait to be sent
-	waitingBytes    = 16 << 20 // bytes of these envelopes
-	pendingMax      = 8192     // operations that wait for their answer
-	handlersMax     = 4096     // operations of one peer that are in progress here
-	answersMax      = 2 * handlersMax
-	answersBytes    = 8 << 20 // bytes of queued answers; above this, the peer must fetch even short values
-	batchEnvelopes  = 512     // envelopes in one batch
+	waitingMax   = 4096     // envelopes that wait to be sent
+	waitingBytes = 16 << 20 // total size of the envelopes that wait to be sent
+	pendingMax   = 8192     // operations that wait for their answer
+	handlersMax  = 4096     // operations of one peer that are in progress here
+	answersMax   = 2 * handlersMax
+	// Once the queued answers exceed answersBytes, reads stop returning values inline. The peer must then fetch even
+	// short values on a separate stream.
+	answersBytes    = 8 << 20
+	batchEnvelopes  = 512 // envelopes in one batch
 	batchBytes      = 512 << 10
 	envelopeMax     = 2 << 20         // bytes of one envelope: a ring table, or a value with its metadata
 	frameMax        = 4 << 20         // bytes of one message on the wire; larger ones are refused
 	timeoutMost     = 5 * time.Minute // upper bound for the timeout that a caller sends
 	handshakeMax    = 4 << 10
-	nameMax         = 256 // bytes of a foreign cluster's id that a refusal quotes
+	nameMax         = 256 // maximum length of another cluster's id when quoted in an error
 	streamWindow    = 256 << 10
-	digestsMax      = 16 << 10  // values in one answer
+	digestsMax      = 16 << 10  // digests in one answer
 	entriesMax      = 8 << 10   // entries in one answer
 	leavesMax       = 4 << 10   // leaves in one Listing
 	unsentBytes     = 128 << 10 // bytes that may wait in the kernel to be sent
@@ -56,9 +60,9 @@ const (
 	stallLimit = 30 * time.Second // timeout for a Stage or Fetch that makes no progress
 )
 
-// Faults on the wire.
+// Limits on faults, which are errors encoded for the wire.
 const (
 	faultDepth = 8    // levels of wrapped errors; deeper errors are sent as text only
 	faultParts = 32   // errors in one fault
-	faultText  = 1024 // bytes
+	faultText  = 1024 // bytes of each error text
 )

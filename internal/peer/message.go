@@ -21,7 +21,8 @@ func stamp(time uint64, node uint32) register.Stamp {
 	return register.Stamp{Time: register.Time(time), Node: ring.NodeID(node)}
 }
 
-// encodeRecord encodes a record with its value: the bytes, if they are in memory, or where they are staged.
+// encodeRecord encodes a record with its value. It includes the value's bytes if they are in memory, or else the ID
+// under which they are staged.
 func encodeRecord(r *register.Record) *wire.Record {
 	return &wire.Record{
 		Fields: r.AppendFields(make([]byte, 0, fieldsGuess)), Inline: r.Value.Inline,
@@ -53,7 +54,7 @@ func decodeFields(b []byte) (*register.Record, error) {
 		return nil, broken(err.Error())
 	}
 	if len(rest) > 0 {
-		return nil, broken("something follows a record")
+		return nil, broken("unexpected bytes after a record")
 	}
 	return &r, nil
 }
@@ -81,7 +82,7 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 		Ballot: stamp(a.GetBallotTime(), a.GetBallotNode()), Evidence: register.Time(a.GetEvidence()),
 	}
 	if a.GetPhase() < uint32(register.Look) || a.GetPhase() > uint32(register.Purge) {
-		return m, broken("a message of no phase that is known")
+		return m, broken("a message has an unknown phase")
 	}
 	if a.Record != nil {
 		if m.Record, err = decodeRecord(a.Record); err != nil {
@@ -89,7 +90,7 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 		}
 	}
 	if carries := m.Phase == register.Accept || m.Phase == register.Learn; carries != (m.Record != nil) {
-		return m, broken("a record belongs to accept and learn, and to nothing else")
+		return m, broken("accept and learn messages must carry a record, and other messages must not")
 	}
 	if len(a.GetSources()) > ring.NodesMax {
 		return m, broken("more sources than there can be nodes")
@@ -100,8 +101,9 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	return m, nil
 }
 
-// encodeAnswer leaves out the bytes of a value, and where they are staged at this node. If the answer is to a Look that
-// gathers no evidence, it also leaves out the history and the metadata.
+// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. The answer to a plain Look (a
+// request to show the record) also omits the history and the metadata. A Look is plain if it does not ask for the
+// replica's clock.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Rests.Time), RestsNode: uint32(a.Rests.Node), Epoch: a.Epoch,
@@ -109,7 +111,7 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 	}
 	if a.Record.Kind != register.None || !a.Record.Ballot.IsZero() {
 		record := a.Record
-		// The asker only compares ballots. A reader gets the full record later, with the value's bytes.
+		// The requesting node only compares ballots. A reader gets the full record later, with the value's bytes.
 		if a.Reply == register.Shown && a.Clock == 0 {
 			record.History, record.Metadata = nil, nil
 		}
@@ -124,7 +126,7 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 		Floor: register.Time(w.GetFloor()), Proven: w.GetProven(), Damaged: w.GetDamaged(), Clock: register.Time(w.GetClock()),
 	}
 	if w == nil || w.GetReply() < uint32(register.Refused) || w.GetReply() > uint32(register.Accepted) {
-		return a, broken("an answer of no kind that is known")
+		return a, broken("an answer has an unknown kind")
 	}
 	if len(w.GetRecord()) > 0 {
 		r, err := decodeFields(w.GetRecord())
@@ -136,7 +138,8 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 	return a, nil
 }
 
-// encodeOrder encodes a write for the given life of a coordinator. The change is encoded as a record without a ballot.
+// encodeOrder encodes a write that is forwarded to a coordinator, whose start number must equal life. The change is
+// encoded as a record without a ballot.
 func encodeOrder(o *register.Order, life uint64) *wire.Order {
 	return &wire.Order{
 		Start: life, Clock: uint64(o.Clock), LastTime: uint64(o.Entry.Last.Time), LastNode: uint32(o.Entry.Last.Node), Taker: o.Entry.SentBefore,
@@ -183,7 +186,7 @@ func decodeTags(w *wire.Tags) (t register.Tags, err error) {
 		return t, nil
 	}
 	if len(w.GetTimes()) != len(w.GetNodes()) {
-		return t, broken("half a version")
+		return t, broken("a condition has different numbers of version times and version nodes")
 	}
 	t = register.Tags{Sent: true, Any: w.GetAny()}
 	for i, time := range w.GetTimes() {
@@ -213,14 +216,14 @@ func encodeValue(v *register.Value) *wire.Value {
 func decodeValue(w *wire.Value) (register.Value, error) {
 	v := register.Value{Length: w.GetLength(), Sum: w.GetSum(), Inline: w.GetInline(), Stage: stamp(w.GetStageTime(), w.GetStageNode())}
 	if v.Length < 0 || v.Inline != nil && int64(len(v.Inline)) != v.Length {
-		return v, broken("a value of an impossible length")
+		return v, broken("a value has an invalid length")
 	}
 	return v, nil
 }
 
 func decodeKey(b []byte) (key.Key, error) {
 	if len(b) == 0 || len(b) > key.Max {
-		return "", broken("a key of an impossible length")
+		return "", broken("a key has an invalid length")
 	}
 	return key.Key(b), nil
 }

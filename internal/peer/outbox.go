@@ -12,27 +12,28 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// An item is one envelope that waits to be sent in a batch. After push, all fields but deadline belong to the outbox.
+// An item is one envelope (a request or an answer) that waits to be sent in a batch. After push, all fields but
+// deadline belong to the outbox.
 type item struct {
 	envelope *wire.Envelope
-	deadline time.Time // zero: none
-	size     int       // bytes
-	taken    bool      // in a batch: the item is, or will be, sent
+	deadline time.Time // zero if there is no deadline
+	size     int       // encoded size in bytes
+	taken    bool      // the item was put in a batch, and can no longer be withdrawn
 	gone     bool      // withdrawn before it was taken
 }
 
 // An outbox holds the envelopes that wait for one stream. push never blocks. One goroutine drains the outbox, taking as
 // many envelopes as fit in a batch.
 type outbox struct {
-	wake chan struct{} // capacity 1: something has changed for pump
+	wake chan struct{} // wakes pump when the outbox changes; capacity 1
 
 	mu           sync.Mutex // guards the fields below
 	queue        []*item    // push keeps it within waitingMax, withdrawn items included
-	spare        []*item    // second buffer: take copies what is left into it, and swaps the two
+	spare        []*item    // reusable buffer for the items left over after a batch; swapped with queue
 	bytes        int        // size of all items in queue; push keeps it within waitingBytes
-	sealed       bool       // new items are ignored; those that wait are still sent
-	closed       bool       // new items are ignored; those that wait were dropped
-	announceStop bool       // the next batch says that the server stops
+	sealed       bool       // new items are ignored; queued items are still sent
+	closed       bool       // new items are ignored; queued items were dropped
+	announceStop bool       // the next batch says that the server is stopping
 }
 
 func newOutbox() *outbox { return &outbox{wake: make(chan struct{}, 1)} }
@@ -57,8 +58,8 @@ func (o *outbox) push(it *item) error {
 	return nil
 }
 
-// force is push without a limit for the queue. It is for items whose number is limited by other means. An envelope that
-// is too long is replaced with a fault.
+// force is like push, but ignores the queue's limits. It is for items whose number is limited by other means. An
+// envelope that is too long is replaced with an error answer.
 func (o *outbox) force(it *item) {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {
 		it.envelope = &wire.Envelope{Id: it.envelope.GetId(), Kind: it.envelope.GetKind(), Fault: encodeFault(errTooLong)}
@@ -84,7 +85,7 @@ func (o *outbox) signal() {
 	}
 }
 
-// withdraw cancels an item. It returns false if that is too late: the item is, or will be, sent.
+// withdraw cancels an item. It returns false if the item is already in a batch and can no longer be held back.
 func (o *outbox) withdraw(it *item) (withdrawn bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -92,7 +93,7 @@ func (o *outbox) withdraw(it *item) (withdrawn bool) {
 	return it.gone
 }
 
-// announce makes the next batch say that the server stops.
+// announce makes the next batch say that the server is stopping.
 func (o *outbox) announce() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -108,7 +109,7 @@ func (o *outbox) seal() {
 	o.signal()
 }
 
-// close drops all items that wait, and makes the outbox ignore new ones.
+// close drops all queued items, and makes the outbox ignore new ones.
 func (o *outbox) close() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -116,14 +117,15 @@ func (o *outbox) close() {
 	o.signal()
 }
 
-// waiting returns how much there is to be sent.
+// waiting returns the number and total size of the queued envelopes.
 func (o *outbox) waiting() (envelopes, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.queue), o.bytes
 }
 
-// take makes a batch of the items that wait; nil if there are none. If open is false, no batch will follow.
+// take returns the next batch of queued items, or nil if there are none. The boolean result is false if no further
+// batch will follow.
 func (o *outbox) take() (batch *wire.Batch, open bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -156,13 +158,13 @@ func (o *outbox) take() (batch *wire.Batch, open bool) {
 	return batch, true
 }
 
-// pump sends the items that wait, batch after batch. It returns when sending fails, the channel over is closed, or the
+// pump sends the queued items, batch after batch. It returns when sending fails, the done channel is closed, or the
 // outbox is closed. It also returns once a sealed outbox is empty. Before it takes a batch, it yields the processor to
 // other goroutines, as they may add items. If no other goroutine can run, yielding costs nothing.
-func (o *outbox) pump(over <-chan struct{}, send func(*wire.Batch) error) error {
+func (o *outbox) pump(done <-chan struct{}, send func(*wire.Batch) error) error {
 	for {
 		select {
-		case <-over:
+		case <-done:
 			return nil
 		case <-o.wake:
 		}

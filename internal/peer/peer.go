@@ -1,38 +1,39 @@
 // Package peer carries messages between nodes. It has a server, which answers the other nodes, and a client (Peer) for
 // each other node.
 //
-// Small operations share one stream per peer (Talk). Callers put envelopes into an outbox. One goroutine takes all
-// queued envelopes and sends them as one batch. So under high load, many envelopes share the cost of a system call, a
-// frame and a wake-up. Under low load, an envelope does not wait for others. Answers are batched in the same way, in
-// the order in which they are ready.
+// Small operations share one stream per peer (Talk). Each request or answer travels in a message called an envelope.
+// Callers queue their envelopes in an outbox. One goroutine takes all queued envelopes and sends them as one batch. So
+// under high load, many envelopes share the cost of a system call, a frame and a wake-up. Under low load, an envelope
+// does not wait for others. Answers are batched in the same way, in the order in which they are ready.
 //
 // Values that are too long for an envelope have a stream each (Stage, Fetch), on a separate connection and with flow
 // control. So neither end buffers more than a flow-control window of a value, and small messages do not queue behind
 // long values.
 //
 // Heartbeats (Pulse) tell whether the other node is alive. They share the connection of the small operations, but have
-// a stream of their own. So they overtake queued operations, and a goroutine that does nothing else answers them. A
-// session ends when its connection breaks, or when nothing was received for DownAfter; while the nodes are overloaded,
-// longer silence is allowed. All pending operations then fail at once. New operations fail without waiting until there
-// is a new session. Errors that match register.ErrUnreachable say that the other node certainly did not begin the
-// operation. After other errors, it may have.
+// a stream of their own. They therefore overtake queued operations, and a dedicated goroutine answers them. A session
+// is an established link to a peer. It ends when its connection breaks, or when nothing was received for DownAfter;
+// while the nodes are overloaded, longer silence is allowed. All pending operations then fail at once. New operations
+// fail without waiting until there is a new session. Errors that match register.ErrUnreachable guarantee that the other
+// node did not start the operation. After any other error, the operation may have started.
 //
-// A life is one run of a node's process, and a session connects two lives. Each stream begins with a Hello, which names
-// both nodes, the cluster, the version of the wire protocol and the start numbers. A node refuses the stream if any of
-// these is wrong: another cluster, an unknown node, or a start number below one that was seen before. A node with such
-// a start number was most likely restored from an old disk image. The handshake ensures that an envelope reaches only
-// the life that it addresses. No envelope is sent twice.
+// A life is one run of a node's process, and the node's start number counts its lives. A session connects one life of
+// this node to one life of the peer. Each stream begins with a Hello, which names both nodes, the cluster, the version
+// of the wire protocol and the start numbers. A node refuses the stream if any of these is wrong: another cluster, an
+// unknown node, or a start number below one that was seen before. A node with such a start number was most likely
+// restored from an old disk image. The handshake ensures that an envelope reaches only the life that it addresses. No
+// envelope is sent twice.
 //
 // Each node remembers the furthest progress that it has seen of every other node (KnownProgress). Progress consists of
 // the life's start number and name, the journal's log sequence number, and the ring table's epoch. Every batch and
 // every answer to a heartbeat carries the log sequence number. If a node's data directory is behind the remembered
-// progress, the other nodes refuse the node and tell it why. A node that starts asks the others for what they remember
-// of it (Recall). A node answers Recall even before it serves other requests (Begin).
+// progress, the other nodes refuse the node and tell it why. A node that starts asks the others how much progress they
+// have seen it make (Recall). A node answers Recall even before it serves other requests (Begin).
 //
-// The package knows nothing of quorums, and retries nothing but connections.
+// The package knows nothing about quorums. It retries connection attempts, but never operations.
 //
-// Where to read on: this file has the API. session.go and call.go send operations; requests.go and work.go carry them
-// out. progress.go detects old copies of data directories.
+// Reading guide: this file has the API. session.go and call.go send operations; requests.go and work.go carry them out.
+// progress.go detects old copies of data directories.
 package peer
 
 import (
@@ -56,7 +57,7 @@ import (
 type State struct {
 	Ready bool          // the node takes requests
 	Epoch uint64        // epoch of the node's ring table
-	Clock register.Time // the node's hybrid time
+	Clock register.Time // time of the node's hybrid logical clock
 	Name  string        // human-readable name of the state
 }
 
@@ -67,9 +68,9 @@ type Local interface {
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	Unstage(v register.Value)
-	// Prompt tells whether Ask can most likely answer m without waiting. If the parameter opens is set, the value must
-	// be readable without waiting, too.
-	Prompt(k key.Key, m register.Message, opens bool) bool
+	// Prompt reports whether Ask can most likely answer m without waiting. If withValue is set, the value must be
+	// readable without waiting, too.
+	Prompt(k key.Key, m register.Message, withValue bool) bool
 	// Execute coordinates a write that entered the cluster at another node. ctx ends when that node gives up, or when
 	// its connection breaks.
 	Execute(ctx context.Context, k key.Key, o register.Order) register.Report
@@ -88,7 +89,7 @@ type Config struct {
 	Cluster string      // 32 hexadecimal digits; nodes of other clusters are refused
 	Node    ring.NodeID // this node
 	Name    string
-	Version string          // software version of this node, told to the peers
+	Version string          // software version of this node, sent to the peers
 	Start   uint64          // start number of this life; a life is one run of the node's process
 	Life    string          // random name of this life; only tests may leave it empty
 	Past    Progress        // progress of this node's data directory at startup
@@ -97,25 +98,26 @@ type Config struct {
 	// Address returns a member's peer address. It is called again for each connection to or from that member.
 	Address func(node ring.NodeID) (hostPort string, known bool)
 	Dial    func(ctx context.Context, address string) (net.Conn, error) // defaults to TCP
-	// Left tells whether node has just left the cluster and may still send requests. May be nil.
+	// Left reports whether node has just left the cluster and may still send requests. May be nil.
 	Left func(node ring.NodeID) bool
-	// Expelled tells whether node was removed from the cluster for good. May be nil.
+	// Expelled reports whether node was removed from the cluster for good. May be nil.
 	Expelled func(node ring.NodeID) bool
 	// Started returns the highest known start number of a member. May be nil.
 	Started func(node ring.NodeID) uint64
 	Local   Local
 	LSN     func() uint64 // current log sequence number of the store; may be nil
 	// Heard receives the state that another node reports. It should merge the reported time into this node's clock.
-	// Otherwise a delegated write could expire on its way to a coordinator whose clock is ahead. May be nil.
+	// Otherwise a write forwarded by this node could expire on its way to a coordinator whose clock is ahead. May be
+	// nil.
 	Heard func(State)
 	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
-	// (ErrExpelled). The argument why is the peer's reason. May be nil.
+	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
 	Outdated func(by ring.NodeID, why error)
 	Events   Events
 	// Mistaken is called when a node of another cluster addresses this node as a member of that cluster. May be nil.
 	Mistaken func(by string)
-	// Inject encodes the trace of ctx; it returns "" if nobody records that trace. Extract continues the trace at the
-	// other end. Both may be nil.
+	// Inject encodes the trace of ctx; it returns "" if the trace is not being recorded. Extract continues the trace at
+	// the other end. Both may be nil.
 	Inject  func(ctx context.Context) string
 	Extract func(ctx context.Context, traceparent string) context.Context
 }
@@ -139,7 +141,7 @@ type Peers struct {
 	closed         bool
 }
 
-// New makes the peers of a node. It opens no connections; To connects on first use.
+// New makes the peers of a node. It opens no connections: Peers.To connects to each node on first use.
 func New(c Config) *Peers {
 	p := &Peers{
 		config: c, stall: stallLimit, drain: drainLimit, draining: make(chan struct{}), begun: make(chan struct{}),
@@ -229,7 +231,7 @@ type Status struct {
 	Cause   error         // why the peer is down
 }
 
-// Status describes every peer that To has returned, sorted by node number.
+// Status describes every peer that Peers.To has returned, sorted by node number.
 func (p *Peers) Status() []Status {
 	p.mu.Lock()
 	list := make([]Status, 0, len(p.peers))
@@ -259,7 +261,7 @@ func (p *Peers) extract(ctx context.Context, traceparent string) context.Context
 
 // A linkState says whether a peer is up: it holds either the session, or the reason why there is none. It is immutable.
 type linkState struct {
-	session *session // nil: down
+	session *session // nil while the peer is down
 	since   time.Time
 	cause   error  // why the peer is down
 	start   uint64 // the peer's start number in the current or last session
@@ -277,16 +279,16 @@ type Peer struct {
 // Node returns the peer's number.
 func (p *Peer) Node() ring.NodeID { return p.node }
 
-// Up tells whether there is a session with the peer.
+// Up reports whether there is a session with the peer.
 func (p *Peer) Up() bool { return p.link.Load().session != nil }
 
-// Ready tells whether the peer is up and last said that it takes requests.
+// Ready reports whether the peer is up and last said that it takes requests.
 func (p *Peer) Ready() bool {
 	s := p.link.Load().session
 	return s != nil && s.state().Ready
 }
 
-// KeepsLineage tells whether the peer is up and keeps a register.Lineage, which extends the histories of records.
+// KeepsLineage reports whether the peer is up and keeps a register.Lineage, which extends the histories of records.
 func (p *Peer) KeepsLineage() bool {
 	s := p.link.Load().session
 	return s != nil && s.handshake.GetLineage()

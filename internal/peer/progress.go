@@ -20,7 +20,7 @@ import (
 
 // A Progress tells how up to date a node's data directory is.
 type Progress struct {
-	Start uint64 `json:"start"` // start number of the last life that served the cluster from this directory
+	Start uint64 `json:"start"` // start number of the last life (process run) that served from this directory
 	Life  string `json:"life"`  // random name of that life; empty if an older release ran it
 	LSN   uint64 `json:"mark"`  // log sequence number of the store: it only grows
 	Epoch uint64 `json:"epoch"` // epoch of the ring table in the directory
@@ -30,7 +30,7 @@ type Progress struct {
 type KnownProgress struct {
 	Node ring.NodeID `json:"node"`
 	Progress
-	Began uint64 `json:"began"` // log sequence number at the start of that life
+	Began uint64 `json:"began"` // log sequence number when the life named in Progress started
 	At    int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
@@ -39,19 +39,20 @@ type KnownProgress struct {
 func (h KnownProgress) Beyond(p Progress) string {
 	switch {
 	case h.Start > p.Start:
-		return fmt.Sprintf("its last life was start %d, but start %d was heard of", p.Start, h.Start)
+		return fmt.Sprintf("it was last used by start %d of the node, but the later start %d was heard of", p.Start, h.Start)
 	case h.Start == p.Start && h.Life != p.Life && h.Life != "" && p.Life != "":
-		return fmt.Sprintf("start %d was heard of from another copy of it", h.Start)
+		return fmt.Sprintf("start %d was heard of, but it ran from another copy of the directory", h.Start)
 	case h.LSN > p.LSN:
-		return fmt.Sprintf("its journal ends at %#x, but was heard of up to %#x", p.LSN, h.LSN)
+		return fmt.Sprintf("its journal ends at %#x, but the later position %#x was heard of", p.LSN, h.LSN)
 	case h.Epoch > p.Epoch:
-		return fmt.Sprintf("its ring table is of epoch %d, but it was heard to have that of %d", p.Epoch, h.Epoch)
+		return fmt.Sprintf("its ring table has epoch %d, but the node previously reported epoch %d", p.Epoch, h.Epoch)
 	}
 	return ""
 }
 
-// and merges two reports on the same node. Normally the later life wins. But a life that began below the earlier life's
-// LSN ran from an old copy of the directory. Then the earlier life wins, so that its progress is not forgotten.
+// h.and(o) merges two progress reports about the same node. Normally the later life wins. The exception is a later life
+// that started at a lower LSN than the earlier life had reached. It must have run from an old copy of the directory, so
+// the earlier life's progress is kept.
 func (h KnownProgress) and(o KnownProgress) KnownProgress {
 	first, then := h, o
 	if o.Start < h.Start {
@@ -99,16 +100,16 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 }
 
 // judge checks that h comes from its node's newest life. If so, judge records that life and returns "". Otherwise it
-// returns the reason for refusal. The parameter started is the highest start number that Config.Started knows. The
-// caller holds mu.
-func (p *Peers) judge(h *wire.Hello, started uint64) (why string) {
+// returns the reason for refusal. knownStart is the highest start number that Config.Started knows. The caller holds
+// mu.
+func (p *Peers) judge(h *wire.Hello, knownStart uint64) (why string) {
 	past := h.GetPast()
 	was := p.progress[ring.NodeID(h.GetNode())]
 	switch {
-	case h.GetStart() < max(was.Start, started):
-		return fmt.Sprintf("it has start number %d, but %d was heard of", h.GetStart(), max(was.Start, started))
+	case h.GetStart() < max(was.Start, knownStart):
+		return fmt.Sprintf("it has start number %d, but the later start %d was heard of", h.GetStart(), max(was.Start, knownStart))
 	case h.GetStart() == was.Start && h.GetLife() != was.Life && h.GetLife() != "" && was.Life != "":
-		return fmt.Sprintf("start %d was heard of from another copy of it", was.Start)
+		return fmt.Sprintf("start %d was heard of, but it ran from another copy of the directory", was.Start)
 	case h.GetStart() == was.Start:
 		return ""
 	case past != nil:
@@ -122,13 +123,13 @@ func (p *Peers) judge(h *wire.Hello, started uint64) (why string) {
 	return ""
 }
 
-// ErrForeign: the node that answers belongs to another cluster.
-var ErrForeign = errors.New("it is of another cluster")
+// ErrForeign means that the node that answers belongs to another cluster.
+var ErrForeign = errors.New("it belongs to another cluster")
 
-// ErrExpelled: this node was removed from the cluster, or replaced.
-var ErrExpelled = errors.New("this node is no member any more")
+// ErrExpelled means that this node was removed from the cluster, or replaced.
+var ErrExpelled = errors.New("this node is no longer a member")
 
-// Recall asks the node at address for the progress that it knows of other nodes. Neither node needs to have called
+// Recall asks the node at address what it knows about the progress of other nodes. Neither node needs to have called
 // Begin. If the other node's release does not track progress, the result is empty. Errors: ErrForeign, ErrExpelled; any
 // other error means that there was no answer.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
@@ -156,7 +157,7 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 	return list, nil
 }
 
-// Recall answers Peers.Recall of another node.
+// Recall is the server side of Peers.Recall.
 func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, error) {
 	header, _ := metadata.FromIncomingContext(ctx)
 	h, err := decodeHandshake(header)

@@ -58,14 +58,15 @@ func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) e
 	return err
 }
 
-// enter registers the stream. It ends the streams of earlier lives of the same node, which are dead, or should be.
+// enter registers the stream. It also ends any streams that the same node opened before it restarted, since the old
+// process should no longer be running.
 func (s *server) enter(t *requestStream) {
 	p := s.peers
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for other := range p.requestStreams {
 		if other.from.GetNode() == t.from.GetNode() && other.from.GetStart() < t.from.GetStart() {
-			other.giveUp(&refusal{ReasonStale, "a later life of " + ring.NodeID(t.from.GetNode()).String() + " is heard of"})
+			other.giveUp(&refusal{ReasonStale, ring.NodeID(t.from.GetNode()).String() + " has restarted"})
 		}
 	}
 	p.requestStreams[t] = true
@@ -95,7 +96,7 @@ func (t *requestStream) send(b *wire.Batch) error {
 	return t.stream.Send(b)
 }
 
-// serve begins the operations that arrive. It returns nil once the caller has closed its side of the stream.
+// serve starts the operations that arrive. It returns nil once the caller has closed its side of the stream.
 func (t *requestStream) serve() error {
 	received := make(chan error, 1)
 	t.server.works.Go(func() { received <- t.receive() })
@@ -147,8 +148,8 @@ func (t *requestStream) receive() error {
 	}
 }
 
-// patient waits while too many answers are queued for the caller. Every operation needs an answer, even if it is
-// refused, so the queue stays bounded only if no more operations are read.
+// patient applies backpressure: it blocks while too many answers are queued for the caller. Refusing operations would
+// not bound the queue, because refusals are answers too. The only way is to stop reading new operations.
 func (t *requestStream) patient() error {
 	for {
 		if n, _ := t.box.waiting(); n < answersMax {
@@ -196,7 +197,7 @@ func (t *requestStream) context(e *wire.Envelope) (context.Context, context.Canc
 	return context.WithTimeout(ctx, time.Duration(min(e.GetTimeoutMicros(), uint64(timeoutMost.Microseconds())))*time.Microsecond)
 }
 
-// traced returns the stream's context as part of the operation's trace.
+// traced returns the stream's context with the operation's trace attached.
 func (t *requestStream) traced(e *wire.Envelope) context.Context {
 	if e.GetTraceparent() == "" {
 		return t.ctx
@@ -214,7 +215,7 @@ func (t *requestStream) admit() error {
 	return nil
 }
 
-// count registers an operation. It fails if there are too many, or if the node stops.
+// count registers an operation. It fails if too many operations are running, or if the node is stopping.
 func (t *requestStream) count(w *work) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -225,7 +226,7 @@ func (t *requestStream) count(w *work) error {
 	case len(t.running) >= handlersMax:
 		return register.ErrOverload
 	case t.running[id] != nil:
-		return broken("two operations under one id")
+		return broken("two operations have the same id")
 	}
 	t.running[id] = w.cancel
 	t.works.Add(1)

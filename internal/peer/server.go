@@ -77,7 +77,7 @@ func (p *Peers) dialOptions() []grpc.DialOption {
 	}
 }
 
-// admit serves a stream only if it begins with a valid Hello.
+// admit serves a stream only if it begins with a valid handshake message (Hello).
 func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServerInfo, handler grpc.StreamHandler) error {
 	select {
 	case <-s.peers.begun:
@@ -119,7 +119,7 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	return err
 }
 
-// An admitted stream has its caller's Hello in its context.
+// admitted wraps a stream that passed the handshake. Its context carries the caller's Hello.
 type admitted struct {
 	grpc.ServerStream
 	ctx context.Context
@@ -135,7 +135,7 @@ func caller(ctx context.Context) *wire.Hello {
 	return h
 }
 
-// remote is the address of the other end, for the operator.
+// remote returns the client's network address, for use in log messages.
 func remote(ctx context.Context) string {
 	if p, known := peer.FromContext(ctx); known {
 		return p.Addr.String()

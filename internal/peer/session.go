@@ -14,9 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A session connects this node to one life of another node, from the handshake to the first failure. It is never
-// revived. It has two connections, so that heartbeats and small operations do not wait behind long values in the
-// kernel.
+// A session connects this node to one run of another node's process, from the handshake to the first failure. A failed
+// session is never reused. It has two connections, so that heartbeats and small operations do not wait behind long
+// values in the kernel.
 type session struct {
 	peer       *Peer
 	handshake  *wire.Hello      // the peer's handshake
@@ -34,19 +34,19 @@ type session struct {
 	ready     atomic.Bool
 	condition atomic.Value // string: the peer's State.Name
 	epoch     atomic.Uint64
-	received  atomic.Bool // a message has arrived since watch last looked
+	received  atomic.Bool // a message has arrived since the last check for silence
 	sentAt    sentTimes
 
-	quiet chan struct{} // capacity 1: no long value is in transfer any more
+	quiet chan struct{} // signaled when the last transfer of a long value ends; capacity 1
 
 	mu      sync.Mutex // guards the fields below
 	calls   map[uint64]*call
-	last    uint64 // the highest id given so far
+	last    uint64 // highest envelope id assigned so far
 	streams int    // long values in transfer
 	ending  *ending
 }
 
-// An ending is why a session takes no more calls.
+// An ending records why a session no longer accepts calls.
 type ending struct {
 	reason string
 	cause  error
@@ -130,7 +130,7 @@ func (s *session) awaitTransfers() {
 	}
 }
 
-// open returns the current session and counts one more stream on it. The caller must call shut when that stream has
+// open returns the current session and increments its stream count. The caller must call shut when that stream has
 // ended.
 func (p *Peer) open() (*session, error) {
 	st := p.link.Load()
@@ -154,7 +154,7 @@ func (p *Peer) open() (*session, error) {
 	return s, nil
 }
 
-// shut counts one stream less.
+// shut decrements the session's stream count.
 func (s *session) shut() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -168,12 +168,12 @@ func (s *session) shut() {
 
 var (
 	errStarts    = errors.New("it is starting")
-	errRestarted = errors.New("a later life of it is heard of")
+	errRestarted = errors.New("it has restarted")
 	errStops     = errors.New("it is stopping")
 )
 
 // retire closes the session to new calls, because the other node is stopping. That node still answers the operations
-// that it has begun.
+// that it has started.
 func (s *session) retire() {
 	if s.refuseCalls(DownStopped, errStops) {
 		s.box.close()
@@ -203,8 +203,8 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	first := s.ending == nil
 	if first {
 		s.ending = &ending{reason, cause, time.Now()}
-		// Store this under the lock. Once the lock is free, others can see that this session has ended, and open the
-		// next one. The next session must store its linkState after this one.
+		// Store the link state while holding the lock. After the unlock, another goroutine may see that this session
+		// has ended and open a new session. Storing any later could overwrite the new session's link state.
 		p.link.Store(&linkState{
 			since: s.ending.since, cause: cause, start: s.handshake.GetStart(), release: s.handshake.GetRelease(), epoch: s.epoch.Load(),
 		})
@@ -219,21 +219,21 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// outlived ends the session if the peer has restarted with a higher start number. Answers from the old life must not
-// count any more.
+// outlived ends the session if the peer has restarted with a higher start number. Answers from the peer's previous
+// process must be ignored from then on.
 func (p *Peer) outlived(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)
 	}
 }
 
-// drop fails the calls that were not sent. If the parameter all is set, it fails every call. The outbox must be closed
+// drop fails the calls that were not sent. If includeSent is set, it fails every call. The outbox must be closed
 // already.
-func (s *session) drop(all bool) {
+func (s *session) drop(includeSent bool) {
 	s.mu.Lock()
 	var dropped []*call
 	for id, c := range s.calls {
-		if withdrawn := s.box.withdraw(&c.item); withdrawn || all {
+		if withdrawn := s.box.withdraw(&c.item); withdrawn || includeSent {
 			dropped = append(dropped, c)
 			delete(s.calls, id)
 		}
@@ -251,7 +251,7 @@ func (s *session) failure(unsent bool) error {
 	return &DownError{Node: s.peer.node, Since: s.ending.since, Cause: s.ending.cause, Unsent: unsent}
 }
 
-// ended tells whether the session takes no more calls.
+// ended reports whether the session takes no more calls.
 func (s *session) ended() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

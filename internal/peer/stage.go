@@ -15,9 +15,10 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// Stage sends a value to the peer, which stores it under id. size is the value's length, or -1 if that is unknown. body
-// is read piece by piece, as fast as the peer takes it. Errors: what body returned; register.ErrFull, ErrFailed and
-// others of the peer's replica; *DownError; context errors.
+// Stage sends a value to the peer, which stores it under id. size is the value's length, or -1 if that is unknown.
+// Stage reads the body piece by piece, as fast as the peer accepts it. It may fail with the body's read error, a
+// *DownError or a context error. It also returns errors from the peer's replica, such as register.ErrFull and
+// ErrFailed.
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	s, err := p.open()
 	if err != nil {
@@ -45,7 +46,7 @@ type upload struct {
 
 	mu   sync.Mutex   // held while a piece is sent
 	next *wire.Upload // message for the next piece; nil after the last piece, or after an error
-	err  error        // of the latest send
+	err  error        // error from the latest send
 }
 
 func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.Value, err error) {
@@ -64,7 +65,7 @@ func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.
 	for {
 		n, end, err := valueio.Fill(body, buffer[:])
 		if err != nil {
-			return v, err // Stage cancels the stream, so the peer does not take this for the end of the value
+			return v, err // Stage cancels the stream, so the peer does not treat the partial value as complete
 		}
 		if err := u.send(buffer[:n], end); err != nil || end {
 			return u.close(err)
@@ -87,8 +88,8 @@ func (u *upload) send(piece []byte, last bool) error {
 	return u.err
 }
 
-// keepAlive sends empty pieces while body returns nothing. Clients may pause for minutes, and the peer ends an upload
-// that is silent for too long.
+// keepAlive sends empty pieces at regular intervals, in case reading the body blocks. Clients may pause for minutes,
+// and the peer ends an upload that is silent for too long.
 func (u *upload) keepAlive(over <-chan struct{}) {
 	ticker := time.NewTicker(u.session.peer.peers.stall / 3)
 	defer ticker.Stop()
@@ -96,7 +97,7 @@ func (u *upload) keepAlive(over <-chan struct{}) {
 		select {
 		case <-ticker.C:
 			if u.send(nil, false) != nil {
-				return // the next piece gets the same error
+				return // run gets the same error when it sends the next piece
 			}
 		case <-over:
 			return
@@ -104,11 +105,11 @@ func (u *upload) keepAlive(over <-chan struct{}) {
 	}
 }
 
-// close waits for the peer's answer. The parameter failed is the error of the last send; io.EOF means that the answer
-// is there already.
-func (u *upload) close(failed error) (v register.Value, err error) {
-	if failed != nil && !errors.Is(failed, io.EOF) {
-		return v, u.session.cutOff(u.ctx, failed)
+// close waits for the peer's answer. sendErr is the error from the last send; io.EOF means that the peer has already
+// answered.
+func (u *upload) close(sendErr error) (v register.Value, err error) {
+	if sendErr != nil && !errors.Is(sendErr, io.EOF) {
+		return v, u.session.cutOff(u.ctx, sendErr)
 	}
 	var staged *wire.Staged
 	err = u.dog.during(func() (err error) {
@@ -133,7 +134,7 @@ func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Stage
 		}
 		first := body.piece.GetStaging()
 		if first == nil {
-			return &refusal{ReasonMalformed, "a value without a name"}
+			return &refusal{ReasonMalformed, "the upload does not start with a staging ID"}
 		}
 		s.peers.config.Events.message(KindStage, false)
 		ctx := stream.Context()
@@ -152,13 +153,13 @@ func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Stage
 	})
 }
 
-// A staging reads a value from a stream.
+// A staging is an io.Reader for a value that arrives on an upload stream.
 type staging struct {
 	stream grpc.ClientStreamingServer[wire.Upload, wire.Staged]
 	dog    *watchdog
 	piece  *wire.Upload
 	rest   []byte // unread part of piece
-	cut    error  // why the stream broke off
+	cut    error  // error that interrupted the stream
 }
 
 func (b *staging) more() (err error) {

@@ -12,9 +12,9 @@ import (
 
 // Stage and Fetch share this code. Each transfers a value on a stream of its own, which ends if the transfer stalls.
 
-var errStalled = errors.New("no progress was made for too long")
+var errStalled = errors.New("the transfer made no progress for too long")
 
-// A watchdog calls a func if a step takes longer than limit.
+// A watchdog runs a callback if a step of a transfer exceeds the time limit.
 type watchdog struct {
 	timer *time.Timer
 	limit time.Duration
@@ -26,7 +26,7 @@ func newWatchdog(limit time.Duration, bite func()) *watchdog {
 	return w
 }
 
-// during runs a step that may stall.
+// during runs one step with the watchdog's timer armed.
 func (w *watchdog) during(do func() error) error {
 	w.timer.Reset(w.limit)
 	defer w.timer.Stop()
@@ -47,8 +47,8 @@ func (s *session) cutOff(ctx context.Context, err error) error {
 	return plain(err)
 }
 
-// stallable runs a stream's work in a goroutine of its own, and returns early if the work stalls. The return ends the
-// stream. Nothing else unblocks a goroutine that waits in the stream's Send or Recv.
+// stallable runs a stream's work in a goroutine of its own, and returns early if the work stalls. Returning from the
+// gRPC handler ends the stream, which is the only way to unblock a pending Send or Recv.
 func (s *server) stallable(work func(*watchdog) error) error {
 	stalled := make(chan struct{})
 	dog := newWatchdog(s.peers.stall, func() { close(stalled) })
@@ -62,5 +62,5 @@ func (s *server) stallable(work func(*watchdog) error) error {
 	}
 }
 
-// pieces are buffers of pieceBytes.
+// pieces is a pool of buffers, each pieceBytes long.
 var pieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}

@@ -66,7 +66,8 @@ func (l *listener) Accept() (net.Conn, error) {
 // preface is what every HTTP/2 client sends first (RFC 9113, section 3.4).
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// A conn reports a client that does not begin with the HTTP/2 preface, before gRPC closes the connection.
+// A conn checks that the client starts with the HTTP/2 preface. It reports any other client as refused before gRPC
+// closes the connection.
 type conn struct {
 	net.Conn
 	peers    *Peers
@@ -81,7 +82,7 @@ func (c *conn) Read(b []byte) (int, error) {
 	came := b[:min(n, len(c.expected))]
 	if !bytes.HasPrefix(c.expected, came) {
 		c.expected = nil
-		refusal := &refusal{ReasonGarbage, fmt.Sprintf("it sends %q, which no node does", came)}
+		refusal := &refusal{ReasonGarbage, fmt.Sprintf("it sent %q instead of the HTTP/2 preface, so it is not a node", came)}
 		c.peers.refused(refusal, c.RemoteAddr().String())
 		return n, refusal
 	}

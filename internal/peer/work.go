@@ -20,9 +20,9 @@ type work struct {
 	cancel   context.CancelFunc
 }
 
-// atOnce carries out an operation that need not wait, on the goroutine that reads the stream. Such an operation needs
-// neither a cancellation nor a timeout. If the operation may have to wait, atOnce returns false, and the caller carries
-// it out in a goroutine of its own.
+// atOnce tries to run the operation directly on the goroutine that reads the stream. It does so only for operations
+// that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, atOnce returns
+// false, and the caller carries it out in a goroutine of its own.
 func (w *work) atOnce() bool {
 	e, local := w.envelope, w.peers.config.Local
 	if e.GetKind() != wire.Kind_ASK || e.GetAsk().GetPhase() > uint32(register.Prepare) {
@@ -40,7 +40,8 @@ func (w *work) atOnce() bool {
 		w.refuse(err)
 		return true
 	}
-	// With Now, Ask gives no answer where it would have to wait. Waiting here would hold up all later operations.
+	// Setting m.Now makes Ask return an empty answer instead of blocking. Blocking here would delay all later
+	// operations.
 	m.Now = true
 	a, err := local.Ask(w.traced(e), k, m)
 	switch {
@@ -85,7 +86,7 @@ func (w *work) answer(a *wire.Envelope) {
 	w.box.force(&item{envelope: a})
 }
 
-// refuse answers an operation that was not begun.
+// refuse rejects an operation with err, without starting it.
 func (w *work) refuse(err error) {
 	if err == register.ErrOverload {
 		w.peers.config.Events.overloaded(w.caller())
@@ -157,8 +158,8 @@ func (w *work) do() (*wire.Envelope, error) {
 	return w.copied(local.Read(w.ctx, k))
 }
 
-// copied answers with a record and its value. If the value is long, or too many bytes of answers wait already, the
-// answer only says that the caller must fetch the value.
+// copied builds the answer to a read: a record and its value. If the value is long, or the outbox already holds more
+// than answersBytes, the answer only says that the caller must fetch the value.
 func (w *work) copied(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
 	if err != nil {
 		return nil, err
@@ -170,7 +171,7 @@ func (w *work) copied(rec register.Record, body io.ReadSeekCloser, err error) (*
 		return &wire.Envelope{Copy: &wire.Copy{Record: encodeRecord(&rec)}}, nil
 	}
 	if body == nil {
-		return nil, fmt.Errorf("%v gave a value's record without its bytes", w.peers.config.Node)
+		return nil, fmt.Errorf("%v returned a record without its value", w.peers.config.Node)
 	}
 	_, waiting := w.box.waiting()
 	if rec.Value.Length > register.InlineMax || waiting > answersBytes {

@@ -8,8 +8,9 @@ import (
 )
 
 // A plan is the target placement of the partitions. It is recomputed when the members change. It is also recomputed
-// periodically during moves, since another node may follow a different plan. That is safe, because each plan keeps the
-// earlier moves. Planning a large ring takes seconds, so there are pauses between plans.
+// periodically during moves, since another node may follow a different plan. Replanning is safe, because each new plan
+// builds on the moves that were already started. Planning a large ring takes seconds, so there are pauses between
+// plans.
 type plan struct {
 	table    *ring.Table // nil if the members allow no valid placement
 	failure  error       // why table is nil
@@ -33,10 +34,11 @@ func (p *plan) update(v *View, now time.Time) {
 	p.due = now.Add(max(planPause, planShare*time.Since(began)))
 }
 
-// pause returns the minimum interval between published tables, for a ring with that many partitions.
+// pause returns the minimum interval between published tables, for a ring with the given number of partitions.
 func pause(partitions int) time.Duration { return period * time.Duration(max(1, partitions/sizeShare)) }
 
-// Duration returns the shortest time that one node needs for that many moves, even of empty partitions.
+// Duration returns the shortest time that one node needs for the given number of moves, even if the partitions are
+// empty.
 func Duration(moves, partitions int) time.Duration {
 	return time.Duration(moves/movesAtOnce+1) * 2 * pause(partitions) // one table begins the moves, and one ends them
 }
@@ -44,9 +46,9 @@ func Duration(moves, partitions int) time.Duration {
 // A tally counts the progress of a rebalancing.
 type tally struct {
 	left      int       // partitions that are not where they should be
-	most      int       // peak of the field left since it was last 0
-	began     time.Time // when the field left reached that peak
-	changed   time.Time // when the table last changed, or the field left was last 0
+	most      int       // highest value of tally.left since it was last 0
+	began     time.Time // when tally.left reached that highest value
+	changed   time.Time // when the table last changed, or when tally.left was last 0
 	completed uint64    // number of completed moves
 	takenBack uint64
 	counted   time.Time
@@ -54,7 +56,7 @@ type tally struct {
 
 func (t *tally) count(left int, held bool, now time.Time) {
 	if held {
-		t.began = t.began.Add(now.Sub(t.counted)) // time on hold does not count for the estimate
+		t.began = t.began.Add(now.Sub(t.counted)) // exclude time spent paused or canceled from the estimate
 	}
 	t.counted = now
 	if left == 0 {
@@ -66,7 +68,7 @@ func (t *tally) count(left int, held bool, now time.Time) {
 	t.left = left
 }
 
-// end estimates the remaining time from the pace so far; 0: unknown.
+// end estimates the remaining time from the pace so far. It returns 0 if there is no progress to estimate from.
 func (t *tally) end(now time.Time) time.Duration {
 	if t.most == t.left {
 		return 0

@@ -1,13 +1,13 @@
 // Package rebalance moves partitions to the nodes that should hold them, while clients read and write.
 //
 // ring.Plan says where each partition should be. The plan depends on the members, their weights and zones, and the
-// operator's commands, such as a drain. ring.Advance makes each table on the way there. The published table holds the
-// whole state of a move, so any node can continue the move.
+// operator's commands, such as a drain. ring.Advance computes the intermediate ring tables that lead to the planned
+// placement. The published table holds the whole state of a move, so any node can continue the move.
 //
-// Every node runs a Rebalancer, and knows from its own view what is left to do. One of them decides: the live node with
-// the lowest number. It asks the others how far their moves have come, and publishes the next table. If the table does
-// not change for a while although something is left to do, the next node decides as well. This is safe, because
-// publishing is a compare-and-swap on the previous table.
+// Every node runs a Rebalancer, and knows from its own view what is left to do. Normally only the live node with the
+// lowest number acts; it is called the deciding node. It asks the others for the progress of their moves, and publishes
+// the next table. If work remains but the table does not change for a while, the next node in line starts deciding too.
+// Several deciding nodes are safe, because publishing is a compare-and-swap on the previous table.
 package rebalance
 
 import (
@@ -27,20 +27,23 @@ const (
 	askLimit    = 2 * time.Second  // timeout for collecting the progress of moves
 	movesAtOnce = 64               // maximum number of concurrent moves per node
 	goneAfter   = 30 * time.Second // moves stop waiting for a node that has been down this long
-	succession  = 30 * time.Second // each time this passes without a new table, one more node may publish
-	planPause   = 10 * time.Second // minimum interval between plans for unchanged members
-	sizeShare   = 8192             // rings with more partitions publish less often, since etcd keeps an hour of tables
-	planShare   = 20               // the pause after a plan is at least this multiple of the planning time
+	// After each succession interval without a new table, the next node in line may also publish.
+	succession = 30 * time.Second
+	planPause  = 10 * time.Second // minimum interval between plans for unchanged members
+	// Rings with more than sizeShare partitions publish tables less often. Their tables are large, and etcd keeps every
+	// table for an hour.
+	sizeShare = 8192
+	planShare = 20 // the pause after a plan is at least this multiple of the planning time
 )
 
 // A View is the cluster as this node knows it.
 type View struct {
 	Table    *ring.Table
-	Members  []Member // by number
+	Members  []Member // sorted by node number
 	Replicas int
-	// Paused: no move begins. Those in progress are completed.
+	// Paused means that no new move starts. Moves in progress are completed.
 	Paused bool
-	// Canceled: no move begins, and moves in progress are rolled back.
+	// Canceled means that no new move starts, and moves in progress are rolled back.
 	Canceled bool
 }
 
@@ -56,15 +59,17 @@ type Member struct {
 // Config is what a Rebalancer needs. Fields are required unless their comments say otherwise.
 type Config struct {
 	Node ring.NodeID
-	// ReplaceAfter is how long a node may be down before others take its copies over; 0: forever. Only the deciding
-	// node's value has an effect.
+	// ReplaceAfter is how long a node may be down before others take over its copies. Zero means that they never do.
+	// Only the deciding node's value has an effect.
 	ReplaceAfter time.Duration
 	Name         func(ring.NodeID) string
-	View         func() (v View, known bool) // known is false while etcd is unreachable; then only v.Table is used
-	// Ask returns what a node says about partitions that move to it.
+	// View returns the current view of the cluster. While etcd is unreachable, it returns false, and only v.Table is
+	// used.
+	View func() (v View, known bool)
+	// Ask returns a node's progress report on the partitions that are moving to it.
 	Ask func(ctx context.Context, node ring.NodeID) (inventory.Digests, error)
-	// Publish replaces the table by compare-and-swap. It fails unless the parameter after is still the latest table.
-	Publish func(ctx context.Context, after, next *ring.Table) error
+	// Publish replaces the table by compare-and-swap. It fails unless prev is still the latest table.
+	Publish func(ctx context.Context, prev, next *ring.Table) error
 }
 
 // A Rebalancer is safe for concurrent use. New makes it, and Run runs it.
@@ -78,7 +83,7 @@ type Rebalancer struct {
 	moves     map[int]*move             // by partition
 	tally     tally
 	published uint64        // epoch of the latest table that this node has published
-	latest    time.Time     // when View last returned a known view; only step uses it
+	latest    time.Time     // when Config.View last succeeded; only step uses it
 	tabled    time.Time     // when this node last published a table; only step uses it
 	offline   time.Duration // see Status.Offline
 
@@ -126,7 +131,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 		r.seeOffline(v.Table, now)
 		return
 	}
-	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so count the others' downtime anew
+	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so restart the others' downtime clocks
 		clear(r.seen)
 	}
 	r.latest = now
@@ -181,15 +186,16 @@ func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
 	}
 }
 
-// Missing tells whether a node has been down for so long that others take its copies over.
+// Missing reports whether a node has been down for so long that others take its copies over.
 func (r *Rebalancer) Missing(node ring.NodeID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.member(node).missing
 }
 
-// capable tells whether all nodes run a release that can move partitions. A node of the first release could lose
-// acknowledged writes of a partition that moves. While such a node is a member, moves in progress are rolled back.
+// capable reports whether all nodes run a release that can move partitions. A node that runs the first release of
+// estorajed could lose acknowledged writes of a partition that moves. While such a node is a member, moves in progress
+// are rolled back.
 func (v *View) capable() bool {
 	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.Moves })
 }
@@ -276,7 +282,7 @@ func (r *Rebalancer) left() (n int) {
 	return n
 }
 
-// decides tells whether this node publishes tables. A node that published the latest table keeps deciding while
+// decides reports whether this node publishes tables. A node that published the latest table keeps deciding while
 // partitions are left to move. The caller holds mu.
 func (r *Rebalancer) decides(now time.Time) bool {
 	if r.published == r.view.Table.Epoch && r.tally.left > 0 {
@@ -304,7 +310,7 @@ func (r *Rebalancer) ask(ctx context.Context, v View, now time.Time) *ring.Progr
 			asked[node] = true
 		}
 	}
-	up, there := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // a node without a registration is gone for good
+	up, there := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // nodes missing from v.Members are lost
 	r.mu.Lock()
 	for _, m := range v.Members {
 		up[m.ID], there[m.ID] = m.Up, now.Sub(r.seen[m.ID]) <= goneAfter

@@ -121,7 +121,7 @@ func TestDrainedNodeGivesAllPartitionsAway(t *testing.T) {
 	}
 	r.pass(1)
 	at := r.nodes[1].Status()
-	if len(at.Moves) == 0 || at.Moves[0].Reason != "node_1 is drained" || at.Moves[0].Waits == "" {
+	if len(at.Moves) == 0 || at.Moves[0].Reason != "node_1 is being drained" || at.Moves[0].Waits == "" {
 		t.Errorf("moves: %+v", at.Moves)
 	}
 	r.pass(30)

@@ -11,16 +11,16 @@ import (
 
 // A Status describes the progress of rebalancing, and what blocks it.
 type Status struct {
-	Decides   ring.NodeID // the node that publishes tables now, as this one sees it; 0: none
+	Decides   ring.NodeID // the node that publishes ring tables, in this node's view; 0 if there is none
 	Paused    bool
 	Canceled  bool
 	Left      int           // partitions that are not yet where they should be, including those that move
-	Done      int           // partitions that have arrived since Left was last 0
-	End       time.Duration // expected time until none are left; 0: unknown
+	Done      int           // partitions that have finished moving since Left was last 0
+	End       time.Duration // estimated time until all partitions are in place; 0 if unknown
 	Waits     string        // why no further move begins; "" if nothing prevents it
 	Moves     []Move        // moves in progress, sorted by partition
 	Completed uint64        // moves completed since this node started
-	TakenBack uint64
+	TakenBack uint64        // moves rolled back since this node started
 	Offline   time.Duration // how long this node has been without etcd; 0 while connected
 }
 
@@ -32,7 +32,7 @@ func (s *Status) Oldest() (age time.Duration) {
 	return age
 }
 
-// A Move is a partition that moves now.
+// A Move is a partition that is currently moving.
 type Move struct {
 	Partition int
 	Set       ring.Set
@@ -92,7 +92,7 @@ func (r *Rebalancer) reason(s ring.Set) string {
 		case m.missing:
 			return r.c.Name(n) + " has been down for too long"
 		case m.State == ring.Draining:
-			return r.c.Name(n) + " is drained"
+			return r.c.Name(n) + " is being drained"
 		}
 	}
 	return "the nodes' shares have changed"
@@ -111,7 +111,7 @@ func (r *Rebalancer) awaits(part int, m *move, now time.Time) string {
 	}
 	joins := ring.Without(s.Next, s.Current)
 	if len(joins) == 0 {
-		return "the copies are compared"
+		return "the copies are being compared"
 	}
 	text := r.names(joins) + " is copying the missing keys"
 	var all int64
@@ -137,9 +137,9 @@ func (r *Rebalancer) waits() string {
 	case r.offline > 0:
 		return r.c.Name(r.c.Node) + " cannot reach etcd, which is needed to begin and complete moves"
 	case v.Paused:
-		return "it is paused: go on with 'estorajed resume'"
+		return "rebalancing is paused: continue with 'estorajed resume'"
 	case v.Canceled:
-		return "it was canceled: begin again with 'estorajed resume'"
+		return "rebalancing was canceled: restart it with 'estorajed resume'"
 	case len(old) > 0:
 		return r.c.Name(old[0].ID) + " runs a release that cannot move partitions: upgrade it"
 	case r.failure != nil:
@@ -157,7 +157,7 @@ func (r *Rebalancer) waits() string {
 		}
 		wanted := r.plan.table.Sets[part].Current
 		if down := slices.DeleteFunc(slices.Clone(wanted), func(n ring.NodeID) bool { return r.member(n).Up }); len(down) > (len(wanted)-1)/2 {
-			return r.names(down) + " must be up before partitions can move, as too few of their nodes would be left"
+			return r.names(down) + " must be up before partitions can move, as the new holders would otherwise have no quorum"
 		}
 	}
 	return ""

@@ -12,7 +12,7 @@ import (
 // Digests answers another node's Inquiry about this node's copies.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
 	d := r.answer(i)
-	d.Floor = max(r.c.Clock.Floor(), 1) // 0 is reserved for nodes that send no floor
+	d.Floor = max(r.c.Clock.Floor(), 1) // never send 0, which identifies old releases that lack this field
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.Catching = r.hints.owed(from), r.schedule.behind(time.Now())
@@ -26,7 +26,8 @@ func (r *Repairer) answer(i inventory.Inquiry) inventory.Digests {
 	return AnswerInquiry(r.c.Table(), r.c.Store.Digest, i)
 }
 
-// AnswerInquiry computes the digests that an Inquiry asks for. digest returns the leaves of a partition.
+// AnswerInquiry computes the digests that an Inquiry asks for. The digest callback returns the leaf hashes of a
+// partition.
 func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.Inquiry) inventory.Digests {
 	d := inventory.Digests{Epoch: i.Epoch}
 	for _, at := range i.Places {
@@ -56,7 +57,7 @@ func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.In
 	return d
 }
 
-// List answers another node's Listing of this node's copies.
+// List serves another node's request to list this node's copies.
 func (r *Repairer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
 	select {
 	case r.lists <- struct{}{}:
@@ -68,7 +69,7 @@ func (r *Repairer) List(ctx context.Context, l inventory.Listing) (inventory.Ent
 }
 
 // errCut ends a listing that has become too long.
-var errCut = errors.New("there are more entries than an answer holds")
+var errCut = errors.New("there are more entries than fit in one answer")
 
 // collect returns the entries that a Listing asks for.
 func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
@@ -92,7 +93,7 @@ func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.
 		e.List = append(e.List, x)
 		return nil
 	})
-	for leaf := range wanted { // check last, because the listing may have found files missing
+	for leaf := range wanted { // check after listing, which may find missing files and make a leaf suspect
 		e.Doubted = e.Doubted || r.c.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.c.Clock.Floor()

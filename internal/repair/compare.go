@@ -32,7 +32,7 @@ func (r *Repairer) compare(ctx context.Context) {
 	}
 }
 
-// turn runs a round with a node, unless the schedule postpones the round.
+// turn runs one round of comparison with a node, unless the schedule postpones the round.
 func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeID]bool) {
 	hints, catching := r.askForHints(ctx, node, up)
 	r.mu.Lock()
@@ -60,9 +60,9 @@ func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeI
 	}
 }
 
-// askForHints asks all nodes that are up whether they have hints for this node. It also returns how long this round's
-// peer has been catching up. The parameter with names that peer.
-func (r *Repairer) askForHints(ctx context.Context, with ring.NodeID, up map[ring.NodeID]bool) (hints bool, catching time.Duration) {
+// askForHints asks all nodes that are up whether they have hints for this node, that is, missed writes that they will
+// replay to it. It also returns how long roundPeer has been catching up.
+func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up map[ring.NodeID]bool) (hints bool, catching time.Duration) {
 	for node, is := range up {
 		if !is {
 			continue
@@ -70,7 +70,7 @@ func (r *Repairer) askForHints(ctx context.Context, with ring.NodeID, up map[rin
 		d, err := r.digests(ctx, node, inventory.Inquiry{})
 		if err == nil {
 			hints = hints || d.Owed > 0
-			if node == with {
+			if node == roundPeer {
 				catching = d.Catching
 			}
 		}
@@ -125,7 +125,7 @@ type olderTable uint64
 
 func (olderTable) Error() string { return "the other node does not know the ring's latest change yet" }
 
-// unchanged returns the partitions whose sets have been the same since that epoch.
+// unchanged returns the partitions whose replica sets have not changed since the given epoch.
 func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {
 	t := r.c.Table()
 	for _, p := range parts {
@@ -136,9 +136,9 @@ func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {
 	return list
 }
 
-var errUnlike = errors.New("the other node's digests are of another kind")
+var errUnlike = errors.New("the other node returned an unexpected number of digests")
 
-// exchange passes the digests of both sides to a comparison.
+// exchange gets the next digests from both nodes and passes them to c.
 func (r *Repairer) exchange(ctx context.Context, node ring.NodeID, c *Comparison) error {
 	i := c.Inquiry()
 	if len(i.Places) == 0 {
@@ -163,8 +163,8 @@ func (r *Repairer) exchange(ctx context.Context, node ring.NodeID, c *Comparison
 	return nil
 }
 
-// NewestSet returns the latest epoch of the sets that an Inquiry is about. The ring may change while a round goes on, but
-// only digests under the same sets can be compared.
+// NewestSet returns the highest epoch among the replica sets of the partitions in i. The ring may change during a
+// round, and digests are comparable only if both nodes use the same replica sets.
 func NewestSet(t *ring.Table, i inventory.Inquiry) (epoch uint64) {
 	for _, part := range i.Places {
 		if i.Depth == 2 {
@@ -185,7 +185,7 @@ func (r *Repairer) digests(ctx context.Context, node ring.NodeID, i inventory.In
 	return peer.Digests(ctx, i)
 }
 
-// exchangeLists passes the entries of both sides to the round.
+// exchangeLists gets the next entries from both nodes and passes them to c.
 func (r *Repairer) exchangeLists(ctx context.Context, node ring.NodeID, c *Comparison) error {
 	l := c.Listing()
 	l.Epoch = r.c.Table().Sets[l.Partition].Epoch
@@ -221,7 +221,8 @@ func (r *Repairer) list(ctx context.Context, node ring.NodeID, l inventory.Listi
 	return e, err
 }
 
-// pull examines keys whose copy here may lag behind, or may hold a newer state that was never chosen.
+// pull checks and repairs this node's copies of the keys. A copy may lag behind, or may hold a newer state that Paxos
+// never chose.
 func (r *Repairer) pull(ctx context.Context, keys []key.Key) (results []Result, failure error) {
 	results, failures := make([]Result, len(keys)), make([]error, len(keys))
 	var all errgroup.Group

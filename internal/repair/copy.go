@@ -12,26 +12,29 @@ import (
 var (
 	errStale   = errors.New("the ring is changing")
 	errTooFew  = errors.New("too few replicas answered")
-	errRefused = errors.New("the replica refused it")
-	errLate    = errors.New("the answers of the replicas were too old each time that the replica could be brought up to date")
+	errRefused = errors.New("the replica refused the update")
+	errLate    = errors.New("on every attempt, the replicas' answers expired before the update could be sent")
 )
 
-// A CopyRepair brings one replica's copy of a key up to date. It reads no clock and sends nothing: Step tells what to
-// do next, and a method for each step takes in the result.
+// A CopyRepair brings one replica's copy of a key up to date. It reads no clock and sends nothing: the caller asks Step
+// what to do next, does it, and passes the result to that step's method.
 //
-// The replica receives a state that is known to be chosen. Any other state is settled in a Paxos round. A receiver
-// refuses evidence that is older than its floor, so evidence expires within seconds. The wait for the rate limit may
-// take longer. So the first survey serves to find the value's size, which the repair then reserves. If the survey is
-// too old after the wait, another one follows, and the state is sent at once.
+// The repair starts with a survey, which asks the replicas for their state of the key. If the answers prove that Paxos
+// has chosen a state, that state is sent to the lagging replica. If not, the key is settled: a new Paxos round chooses
+// a state.
+//
+// A survey expires within seconds, because replicas refuse updates that are based on an old survey. Waiting for the
+// rate limit may take longer than that. So the first survey finds the value's size, and the repair reserves those bytes
+// in the rate limit. If the survey has expired after the wait, it is repeated, and the state is then sent immediately.
 type CopyRepair struct {
 	node ring.NodeID // holder of the copy
-	last ring.NodeID // replica that is asked only if the others prove nothing, or 0
+	last ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
 
-	survey    *register.Survey // nil: a survey is to begin
+	survey    *register.Survey // nil if a new survey must be started
 	surveys   int
 	began     time.Time          // when the survey began
 	questions []register.Message // messages to send now
-	later     []register.Message // messages to send if the first answers prove nothing
+	later     []register.Message // messages to send if the first answers are inconclusive
 	epoch     uint64             // epoch of the replica set
 	stale     bool               // the replica set has changed
 	unsettled bool               // the newest state is not known to be chosen
@@ -39,11 +42,11 @@ type CopyRepair struct {
 	update   register.Message // brings the copy up to date
 	lacks    bool             // the replica lacks the value's bytes
 	reserved int64            // bytes that the rate limit has granted
-	used     bool             // these bytes were transferred, or may have been
+	used     bool             // the reserved bytes were transferred, or may have been
 	value    []byte           // bytes of a short value, which travel with the record
-	of       register.Stamp   // the version whose bytes the field value holds
+	of       register.Stamp   // version to which CopyRepair.value belongs
 
-	result Result // empty: not over
+	result Result // empty until the repair has ended
 	err    error
 }
 
@@ -51,8 +54,8 @@ type CopyRepair struct {
 type CopyStep uint8
 
 const (
-	BeginSurvey  CopyStep = iota // look the replica set up, draw a stamp, and call Begin
-	AskReplicas                  // send Questions, call Deliver for each answer, and then Asked
+	BeginSurvey  CopyStep = iota // look up the replica set, get a timestamp, and call Begin
+	AskReplicas                  // send Questions(), call Deliver for each answer, then call Asked
 	SettleKey                    // settle the key in a Paxos round, and call Settled
 	ReserveBytes                 // wait until the rate limit grants Lacking() bytes, and call Reserved
 	ReadValue                    // read the value of Update's record from one of its sources, and call Provide
@@ -60,9 +63,11 @@ const (
 	CopyDone
 )
 
-// NewCopyRepair begins the repair of a node's copy. The parameter last names a replica to ask only if the others prove
-// nothing. If it is 0, all replicas are asked at once.
-func NewCopyRepair(node, last ring.NodeID) *CopyRepair { return &CopyRepair{node: node, last: last} }
+// NewCopyRepair starts the repair of a node's copy. The replica askLast is asked only if the others' answers are
+// inconclusive. If askLast is 0, all replicas are asked at once.
+func NewCopyRepair(node, askLast ring.NodeID) *CopyRepair {
+	return &CopyRepair{node: node, last: askLast}
+}
 
 // Step returns what to do next.
 func (c *CopyRepair) Step(now time.Time) CopyStep {
@@ -89,8 +94,8 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 	return SendUpdate
 }
 
-// Begin begins a survey of the replicas in set. The stamp's time is the evidence. The caller must read the clock for
-// the parameter now before it draws the stamp.
+// Begin starts a survey of the replicas in set. The receiver of the update judges the survey's age by the stamp. The
+// caller must read the current time first, and obtain the stamp afterwards.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -113,9 +118,10 @@ func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 // Questions returns the messages to send now.
 func (c *CopyRepair) Questions() []register.Message { return c.questions }
 
-// Deliver takes in an answer. It tells whether the state is proven, so that further answers are not needed.
+// Deliver records an answer. It reports whether a state is now known to be chosen, so that further answers are not
+// needed.
 func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (proven bool) {
-	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // a replica with an older table counts as silent
+	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // ignore replicas with an older ring table
 	c.survey.Deliver(from, a)
 	verdict, _ := c.survey.Verdict()
 	return verdict == ring.Won
@@ -142,8 +148,8 @@ func (c *CopyRepair) Asked() {
 	}
 }
 
-// compare compares the copy with the chosen state. A tombstone that all replicas are known to hold is as good as no
-// record, because its purge is under way. The purger tells replicas that have not heard of the purge.
+// compare compares the copy with the chosen state. A tombstone that all replicas are known to hold is treated like a
+// missing record, because its purge is under way. The purging node notifies any replicas that missed the purge.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {
@@ -153,7 +159,7 @@ func (c *CopyRepair) compare() {
 	c.update, c.lacks = m, m.Record.Present() && !slices.Contains(m.Sources, c.node)
 }
 
-// Settled takes in the outcome of the Paxos round.
+// Settled records the outcome of the Paxos round.
 func (c *CopyRepair) Settled(err error) {
 	c.result = Settled
 	if err != nil {
@@ -169,13 +175,13 @@ func (c *CopyRepair) Lacking() int64 {
 	return max(c.update.Record.Value.Length-c.reserved, 0)
 }
 
-// Reserved notes that the rate limit has granted the lacking bytes.
+// Reserved notes that the rate limit has granted the bytes that Lacking asked for.
 func (c *CopyRepair) Reserved() { c.reserved += c.Lacking() }
 
-// Provide takes in the bytes of a short value. A receiver fetches longer ones itself.
+// Provide supplies the bytes of a short value. The receiving replica fetches longer values itself.
 func (c *CopyRepair) Provide(value []byte) { c.value, c.of = value, c.update.Record.Version }
 
-// Update returns the message that brings the copy up to date. Its sources have the value.
+// Update returns the message that brings the copy up to date. Its Sources field lists the replicas that have the value.
 func (c *CopyRepair) Update() register.Message {
 	if c.lacks && c.of == c.update.Record.Version {
 		c.update.Record.Value.Inline = c.value
@@ -183,7 +189,7 @@ func (c *CopyRepair) Update() register.Message {
 	return c.update
 }
 
-// Answered takes in the replica's answer to Update.
+// Answered records the replica's answer to Update.
 func (c *CopyRepair) Answered(a register.Answer, err error) {
 	switch {
 	case err != nil:
@@ -198,7 +204,7 @@ func (c *CopyRepair) Answered(a register.Answer, err error) {
 	}
 }
 
-// Fail ends the repair because a step failed, unless it is over already.
+// Fail ends the repair with the error of a failed step. It does nothing if the repair has already ended.
 func (c *CopyRepair) Fail(err error) {
 	if c.result == "" {
 		c.result, c.err = Failed, err

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Cause is why a key was looked at.
+// Cause is the reason why repair examined a key.
 type Cause string
 
 const (
@@ -26,18 +26,18 @@ type Result string
 
 const (
 	Sound   Result = "sound"   // the copy needs no repair
-	Taught  Result = "taught"  // a copy that lagged behind got a state that is known to be chosen
-	Settled Result = "settled" // no state was known to be chosen, so a Paxos round settled the key
-	Mended  Result = "mended"  // a damaged copy was replaced by a sound one
-	Blocked Result = "blocked" // a damaged copy cannot be mended for now; ObstacleOf tells why
+	Taught  Result = "taught"  // a lagging copy was updated to the state that Paxos had chosen
+	Settled Result = "settled" // no state was known to be chosen, so a new Paxos round chose one
+	Mended  Result = "mended"  // a damaged copy was replaced by an intact one
+	Blocked Result = "blocked" // a damaged copy cannot be repaired for now; ObstacleOf tells why
 	Failed  Result = "error"
 )
 
-// Obstacle is why a damaged copy cannot be mended until an operator acts, or other nodes come back.
+// Obstacle is why a damaged copy cannot be repaired until an operator acts, or other nodes come back.
 type Obstacle string
 
 const (
-	ObstacleDamaged Obstacle = "damaged" // a copy that the mend needs is also damaged or suspect
+	ObstacleDamaged Obstacle = "damaged" // a copy needed for the repair is also damaged or suspect
 	ObstacleSilent  Obstacle = "silent"  // too few of the other replicas answer
 )
 
@@ -56,25 +56,27 @@ func ObstacleOf(err error) Obstacle {
 // Events are callbacks that report what a repairer does. Each may be nil. They run outside of all locks,
 // and must be quick.
 type Events struct {
-	// Hinted: a replica did not take a write. The argument kept is false if there are too many such hints already.
+	// Hinted is called when a replica misses a write. The key is normally queued as a hint, to be replayed later. The
+	// flag is false if the hint was dropped because the queue is full.
 	Hinted func(node ring.NodeID, kept bool)
-	// Drained: no hints are left for a replica.
+	// Drained is called when no hints are left for a replica.
 	Drained func(d Drain)
-	// Key: the repair of a key has ended. bytes counts the value bytes transferred.
+	// Key is called when the repair of a key ends, with the number of value bytes transferred.
 	Key func(ctx context.Context, k key.Key, cause Cause, result Result, bytes int64, err error)
-	// Round: this node has compared its copies with those of another node.
+	// Round is called when this node has compared its copies with those of another node.
 	Round func(ctx context.Context, r Round)
-	// Listed: another node has sent that many entries in a listing.
+	// Listed is called with the number of entries in each listing received from another node.
 	Listed func(node ring.NodeID, entries int)
-	// CaughtUp: this node's copies are the same as those of all other nodes that are up, for the first time
-	// since it was away.
+	// CaughtUp is called when this node has caught up after a restart or disconnection: its copies match those of all
+	// other nodes that are up.
 	CaughtUp func(took time.Duration)
-	// Purging: the replicas were told that all of them hold a tombstone. err is set if a replica could not be told yet.
+	// Purging is called after the replicas were told to purge a tombstone. err is set if a replica could not be told
+	// yet.
 	Purging func(ctx context.Context, k key.Key, err error)
-	// SuspectCleared: the repair of a suspect leaf has ended. err is nil if all its keys were mended.
+	// SuspectCleared is called when the repair of a suspect leaf has ended. err is nil if all its keys were repaired.
 	SuspectCleared func(s inventory.Suspect, keys int, err error)
-	// Begin is called when the work on a key begins, for that cause. It returns the context of this work, and the
-	// function end, which is called when the work is over.
+	// Begin is called when work on a key starts. It returns the context for that work, and a function to call when the
+	// work is done.
 	Begin func(ctx context.Context, cause Cause) (_ context.Context, end func(err error))
 }
 
@@ -84,7 +86,7 @@ type Drain struct {
 	Keys  int   // keys that the replica has now
 	Left  int   // keys that the replica did not take; a later round finds them
 	Bytes int64 // value bytes transferred
-	Away  bool  // the replica was down, and not only slow
+	Away  bool  // the replica was down rather than just slow
 	Took  time.Duration
 }
 
@@ -104,8 +106,8 @@ type Round struct {
 // Status is the state of a repairer at one moment.
 type Status struct {
 	Catching bool             // this node was away, and has not caught up with the others yet
-	Blocked  map[Obstacle]int // keys that the latest sweep could not mend
-	Speed    float64          // the governor's factor on the rate limits of a busy node
+	Blocked  map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by cause
+	Speed    float64          // current multiplier for the rate limits of a busy node; see governor
 	Peers    []PeerStatus
 }
 

@@ -3,36 +3,39 @@ package repair
 import "time"
 
 const (
-	speedMax   = 8   // highest speed; the byte rate then equals an idle node's limit
-	speedStep  = 1   // speed increase after each check that finds client latency normal
-	tolerated  = 1.5 // highest ratio of p99 to usual p99; below the goal of 2, because the governor reacts late
+	speedMax  = 8 // maximum of governor.speed; at this speed, a busy node has an idle node's byte rate
+	speedStep = 1 // speed increase after each check that finds client latency normal
+	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is to
+	// stay under a factor of 2; the threshold is lower because the governor reacts with a delay.
+	tolerated  = 1.5
 	judgeEvery = 2 * time.Second
 	pauseEvery = 30 * time.Second       // from the beginning of one pause to the next
-	pauseFor   = 2 * time.Second        // long enough for some hundred operations
-	pauseCalm  = 500 * time.Millisecond // first part of a pause, not measured: copies under way are still finishing
+	pauseFor   = 2 * time.Second        // long enough for a few hundred client operations
+	pauseCalm  = 500 * time.Millisecond // unmeasured start of a pause, in which running repairs finish
 )
 
 // p99s holds the p99 latency of client reads and writes, in that order. 0 means unknown.
 type p99s [2]time.Duration
 
-// A governor adapts a busy node's rate of repair to the latency of clients. It pauses repair regularly to measure their
-// usual p99. Between pauses, it raises the rate while the p99 stays near the usual one, and otherwise halves the rate.
+// A governor adapts a busy node's rate of repair to the latency of clients. It pauses repair regularly to measure the
+// clients' baseline p99. Between pauses, it raises the rate while the p99 stays near the baseline, and otherwise halves
+// the rate.
 //
 // All nodes pause at the same wall-clock time, so that no node's repair distorts another's measurement. Without a
-// measurement, the governor keeps the limits of a busy node, which few clients notice.
+// measurement, the governor stays at the base limits for a busy node, which are low enough that few clients notice.
 type governor struct {
 	p99    func() (reads, writes time.Duration) // returns the latencies since its last call
-	speed  float64                              // factor on the limits of a busy node; 0 stands for 1
-	usual  p99s                                 // baseline latency while no node repairs: the lower of the last two pauses
+	speed  float64                              // multiplier for a busy node's base limits; 0 is treated as 1
+	usual  p99s                                 // baseline p99: the lower measurement of the last two pauses
 	latest p99s                                 // latency measured in the latest pause
 	judged time.Time                            // when speed was last set
 	paused time.Time                            // when the baseline measurement began; zero outside a pause
 }
 
-// limits returns the rate limits at that moment. During a pause, the result wait tells when to ask again. The parameter
-// tight tells whether the limits have held anything up lately.
-func (g *governor) limits(now time.Time, tight bool) (_ limits, wait time.Duration) {
-	if g.idle(now) { // the old figures mean nothing any more
+// limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The
+// caller sets throttled if the limits have recently delayed any repair.
+func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Duration) {
+	if g.idle(now) { // the earlier measurements are out of date
 		*g = governor{p99: g.p99, judged: now}
 		g.p99()
 	}
@@ -58,7 +61,7 @@ func (g *governor) limits(now time.Time, tight bool) (_ limits, wait time.Durati
 		switch slowdown := g.slowdown(); {
 		case slowdown == 0 || slowdown > tolerated:
 			g.speed /= 2
-		case tight:
+		case throttled:
 			g.speed += speedStep
 		}
 		g.judged = now
@@ -67,7 +70,8 @@ func (g *governor) limits(now time.Time, tight bool) (_ limits, wait time.Durati
 	return limits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
 }
 
-// learn records the p99 of a pause. The lower of the last two becomes the usual p99, so one outlier does not count.
+// learn records the p99 of a pause. The lower of the last two measurements becomes the baseline, so one outlier does
+// not count.
 func (g *governor) learn(now p99s) {
 	for i := range now {
 		g.usual[i] = now[i]
@@ -78,7 +82,7 @@ func (g *governor) learn(now p99s) {
 	g.latest = now
 }
 
-// slowdown compares the p99 of reads and of writes with the usual one, and returns the worse ratio. It returns 0 if too
+// slowdown compares the p99 of reads and of writes with the baseline, and returns the worse ratio. It returns 0 if too
 // few reads or too few writes finished, perhaps because they hang.
 func (g *governor) slowdown() (worst float64) {
 	reads, writes := g.p99()
@@ -93,5 +97,5 @@ func (g *governor) slowdown() (worst float64) {
 	return worst
 }
 
-// idle tells whether nothing was repaired for a while.
+// idle reports whether nothing was repaired for a while.
 func (g *governor) idle(now time.Time) bool { return now.Sub(g.judged) > pauseEvery+pauseFor }

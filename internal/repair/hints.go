@@ -10,12 +10,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// hints are the keys that other replicas missed, by replica. It is not safe for concurrent use.
+// hints records, for each other replica, the keys whose writes it missed. Each such key is one hint. The type is not
+// safe for concurrent use.
 type hints struct {
 	queues map[ring.NodeID]*queue
 }
 
-// A queue holds the keys that one replica missed, in the order in which they were noted, each key once.
+// A queue holds the keys that one replica missed, oldest first and without duplicates.
 type queue struct {
 	keys  []key.Key // keys that are still to be replayed
 	known map[key.Key]bool
@@ -26,8 +27,8 @@ type queue struct {
 	drain Drain           // the result so far
 }
 
-// note keeps a hint, or returns false if there is no space for it. Then the replica finds the key in a round of its
-// own.
+// note keeps a hint, or returns false if there is no space for it. Dropping a hint is safe: the replica finds the key
+// in its next repair round.
 func (h *hints) note(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
 	if q == nil {
@@ -46,8 +47,8 @@ func (h *hints) note(node ring.NodeID, k key.Key) bool {
 	return true
 }
 
-// take removes up to n keys from the queue, to be replayed. The caller must call ended for each key. A key that is
-// missed again meanwhile is noted again.
+// take removes up to n keys from the queue, to be replayed. The caller must call h.ended for each key. If the replica
+// misses another write to one of these keys meanwhile, the key is queued again.
 func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	q := h.queues[node]
 	if q == nil || len(q.keys) == 0 {
@@ -64,13 +65,13 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	return taken
 }
 
-// ended takes in the result of an attempt at a key. The result pause tells the caller to pause, because the key was put
-// off. What happens after a failure depends on its cause:
+// ended records the result of an attempt to replay a key. It returns true if the caller should pause, usually because
+// the key was requeued. What happens after a failure depends on its cause:
 //
 //   - The replica cannot be reached: the hint stays.
-//   - The replica refused the update, or the update came too late: the hint stays, for hintTries attempts.
-//   - Anything else: the hint is dropped, and a round will find the key. If the key could not be settled, pause is true
-//     as well. A failed settle creates new hints, so without a pause the replay would spin.
+//   - The replica refused the update, or the update came too late: the hint stays, for up to hintTries attempts.
+//   - Anything else: the hint is dropped, and a repair round will find the key. If the key's Paxos round found no
+//     quorum, the caller must pause too. Such a failure creates new hints, so without a pause the replay would spin.
 func (h *hints) ended(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:
@@ -86,7 +87,7 @@ func (h *hints) ended(node ring.NodeID, k key.Key, bytes int64, err error) (paus
 	return unsettled
 }
 
-// done notes that the replica has the key now, and that bytes were transferred for it.
+// done notes that the replica has the key now, and counts the bytes transferred.
 func (h *hints) done(node ring.NodeID, k key.Key, bytes int64) {
 	q := h.queues[node]
 	delete(q.tries, k)
@@ -95,7 +96,7 @@ func (h *hints) done(node ring.NodeID, k key.Key, bytes int64) {
 	q.drain.Bytes += bytes
 }
 
-// giveUp drops the hint. A round will find the key.
+// giveUp drops the hint. A later repair round will find the key.
 func (h *hints) giveUp(node ring.NodeID, k key.Key) {
 	q := h.queues[node]
 	delete(q.tries, k)
@@ -103,7 +104,7 @@ func (h *hints) giveUp(node ring.NodeID, k key.Key) {
 	q.drain.Left++
 }
 
-// back keeps the hint because the replica could not be reached. It returns false if there is no space for the hint.
+// back requeues the hint when the replica could not be reached. It returns false if there is no space for the hint.
 func (h *hints) back(node ring.NodeID, k key.Key) bool {
 	if !h.note(node, k) {
 		h.giveUp(node, k)
@@ -113,8 +114,8 @@ func (h *hints) back(node ring.NodeID, k key.Key) bool {
 	return true
 }
 
-// again keeps the hint because the replica did not take the key this time. After hintTries attempts it gives the hint
-// up and returns false.
+// again requeues the hint when the replica did not accept the update. After hintTries attempts, it drops the hint and
+// returns false.
 func (h *hints) again(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
 	if q.tries[k]++; q.tries[k] < hintTries {

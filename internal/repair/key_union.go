@@ -9,11 +9,14 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A KeyUnion collects the keys that a suspect leaf should hold: all that its own node lists, and all that the other
-// nodes list. The listing nodes must intersect every quorum that included the leaf's node. Then every key that this
-// node acknowledged and lost is on some list. A node whose own leaf is suspect does not count, because it may have lost
-// the same keys. But once all nodes have listed their keys, that is enough in any case: if an acknowledged key is on no
-// list, a majority has lost it.
+// A KeyUnion works out which keys a suspect leaf should hold. A leaf is one part of a partition's digest; it is suspect
+// if this node's files do not match it. The result is the union of the keys listed by this node and by the other
+// replicas.
+//
+// The other replicas that answer must intersect every quorum that included this node. That guarantees that one of them
+// lists each key that this node acknowledged and then lost. A replica whose own leaf is suspect does not count, because
+// it may have lost the same keys. However, listings from all replicas are always enough: if an acknowledged key is in
+// none of them, a majority has lost it.
 type KeyUnion struct {
 	self  ring.NodeID
 	epoch uint64               // epoch of the replica set
@@ -23,10 +26,10 @@ type KeyUnion struct {
 	still map[ring.NodeID]bool // other nodes that have not listed their keys yet
 	known map[key.Key]bool
 	cut   bool
-	floor register.Time // the highest floor of the nodes that have listed
+	floor register.Time // see Floor
 }
 
-// NewKeyUnion begins a union for the node self of set.
+// NewKeyUnion returns an empty union. self is the member of the replica set that has the suspect leaf.
 func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	others := set.Without(self)
 	c := &KeyUnion{self: self, epoch: set.Epoch, votes: others.Votes(), still: map[ring.NodeID]bool{}, known: map[key.Key]bool{}}
@@ -57,12 +60,14 @@ func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 	return nil
 }
 
-// Floor returns the highest floor of the nodes that have listed. Keys that they purged lie below it. So the leaf's node
-// must raise its own floor that high before it answers 'no record' for a key.
+// Floor returns the highest floor among the listings. A node's floor is the time at or below which it refuses ballots
+// and may have purged tombstones. This node must raise its own floor to the returned time before it answers 'no record'
+// for a key.
 func (c *KeyUnion) Floor() register.Time { return c.floor }
 
-// Keys returns the keys, sorted, once enough nodes have listed theirs. The result cut says that there are more keys.
-func (c *KeyUnion) Keys() (keys []key.Key, cut, enough bool) {
+// Keys returns the keys, sorted, once enough nodes have listed theirs. If truncated is true, a listing did not fit in
+// one answer, so keys are missing.
+func (c *KeyUnion) Keys() (keys []key.Key, truncated, enough bool) {
 	if sound := c.votes.Verdict() == ring.Won; c.alone || !c.own || !sound && len(c.still) > 0 {
 		return nil, false, false
 	}

@@ -11,19 +11,22 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A LeafRepair mends every key that a suspect leaf holds, or should hold according to the other nodes. Then it clears
-// the leaf. If there are many keys, it mends them in pieces. It reads no clock and sends nothing: Step tells what to do
-// next, and a method for each step takes in the result.
+// A LeafRepair repairs a suspect leaf: a part of a partition's digest that this node's files do not match. It repairs
+// every key that this node or another replica lists for the leaf. Then it clears the leaf, which marks it as healthy. A
+// leaf with many keys is processed in pieces.
+//
+// A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and passes the result
+// to that step's method.
 type LeafRepair struct {
 	self     ring.NodeID
 	set      ring.Set
 	began    time.Time
-	listings []inventory.Listing // pieces that are still to be mended
+	listings []inventory.Listing // pieces that are still to be repaired
 	union    *KeyUnion           // collects the listings of the current piece
-	keys     []key.Key           // keys to mend in the current piece
-	listed   bool                // the field keys is complete
+	keys     []key.Key           // keys to repair in the current piece
+	listed   bool                // all keys of the current piece are known
 	mended   int
-	floor    register.Time // highest floor of the nodes that listed their keys
+	floor    register.Time // highest floor of the nodes that listed their keys; see Floor
 	raised   bool          // this node's floor has been raised to that highest floor
 	over     bool
 	err      error
@@ -33,14 +36,15 @@ type LeafRepair struct {
 type LeafStep uint8
 
 const (
-	ListKeys   LeafStep = iota // ask this node and the others for Listing, call Take for each answer, and then Listed
-	MendKeys                   // mend Keys, and call Mended
-	RaiseFloor                 // raise this node's floor to Floor, durably, and call Raised
-	ClearLeaf                  // clear the leaf with the time Began, and call Cleared
+	ListKeys   LeafStep = iota // run Listing() on every replica, call Take for each answer, then call Listed
+	MendKeys                   // repair Keys(), and call Mended
+	RaiseFloor                 // durably raise this node's floor to Floor(), and call Raised
+	ClearLeaf                  // pass Began() to Store.ClearSuspect, and call Cleared
 	LeafDone
 )
 
-// NewLeafRepair begins the repair of a leaf of the node self. now is the time before any node is asked.
+// NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The caller must read the current time
+// before it asks any node for its keys.
 func NewLeafRepair(s inventory.Suspect, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
 	l := &LeafRepair{self: self, set: set, began: now}
 	l.begin(inventory.Listing{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
@@ -74,16 +78,16 @@ func (l *LeafRepair) Step() LeafStep {
 // Listing returns the entries to ask for.
 func (l *LeafRepair) Listing() inventory.Listing { return l.listings[0] }
 
-// Take takes in what a node lists.
+// Take records one node's listing.
 func (l *LeafRepair) Take(from ring.NodeID, e inventory.Entries) error { return l.union.Take(from, e) }
 
-// Enough tells whether enough nodes have listed their keys. More listings do no harm.
+// Enough reports whether enough nodes have listed their keys. More listings do no harm.
 func (l *LeafRepair) Enough() bool {
 	_, _, enough := l.union.Keys()
 	return enough
 }
 
-// Listed ends the wait for listings. err is why some are missing.
+// Listed ends the wait for listings. If any listings are missing, err gives the reason.
 func (l *LeafRepair) Listed(err error) {
 	keys, cut, enough := l.union.Keys()
 	at := l.listings[0]
@@ -101,14 +105,14 @@ func (l *LeafRepair) Listed(err error) {
 	}
 }
 
-// Keys returns the keys to mend.
+// Keys returns the keys to repair.
 func (l *LeafRepair) Keys() []key.Key { return l.keys }
 
-// Mended records how many keys could not be mended.
+// Mended records how many keys could not be repaired.
 func (l *LeafRepair) Mended(failed int) {
 	l.mended += len(l.keys) - failed
 	if failed > 0 {
-		l.end(fmt.Errorf("%d of %d keys could not be mended", failed, len(l.keys)))
+		l.end(fmt.Errorf("%d of %d keys could not be repaired", failed, len(l.keys)))
 		return
 	}
 	l.floor = max(l.floor, l.union.Floor())
@@ -116,8 +120,8 @@ func (l *LeafRepair) Mended(failed int) {
 	l.begin()
 }
 
-// Floor returns the floor that this node needs before it answers 'no record'. Other nodes may have purged keys below
-// that floor.
+// Floor returns the time to which this node must raise its floor before it answers 'no record'. A node refuses ballots
+// at or below its floor. The other nodes may have purged tombstones older than the returned time.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.
@@ -128,7 +132,7 @@ func (l *LeafRepair) Raised(err error) {
 	}
 }
 
-// Began returns the time before any node was asked.
+// Began returns the repair's start time, taken before any node was asked.
 func (l *LeafRepair) Began() time.Time { return l.began }
 
 // Cleared records the result of clearing the leaf.
@@ -136,5 +140,5 @@ func (l *LeafRepair) Cleared(err error) { l.end(err) }
 
 func (l *LeafRepair) end(err error) { l.over, l.err = true, err }
 
-// Result returns how many keys were mended, and why the leaf was not cleared.
+// Result returns how many keys were repaired, and an error if the leaf was not cleared.
 func (l *LeafRepair) Result() (mended int, err error) { return l.mended, l.err }

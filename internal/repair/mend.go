@@ -13,15 +13,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A sweep is one attempt to mend all that is damaged on this node.
+// A sweep is one attempt to repair everything that is damaged on this node.
 type sweep struct {
 	tried, failed int              // number of damaged keys and suspect leaves
 	damaged       map[key.Key]bool // the damaged keys; at most mendMax
-	blocked       map[Obstacle]int // keys that cannot be mended for now
+	blocked       map[Obstacle]int // keys that cannot be repaired for now, counted by cause
 }
 
-// mend mends this node's damaged copies, in sweeps. While nothing can be mended, because other nodes are away, the
-// sweeps become rarer.
+// mend repairs this node's damaged copies in periodic sweeps. It backs off while all repairs fail, for example because
+// other nodes are down.
 func (r *Repairer) mend(ctx context.Context) {
 	wait := mendFirst
 	for sleep(ctx, wait) {
@@ -54,11 +54,11 @@ func (r *Repairer) mend(ctx context.Context) {
 	}
 }
 
-// mendable tells whether a damaged copy here can be mended. That takes another replica, and this node must still hold
-// the partition.
+// mendable reports whether a damaged copy on this node can be repaired. There must be another replica, and this node
+// must still hold the partition.
 func (r *Repairer) mendable(set ring.Set) bool { return set.Holds(r.c.Node) && !register.Alone(set) }
 
-// damaged returns the mendable damaged keys for one sweep.
+// damaged returns up to mendMax damaged keys that can be repaired.
 func (r *Repairer) damaged() (keys []key.Key) {
 	r.c.Store.Damaged(func(k key.Key) bool {
 		if _, set := r.place(k); r.mendable(set) {
@@ -102,7 +102,8 @@ func (r *Repairer) mendKeys(ctx context.Context, w *sweep, keys []key.Key, cause
 	return len(keys), failed
 }
 
-// mendLeaf mends a suspect leaf, and clears it.
+// mendLeaf repairs the keys of a suspect leaf (a part of the digest that the files do not match). It then marks the
+// leaf as healthy.
 func (r *Repairer) mendLeaf(ctx context.Context, w *sweep, s inventory.Suspect) error {
 	t := r.c.Table()
 	l := NewLeafRepair(s, r.c.Node, t.Sets[s.Partition], time.Now())
@@ -129,7 +130,7 @@ func (r *Repairer) mendLeaf(ctx context.Context, w *sweep, s inventory.Suspect) 
 	return err
 }
 
-// listKeys has this node, and the others that are up, list the keys of a suspect leaf.
+// listKeys collects the keys of a suspect leaf from this node and from the other replicas that are up.
 func (r *Repairer) listKeys(ctx context.Context, set ring.Set, l *LeafRepair) error {
 	own, err := r.collect(ctx, l.Listing())
 	if err != nil {

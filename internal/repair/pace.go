@@ -5,14 +5,14 @@ import (
 	"time"
 )
 
-// Rate limits of repair, at rest and while the node is busy. A busy node may exceed its limits if clients do not notice,
-// see governor.
+// Rate limits for repair on an idle node, and on a node that is busy with client requests. The governor raises a busy
+// node's limits as long as client latency stays normal.
 const (
 	keysPerSecond      = 1500
 	keysPerSecondBusy  = 90
 	bytesPerSecond     = 32 << 20
 	bytesPerSecondBusy = 4 << 20
-	burst              = 50 * time.Millisecond // a token bucket holds this much time's worth of tokens
+	burst              = 50 * time.Millisecond // a token bucket's capacity is its rate times this duration
 	groupInterval      = 50 * time.Millisecond // time between two groups of keys while the node is busy
 )
 
@@ -29,11 +29,11 @@ func (p *pace) take(now time.Time, keys, bytes float64, l limits) time.Duration 
 	return max(p.keys.take(now, keys, l.keys), p.bytes.take(now, bytes, l.bytes))
 }
 
-// tight tells whether a limit is used up, so that callers wait.
+// tight reports whether a limit is used up, so that callers wait.
 func (p *pace) tight() bool { return p.keys.level < 0 || p.bytes.level < 0 }
 
-// Duration estimates the time to copy keys and bytes to one node. The result rest is for an idle node; the result busy
-// is the upper bound under load.
+// Duration estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the upper
+// bound for a node under load.
 func Duration(keys, bytes int64) (rest, busy time.Duration) {
 	at := func(keysPerSecond, bytesPerSecond float64) time.Duration {
 		return time.Duration(max(float64(keys)/keysPerSecond, float64(bytes)/bytesPerSecond) * float64(time.Second))
@@ -64,15 +64,15 @@ func (b *bucket) take(now time.Time, n, rate float64) time.Duration {
 	return time.Duration(-b.level / rate * float64(time.Second))
 }
 
-// give returns what was reserved and not used.
+// give puts unused tokens back into the buckets.
 func (p *pace) give(keys, bytes float64) {
 	p.keys.level += keys
 	p.bytes.level += bytes
 }
 
-// pay waits until the rate limit grants that many keys and bytes. It returns false if ctx ends first; then nothing is
-// reserved. Callers that need bytes wait one after the other, each at the rate of that moment. So a long value waits
-// for its own bytes, and not for those of values behind it.
+// pay waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends first; then
+// nothing is reserved. Callers that need bytes wait one after the other, each at the rate in force when its turn comes.
+// So a long value waits for its own bytes, and not for those of values behind it.
 func (r *Repairer) pay(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
@@ -96,8 +96,8 @@ func (r *Repairer) pay(ctx context.Context, keys float64, bytes int64) bool {
 	return false
 }
 
-// reserve takes keys and bytes from the rate limit, and returns how long to wait for them. In a pause of the governor,
-// it reserves nothing and returns how long the pause lasts.
+// reserve takes keys and bytes from the rate limit, and returns how long to wait for them. While the governor has
+// paused repair, it reserves nothing and returns how long the pause lasts.
 func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, paused bool) {
 	busy, now := r.c.Busy(), time.Now()
 	r.mu.Lock()
@@ -111,10 +111,10 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 	return r.pace.take(now, keys, float64(bytes), l), false
 }
 
-// join delays a key until the next group of keys begins, if the node is busy. Alone, a key costs several times as much
-// processor time as in a group. The keys of a group share messages, wake-ups and journal syncs, here and at the other
-// nodes. Groups are small, so they delay client requests only briefly. If ctx ends first, join returns false and gives
-// back what the method pay reserved for the key.
+// join batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key alone costs
+// several times as much CPU time as repairing it in a group. The keys of a group share messages, wake-ups and journal
+// syncs, here and at the other nodes. Groups are small, so they delay client requests only briefly. If ctx ends first,
+// join returns false and gives back what r.pay reserved for the key.
 func (r *Repairer) join(ctx context.Context) bool {
 	if !r.c.Busy() {
 		return true
@@ -127,8 +127,8 @@ func (r *Repairer) join(ctx context.Context) bool {
 	return false
 }
 
-// payForPurge works like the method pay, but for a purge. Purges queue one at a time, so repairs get most of the
-// budget. While there is nothing to repair, purges get all of it.
+// payForPurge works like r.pay, but for a purge. Purges queue one at a time, so repairs get most of the budget. While
+// there is nothing to repair, purges get all of it.
 func (r *Repairer) payForPurge(ctx context.Context) bool {
 	select {
 	case r.purging <- struct{}{}:
@@ -139,7 +139,7 @@ func (r *Repairer) payForPurge(ctx context.Context) bool {
 	return r.pay(ctx, 1, 0)
 }
 
-// refund gives back what the method pay has reserved and nobody has used.
+// refund gives back tokens that r.pay reserved but that were not used.
 func (r *Repairer) refund(keys float64, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

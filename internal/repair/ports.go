@@ -12,25 +12,26 @@ import (
 
 // Store is what a repairer needs of this node's disk. It is safe for concurrent use.
 type Store interface {
-	// Digest returns a copy of the leaves of a partition's digest. They cover exactly what is durable.
+	// Digest returns a copy of the leaves of a partition's digest. They reflect all durable records, and no others.
 	Digest(partition int) []uint64
-	// List yields every record in the wanted leaves, in no order. A key that is written meanwhile may come twice, or
-	// in an older state.
+	// List yields every record in the wanted leaves, in no particular order. A key that is written meanwhile may be
+	// yielded twice, or in an older state.
 	List(ctx context.Context, partition int, wanted func(leaf int) bool, yield func(e inventory.Entry) error) error
-	// Tombstones yields the tombstones of a partition, in no order. It costs next to nothing if there are none.
+	// Tombstones yields the tombstones of a partition, in no particular order. It costs next to nothing if there are
+	// none.
 	Tombstones(ctx context.Context, partition int, yield func(k key.Key, ballot register.Stamp) error) error
 	// Damaged yields the keys whose copies are known to be damaged.
 	Damaged(yield func(k key.Key) bool)
-	// Suspects returns the suspect leaves, once it is time to ask the other nodes what these leaves should hold.
+	// Suspects returns the suspect leaves (those that the files do not match) that are due for repair from other nodes.
 	Suspects() []inventory.Suspect
-	// Doubted tells whether a leaf is suspect, even if Suspects does not return it yet.
+	// Doubted reports whether a leaf is suspect, even if Suspects does not return it yet.
 	Doubted(s inventory.Suspect) bool
-	// ClearSuspect makes a leaf count as sound again. The caller has mended all keys of the leaf that the other nodes
-	// list. The parameter listed is a time before the first of these nodes was asked.
-	ClearSuspect(ctx context.Context, s inventory.Suspect, listed time.Time) error
+	// ClearSuspect marks a leaf as healthy again. The caller must have repaired every key that the other nodes listed
+	// for the leaf. listedAt is a time taken before the first of these nodes was asked.
+	ClearSuspect(ctx context.Context, s inventory.Suspect, listedAt time.Time) error
 }
 
-// Copies are the copies of one node. The methods match those of coordinator.Replica.
+// Copies gives access to the records that one node stores. The methods match those of coordinator.Replica.
 type Copies interface {
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
@@ -44,20 +45,20 @@ type Peer interface {
 	List(ctx context.Context, l inventory.Listing) (inventory.Entries, error)
 }
 
-// Coordinator runs the rounds that repair needs.
+// Coordinator runs the Paxos rounds that repair needs.
 type Coordinator interface {
-	// Settle makes the newest state of k chosen at all replicas that can be reached.
+	// Settle runs a Paxos round, so that the newest state of k is chosen and stored on all reachable replicas.
 	Settle(ctx context.Context, k key.Key) error
 	// Mend replaces this node's damaged copy of k with what the other replicas hold.
 	Mend(ctx context.Context, k key.Key) error
 }
 
-// Clock draws this node's stamps and merges the times that other nodes name, as coordinator.Clock does. It also keeps
-// this node's floor (register.Acceptor).
+// Clock issues this node's timestamps and merges the times that other nodes report, as coordinator.Clock does. It also
+// keeps this node's floor: the time at or below which the node refuses ballots (see register.Acceptor).
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
 	Merge(heard register.Time) error
 	Floor() register.Time
-	// Rise lifts this node's floor to that of another node, durably.
+	// Rise durably raises this node's floor to the floor that another node reported.
 	Rise(ctx context.Context, floor register.Time) error
 }

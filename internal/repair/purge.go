@@ -26,7 +26,8 @@ func (r *Repairer) purge(ctx context.Context) {
 	}
 }
 
-// purges tells whether this node may purge tombstones of a partition now. That takes an answer of every replica.
+// purges reports whether this node may purge tombstones of a partition now. Purging needs an answer from every replica,
+// so all of them must be up.
 func (r *Repairer) purges(set ring.Set) bool {
 	if set.Current[0] != r.c.Node || len(set.Next) > 0 {
 		return false
@@ -55,7 +56,8 @@ func (r *Repairer) visit(ctx context.Context, part int, set ring.Set) {
 	_ = all.Wait()
 }
 
-// oldTombstones returns keys whose tombstone is old enough, at most purgeMax. The next visit gets the others.
+// oldTombstones returns up to purgeMax keys whose tombstones are old enough to purge. Any others are left for the next
+// visit.
 func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key) {
 	old := register.TimeOf(time.Now().Add(-r.c.Tombstones))
 	_ = r.c.Store.Tombstones(ctx, part, func(k key.Key, ballot register.Stamp) error {
@@ -84,7 +86,7 @@ func (r *Repairer) prove(ctx context.Context, k key.Key, set ring.Set) {
 	})
 	proof := s.Proof()
 	if proof == nil || ctx.Err() != nil {
-		return // the key was written meanwhile, or a replica lags behind, which rounds repair
+		return // the key was written meanwhile, or a replica lags behind until a repair round updates it
 	}
 	var missed error
 	for _, m := range proof {
@@ -100,14 +102,15 @@ func (r *Repairer) prove(ctx context.Context, k key.Key, set ring.Set) {
 	}
 }
 
-// tell tells one replica to purge. A refusal is an answer, too: the replica holds another state.
+// tell sends a purge message to one replica. A refusal counts as delivered: it means that the replica holds a different
+// state.
 func (r *Repairer) tell(ctx context.Context, k key.Key, m register.Message) error {
 	_, err := r.question(ctx, k, m)
 	return err
 }
 
-// tellAgain repeats purges to replicas that did not hear of them and are up now. It ends after purgeSweep, so that it
-// does not delay the visits. The rest stays due.
+// tellAgain resends undelivered purges to the replicas that are now up. It stops after purgeSweep, so that it does not
+// delay new purges. The remaining retries wait for the next call.
 func (r *Repairer) tellAgain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, purgeSweep)
 	defer cancel()

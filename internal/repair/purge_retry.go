@@ -10,8 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A PurgeRetry is a purge message that has not reached its replica yet. The proof stays valid while the epoch stays the
-// same: if the replica still holds that very tombstone, the tombstone may go.
+// A PurgeRetry is a purge message that has not reached its replica yet. The message certifies that all replicas held
+// the same tombstone. It stays valid as long as the replica set's epoch is unchanged. A replica that still holds
+// exactly that tombstone may remove it.
 type PurgeRetry struct {
 	Key     key.Key
 	Message register.Message
@@ -27,11 +28,12 @@ type purgeTarget struct {
 
 func (t *PurgeRetry) to() purgeTarget { return purgeTarget{t.Key, t.Message.To} }
 
-// PurgeRetries has at most purgeMax entries, each with at most tellTries attempts. If a purge is dropped, the copies
-// differ, and a round finds the key. The type reads no clock, and is not safe for concurrent use.
+// PurgeRetries holds at most purgeMax undelivered purges, and allows tellTries attempts for each. Dropping a purge is
+// safe: a later repair round notices that the copies differ. The type reads no clock, and is not safe for concurrent
+// use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 
-// Keep queues an undelivered purge. Proving the same purge again does not reset its backoff.
+// Keep queues an undelivered purge. Queuing the same purge again does not reset its backoff.
 func (u PurgeRetries) Keep(now time.Time, k key.Key, m register.Message) {
 	t := &PurgeRetry{Key: k, Message: m, due: now.Add(tellFirst)}
 	switch old := u[t.to()]; {
@@ -42,8 +44,8 @@ func (u PurgeRetries) Keep(now time.Time, k key.Key, m register.Message) {
 	}
 }
 
-// Due returns the purges that are due, sorted. It forgets purges whose epoch is no longer that of the key's replica
-// set: other nodes may be replicas by now, so the proof is void.
+// Due returns the purges that are due, sorted. It drops a purge if the key's replica set has a new epoch, because the
+// new replicas are not known to hold the tombstone.
 func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []PurgeRetry) {
 	for at, t := range u {
 		switch {
@@ -60,14 +62,14 @@ func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []P
 	return list
 }
 
-// Tried records whether an attempt delivered the purge. After the last attempt the purge is forgotten: most likely the
-// copy there is damaged. Once that copy is mended, the tombstone is proven anew.
-func (u PurgeRetries) Tried(now time.Time, tried PurgeRetry, heard bool) {
+// Tried records whether an attempt delivered the purge. If the last attempt fails, the replica's copy is probably
+// damaged, and the purge is dropped. Purging starts over once that copy is repaired.
+func (u PurgeRetries) Tried(now time.Time, tried PurgeRetry, delivered bool) {
 	t := u[tried.to()]
 	if t == nil {
 		return
 	}
-	if t.tries++; heard || t.tries >= tellTries {
+	if t.tries++; delivered || t.tries >= tellTries {
 		delete(u, t.to())
 		return
 	}

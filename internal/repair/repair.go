@@ -1,6 +1,6 @@
 // Package repair makes the copies of a key equal again.
 //
-// A write is acknowledged when a majority of the replicas has it. So copies differ whenever a replica was away or slow.
+// A write is acknowledged when a majority of the replicas has it. So copies differ whenever a replica was down or slow.
 // Such differences are found in two ways:
 //
 //   - Hints. A coordinator notes which replicas did not take a write. As soon as such a replica is up again, it is
@@ -11,17 +11,19 @@
 //     (round.go, compare.go). Where nothing differs, only digests are sent. A node pulls only what it lacks itself; the
 //     other node does the same.
 //
-// While a partition moves, the nodes of its next set compare at once, and report when their copies are complete
-// (verify.go).
+// While a partition moves, its future holders compare their copies immediately, and report when their copies are
+// complete (verify.go).
 //
-// A difference is only a reason to ask the replicas of the key (copy.go). A state that a quorum shows is chosen, and
-// may be sent to any replica that lags behind. Its evidence is the hybrid time at which the survey began. A state that
-// is not known to be chosen is never copied: the coordinator settles it in a Paxos round.
+// A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
+// state (copy.go). A state that a quorum holds is chosen, in the Paxos sense, and may be sent to any replica that lags
+// behind. The update carries the survey's start time (its evidence), so that the receiver can refuse outdated updates.
+// A state that is not known to be chosen is never copied. Instead, the coordinator settles the key: it runs a Paxos
+// round to choose a state.
 //
-// The package has two more duties. Each node mends its own damaged copies (leaf.go, mend.go). And the first node in a
-// partition's preference order proves that every replica holds a tombstone, so that the tombstone may be purged
-// (purge.go). An undelivered purge is retried. If the retries are given up or lost, the copies differ, and a round
-// settles the tombstone anew.
+// The package has two more duties. Each node repairs its own damaged copies (leaf.go, mend.go). And the first node in a
+// partition's preference order checks that every replica holds a tombstone, so that the tombstone may be purged
+// (purge.go). An undelivered purge is retried. Losing or abandoning the retries is safe: a later round notices that the
+// copies differ, and settles the key again.
 //
 // All repair yields to requests. It is limited in keys and bytes per second, and slower while the node is busy. Purges
 // yield to repairs (pace.go).
@@ -48,24 +50,26 @@ import (
 // Limits of a repairer.
 const (
 	hintsMax     = 64 << 10 // hints for one peer
-	hintsBytes   = 4 << 20  // bytes of their keys
-	keysAtOnce   = 16       // keys processed concurrently in each replay, round or visit
+	hintsBytes   = 4 << 20  // total size of the keys in one peer's hints
+	keysAtOnce   = 16       // keys processed concurrently in each hint replay, round or purge pass
 	entriesMax   = 4 << 10  // entries in one listing
-	entriesBytes = 1 << 20  // bytes of their keys
+	entriesBytes = 1 << 20  // total size of the keys in one listing
 	placesAtOnce = 256      // parts of a digest that are compared at once
 	enoughKeys   = 64       // keys that a round collects before it examines them
 	listsAtOnce  = 2        // concurrent listings served to other nodes
-	slicesMax    = 1 << 16  // slices of one leaf
+	slicesMax    = 1 << 16  // pieces into which the listing of one leaf may be split
 
 	askLimit  = 10 * time.Second       // timeout of one request to another node
 	keyLimit  = 30 * time.Second       // timeout of one step in a key's repair
-	roundLook = 1 * time.Second        // a difference must last this long; a shorter one was a write under way
-	beat      = 250 * time.Millisecond // pause of the loops that look for work
+	roundLook = 1 * time.Second        // wait before rechecking a difference, so that writes in flight can finish
+	beat      = 250 * time.Millisecond // polling interval of the background loops
 
-	lookGrace   = 1 * time.Second // extra wait for answers that are not needed
-	surveysMax  = 4               // most surveys of one key; a survey is repeated if its evidence expires
-	evidenceMax = 2 * time.Second // oldest evidence to send; a receiver refuses what is older than register.Window
-	hintTries   = 4               // attempts at one hint, while the replica refuses
+	lookGrace  = 1 * time.Second // wait for the remaining replicas once enough have answered
+	surveysMax = 4               // maximum surveys of one key; a survey is repeated if it gets too old
+	// evidenceMax is the maximum age of a survey whose result may still be sent. Receivers refuse results that are
+	// older than register.Window.
+	evidenceMax = 2 * time.Second
+	hintTries   = 4 // attempts to deliver a hint that the replica keeps refusing
 
 	roundPeriod = 1 * time.Minute  // interval between rounds while the copies agree
 	roundSoon   = 3 * time.Second  // delay after a round that repaired something
@@ -75,17 +79,17 @@ const (
 	roundRetry  = 1 * time.Second  // delay before a postponed round is considered again
 	putOffMax   = 2 * time.Minute  // longest time for which a round is postponed
 
-	mendFirst   = 1 * time.Second // interval between sweeps for damaged copies; doubles while none can be mended
+	mendFirst   = 1 * time.Second // interval between sweeps for damaged copies; doubles while all repairs fail
 	mendLast    = 1 * time.Minute
 	mendMax     = 4 << 10 // keys in one sweep
-	mendsAtOnce = 4       // copies that are mended at once
+	mendsAtOnce = 4       // copies that are repaired concurrently
 
-	purgeEvery = 30 * time.Second // interval between visits to a partition
-	purgeMax   = 1 << 10          // limits the tombstones in one visit, and the queued purge retries
+	purgeEvery = 30 * time.Second // interval between purge passes over a partition
+	purgeMax   = 1 << 10          // limits the tombstones in one pass, and the queued purge retries
 
 	tellFirst  = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
 	tellLast   = 30 * time.Second       // longest delay between purge retries
-	tellTries  = 10                     // attempts; then the purge is given up
+	tellTries  = 10                     // retries before a purge is dropped
 	purgeSweep = 2 * time.Second        // time limit for one pass over the purge retries
 
 	listedPerKey = 16 // listed entries that count as one key in the rate limit
@@ -104,18 +108,19 @@ type Config struct {
 	Coordinator Coordinator
 	Clock       Clock
 	Table       func() *ring.Table
-	Hash        func(k key.Key) uint64                 // uses the cluster's seed
-	Busy        func() bool                            // requests are under way, so repair must slow down
-	P99         func() (reads, writes time.Duration)   // returns client latencies since the last call, or 0 if unknown
-	Jitter      func(most time.Duration) time.Duration // picks a random pause up to its argument; defaults to a uniform choice
-	Tombstones  time.Duration                          // minimum age for purging a tombstone; defaults to TombstoneAge
-	Events      Events
+	Hash        func(k key.Key) uint64               // uses the cluster's seed
+	Busy        func() bool                          // reports whether repair must slow down for client requests
+	P99         func() (reads, writes time.Duration) // returns client latencies since the last call, or 0 if unknown
+	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
+	Jitter     func(most time.Duration) time.Duration
+	Tombstones time.Duration // minimum age for purging a tombstone; defaults to TombstoneAge
+	Events     Events
 }
 
 // A Repairer repairs this node's copies. It is safe for concurrent use.
 type Repairer struct {
 	c     Config
-	lists chan struct{} // semaphore of listings for other nodes
+	lists chan struct{} // limits the concurrent listings served to other nodes
 
 	paying  chan struct{} // semaphore of 1, held while waiting for bytes in the rate limit
 	purging chan struct{} // semaphore of 1, held while a purge waits for the rate limit
@@ -129,7 +134,7 @@ type Repairer struct {
 	moves        Verification
 	obstacle     string // error of the latest comparison of moving partitions; empty if there was none
 	purgeRetries PurgeRetries
-	blocked      map[Obstacle]int // keys that the latest sweep of mend could not mend
+	blocked      map[Obstacle]int // damaged keys that the latest sweep could not repair, counted by cause
 }
 
 // New makes a repairer; it starts nothing.
@@ -162,7 +167,8 @@ func (r *Repairer) Run(ctx context.Context) error {
 	return all.Wait()
 }
 
-// Missed notes that a replica of k did not take a write that others took, or may have taken. It is quick.
+// Missed records a hint: node missed a write to k that other replicas accepted, or may have accepted. It returns
+// quickly.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 	if node == r.c.Node {
 		return // the local store failed; that is reported elsewhere, and a round finds the key
@@ -190,8 +196,8 @@ func (r *Repairer) Status() Status {
 	return s
 }
 
-// Digest returns one value for all copies of this node. Nodes that hold the same partitions return the same value if
-// their copies are the same.
+// Digest returns a single hash over all copies on this node. Nodes that hold the same partitions return the same value
+// if their copies are the same.
 func (r *Repairer) Digest() uint64 {
 	sum := uint64(0)
 	for p, set := range r.c.Table().Sets {

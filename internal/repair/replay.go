@@ -14,7 +14,7 @@ import (
 )
 
 // replay brings replicas that missed writes up to date, as soon as they can be reached. Each replica has a goroutine of
-// its own, so that a slow one delays no other.
+// its own, so that a slow replica does not delay the others.
 func (r *Repairer) replay(ctx context.Context) {
 	var all sync.WaitGroup
 	for sleep(ctx, beat) {
@@ -30,7 +30,7 @@ func (r *Repairer) replay(ctx context.Context) {
 	all.Wait()
 }
 
-// nodesBehind returns the nodes that are up, missed something, and have no replay under way. It marks these nodes as
+// nodesBehind returns the nodes that are up, have missed writes, and have no replay under way. It marks these nodes as
 // replaying.
 func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 	r.mu.Lock()
@@ -53,7 +53,8 @@ func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 	return list
 }
 
-// replayTo replays the hints for one replica until no hints are left, the replica is down, or keys are put off.
+// replayTo works through one replica's hints, which are the keys whose writes it missed. It stops when no hints are
+// left, the replica goes down, or replayKey asks for a pause.
 func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 	for off := false; !off && r.up(node) && ctx.Err() == nil; {
 		r.mu.Lock()
@@ -98,13 +99,13 @@ func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (
 	return r.hints.ended(node, k, moved, err)
 }
 
-// work calls do for one key within the rate limit, and reports the result.
-func (r *Repairer) work(ctx context.Context, k key.Key, cause Cause, do func(context.Context) (Result, int64, error)) error {
+// work waits for the rate limit, calls fn to repair one key, and reports the result to Events.
+func (r *Repairer) work(ctx context.Context, k key.Key, cause Cause, fn func(context.Context) (Result, int64, error)) error {
 	if !r.pay(ctx, 1, 0) || !r.join(ctx) {
 		return ctx.Err()
 	}
 	within, end := r.begin(ctx, cause)
-	result, bytes, err := do(within)
+	result, bytes, err := fn(within)
 	end(err)
 	if ctx.Err() == nil && r.c.Events.Key != nil {
 		r.c.Events.Key(within, k, cause, result, bytes, err)

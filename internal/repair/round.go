@@ -9,7 +9,7 @@ import (
 )
 
 // A Comparison compares this node's copies with another node's, from the digests down to the entries. It reads no clock
-// and sends nothing: Step tells what to do next, and a method for each step takes in the result.
+// and sends nothing: the caller asks Step what to do next, does it, and passes the result to that step's method.
 type Comparison struct {
 	parts    []int        // partitions that both nodes hold
 	bothWays map[int]bool // partitions where keys are examined even if this node's copy is the newer one
@@ -24,7 +24,7 @@ type Comparison struct {
 	divergent map[int]bool  // partitions with leaves that differ
 	lacking   map[int]int   // keys that this node seems to lack, by partition
 	unsure    map[int]bool  // partitions where this node may still lack something that the other one has
-	floor     register.Time // the other node's highest floor
+	floor     register.Time // highest floor that the other node reported; see Compare
 	result    Round
 	failure   error // first error from repairing a key
 }
@@ -33,10 +33,10 @@ type Comparison struct {
 type ComparisonStep uint8
 
 const (
-	AskDigests  ComparisonStep = iota // get the digests of Inquiry from both sides, the other one first, and call Compare
+	AskDigests  ComparisonStep = iota // run Inquiry() on the peer, then locally, and call Compare
 	AwaitWrites                       // wait a moment for writes that are under way, and call Awaited
-	AskEntries                        // get the entries of Listing from both sides, the other one first, and call Listed
-	ExamineKeys                       // repair this node's copies of Keys, and call Examined
+	AskEntries                        // run Listing() on the peer, then locally, and call Listed
+	ExamineKeys                       // repair this node's copies of Keys(), and call Examined
 	ComparisonDone
 )
 
@@ -79,10 +79,11 @@ func (c *Comparison) Inquiry() inventory.Inquiry {
 	return inventory.Inquiry{Depth: 1, Places: chunk(c.waiting)}
 }
 
-// chunk returns as many of the places as are compared at once.
+// chunk returns the next batch to compare: at most the first placesAtOnce elements.
 func chunk(places []int) []int { return places[:min(len(places), placesAtOnce)] }
 
-// Compare takes in the digests of Inquiry. floor is the other node's floor. Nodes of the first release send 0. They do
+// Compare compares both nodes' answers to Inquiry. It also takes the other node's floor: the time below which that node
+// may have purged tombstones. A floor of 0 identifies a node that runs the first release of estorajed. Such nodes do
 // not check the epoch again before they acknowledge a record, so their digests may miss records.
 func (c *Comparison) Compare(own, theirs []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
@@ -139,7 +140,7 @@ func (c *Comparison) leaves(own, theirs []uint64) {
 	}
 }
 
-// differ plans to list a leaf, together with other leaves of its partition.
+// differ queues a differing leaf for listing, batched with other leaves of its partition.
 func (c *Comparison) differ(part, leaf int) {
 	if !c.divergent[part] {
 		c.divergent[part] = true
@@ -155,7 +156,7 @@ func (c *Comparison) differ(part, leaf int) {
 // Listing returns the entries to ask for next.
 func (c *Comparison) Listing() inventory.Listing { return c.listings[0] }
 
-// Listed takes in the entries of Listing.
+// Listed compares both nodes' answers to Listing.
 func (c *Comparison) Listed(own, theirs inventory.Entries) {
 	l := c.listings[0]
 	c.listings = c.listings[1:]
@@ -164,7 +165,7 @@ func (c *Comparison) Listed(own, theirs inventory.Entries) {
 	if own.Cut || theirs.Cut {
 		if l.Slices >= slicesMax {
 			c.unsure[l.Partition] = true
-			c.result.Failed++ // no slice can be that full, so one of the answers is wrong
+			c.result.Failed++ // a listing split this finely cannot overflow, so one answer is wrong
 			return
 		}
 		halves := l.Halves()
@@ -188,8 +189,8 @@ func (c *Comparison) examine(part int, keys []key.Key) {
 }
 
 // differences returns the keys whose copy is newer at the other node (lacking), and those whose copy is newer at this
-// node (newerHere). It skips this node's damaged copies, which are mended elsewhere. The result damaged tells whether
-// either node has a damaged copy, which may hide a difference.
+// node (newerHere). It skips this node's damaged copies, which are repaired in mend.go. The boolean result reports
+// whether either node has a damaged copy, which may hide a difference.
 func differences(own, theirs []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
 	type ballots struct {
 		own, theirs register.Stamp
@@ -230,7 +231,7 @@ func differences(own, theirs []inventory.Entry) (lacking, newerHere []key.Key, d
 // Keys returns the keys whose copies may lag behind here.
 func (c *Comparison) Keys() []key.Key { return c.keys }
 
-// Examined takes in the results of Keys.
+// Examined records the outcome of repairing each key, in the order of Keys().
 func (c *Comparison) Examined(results []Result) {
 	for i, result := range results {
 		switch result {
@@ -269,7 +270,7 @@ func (c *Comparison) nothingToPull() map[int]bool {
 	return list
 }
 
-// fold makes one digest of a partition's leaves.
+// fold combines the digests of several leaves into one.
 func fold(leaves []uint64) (sum uint64) {
 	for _, l := range leaves {
 		sum ^= l

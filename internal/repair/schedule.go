@@ -6,29 +6,32 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A schedule decides which peer to compare copies with next. It reads no clock, and is not safe for concurrent use.
+// A schedule decides which peer to compare copies with next. One such comparison is called a round. A schedule reads no
+// clock, and is not safe for concurrent use.
 type schedule struct {
 	turns  map[ring.NodeID]*turn
 	jitter func(time.Duration) time.Duration
-	// catching is when this node began to catch up with the others, or zero if it has caught up. Catching up begins when
-	// the node starts, and anew while the node cannot reach a majority. It ends when the copies agree with those of all
-	// other nodes that are up. Meanwhile the others postpone their rounds with this node, because it has nothing that
-	// they lack. If two nodes are catching up, the one that came back later pulls first.
+	// catching is when this node began to catch up with the others, or zero if it has caught up. Catching up begins
+	// when the node starts, and restarts whenever the node cannot reach a majority. It ends when the copies agree with
+	// those of all other nodes that are up. Meanwhile the others postpone their rounds with this node, because it has
+	// nothing that they lack. If two nodes are catching up, the one that came back later fetches its missing keys
+	// first.
 	catching time.Time
-	begun    bool // the method see was called
+	begun    bool // schedule.see has been called
 }
 
 // A turn is the schedule of rounds with one other holder of this node's partitions.
 type turn struct {
 	up        bool
 	due       time.Time     // time of the next round; meaningless while the node is down
-	wait      time.Duration // latest pause after a round that found differences and could repair none
+	wait      time.Duration // current backoff; grows while rounds fail or repair nothing
 	putOff    time.Time     // when the round was first postponed; zero if it is not postponed
 	agreed    time.Time     // when a round last found no difference; zero if none has since the node came up
 	differing int           // partitions that differed in the latest round
-	settled   bool          // the latest round settled keys, and updated none
+	settled   bool          // the latest round ran Paxos for some keys, but copied none
 	// nothingToPull are the partitions that differed in the latest round although this node lacked nothing. Either the
-	// other node has yet to pull, or this node holds newer states that were never chosen. The next round examines them.
+	// other node has yet to fetch its missing keys, or this node holds newer states that were never chosen. The next
+	// round examines the keys that are newer here.
 	nothingToPull map[int]bool
 }
 
@@ -36,7 +39,7 @@ func newSchedule(jitter func(time.Duration) time.Duration) schedule {
 	return schedule{turns: map[ring.NodeID]*turn{}, jitter: jitter}
 }
 
-// see updates the schedule with the other holders. The map up tells for each holder whether it can be reached.
+// see updates the schedule with the other holders. The map says for each holder whether it can be reached.
 func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 	if !o.begun {
 		o.begun, o.catching = true, now
@@ -77,7 +80,7 @@ func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 func (o *schedule) behind(now time.Time) time.Duration {
 	switch {
 	case !o.begun:
-		return time.Millisecond // unknown before the first call of the method see
+		return time.Millisecond // assume that the node is behind until o.see has run
 	case o.catching.IsZero():
 		return 0
 	}
@@ -95,13 +98,13 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 	return first
 }
 
-// postpone delays the round with node if other work is probably repairing the differences. There are two such cases.
-// Either hints wait to be replayed to one of the two nodes. Or the other node is catching up and pulls first. If both
-// are catching up, the node that returned later pulls first. The parameter theirs is how long the other node has been
-// catching up. No round is put off for longer than putOffMax.
-func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, theirs time.Duration) bool {
+// postpone delays the round with node if other work is probably repairing the differences. That is the case if hints
+// (missed writes) are waiting to be replayed to either node. It is also the case if the other node is catching up, and
+// so should run its round first. If both are catching up, the node that returned later goes first. peerBehind is how
+// long the other node has been catching up. No round is put off for longer than putOffMax.
+func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, peerBehind time.Duration) bool {
 	t, own := o.turns[node], o.behind(now)
-	if !hints && (theirs == 0 || own > 0 && own <= theirs) {
+	if !hints && (peerBehind == 0 || own > 0 && own <= peerBehind) {
 		t.putOff = time.Time{}
 		return false
 	}
@@ -115,7 +118,7 @@ func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, theirs 
 	return true
 }
 
-// ended takes in the result of a round, and schedules the next one.
+// ended records the result of a round, and schedules the next one.
 func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPull map[int]bool) {
 	t := o.turns[node]
 	if t == nil {
@@ -131,7 +134,8 @@ func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPul
 		t.agreed, t.wait = now, 0
 		t.due = now.Add(roundPeriod/2 + o.jitter(roundPeriod))
 		o.caughtUp()
-	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !t.settled): // back off if two rounds in a row only settled keys
+	// Retry soon after progress. A second round in a row that only ran Paxos does not count as progress.
+	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !t.settled):
 		t.wait = 0
 		t.due = now.Add(roundSoon)
 	default:
@@ -140,7 +144,8 @@ func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPul
 	}
 }
 
-// caughtUp ends the catching up once the copies agree with those of all nodes that are up, and these are a majority.
+// caughtUp marks this node as caught up once its copies agree with those of all nodes that are up. Together with this
+// node, they must form a majority.
 func (o *schedule) caughtUp() {
 	reached := 1
 	for _, t := range o.turns {

@@ -12,11 +12,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-var errMoved = errors.New("nobody can give the state that was found: the key was written meanwhile")
+var errMoved = errors.New("no replica still has the version to be copied: the key was written meanwhile")
 
-// repairCopy brings a node's copy up to date. bytes is the number of bytes that were transferred.
-func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, last ring.NodeID) (result Result, bytes int64, err error) {
-	c := NewCopyRepair(node, last)
+// repairCopy brings a node's copy up to date. It returns the outcome and the number of bytes transferred. See
+// NewCopyRepair for askLast.
+func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, askLast ring.NodeID) (result Result, bytes int64, err error) {
+	c := NewCopyRepair(node, askLast)
 	for step := c.Step(time.Now()); step != CopyDone; step = c.Step(time.Now()) {
 		r.stepCopy(ctx, k, c, step)
 		if ctx.Err() != nil {
@@ -69,9 +70,9 @@ func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step 
 	}
 }
 
-// ask sends questions to several replicas at once. The callback take receives each answer, and tells whether the
-// answers so far are enough. Once they are, the method waits no longer than lookGrace.
-func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Message, take func(from ring.NodeID, a register.Answer) (enough bool)) {
+// ask sends questions to several replicas at once. onAnswer receives each answer, and reports whether the answers so
+// far are enough. Once they are, the remaining replicas get at most lookGrace to answer.
+func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Message, onAnswer func(from ring.NodeID, a register.Answer) (enough bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type reply struct {
@@ -88,15 +89,15 @@ func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Mess
 	var grace *time.Timer
 	for range questions {
 		a := <-replies
-		if take(a.from, a.Answer) && grace == nil {
+		if onAnswer(a.from, a.Answer) && grace == nil {
 			grace = time.AfterFunc(lookGrace, cancel)
 			defer grace.Stop()
 		}
 	}
 }
 
-// question asks one replica, and merges the times that the answer names. An answer with a time too far ahead is an
-// error.
+// question asks one replica, and merges the answer's timestamps into this node's clock. An answer with a time too far
+// ahead is an error.
 func (r *Repairer) question(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	to := r.at(m.To)
 	if to == nil {
@@ -114,7 +115,8 @@ func (r *Repairer) question(ctx context.Context, k key.Key, m register.Message) 
 	return a, nil
 }
 
-// bytesOf reads the value of a version from a replica that showed that version, preferably from this node's own copy.
+// bytesOf reads the value of rec from one of the sources, which are the replicas that reported rec's version. It
+// prefers this node's own copy.
 func (r *Repairer) bytesOf(ctx context.Context, k key.Key, rec *register.Record, sources []ring.NodeID) ([]byte, error) {
 	cause := errMoved
 	for _, own := range [...]bool{true, false} {
@@ -133,7 +135,7 @@ func (r *Repairer) bytesOf(ctx context.Context, k key.Key, rec *register.Record,
 	return nil, cause
 }
 
-// read returns the value of a copy, if the copy is of rec's version.
+// read returns the value of a copy, provided that the copy has the same version as rec.
 func read(ctx context.Context, k key.Key, rec *register.Record, from Copies) ([]byte, error) {
 	got, body, err := from.Read(ctx, k)
 	if body != nil {

@@ -8,24 +8,25 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Verification finds the moving partitions whose copies on this node are complete, so that the next set can take over
-// (ring.Advance). Each node of the next set compares its copies with a majority of the current set. A node in both sets
-// counts towards that majority. The comparison pulls missing records as any round does, so it also fills a new node.
+// A Verification tracks whether this node has complete copies of the partitions that are moving to it. A partition's
+// next set of holders can take over from the current set only once enough copies are complete (ring.Advance). Each node
+// of the next set compares its copies with a majority of the current set. A node in both sets counts towards that
+// majority. The comparison pulls missing records like any repair round, so it also fills a new node.
 //
-// A complete copy has every record that was chosen before the move, because a node of that majority has it. This holds
-// although writes go on. During the move, a write needs a majority of both sets (the joint set). A replica answers only
-// in its current epoch. So after showing its copies in the joint set's epoch, it acknowledges no write from an earlier
-// epoch.
+// A complete copy has every record that was chosen before the move, because a node of that majority has it. Concurrent
+// writes do not break this guarantee. During the move, a write needs a majority of both sets (the joint set). A replica
+// answers only in its current epoch. So once it has answered a comparison in the joint set's epoch, it no longer
+// acknowledges writes from earlier epochs.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
 	node  ring.NodeID
 	moves map[int]*move       // by partition
-	asked map[ring.NodeID]int // value of count when each node was last chosen
-	count int                 // choices so far
+	asked map[ring.NodeID]int // for each node, the value of count when Next last picked it
+	count int                 // number of times that Next has picked a node
 }
 
-// A move is a partition that moves to a set with this node.
+// A move is a partition that moves to a set that includes this node.
 type move struct {
 	epoch    uint64 // epoch of the joint set
 	current  []ring.NodeID
@@ -56,8 +57,8 @@ func (v *Verification) See(t *ring.Table) {
 	}
 }
 
-// Next returns the partitions to compare next, and with which node. Nodes take turns, because a comparison with one of
-// them may fail each time. Node 0 means that nothing is left to do, or that no suitable node is up.
+// Next returns the partitions to compare next, and with which node. Nodes take turns, so that a node whose comparisons
+// keep failing cannot block the move. Node 0 means that nothing is left to do, or that no suitable node is up.
 func (v *Verification) Next(up func(ring.NodeID) bool) (node ring.NodeID, parts []int) {
 	with := map[ring.NodeID][]int{}
 	for part, m := range v.moves {
@@ -81,16 +82,16 @@ func (v *Verification) Next(up func(ring.NodeID) bool) (node ring.NodeID, parts 
 	return node, parts
 }
 
-// Compared records that this node has all of a peer's records of a partition, in the given epoch. This node's floor
-// must be at least as high as the peer's.
+// Compared records that this node has all of a peer's records of a partition, in the given epoch. The caller must first
+// raise this node's floor (the time at or below which it refuses ballots) to at least the peer's floor.
 func (v *Verification) Compared(node ring.NodeID, part int, epoch uint64) {
 	if m := v.moves[part]; m != nil && m.epoch == epoch && !slices.Contains(m.compared, node) {
 		m.compared = append(m.compared, node)
 	}
 }
 
-// Complete tells whether this node's copies of a partition are complete, and in which epoch of its set. The epoch is 0
-// if the partition is not moving to a set with this node.
+// Complete reports whether this node's copies of a partition are complete. It also returns the epoch of the replica set
+// to which the answer applies. The epoch is 0 if the partition is not moving to a set that includes this node.
 func (v *Verification) Complete(part int) (epoch uint64, complete bool) {
 	if m := v.moves[part]; m != nil {
 		return m.epoch, m.complete()
@@ -98,7 +99,7 @@ func (v *Verification) Complete(part int) (epoch uint64, complete bool) {
 	return 0, false
 }
 
-// list returns the partitions that move to a set with this node.
+// list returns the partitions that move to a set that includes this node.
 func (v *Verification) list() (moves []inventory.Move) {
 	for part, m := range v.moves {
 		moves = append(moves, inventory.Move{Partition: part, Epoch: m.epoch, Complete: m.complete()})
@@ -141,7 +142,7 @@ func (r *Repairer) verify(ctx context.Context) {
 	}
 }
 
-// compared takes in the result of a comparison that began when t was the ring table.
+// compared records the result of a comparison that began when t was the ring table.
 func (r *Repairer) compared(ctx context.Context, node ring.NodeID, t *ring.Table, c *Comparison) {
 	parts, floor := c.Complete()
 	if len(parts) == 0 || r.c.Clock.Rise(ctx, floor) != nil {
@@ -154,8 +155,9 @@ func (r *Repairer) compared(ctx context.Context, node ring.NodeID, t *ring.Table
 	}
 }
 
-// Complete tells whether this node's copies of a moving partition are complete, and in which epoch of its set. The epoch
-// is 0 if the partition is not moving to a set with this node.
+// Complete reports whether this node's copies of a moving partition are complete. It also returns the epoch of the
+// replica set to which the answer applies. The epoch is 0 if the partition is not moving to a set that includes this
+// node.
 func (r *Repairer) Complete(part int) (epoch uint64, complete bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -13,7 +13,7 @@ type Progress struct {
 	Gone func(NodeID) bool // the node has been away for so long that no move waits for it
 	Lost func(NodeID) bool // the node's copies are gone for good; a nil func means that no node is lost
 
-	reports map[report]bool // true: the node's copies are complete
+	reports map[report]bool // the value is true if the node's copies are complete
 }
 
 type report struct {
@@ -22,23 +22,23 @@ type report struct {
 	epoch     uint64
 }
 
-// Report notes that a node uses the partition's set of that epoch. For a joining node, this implies that it has
-// discarded its earlier copies. The parameter complete tells whether the node has every record that a majority of
+// Report notes that a node has adopted the partition's replica set with the given epoch. For a joining node, this
+// implies that it has discarded its earlier copies. hasAll reports whether the node has every record that a majority of
 // Current had when the move began.
-func (p *Progress) Report(node NodeID, partition int, epoch uint64, complete bool) {
+func (p *Progress) Report(node NodeID, partition int, epoch uint64, hasAll bool) {
 	if p.reports == nil {
 		p.reports = map[report]bool{}
 	}
-	p.reports[report{node, partition, epoch}] = complete
+	p.reports[report{node, partition, epoch}] = hasAll
 }
 
-// Advance returns the next table on the way from the present table (the parameter now) to the target. It returns the
-// present table if there is nothing to do yet. One table may begin, complete and roll back many moves. A move exchanges
-// at most one node for another. The parameter most limits the concurrent moves that one node takes part in.
-func Advance(now, target *Table, p *Progress, most int) *Table {
-	next := &Table{Epoch: now.Epoch + 1, Sets: slices.Clone(now.Sets)}
+// Advance returns the next table on the way from the current table to the target. It returns the current table if there
+// is nothing to do yet. One table may begin, complete and roll back many moves. A move exchanges at most one node for
+// another. maxMoves limits the concurrent moves that one node takes part in.
+func Advance(current, target *Table, p *Progress, maxMoves int) *Table {
+	next := &Table{Epoch: current.Epoch + 1, Sets: slices.Clone(current.Sets)}
 	moves := map[NodeID]int{}
-	for part, s := range now.Sets {
+	for part, s := range current.Sets {
 		if len(s.Next) == 0 {
 			continue
 		}
@@ -46,13 +46,13 @@ func Advance(now, target *Table, p *Progress, most int) *Table {
 			count(moves, s)
 		}
 	}
-	for part, s := range now.Sets {
+	for part, s := range current.Sets {
 		if len(s.Next) > 0 {
 			continue
 		}
 		after := p.step(part, s, target.Sets[part].Current)
 		if begins := len(after.Next) > 0; begins {
-			if busiest(moves, after) >= most {
+			if busiest(moves, after) >= maxMoves {
 				continue
 			}
 			count(moves, after)
@@ -60,7 +60,7 @@ func Advance(now, target *Table, p *Progress, most int) *Table {
 		next.Sets[part] = after
 	}
 	changed := false
-	for part, s := range now.Sets {
+	for part, s := range current.Sets {
 		after := &next.Sets[part]
 		if after.Epoch = s.Epoch; !SameNodes(after.Current, s.Current) || !SameNodes(after.Next, s.Next) {
 			after.Epoch = next.Epoch
@@ -68,7 +68,7 @@ func Advance(now, target *Table, p *Progress, most int) *Table {
 		changed = changed || !slices.Equal(after.Current, s.Current) || !slices.Equal(after.Next, s.Next)
 	}
 	if !changed {
-		return now
+		return current
 	}
 	return next
 }
@@ -124,8 +124,8 @@ func (p *Progress) begin(s Set, wanted []NodeID) Set {
 	return joint
 }
 
-// exchange returns the nodes after one move from the current nodes towards the wanted ones. A partition that only grows
-// or only shrinks gets there at once. Otherwise one node replaces another. Nodes that are down are replaced first.
+// exchange returns the nodes after one move from the current nodes towards the wanted ones. If nodes are only added or
+// only removed, a single move is enough. Otherwise one node replaces another. Nodes that are down are replaced first.
 func exchange(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	leaves, joins := Without(current, wanted), Without(wanted, current)
 	if len(leaves) == 0 || len(joins) == 0 {
@@ -144,7 +144,7 @@ func exchange(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
 	return next
 }
 
-// abandoned tells whether a move must be rolled back, because a joining node is gone or the target has changed.
+// abandoned reports whether a move must be rolled back, because a joining node is gone or the target has changed.
 func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
 	for _, node := range Without(s.Next, s.Current) {
 		if p.Gone(node) || !slices.Contains(wanted, node) {
@@ -159,8 +159,8 @@ func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
 	return false
 }
 
-// complete tells whether Next can take over. Every joining node must have reported the joint set, which proves that it
-// has discarded its earlier copies. A leaving node stays until all joining nodes have complete copies, unless it is
+// complete reports whether Next can take over. Every joining node must have reported the joint set, which proves that
+// it has discarded its earlier copies. A leaving node stays until all joining nodes have complete copies, unless it is
 // gone.
 func (p *Progress) complete(part int, s Set) bool {
 	joins, filled := Without(s.Next, s.Current), true
@@ -177,9 +177,9 @@ func (p *Progress) complete(part int, s Set) bool {
 	return s.covered(func(node NodeID) bool { return p.reports[report{node, part, s.Epoch}] })
 }
 
-// covered tells whether a majority of Next holds every record that was chosen before the move. Such a record is on a
-// majority of Current. In the worst case, that majority includes all leaving nodes, so only its other members carry the
-// record into Next. The record is also on every node whose copies are complete.
+// covered reports whether every record that was committed before the move is on a majority of Next. Such a record is on
+// a majority of Current. In the worst case, that majority includes all leaving nodes. Only the rest of that majority
+// stays and counts towards Next. In addition, every node whose copies are complete has the record.
 func (s Set) covered(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {
@@ -195,7 +195,7 @@ func (s Set) covered(complete func(NodeID) bool) bool {
 	return joined+stayed >= len(s.Next)/2+1
 }
 
-// Without returns the nodes that are not among the others.
+// Without returns the nodes of the first list that are not in the second.
 func Without(nodes, others []NodeID) (list []NodeID) {
 	for _, n := range nodes {
 		if !slices.Contains(others, n) {
@@ -205,16 +205,16 @@ func Without(nodes, others []NodeID) (list []NodeID) {
 	return list
 }
 
-// SameNodes tells whether two lists have the same nodes, in any order.
+// SameNodes reports whether two lists have the same nodes, in any order.
 func SameNodes(a, b []NodeID) bool { return len(a) == len(b) && len(Without(a, b)) == 0 }
 
-// Joins tells whether node is joining the partition: it is in Next only. The node must discard its old copies of the
+// Joins reports whether node is joining the partition: it is in Next only. The node must discard its old copies of the
 // partition before it uses this set. Otherwise a deleted value could come back after its tombstone was purged.
 func (s Set) Joins(node NodeID) bool {
 	return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)
 }
 
-// Leaves tells whether node is leaving the partition: it is in Current only.
+// Leaves reports whether node is leaving the partition: it is in Current only.
 func (s Set) Leaves(node NodeID) bool {
 	return len(s.Next) > 0 && slices.Contains(s.Current, node) && !slices.Contains(s.Next, node)
 }

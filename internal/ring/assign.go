@@ -5,21 +5,23 @@ import (
 	"slices"
 )
 
-// An assignment gives every partition its nodes and every node its share, and keeps as many old replicas as possible.
+// An assignment chooses the nodes of every partition, and keeps as many existing replicas as possible. Each node
+// receives its share: its ideal number of partitions, rounded up or down.
 //
-// This is a flow of minimum cost (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin, 'Network
-// Flows', 1993, section 9.7). Each partition is the source of one unit per replica (a place). A unit flows through a
-// zone to a node. The field apart limits the units from one partition through one zone. A node first fills its minimum,
-// share.low. One further unit rounds its share up. Only a limited number of shares may be rounded up (pool). A unit
-// costs 0 if the node held the partition before, else 1.
+// This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
+// 'Network Flows', 1993, section 9.7). A partition has one place to fill per replica, and supplies one unit of flow for
+// each place. A unit flows through a zone to a node. At most assignment.apart units of one partition may pass through
+// the same zone. Each node must receive share.low units, and receives one more if its share is rounded up. Only
+// assignment.pool shares may be rounded up. A unit costs 0 if the node held the partition before, else 1.
 //
 // A complete flow always exists: the ideal shares form a fractional flow, which implies an integral one. Two simple
-// passes, keep and fill, find most of it. The path search settles the rest, which makes the result exact (search).
+// passes, keep and fill, find most of it. A shortest-path search (search.go) finds the rest, and makes the result
+// optimal.
 type assignment struct {
 	places  int     // nodes that each partition gets
 	apart   int     // maximum replicas of one partition in one zone
 	old     [][]int // by partition: the previous nodes, which cost nothing
-	allowed [][]int // by partition: the nodes that it may have, including the previous ones; nil: any
+	allowed [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
 	// The ID of each node. Ties are broken by ID, not by index, so that the next plan breaks them in the same way.
 	id        []NodeID
 	zone      []int   // by node
@@ -41,8 +43,8 @@ func newAssignment(members []Member, zone []int, shares []share) *assignment {
 	return a
 }
 
-// solve fills every place. It takes paths of cost 0 while there are any. Then it takes the paths that the method fill
-// finds, which all cost 1 and so are shortest. Last, it takes the paths that a search finds.
+// solve fills every place. It first applies all augmenting paths of cost 0. Next, a.fill assigns places greedily; each
+// of its choices costs 1, which is now the minimum. Finally, the search fills the remaining places.
 func (a *assignment) solve() [][]int {
 	a.nodes = make([][]int, len(a.old))
 	a.pool = a.places * len(a.old)
@@ -64,10 +66,10 @@ func (a *assignment) solve() [][]int {
 	return a.nodes
 }
 
-// keep takes over as many old replicas as the limits allow. First, each partition gives up nodes beyond its number of
-// places or its limit for a zone. Then each node gives up partitions beyond its share, preferring partitions that have
-// lost the fewest nodes. This spreads the losses over the partitions, because the few nodes with spare capacity cannot
-// take the same partition twice.
+// keep retains as many old replicas as the limits allow. First, each partition drops nodes until it is within its
+// replica count and the limit per zone. Then each node gives up partitions beyond its share, preferring partitions that
+// have lost the fewest nodes. The empty places must be spread over many partitions, because the few nodes with spare
+// capacity cannot take the same partition twice.
 func (a *assignment) keep() {
 	for i, list := range a.old {
 		for _, n := range list {
@@ -140,10 +142,10 @@ func (a *assignment) roundedUp(n int) int {
 	return 0
 }
 
-// fill gives each empty place to the node that needs it most: first by the need of the node's zone, then by its own. A
-// node or zone that needs many places must not wait until the end, when too few partitions are left for it (Gale and
-// Ryser). A hash breaks ties, so that a node shares its partitions with many other nodes rather than always the same
-// few. If the node fails, many nodes take over its load and rebuild its replicas.
+// fill gives each empty place to the node that is furthest below its target. It compares the shortfalls of the zones
+// first, then those of the nodes. A node or zone that needs many places must not wait until the end, when too few
+// partitions are left for it (Gale and Ryser). A hash breaks ties, so that a node shares its partitions with many other
+// nodes rather than always the same few. If the node fails, many nodes take over its load and rebuild its replicas.
 func (a *assignment) fill() {
 	target := a.targets()
 	lack := make([]int, len(a.zoneNodes)) // by zone: replicas still needed
@@ -175,8 +177,8 @@ func (a *assignment) neediest(i int, target, lack []int) int {
 	return best
 }
 
-// needs compares how much m and n need a place of partition i. The need of a zone is relative to the places that one
-// partition can give the zone.
+// needs returns a positive number if node m needs a replica of partition i more than node n does. A zone's need is its
+// shortfall, divided by the number of replicas that it can take from one partition.
 func (a *assignment) needs(m, n, i int, target, lack []int) int {
 	zm, zn := a.zone[m], a.zone[n]
 	return cmp.Or(
@@ -186,7 +188,7 @@ func (a *assignment) needs(m, n, i int, target, lack []int) int {
 	)
 }
 
-// allows tells whether partition i may use n. It ignores whether the partition is full.
+// allows reports whether partition i may use n. It ignores whether the partition is full.
 func (a *assignment) allows(i, n int) bool {
 	return !slices.Contains(a.nodes[i], n) && (a.allowed == nil || slices.Contains(a.allowed[i], n))
 }

@@ -2,14 +2,14 @@
 //
 // The hash space is cut into Q equal partitions. Q is a power of two and never changes. The top bits of a key's hash
 // select its partition. A Table lists the holders of each partition: the present ones (Current) and, while the
-// partition moves, the future ones (Next). So placement is a decision that is written down, not arithmetic on node
+// partition moves, the future ones (Next). Placement is therefore stored explicitly rather than computed from node
 // names.
 //
 // This is the fixed-partition form of consistent hashing (DeCandia and others, 'Dynamo', SOSP 2007, section 6.2,
-// strategy 3; the ring of OpenStack Swift). It keeps membership and placement apart. Partitions move as a whole,
-// balance is exact, and a table can be read, checked and copied like any other value.
+// strategy 3; the ring of OpenStack Swift). It separates membership from placement. Partitions move as a whole, balance
+// is exact, and a table can be read, checked and copied like any other value.
 //
-// Plan makes the table that a set of members should have. Plan is a pure function, so any node can check a plan that it
+// Plan makes the target table for a given set of members. Plan is a pure function, so any node can check a plan that it
 // did not make. A Set's Votes tell when an operation has its quorum, even in the middle of a move (Ongaro, 'Consensus:
 // Bridging Theory and Practice', 2014, section 4.3, joint consensus).
 //
@@ -20,27 +20,27 @@
 //
 // # Invariants, and why they hold
 //
-// Quorums intersect. Any two majorities of one set share a node, and the register needs no other guarantee from the
-// ring (Lamport, 'The Part-Time Parliament', 1998). While a set moves, a quorum needs a majority of Current and a
-// majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum from after
-// it, and with every other quorum during it. A quorum from before and a quorum from after the move may share no node.
-// So a set never changes directly from {A} to {B}: it goes through {A, B}, where both majorities are needed. A node in
-// both Current and Next has a vote in each.
+// Quorums intersect. Any two majorities of one set share a node, and Paxos (package register) needs no other guarantee
+// from the ring (Lamport, 'The Part-Time Parliament', 1998). While a set moves, a quorum needs a majority of Current
+// and a majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum from
+// after it, and with every other quorum during it. A quorum from before and a quorum from after the move may share no
+// node. So a set never changes directly from {A} to {B}: it goes through {A, B}, where both majorities are needed. A
+// node in both Current and Next has a vote in each.
 //
 // Each epoch has one table. A single transaction makes each table from its predecessor (package cluster). So no two
 // tables have the same epoch, and a higher epoch is a later decision. Each node keeps on disk the newest table that it
 // has seen, and starts with it. Otherwise, a restarted node could use a quorum that the other nodes no longer use.
 //
 // Each set has an epoch, too: the epoch of the table in which its members last changed. Every message to a replica
-// names this epoch, and a replica with another epoch refuses the message (package replica). So a round uses one set
-// from its first message to its last, and a new table disturbs only partitions whose members changed. The order of the
-// nodes decides which replicas are asked first, not which ones count. So the order may change without a new epoch.
+// names this epoch, and a replica with another epoch refuses the message (package replica). So a Paxos round uses one
+// set from its first message to its last, and a new table disturbs only partitions whose members changed. The order of
+// the nodes decides which replicas are asked first, not which ones count. So the order may change without a new epoch.
 //
-// Keys stay in their partition. The partition follows from the key's hash and Q, and neither changes during the life of
-// a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a secret
-// seed, so that no outsider can aim keys at one partition.
+// Keys stay in their partition. The partition is determined by the key's hash and Q, and neither changes during the
+// life of a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a
+// secret seed, so that no outsider can craft keys that all land in one partition.
 //
-// Plans move as little as possible. Each node's number of replicas differs by less than one from its share by weight.
+// Plans move as little as possible. Each node gets a number of replicas proportional to its weight, rounded up or down.
 // Existing replicas stay as far as shares and zones allow. The same members give the same plan on every node. The tests
 // check plans by searching for better ones.
 package ring

@@ -10,21 +10,21 @@ import (
 	"slices"
 )
 
-// The encoded table. All numbers except the sum are unsigned varints:
+// The encoded table. All numbers except the checksum are unsigned varints:
 //
 //	version         1
 //	epoch
 //	bits            2^bits partitions
 //	nodes           how many node numbers follow
-//	node ...        ascending, each as its distance from the one before
+//	node ...        ascending, each as the difference from the previous number
 //	per partition
 //	  holders       Current's length + 8 * Next's length
-//	  age           the table's epoch minus the set's
-//	  holder ...    each as an index into the node numbers above, Current's and then Next's
+//	  age           the table's epoch minus the set's epoch
+//	  holder ...    each as an index into the node numbers above, first for Current, then for Next
 //	sum             CRC-32C of all that precedes, 4 bytes, little-endian
 //
 // With 3 replicas, 200 nodes and 1024 partitions, this is about 6 KB. Each table has exactly one encoded form, so equal
-// tables are equal bytes.
+// tables encode to equal bytes.
 const tableVersion = 1
 
 const sumSize = 4
@@ -102,18 +102,18 @@ func Decode(b []byte) (*Table, error) {
 		return nil, d.err
 	}
 	if len(d.rest) > 0 {
-		return nil, fmt.Errorf("ring table is followed by %d strange bytes", len(d.rest))
+		return nil, fmt.Errorf("ring table is followed by %d unexpected bytes", len(d.rest))
 	}
 	if err := t.check(); err != nil {
 		return nil, err
 	}
 	if !slices.Equal(nodes, t.nodes()) || !bytes.Equal(b, t.encode(nodes)) {
-		return nil, errors.New("ring table is not in its one proper form")
+		return nil, errors.New("ring table is not in canonical form")
 	}
 	return t, nil
 }
 
-// A decoder takes numbers off the front of rest. After the first error, err stays set and all further numbers are 0.
+// A decoder consumes varints from a byte slice. After the first error, err stays set and all further numbers are 0.
 type decoder struct {
 	rest []byte
 	err  error
@@ -164,7 +164,7 @@ func (d *decoder) nodes() []NodeID {
 	}
 	last := uint64(0)
 	for i := range nodes {
-		last += d.number("distance of nodes", 1<<32-1-last)
+		last += d.number("gap between node numbers", 1<<32-1-last)
 		nodes[i] = NodeID(last)
 	}
 	return nodes
@@ -176,7 +176,7 @@ func (d *decoder) holders(n int, nodes []NodeID) []NodeID {
 	}
 	holders := make([]NodeID, n)
 	for i := range holders {
-		holders[i] = nodes[d.number("place of a holder", uint64(len(nodes)-1))]
+		holders[i] = nodes[d.number("index of a holder", uint64(len(nodes)-1))]
 	}
 	return holders
 }

@@ -54,11 +54,11 @@ func TestBrokenTableIsNotEncoded(t *testing.T) {
 		{"three partitions", func(t *Table) { t.Sets = t.Sets[:3] }, "3 partitions"},
 		{"no partitions", func(t *Table) { t.Sets = nil }, "power of two"},
 		{"no epoch", func(t *Table) { t.Epoch = 0 }, "no epoch"},
-		{"a set from the future", func(t *Table) { t.Sets[2].Epoch = 301 }, "partition 2: its set is of epoch 301"},
+		{"a set from the future", func(t *Table) { t.Sets[2].Epoch = 301 }, "partition 2: its set has epoch 301"},
 		{"a set of no epoch", func(t *Table) { t.Sets[2].Epoch = 0 }, "partition 2"},
 		{"no holders", func(t *Table) { t.Sets[1].Current = nil }, "partition 1: nobody"},
 		{"a holder twice", func(t *Table) { t.Sets[0].Next = []NodeID{4, 4} }, "n4 holds it twice"},
-		{"node 0", func(t *Table) { t.Sets[0].Current[1] = 0 }, "no node"},
+		{"node 0", func(t *Table) { t.Sets[0].Current[1] = 0 }, "0 is not a valid node number"},
 		{"eight holders", func(t *Table) { t.Sets[0].Next = []NodeID{1, 2, 3, 4, 5, 6, 7, 8} }, "8 holders"},
 	} {
 		table := sample()
@@ -98,7 +98,7 @@ func TestLargestTableFitsIntoEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	table.Sets[0].Next = append(table.Sets[0].Next, 1)
-	if _, err := table.Encode(); err == nil || !strings.Contains(err.Error(), "524289 places") {
+	if _, err := table.Encode(); err == nil || !strings.Contains(err.Error(), "524289 partition replicas") {
 		t.Errorf("with a place more: %v", err)
 	}
 }
@@ -133,14 +133,14 @@ func TestDecodeNamesTheFault(t *testing.T) {
 		{"fewer bytes than partitions", "01" + "01" + "0e" + "0101" + "010000", "cut short"},
 		{"no nodes", "01" + "01" + "00" + "00" + "010000", "names no nodes"},
 		{"4097 nodes", "01" + "01" + "00" + "8120" + "010000", "nodes is 4097"},
-		{"a node number over 32 bits", "01" + "01" + "00" + "02" + "01" + "ffffffff0f" + "010000", "distance of nodes"},
+		{"a node number over 32 bits", "01" + "01" + "00" + "02" + "01" + "ffffffff0f" + "010000", "gap between node numbers"},
 		{"holders over 7", "01" + "01" + "00" + "01" + "01" + "40" + "0000", "holders is 64"},
 		{"no holder", "01" + "01" + "00" + "01" + "01" + "0000", "nobody holds it"},
 		{"an age over the epoch", "01" + "01" + "00" + "01" + "01" + "010200", "age of a set is 2"},
-		{"a holder that is not named", "01" + "01" + "00" + "01" + "01" + "010001", "place of a holder is 1"},
-		{"a node that holds nothing", "01" + "01" + "00" + "02" + "0101" + "010000", "proper form"},
-		{"a padded number", "01" + "8100" + "00" + "01" + "01" + "010000", "proper form"},
-		{"a strange byte", "01" + "01" + "00" + "01" + "01" + "010000" + "00", "1 strange bytes"},
+		{"a holder that is not named", "01" + "01" + "00" + "01" + "01" + "010001", "index of a holder is 1"},
+		{"a node that holds nothing", "01" + "01" + "00" + "02" + "0101" + "010000", "canonical form"},
+		{"a padded number", "01" + "8100" + "00" + "01" + "01" + "010000", "canonical form"},
+		{"a strange byte", "01" + "01" + "00" + "01" + "01" + "010000" + "00", "1 unexpected bytes"},
 	} {
 		body, err := hex.DecodeString(tc.body)
 		if err != nil {

@@ -6,16 +6,17 @@ import (
 	"strings"
 )
 
-// The copies of a node may be gone for good, because its disk is lost. With a majority of Current left, the partition
-// moves as usual. Otherwise no quorum can form. A set of two still loses no data with one node, because every chosen
-// record is on both. The partition then shrinks to the survivor, without a joint set.
+// The copies of a node may be gone for good, because its disk is lost. If a majority of the current holders survives,
+// the partition moves as usual. Without such a majority, no quorum can form. A set of two nodes is a special case:
+// every committed record is on both, so losing one node loses no data. Such a set shrinks directly to the survivor,
+// without the usual move through a joint set.
 
 // survivors returns the nodes of Current that are not gone.
 func (s Set) survivors(gone func(NodeID) bool) []NodeID {
 	return slices.DeleteFunc(slices.Clone(s.Current), gone)
 }
 
-// Survives tells whether the surviving copies still have every chosen record.
+// Survives reports whether the surviving copies still have every committed record.
 func (s Set) Survives(gone func(NodeID) bool) bool {
 	left := len(s.survivors(gone))
 	return left > len(s.Current)/2 || left == 1 && len(s.Current) == 2
@@ -31,16 +32,16 @@ func (s Set) shrunk(gone func(NodeID) bool) (Set, bool) {
 	return Set{Current: left}, true
 }
 
-// A Loss counts the partitions that lose records.
+// A Loss lists the partitions that lose records.
 type Loss struct {
 	Gone   []int // no copy is left: all keys are lost
 	Behind []int // some copies are left, which may lack the newest writes
 }
 
-// None tells whether nothing is lost.
+// None reports whether nothing is lost.
 func (l Loss) None() bool { return len(l.Gone)+len(l.Behind) == 0 }
 
-// String says what is lost, for people.
+// String returns a human-readable description of the loss.
 func (l Loss) String() string {
 	var parts []string
 	if n := len(l.Gone); n > 0 {
@@ -65,8 +66,9 @@ func numbers(of []int) string {
 	return strings.ReplaceAll(text, " ", ", ")
 }
 
-// GiveUp returns the successor of t. Each partition that has lost its majority shrinks to its surviving copies, even if
-// that loses records. The node given as heir gets the partitions that have no copy left.
+// GiveUp accepts the loss of the nodes that are gone, and returns the table that follows t. Each partition that has
+// lost its majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are
+// assigned to the heir node.
 func GiveUp(t *Table, gone func(NodeID) bool, heir NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false

@@ -29,26 +29,26 @@ func (s State) String() string {
 type Member struct {
 	ID     NodeID
 	Weight uint32 // relative share, up to WeightMax; a member of weight 0 holds nothing
-	Zone   string // nodes of one zone may fail together; with "", each node is a zone of its own
+	Zone   string // nodes of one zone may fail together; if empty, the node forms a zone of its own
 	State  State
 }
 
-// Plan makes the table that members should have, with the given number of replicas of each partition. If there are
-// fewer members, each of them holds every partition. The result does not depend on the order of members. Plan follows
-// these rules, the most important first:
+// Plan makes the target table for the members, with the given number of replicas of each partition. If there are fewer
+// members than replicas, each of them holds every partition. The result does not depend on the order of members. Plan
+// follows these rules, the most important first:
 //
 //  1. No node holds a partition twice. No zone holds more replicas of a partition than necessary: one if there are at
 //     least as many zones as replicas, otherwise the smallest number that leaves a place for every replica.
 //  2. Each node's number of replicas is its ideal share, rounded down or up. The ideal share is by weight as far as
-//     rule 1 allows. A node that is too heavy for the ring holds every partition once. A zone that is too heavy holds
-//     as much as a zone may, and divides that among its nodes by weight. The other nodes divide the rest by weight.
+//     rule 1 allows. However large its weight, a node holds each partition at most once. A zone is likewise capped at
+//     its limit, and its nodes divide that amount by weight. The other nodes divide the rest by weight.
 //  3. As few replicas move as rules 1 and 2 allow. A replica has moved if its node did not hold the partition before.
 //  4. Each node comes first in the preference order for a share of its partitions. That share is 1/replicas, rounded
 //     down or up to whole partitions. The same holds for every further place in the order. Nodes keep their places as
 //     far as this allows.
 //
-// Zones come before weights because copies that are lost together count as one copy. If the resulting load is too
-// uneven, give the zones similar weights.
+// Zones take priority over weights, because copies that can be lost together are no safer than a single copy. If the
+// resulting load is too uneven, give the zones similar weights.
 //
 // The result is the destination, in which no partition is moving. It may take many tables to get there. Plan starts
 // from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the result
@@ -76,7 +76,7 @@ func holders(members []Member) ([]Member, error) {
 	members = slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	for i, m := range members {
 		if m.ID == 0 || i > 0 && m.ID == members[i-1].ID {
-			return nil, fmt.Errorf("members: node number %d stands for no node, or for two", m.ID)
+			return nil, fmt.Errorf("members: node number %d is zero or is used twice", m.ID)
 		}
 		if m.Weight > WeightMax {
 			return nil, fmt.Errorf("weight of %v is %d; at most %d is allowed", m.ID, m.Weight, WeightMax)
@@ -87,7 +87,7 @@ func holders(members []Member) ([]Member, error) {
 		return nil, errors.New("no member can hold data: each is draining, removed, or of weight 0")
 	}
 	if len(members) > NodesMax {
-		return nil, fmt.Errorf("%d members are to hold data; at most %d are allowed", len(members), NodesMax)
+		return nil, fmt.Errorf("%d members would hold data; at most %d are allowed", len(members), NodesMax)
 	}
 	return members, nil
 }
@@ -98,7 +98,7 @@ type planner struct {
 	members  []Member
 	replicas int
 	zone     []int   // by node: the index of its zone
-	before   [][]int // by partition: its present nodes that may still hold it, in preference order
+	before   [][]int // by partition: its existing holders that are still eligible, in preference order
 	after    [][]int // by partition: its planned nodes
 }
 
@@ -144,8 +144,9 @@ func (p *planner) place() {
 	p.after = a.solve()
 }
 
-// order puts each partition's nodes into preference order, one place after the other. Each place is an assignment of
-// its own, which picks one node for each partition. evenShares computes the nodes' shares for that assignment.
+// order puts each partition's nodes into preference order, one position at a time. Each position is a separate
+// assignment problem, which picks one node for each partition. evenShares computes the nodes' shares for that
+// assignment.
 func (p *planner) order() {
 	apart := make([]int, len(p.members)) // no two nodes share a zone here
 	for n := range apart {

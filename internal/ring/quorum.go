@@ -9,7 +9,7 @@ import (
 // ReplicasMax is the largest number of nodes in Current, and in Next.
 const ReplicasMax = 7
 
-// A Set is the holders of one partition in preference order. While Next is empty, a quorum is a majority of Current;
+// A Set lists the holders of one partition in preference order. While Next is empty, a quorum is a majority of Current;
 // otherwise it is a majority of each. So a quorum during a move shares a node with every quorum from before the move,
 // and with every quorum from after it.
 type Set struct {
@@ -34,12 +34,12 @@ func (s Set) Members() iter.Seq[NodeID] {
 	}
 }
 
-// Holds tells whether node is in Current or in Next.
+// Holds reports whether node is in Current or in Next.
 func (s Set) Holds(node NodeID) bool {
 	return slices.Contains(s.Current, node) || slices.Contains(s.Next, node)
 }
 
-// Without returns s with node removed. Every quorum of the result intersects every quorum of s in some other node. If
+// Without returns s with node removed. Any quorum of the result and any quorum of s still have a member in common. If
 // node is the only member of Current or of Next, the result is empty.
 func (s Set) Without(node NodeID) Set {
 	others := func(of []NodeID) []NodeID {
@@ -73,10 +73,10 @@ func (t *Table) Impaired(reached func(NodeID) bool) (degraded, unavailable int) 
 	return degraded, unavailable
 }
 
-// A Verdict is what the votes so far decide.
+// A Verdict is the outcome of a vote, given the answers so far.
 type Verdict uint8
 
-// Won: a quorum said yes. Lost: no quorum can say yes any more. Open: neither yet.
+// A vote is Won once a quorum has said yes, and Lost once that has become impossible. Until then, it is Open.
 const (
 	Open Verdict = iota
 	Won
@@ -91,7 +91,7 @@ func (v Verdict) String() string {
 // allocated.
 type Votes struct {
 	set      Set
-	acks     uint16 // bit i: Current[i]; bit ReplicasMax+i: Next[i]
+	acks     uint16 // bit i stands for Current[i], and bit ReplicasMax+i for Next[i]
 	refusals uint16
 }
 
@@ -101,7 +101,7 @@ func (s Set) Votes() Votes { return Votes{set: s} }
 // Ack notes that node said yes. Only a node's first answer counts. A node outside the set has no vote.
 func (v *Votes) Ack(node NodeID) { v.acks |= v.bits(node) &^ v.refusals }
 
-// Refuse notes that node said no. Otherwise it works like Ack.
+// Refuse notes that node said no. As with Ack, only the first answer of a member counts.
 func (v *Votes) Refuse(node NodeID) { v.refusals |= v.bits(node) &^ v.acks }
 
 // bits returns the bits of node: one bit, or two if the node is in both Current and Next.
@@ -116,7 +116,7 @@ func (v *Votes) bits(node NodeID) uint16 {
 	return mask
 }
 
-// Verdict tells what the votes decide. Won and Lost are final, whatever arrives later.
+// Verdict returns the outcome of the vote so far. Won and Lost are final, whatever arrives later.
 func (v *Votes) Verdict() Verdict {
 	const current, next = 1<<ReplicasMax - 1, (1<<ReplicasMax - 1) << ReplicasMax
 	now := majority(len(v.set.Current), v.acks&current, v.refusals&current)

@@ -2,23 +2,26 @@ package ring
 
 import "slices"
 
-// A search finds the cheapest way to fill one more place of any partition. It may move other replicas to make room. The
-// result is a shortest path in the assignment's residual network. A slot is a filled place of a partition. These are
-// the steps of a path, and their costs:
+// A search finds the cheapest way to assign one more replica to a node. It may move other replicas to make room. The
+// result is a shortest path in the residual network of the flow problem (see assignment).
 //
-//	partition -> node     gives the partition a place at the node         0 if the node is in old, else 1
-//	node -> slot          removes the node from a partition               0 if the node is in old, else -1
-//	slot -> node          gives that place to another node of the zone    as partition -> node
+// A partition has one place per replica, and a slot is a place that is filled. A node's share is the number of
+// partitions that it should hold, which may be fractional. The pool is a vertex that limits how many shares are rounded
+// up. These are the steps of a path, and their costs:
+//
+//	partition -> node     gives the partition a place at the node         0 if the node is a previous holder, else 1
+//	node -> slot          removes the node from a partition               0 if the node is a previous holder, else -1
+//	slot -> node          gives that place to another node of the zone    same as partition -> node
 //	slot -> partition     lets that place go to any zone                  0
-//	node -> pool -> node  rounds the first share up and the second down   0
+//	node -> pool -> node  rounds one node's share up, the other's down    0
 //
 // A path begins at a partition with an empty place. It ends at a node that holds fewer than share.low partitions, or at
 // the pool while more shares may be rounded up. If every path taken is a shortest one, the flow stays the cheapest of
-// its size (Ahuja, Magnanti and Orlin, section 9.7). Then no cycle has a negative cost, so the search ends. The
-// algorithm is that of Bellman and Ford, with a queue.
+// its size (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative cost, so the search
+// terminates. It uses the queue-based Bellman-Ford algorithm.
 //
-// Each search finds shortest paths to many ends. It applies all paths that share no partition and no node. Such paths
-// do not affect each other, and make no path shorter.
+// Each search finds shortest paths to many end vertices. It applies all paths that share no partition and no node. Such
+// paths do not affect each other, and applying them cannot create a shorter path.
 type search struct {
 	*assignment
 	free bool // take only steps that cost nothing
@@ -29,9 +32,9 @@ type search struct {
 	queued []bool
 
 	worst   []int // by zone: upper bound on its nodes' costs
-	highest int   // upper bound on all elements of the field worst
+	highest int   // upper bound on the costs of the nodes in all zones
 
-	taken []bool // by vertex: an applied path uses it; a slot is recorded under its partition
+	taken []bool // by vertex: whether an applied path uses it; slots share their partition's entry
 }
 
 const unreachable = 1 << 30
@@ -43,15 +46,15 @@ func newSearch(a *assignment) *search {
 	return s
 }
 
-// Vertices are numbered: partitions, then nodes, then slots (places for each partition), then the pool.
+// Vertices are numbered in this order: partitions, nodes, slots (s.places per partition), and the pool.
 func (s *search) node(n int) int    { return len(s.nodes) + n }
 func (s *search) slot(i, k int) int { return len(s.nodes) + len(s.partitions) + i*s.places + k }
 func (s *search) poolVertex() int   { return s.slot(len(s.nodes), 0) }
 
-// augment fills more places by the cheapest paths and returns whether there were any. If the parameter free is set, the
-// paths must cost nothing.
-func (s *search) augment(free bool) bool {
-	s.free = free
+// augment fills more places by the cheapest paths and returns whether there were any. If zeroCost is set, the paths
+// must cost nothing.
+func (s *search) augment(zeroCost bool) bool {
+	s.free = zeroCost
 	for v := range s.cost {
 		s.cost[v], s.from[v] = unreachable, -1
 	}
@@ -88,13 +91,14 @@ func (s *search) augment(free bool) bool {
 	return true
 }
 
-// ends tells whether a path may end at node n: the node lacks a partition, or its share may be rounded up.
+// ends reports whether a path may end at node n: the node holds fewer than share.low partitions, or its share may be
+// rounded up.
 func (s *search) ends(n int) bool {
 	held := len(s.partitions[n])
 	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.extra < s.pool
 }
 
-// isApart tells whether the path to v is disjoint from all taken paths. If so, it marks the path as taken.
+// isApart reports whether the path to v is disjoint from all taken paths. If so, it marks the path as taken.
 func (s *search) isApart(v int) bool {
 	for at := v; at >= 0; at = s.from[at] {
 		if s.taken[s.thing(at)] {
@@ -126,7 +130,7 @@ func (s *search) reach(v, from, cost int) {
 	}
 }
 
-// follow follows every step from v.
+// follow relaxes every edge that leaves v.
 func (s *search) follow(v int) {
 	nodes, slots, pool := s.node(0), s.slot(0, 0), s.poolVertex()
 	if v < nodes {

@@ -1,7 +1,7 @@
 package ring
 
-// A share is how many replicas a node should hold: a whole number (the field low) plus a fraction. A share with a
-// fraction may be rounded either way.
+// A share is how many replicas a node should hold: a whole number (share.low) plus a fraction. A share with a fraction
+// may be rounded either way.
 type share struct {
 	low      int
 	fraction uint64 // in units of 2^-20, rounded up
@@ -11,8 +11,8 @@ func newShare(n, d uint64) share {
 	return share{low: int(n / d), fraction: (n%d<<20 + d - 1) / d}
 }
 
-// Expected returns how many partitions Plan gives each member: the member's ideal share, fractions included. Members
-// that get nothing have no entry. If Plan refuses the members, the result is nil.
+// Expected returns each member's ideal number of partitions, before Plan rounds it. Members that get nothing have no
+// entry. If Plan refuses the members, the result is nil.
 func Expected(members []Member, replicas, partitions int) map[NodeID]float64 {
 	active, err := holders(members)
 	if err != nil {
@@ -27,22 +27,22 @@ func Expected(members []Member, replicas, partitions int) map[NodeID]float64 {
 	return expected
 }
 
-// idealShares divides replicas times partitions among the nodes by weight, as far as rule 1 of Plan allows. The result
-// apart is the number of replicas of one partition that a zone may hold.
+// idealShares divides all replicas of all partitions among the nodes by weight, as far as rule 1 of Plan allows.
+// perZone is the number of replicas of one partition that a zone may hold.
 //
 // The method is max-min fairness (Bertsekas and Gallager, 'Data Networks', 1992, section 6.5.2). Think of connected
-// vessels that are filled with water. A node is a vessel as wide as its weight, and the water level is what a unit of
-// weight gets. A node is full once it holds every partition, and a zone is full at its limit of replicas. The water
-// that they do not take raises the level for the others.
+// vessels that are filled with water. A node is a vessel as wide as its weight, and the water level is the number of
+// replicas per unit of weight. A node is full once it holds every partition, and a zone is full at its limit of
+// replicas. Water that does not fit into full vessels raises the level in the others.
 //
 // All numbers are exact fractions, because every machine must compute the same shares.
-func idealShares(members []Member, zone []int, replicas, partitions int) (apart int, shares []share) {
+func idealShares(members []Member, zone []int, replicas, partitions int) (perZone int, shares []share) {
 	zones := make([][]uint64, len(members)) // weights by zone; there are at most as many zones as nodes
 	for n, m := range members {
 		zones[zone[n]] = append(zones[zone[n]], uint64(m.Weight))
 	}
 	w := water{node: uint64(partitions), zone: uint64(partitions)}
-	for apart = 1; capacity(zones, apart) < replicas; apart++ {
+	for perZone = 1; capacity(zones, perZone) < replicas; perZone++ {
 		w.zone += uint64(partitions)
 	}
 	common := w.level(zones, uint64(replicas*partitions))
@@ -50,7 +50,7 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (apart 
 	for z, weights := range zones {
 		levels[z] = common
 		if w.full(weights, common) {
-			inside := water{node: w.node, zone: w.zone + 1} // + 1: inside the zone, only the nodes' limits count
+			inside := water{node: w.node, zone: w.zone + 1} // the + 1 disables the zone's limit
 			levels[z] = inside.level([][]uint64{weights}, w.zone)
 		}
 	}
@@ -59,26 +59,26 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (apart 
 		held := min(l.water*uint64(m.Weight), w.node*l.width)
 		shares = append(shares, newShare(held, l.width))
 	}
-	return apart, shares
+	return perZone, shares
 }
 
-// capacity returns how many replicas of one partition fit into the zones. The parameter apart is the limit per zone.
-func capacity(zones [][]uint64, apart int) int {
+// capacity returns how many replicas of one partition fit into the zones, with at most perZone in each.
+func capacity(zones [][]uint64, perZone int) int {
 	sum := 0
 	for _, weights := range zones {
-		sum += min(apart, len(weights))
+		sum += min(perZone, len(weights))
 	}
 	return sum
 }
 
-// water is the capacity of a node and of a zone.
+// water holds the vessel sizes for idealShares: the most replicas that one node and one zone can hold.
 type water struct {
 	node, zone uint64
 }
 
-// A level is how much a unit of weight gets, as the fraction water/width.
+// A level is the number of replicas per unit of weight, as the fraction water/width.
 type level struct {
-	water, width uint64 // at most 2^19 and 2^32
+	water, width uint64 // water is at most 2^19, and width at most 2^32
 }
 
 // level returns the water level after the given total has been poured in. A vessel that is full at one level is full at
@@ -100,14 +100,14 @@ func (w water) level(zones [][]uint64, total uint64) level {
 				next.width += weight
 			}
 		}
-		if next.width == 0 || next.water*l.width == l.water*next.width { // all are exactly full, or the level is final
+		if next.width == 0 || next.water*l.width == l.water*next.width { // all vessels are full, or l is final
 			return l
 		}
 		l = next
 	}
 }
 
-// full tells whether a zone can take no more at level l.
+// full reports whether a zone can take no more at level l.
 func (w water) full(weights []uint64, l level) bool {
 	sum := uint64(0)
 	for _, weight := range weights {
@@ -116,8 +116,8 @@ func (w water) full(weights []uint64, l level) bool {
 	return sum >= w.zone*l.width
 }
 
-// evenShares returns each node's share of the next place in the preference order. It counts the partitions that have
-// not ranked the node yet, and divides by the places left.
+// evenShares returns, for each node, how many partitions should put it at the next position of their preference order.
+// That is the number of partitions that have yet to rank the node, divided by the number of unfilled positions.
 func evenShares(left [][]int, nodes, places int) []share {
 	held := make([]int, nodes)
 	for _, list := range left {

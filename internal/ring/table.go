@@ -9,10 +9,10 @@ import (
 )
 
 // A NodeID is a node's number in its cluster. A node gets it when it becomes a member, and no other node ever gets the
-// same number. 0 is no node.
+// same number. The zero value means no node.
 type NodeID uint32
 
-// String writes the number as people and logs see it: n1, n2, ...
+// String formats the number for display and logs: n1, n2, ...
 func (n NodeID) String() string { return "n" + strconv.FormatUint(uint64(n), 10) }
 
 // Limits of a table. They keep its encoded form below the 1.5 MiB that etcd accepts as one value.
@@ -28,12 +28,13 @@ type Table struct {
 	Sets  []Set  // by partition; the length is a power of two
 }
 
-// StandsSince tells whether a partition's set has not changed since that epoch. It is false if t is older than the epoch.
+// StandsSince reports whether a partition's set is unchanged since the given epoch. It is false if t is older than the
+// epoch.
 func (t *Table) StandsSince(partition int, epoch uint64) bool {
 	return t.Sets[partition].Epoch <= epoch && epoch <= t.Epoch
 }
 
-// Names tells whether the node holds a partition, or is to hold one.
+// Names reports whether the node is a current or future holder of any partition.
 func (t *Table) Names(node NodeID) bool {
 	return slices.ContainsFunc(t.Sets, func(s Set) bool { return s.Holds(node) })
 }
@@ -56,7 +57,7 @@ func Partition(hash uint64, partitions int) int {
 // checkSize returns an error if the number of partitions is not allowed.
 func (t *Table) checkSize() error {
 	if q := len(t.Sets); q < 1 || q > PartitionsMax || q&(q-1) != 0 {
-		return fmt.Errorf("a ring of %d partitions is not possible: take a power of two from 1 to %d", q, PartitionsMax)
+		return fmt.Errorf("a ring of %d partitions is not possible: use a power of two from 1 to %d", q, PartitionsMax)
 	}
 	return nil
 }
@@ -76,11 +77,11 @@ func (t *Table) check() error {
 		}
 		places += len(s.Current) + len(s.Next)
 		if s.Epoch == 0 || s.Epoch > t.Epoch {
-			return fmt.Errorf("ring table, partition %d: its set is of epoch %d, the table of %d", p, s.Epoch, t.Epoch)
+			return fmt.Errorf("ring table, partition %d: its set has epoch %d, but the table has epoch %d", p, s.Epoch, t.Epoch)
 		}
 	}
 	if places > PlacesMax {
-		return fmt.Errorf("ring table has %d places for copies; at most %d are allowed", places, PlacesMax)
+		return fmt.Errorf("ring table lists %d partition replicas; at most %d are allowed", places, PlacesMax)
 	}
 	return nil
 }
@@ -95,7 +96,7 @@ func (s Set) check() error {
 		}
 		for i, n := range nodes {
 			if n == 0 {
-				return errors.New("node number 0 is no node")
+				return errors.New("0 is not a valid node number")
 			}
 			if slices.Contains(nodes[:i], n) {
 				return fmt.Errorf("%v holds it twice", n)
