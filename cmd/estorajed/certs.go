@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// certsFolder is where certs writes, unless the command line has -certs.
+// certsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.
 const certsFolder = "certs"
 
 // A certs command makes certificates: one for each node of -initialCluster, for each NAME=HOST, or for each client.
@@ -46,7 +46,9 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 		return refuse(stderr, err)
 	}
 	folder := certsFolder
-	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" { // only the flag counts: the environment and the file name a single node's folder
+	// Only the command line can change the output folder. In the environment or the configuration file, certs names the
+	// folder of a single node.
+	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" {
 		folder = c.Certificates
 	}
 	newCA, err := security.Issue(folder, holders)
@@ -67,7 +69,7 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 		fmt.Fprintf(stdout, "\nGive each client its folder: curl --cacert ca.crt --cert tls.crt --key tls.key https://...\n")
 		return succeeded
 	}
-	fmt.Fprintf(stdout, "\nCopy each node's folder to its machine, and start the node with -certs and the folder there.\nClients need ca.crt: curl --cacert %s https://...\n", filepath.Join(folder, "ca.crt"))
+	fmt.Fprintf(stdout, "\nCopy each node's folder to its machine, and start the node with -certs set to that folder.\nClients need ca.crt: curl --cacert %s https://...\n", filepath.Join(folder, "ca.crt"))
 	return succeeded
 }
 
@@ -122,8 +124,8 @@ func (m *certs) holders(c Config) (list []security.Holder, err error) {
 	return list, err
 }
 
-// nodeHosts returns the hosts of a node's certificate. It adds the node's name and the loopback addresses, for commands
-// on the node's own machine.
+// nodeHosts returns the hosts that a node's certificate must cover. It adds the node's name and the loopback addresses
+// to hosts, so that subcommands can connect from the node's own machine.
 func nodeHosts(name string, hosts ...string) []string {
 	for _, more := range []string{name, "localhost", "127.0.0.1", "::1"} {
 		if _, err := host(more); err == nil && !slices.Contains(hosts, more) {
@@ -136,7 +138,7 @@ func nodeHosts(name string, hosts ...string) []string {
 // certificates reads this node's certificates. It returns nil if -certs is not set.
 func (c Config) certificates() (*security.Certificates, error) {
 	if c.Certificates == "" && c.secured() {
-		return nil, c.setting("initialCluster").blame(errors.New("https:// needs certificates: 'estorajed certs' with the same -initialCluster makes them, and -certs names the folder of this node"))
+		return nil, c.setting("initialCluster").blame(errors.New("https:// needs certificates: create them by running 'estorajed certs' with the same -initialCluster, then set -certs to this node's folder"))
 	}
 	if c.Certificates == "" {
 		return nil, nil

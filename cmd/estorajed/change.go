@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/admin"
 )
 
-// A change is a command that asks the cluster to move partitions, or to stop moving them. It goes to the node on this
-// machine that runs with the same flags.
+// A change is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the admin port
+// of a node on this machine. The user selects that node by passing the flags that the node runs with.
 type change struct{ path string }
 
 // changes lists the arguments of each command.
@@ -27,7 +27,7 @@ var changes = map[string][]string{
 // planned returns the commands that 'estorajed plan' can preview.
 func planned() []string { return []string{"drain", "undrain", "remove", "weight"} }
 
-const changeTimeout = 25 * time.Second // longer than the node's own timeout for a command
+const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
 // parseChange separates a change and its arguments from the flags that say which node to ask. For any other command it
 // returns args unchanged, and nil.
@@ -99,7 +99,8 @@ func (ch *change) ask(ctx context.Context, c Config) (string, error) {
 	if code == http.StatusUnauthorized {
 		return "", refusalIn(c.localAddress(), code, told)
 	}
-	if code == http.StatusOK && json.Unmarshal(told, &meant) == nil && meant.Cluster != "" { // nodes of several clusters may share this machine
+	// Name the intended cluster in the request, because nodes of several clusters may share this machine.
+	if code == http.StatusOK && json.Unmarshal(told, &meant) == nil && meant.Cluster != "" {
 		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(meant.Cluster)
 	}
 	status, body, err := client{}.ask(ctx, http.MethodPost, address, path, changeTimeout)

@@ -21,10 +21,10 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 )
 
-const answerMax = 16 << 20 // bytes of one answer of a node
+const answerMax = 16 << 20 // maximum size of a node's response, in bytes
 
 // A client sends the requests of subcommands to nodes.
-type client struct{ tls *tls.Config } // nil: plain text
+type client struct{ tls *tls.Config } // tls is nil for plain HTTP
 
 // client returns a client for the API of the node with this configuration.
 func (c Config) client() (client, error) {
@@ -32,7 +32,8 @@ func (c Config) client() (client, error) {
 	if err != nil || certificates == nil {
 		return client{}, err
 	}
-	return client{certificates.Client(certificates.Name())}, nil // the certificate need not name the local address
+	// The certificate may not cover the local address that is dialled, so verify a name that it does cover.
+	return client{certificates.Client(certificates.Name())}, nil
 }
 
 // to returns a client for the API of another node.
@@ -52,21 +53,20 @@ func (c client) scheme() string {
 	return "https://"
 }
 
-// ask sends a request without a body to a node. The parameter within is the timeout. Its errors are one line for the
-// user.
-func (c client) ask(ctx context.Context, method, address, path string, within time.Duration) (status int, body []byte, err error) {
-	ctx, cancel := context.WithTimeout(ctx, within)
+// ask sends a bodyless request to a node and returns the response. Errors are one-line messages for the user.
+func (c client) ask(ctx context.Context, method, address, path string, timeout time.Duration) (status int, body []byte, err error) {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, method, c.scheme()+address+path, http.NoBody)
 	if err != nil {
 		return 0, nil, err
 	}
-	// The transport uses no proxy: containers often have one configured, for outside addresses.
+	// The transport ignores proxy settings. Containers often have a proxy that is meant only for external addresses.
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: c.tls}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	authorize(request)
 	response, err := client.Do(request)
 	if errors.Is(err, context.DeadlineExceeded) {
-		return 0, nil, fmt.Errorf("no answer from %s within %v", address, within)
+		return 0, nil, fmt.Errorf("no answer from %s within %v", address, timeout)
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("no node answers on %s: %w", address, errors.Unwrap(err))
@@ -74,12 +74,12 @@ func (c client) ask(ctx context.Context, method, address, path string, within ti
 	defer response.Body.Close()
 	body, err = io.ReadAll(io.LimitReader(response.Body, answerMax))
 	if err != nil {
-		return 0, nil, fmt.Errorf("the answer of %s broke off: %w", address, err)
+		return 0, nil, fmt.Errorf("the response from %s was cut short: %w", address, err)
 	}
 	return response.StatusCode, body, nil
 }
 
-// get decodes a node's JSON answer.
+// get requests path from a node and decodes the JSON response.
 func (c client) get(ctx context.Context, address, path string, into any) error {
 	status, body, err := c.ask(ctx, http.MethodGet, address, path, viewTimeout)
 	if err != nil {
@@ -89,18 +89,19 @@ func (c client) get(ctx context.Context, address, path string, into any) error {
 		return refusalIn(address, status, body)
 	}
 	if err := json.Unmarshal(body, into); err != nil {
-		return fmt.Errorf("what answers on %s is not estorajed: %w", address, err)
+		return fmt.Errorf("the server on %s is not estorajed: %w", address, err)
 	}
 	return nil
 }
 
-// refusalIn returns the error in a node's answer. If the token was refused, the error names tokenVariable.
+// refusalIn converts a node's error response to an error. If the node rejected the token, the error tells the user
+// which environment variable to set.
 func refusalIn(address string, status int, body []byte) error {
 	if bytes.Contains(body, []byte("this port speaks TLS")) {
 		return fmt.Errorf("%s speaks TLS: give this command the node's -certs, or its -config", address)
 	}
 	if status == http.StatusUnauthorized {
-		return fmt.Errorf("%s requires a valid token: put one into %s; 'estorajed token' makes one", address, tokenVariable)
+		return fmt.Errorf("%s requires a valid token: set %s; 'estorajed token' creates tokens", address, tokenVariable)
 	}
 	var refusal struct{ Error string }
 	if json.Unmarshal(body, &refusal) != nil || refusal.Error == "" {
@@ -112,22 +113,23 @@ func refusalIn(address string, status int, body []byte) error {
 	return errors.New(refusal.Error)
 }
 
-// askedAddress is where the node with this configuration listens.
+// askedAddress returns the API address of the node that a subcommand contacts.
 func (c Config) askedAddress() (string, error) {
 	c, err := c.asked()
 	return c.localAddress(), err
 }
 
-// asked returns the configuration of the node that a command asks. It fills in the node's name if that is needed.
+// asked returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is not,
+// it uses the host name as the node's name.
 func (c Config) asked() (Config, error) {
-	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's entry in that list may set its host
+	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's host may come from its entry in -initialCluster
 		host, _ := os.Hostname()
 		return c.Named("", host)
 	}
 	return c, nil
 }
 
-// localAddress is where a process on the same machine reaches the API of this node.
+// localAddress returns the address at which a process on the same machine reaches the API of this node.
 func (c Config) localAddress() string {
 	host := cmp.Or(c.Bind, "127.0.0.1")
 	if a, err := netip.ParseAddr(host); err == nil && a.IsUnspecified() {

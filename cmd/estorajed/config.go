@@ -11,21 +11,21 @@ import (
 )
 
 // A Config is the checked and typed result of the command line, the environment and the configuration file. Its fields
-// are the rows of the table in flags.go.
+// correspond to the rows of the table in flags.go.
 type Config struct {
 	Command  Command
 	Settings []Setting // every flag as text, with its origin, in the order of the table
 
-	Name         string // "" if not given: Named fills it in
+	Name         string // empty if not configured, until the Named method fills it in
 	DataPath     string
 	Host         string // IP address or host name by which peers reach this node
 	Port         int
 	Bind         string // IP address or host name to listen on; "" is all interfaces, as in package net
-	Certificates string // folder; "" is none
+	Certificates string // folder that holds the certificates; empty if TLS is off
 	TLS          string // required, optional or mutual
 	DrainDelay   time.Duration
-	StallTimeout time.Duration // a client is disconnected after this long without progress
-	TokenFile    string        // "" is none
+	StallTimeout time.Duration // how long a client may make no progress before it is disconnected
+	TokenFile    string        // empty if clients need no token
 	OpenMetrics  bool
 	MaxValueSize int64 // bytes
 	Partitions   int   // a power of two
@@ -33,7 +33,7 @@ type Config struct {
 	LogLevel     string // an hclog level in lower case
 	LogFormat    string // text or json
 	TraceSample  float64
-	OTLPEndpoint string // "" is none
+	OTLPEndpoint string // empty if not configured
 
 	InitialCluster []Member
 	Add            bool
@@ -43,20 +43,20 @@ type Config struct {
 	EtcdPeerPort   int
 	Replicas       int
 	MaxVoters      int
-	Zone           string // "" is none
+	Zone           string // empty if the node has no zone
 	Weight         float64
 	ReplaceAfter   time.Duration
 	DrainOnStop    bool
 	ScrubPeriod    time.Duration
 
 	debug   bool
-	literal bool // dataPath is used as written, although a shell would have expanded it
+	literal bool // DataPath was left unexpanded, because a folder with that literal name holds a node's data
 }
 
 // A Command is what the daemon is asked to do.
 type Command int
 
-// Serve is the command if none is given.
+// Serve is the default command.
 const (
 	Serve Command = iota
 	CheckConfig
@@ -70,21 +70,22 @@ const (
 type Setting struct {
 	Name string
 	Text string
-	From string // the flag, the variable, or the file and its line; otherwise "default"
+	From string // the origin: a flag, an environment variable, a file and line, or "default"
 
 	rank    rank
-	dropped string // an earlier value that a repeated flag overrode, if any
+	dropped string // if the flag was given twice, the earlier value that was overridden
 }
 
-// installedConfig is the configuration file of the packaged node. Commands that ask a node use it if nothing else says
-// which node to ask.
+// installedConfig is the configuration file that the Debian package installs. Subcommands that contact a node read it
+// if no flag or environment variable identifies the node.
 const installedConfig = "/etc/estorajed/estorajed.yaml"
 
-// Parse makes a Config from the arguments after the program's name, the environment as NAME=value, and the
-// configuration file that one of them names. The command line takes precedence over the environment, the environment
-// over the file, and the file over the defaults.
+// Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and the
+// configuration file, if args or environ names one. The command line takes precedence over the environment, the
+// environment over the file, and the file over the defaults.
 //
-// With -help or -version the result holds only the Command. Every error is one line for the user and means exit code 2.
+// With -help or -version the result holds only the Command. Errors are one-line messages for the user, and lead to exit
+// code 2.
 func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (Config, error) {
 	command, flags, err := fromArgs(args)
 	if err != nil || command == Help || command == Version {
@@ -110,7 +111,7 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 	c := Config{Command: command}
 	for _, f := range allFlags() {
 		s := firstGiven(f.name, f.fallback, flags, variables, lines)
-		if f.name != "dataPath" { // a folder's name may include outer spaces or quotes: see withDataPath
+		if f.name != "dataPath" { // a folder name may start or end with spaces or quotes; see withDataPath
 			s.Text = trimmed(s.Text)
 		}
 		if err := f.set(&c, s.Text); err != nil {
@@ -122,7 +123,7 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 	if err := c.check(); err != nil {
 		return Config{}, err
 	}
-	if c.Name != "" { // otherwise Named does this
+	if c.Name != "" { // if the name is not known yet, Named calls applyInitialCluster later
 		if err := c.applyInitialCluster(); err != nil {
 			return Config{}, err
 		}
@@ -130,8 +131,8 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 	return c, nil
 }
 
-// Named returns c with the node's name filled in: the given name, else the one stored in the data directory, else the
-// host's name. Its errors are one line for the user and mean exit code 2.
+// Named returns c with the node's name filled in. It prefers the configured name, then the name stored in the data
+// directory, then the host name. Errors are one-line messages for the user, and lead to exit code 2.
 func (c Config) Named(stored, hostname string) (Config, error) {
 	switch {
 	case c.Name != "":
@@ -139,7 +140,7 @@ func (c Config) Named(stored, hostname string) (Config, error) {
 		c.Name = stored
 	default:
 		if _, err := nodeName(hostname); err != nil {
-			return Config{}, fmt.Errorf("the host's name %s cannot be the node's (%w): give one with -name", shown(hostname), err)
+			return Config{}, fmt.Errorf("the host name %s is not a valid node name (%w): choose a name with -name", shown(hostname), err)
 		}
 		c.Name = hostname
 	}
@@ -150,7 +151,7 @@ func (c Config) Named(stored, hostname string) (Config, error) {
 	return c, nil
 }
 
-// derive fills in the settings that follow from others.
+// derive fills in the settings that are computed from other settings.
 func (c *Config) derive() {
 	debug, level, bind := c.setting("debug"), c.setting("log-level"), c.setting("bind")
 	if c.debug && debug.rank >= level.rank {
@@ -158,7 +159,7 @@ func (c *Config) derive() {
 		level.Text, level.From, level.rank = c.LogLevel, debug.From, debug.rank
 	}
 	if c.setting("admin-port").rank == byDefault && slices.Contains([]int{c.Port, c.PeerPort, c.EtcdClientPort, c.EtcdPeerPort}, c.AdminPort) {
-		c.AdminPort = 0 // another listener was given this port, so the node takes no commands
+		c.AdminPort = 0 // another listener uses the default admin port, so admin commands are disabled
 	}
 	if bind.Text == "" {
 		bind.rank = byDefault
@@ -187,14 +188,14 @@ func (c Config) checkPorts() error {
 		port int
 	}{{"port", c.Port}, {"peer-port", c.PeerPort}, {"admin-port", c.AdminPort}, {"etcd-client-port", c.EtcdClientPort}, {"etcd-peer-port", c.EtcdPeerPort}} {
 		if other, taken := ports[p.port]; taken {
-			return c.setting(p.name).blame(fmt.Errorf("-%s is the same; each listener needs a port of its own", other))
+			return c.setting(p.name).blame(fmt.Errorf("-%s is the same port; each listener needs a port of its own", other))
 		}
 		ports[p.port] = p.name
 	}
 	return nil
 }
 
-// setting finds a flag of the table by its name.
+// setting returns the Setting of the named flag. It panics if there is no such flag.
 func (c *Config) setting(name string) *Setting {
 	for i := range c.Settings {
 		if c.Settings[i].Name == name {

@@ -18,7 +18,7 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// fromFile reads the YAML file at path: one flag per line, without dashes.
+// fromFile reads the YAML file at path. Each line sets one flag, whose name is written without the leading dash.
 func fromFile(path Setting, getenv func(string) string, readFile func(string) ([]byte, error)) (settings, error) {
 	b, err := readFile(path.Text)
 	if errors.Is(err, fs.ErrNotExist) { // expand ~ and $NAME only if the literal path does not exist
@@ -37,14 +37,14 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 	text := decoded(b)
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	var document, more yaml.Node
-	notYAML := func(err error) error { // prefers the plain words of findMistake to err
+	notYAML := func(err error) error { // replaces err with findMistake's clearer message, if there is one
 		if line, what := findMistake(text); what != "" {
 			return fmt.Errorf("%s, line %d: %s", shown(path.Text), line, what)
 		}
 		return path.blame(err)
 	}
 	if err := decoder.Decode(&document); err == io.EOF {
-		return nil, nil // nothing, or only comments
+		return nil, nil // the file is empty or has only comments
 	} else if err != nil {
 		return nil, notYAML(oneLine(err))
 	}
@@ -56,7 +56,7 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 		return nil, nil
 	}
 	if lines.Kind != yaml.MappingNode {
-		return nil, notYAML(fmt.Errorf("line %d: write one setting a line, as in 'port: 8000'", lines.Line))
+		return nil, notYAML(fmt.Errorf("line %d: write one setting per line, as in 'port: 8000'", lines.Line))
 	}
 	return settingsIn(lines, shown(path.Text))
 }
@@ -71,13 +71,13 @@ func settingsIn(lines *yaml.Node, file string) (settings, error) {
 		case err != nil:
 			return nil, fmt.Errorf("%s: %s is not a setting%s%s", where, shown(name), suggestion(name, func(f flag) string { return f.name }), oddity(name))
 		case name == configFlag:
-			return nil, fmt.Errorf("%s: a file cannot name another one", where)
+			return nil, fmt.Errorf("%s: a configuration file cannot include another file", where)
 		case first[name] != 0:
-			return nil, fmt.Errorf("%s: %s is there twice, first on line %d", where, name, first[name])
+			return nil, fmt.Errorf("%s: %s is set twice, first on line %d", where, name, first[name])
 		case pair[1].Kind != yaml.ScalarNode || pair[1].Tag == "!!null":
 			return nil, fmt.Errorf("%s: %s needs one value, as in '%s: VALUE'", where, name, name)
 		case strings.ContainsRune(pair[1].Value, utf8.RuneError):
-			return nil, fmt.Errorf("%s: %s has a letter that is not UTF-8: save the file as UTF-8", where, name)
+			return nil, fmt.Errorf("%s: %s has a character that is not UTF-8: save the file as UTF-8", where, name)
 		}
 		first[name] = line
 		found[name] = Setting{Name: name, Text: pair[1].Value, From: where, rank: byFile}
@@ -85,11 +85,12 @@ func settingsIn(lines *yaml.Node, file string) (settings, error) {
 	return found, nil
 }
 
-// decoded returns a file's text, however the file was saved: in UTF-8 or UTF-16, with or without a byte-order mark, and
-// with any line endings. Bytes that are neither encoding become utf8.RuneError, which does no harm in a comment.
+// decoded converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and any
+// line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
 func decoded(b []byte) string {
 	low, high := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
-	if len(b) >= 2 && !low && !high { // settings are in ASCII, where every other byte of UTF-16 is zero
+	// Detect UTF-16 without a byte-order mark. Settings are ASCII text, so in UTF-16 every second byte is zero.
+	if len(b) >= 2 && !low && !high {
 		low, high = b[0] != 0 && b[1] == 0, b[0] == 0 && b[1] != 0
 	}
 	text := string(b)
@@ -131,7 +132,7 @@ func findMistake(text string) (line int, what string) {
 		case found != nil && found[2] == "=":
 			return line, fmt.Sprintf("write '%s: VALUE', with a colon", found[1])
 		case found != nil && found[3] != "":
-			return line, fmt.Sprintf("write '%s: VALUE', with a blank after the colon%s", found[1], oddity(found[3]))
+			return line, fmt.Sprintf("write '%s: VALUE', with a space after the colon%s", found[1], oddity(found[3]))
 		case indent != "" && found != nil:
 			return line, "begin settings at the start of the line"
 		case reserved.MatchString(begins):
@@ -148,7 +149,7 @@ func readConfigFile(path string) ([]byte, error) {
 	const limit = 1 << 20 // bytes
 	f, err := os.Open(path)
 	if err != nil {
-		return nil, errors.Unwrap(err) // the message already names the path
+		return nil, errors.Unwrap(err) // drop the path, which the caller adds to the message
 	}
 	defer f.Close()
 	text, err := io.ReadAll(io.LimitReader(f, limit+1))

@@ -12,25 +12,25 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-// readDatabase is the command that reads etcd's database. The daemon runs it in another process, because one bad page
-// may crash the process that reads it.
+// readDatabase is the command that reads etcd's database. The daemon runs it in a child process, because a single
+// corrupt page may crash the process that reads it.
 const readDatabase = "read-etcd-database"
 
-const readLimit = time.Minute // a database has 512 MiB at most
+const readLimit = time.Minute // timeout for reading the database, which is at most 512 MiB
 
-// thisProgram is the running executable, even after another version has replaced its file.
+// thisProgram refers to the running executable, even after an upgrade has replaced the file on disk.
 const thisProgram = "/proc/self/exe"
 
-// checkDatabase returns what is wrong with a database, or nil.
+// checkDatabase returns an error if it finds damage in the named etcd database file.
 func checkDatabase(name string) error {
 	ctx, cancel := context.WithTimeout(context.Background(), readLimit)
 	defer cancel()
 	return findDamage(name, exec.CommandContext(ctx, thisProgram, readDatabase, name))
 }
 
-// findDamage runs the reader. Only a reader that exits by itself with an error has found damage. A reader may also be
-// killed, for lack of memory or because it took too long, or may fail to start. That says nothing about the database,
-// so findDamage returns nil.
+// findDamage runs the child process that reads the database. It reports damage only if the child exits on its own with
+// a non-zero status. The child may also fail to start, time out, or be killed for lack of memory. Such failures say
+// nothing about the database, so findDamage returns nil for them.
 func findDamage(name string, reader *exec.Cmd) error {
 	said, err := reader.CombinedOutput()
 	if ended, is := errors.AsType[*exec.ExitError](err); !is || !ended.Exited() {
@@ -40,7 +40,7 @@ func findDamage(name string, reader *exec.Cmd) error {
 	return fmt.Errorf("%s: %s", name, first)
 }
 
-// runReadDatabase is what the other process runs.
+// runReadDatabase is the main function of the child process.
 func runReadDatabase(name string, stderr io.Writer) int {
 	if err := cluster.ReadDatabase(name); err != nil {
 		fmt.Fprintln(stderr, err)

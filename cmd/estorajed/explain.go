@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 )
 
-// explain prints where a key belongs, and what each of these nodes holds of it.
+// explain prints the nodes that are replicas of a key, and the state of each node's copy.
 func (v *view) explain(ctx context.Context, c client, address string, stdout io.Writer) error {
 	var at api.Placement
 	if err := c.get(ctx, address, "/_nodes/"+url.PathEscape(v.key)+"?copies=true", &at); err != nil {
@@ -40,7 +40,8 @@ func (v *view) explain(ctx context.Context, c client, address string, stdout io.
 	return nil
 }
 
-// hint helps a user who gave a path or an address instead of a key, and so asked for a key that no node has.
+// hint suggests the right key if the user seems to have typed a URL or a URL path instead. It returns "" unless every
+// replica reports that it does not have the key.
 func (v *view) hint(copies []api.Copy) string {
 	if slices.ContainsFunc(copies, func(c api.Copy) bool { return c.State != "none" }) {
 		return ""
@@ -52,7 +53,7 @@ func (v *view) hint(copies []api.Copy) string {
 	if k = strings.TrimPrefix(k, "/"); k == v.key || k == "" {
 		return ""
 	}
-	return fmt.Sprintf(" A key has no address and no slash before it: try estorajed explain %s", printable(k))
+	return fmt.Sprintf(" Give the key without the server address or a leading slash: try estorajed explain %s", printable(k))
 }
 
 // verdict says what the copies mean for a client that asks for the key.
@@ -68,15 +69,15 @@ func verdict(copies []api.Copy) string {
 	}
 	switch {
 	case known <= len(copies)/2:
-		return "A majority of the copies is missing: the key cannot be served, but for eventual reads."
+		return "A majority of the copies is missing: the key cannot be served, except for eventual reads."
 	case len(states) > 1:
-		return "The copies differ: a write is under way, or a node missed one and is being repaired. Reads give the newest that a majority has."
+		return "The copies differ: a write is under way, or a node missed one and is being repaired. Reads return the newest version that a majority has."
 	case states[[2]string{"none", ""}] == len(copies):
 		return "No node has this key."
 	case states[[2]string{"none", ""}] > 0:
 		return "No node that answers has this key."
 	case known < len(copies):
-		return fmt.Sprintf("%d of %d copies are there, and the same. The key is served.", known, len(copies))
+		return fmt.Sprintf("%d of %d copies are available and identical. The key is served.", known, len(copies))
 	}
 	return "All copies are the same."
 }

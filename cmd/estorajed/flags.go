@@ -6,18 +6,19 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A flag is one row of the table. Everything about flags is made from this table: command line, environment, file,
-// help, check-config, packaging/README.md, and the configuration, manual page and completions in packaging/deb.
+// A flag is one row of the flag table, which the table function returns. The table drives the parsing of the command
+// line, the environment and the configuration file, and the output of -help and check-config. It also generates the
+// flag list in packaging/README.md, and the configuration, manual page and completions in packaging/deb.
 type flag struct {
 	name     string
 	hint     string // placeholder for the value in -help; "" marks a boolean flag
-	fallback string // the text that is used if none is given
-	unset    string // what an empty fallback means
+	fallback string // the default value, as text
+	unset    string // describes the default in -help if fallback is empty
 	meaning  string
 	set      func(c *Config, text string) error
 }
 
-// A group is flags that -help shows together.
+// A group is a set of flags that -help shows together.
 type group struct {
 	title string
 	flags []flag
@@ -34,10 +35,10 @@ const (
 
 // Limits of flag values. Package ring defines the limits for partitions and replicas.
 const (
-	minValueSize = 1 << 10 // bytes; a smaller size most likely lacks its unit
-	// A reader holds 4 bytes of checksum for each 64 KiB of its value. An upload that breaks off starts again from its
-	// first byte. At 1 GiB this means 64 KiB of memory, and some ten seconds on a 1 Gbit/s line. Larger values would
-	// need uploads in parts.
+	minValueSize = 1 << 10 // in bytes; a smaller number most likely means that the user forgot the unit
+	// Two costs grow with the size of a value. A reader keeps a 4-byte checksum in memory for every 64 KiB, which adds
+	// up to 64 KiB for a 1 GiB value. An interrupted upload must start over, and 1 GiB takes about ten seconds at 1
+	// Gbit/s. Larger values would need multipart uploads.
 	maxValueSize  = 1 << 30
 	maxVoters     = 7 // as etcd recommends
 	day           = 24 * time.Hour
@@ -50,7 +51,7 @@ func table() []group {
 	return []group{
 		{"This node", []flag{
 			{
-				"name", "NAME", "", "the one in the data directory, else the host name",
+				"name", "NAME", "", "the name stored in the data directory, else the host name",
 				"node name, unique in the cluster",
 				to(optional(nodeName), func(c *Config) *string { return &c.Name }),
 			},
@@ -61,7 +62,7 @@ func table() []group {
 			},
 			{
 				configFlag, "FILE", "", "none",
-				"YAML file with the same names; unknown names are an error",
+				"YAML file of settings, named like the flags; unknown names are an error",
 				func(*Config, string) error { return nil },
 			},
 		}},
@@ -83,7 +84,7 @@ func table() []group {
 			},
 			{
 				"certs", "FOLDER", "", "none: plain text",
-				"ca.crt, tls.crt and tls.key, for TLS; 'estorajed certs' makes them, and changed files are taken over",
+				"ca.crt, tls.crt and tls.key, for TLS; 'estorajed certs' creates them; reloaded when they change",
 				to(optional(folder), func(c *Config) *string { return &c.Certificates }),
 			},
 			{
@@ -98,7 +99,7 @@ func table() []group {
 			},
 			{
 				"stall-timeout", "TIME", "10m", "",
-				"a client is cut off when nothing at all has moved for so long; it may be as slow as it likes",
+				"disconnect a client that transfers no data for this long; there is no minimum speed",
 				to(between(duration, time.Second, day), func(c *Config) *time.Duration { return &c.StallTimeout }),
 			},
 		}},
@@ -127,7 +128,7 @@ func table() []group {
 			},
 			{
 				"scrub-period", "TIME", "7d", "",
-				"every file is read once in this time, and compared",
+				"every file is read and verified once per period",
 				to(between(duration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
 			},
 		}},
@@ -151,7 +152,7 @@ func table() []group {
 			},
 			{
 				"trace-sample", "SHARE", "0.01", "",
-				"share of traces kept when the parent does not say, 0 to 1",
+				"fraction of requests traced if the caller made no sampling decision, 0 to 1",
 				to(between(decimal, 0, 1), func(c *Config) *float64 { return &c.TraceSample }),
 			},
 			{
@@ -168,7 +169,7 @@ func table() []group {
 			},
 			{
 				"add", "", "false", "",
-				"join the running cluster of the other nodes in -initialCluster, and take over what is fixed there; it may stay",
+				"join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards",
 				to(boolean, func(c *Config) *bool { return &c.Add }),
 			},
 			{
@@ -178,7 +179,7 @@ func table() []group {
 			},
 			{
 				"admin-port", "PORT", "8999", "",
-				"port for commands like drain, on 127.0.0.1 or -host if that is loopback; not needed to serve",
+				"port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it",
 				to(port, func(c *Config) *int { return &c.AdminPort }),
 			},
 			{
@@ -198,27 +199,27 @@ func table() []group {
 			},
 			{
 				"max-voters", "N", "5", "",
-				"nodes that run etcd, at most; fixed by the first node",
+				"maximum number of nodes that run etcd; fixed by the first node",
 				to(between(integer, 1, maxVoters), func(c *Config) *int { return &c.MaxVoters }),
 			},
 			{
 				"zone", "NAME", "", "none",
-				"where the node stands: copies of a key go to different zones",
+				"the node's failure domain: copies of a key go to different zones",
 				to(optional(nodeName), func(c *Config) *string { return &c.Zone }),
 			},
 			{
 				"weight", "NUMBER", "1", "",
-				"the node's share of the keys, against the others' weights",
+				"the node's share of the keys, relative to the other nodes' weights",
 				to(weight, func(c *Config) *float64 { return &c.Weight }),
 			},
 			{
 				"replace-after", "TIME", "15m", "",
-				"a dead node's partitions are copied to other nodes after this, if there are enough; 0: never",
+				"how long a node may be down before its partitions are copied elsewhere, if enough nodes remain; 0 means never",
 				to(between(duration, 0, maxPeriod), func(c *Config) *time.Duration { return &c.ReplaceAfter }),
 			},
 			{
 				"drain-on-stop", "", "false", "",
-				"before it stops, the node gives its partitions to the others, until it starts again",
+				"move the node's partitions to other nodes before it stops; it gets its share back when it restarts",
 				to(boolean, func(c *Config) *bool { return &c.DrainOnStop }),
 			},
 		}},
@@ -234,10 +235,10 @@ func allFlags() []flag {
 	return all
 }
 
-// to returns a flag's setter, which parses the text with read and stores the result in field.
-func to[T any](read func(text string) (T, error), field func(*Config) *T) func(*Config, string) error {
+// to returns a flag's setter, which calls parseValue on the text and stores the result in a field of the Config.
+func to[T any](parseValue func(text string) (T, error), field func(*Config) *T) func(*Config, string) error {
 	return func(c *Config, text string) (err error) {
-		*field(c), err = read(text)
+		*field(c), err = parseValue(text)
 		return err
 	}
 }

@@ -11,9 +11,11 @@ import (
 	"time"
 )
 
-const healthTimeout = 2 * time.Second // shorter than a container's health check timeout, so the check can log the reason
+// healthTimeout is shorter than the timeout of a container's health check. That leaves time to print why the check
+// failed.
+const healthTimeout = 2 * time.Second
 
-// health asks the node with this configuration whether it serves, prints the answer in one line, and returns the exit
+// health asks the node with this configuration whether it is ready, prints the answer in one line, and returns the exit
 // code.
 func health(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	said, err := askReady(ctx, c)
@@ -43,7 +45,7 @@ func askReady(ctx context.Context, c Config) (string, error) {
 	err = json.Unmarshal(body, &answer)
 	switch {
 	case err != nil || answer.Status == "" && answer.Error == "":
-		return "", fmt.Errorf("what answers on %s is not estorajed (%d %s)", address, status, http.StatusText(status))
+		return "", fmt.Errorf("the server on %s is not estorajed (%d %s)", address, status, http.StatusText(status))
 	case status != http.StatusOK:
 		return "", errors.New(printable(cmp.Or(answer.Error, answer.Status)))
 	case answer.Trouble != "":

@@ -20,8 +20,8 @@ type Member struct {
 	TLS  bool
 }
 
-// members reads name=http://host:port,... as etcd does; https:// stands for TLS between nodes. No name and no address may
-// be there twice. Spaces, line breaks and superfluous commas are ignored.
+// members parses a list in etcd's format: name=http://host:port,... The scheme https:// selects TLS between nodes.
+// Names and addresses must be unique. Spaces, line breaks and superfluous commas are ignored.
 func members(text string) ([]Member, error) {
 	var list []Member
 	text = regexp.MustCompile(`\s*=\s*`).ReplaceAllString(text, "=")
@@ -32,10 +32,10 @@ func members(text string) ([]Member, error) {
 		}
 		for _, o := range list {
 			if o.Name == m.Name {
-				return nil, fmt.Errorf("node %q is there twice", m.Name)
+				return nil, fmt.Errorf("node %q is listed twice", m.Name)
 			}
 			if o.TLS != m.TLS {
-				return nil, fmt.Errorf("one of %q and %q has https://, and the other http://: give all nodes the same", o.Name, m.Name)
+				return nil, fmt.Errorf("one of %q and %q has https://, and the other http://: give all nodes the same scheme", o.Name, m.Name)
 			}
 			if o.Host == m.Host && o.Port == m.Port {
 				return nil, fmt.Errorf("nodes %q and %q have the same address, %s: give each its own", o.Name, m.Name, net.JoinHostPort(m.Host, strconv.Itoa(m.Port)))
@@ -49,7 +49,7 @@ func members(text string) ([]Member, error) {
 	return list, nil
 }
 
-// etcdPort is the usual port of etcd for its peers.
+// etcdPort is etcd's default peer port.
 const etcdPort = "2380"
 
 func member(part string) (Member, error) {
@@ -73,15 +73,15 @@ func member(part string) (Member, error) {
 	secured := strings.EqualFold(scheme, "https")
 	switch {
 	case !secured && !strings.EqualFold(scheme, "http"):
-		return Member{}, fmt.Errorf("%s: the address begins with http://: write %s=http://%s", shown(part), name, rest)
+		return Member{}, fmt.Errorf("%s: the address must begin with http://: write %s=http://%s", shown(part), name, rest)
 	case err != nil:
 		return Member{}, fmt.Errorf("%s: %w", shown(part), err)
 	}
 	return Member{Name: name, Host: h, Port: p, TLS: secured}, nil
 }
 
-// applyInitialCluster takes etcd's peer port from this node's entry in -initialCluster. Without -host, it takes the
-// host from there, too.
+// applyInitialCluster takes etcd's peer port from this node's entry in -initialCluster. If -host is not set, the host
+// also comes from that entry.
 func (c *Config) applyInitialCluster() error {
 	if len(c.InitialCluster) == 0 {
 		return nil
@@ -98,12 +98,12 @@ func (c *Config) applyInitialCluster() error {
 	case etcd.rank == byDefault:
 		c.EtcdPeerPort, etcd.Text, etcd.From = self.Port, strconv.Itoa(self.Port), "-initialCluster"
 	case c.EtcdPeerPort != self.Port:
-		return etcd.blame(fmt.Errorf("-initialCluster says %d for this node, and both are the port of its etcd for its peers: make them the same", self.Port))
+		return etcd.blame(fmt.Errorf("-initialCluster says %d for this node, and both set its etcd peer port: make them the same", self.Port))
 	}
 	return c.checkPorts()
 }
 
-// self is this node's entry in -initialCluster; zero if there is none.
+// self returns this node's entry in -initialCluster, or the zero Member if there is none.
 func (c Config) self() (self Member) {
 	for _, m := range c.InitialCluster {
 		if m.Name == c.Name {
@@ -113,7 +113,7 @@ func (c Config) self() (self Member) {
 	return self
 }
 
-// secured tells whether nodes speak TLS with each other.
+// secured reports whether nodes speak TLS with each other.
 func (c Config) secured() bool { return len(c.InitialCluster) > 0 && c.InitialCluster[0].TLS }
 
 // checkAdd refuses -add unless -initialCluster names another node.
@@ -121,11 +121,11 @@ func (c Config) checkAdd() error {
 	if !c.Add || len(c.InitialCluster) > 1 {
 		return nil
 	}
-	return c.setting("add").blame(errors.New("it joins the nodes of -initialCluster, so name at least one of them there, and this node"))
+	return c.setting("add").blame(errors.New("-initialCluster must list this node and at least one node of the cluster to join"))
 }
 
-// typed returns the value of a cluster-wide setting. With -add it returns 0 instead of a default, so that the node
-// adopts the cluster's value.
+// typed returns the value to use for a cluster-wide setting. If the node joins with -add and the user has not
+// configured the setting, the result is 0. That makes the node adopt the cluster's value.
 func (c Config) typed(name string, value int) int {
 	if c.Add && c.setting(name).rank == byDefault {
 		return 0

@@ -16,8 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 )
 
-// The traffic is a little of everything, at a pace that does not strain a laptop. It is meant for watching the daemon,
-// not for measuring it.
+// 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It is meant for
+// watching the daemon, not for measuring it.
 const (
 	loadClients  = 8
 	loadPause    = 50 * time.Millisecond // interval between the requests of one client
@@ -25,26 +25,27 @@ const (
 	loadSmall    = 4 << 10   // maximum size of a normal value, in bytes
 	loadLarge    = 512 << 10 // maximum size of a large value, in bytes; one value in loadRare is large
 	loadRare     = 50
-	loadTraced   = 20 // one request in so many may be traced, so that these traces do not displace others
+	loadTraced   = 20 // only one request in loadTraced may be traced, to avoid crowding out other traces
 	loadReport   = 10 * time.Second
 	loadPatience = 30 * time.Second
 )
 
 // A generator sends traffic to one address.
 type generator struct {
-	address       string // with the scheme
+	address       string // base URL: scheme, host and port
 	client        http.Client
 	sent, refused atomic.Int64
 	denied        chan error // receives the error of a 401 or 403
 }
 
-// load sends traffic to -host and -port until ctx ends, and regularly prints how that went.
+// load sends traffic to -host and -port until ctx ends, and periodically prints request and failure counts.
 func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	node, err := c.client()
 	if err != nil {
 		return refuse(stderr, err)
 	}
-	node = node.to(api.Node{Scheme: "https"}) // check the certificate against -host, which may be a balancer or another node
+	// Verify the certificate against -host, which may be a load balancer or another node.
+	node = node.to(api.Node{Scheme: "https"})
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	g := &generator{
@@ -68,7 +69,7 @@ func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 			fmt.Fprintf(stderr, "estorajed: %s\n", printable(err.Error()))
 			return failed
 		case <-report.C:
-			fmt.Fprintf(stdout, "%d requests in %v, %d without success\n", g.sent.Swap(0), loadReport, g.refused.Swap(0))
+			fmt.Fprintf(stdout, "%d requests in %v, %d failed\n", g.sent.Swap(0), loadReport, g.refused.Swap(0))
 		}
 	}
 	clients.Wait()
@@ -92,8 +93,8 @@ func (g *generator) run(ctx context.Context) {
 	}
 }
 
-// send makes one request and tells whether it was served. A key that is missing, or that exists already, counts as
-// served.
+// send makes one request and reports whether it was served. A 404 (no such key) or a 412 (key already exists) counts
+// as served.
 func (g *generator) send(ctx context.Context) bool {
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, fmt.Sprintf("%s/load/%d", g.address, rand.IntN(loadKeys)), http.NoBody)
 	if err != nil {

@@ -1,8 +1,8 @@
 // Command estorajed is one node of a key-value store that speaks HTTP: curl writes, reads and deletes keys.
 //
 // main makes a Config from flags, environment and configuration file, builds a node from it, and runs the node until a
-// signal arrives. To read on: flags.go has all flags, config.go combines their sources, serve.go runs the node. The
-// function run dispatches the subcommands.
+// signal arrives. The run function dispatches the subcommands. flags.go defines all flags, config.go merges their
+// sources, and serve.go runs the node.
 package main
 
 import (
@@ -23,7 +23,7 @@ func main() {
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	environ := os.Environ()
 	// Nodes never speak to each other through a proxy. The embedded etcd would follow HTTP_PROXY, and has no setting to
-	// disable that. The exporter of traces reads environ, so it can still use a proxy.
+	// disable that. The trace exporter reads environ, which was copied before this change, so it can still use a proxy.
 	os.Setenv("NO_PROXY", "*")
 	code := run(ctx, os.Args[1:], environ, os.Stdout, os.Stderr)
 	stop()
@@ -35,7 +35,7 @@ const (
 	succeeded = 0
 	failed    = 1 // an error occurred at run time
 	misused   = 2 // the command or configuration is invalid; nothing was started
-	removed   = 3 // the node is no member of its cluster any more, so starting it again does not help
+	removed   = 3 // the node is no longer a member of its cluster, so restarting it will not help
 )
 
 // run is the whole program. It returns the exit code.

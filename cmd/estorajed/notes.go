@@ -6,10 +6,10 @@ import (
 	"path/filepath"
 )
 
-// A Note is about a setting that is accepted, but may not do what somebody expects.
+// A Note warns about a setting that is accepted, but may not do what the user expects.
 type Note struct{ Setting, Why string }
 
-// notes lists settings that have no effect or may surprise. They are never refused, because the next version may
+// notes lists settings that have no effect or may surprise. Such settings are not errors, because a later version may
 // support them.
 func (c Config) notes(getenv func(string) string) (list []Note) {
 	note := func(name, why string) { list = append(list, Note{"-" + name, why}) }
@@ -24,7 +24,7 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 	}
 	for _, s := range c.Settings {
 		if s.dropped != "" {
-			note(s.Name, "it is given twice; "+shown(s.Text)+" holds, not "+shown(s.dropped))
+			note(s.Name, "it is given twice; "+shown(s.Text)+" is used, not "+shown(s.dropped))
 		}
 	}
 	if c.debug && c.LogLevel != "debug" {
@@ -44,8 +44,8 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 	return append(list, c.unreachableMembers()...)
 }
 
-// unreachableMembers warns of an -initialCluster in which some nodes, but not all, have addresses that only their own
-// machine can reach.
+// unreachableMembers warns if -initialCluster mixes loopback addresses with other addresses. Nodes on other machines
+// cannot reach a loopback address.
 func (c Config) unreachableMembers() []Note {
 	inside, example := 0, ""
 	for _, m := range c.InitialCluster {

@@ -64,7 +64,7 @@ func exampleConfig(groups []group) string {
 		fmt.Fprintf(&b, "\n## %s\n", g.title)
 		for _, f := range g.flags {
 			switch f.name {
-			case configFlag: // a file cannot name another one
+			case configFlag: // a configuration file cannot include another file
 			case "dataPath":
 				fmt.Fprintf(&b, `
 # %s

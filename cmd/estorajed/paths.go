@@ -29,14 +29,14 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 	return c, nil
 }
 
-// withDataPath returns c with the data directory expanded as a shell does it: ~, ~user and $NAME. No shell has expanded
-// a path from a file, a systemd unit, or -dataPath=~/x. If a folder with the literal name already holds a node's data,
-// that folder is used.
+// withDataPath returns c with ~, ~user and $NAME expanded in the path of the data directory. This is needed because no
+// shell expands a path in a configuration file, in a systemd unit, or in -dataPath=~/x. If a folder with the literal
+// name already holds a node's data, the path is left unexpanded.
 func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)
 	data := c.setting("dataPath")
 	path, err := expanded(c.DataPath, getenv)
-	if _, missing := os.Stat(filepath.Join(c.DataPath, "lock")); missing == nil { // each start creates this file
+	if _, missing := os.Stat(filepath.Join(c.DataPath, "lock")); missing == nil { // nodes create this file at startup
 		c.literal = path != c.DataPath
 		return c, nil
 	}
@@ -47,7 +47,7 @@ func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	return c, nil
 }
 
-// expanded returns a path as a shell expands it.
+// expanded returns path with ~, ~user and $NAME expanded, as in a shell.
 func expanded(path string, getenv func(string) string) (string, error) {
 	path = trimmed(path)
 	if path == "" {

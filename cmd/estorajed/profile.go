@@ -11,9 +11,9 @@ import (
 	"syscall"
 )
 
-// A daemon that is built with '-tags profile' records a CPU profile from one SIGUSR1 to the next, in
-// estorajed-PID.pprof in the folder for temporary files. 'make profile' uses this, and the compiler reads the result
-// (default.pgo).
+// A daemon that is built with '-tags profile' records a CPU profile from one SIGUSR1 to the next. It writes the profile
+// to estorajed-PID.pprof in the temporary directory. 'make profile' uses such a build to produce default.pgo, the input
+// for profile-guided optimisation.
 func init() {
 	signals := make(chan os.Signal, 1)
 	signal.Notify(signals, syscall.SIGUSR1)

@@ -21,13 +21,12 @@ type reloader struct {
 	logger         hclog.Logger
 	setTraceSample func(share float64)
 	hangUps        chan os.Signal
-	attached       bool // the node ends when its terminal is closed
+	attached       bool // whether the node should stop when its terminal is closed
 }
 
-// newReloader catches SIGHUP from now on, so that the signal does not end the process. The parameter started is the
-// configuration at startup.
-func newReloader(started Config, read func() (Config, error)) *reloader {
-	r := &reloader{read: read, current: slices.Clone(started.Settings), hangUps: make(chan os.Signal, 1)}
+// newReloader starts catching SIGHUP, so that the signal no longer kills the process.
+func newReloader(startupConfig Config, read func() (Config, error)) *reloader {
+	r := &reloader{read: read, current: slices.Clone(startupConfig.Settings), hangUps: make(chan os.Signal, 1)}
 	r.attached = !signal.Ignored(syscall.SIGHUP) && hasTerminal() // nohup makes the process ignore the signal
 	signal.Notify(r.hangUps, syscall.SIGHUP)
 	return r
@@ -38,7 +37,7 @@ func (r *reloader) run(ctx context.Context, stop func()) {
 	const look = time.Second
 	terminal := time.NewTicker(look)
 	defer terminal.Stop()
-	var seen time.Time // when there was last a terminal
+	var seen time.Time // roughly when the process last had a terminal
 	for attached := r.attached; ; {
 		if attached {
 			attached, seen = hasTerminal(), time.Now()
@@ -58,7 +57,7 @@ func (r *reloader) run(ctx context.Context, stop func()) {
 	}
 }
 
-// hasTerminal tells whether the process has a terminal that controls it.
+// hasTerminal reports whether the process has a controlling terminal.
 func hasTerminal() bool {
 	f, err := os.Open("/dev/tty")
 	if err != nil {
@@ -68,7 +67,7 @@ func hasTerminal() bool {
 	return true
 }
 
-// reloadable lists the settings that a running node applies.
+// reloadable lists the settings that can be changed without a restart.
 var reloadable = []string{"log-level", "debug", "trace-sample"}
 
 func (r *reloader) reload() {
@@ -89,7 +88,7 @@ func (r *reloader) reload() {
 		}
 	}
 	level := hclog.LevelFromString(c.LogLevel)
-	r.logger.SetLevel(min(level, hclog.Info)) // so that the next lines are seen
+	r.logger.SetLevel(min(level, hclog.Info)) // log the messages below even if the new level would hide them
 	r.logger.Info("the configuration was read again", "changed", cmp.Or(strings.Join(taken, ", "), "nothing"))
 	if len(later) > 0 {
 		r.logger.Warn("these settings have changed, too, but they take effect only after a restart", "settings", strings.Join(later, ", "))

@@ -16,7 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// A rescue is the last resort after etcd has lost its majority for good. It creates a new etcd on a surviving node.
+// A rescue is the last resort after etcd has permanently lost its majority. It creates a new etcd cluster on a
+// surviving node.
 type rescue struct {
 	lost []string // names of the nodes whose disks are lost
 	sure bool
@@ -46,10 +47,10 @@ func (r *rescue) run(ctx context.Context, c Config, stdout, stderr io.Writer) in
 	case err != nil:
 		return refuse(stderr, err)
 	case !r.sure:
-		fmt.Fprintf(stdout, "nothing was changed yet. Without %s, %s.\nTo go on without them, for good, give the same command with -yes.\n", strings.Join(r.lost, " and "), loss)
+		fmt.Fprintf(stdout, "nothing was changed yet. Without %s, %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(r.lost, " and "), loss)
 		return failed
 	}
-	fmt.Fprintf(stdout, "this node can start again, without %s; %s.\nOn each other node that is left, remove the folder etcd from its data directory before it starts.\n", strings.Join(r.lost, " and "), loss)
+	fmt.Fprintf(stdout, "this node can start again, without %s; %s.\nOn every other surviving node, remove the folder etcd from its data directory before it starts.\n", strings.Join(r.lost, " and "), loss)
 	return succeeded
 }
 

@@ -9,7 +9,7 @@ import (
 // tuneRuntime changes two defaults of Go's runtime, unless the environment sets them.
 func tuneRuntime(getenv func(string) string) {
 	if runtime.GOMAXPROCS(0) == 1 && getenv("GOMAXPROCS") == "" {
-		runtime.GOMAXPROCS(2) // on a single core, all requests would stop while one of them waits for the disk
+		runtime.GOMAXPROCS(2) // with GOMAXPROCS=1, a request that waits for the disk would block all others
 	}
 	if getenv("GOGC") == "" {
 		enlargeHeap()
@@ -17,7 +17,8 @@ func tuneRuntime(getenv func(string) string) {
 }
 
 // heapRoom is how many bytes may be allocated between two garbage collections, even if the live heap is small. The
-// daemon's live heap is small and bounded, so by Go's default it would be collected many times a second under load.
+// daemon's live heap is small and bounded, so with Go's default settings the collector would run many times a second
+// under load.
 const heapRoom = 64 << 20
 
 // enlargeHeap adjusts the GC percentage after each garbage collection, based on the size of the live heap.
@@ -27,16 +28,18 @@ func enlargeHeap() {
 	collected = func(*[16]byte) {
 		metrics.Read(sample)
 		debug.SetGCPercent(gcPercent(sample[0].Value.Uint64()))
-		runtime.SetFinalizer(new([16]byte), collected) // the next collection finds this object dead, and calls collected
+		// The new object is unreachable, so its finalizer runs this function again after the next collection.
+		runtime.SetFinalizer(new([16]byte), collected)
 	}
 	collected(nil)
 }
 
-// gcPercent returns the GOGC value for a live heap of this size. It exceeds Go's default of 100 where heapRoom needs
-// more.
+// gcPercent returns the GOGC value for a live heap of this size. The result is Go's default of 100, or higher if that
+// is needed to allow heapRoom bytes between collections.
 func gcPercent(live uint64) int {
 	return int(max(100, heapRoom*100/max(live, heapRoom/gcShareMost)))
 }
 
-// gcShareMost limits gcPercent to this many times the live heap. Before the first collection, the live heap reads as 0.
+// gcShareMost caps gcPercent at 100*gcShareMost. A cap is needed because the live heap is reported as 0 before the
+// first collection.
 const gcShareMost = 16

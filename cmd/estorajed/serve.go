@@ -22,11 +22,12 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// serve runs the node until ctx ends, and returns the exit code. It calls read to reload the configuration.
-func serve(ctx context.Context, c Config, read func() (Config, error), environ []string, stdout, stderr io.Writer) int {
+// serve runs the node until ctx ends, and returns the exit code. On SIGHUP it calls readConfig to reload the
+// configuration.
+func serve(ctx context.Context, c Config, readConfig func() (Config, error), environ []string, stdout, stderr io.Writer) int {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
-	reloads := newReloader(c, read)
+	reloads := newReloader(c, readConfig)
 	daemon.SdNotify(false, "STATUS=starting: reading "+printable(c.DataPath))
 	getenv := lookup(environ)
 	tuneRuntime(getenv)
@@ -52,7 +53,7 @@ func serve(ctx context.Context, c Config, read func() (Config, error), environ [
 	if directory.Identity != nil {
 		stored = directory.Identity.Name
 	}
-	host, _ := os.Hostname() // on an error host is "", and Named asks for -name if it needs a name
+	host, _ := os.Hostname() // on failure host is empty; Named reports that if it needs the host name
 	if c, err = c.Named(stored, host); err != nil {
 		directory.Close()
 		return refuse(stderr, err)
@@ -135,7 +136,7 @@ func (c Config) ofNode(b build) node.Config {
 	}
 }
 
-// warn logs which settings may not do what was meant.
+// warn logs a warning for each setting that may not do what the user intended.
 func (c Config) warn(logger hclog.Logger, getenv func(string) string) {
 	for _, note := range c.notes(getenv) {
 		logger.Warn("a setting may not do what was meant", "setting", note.Setting, "why", note.Why)
@@ -146,11 +147,11 @@ func (c Config) warn(logger hclog.Logger, getenv func(string) string) {
 	if a, err := netip.ParseAddr(c.Bind); err == nil && a.IsLoopback() || c.Bind == "localhost" {
 		return
 	}
-	clients, nodes := "whoever reaches it may read, write and delete all keys; -token-file limits that", "whoever reaches the ports of peers and etcd may change everything: keep them on a private network, or see 'estorajed certs'"
+	clients, nodes := "anyone who can reach the API may read, write and delete all keys; -token-file limits that", "whoever reaches the ports of peers and etcd may change everything: keep them on a private network, or see 'estorajed certs'"
 	if c.TokenFile != "" {
-		clients = "it needs a token"
+		clients = "clients need a token"
 	} else if c.Certificates != "" && c.TLS == tlsMutual {
-		clients = "it needs a certificate"
+		clients = "clients need a certificate"
 	}
 	if c.secured() && c.TLS != tlsOptional {
 		nodes = "the ports of peers and etcd need a certificate"
@@ -158,11 +159,11 @@ func (c Config) warn(logger hclog.Logger, getenv func(string) string) {
 	logger.Warn("other machines may reach this node", "api", clients, "between_nodes", nodes)
 }
 
-// refuse prints why nothing was started, and returns the exit code.
+// refuse prints the error that keeps a command from starting, and returns the exit code.
 func refuse(stderr io.Writer, err error) int {
 	priority := ""
 	if telemetry.IsJournal(stderr, os.Getenv("JOURNAL_STREAM")) {
-		priority = "<3>" // an error (sd-daemon(3))
+		priority = "<3>" // marks the line as an error for journald; see sd-daemon(3)
 	}
 	fmt.Fprintf(stderr, "%sestorajed: %v\n", priority, err)
 	return misused

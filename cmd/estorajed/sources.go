@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-// rank orders the places that a setting can come from. The higher one takes precedence.
+// A rank identifies the source of a setting. A source with a higher rank takes precedence.
 type rank int
 
 const (
@@ -18,7 +18,7 @@ const (
 	byFlag
 )
 
-// settings are all settings from one place, by flag name.
+// A settings map holds the values from one source, keyed by flag name.
 type settings map[string]Setting
 
 const envPrefix = "ESTORAJED_"
@@ -34,15 +34,16 @@ func firstGiven(name, fallback string, places ...settings) Setting {
 	return Setting{Name: name, Text: fallback, From: "default", rank: byDefault}
 }
 
-// anyOf tells whether any of the places has any of these settings.
+// anyOf reports whether at least one of the named settings is present in one of the sources.
 func anyOf(names []string, places ...settings) bool {
 	return slices.ContainsFunc(places, func(given settings) bool {
 		return slices.ContainsFunc(names, func(name string) bool { _, is := given[name]; return is })
 	})
 }
 
-// fromArgs reads an optional command and then flags: -flag value, -flag=value, and both with two dashes. A switch needs
-// no value, but a following true or false belongs to it. If a flag is given twice, the last value counts.
+// fromArgs parses an optional command followed by flags. A flag is written -flag value or -flag=value, with one or two
+// dashes. A boolean flag needs no value, but consumes the next argument if that is "true" or "false". If a flag is
+// given twice, the last value wins.
 func fromArgs(args []string) (Command, settings, error) {
 	command := Serve
 	if len(args) > 0 {
@@ -82,8 +83,8 @@ func fromArgs(args []string) (Command, settings, error) {
 	return command, found, nil
 }
 
-// cutFlag separates a flag from a value in the same argument. The value comes after '=' or after a space, as in "-port
-// 8000" in a container's list of arguments. No flag's name contains either.
+// cutFlag separates a flag from a value in the same argument. The separator is '=' or a space; flag names contain
+// neither. A space occurs when a container's argument list has "-port 8000" as a single item.
 func cutFlag(arg string) (name, text string, joined bool) {
 	at := strings.IndexFunc(arg, func(r rune) bool { return r == '=' || unicode.IsSpace(r) })
 	if at < 0 {
@@ -121,7 +122,8 @@ func flagNamed(name string) (flag, error) {
 	return flag{}, fmt.Errorf("%s is not a flag%s (-help lists them)%s", shown("-"+name), suggestion(name, func(f flag) string { return "-" + f.name }), oddity(name))
 }
 
-// variable is the flag's name in the environment: dataPath is ESTORAJED_DATA_PATH, log-level ESTORAJED_LOG_LEVEL.
+// variable returns the name of the flag's environment variable. For example, dataPath becomes ESTORAJED_DATA_PATH, and
+// log-level becomes ESTORAJED_LOG_LEVEL.
 func (f flag) variable() string {
 	var b strings.Builder
 	b.WriteString(envPrefix)

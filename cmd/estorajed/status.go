@@ -19,20 +19,20 @@ type overview struct {
 	node.Status
 	Members []nodeRow `json:"members"`
 
-	tokens map[string][]string // nodes by their token file's digest
+	tokens map[string][]string // node names, grouped by the digest of their token file
 }
 
 // A nodeRow is one node of an overview.
 type nodeRow struct {
 	node.Member
 	Rate       float64 `json:"requests_per_second"`
-	Missed     int     `json:"missed_keys"` // keys that other nodes still have to send to this one
+	Missed     int     `json:"missed_keys"` // number of keys that other nodes still have to send to this node
 	CatchingUp bool    `json:"catching_up"`
 
 	asked time.Time
 }
 
-// status prints an overview, or one after the other with -watch.
+// status prints an overview. With -watch, it prints a new one periodically.
 func (v *view) status(ctx context.Context, c client, address string, stdout io.Writer) error {
 	before, err := fetchOverview(ctx, c, address, nil)
 	if err != nil {
@@ -43,7 +43,7 @@ func (v *view) status(ctx context.Context, c client, address string, stdout io.W
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(pause): // a rate needs two samples
+		case <-time.After(pause): // wait, because request rates are computed from two samples
 		}
 		now, err := fetchOverview(ctx, c, address, before)
 		if err != nil {
@@ -67,7 +67,8 @@ func (v *view) status(ctx context.Context, c client, address string, stdout io.W
 	}
 }
 
-// fetchOverview asks a node for the cluster's status, and then all nodes that this node knows.
+// fetchOverview asks a node for the cluster's status. It then asks every other member that is not down for its own
+// status.
 func fetchOverview(ctx context.Context, c client, address string, before *overview) (*overview, error) {
 	o := &overview{}
 	if err := c.get(ctx, address, "/_cluster_status", &o.Status); err != nil {
@@ -95,7 +96,7 @@ func fetchOverview(ctx context.Context, c client, address string, before *overvi
 			o.tokens[from.Tokens] = append(o.tokens[from.Tokens], from.Node)
 		}
 		if from.Rebalance != nil && from.Node == from.Rebalance.Decides {
-			o.Rebalance, o.Moves = from.Rebalance, from.Moves // the node that decides the moves knows most about them
+			o.Rebalance, o.Moves = from.Rebalance, from.Moves // the node that schedules moves has the best data
 		}
 		if from.Repair == nil {
 			continue
@@ -114,7 +115,7 @@ func fetchOverview(ctx context.Context, c client, address string, before *overvi
 	return o, nil
 }
 
-// addOwn copies from a node's own answer what only that node knows.
+// addOwn fills in the fields that only the node itself knows, using the status that it returned.
 func (m *nodeRow) addOwn(own node.Status) {
 	for _, self := range own.Members {
 		if self.Name == m.Name && own.Node == m.Name {
@@ -136,7 +137,7 @@ func (o *overview) rate(before *overview) {
 	}
 }
 
-// write prints the overview for people: first a summary, then a table of the nodes.
+// write prints the overview in human-readable form: first a summary, then a table of the nodes.
 func (o *overview) write(w io.Writer) error {
 	ready := 0
 	for _, m := range o.Members {
@@ -190,7 +191,7 @@ func (o *overview) moving() string {
 	return b.String()
 }
 
-// verdict is the most important thing to know about the cluster.
+// verdict returns a one-line summary of the cluster's health.
 func (o *overview) verdict() string {
 	switch {
 	case o.Waiting != "":
@@ -198,7 +199,7 @@ func (o *overview) verdict() string {
 	case o.Etcd.Trouble != "":
 		return "Trouble: " + printable(o.Etcd.Trouble) + "."
 	case o.Degraded > 0:
-		return fmt.Sprintf("All keys can be served; %d of %d partitions miss a copy.", o.Degraded, o.Partitions)
+		return fmt.Sprintf("All keys can be served; %d of %d partitions are missing a copy.", o.Degraded, o.Partitions)
 	}
 	return "All keys can be served."
 }
@@ -214,7 +215,7 @@ func (m *nodeRow) state() string {
 	return m.State + m.leaving()
 }
 
-// leaving says whether the node gives its partitions away.
+// leaving returns a suffix for the STATE column if the node is draining, drained or being removed.
 func (m *nodeRow) leaving() string {
 	switch {
 	case m.Leaves:
@@ -227,7 +228,7 @@ func (m *nodeRow) leaving() string {
 	return ""
 }
 
-// ownCells returns the cells that only the node itself can fill.
+// ownCells returns the table cells for the data that only the node itself can report.
 func (m *nodeRow) ownCells() string {
 	if m.Storage == nil {
 		return strings.Join([]string{"-", "-", "-", "-", "-"}, "\t")
@@ -268,7 +269,7 @@ func (o *overview) etcd() string {
 		well, len(o.Etcd.Voters), printable(strings.Join(names, ", ")), printable(leader), o.Epoch, o.Partitions, copies)
 }
 
-// bytesText writes a size for people.
+// bytesText formats a size in human-readable form.
 func bytesText(n int64) string {
 	size, unit := float64(n), 0
 	for units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}; ; unit++ {

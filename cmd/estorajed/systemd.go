@@ -10,17 +10,19 @@ import (
 	"github.com/estorajed/estorajed/internal/node"
 )
 
-// reportEvery is the interval between reports to systemd. A short watchdog timeout reduces it.
+// reportEvery is the interval between reports to systemd. If half the watchdog timeout is shorter, that is used
+// instead.
 const reportEvery = time.Second
 
-// leaveStep is the extra time that a leaving node asks of systemd. It covers the wait for one partition to move and the
-// stop after that, but not the drain delay.
+// leaveStep is the extra time to request from systemd while a stopping node hands over its partitions. It is enough to
+// wait for one partition to move and then shut down. The drain delay is added separately.
 const leaveStep = 3 * time.Minute
 
-// report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing.
-// Node.Condition does not return while the node hangs. systemd's watchdog then gets no report, and restarts the node.
+// report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. If the
+// node hangs, Node.Condition blocks. systemd's watchdog then gets no report, and restarts the node.
 //
-// A node that gives its partitions away before it stops may take long, so it asks for more time again and again.
+// Handing over partitions before a stop can take a long time. During the handover, every report extends systemd's
+// timeout.
 func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	if sent, _ := daemon.SdNotify(false, "STATUS="+printable(n.Condition())); !sent {
 		return
@@ -45,13 +47,13 @@ func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	}
 }
 
-// stopping tells systemd that the node is ending, and asks for a minute beyond the drain delay. The sum may exceed
-// TimeoutStopSec.
+// stopping returns the message that tells systemd that the node is shutting down. The message requests the drain delay
+// plus one minute, which may be longer than the unit's TimeoutStopSec.
 func stopping(drainDelay time.Duration) string {
 	return daemon.SdNotifyStopping + extension(drainDelay+time.Minute)
 }
 
-// extension asks systemd for more time, counted from now.
+// extension returns the line that asks systemd for more time, counted from now.
 func extension(d time.Duration) string {
 	return fmt.Sprintf("\nEXTEND_TIMEOUT_USEC=%d", d.Microseconds())
 }

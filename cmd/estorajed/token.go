@@ -12,11 +12,11 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// tokenVariable holds the token that the commands send to nodes. There is no flag for the token, because other users
-// can see the flags of a process.
+// tokenVariable names the environment variable with the token that subcommands send to nodes. There is no flag for the
+// token, because other users can see the flags of a process.
 const tokenVariable = envPrefix + "TOKEN"
 
-// authorize adds the token of the environment to a request, if there is one.
+// authorize adds the token from tokenVariable to a request, if that variable is set.
 func authorize(r *http.Request) {
 	// A token that was copied from a terminal may have line breaks in it.
 	if token := strings.Join(strings.Fields(os.Getenv(tokenVariable)), ""); token != "" {
@@ -32,7 +32,7 @@ func (c Config) tokens() (*security.Tokens, error) {
 	return security.OpenTokens(c.TokenFile)
 }
 
-// A grant is the command that makes a token.
+// A grant is the command 'estorajed token', which creates a token.
 type grant struct{ token security.Token }
 
 // parseGrant separates the arguments of 'estorajed token' from the flags that say where the token file is. For any
@@ -77,12 +77,12 @@ func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 		}
 		if !joined {
 			if len(rest) == 0 || strings.HasPrefix(rest[0], "-") {
-				return nil, fmt.Errorf("-%[1]s needs the beginning of the keys: -%[1]s=orders/; for all keys write -%[1]s=", name)
+				return nil, fmt.Errorf("-%[1]s needs a key prefix: -%[1]s=orders/; for all keys write -%[1]s=", name)
 			}
 			prefix, rest = rest[0], rest[1:]
 		}
 		if strings.HasPrefix(prefix, "/") {
-			return nil, fmt.Errorf("-%[1]s=%[2]s: a key has no slash before it: write -%[1]s=%[3]s", name, shown(prefix), strings.TrimLeft(prefix, "/"))
+			return nil, fmt.Errorf("-%[1]s=%[2]s: keys have no leading slash: write -%[1]s=%[3]s", name, shown(prefix), strings.TrimLeft(prefix, "/"))
 		}
 		prefixes = append(prefixes, prefix)
 	}

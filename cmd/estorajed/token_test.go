@@ -38,7 +38,7 @@ func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
 		"token":                    "token needs a name",
 		"token -read=":             "token needs a name",
 		"token shop":               "the token shop has no permissions",
-		"token shop -read":         "-read needs the beginning of the keys",
+		"token shop -read":         "-read needs a key prefix",
 		"token -read -write= shop": "for all keys write -read=",
 		"token shop -read=/orders": "write -read=orders",
 		"token a/b -admin":         `the name "a/b"`,
@@ -105,12 +105,12 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		code           int
 		want           string
 	}{
-		{"", "explain k", failed, "requires a valid token: put one into ESTORAJED_TOKEN; 'estorajed token' makes one\n"},
+		{"", "explain k", failed, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens\n"},
 		{"weak", "explain k", failed, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
 		{"strong\n", "explain k", succeeded, ""},
-		{"", "status", failed, "put one into ESTORAJED_TOKEN"},
-		{"", "drain node_1", failed, "put one into ESTORAJED_TOKEN"},
-		{"", "load", failed, "put one into ESTORAJED_TOKEN"},
+		{"", "status", failed, "set ESTORAJED_TOKEN"},
+		{"", "drain node_1", failed, "set ESTORAJED_TOKEN"},
+		{"", "load", failed, "set ESTORAJED_TOKEN"},
 		{"weak", "load", failed, "put another token into ESTORAJED_TOKEN"},
 	} {
 		t.Setenv("ESTORAJED_TOKEN", tc.token)

@@ -10,8 +10,9 @@ import (
 
 // This file handles typos, and the stray characters that editors, web pages and env-files add.
 
-// trimmed removes spaces, even invisible ones, and one pair of quotes around a value. Pasting leaves the spaces, and
-// Docker keeps quotes in env-files. No flag's value begins or ends with any of these. For paths, see withDataPath.
+// trimmed strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
+// from pasting. Quotes come from env-files, because Docker does not remove them. Stripping is safe, because no flag
+// value starts or ends with such characters. Paths are the exception; see withDataPath.
 func trimmed(text string) string {
 	blank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
 	text = strings.TrimFunc(text, blank)
@@ -35,7 +36,7 @@ func withHyphen(arg string) string {
 	return "-" + strings.TrimLeft(rest, "-")
 }
 
-// oddName names a character that looks like another one, or that is invisible; "" for all others.
+// oddName names a character that looks like another one, or that is invisible. It returns "" for any other character.
 func oddName(r rune) string {
 	switch {
 	case r == '\t':
@@ -58,7 +59,8 @@ func oddName(r rune) string {
 	return ""
 }
 
-// oddity describes the first strange character in a text, for the end of an error message; "" if there is none.
+// oddity describes the first look-alike or invisible character in text, as a suffix for an error message. It returns ""
+// if there is no such character.
 func oddity(text string) string {
 	for _, r := range text {
 		if what := oddName(r); what != "" {
@@ -68,9 +70,9 @@ func oddity(text string) string {
 	return ""
 }
 
-// suggestion names the flag that is most similar to an unknown name, if one is similar enough. The given function
-// formats the flag's name.
-func suggestion(name string, written func(flag) string) string {
+// suggestion returns a "did you mean" hint with the flag that is closest to an unknown name, or "" if no flag is close.
+// formatName formats the flag's name for the hint.
+func suggestion(name string, formatName func(flag) string) string {
 	plain := func(s string) string {
 		return strings.ToLower(strings.Map(func(r rune) rune {
 			if r == '-' || r == '_' || oddName(r) != "" {
@@ -87,7 +89,7 @@ func suggestion(name string, written func(flag) string) string {
 	if away(nearest) > len(plain(nearest.name))/2 {
 		return "" // less than half of the name is right
 	}
-	return "; did you mean " + written(nearest) + "?"
+	return "; did you mean " + formatName(nearest) + "?"
 }
 
 // distance returns the Levenshtein distance between a and b.

@@ -11,8 +11,8 @@ import (
 	"strings"
 )
 
-// The build sets these by -ldflags "-X main.version=... -X main.revision=...". Otherwise they come from the information
-// that Go embeds.
+// The build sets version and revision with -ldflags "-X main.version=... -X main.revision=...". If they are empty,
+// thisBuild uses the build information that Go embeds.
 var version, revision string
 
 // A build identifies the running program.
@@ -40,8 +40,8 @@ func thisBuild() build {
 	return b
 }
 
-// revisionOf returns the revision that a module's version names: a tag, or the commit at the end of a pseudo-version.
-// 'go install' from a repository embeds nothing else.
+// revisionOf extracts the revision from a module version: either the tag, or the commit at the end of a pseudo-version.
+// A binary that 'go install' builds from a remote repository has no other revision information.
 func revisionOf(version string) string {
 	if !strings.HasPrefix(version, "v") {
 		return "" // (devel)
@@ -59,37 +59,37 @@ func writeHelp(w io.Writer) {
 	io.WriteString(w, `estorajed keeps each key in a file of its own and serves it over HTTP.
 
 usage: estorajed [flags]                run a node
-       estorajed check-config [flags]   say what it would run with, and where each value is from
+       estorajed check-config [flags]   print the effective settings and the source of each value
        estorajed health [flags]         ask the node that runs with these flags whether it serves; exit code 0 or 1
        estorajed status [-watch] [-json] [flags]
-                                        nodes, load, disks, balance, repairs, etcd, as the node with these flags knows them
+                                        show nodes, load, disks, balance, repairs and etcd, as seen by the node with these flags
        estorajed explain KEY [-json] [flags]
-                                        where a key belongs, and what each of these nodes holds of it
-       estorajed drain NODE [flags]     the other nodes take over its partitions, and no request fails; then it can be stopped
-       estorajed undrain NODE [flags]   give it its share of the partitions back
-       estorajed remove NODE [flags]    drain it, and then end its membership; a dead node can be removed, too
+                                        show the replicas of a key and the state of each copy
+       estorajed drain NODE [flags]     move a node's partitions to the others without failing requests, so it can be stopped
+       estorajed undrain NODE [flags]   give a drained node its share of the partitions back
+       estorajed remove NODE [flags]    drain a node, then remove it from the cluster; a dead node can be removed, too
        estorajed plan COMMAND... [flags]
-                                        what drain, undrain, remove or weight would move, and for how long; changes nothing
+                                        show what drain, undrain, remove or weight would move and how long it would take; changes nothing
        estorajed forget NODE [-yes] [flags]
                                         go on without a node whose disk is lost, and say which keys are lost with it
        estorajed certs [-client] [NAME=HOST...] [flags]
-                                        make a CA and a certificate for each node, for TLS; again: renew them, or add a node
+                                        make a CA and a certificate for each node, for TLS; run it again to renew them or add a node
        estorajed rescue NODE... [-yes] [flags]
-                                        the same if etcd has lost its majority for good; run it where a node is left, but stopped
+                                        like forget, when etcd has permanently lost its majority; run it on a stopped surviving node
        estorajed weight NODE NUMBER [flags]
-                                        give it another share of the partitions; 0 stands for its own -weight
-       estorajed pause [flags]          begin no more moves of partitions
-       estorajed cancel [flags]         the same, and take back those in progress
-       estorajed resume [flags]         go on after pause or cancel
+                                        change a node's share of the partitions; 0 restores the node's own -weight
+       estorajed pause [flags]          start no new partition moves
+       estorajed cancel [flags]         pause, and also roll back the moves in progress
+       estorajed resume [flags]         continue moving partitions after pause or cancel
        estorajed token NAME [-read=PREFIX] [-write=PREFIX] [-metrics] [-admin] [flags]
                                         make a token for a client, print it, and add its hash to -token-file
        estorajed load [flags]           read, write and delete keys below load/ at -host and -port, until Ctrl-C
        estorajed -version
        estorajed -help
 
-A flag is written -name value, -name=value or --name value. It may also be a variable of the environment
+A flag is written -name value, -name=value or --name value. It may also be an environment variable
 (-dataPath is ESTORAJED_DATA_PATH; an empty one counts as not set), or a line of the YAML file that -config
-names (dataPath: /srv/data). The command line wins over the environment, that over the file.
+names (dataPath: /srv/data). The command line overrides the environment, which overrides the file.
 `)
 	for _, g := range table() {
 		fmt.Fprintf(w, "\n%s:\n", g.title)
@@ -99,13 +99,14 @@ names (dataPath: /srv/data). The command line wins over the environment, that ov
 	}
 }
 
-// Shape of -help, in characters.
+// Layout of the -help output, in characters.
 const (
 	helpColumn = 29
 	helpWidth  = 110
 )
 
-// help is the flag's meaning with its default. The default goes on a second line if the first would be too long.
+// help returns the flag's description and its default. The default goes on a second line if the first would be too
+// long.
 func (f flag) help() string {
 	if f.hint == "" {
 		return f.meaning
@@ -117,11 +118,11 @@ func (f flag) help() string {
 	return f.meaning + " " + note
 }
 
-// writeConfig prints the settings that Parse found as a file that -config accepts, with the origin of each value.
+// writeConfig prints the settings in the format of a configuration file. A comment gives the origin of each value.
 func writeConfig(w io.Writer, c Config) {
 	for _, s := range c.Settings {
 		if s.Name == configFlag {
-			continue // a file cannot name another one
+			continue // -config is not allowed inside a configuration file
 		}
 		from := s.From
 		if f, err := flagNamed(s.Name); err == nil && s.Text == "" && f.unset != "" {
@@ -139,7 +140,7 @@ func yamlText(text string) string {
 	return strconv.Quote(text)
 }
 
-// markdown is the table of all flags in packaging/README.md.
+// markdown returns the table of all flags for packaging/README.md.
 func markdown() string {
 	var b strings.Builder
 	b.WriteString("| flag | environment | default | meaning |\n| --- | --- | --- | --- |\n")

@@ -18,13 +18,13 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-// The functions below read one value each. An error says what is allowed. The caller adds which flag it was and what
-// was given.
+// Each function below parses one kind of flag value. Its error says which values are allowed. The caller adds the
+// flag's name and the rejected value.
 
 // A reader converts a flag's text to a T.
 type reader[T any] = func(text string) (T, error)
 
-// optional also accepts the empty text, as the zero T.
+// optional wraps a reader so that it also accepts the empty string, which yields the zero T.
 func optional[T any](read reader[T]) reader[T] {
 	return func(text string) (T, error) {
 		if text == "" {
@@ -35,7 +35,7 @@ func optional[T any](read reader[T]) reader[T] {
 	}
 }
 
-// between wraps read, and rejects values outside [low, high].
+// between wraps a reader so that it rejects values outside [low, high].
 func between[T cmp.Ordered](read reader[T], low, high T) reader[T] {
 	return func(text string) (T, error) {
 		v, err := read(text)
@@ -46,7 +46,7 @@ func between[T cmp.Ordered](read reader[T], low, high T) reader[T] {
 	}
 }
 
-// inWords writes a limit in the form that its flag uses.
+// inWords formats a limit the way a user would type it, such as 1GiB or 10m.
 func inWords[T cmp.Ordered](limit T) string {
 	switch v := any(limit).(type) {
 	case int64:
@@ -65,10 +65,10 @@ func inWords[T cmp.Ordered](limit T) string {
 }
 
 // oneOf accepts one of the given words, ignoring case. It also accepts the aliases in the given map.
-func oneOf(usual map[string]string, words ...string) reader[string] {
+func oneOf(aliases map[string]string, words ...string) reader[string] {
 	return func(text string) (string, error) {
 		word := strings.ToLower(text)
-		if meant, known := usual[word]; known {
+		if meant, known := aliases[word]; known {
 			return meant, nil
 		}
 		if !slices.Contains(words, word) {
@@ -155,8 +155,8 @@ func duration(text string) (time.Duration, error) {
 // units are the units of sizes, each 1024 times the one before.
 func units() []string { return []string{"B", "K", "M", "G", "T"} }
 
-// size reads a number of bytes: 64MiB, 64M and 67108864 are the same. MB is refused, because some people mean 10^6 by
-// it.
+// size reads a number of bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6 or
+// 2^20 bytes.
 func size(text string) (int64, error) {
 	bad := errors.New("write a size as 64MiB, 64M or 67108864")
 	digits := strings.IndexFunc(text+" ", func(r rune) bool { return r < '0' || '9' < r })
@@ -193,7 +193,7 @@ func sizeText(n int64) string {
 
 func nodeName(text string) (string, error) {
 	if !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(text) {
-		return "", errors.New("a name is 1 to 63 of A-Z a-z 0-9 . _ -")
+		return "", errors.New("a name is 1 to 63 characters from A-Z a-z 0-9 . _ -")
 	}
 	return text, nil
 }
@@ -219,7 +219,7 @@ func host(text string) (string, error) {
 	}
 	label := `[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?`
 	named := regexp.MustCompile(`^` + label + `(\.` + label + `)*\.?$`)
-	numeric := regexp.MustCompile(`(^|\.)[0-9]+\.?$`) // no host name ends in a number, so this is a wrong address
+	numeric := regexp.MustCompile(`(^|\.)[0-9]+\.?$`) // no host name ends in a number, so a match is a mistyped IP address
 	if len(text) > 253 || !named.MatchString(text) || numeric.MatchString(text) {
 		return "", fmt.Errorf("not an IP address or host name (no port, no http://, no brackets)%s", hostIn(text))
 	}
@@ -290,7 +290,8 @@ func hostPort(text string) (string, int, error) {
 	return h, n, err
 }
 
-// shown writes a value as the user would. It quotes the value only where that is necessary, and shortens a long one.
+// shown formats a user-supplied value for a message. It quotes the value only where that is necessary, and shortens a
+// long one.
 func shown(text string) string {
 	const limit = 100 // bytes
 	cut := ""

@@ -10,7 +10,7 @@ func TestValues(t *testing.T) {
 	const (
 		badSize = "write a size as 64MiB, 64M or 67108864"
 		badTime = "write a time as 30s, 15m, 12h or 7d"
-		badName = "a name is 1 to 63 of A-Z a-z 0-9 . _ -"
+		badName = "a name is 1 to 63 characters from A-Z a-z 0-9 . _ -"
 		badHost = "not an IP address or host name (no port, no http://, no brackets)"
 	)
 	name63, label64 := strings.Repeat("n", 63), strings.Repeat("l", 64)

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// A view shows a cluster to people and scripts: estorajed status and estorajed explain. Both ask the node that runs
-// with the same flags, and change nothing.
+// A view is one of the read-only commands 'estorajed status' and 'estorajed explain'. The user selects the node to
+// query by passing the flags that the node runs with.
 type view struct {
 	key   string // the key to explain; "" selects the status view
 	json  bool
@@ -21,7 +21,7 @@ type view struct {
 }
 
 const (
-	viewTimeout = 5 * time.Second // for one answer
+	viewTimeout = 5 * time.Second // timeout for one request
 	watchPeriod = 2 * time.Second
 )
 
@@ -33,7 +33,7 @@ func parseView(args []string) ([]string, *view, error) {
 	}
 	v := &view{}
 	rest := slices.Clone(args[1:])
-	if args[0] == "explain" { // the key may look like a flag, so it is cut first
+	if args[0] == "explain" { // the key may look like a flag, so extract it before the flags
 		at := keyIndex(rest)
 		if len(rest) == 0 || rest[at] == "" {
 			return nil, nil, errors.New("explain needs a key: estorajed explain some/key")
@@ -50,7 +50,7 @@ func parseView(args []string) ([]string, *view, error) {
 	return append([]string{"health"}, rest...), v, nil
 }
 
-// takeSwitch removes a flag without a value, and tells whether it was there.
+// takeSwitch removes a boolean flag from args, and reports whether it was present.
 func takeSwitch(args *[]string, name string) bool {
 	before := len(*args)
 	*args = slices.DeleteFunc(*args, func(arg string) bool { return arg == "-"+name || arg == "--"+name })
@@ -69,7 +69,8 @@ func keyIndex(args []string) int {
 func wordIndex(args []string) int {
 	for at := 0; at < len(args); at++ {
 		name, flagged := strings.CutPrefix(args[at], "-")
-		if !flagged || name != "" && '0' <= name[0] && name[0] <= '9' { // no flag begins with a digit, but a number may be negative
+		// A dash followed by a digit is a negative number, because no flag name starts with a digit.
+		if !flagged || name != "" && '0' <= name[0] && name[0] <= '9' {
 			return at
 		}
 		name, _, joined := cutFlag(strings.TrimPrefix(name, "-"))
@@ -106,7 +107,7 @@ func writeJSON(w io.Writer, what any) error {
 	return e.Encode(what)
 }
 
-// isTerminal tells whether w is most likely a terminal.
+// isTerminal reports whether w is most likely a terminal.
 func isTerminal(w io.Writer) bool {
 	f, is := w.(*os.File)
 	if !is {

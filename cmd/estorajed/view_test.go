@@ -75,7 +75,7 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 		t.Fatalf("exit code %d: %s", code, errs)
 	}
 	for _, want := range []string{
-		"1 of 2 nodes serve. All keys can be served; 1024 of 1024 partitions miss a copy.",
+		"1 of 2 nodes serve. All keys can be served; 1024 of 1024 partitions are missing a copy.",
 		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -          v1 [2J",
 		"node_2  down for 1m1s   1024        -         -     -      -          -           3 keys",
 		"etcd: 1 of 2 voters are well (node_1, node_2), node_1 leads.",
@@ -128,7 +128,7 @@ func TestExplainInterpretsTheCopies(t *testing.T) {
 		{one("none", "") + "," + one("none", "") + "," + one("none", ""), "No node has this key."},
 		{one("none", "") + "," + one("unknown", "") + "," + one("none", ""), "No node that answers has this key."},
 		{one("value", "2") + "," + one("value", "1") + "," + one("value", "2"), "The copies differ"},
-		{one("value", "1") + "," + one("value", "1") + "," + one("unknown", ""), "2 of 3 copies are there"},
+		{one("value", "1") + "," + one("value", "1") + "," + one("unknown", ""), "2 of 3 copies are available"},
 		{one("value", "1") + "," + one("damaged", "") + "," + one("unknown", ""), "cannot be served"},
 	} {
 		port := ofNode(t, map[string]string{"/_nodes/a%2F%3F%20b?copies=true": `{"partition":311,"epoch":4,"copies":[` + tc.copies + `]}`})

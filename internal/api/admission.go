@@ -6,7 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A semaphore limits how many requests are in progress at the same time. Each of them holds one value in the channel.
+// A semaphore limits how many requests are in progress at the same time. A request takes a slot by sending to the
+// channel.
 type semaphore chan struct{}
 
 // acquire waits for a slot in sem, and then frees the request's previous slot. After AdmitTimeout it refuses the
@@ -15,9 +16,10 @@ type semaphore chan struct{}
 // The refusal is delayed on purpose, because refusing costs nearly as much as serving. Immediate refusals and immediate
 // retries would leave no time to serve requests.
 //
-// Only a few refusals run at a time. If thousands of clients arrived together, they would also be refused together.
-// That burst would occupy the processor until other nodes considered this node dead. So each refusal holds a refusal
-// slot until it is written. A request that waits for a refusal slot may still be admitted.
+// Only a few refusals run at a time. Without that limit, thousands of clients that arrived together would all be
+// refused at once. That burst would occupy the processor until other nodes considered this node dead. Each refused
+// request therefore holds a slot in Server.refusals until its response is written. A request that waits for a refusal
+// slot may still be admitted.
 func (x *exchange) acquire(sem *semaphore) error {
 	select {
 	case *sem <- struct{}{}:
@@ -27,7 +29,7 @@ func (x *exchange) acquire(sem *semaphore) error {
 	}
 	patience := time.NewTimer(x.server.limits.AdmitTimeout)
 	defer patience.Stop()
-	var refusals semaphore // nil until the time is up: a nil channel accepts nothing
+	var refusals semaphore // stays nil until AdmitTimeout expires, which disables its select case
 	for {
 		select {
 		case *sem <- struct{}{}:
@@ -57,8 +59,8 @@ func (x *exchange) release() {
 	}
 }
 
-// acquireTransfer moves a request with a long value to the transfers semaphore, because its duration depends on the
-// client's bandwidth.
+// acquireTransfer moves a request to the transfers semaphore if its value is long or of unknown length. Such requests
+// have a separate limit, because their duration depends on the client's bandwidth.
 func (x *exchange) acquireTransfer(length int64) error {
 	if 0 <= length && length <= register.InlineMax || x.held.Load() == &x.server.transfers {
 		return nil

@@ -7,21 +7,21 @@
 // buffer of chunkBytes, so memory per request does not grow with a value's size.
 //
 // Every check that does not need the body runs before the body is requested. A client that sends `Expect: 100-continue`
-// therefore gets 100 only if the server wants the body. An early check of a condition is not final: the write itself
-// decides conditions again, atomically.
+// therefore gets 100 only if the server wants the body. Conditions such as If-Match may be checked early too, but the
+// write always checks them again, atomically.
 //
 // Every response carries the trace id in the headers Traceresponse and Server-Timing. Every error except a key's 404 is
 // JSON that says what is wrong, what to do about it and whether anything happened. One function, answerTo (status.go),
-// maps the errors of the packages below to status codes. net/http answers malformed requests before any handler runs.
-// conn.go replaces net/http's own error text, so those responses have the same form.
+// maps the errors of lower-level packages to status codes. net/http answers malformed requests before any handler runs.
+// conn.go replaces net/http's own error text, so that those responses are JSON too.
 //
 // The package reports what happens through Events; the zero value reports nothing. Each request begins with Started,
 // which may add a trace to the context of all further work. Rejected, Failed and Panicked follow where they apply.
 // Finished comes last, after the last byte was handed to the connection. Config.Trace reads back what Started stored in
 // the context.
 //
-// To read on: endpoints.go has the routes, exchange.go the handling common to all requests, read.go and write.go the
-// operations on keys.
+// Where to read next: endpoints.go defines the routes, and exchange.go has the handling common to all requests. read.go
+// and write.go implement the operations on keys.
 package api
 
 import (
@@ -45,18 +45,18 @@ import (
 // Keys carries out operations on keys. Its methods may run concurrently.
 type Keys interface {
 	// Write changes the key if the change's condition holds, and returns once the change is durable. body is nil for a
-	// tombstone. size is the body's length in bytes, or -1 if unknown. Write reads body to its end, and never after it
-	// has returned. Errors: those of register/errors.go, or the error that body.Read returned (errors.As finds it).
+	// tombstone. size is the body's length in bytes, or -1 if unknown. Write reads body to its end, and does not use it
+	// after returning. Errors: those of register/errors.go, or the error that body.Read returned (errors.As finds it).
 	// After an error from body.Read, nothing is stored.
 	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
 	// Read returns the key's record and, if the record is Present, the value's bytes from the start. The caller closes
-	// body. If the parameter eventual is set, one replica's copy is enough. Every byte is verified before body returns
-	// it; damage gives a *register.DamageError.
+	// body. With eventual=true, the read is eventually consistent and needs only one replica's copy. Every byte is
+	// verified before body returns it; damage gives a *register.DamageError.
 	Read(ctx context.Context, k key.Key, eventual bool) (rec register.Record, body io.ReadSeekCloser, err error)
 }
 
-// Config is what a Server is built from. Keys and MaxValueSize are required. An endpoint whose source is nil does not
-// exist, except /_health and /_ready: they always exist.
+// Config is what a Server is built from. Keys and MaxValueSize are required. If the field that supplies an endpoint's
+// data is nil, the endpoint is disabled. /_health and /_ready are always enabled.
 type Config struct {
 	Keys         Keys
 	MaxValueSize int64 // bytes; longer bodies get 413
@@ -66,23 +66,29 @@ type Config struct {
 	Limits   Limits
 	Events   Events
 
-	// TLS makes Serve speak TLS. It must offer h2 and http/1.1. nil: plain text only.
+	// TLS is the TLS configuration for Serve. It must offer h2 and http/1.1. If it is nil, Serve uses plain HTTP.
 	TLS       *tls.Config
-	PlainText bool // with TLS: plain text is accepted on the same port, too
+	PlainText bool // also accept plain HTTP on the TLS port
 
 	Tokens      *security.Tokens // clients' permissions; nil allows everything without a token
 	OpenMetrics bool             // /metrics needs no token
 
-	// Trace returns the traceparent of the request's span, for the response's headers, and the trace id, for errors.
+	// Trace identifies the request's span. traceparent goes into the response headers, and traceID into error bodies.
 	Trace func(ctx context.Context) (traceparent, traceID string)
 
 	// Hop returns the name of the node that coordinated the request's operation, and how many hops away that node is.
-	// The name is empty if no node did.
+	// The name is empty if the operation had no coordinator.
 	Hop func(ctx context.Context) (coordinator string, hops int)
 
-	Health  func() error  // for /_health: why this process should be replaced; nil: always healthy
-	Ready   func() error  // for /_ready: why the node should get no requests now; nil: always ready
-	Trouble func() string // for /_ready: what is wrong although the node can serve; "" or nil: nothing
+	// Health backs /_health. It returns an error if this process should be replaced. If Health is nil, the node is
+	// always healthy.
+	Health func() error
+	// Ready backs /_ready. It returns an error if the node should get no requests now. If Ready is nil, the node is
+	// always ready.
+	Ready func() error
+	// Trouble describes any problem that does not stop the node from serving, for /_ready. It returns "" if there is no
+	// such problem. Trouble may be nil.
+	Trouble func() string
 	Metrics http.Handler
 	Nodes   func() []Node                         // for /_nodes_discovery and /_nodes_discovery_plain
 	Locate  func(key.Key) (Placement, error)      // for /_nodes/{key}
@@ -109,7 +115,7 @@ type Limits struct {
 	AdmitTimeout time.Duration // how long a request waits for admission; then it gets 429
 	Refusals     int           // concurrent 429 responses; further requests keep waiting
 	GuessDelay   time.Duration // delay before a wrong token is refused
-	Guesses      int           // clients in GuessDelay at once; further ones are disconnected
+	Guesses      int           // clients that may wait out GuessDelay concurrently; further ones are disconnected
 }
 
 const (
@@ -125,16 +131,16 @@ const (
 	admitTimeout  = 4 * time.Second
 	refusals      = 4
 	guessDelay    = time.Second
-	guesses       = 64 // far below connections
+	guesses       = 64 // far below the connection limit, so that token guessers cannot exhaust it
 
-	chunkBytes  = 64 << 10  // bytes of the buffer that a value streams through
+	chunkBytes  = 64 << 10  // size of the buffer that a value streams through
 	fieldBytes  = 1 << 10   // size limit of a header that is stored with a value
-	unsentBytes = 256 << 10 // response bytes that may wait in the kernel
+	unsentBytes = 256 << 10 // limit on unsent response bytes in the kernel's socket buffer
 
 	stalledAfter    = 10 * time.Second // time without progress after which a client counts as stalled
 	unwantedTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
 
-	lingerTimeout = 500 * time.Millisecond // lets a client read the refusal of a request that it is still sending
+	lingerTimeout = 500 * time.Millisecond // time for a client that is still sending to read an error response
 	lingerBytes   = 256 << 10              // bytes discarded during lingerTimeout, at most
 )
 
@@ -162,7 +168,7 @@ func set[T comparable](field *T, value T) {
 	}
 }
 
-// A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener, within all limits.
+// A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener, and enforces the Limits.
 type Server struct {
 	config    Config             // constant after New
 	limits    Limits             // constant after New
@@ -172,12 +178,14 @@ type Server struct {
 	transfers semaphore          // transfers of long values
 	stalled   semaphore          // clients without progress
 	refusals  semaphore          // 429 responses being written
-	guesses   semaphore          // wrong tokens that wait for their answer
-	places    *security.Places   // limits connections; without Config.Tokens, a handshake protects a client from eviction
+	guesses   semaphore          // requests with a wrong token that are waiting out GuessDelay
+	// places limits open connections, and evicts unauthenticated clients when it is full. If Config.Tokens is nil, a
+	// client counts as authenticated once it has completed any required TLS handshake.
+	places *security.Places
 
 	cutting atomic.Bool // the server is stopping and cuts off unfinished requests
 
-	mu      sync.Mutex     // guards ended
+	mu      sync.Mutex     // guards the ended field
 	ended   bool           // no new request may begin
 	serving sync.WaitGroup // requests in progress
 }

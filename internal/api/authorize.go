@@ -9,11 +9,11 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// authorize refuses a request that its token does not allow. Without Config.Tokens, everything is allowed. It runs before
-// anything is done for the request, so a refusal does not tell whether a key exists.
+// authorize refuses a request that its token does not allow. Without Config.Tokens, everything is allowed. It runs
+// before anything is done for the request, so a refusal does not reveal whether a key exists.
 func (x *exchange) authorize() error {
 	c := &x.server.config
-	// Load balancers send no token. If health checks needed one, they would drop every node.
+	// Load balancers send no token. If health checks required a token, balancers would consider every node down.
 	open := x.route == RouteHealth || x.route == RouteReady || x.route == RouteMetrics && c.OpenMetrics
 	if c.Tokens == nil || open {
 		return nil
@@ -54,11 +54,12 @@ func (x *exchange) refuseGuess() error {
 	case <-time.After(x.server.limits.GuessDelay):
 	case <-x.ctx.Done():
 	}
-	x.body.waited += time.Since(began) // the delay must not make this count as a slow request
+	x.body.waited += time.Since(began) // counted as waiting time, so the request is not reported as slow
 	return r
 }
 
-// permit checks what the token may do. For a request that matches no endpoint, any valid token will do.
+// permit returns an error unless the token allows the request. For a request that matches no endpoint, any valid token
+// will do.
 func (x *exchange) permit(t *security.Token) error {
 	k, method := x.key, x.request.Method
 	switch x.route {
@@ -73,7 +74,7 @@ func (x *exchange) permit(t *security.Token) error {
 		}
 		return nil
 	case RouteNodes:
-		k, _ = x.locatedKey() // the endpoint refuses an invalid key
+		k, _ = x.locatedKey() // the error can be ignored: the endpoint rejects an invalid key later
 		method = http.MethodGet
 	}
 	if k == "" {
@@ -88,7 +89,7 @@ func (x *exchange) permit(t *security.Token) error {
 	return nil
 }
 
-// within refuses a key outside the token's prefixes for a scope (read or write).
+// within returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or "write".
 func within(t *security.Token, scope string, prefixes security.Prefixes, k string) error {
 	if prefixes.Has(k) {
 		return nil

@@ -8,11 +8,11 @@ import (
 	"time"
 )
 
-// A body is a request's body on its way to the store. It returns the last bytes only after all digests matched. So a
-// reader that stops at the declared length still learns of a mismatch.
+// A body is a request's body on its way to the store. It withholds the last bytes until it has verified all digests
+// that the client sent. That way, even a reader that stops at the declared length learns of a mismatch.
 type body struct {
-	source  io.Reader     // nil: the request has no body
-	conn    *conn         // the client's connection; nil (no deadlines) for HTTP/2 and in some tests
+	source  io.Reader     // nil if the request has no body
+	conn    *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
 	stream  *exchange     // set for an HTTP/2 request, which shares its connection
 	trailer *http.Header  // the request's trailer; net/http fills it in at the end of the body
 	waited  time.Duration // time spent waiting for the client
@@ -22,19 +22,20 @@ type body struct {
 	end     error         // io.EOF or an error once the end was reached; every later Read returns it
 }
 
-// open takes over r's body. A body of undeclared length may have at most limit bytes.
-func (b *body) open(w http.ResponseWriter, r *http.Request, limit int64) {
+// open takes over r's body. A body of undeclared length is limited to maxBytes.
+func (b *body) open(w http.ResponseWriter, r *http.Request, maxBytes int64) {
 	b.source = r.Body
 	b.size = r.ContentLength
 	b.trailer = &r.Trailer
 	if b.size < 0 {
-		b.source = http.MaxBytesReader(w, r.Body, limit)
+		b.source = http.MaxBytesReader(w, r.Body, maxBytes)
 	}
 	b.conn = connFor(r)
 	b.abandon()
 }
 
-// abandon limits how long net/http reads the rest of an unwanted body. net/http does so before it sends the response.
+// abandon sets a deadline for discarding the rest of a body that is no longer needed. net/http drains such a body
+// before it sends the response.
 func (b *body) abandon() {
 	if b.conn == nil || b.source == nil || b.end == io.EOF {
 		return
@@ -69,8 +70,8 @@ func (b *body) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// receive reads from the client. While it does, the connection applies the stall timeout. After the last byte, net/http
-// keeps reading to notice that the client leaves. It then sets the connection's deadline itself.
+// receive reads from the client. The stall timeout (stall.go) applies only during this call. After the body's last
+// byte, net/http keeps reading to detect a disconnect, and manages the deadline itself.
 func (b *body) receive(p []byte) (int, error) {
 	if b.conn != nil {
 		b.conn.reading.Store(true)
@@ -99,7 +100,7 @@ func (b *body) verify() error {
 	return io.EOF
 }
 
-// fault returns what is wrong with the body, or nil.
+// fault returns the error from reading or verifying the body, or nil.
 func (b *body) fault() error {
 	if b.end == io.EOF {
 		return nil

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A byteRange is the one range that a client asked for (RFC 9110, section 14): bytes first to last, both included. With
-// suffix, it is the final `last` bytes.
+// A byteRange is the single range that a client requested (RFC 9110, section 14). It covers the offsets [first, last].
+// If suffix is true, it covers the end of the value instead, and the last field holds the number of bytes.
 type byteRange struct {
 	first, last int64
 	suffix      bool
@@ -19,10 +19,10 @@ type byteRange struct {
 // A span is a part of a value.
 type span struct{ start, length int64 }
 
-// rangeOf reads the Range header. It ignores several ranges, other units and malformed values, as the RFC allows. The
-// client then gets the whole value, and the status says so. rangeOf also ignores a range whose If-Range is neither the
-// value's strong tag nor its exact date. It ignores every range of an empty value, because some clients always ask for
-// one.
+// rangeOf reads the Range header. As the RFC allows, it ignores a header that is malformed, lists multiple ranges, or
+// uses a unit other than bytes. The client then gets the whole value with status 200. The header is also ignored if
+// If-Range matches neither the value's strong ETag nor its exact date. Finally, it is ignored for an empty value,
+// because some clients send Range with every request.
 func rangeOf(h http.Header, record *register.Record) (byteRange, bool) {
 	lines := h["Range"]
 	if len(lines) != 1 || record.Value.Length == 0 || !sameRange(h, record) {
@@ -31,7 +31,7 @@ func rangeOf(h http.Header, record *register.Record) (byteRange, bool) {
 	return parseRange(lines[0])
 }
 
-// sameRange tells whether If-Range, if it was sent, names this version.
+// sameRange reports whether If-Range is absent or matches the record's version.
 func sameRange(h http.Header, record *register.Record) bool {
 	lines := h["If-Range"]
 	if len(lines) == 0 || lines[0] == entityTag(record.Version) {
@@ -68,7 +68,8 @@ func parseRange(text string) (r byteRange, ok bool) {
 	return r, true
 }
 
-// position accepts digits only. A number that is too large for an int64 becomes the largest int64.
+// position parses a byte position, which must consist of digits only. A number that is too large for an int64 becomes
+// the largest int64.
 func position(digits string) (int64, bool) {
 	if digits == "" || strings.Trim(digits, "0123456789") != "" {
 		return 0, false

@@ -8,12 +8,12 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A condition is what a request requires of the key's state (RFC 9110, section 13.1). If-Unmodified-Since counts only
-// without If-Match, and If-Modified-Since only without If-None-Match.
+// A condition is what a request requires of the key's state (RFC 9110, section 13.1). If-Unmodified-Since is ignored if
+// If-Match is present. If-Modified-Since is ignored if If-None-Match is present.
 type condition struct {
 	register.Condition
-	unmodified time.Time // If-Unmodified-Since; zero: not sent
-	modified   time.Time // If-Modified-Since; zero: not sent; writes ignore it
+	unmodified time.Time // If-Unmodified-Since; zero if not sent
+	modified   time.Time // If-Modified-Since; zero if not sent; writes ignore it
 }
 
 func conditionOf(h http.Header) (c condition, err error) {
@@ -32,8 +32,9 @@ func conditionOf(h http.Header) (c condition, err error) {
 	return c, nil
 }
 
-// conditionOfChange is conditionOf for writes. It also refuses an If-None-Match of "*" in quotes. By the RFC this is a
-// tag that no value has, so the condition would always hold. A client that meant to create a key would then replace it.
+// conditionOfChange is conditionOf for writes. It also refuses an If-None-Match of "*" in quotes. Under the RFC, a
+// quoted star is an ordinary entity tag that no value has, so the condition would always hold. A client that meant to
+// create a key could then overwrite an existing value.
 func conditionOfChange(h http.Header) (condition, error) {
 	const name = "If-None-Match"
 	if lines := h[name]; len(lines) == 1 && strings.Trim(lines[0], " \t") == `"*"` {
@@ -42,8 +43,8 @@ func conditionOfChange(h http.Header) (condition, error) {
 	return conditionOf(h)
 }
 
-// status checks a read's conditions in the order of section 13.2.2. It returns the status to send instead of the value,
-// or 0 to send the value.
+// status checks a read's conditions in the order given by RFC 9110, section 13.2.2. It returns the status to send
+// instead of the value, or 0 to send the value.
 func (c *condition) status(current *register.Record) int {
 	switch {
 	case !(register.Condition{IfMatch: c.IfMatch}).Holds(current), !c.unmodified.IsZero() && !momentOf(current).notAfter(c.unmodified):
@@ -54,7 +55,7 @@ func (c *condition) status(current *register.Record) int {
 	return 0
 }
 
-// conditional tells whether a change has any condition.
+// conditional reports whether a change has any condition.
 func (c *condition) conditional() bool {
 	return c.IfMatch.Sent || c.IfNoneMatch.Sent || !c.unmodified.IsZero()
 }
@@ -68,7 +69,7 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	pinned := c.Condition
 	switch {
 	case c.unmodified.IsZero():
-	case !current.Present(): // there is no date to compare, so the header is ignored; pin that there is no value
+	case !current.Present(): // a missing value has no date to compare; require that it is still missing at the write
 		pinned.IfNoneMatch = register.Tags{Sent: true, Any: true}
 	case !momentOf(current).notAfter(c.unmodified):
 		return c.Condition, register.ErrPrecondition
@@ -78,9 +79,9 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	return pinned, nil
 }
 
-// tagsOf reads one header: `*`, or a list of entity tags. If the parameter weak is set, a weak tag (`W/"..."`) compares
-// like a strong one; otherwise a weak tag matches nothing. Proxies that compress turn our tags into weak ones.
-func tagsOf(h http.Header, name string, weak bool) (register.Tags, error) {
+// tagsOf reads one header: `*`, or a list of entity tags. If allowWeak is true, a weak tag (`W/"..."`) compares like a
+// strong one; otherwise a weak tag matches nothing. Proxies that compress turn our tags into weak ones.
+func tagsOf(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 	lines := h[name]
 	if len(lines) == 0 {
 		return register.Tags{}, nil
@@ -98,7 +99,7 @@ func tagsOf(h http.Header, name string, weak bool) (register.Tags, error) {
 			return register.Tags{}, badTags(name)
 		}
 		count++
-		if version, ours := tag.version(); ours && (weak || !tag.weak) {
+		if version, ours := tag.version(); ours && (allowWeak || !tag.weak) {
 			tags.Versions = append(tags.Versions, version)
 		}
 		rest = after

@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A listener limits the number of open connections and wraps each in a conn. netutil.LimitListener would hide
-// CloseWrite. net/http needs CloseWrite so that a client that is still sending can read a refusal.
+// A listener limits the number of open connections and wraps each in a conn. netutil.LimitListener is not used, because
+// its connections lack CloseWrite. net/http needs CloseWrite so that a client that is still sending can read a refusal.
 type listener struct {
 	net.Listener
 	server *Server
@@ -36,8 +36,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		return nil, err
 	}
 	if tcp, ok := c.(*net.TCPConn); ok {
-		// TCP keep-alive notices a vanished peer within a minute. If keep-alive cannot be set, the client is served all
-		// the same.
+		// TCP keep-alive notices a vanished peer within a minute. If keep-alive cannot be set, the client is served
+		// anyway.
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 10 * time.Second, Count: 4})
 		limitUnsent(tcp)
 	}
@@ -63,17 +63,17 @@ func (l *listener) Close() error {
 
 // A conn is one client's connection. It limits how long a body or a response may make no progress at all (stall.go). It
 // also knows whether a handler is running. A write outside a handler is net/http's answer to a malformed request. The
-// conn replaces that answer (malformed.go). A conn hides io.ReaderFrom, because values are verified while they are
-// sent, which rules out sendfile.
+// conn replaces that answer (malformed.go). A conn deliberately does not implement io.ReaderFrom: values are verified
+// while they are sent, which rules out sendfile.
 type conn struct {
 	net.Conn // TCP
 	server   *Server
 	tls      *tls.Conn   // wraps Conn; nil for plain text
 	bounded  atomic.Bool // a TLS handshake or close is in progress, so writes use Conn's deadline
 	release  func()      // frees the connection's slot; idempotent
-	serving  atomic.Bool // from the start of a handler until net/http has flushed its output
+	serving  atomic.Bool // true from the start of a handler until net/http has flushed its output
 	reading  atomic.Bool // a handler is waiting for more of the request's body
-	refused  atomic.Bool // a request was refused while more of it may still arrive
+	refused  atomic.Bool // a request was refused, and the client may still be sending it
 	cut      atomic.Bool // the server has given up on the client
 	closed   atomic.Bool
 	known    atomic.Bool // the client is authenticated, or needs no authentication
@@ -81,15 +81,16 @@ type conn struct {
 	// Used only by the goroutine that serves the connection, or on its behalf.
 	fresh       bool                     // no byte of the first request has arrived yet
 	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
-	peeked      bool                     // the next read must return the byte in the field first
-	multiplexed bool                     // HTTP/2: net/http uses the field tls directly, and request stays nil
+	peeked      bool                     // the next read must return the byte that was read ahead
+	multiplexed bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
 	arrived     uint64                   // number of reads from Conn that returned data
 	request     atomic.Pointer[exchange] // the latest request
 	stalled     atomic.Bool              // the connection holds a slot in server.stalled
 	acked       uint64                   // bytes that the client's machine had acknowledged at the last check
 }
 
-// rest is called when a connection begins to wait for a request.
+// rest is called when a connection starts waiting for a request. If the client has not authenticated, the connection is
+// listed as a "stranger", which may be evicted to make room for a new client.
 func (c *conn) rest() {
 	if !c.known.Load() {
 		c.server.places.AddStranger(c)
@@ -120,8 +121,8 @@ func connState(c net.Conn, now http.ConnState) {
 // Read skips empty lines before the first request, as RFC 9112 asks (section 2.2). Between two requests net/http skips
 // them itself, but only after a POST. No client is known to send them after other methods.
 func (c *conn) Read(p []byte) (int, error) {
-	// A read of one byte is net/http's check whether the client left. That check begins before the body's last Read
-	// returns.
+	// net/http uses a one-byte read to detect a disconnect. That read starts before the body's last Read returns, while
+	// c.reading is still set, and must not be treated as a read of the body.
 	if c.reading.Load() && len(p) > 1 {
 		return c.receive(p)
 	}
@@ -137,7 +138,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
-// take reads the client's bytes, decrypted if there is TLS. readSocket reads the raw bytes.
+// take reads from the client. Unlike readSocket, it decrypts the bytes if the connection uses TLS.
 func (c *conn) take(p []byte) (int, error) {
 	if c.tls != nil {
 		return c.tls.Read(p)
@@ -168,8 +169,8 @@ func (c *conn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// linger gives a refused client time to stop sending and to read the refusal. Without it, bytes that arrive at the
-// closed socket make the kernel reset the connection, and the refusal is lost. Nothing is read from the connection
+// linger gives a refused client time to stop sending and to read the refusal. Without this delay, bytes that arrive at
+// the closed socket make the kernel reset the connection, and the refusal is lost. Nothing is read from the connection
 // after linger.
 func (c *conn) linger() {
 	_ = c.CloseWrite()

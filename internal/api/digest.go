@@ -13,11 +13,11 @@ import (
 	"github.com/dunglas/httpsfv"
 )
 
-// digestFields are the headers by which a client can have its body verified (RFC 9530). In a request both mean the same
-// here, because the body is stored as it came, with its encoding.
+// digestFields are the headers by which a client can have its body verified (RFC 9530). This server treats the two
+// alike, because it stores the body as received, without decoding it.
 var digestFields = [...]string{"Content-Digest", "Repr-Digest"}
 
-// newSum returns the hash for a name of RFC 9530, or nil if the algorithm is unknown here or known to be broken.
+// newSum returns the hash for an RFC 9530 algorithm name, or nil if the algorithm is unsupported or insecure.
 func newSum(algorithm string) hash.Hash {
 	switch algorithm {
 	case "sha-256":
@@ -28,7 +28,7 @@ func newSum(algorithm string) hash.Hash {
 	return nil
 }
 
-// digests are what a body's bytes must hash to.
+// digests holds the expected hashes of a body, and the running hashes to compare them with.
 type digests struct {
 	sums    []sum
 	wanted  []digest
@@ -47,8 +47,8 @@ type digest struct {
 	want             []byte
 }
 
-// digestsOf reads a request's headers. It ignores an unknown algorithm only if the same header also names a known one.
-// A client that asks for a check must never succeed unchecked.
+// digestsOf reads the expected digests from a request's headers. It ignores an unknown algorithm only if the same
+// header also names a known one. If a client asks for verification, its body must never be stored unverified.
 func digestsOf(r *http.Request) (digests, error) {
 	var d digests
 	for _, field := range digestFields {
@@ -65,7 +65,7 @@ func digestsOf(r *http.Request) (digests, error) {
 	for _, w := range d.wanted {
 		d.add(w.algorithm)
 	}
-	if d.trailer { // the trailer may use either
+	if d.trailer { // the trailer's algorithm is not known yet, so compute both
 		d.add("sha-256")
 		d.add("sha-512")
 	}
@@ -153,9 +153,9 @@ func (d *digests) verify(trailer http.Header) error {
 	return nil
 }
 
-// addTrailer reads the digests in the trailer. It refuses a digest that was not announced, because the body was not
-// hashed for it. It also refuses a body whose announced digest is missing, for example because a proxy dropped the
-// trailer.
+// addTrailer reads the digests in the trailer. It refuses a digest that was not announced, because the matching hash
+// may not have been computed. It also refuses a body whose announced digest is missing, for example because a proxy
+// dropped the trailer.
 func (d *digests) addTrailer(trailer http.Header) error {
 	for _, field := range digestFields {
 		lines, there := trailer[field]
@@ -176,8 +176,8 @@ func (d *digests) addTrailer(trailer http.Header) error {
 	return nil
 }
 
-// algorithmWanted reads Want-Repr-Digest. It returns the algorithm that the client prefers among those known here, or
-// "" if there is none. It ignores a malformed header.
+// algorithmWanted reads Want-Repr-Digest. It returns the supported algorithm that the client ranks highest, or "" if
+// there is none. It ignores a malformed header.
 func algorithmWanted(h http.Header) string {
 	lines := h["Want-Repr-Digest"]
 	if len(lines) == 0 {

@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The routes that Started and Finished name. RouteReserved stands for requests on reserved names that no endpoint
-// answers, RouteMalformed for requests that could not be read.
+// These routes are reported to Events.Started and Events.Finished. RouteReserved covers requests for a reserved name
+// that no endpoint handles. RouteMalformed covers requests that could not be parsed.
 const (
 	RouteKey            = "/{key}"
 	RouteMetrics        = "/metrics"
@@ -78,15 +78,16 @@ func (s *Server) routes() *httprouter.Router {
 
 const nodesPrefix = "/_nodes/"
 
-// probe answers 200 with word and any trouble, or 503 with the reason.
-func (x *exchange) probe(word string, ask func() error, trouble func() string) error {
+// probe answers a liveness or readiness check. If the check fails, the response is a 503 with the reason. If it passes,
+// the response is a 200 with okStatus and any problem that the trouble callback reports.
+func (x *exchange) probe(okStatus string, ask func() error, trouble func() string) error {
 	if ask != nil {
 		if err := ask(); err != nil {
 			reason := strings.ReplaceAll(err.Error(), "\n", "; ") // errors.Join separates errors by line breaks
-			return &refusal{status: http.StatusServiceUnavailable, text: "not " + word + ": " + reason}
+			return &refusal{status: http.StatusServiceUnavailable, text: "not " + okStatus + ": " + reason}
 		}
 	}
-	said := map[string]string{"status": word}
+	said := map[string]string{"status": okStatus}
 	if trouble != nil && trouble() != "" {
 		said["trouble"] = trouble()
 	}
@@ -121,12 +122,13 @@ func (x *exchange) discoveryPlain() error {
 	return nil
 }
 
-// locatedKey is the key that /_nodes/{key} is about. It follows the prefix; net/url has already decoded it once.
+// locatedKey returns the key in a /_nodes/{key} path. net/url has already decoded the path, so the key is escaped again
+// for key.FromPath.
 func (x *exchange) locatedKey() (key.Key, error) {
 	return key.FromPath("/" + url.PathEscape(strings.TrimPrefix(x.request.URL.Path, nodesPrefix)))
 }
 
-// locate answers where a key belongs.
+// locate responds with a key's partition and replicas.
 func (x *exchange) locate() error {
 	k, err := x.locatedKey()
 	if err != nil {
@@ -159,7 +161,7 @@ type Placement struct {
 	Copies    []Copy `json:"copies,omitempty"` // in the order of Replicas; only if the client asked for them
 }
 
-// A Copy is what one replica holds of a key.
+// A Copy describes one replica's copy of a key.
 type Copy struct {
 	Node   string `json:"node"`
 	State  string `json:"state"`            // value, deleted, none, damaged or unknown
@@ -170,7 +172,7 @@ type Copy struct {
 	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks
 }
 
-// Take stores a replica's answer, or the error that came instead.
+// Take fills in c from a replica's answer, or from err if the request to the replica failed.
 func (c *Copy) Take(a register.Answer, err error) {
 	_, damaged := errors.AsType[*register.DamageError](err)
 	switch {
@@ -181,7 +183,7 @@ func (c *Copy) Take(a register.Answer, err error) {
 		c.State, c.Reason = "unknown", err.Error()
 		return
 	case a.Reply != register.Shown:
-		c.State, c.Reason = "unknown", "it refuses to tell: "+a.Reply.String()
+		c.State, c.Reason = "unknown", "the replica refused the request: "+a.Reply.String()
 		return
 	}
 	rec := a.Record

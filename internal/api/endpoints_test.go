@@ -145,7 +145,7 @@ func TestCopyReportShowsReplicaState(t *testing.T) {
 		{"nothing", shown(register.None), nil, Copy{State: "none"}},
 		{"damage", register.Answer{}, &register.DamageError{Where: "f", What: "rot"}, Copy{State: "damaged", Reason: (&register.DamageError{Where: "f", What: "rot"}).Error()}},
 		{"silence", register.Answer{}, errors.New("it is down"), Copy{State: "unknown", Reason: "it is down"}},
-		{"a move", register.Answer{Reply: register.Stale}, nil, Copy{State: "unknown", Reason: "it refuses to tell: stale"}},
+		{"a move", register.Answer{Reply: register.Stale}, nil, Copy{State: "unknown", Reason: "the replica refused the request: stale"}},
 	} {
 		var got Copy
 		if got.Take(tc.a, tc.err); got != tc.want {

@@ -10,20 +10,20 @@ import (
 // Events report what happens to requests. nil functions are not called. Each call comes from the request's own
 // goroutine, so many may run at the same time.
 type Events struct {
-	// Started: a request was read and routed, and nothing has been done for it yet. All further work and events of the
-	// request get the returned context. For a request that is too malformed to be read, r holds only the remote
-	// address, and route is RouteMalformed.
+	// Started is called after a request has been read and routed, before any work is done for it. All further work and
+	// events of the request get the returned context. For a request that is too malformed to be read, r holds only the
+	// remote address, and route is RouteMalformed.
 	Started func(ctx context.Context, r *http.Request, route string) context.Context
-	// Finished: the response's last byte was handed to the connection, or the request was cut off.
+	// Finished is called when the response's last byte was handed to the connection, or the request was cut off.
 	Finished func(ctx context.Context, s Summary)
-	// Rejected: the request was refused; reason is one of Reasons.
+	// Rejected is called when a request is refused. The reason is one of Reasons.
 	Rejected func(ctx context.Context, reason string)
-	// Failed: the server cut the request off, or sent a 5xx that does not reveal the full cause. Failed also reports
-	// net/http's own log messages; their context belongs to no request.
+	// Failed is called when the server aborts a request, or sends a 5xx that does not reveal the full cause. Failed
+	// also reports net/http's own log messages; their context belongs to no request.
 	Failed func(ctx context.Context, err error)
-	// Refused: a client's TLS handshake failed, or it had no certificate that is trusted.
+	// Refused is called when a TLS handshake fails, for example because the client has no trusted certificate.
 	Refused func(client net.Addr, err error)
-	// Panicked: a bug; the client got a 500, or its connection was cut.
+	// Panicked is called when a handler panics. The client gets a 500, or its connection is closed.
 	Panicked func(ctx context.Context, cause any, stack []byte)
 }
 
@@ -31,15 +31,15 @@ type Events struct {
 type Summary struct {
 	Route    string // one of Routes
 	Method   string // a method that HTTP defines, or MethodOther
-	Status   int    // the status sent; for an aborted response, the reason (such as StatusClientGone)
+	Status   int    // the status sent, or a status that says why the response was aborted (see StatusClientGone)
 	BytesIn  int64  // bytes read from the request's body
 	BytesOut int64  // bytes written to the response's body
 	Elapsed  time.Duration
 	Waited   time.Duration // part of Elapsed spent waiting for the client to send or receive
 }
 
-// StatusClientGone is reported for a request whose client did not wait for the answer. It is never sent. A request that
-// the server cut off during the answer has another status: 408 if the client stalled, 503 if the node stopped.
+// StatusClientGone is reported for a request whose client did not wait for the answer. It is never sent. If the server
+// itself aborts a response, it reports a different status: 408 if the client stalled, 503 if the node stopped.
 const StatusClientGone = 499
 
 // MethodOther stands for all methods that HTTP does not define.
@@ -56,10 +56,10 @@ func methodName(method string) string {
 
 // The reasons that Rejected reports.
 const (
-	ReasonBadKey       = "bad_key"     // empty, too long, reserved
-	ReasonBadRequest   = "bad_request" // a header, the query or the body is not what it should be
-	ReasonMalformed    = "malformed"   // could not be read as a request
-	ReasonMethod       = "method"      // not allowed for this name
+	ReasonBadKey       = "bad_key"     // the key is empty, too long or reserved
+	ReasonBadRequest   = "bad_request" // a header, the query or the body is invalid
+	ReasonMalformed    = "malformed"   // the input could not be parsed as an HTTP request
+	ReasonMethod       = "method"      // the method is not allowed for the path
 	ReasonTooLarge     = "too_large"
 	ReasonSlow         = "slow" // the client stalled for too long
 	ReasonOverload     = "overload"
@@ -67,8 +67,8 @@ const (
 	ReasonFailed       = "failed"   // the disk failed; no writes until a restart
 	ReasonDraining     = "draining" // the node is stopping
 	ReasonNotReady     = "not_ready"
-	ReasonUnauthorized = "unauthorized" // without a token, or with one that is not known
-	ReasonForbidden    = "forbidden"    // the token does not allow it
+	ReasonUnauthorized = "unauthorized" // the token is missing or unknown
+	ReasonForbidden    = "forbidden"    // the token does not allow the request
 )
 
 // Reasons returns all reasons.

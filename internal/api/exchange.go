@@ -15,12 +15,12 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 )
 
-// An endpoint answers a request. answerTo turns a returned error into the response. If a response has already begun,
+// An endpoint answers a request. answerTo turns a returned error into the response. If a response has already started,
 // the connection is cut instead, so that the client notices the truncation.
 type endpoint func(x *exchange) error
 
-// An exchange is one request and its response on their way through this package. As a ResponseWriter it counts the
-// bytes.
+// An exchange holds the state of one request and its response. It wraps the ResponseWriter to record the status and
+// count the bytes written.
 type exchange struct {
 	http.ResponseWriter
 	server      *Server
@@ -29,20 +29,21 @@ type exchange struct {
 	traceID     string
 	route       string
 	key         key.Key                   // set if route is RouteKey
-	held        atomic.Pointer[semaphore] // the limit that the request counts against; nil: none
+	held        atomic.Pointer[semaphore] // the semaphore in which the request holds a slot, or nil
 	began       time.Time
 	body        body      // the request's body
-	status      int       // 0 until the response has begun
+	status      int       // 0 until the response has started
 	out         int64     // bytes of the response's body so far
 	lines       []byte    // extra lines of the response's header, see headerLine
-	linesBuffer [256]byte // backs lines while they are short
+	linesBuffer [256]byte // initial storage for the lines field
 }
 
 func (s *Server) exchange(w http.ResponseWriter, r *http.Request, route string) *exchange {
 	return &exchange{ResponseWriter: w, server: s, request: r, route: route, began: time.Now()}
 }
 
-// run answers a request with the given endpoint, and adds what all requests have in common.
+// run answers a request with the given endpoint, and handles the steps common to all requests: events, tracing,
+// authorization and errors.
 func (x *exchange) run(do endpoint) {
 	x.ctx = x.server.config.Events.started(x.request.Context(), x.request, x.route)
 	defer x.finish()
@@ -69,8 +70,8 @@ func (x *exchange) run(do endpoint) {
 	}
 }
 
-// connFor returns a request's own connection. It returns nil for HTTP/2, where requests share a connection, and in
-// tests that bring their own ResponseWriter.
+// connFor returns the connection that a request has to itself. It returns nil for HTTP/2, where requests share a
+// connection, and in tests that bring their own ResponseWriter.
 func connFor(r *http.Request) *conn {
 	if c := below(r); c != nil && !c.multiplexed {
 		return c
@@ -87,10 +88,10 @@ func below(r *http.Request) *conn {
 	return c
 }
 
-// finish turns a panic into a 500 and reports how the request ended. run defers it.
+// finish turns a panic into a 500 and reports how the request ended. It is deferred by exchange.run.
 func (x *exchange) finish() {
 	defer x.release()             // the slot is held until the answer is written
-	if isMultiplexed(x.request) { // net/http writes the answer's end later
+	if isMultiplexed(x.request) { // limit the final write, which net/http does after the handler returns
 		_ = http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Now().Add(x.server.limits.StallTimeout))
 	}
 	cause := recover()
@@ -107,7 +108,7 @@ func (x *exchange) finish() {
 	}
 }
 
-// answerPanic answers 500. If a response has already begun, it returns the value that makes net/http cut the
+// answerPanic answers 500. If a response has already started, it returns the value that makes net/http cut the
 // connection.
 func (x *exchange) answerPanic() any {
 	if x.status != 0 {
@@ -126,7 +127,7 @@ func (x *exchange) finalStatus() int {
 	return x.status
 }
 
-// fail reports err and answers with it. If the client is gone or a response has begun, fail cuts the connection
+// fail reports err and answers with it. If the client is gone or a response has started, fail cuts the connection
 // instead.
 func (x *exchange) fail(err error) {
 	a := answerTo(err)
@@ -159,13 +160,13 @@ func (x *exchange) sendError(a answer) {
 	x.sendJSON(a.status, problem{Error: a.text, TraceID: x.traceID})
 }
 
-// A problem is the body of every error.
+// A problem is the JSON body of an error response.
 type problem struct {
 	Error   string `json:"error"`
 	TraceID string `json:"trace_id"`
 }
 
-// sendJSON sends v.
+// sendJSON sends a response with v as its JSON body.
 func (x *exchange) sendJSON(status int, v any) {
 	x.Header().Set("Content-Type", "application/json")
 	x.WriteHeader(status)

@@ -12,12 +12,12 @@ import (
 	"strings"
 )
 
-// A form is a POST as browsers and curl -F send it: the value is the form's only file. Read returns io.EOF only after
-// the whole form was read. So a truncated form, or one with extra parts, stores nothing.
+// A form reads a multipart/form-data POST, as sent by browsers and curl -F. The value to store is the form's only file.
+// Read returns io.EOF only after the whole form was read. So a truncated form, or one with extra parts, stores nothing.
 type form struct {
 	raw      *body
 	parts    *multipart.Reader
-	overhead byteLimit // limits the bytes around the file
+	overhead byteLimit // limits the bytes that are not file contents, such as boundaries and headers
 	file     *multipart.Part
 	bytes    io.Reader // the file's decoded contents
 	left     int64     // bytes left until the size limit
@@ -30,7 +30,7 @@ const formBytes = 16 << 10
 
 const formType = "multipart/form-data"
 
-// isForm tells whether the request's body is a form whose file is to be stored.
+// isForm reports whether the request's body is a form whose file is to be stored.
 func (x *exchange) isForm() bool {
 	return x.request.Method == http.MethodPost && essence(x.request.Header.Get("Content-Type")) == formType
 }
@@ -78,7 +78,7 @@ func (f *form) next() error {
 		}
 		name, isFile := parameters["filename"]
 		if !isFile {
-			return badForm("its field %.64q is no file", parameters["name"])
+			return badForm("its field %.64q is not a file", parameters["name"])
 		}
 		f.overhead.left = unlimited
 		bytes := bufio.NewReaderSize(part, 16)
@@ -138,13 +138,14 @@ func (f *form) finish() error {
 	return io.EOF
 }
 
-// rootCause returns the body's error if there is one, because err is then only a consequence.
+// rootCause returns the error to report when parsing the form fails. An error from the request body takes precedence,
+// because err is then only a consequence of it.
 func (f *form) rootCause(err error) error {
 	if fault := f.raw.fault(); fault != nil {
 		return fault
 	}
 	if errors.Is(err, errOverLimit) {
-		return badForm("there are more than %d bytes around its file", formBytes)
+		return badForm("there are more than %d bytes of boundaries and headers around its file", formBytes)
 	}
 	return badForm("%v", err)
 }
@@ -168,7 +169,7 @@ func (a *byteLimit) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// essence is a media type without its parameters.
+// essence returns a media type in lower case, without its parameters.
 func essence(mediaType string) string {
 	text, _, _ := strings.Cut(mediaType, ";")
 	return strings.ToLower(strings.Trim(text, " \t"))

@@ -22,7 +22,8 @@ func (x *exchange) writeTrace() {
 	}
 }
 
-// appendTraceLines appends both headers of a trace. This node has formatted the traceparent, so it needs no escaping.
+// appendTraceLines appends the Traceresponse and Server-Timing headers. This node has formatted the traceparent, so it
+// needs no escaping.
 func appendTraceLines(b []byte, traceparent string) []byte {
 	b = append(append(b, "Traceresponse: "...), traceparent...)
 	b = append(append(b, "\r\nServer-Timing: "+timingPrefix...), traceparent...)
@@ -34,7 +35,8 @@ const timingPrefix = `traceparent;desc="`
 // serverTiming formats the trace for Server-Timing. Browsers show this header to scripts and in their network panel.
 func serverTiming(traceparent string) string { return timingPrefix + traceparent + `"` }
 
-// writeHop names the node that coordinated the operation. This is known only when the response begins.
+// writeHop adds the headers that name the operation's coordinator and the number of hops to it. Neither is known until
+// the response starts.
 func (x *exchange) writeHop() {
 	if x.route != RouteKey || x.server.config.Hop == nil {
 		return
@@ -45,11 +47,13 @@ func (x *exchange) writeHop() {
 	}
 }
 
-// Every response has diagnostic headers, such as the trace and the coordinator. With a value's headers, the total
-// exceeds eight. http.Header would then grow twice per response, which costs as much as all of a node's metrics. So
-// these headers are kept as lines, and the connection inserts them after the status line.
+// Every response has diagnostic headers, such as the trace and the coordinator. Together with a value's headers, they
+// make more than eight entries. The http.Header map would then grow twice per response, which costs as much as
+// recording all of a node's metrics. The diagnostic headers are therefore kept as raw text in exchange.lines, and the
+// connection inserts them after the status line.
 
-// headerLine adds such a header to the response. Without a conn, as in some tests, the header goes into http.Header.
+// headerLine adds a diagnostic header to the response. Without a conn, as in some tests, the header goes into
+// http.Header.
 func (x *exchange) headerLine(name, value string) {
 	if x.conn() == nil {
 		x.Header()[name] = []string{value}
@@ -84,5 +88,6 @@ func (c *conn) respond(p []byte) (int, error) {
 	return min(n, len(p)), err
 }
 
-// joined holds buffers for respond. Each grows to what net/http writes at once: a header and 4 KiB.
+// joined is a pool of buffers for conn.respond. Each buffer grows to the size of one write by net/http: the response
+// header plus 4 KiB.
 var joined = sync.Pool{New: func() any { return new([]byte) }}

@@ -58,12 +58,13 @@ func notAllowed(method, what, allow string) error {
 	return &refusal{
 		status: http.StatusMethodNotAllowed, reason: ReasonMethod,
 		header: map[string]string{"Allow": allow},
-		text:   fmt.Sprintf("method %.32s is not known for %.64s; use one of %s; nothing was done", method, what, allow),
+		text:   fmt.Sprintf("method %.32s is not allowed for %.64s; use one of %s; nothing was done", method, what, allow),
 	}
 }
 
-// eventualOf reads the query. Only the parameter consistency has a meaning, and only for reads. Reads ignore all other
-// parameters. Writes refuse them, because a client that writes a?1 and a?2 probably means two keys.
+// eventualOf reports whether the query asks for eventual consistency. The only known parameter is "consistency", and it
+// affects only reads. Reads ignore all other parameters. Writes reject them, because a client that writes to /a?1 and
+// /a?2 probably means two different keys.
 func eventualOf(u *url.URL, changes bool) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && changes {
@@ -100,7 +101,7 @@ func eventualOf(u *url.URL, changes bool) (bool, error) {
 
 func strayQuery(query string) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest,
-		"?%.64s is no part of the key, and a change knows no parameter but consistency: a question mark that belongs to the key is written %%3F; nothing was done", query)
+		"?%.64s is not part of the key, and writes accept no query parameter except consistency: a question mark that belongs to the key is written %%3F; nothing was done", query)
 }
 
 // badName returns the route and the error for a path that names no key. Writing to a reserved name is the client's

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// malformed returns the response to a request that net/http could not read. canned is net/http's own response. Its
-// first line has the status and sometimes, after a colon, what is wrong.
+// malformed returns the response to a request that net/http could not read. It replaces net/http's canned response. The
+// first line of the canned response holds the status, sometimes followed by a colon and a description of the problem.
 func (s *Server) malformed(client net.Addr, canned []byte) []byte {
 	status, detail, ok := cannedStatus(canned)
 	if !ok {
@@ -45,7 +45,8 @@ func (s *Server) refuseMalformed(client net.Addr, status int, text string) []byt
 	return response
 }
 
-// cannedStatus reads "HTTP/1.1 400 Bad Request: missing required Host header\r\n...".
+// cannedStatus parses the status line of net/http's canned response, for example "HTTP/1.1 400 Bad Request: missing
+// required Host header\r\n...".
 func cannedStatus(canned []byte) (status int, detail string, ok bool) {
 	line, _, ok := bytes.Cut(canned, []byte("\r\n"))
 	if !ok || !bytes.HasPrefix(line, []byte("HTTP/1.")) {
@@ -72,11 +73,11 @@ func (s *Server) malformedText(status int, detail string) string {
 		return text + "; in a path, a percent sign must be followed by two hexadecimal digits" +
 			" (%25 stands for a percent sign itself, %20 for a space)" + nothing
 	case http.StatusRequestHeaderFieldsTooLarge:
-		return fmt.Sprintf("request line and headers are longer than %d bytes, the most that is taken", s.limits.HeaderBytes) + nothing
+		return fmt.Sprintf("request line and headers are longer than %d bytes, the maximum allowed", s.limits.HeaderBytes) + nothing
 	case http.StatusNotImplemented:
 		return "the transfer encoding is not known: send the body chunked, or with its Content-Length" + nothing
 	case http.StatusExpectationFailed:
-		return "the expectation is not known: the only one is 100-continue" + nothing
+		return "unknown expectation: the Expect header supports only 100-continue" + nothing
 	case http.StatusHTTPVersionNotSupported:
 		return "the protocol version is not known: use HTTP/1.1" + nothing
 	}

@@ -35,7 +35,8 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 // contentEncoding is the metadata field for the value's encoding, if the client named one.
 const contentEncoding = "content-encoding"
 
-// setValueHeaders sets a value's headers. Their values share one array, which saves an allocation for each.
+// setValueHeaders sets the response headers that describe a value. Their slices share one backing array, which saves an
+// allocation per header.
 func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 	h := x.Header()
 	mediaType := record.MediaType()
@@ -65,8 +66,8 @@ func removeValueHeaders(h http.Header) {
 const octets = "application/octet-stream"
 
 // typeByName guesses a value's type from its key's file extension, for values that were sent without a type. Browsers
-// need one. The guess is made at each read and never stored. Package mime is not used: it reads the machine's type
-// tables, so two nodes could answer differently.
+// need a Content-Type. The guess is made at each read and never stored. Package mime is not used: it reads the
+// machine's type tables, so two nodes could answer differently.
 func typeByName(k key.Key) string {
 	ending := path.Ext(string(k))
 	if len(ending) < 2 || len(ending) > endingMax {
@@ -78,7 +79,7 @@ func typeByName(k key.Key) string {
 	return octets
 }
 
-// endingMax is the length of the longest extension in the table, with its dot.
+// endingMax is the length of the longest extension in typesByEnding, including the dot.
 const endingMax = len(".webmanifest")
 
 // typesByEnding follows the registry of IANA (https://www.iana.org/assignments/media-types) and, for scripts, RFC 9239.

@@ -7,15 +7,15 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A moment is when a value was written, in whole seconds, as Last-Modified needs it.
+// A moment is the time at which a value was written, truncated to whole seconds for Last-Modified.
 //
-// The time comes from the value's version. So all nodes give the same time, and values written by any release have one.
-// Clocks may be wrong, but a key's versions only grow, so a later version never has an earlier second. So if a client
-// sends back the value's Last-Modified date, 'not modified' is a safe answer. The exception is two versions within one
-// second: the client may have the earlier version.
+// The time comes from the value's version, so all nodes agree on it, and it exists for values written by any release.
+// Even if clocks are wrong, a key's versions only increase, so a later version never has an earlier time. It is
+// therefore safe to answer "not modified" when a client sends back the value's Last-Modified date. The exception is
+// when two versions were written within the same second, because the client may have the earlier version.
 type moment struct {
 	second time.Time
-	unique bool // no earlier version of the key has this second
+	unique bool // no earlier version of the key was written in the same second
 }
 
 func momentOf(r *register.Record) moment {
@@ -26,8 +26,8 @@ func momentOf(r *register.Record) moment {
 	return m
 }
 
-// text formats the moment for Last-Modified. A time ahead of this node's clock is replaced by now, as RFC 9110 demands
-// (section 8.8.2.1).
+// text formats the moment for Last-Modified. A time ahead of this node's clock is replaced by the current time, as RFC
+// 9110 demands (section 8.8.2.1).
 func (m moment) text(now time.Time) string {
 	if m.second.After(now) {
 		m.second = now
@@ -35,7 +35,7 @@ func (m moment) text(now time.Time) string {
 	return m.second.UTC().Format(http.TimeFormat)
 }
 
-// notAfter tells whether the value is surely from that date or older.
+// notAfter reports whether it is certain that the value has not been modified since the given date.
 func (m moment) notAfter(date time.Time) bool {
 	return m.second.Before(date) || m.unique && m.second.Equal(date)
 }
@@ -71,5 +71,5 @@ func parseDate(text string, now time.Time) (date time.Time, ok bool) {
 	return date, true
 }
 
-// rfc850 is the obsolete form, always in GMT.
+// rfc850 is the obsolete HTTP date format. Its time zone is always GMT.
 const rfc850 = "Monday, 02-Jan-06 15:04:05 GMT"

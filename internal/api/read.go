@@ -25,8 +25,8 @@ func (x *exchange) get(eventual bool) error {
 	if err != nil {
 		return err
 	}
-	// Conditions do not apply to a missing value (RFC 9110, section 13.2.1). The 404 has no body, so that a shell's
-	// v=$(curl -s URL) is empty too.
+	// Conditions do not apply to a missing value (RFC 9110, section 13.2.1). The 404 has no body, so that v=$(curl -s
+	// URL) in a shell leaves v empty for a missing key.
 	if !record.Present() {
 		x.Header()["Content-Length"] = zeroLength
 		x.Header()["Cache-Control"] = noCache
@@ -34,7 +34,7 @@ func (x *exchange) get(eventual bool) error {
 		return nil
 	}
 	if value == nil {
-		return errors.New("a read gave a value's record without its bytes")
+		return errors.New("a read returned a value's record without its bytes")
 	}
 	switch condition.status(&record) {
 	case http.StatusPreconditionFailed:
@@ -47,7 +47,8 @@ func (x *exchange) get(eventual bool) error {
 	return x.sendValue(&record, value)
 }
 
-// etag is the RFC's spelling, which scripts look for. The methods of http.Header would change it.
+// etag is the header name as the RFC spells it, which is what scripts look for. Use it as a map key directly, because
+// the methods of http.Header would change it to "Etag".
 const etag = "ETag"
 
 // Header values that are always the same. All responses share them, so nothing may change them.
@@ -83,14 +84,14 @@ func (x *exchange) sendValue(record *register.Record, value io.ReadSeeker) error
 	}
 	if part.start > 0 {
 		if _, err := value.Seek(part.start, io.SeekStart); err != nil {
-			return fmt.Errorf("go to byte %d of the value: %w", part.start, err)
+			return fmt.Errorf("seek to byte %d of the value: %w", part.start, err)
 		}
 	}
 	return x.stream(status, value, part.length)
 }
 
-// addDigest adds the digest of the whole value if the client wants it. This reads the value an extra time, so that a
-// client can check a value without fetching it.
+// addDigest sets Repr-Digest to the digest of the whole value, if the client asked for it. The header lets a client
+// check a value without downloading it. Computing the digest costs an extra read of the value.
 func (x *exchange) addDigest(value io.ReadSeeker, length int64) error {
 	algorithm := algorithmWanted(x.request.Header)
 	if algorithm == "" {
@@ -108,7 +109,7 @@ func (x *exchange) addDigest(value io.ReadSeeker, length int64) error {
 		return err
 	}
 	if _, err := value.Seek(0, io.SeekStart); err != nil {
-		return fmt.Errorf("go back to the value's first byte: %w", err)
+		return fmt.Errorf("seek back to the value's first byte: %w", err)
 	}
 	x.Header()["Repr-Digest"] = []string{algorithm + "=:" + base64.StdEncoding.EncodeToString(sum.Sum(nil)) + ":"}
 	return nil
@@ -150,7 +151,7 @@ func (x *exchange) stream(status int, value io.Reader, length int64) error {
 }
 
 // readChunks reads length bytes of a value through one buffer. It calls the given function for each chunk, with the
-// number of bytes read so far. purpose says in an error what the bytes were for.
+// number of bytes read so far. The purpose string appears in error messages, to say why the value was being read.
 func (x *exchange) readChunks(value io.Reader, length int64, purpose string, use func(chunk []byte, read int64) error) error {
 	buffer := x.server.buffers.Get().(*[chunkBytes]byte)
 	defer x.server.buffers.Put(buffer)

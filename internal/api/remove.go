@@ -9,7 +9,7 @@ import (
 )
 
 // Commands that change the cluster have a port of their own (package admin). The API offers only the removal of a node.
-// That needs a token with the scope admin. Without a token file, the client must be on the node's own machine.
+// Removal requires a token with the admin scope. Without a token file, the client must be on the node's own machine.
 
 // remove answers DELETE /_nodes/delete/{node}: the node gives its partitions to the others, and leaves the cluster.
 func (x *exchange) remove(node string) error {
@@ -24,8 +24,8 @@ func (x *exchange) remove(node string) error {
 	return nil
 }
 
-// isLocal tells whether the client is on this machine: its address is a loopback address, or the server's own. Requests
-// with the headers of a proxy or a browser do not count as local.
+// isLocal reports whether the client is on this machine: its address is a loopback address, or the server's own. A
+// request is not local if its headers show that it came from a proxy or a browser.
 func (x *exchange) isLocal() bool {
 	for _, header := range []string{"Forwarded", "X-Forwarded-For", "X-Real-Ip", "Via", "Origin"} {
 		if x.request.Header.Get(header) != "" {

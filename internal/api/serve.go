@@ -12,10 +12,10 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// Serve answers requests from l, within all limits, until ctx ends. It then closes l, lets the requests in progress
-// finish, and returns nil. A request that takes longer than StopTimeout is cut off and reported, so that slow clients
-// cannot block shutdown. A returned error comes from the listener. Serve closes l in any case. All handlers have ended
-// when Serve returns. Call Serve only once.
+// Serve answers requests from l until ctx ends, and enforces the configured Limits. It then closes l, lets the requests
+// in progress finish, and returns nil. A request that takes longer than StopTimeout is cut off and reported, so that
+// slow clients cannot block shutdown. A returned error comes from the listener. Serve closes l in any case. All
+// handlers have ended when Serve returns. Call Serve only once.
 func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	server := &http.Server{
 		Handler:           s,
@@ -25,7 +25,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		ConnState:         connState,
 		ConnContext:       withConn,
 		HTTP2:             http2(),
-		// The end of ctx stops the server, not the requests in progress.
+		// Cancelling ctx stops the server, but must not cancel the requests in progress.
 		BaseContext:                  func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 		ErrorLog:                     log.New(errorLog{s}, "", 0),
 		DisableGeneralOptionsHandler: true,
@@ -44,7 +44,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	return <-stopped
 }
 
-// withConn lets requests find their conn.
+// withConn stores the conn in the context, where request handlers can find it.
 func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, connOf(c))
 }
@@ -60,7 +60,8 @@ func (s *Server) begin() bool {
 	return true
 }
 
-// end waits for all requests. A handler may still be running after its connection was closed.
+// end blocks new requests and waits for all handlers to return. A handler may still be running after its connection was
+// closed.
 func (s *Server) end() {
 	s.mu.Lock()
 	s.ended = true
@@ -80,7 +81,8 @@ func (s *Server) stop(server *http.Server) error {
 	return nil
 }
 
-// errorLog turns net/http's log messages into Failed events. An example is a listener without free file descriptors.
+// errorLog turns net/http's log messages into Failed events. For example, net/http logs when Accept runs out of file
+// descriptors.
 type errorLog struct{ server *Server }
 
 func (c errorLog) Write(line []byte) (int, error) {
@@ -91,7 +93,7 @@ func (c errorLog) Write(line []byte) (int, error) {
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if !s.begin() {
-		panic(http.ErrAbortHandler) // its connection has been closed
+		panic(http.ErrAbortHandler) // the server has stopped and has already closed the connection
 	}
 	defer s.serving.Done()
 	if c := below(r); c != nil {

@@ -10,10 +10,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Clients may be slow, and may pause: a dump that waits for a lock, a media player, a slow line. Two things are
-// limited: how long a connection may make no progress at all, and how many clients may be in this state. After
-// stalledAfter without progress, a client holds a slot in Server.stalled until its request ends. The request frees its
-// slot in Server.requests, so that it blocks no other request.
+// Clients may be slow, and may pause. Examples are a database dump that waits for a lock, a media player, and a slow
+// link. The server limits only how long a connection may make no progress at all, and how many clients may be stalled
+// at once. A client counts as stalled once it has made no progress for stalledAfter. It then holds a slot in
+// Server.stalled until its request ends. It gives up its slot in Server.requests, so that it blocks no other request.
 
 // A stallError says that a client was cut off because its connection made no progress.
 type stallError struct {
@@ -55,13 +55,13 @@ func (c *conn) receive(p []byte) (int, error) {
 
 func (c *conn) send(p []byte) (int, error) {
 	if c.tls != nil {
-		return c.tls.Write(p) // TLS calls transmit
+		return c.tls.Write(p) // crypto/tls writes the encrypted records through c.transmit
 	}
 	return c.transmit(p)
 }
 
-// transmit writes p to the socket. Bytes that the client acknowledges count as progress, even while the kernel accepts
-// no more.
+// transmit writes p to the socket. Bytes that the client acknowledges count as progress, even while the kernel's send
+// buffer accepts no new data.
 func (c *conn) transmit(p []byte) (sent int, err error) {
 	for silent := time.Duration(0); ; {
 		step := c.nextWait(silent)
@@ -84,12 +84,13 @@ func (c *conn) transmit(p []byte) (sent int, err error) {
 	}
 }
 
-// nextWait is how long to wait before the next check of a silent connection.
+// nextWait returns how long to wait before the next check of a silent connection.
 func (c *conn) nextWait(silent time.Duration) time.Duration {
 	return min(stalledAfter, c.server.limits.StallTimeout-silent)
 }
 
-// checkProgress returns a *stallError if a connection must be cut after this much silence.
+// checkProgress handles a connection that has made no progress for the given time. It either marks the connection as
+// stalled, or returns a *stallError if the connection must be closed.
 func (c *conn) checkProgress(silent time.Duration) error {
 	if silent >= c.server.limits.StallTimeout {
 		c.cut.Store(true)
@@ -106,7 +107,7 @@ func (c *conn) checkProgress(silent time.Duration) error {
 		return &stallError{silent: silent, crowded: true}
 	}
 	if x := c.request.Load(); x != nil && x.held.Load() == &c.server.requests {
-		x.release() // a transfer keeps its slot, which bounds the number of stalled transfers
+		x.release() // a slot in Server.transfers is not released, so stalled transfers count against that limit
 	}
 	return nil
 }
@@ -118,9 +119,10 @@ func (c *conn) endStall() {
 	}
 }
 
-// closeLater delays the close of a connection until its client has received the kernel's send buffer. It returns false
-// if nothing waits, or if the connection cannot be kept; the caller then closes it. After a plain close the kernel
-// would give up on a paused client within two minutes, and the end of the value would be lost.
+// closeLater closes the connection in the background, once the client has received all data in the kernel's send
+// buffer. It returns false if there is no unsent data, or if the connection cannot be kept open. The caller must then
+// close the connection itself. After a plain close the kernel would give up on a paused client within two minutes, and
+// the end of the value would be lost.
 func (c *conn) closeLater() bool {
 	if info := c.info(); info == nil || info.Notsent_bytes == 0 || c.server.cutting.Load() {
 		return false
@@ -147,7 +149,7 @@ func (c *conn) closeLater() bool {
 	return true
 }
 
-// Pauses between two checks of a closing connection.
+// The initial and the maximum interval between checks of a closing connection.
 const (
 	closeCheckFirst = 10 * time.Millisecond
 	closeCheckMost  = time.Second
@@ -165,8 +167,9 @@ func (c *conn) stillSending() bool {
 	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
 }
 
-// drained tells whether the client has acknowledged any bytes since the last call. Successful writes show progress too
-// late. The kernel accepts more data only after much of its buffer has drained, which can take minutes.
+// drained reports whether the client has acknowledged any bytes since the last call. Waiting for a write would
+// detect progress too late. The kernel accepts more data only after much of its buffer has drained, which can take
+// minutes.
 func (c *conn) drained() bool {
 	info := c.info()
 	if info == nil {

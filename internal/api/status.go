@@ -16,13 +16,13 @@ import (
 type answer struct {
 	status     int
 	text       string
-	retryAfter time.Duration     // 0: no such header
+	retryAfter time.Duration     // value of the Retry-After header; 0 omits the header
 	header     map[string]string // further headers
 	reason     string            // one of Reasons if the request was refused
 	fault      bool              // report the cause to the operator
 }
 
-// A refusal is an error that this package makes itself, complete with its answer.
+// A refusal is an error that originates in this package. It carries the complete answer for the client.
 type refusal answer
 
 func (r *refusal) Error() string { return r.text }
@@ -50,9 +50,9 @@ const (
 	retryLater = 2 * time.Second // default Retry-After for a missing quorum
 )
 
-// answerTo is the one place that maps outcomes to statuses. The order matters, because an unknown outcome and a missing
-// quorum both wrap their cause. An unknown outcome comes first. A full disk gets its own status even if it is the cause
-// of a missing quorum.
+// answerTo is the one place that maps outcomes to statuses. The order of the checks matters, because UnknownError and
+// QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap. ErrFull is checked
+// before QuorumError, so a full disk gets its own status even if it caused the missing quorum.
 func answerTo(err error) answer {
 	if a, ok := errors.AsType[*refusal](err); ok {
 		return answer(*a)
@@ -69,7 +69,8 @@ func answerTo(err error) answer {
 		}
 		return answer{status: StatusClientGone, text: err.Error()}
 	}
-	_, lacking := errors.AsType[*register.QuorumError](err) // a QuorumError wraps another node's error
+	// A disk error inside a QuorumError may come from another node, so it must not be blamed on this node's disk.
+	_, lacking := errors.AsType[*register.QuorumError](err)
 	switch {
 	case errors.Is(err, register.ErrPrecondition):
 		return answer{
@@ -79,12 +80,12 @@ func answerTo(err error) answer {
 	case errors.Is(err, register.ErrFull):
 		return answer{
 			status: http.StatusInsufficientStorage, reason: ReasonFull,
-			text: "the disk is full, here or at too many of the key's replicas; nothing was written; reads and deletes go on, writes come back when there is room",
+			text: "the disk is full, here or at too many of the key's replicas; nothing was written; reads and deletes still work, and writes resume when there is room",
 		}
 	case errors.Is(err, register.ErrUnsettled) && !lacking:
 		return answer{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
-			text: "this node's disk failed while the key was being written: whether that write counts is known once the node was started again; nothing was done now",
+			text: "this node's disk failed while the key was being written: the outcome of that write will be known only once the node was started again; nothing was done now",
 		}
 	case errors.Is(err, register.ErrFailed) && !lacking:
 		return answer{
@@ -109,7 +110,7 @@ func answerToNode(err error) answer {
 		}
 		public := *q
 		if d, ok := errors.AsType[*register.DamageError](q.Cause); ok {
-			public.Cause = errors.New(d.What) // the location is for the operator only
+			public.Cause = errors.New(d.What) // only the operator gets to see where the damage is
 		}
 		return answer{
 			status: http.StatusServiceUnavailable, retryAfter: after, fault: true,
@@ -145,7 +146,7 @@ func answerToNode(err error) answer {
 	return answer{status: http.StatusInternalServerError, fault: true, text: textInternal}
 }
 
-// answerToBody says what was wrong with a body. In all these cases nothing was stored.
+// answerToBody maps an error from reading the request body to an answer. Nothing is stored after such an error.
 func answerToBody(cause error) answer {
 	if large, ok := errors.AsType[*http.MaxBytesError](cause); ok {
 		return answer(*tooLarge(large.Limit))
@@ -168,8 +169,8 @@ func answerToBody(cause error) answer {
 	}
 }
 
-// answerToStall answers a client that made no progress. The stall is also reported, so the operator can allow more
-// time.
+// answerToStall answers a client that made no progress. The stall is also reported, so that the operator can raise
+// -stall-timeout if needed.
 func answerToStall(e *stallError) answer {
 	return answer{
 		status: http.StatusRequestTimeout, reason: ReasonSlow, fault: true,
@@ -181,15 +182,15 @@ func answerToStall(e *stallError) answer {
 // cutByStop is the outcome of a request that was unfinished when the node had to stop.
 var cutByStop = answer{
 	status: http.StatusServiceUnavailable, reason: ReasonDraining, fault: true,
-	text: "the node stopped before the client had sent or taken all",
+	text: "the node stopped before the client had finished sending or receiving",
 }
 
 func tooLarge(limit int64) *refusal {
 	return &refusal{
 		status: http.StatusRequestEntityTooLarge, reason: ReasonTooLarge,
-		text: fmt.Sprintf("the value is longer than %d bytes, the most that is taken (-max-value-size); nothing was stored", limit),
+		text: fmt.Sprintf("the value is longer than %d bytes, the maximum allowed (-max-value-size); nothing was stored", limit),
 	}
 }
 
-// seconds rounds up, because Retry-After has no unit below one second.
+// seconds rounds d up to whole seconds, the unit of Retry-After.
 func seconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }

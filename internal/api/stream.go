@@ -6,32 +6,32 @@ import (
 	"time"
 )
 
-// HTTP/2 carries many requests over one connection. If a client stops reading or sending one of them, the connection as
-// a whole may still make progress. So each read and write of such a request is watched by itself, with the limits of
+// HTTP/2 carries many requests over one connection. One request can stall while the connection as a whole still makes
+// progress. Each read and write of an HTTP/2 request is therefore timed separately, using the limits described in
 // stall.go.
 
 // framesBytes is how much of a response is written at a time. A client has the whole stall timeout for each such write.
 const framesBytes = 16 << 10
 
-// http2 returns the limits of one connection.
+// http2 returns the limits for each HTTP/2 connection.
 func http2() *http.HTTP2Config {
 	return &http.HTTP2Config{MaxConcurrentStreams: 100, MaxReceiveBufferPerConnection: 256 << 10, MaxReceiveBufferPerStream: 256 << 10}
 }
 
 func isMultiplexed(r *http.Request) bool { return r.ProtoMajor == 2 }
 
-// await runs one read or write that waits for the client. If the client stalls for too long, await interrupts the step
-// by setting a deadline in the past.
+// await runs one read or write that waits for the client. If the client stalls for too long, await interrupts the read
+// or write by setting a deadline in the past.
 func (x *exchange) await(setDeadline func(time.Time) error, step func() (int, error)) (int, error) {
-	over, cut := make(chan struct{}), make(chan *stallError, 1)
+	done, cut := make(chan struct{}), make(chan *stallError, 1)
 	watch := time.AfterFunc(min(stalledAfter, x.server.limits.StallTimeout), func() {
-		if err := x.stall(over); err != nil {
+		if err := x.stall(done); err != nil {
 			cut <- err
 			_ = setDeadline(time.Now().Add(-time.Second))
 		}
 	})
 	n, err := step()
-	close(over)
+	close(done)
 	watch.Stop()
 	if err != nil {
 		select {
@@ -43,9 +43,9 @@ func (x *exchange) await(setDeadline func(time.Time) error, step func() (int, er
 	return n, err
 }
 
-// stall counts the client as stalled until the channel over is closed. It returns an error if too many clients stall,
+// stall counts the client as stalled until the done channel is closed. It returns an error if too many clients stall,
 // or if the stall timeout passes.
-func (x *exchange) stall(over <-chan struct{}) *stallError {
+func (x *exchange) stall(done <-chan struct{}) *stallError {
 	select {
 	case x.server.stalled <- struct{}{}:
 		defer func() { <-x.server.stalled }()
@@ -53,13 +53,13 @@ func (x *exchange) stall(over <-chan struct{}) *stallError {
 		return &stallError{silent: stalledAfter, crowded: true}
 	}
 	if x.held.CompareAndSwap(&x.server.requests, nil) {
-		<-x.server.requests // as in checkProgress
+		<-x.server.requests // free the slot, so that the stalled request blocks no others
 	}
 	timeout := x.server.limits.StallTimeout
 	rest := time.NewTimer(timeout - min(stalledAfter, timeout))
 	defer rest.Stop()
 	select {
-	case <-over:
+	case <-done:
 		return nil
 	case <-rest.C:
 		return &stallError{silent: timeout}

@@ -11,11 +11,11 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// The limits on slow clients work on the TCP connection, below TLS. For HTTP/1.1, the conn also handles the plain text,
-// so that it can replace net/http's error responses. For HTTP/2 net/http needs the *tls.Conn itself, and stream.go
-// watches each request.
+// Stall timeouts (stall.go) are enforced on the TCP connection, below TLS. For HTTP/1.1, the unencrypted bytes also
+// pass through the conn, so that it can replace net/http's error responses. For HTTP/2 net/http needs the *tls.Conn
+// itself, and stream.go watches each request.
 
-// records is the transport below TLS: it reads and writes TLS records on a conn's socket.
+// The records type is the transport below TLS: it reads and writes TLS records on a conn's socket.
 type records struct{ *conn }
 
 func (r records) Read(p []byte) (int, error) { return r.readSocket(p) }
@@ -33,7 +33,7 @@ func (r records) SetWriteDeadline(t time.Time) error {
 	return r.Conn.SetWriteDeadline(t)
 }
 
-// A secureConn is an HTTP/1.1 connection over TLS. Its one method makes net/http fill in Request.TLS.
+// A secureConn is an HTTP/1.1 connection over TLS. Its ConnectionState method makes net/http fill in Request.TLS.
 type secureConn struct{ *conn }
 
 func (c secureConn) ConnectionState() tls.ConnectionState { return c.tls.ConnectionState() }
@@ -97,7 +97,8 @@ func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
 	return secureConn{c}, nil
 }
 
-// admitted marks a client as authenticated after its handshake. With a token file, authorize does that instead.
+// admitted marks a client as authenticated after its handshake. If tokens are required, it does nothing:
+// exchange.authorize marks the client once it has sent a valid token.
 func (s *Server) admitted(c *conn) {
 	if s.config.Tokens == nil {
 		c.known.Store(true)

@@ -8,7 +8,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// put answers PUT and POST, which do the same here: they write the key's value.
+// put answers PUT and POST, both of which write the key's value.
 func (x *exchange) put() error {
 	change := register.Change{Kind: register.Data}
 	if err := x.precheck(&change); err != nil {
@@ -45,7 +45,7 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 	return x.server.config.Keys.Write(x.ctx, x.key, change, f, -1)
 }
 
-// precheck refuses whatever can be refused before the body is requested, and fills in the change.
+// precheck runs all checks that do not need the body. It also fills in the change's metadata and condition.
 func (x *exchange) precheck(change *register.Change) error {
 	h, most := x.request.Header, x.server.config.MaxValueSize
 	if err := x.checkLength(); err != nil {
@@ -53,7 +53,7 @@ func (x *exchange) precheck(change *register.Change) error {
 	}
 	if x.request.Method == http.MethodPut && essence(h.Get("Content-Type")) == formType {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
-			"PUT stores the body as it is, and here that is a form around a file: send the file itself (curl -T FILE), or the form by POST; nothing was stored")
+			"PUT stores the body as it is, but this body is a multipart form: send the file itself (curl -T FILE), or the form by POST; nothing was stored")
 	}
 	if len(h["Content-Range"]) > 0 {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
@@ -72,7 +72,7 @@ func (x *exchange) precheck(change *register.Change) error {
 	if x.body.digests, err = digestsOf(x.request); err != nil {
 		return err
 	}
-	// An empty body need not be read to its end, so its digests are checked here.
+	// An empty body may never be read, so its digests are checked here.
 	if x.request.ContentLength == 0 {
 		if err := x.body.verify(); err != io.EOF {
 			return err
@@ -87,9 +87,9 @@ func (x *exchange) precheck(change *register.Change) error {
 	return err
 }
 
-// checkLength refuses a body whose end cannot be known. HTTP/1.0 has no chunks, so a body without a length would count
-// as an empty one, while its bytes may still be arriving. In HTTP/1.1 a request without a length and without chunks has
-// no body.
+// checkLength refuses a body whose end cannot be known. HTTP/1.0 has no chunked encoding. A body without Content-Length
+// would be treated as empty, even though the client may still be sending it. HTTP/1.1 is unambiguous: a request with
+// neither Content-Length nor chunked encoding has no body.
 func (x *exchange) checkLength() error {
 	if _, sent := x.request.Header["Content-Length"]; sent || x.request.ProtoAtLeast(1, 1) {
 		return nil
@@ -104,9 +104,9 @@ func (x *exchange) checkLength() error {
 }
 
 // precheckCondition reads the key to check conditions before the write, for two reasons. First, the write itself cannot
-// compare dates. Second, a failed condition saves the client a long upload. A short request without a date is therefore
-// not checked here. If the condition does not hold in this read, the client gets 412. If it holds, the write itself
-// checks the returned condition again.
+// compare dates. Second, failing early saves the client a long upload. Neither reason applies to a short request
+// without If-Unmodified-Since, so the read is skipped for it. If the early check fails, the client gets 412. If it
+// passes, the write checks the returned condition again.
 func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	size := x.request.ContentLength
 	short := size == 0 || 0 < size && size <= register.InlineMax && x.request.Header.Get("Expect") == ""
@@ -123,8 +123,8 @@ func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	return c.pin(&record)
 }
 
-// rootCause returns the body's error if there is one, because err is then only a consequence. An unknown outcome always
-// takes precedence.
+// rootCause returns the error to report for a failed write. An UnknownError is always kept, because the write may have
+// been applied. In other cases an error from the request body is preferred, because err is only a consequence of it.
 func (x *exchange) rootCause(err error) error {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown {
 		return err

@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Port listens on a port that a flag names. An empty bind is all interfaces, as in package net. Each error is one line
-// for the user and names the flag to change.
+// Port listens on a TCP port that was configured by the given command-line flag. An empty bind address means all
+// interfaces, as in package net. Errors are one-line messages that tell the user which flag to change.
 func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(bind, strconv.Itoa(port)))
 	shown := bind
@@ -28,13 +28,13 @@ func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error
 		return l, nil
 	case errors.Is(err, syscall.EADDRINUSE):
 		if holder := PortHolder(bind, port); holder != "" {
-			return nil, fmt.Errorf("-%s %d is in use on %s by %s: stop that, or give another -%s", flag, port, shown, holder, flag)
+			return nil, fmt.Errorf("-%s %d is in use on %s by %s: stop that process, or give another -%s", flag, port, shown, holder, flag)
 		}
 		return nil, fmt.Errorf("-%s %d is in use on %s: stop what listens there ('ss -tlnp' shows it to root), or give another -%s", flag, port, shown, flag)
 	case errors.Is(err, syscall.EACCES):
-		return nil, fmt.Errorf("-%s %d needs rights that this user has not: give a -%s above 1023", flag, port, flag)
+		return nil, fmt.Errorf("-%s %d needs privileges that this user lacks: give a -%s above 1023", flag, port, flag)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return nil, fmt.Errorf("-bind %s is no address of this machine: correct it, or -host that it follows from; if others reach this node by it all the same, add -bind '*'", bind)
+		return nil, fmt.Errorf("-bind %s is not an address of this machine: correct it, or -host, which it defaults to; if other machines do reach this node at that address, add -bind '*'", bind)
 	case errors.As(err, &unknown):
 		return nil, fmt.Errorf("-bind %s cannot be resolved: give an address of this machine, or * for all interfaces", bind)
 	}
@@ -43,7 +43,7 @@ func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error
 
 // A HeldError says which process has locked a file.
 type HeldError struct {
-	Holder string // as in 'nginx (process 12)'; "" if unknown
+	Holder string // for example "nginx (process 12)"; empty if unknown
 }
 
 func (e *HeldError) Error() string {
@@ -53,8 +53,8 @@ func (e *HeldError) Error() string {
 	return "held by " + e.Holder
 }
 
-// Lock locks a file until it is closed. It does not wait for other processes. Errors: *HeldError, or a file system
-// error.
+// Lock takes an exclusive lock on f, which lasts until f is closed. It does not wait for other processes. Errors:
+// *HeldError, or a file system error.
 func Lock(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {

@@ -36,7 +36,7 @@ func TestErrorForTakenPortNamesHolderAndFlag(t *testing.T) {
 			}
 			defer l.Close()
 			port := l.Addr().(*net.TCPAddr).Port
-			want := fmt.Sprintf("-peer-port %d is in use on %s by %s: stop that, or give another -peer-port", port, tc.shown, self(t))
+			want := fmt.Sprintf("-peer-port %d is in use on %s by %s: stop that process, or give another -peer-port", port, tc.shown, self(t))
 			if _, err := Port(t.Context(), "peer-port", tc.bind, port); err == nil || err.Error() != want {
 				t.Errorf("got %v\nwant %s", err, want)
 			}
@@ -46,7 +46,7 @@ func TestErrorForTakenPortNamesHolderAndFlag(t *testing.T) {
 
 func TestErrorNamesAddressOfOtherMachine(t *testing.T) {
 	for bind, want := range map[string]string{
-		"198.51.100.7": "-bind 198.51.100.7 is no address of this machine", // reserved for documentation: RFC 5737
+		"198.51.100.7": "-bind 198.51.100.7 is not an address of this machine", // reserved for documentation: RFC 5737
 		"none.invalid": "-bind none.invalid cannot be resolved",
 	} {
 		if _, err := Port(t.Context(), "port", bind, 0); err == nil || !strings.HasPrefix(err.Error(), want) {

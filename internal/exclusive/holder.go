@@ -13,8 +13,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// PortHolder names the process whose listener conflicts with bind and port, as in 'nginx (process 12)'. It returns ""
-// if that process cannot be found, as with other users' processes.
+// PortHolder names the process whose listener conflicts with the given address and port, in the form 'nginx (process
+// 12)'. It returns "" if that process cannot be found, for example because it belongs to another user.
 func PortHolder(bind string, port int) string {
 	wanted, _ := netip.ParseAddr(bind) // invalid if bind is a host name, which may stand for any address
 	for _, table := range []string{"/proc/self/net/tcp", "/proc/self/net/tcp6"} {
@@ -30,8 +30,8 @@ func PortHolder(bind string, port int) string {
 	return ""
 }
 
-// listener reads a line of /proc/net/tcp (proc_pid_net(5)). It returns the inode of a socket that listens on the port,
-// at the wanted address or at all addresses.
+// listener reads a line of /proc/net/tcp (proc_pid_net(5)). It reports whether the line's socket listens on the port,
+// at an address that overlaps the wanted address. If so, it also returns the socket's inode.
 func listener(line string, wanted netip.Addr, port int) (inode string, listens bool) {
 	const listening = "0A"
 	fields := strings.Fields(line)
@@ -71,7 +71,7 @@ func socketHolder(inode string) string {
 	return ""
 }
 
-// lockHolder names the process that holds a lock on the file, by /proc/locks (proc_locks(5)).
+// lockHolder names the process that holds a lock on the file, according to /proc/locks (proc_locks(5)).
 func lockHolder(f *os.File) string {
 	var at unix.Stat_t
 	if unix.Fstat(int(f.Fd()), &at) != nil {
@@ -87,7 +87,8 @@ func lockHolder(f *os.File) string {
 	return ""
 }
 
-// process names a process. It returns "" if /proc does not show the process, which may run in another container.
+// process returns the name and ID of a process, for an error message. It returns "" if /proc does not show the process,
+// for example because it runs in another container.
 func process(id string) string {
 	name, err := os.ReadFile("/proc/" + id + "/comm")
 	if err != nil {

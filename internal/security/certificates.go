@@ -1,11 +1,12 @@
 // Package security handles authentication and authorization: the tokens of clients, and the certificates of nodes.
 //
 // Certificates are files in one folder, named as in Kubernetes and cert-manager: ca.crt, tls.crt and tls.key. Issue
-// makes such folders. OpenCertificates reads one, and Watch reloads it when the files change. network.go has TLS
-// between nodes.
+// creates such folders. OpenCertificates loads a folder, and Watch reloads it when the files change. network.go
+// implements TLS between nodes.
 //
-// The token file holds each token's hash and grants, never its secret (tokenfile.go). Tokens finds a client's token,
-// and package api enforces the grants. places.go keeps unauthenticated clients from using up a port's connections.
+// The token file holds each token's hash and permissions, never its secret (tokenfile.go). Tokens.Find looks up a
+// client's token, and package api enforces the permissions. places.go keeps unauthenticated clients from using up a
+// port's connections.
 package security
 
 import (
@@ -22,21 +23,21 @@ import (
 	"time"
 )
 
-// The files of a folder with certificates.
+// The names of the files in a certificate folder.
 const (
 	caFile          = "ca.crt" // one or more CAs whose certificates are trusted
 	certificateFile = "tls.crt"
 	keyFile         = "tls.key"
 )
 
-// watchPeriod is how often Watch reads the files. A change counts once two reads agree, so that half-replaced files are
-// not used.
+// watchPeriod is how often Watch reads the files. A change is applied only after two consecutive reads return the same
+// contents, so that half-replaced files are not used.
 const watchPeriod = 2 * time.Second
 
 // Certificates are a node's own certificate and the CAs that it trusts.
 type Certificates struct {
 	folder string
-	now    atomic.Pointer[pair] // never nil
+	now    atomic.Pointer[pair] // the certificate and CAs in use; never nil
 	hosts  []string             // hosts that the certificate must cover; nil until CheckNode is called
 	copies atomic.Pointer[copies]
 }
@@ -45,13 +46,13 @@ type Certificates struct {
 // node has validated new files.
 type copies struct {
 	folder string
-	cas    []byte // ca.crt when Copy was called
+	cas    []byte // the contents of ca.crt at the time Copy was called
 }
 
-// A pair is a certificate with its key, and the CAs.
+// A pair holds a certificate and its private key, along with the trusted CAs.
 type pair struct {
 	files [3][]byte
-	own   tls.Certificate // with Leaf
+	own   tls.Certificate // its Leaf field is always set
 	cas   *x509.CertPool
 }
 
@@ -81,14 +82,14 @@ func readFolder(folder string) (files [3][]byte, err error) {
 		path := filepath.Join(folder, name)
 		info, err := os.Stat(path)
 		if err == nil && name == keyFile && info.Mode()&0o007 != 0 {
-			return files, fmt.Errorf("every user of this machine may use %s: take that right away with chmod o= %s", name, path)
+			return files, fmt.Errorf("every user of this machine may use %s: remove that permission with chmod o= %s", name, path)
 		}
 		if err == nil {
 			files[i], err = os.ReadFile(path)
 		}
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			return files, fmt.Errorf("%s is missing; needed are %s, %s and %s", name, caFile, certificateFile, keyFile)
+			return files, fmt.Errorf("%s is missing; the folder must contain %s, %s and %s", name, caFile, certificateFile, keyFile)
 		case errors.Is(err, fs.ErrPermission):
 			return files, fmt.Errorf("%s cannot be read by the user of this process: change the file's owner with chown", name)
 		case err != nil:
@@ -106,7 +107,7 @@ func cause(err error) error {
 	return err
 }
 
-// parse checks that the files fit together and are valid at that time.
+// parse checks that the files match each other and are valid at the given time.
 func parse(files [3][]byte, now time.Time) (*pair, error) {
 	p := &pair{files: files, cas: x509.NewCertPool()}
 	if !p.cas.AppendCertsFromPEM(files[0]) {
@@ -114,14 +115,14 @@ func parse(files [3][]byte, now time.Time) (*pair, error) {
 	}
 	var err error
 	if p.own, err = tls.X509KeyPair(files[1], files[2]); err != nil {
-		return nil, fmt.Errorf("%s and %s do not fit: %w", certificateFile, keyFile, err)
+		return nil, fmt.Errorf("%s and %s do not match: %w", certificateFile, keyFile, err)
 	}
 	leaf := p.own.Leaf
 	switch {
 	case now.After(leaf.NotAfter):
-		return nil, fmt.Errorf("%s has expired on %s: make a new one", certificateFile, day(leaf.NotAfter))
+		return nil, fmt.Errorf("%s expired on %s: make a new one", certificateFile, day(leaf.NotAfter))
 	case now.Before(leaf.NotBefore):
-		return nil, fmt.Errorf("%s is valid from %s on, and this machine's clock says %s", certificateFile, day(leaf.NotBefore), day(now))
+		return nil, fmt.Errorf("%s is not valid before %s, but this machine's clock says %s", certificateFile, day(leaf.NotBefore), day(now))
 	}
 	if err := p.verify(leaf, p.own.Certificate[1:], x509.ExtKeyUsageAny, now); err != nil {
 		return nil, fmt.Errorf("%s is not signed by the CA in %s: %w", certificateFile, caFile, err)
@@ -131,10 +132,10 @@ func parse(files [3][]byte, now time.Time) (*pair, error) {
 
 func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
-// verify checks that a certificate was signed by a trusted CA. rest holds the intermediate certificates.
-func (p *pair) verify(leaf *x509.Certificate, rest [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
+// verify checks that a certificate was signed by a trusted CA. chainDER holds the intermediate certificates.
+func (p *pair) verify(leaf *x509.Certificate, chainDER [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
 	between := x509.NewCertPool()
-	for _, der := range rest {
+	for _, der := range chainDER {
 		if c, err := x509.ParseCertificate(der); err == nil {
 			between.AddCert(c)
 		}
@@ -143,9 +144,9 @@ func (p *pair) verify(leaf *x509.Certificate, rest [][]byte, usage x509.ExtKeyUs
 	return err
 }
 
-// Watch reloads the files when they change, until ctx ends. It calls tell after each change. If it refuses the new
-// files, err says why, and the old ones stay in use.
-func (c *Certificates) Watch(ctx context.Context, tell func(expires time.Time, err error)) {
+// Watch reloads the files when they change, until ctx ends. It calls onChange after each change. If the new files are
+// rejected, err says why, and the old files stay in use.
+func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Time, err error)) {
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()
 	var seen look
@@ -171,7 +172,7 @@ func (c *Certificates) Watch(ctx context.Context, tell func(expires time.Time, e
 			c.now.Store(p)
 			err = c.copyFiles()
 		}
-		tell(c.Expires(), err)
+		onChange(c.Expires(), err)
 	}
 }
 
@@ -195,13 +196,13 @@ func (l look) same(other look) bool {
 	return (l.err == nil) == (other.err == nil)
 }
 
-// Expires is when the certificate in use expires.
+// Expires returns the time at which the certificate in use expires.
 func (c *Certificates) Expires() time.Time { return c.now.Load().own.Leaf.NotAfter }
 
-// Covers returns nil if clients accept the certificate for this host.
+// Covers returns nil if the certificate is valid for host.
 func (c *Certificates) Covers(host string) error { return c.now.Load().own.Leaf.VerifyHostname(host) }
 
-// CheckNode returns nil if other nodes accept the certificate for these hosts, for both server and client
+// CheckNode returns nil if other nodes would accept the certificate for these hosts, for both server and client
 // authentication. From then on, Watch refuses new certificates that other nodes would not accept. Call it before Watch.
 func (c *Certificates) CheckNode(hosts ...string) error {
 	c.hosts = hosts
@@ -211,18 +212,19 @@ func (c *Certificates) CheckNode(hosts ...string) error {
 func (p *pair) checkNode(hosts []string) error {
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if err := p.verify(p.own.Leaf, p.own.Certificate[1:], usage, time.Now()); err != nil {
-			return fmt.Errorf("%s must be for servers and for clients, as a node is both: %w", certificateFile, err)
+			return fmt.Errorf("%s must be valid for servers and for clients, as a node is both: %w", certificateFile, err)
 		}
 	}
 	for _, host := range hosts {
 		if err := p.own.Leaf.VerifyHostname(host); err != nil {
-			return fmt.Errorf("%s is not for %s, by which the other nodes reach this one: %w", certificateFile, host, err)
+			return fmt.Errorf("%s is not for %s, the host that other nodes use to reach this node: %w", certificateFile, host, err)
 		}
 	}
 	return nil
 }
 
-// Name is a host that the certificate is valid for; "" if there is none, as for a client's certificate.
+// Name returns one of the hosts that the certificate is valid for. It returns "" if the certificate lists no host, as
+// is the case for client certificates.
 func (c *Certificates) Name() string {
 	switch leaf := c.now.Load().own.Leaf; {
 	case len(leaf.DNSNames) > 0:
@@ -233,14 +235,14 @@ func (c *Certificates) Name() string {
 	return ""
 }
 
-// Server returns the configuration of a server. If the parameter mutual is set, clients must show a certificate signed
-// by a trusted CA.
-func (c *Certificates) Server(mutual bool, protocols ...string) *tls.Config {
+// Server returns the TLS configuration for a server. If requireClientCert is true, clients must present a certificate
+// signed by a trusted CA.
+func (c *Certificates) Server(requireClientCert bool, protocols ...string) *tls.Config {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: protocols,
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.now.Load().own, nil },
 	}
-	if mutual {
+	if requireClientCert {
 		// Unlike ClientCAs, VerifyConnection sees reloaded CAs. It also runs when a session is resumed.
 		config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 			return c.verifyPeer(s, x509.ExtKeyUsageClientAuth)
@@ -261,7 +263,7 @@ func (c *Certificates) verifyPeer(s tls.ConnectionState, usage x509.ExtKeyUsage)
 	return nil
 }
 
-// Client returns the configuration of a client that expects a certificate for this host.
+// Client returns the TLS configuration for a client. The server's certificate must be valid for host.
 func (c *Certificates) Client(host string) *tls.Config {
 	now := c.now.Load()
 	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: now.cas, Certificates: []tls.Certificate{now.own}}
@@ -286,7 +288,7 @@ func (c *Certificates) copyFiles() error {
 	return nil
 }
 
-// CAsChanged tells whether the CAs have changed since the last call of Copy.
+// CAsChanged reports whether the CAs have changed since the last call of Copy.
 func (c *Certificates) CAsChanged() bool {
 	to := c.copies.Load()
 	return to != nil && !bytes.Equal(to.cas, c.now.Load().files[0])

@@ -87,7 +87,7 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 	}{
 		{"no folder", os.RemoveAll, "there is no such folder; 'estorajed certs' makes"},
 		{"a file is missing", func(f string) error { return os.Remove(filepath.Join(f, "tls.crt")) }, "tls.crt is missing"},
-		{"another key", from("tls.key"), "tls.crt and tls.key do not fit"},
+		{"another key", from("tls.key"), "tls.crt and tls.key do not match"},
 		{"another CA", from("ca.crt"), "tls.crt is not signed by the CA in ca.crt"},
 		{"no PEM", func(f string) error { return os.WriteFile(filepath.Join(f, "ca.crt"), []byte("x"), 0o600) }, "ca.crt has no certificate"},
 		{"a key for everybody", func(f string) error { return os.Chmod(filepath.Join(f, "tls.key"), 0o644) }, "every user of this machine may use tls.key"},
@@ -108,7 +108,7 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 		folder := t.TempDir()
 		issued(t, folder, node1)
 		<-time.After(validFor + time.Hour)
-		if _, err := OpenCertificates(filepath.Join(folder, "node_1")); err == nil || !strings.Contains(err.Error(), "tls.crt has expired on 2001-") {
+		if _, err := OpenCertificates(filepath.Join(folder, "node_1")); err == nil || !strings.Contains(err.Error(), "tls.crt expired on 2001-") {
 			t.Errorf("after two years: %v", err)
 		}
 	})
@@ -152,7 +152,7 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(own, "tls.key"), key, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		look("do not fit") // once
+		look("do not match") // once
 		os.Remove(filepath.Join(own, "tls.key"))
 		look("tls.key is missing")
 		if !c.Expires().Equal(second) {

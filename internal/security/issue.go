@@ -17,13 +17,13 @@ import (
 	"time"
 )
 
-// caKeyFile signs new certificates. Nodes do not need it.
+// caKeyFile holds the CA's private key, which signs new certificates. Nodes do not need it.
 const caKeyFile = "ca.key"
 
 const (
 	year       = 365 * 24 * time.Hour
 	caValid    = 10 * year
-	validFor   = 2 * year // Apple's clients refuse more than 825 days
+	validFor   = 2 * year // Apple's clients reject certificates that are valid for more than 825 days
 	clockSlack = time.Hour
 )
 
@@ -52,7 +52,7 @@ func Issue(folder string, holders []Holder) (newCA bool, err error) {
 type authority struct {
 	certificate *x509.Certificate
 	key         any
-	bundle      []byte // the file ca.crt: it may hold further CAs
+	bundle      []byte // the contents of ca.crt, which may include other CAs
 }
 
 func openCA(folder string) (a *authority, isNew bool, err error) {
@@ -64,16 +64,16 @@ func openCA(folder string) (a *authority, isNew bool, err error) {
 		a, err = newCA(folder)
 		return a, true, err
 	case missing1 || missing2:
-		return nil, false, fmt.Errorf("%s has only one of %s and %s, and both are needed to sign: nothing was changed; run this where the CA was made, or in an empty folder for a new one", folder, caFile, caKeyFile)
+		return nil, false, fmt.Errorf("%s has only one of %s and %s, and both are needed to sign: nothing was changed; run this where the CA was made, or in an empty folder to create a new CA", folder, caFile, caKeyFile)
 	case err1 != nil || err2 != nil:
 		return nil, false, errors.Join(err1, err2)
 	}
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
-		return nil, false, fmt.Errorf("%s and %s in %s do not fit: %w", caFile, caKeyFile, folder, err)
+		return nil, false, fmt.Errorf("%s and %s in %s do not match: %w", caFile, caKeyFile, folder, err)
 	}
 	if time.Now().After(pair.Leaf.NotAfter) {
-		return nil, false, fmt.Errorf("the CA in %s has expired on %s: make a new one in an empty folder", folder, day(pair.Leaf.NotAfter))
+		return nil, false, fmt.Errorf("the CA in %s expired on %s: make a new one in an empty folder", folder, day(pair.Leaf.NotAfter))
 	}
 	return &authority{pair.Leaf, pair.PrivateKey, certificate}, false, nil
 }
@@ -131,7 +131,7 @@ func (a *authority) issue(folder string, h Holder) error {
 
 // sign returns the certificate as PEM.
 func (a *authority) sign(template *x509.Certificate, key *ecdsa.PrivateKey) ([]byte, error) {
-	template.NotBefore = time.Now().Add(-clockSlack) // clocks differ
+	template.NotBefore = time.Now().Add(-clockSlack) // backdated to allow for clock skew
 	der, err := x509.CreateCertificate(rand.Reader, template, a.certificate, key.Public(), a.key)
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), err
 }
@@ -141,7 +141,7 @@ func decoded(text []byte) []byte {
 	return block.Bytes
 }
 
-// write stores a certificate and its key, which only its owner may read.
+// write stores a certificate and its private key. The key file is readable only by its owner.
 func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, name string, certificate []byte) error {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {

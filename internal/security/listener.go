@@ -11,13 +11,13 @@ import (
 	"syscall"
 )
 
-// Handshakes returns a listener that calls shake on each connection before Accept returns it. Handshakes run
-// concurrently, so a slow client delays no other. The parameter most limits their number. shake returns nil if it has
-// refused and closed the connection. shake must return promptly when its context ends or its connection is closed.
-func Handshakes(l net.Listener, most int, shake func(context.Context, net.Conn) net.Conn) net.Listener {
+// Handshakes returns a listener that calls handshakeFunc on each connection before Accept returns it. Up to
+// maxConcurrent handshakes run at once, so a slow client does not delay others. To reject a connection, handshakeFunc
+// closes it and returns nil. It must return promptly when its context ends or its connection is closed.
+func Handshakes(l net.Listener, maxConcurrent int, handshakeFunc func(context.Context, net.Conn) net.Conn) net.Listener {
 	h := &handshakes{
-		Listener: l, shake: shake, ready: make(chan net.Conn), failed: make(chan error),
-		places: NewPlaces(most, func(c net.Conn) { c.Close() }),
+		Listener: l, shake: handshakeFunc, ready: make(chan net.Conn), failed: make(chan error),
+		places: NewPlaces(maxConcurrent, func(c net.Conn) { c.Close() }),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.running.Go(h.run)
@@ -35,7 +35,8 @@ type handshakes struct {
 	running sync.WaitGroup
 }
 
-// run accepts connections. After an error it waits until the server has seen the error and calls Accept again.
+// run accepts connections. If the underlying listener fails, run does not retry until a call of h.Accept has received
+// the error.
 func (h *handshakes) run() {
 	for h.ctx.Err() == nil && h.places.Take(h.ctx.Done()) {
 		c, err := h.Listener.Accept()
@@ -79,7 +80,7 @@ func (h *handshakes) Accept() (net.Conn, error) {
 	}
 }
 
-// Close also ends handshakes.
+// Close closes the listener and aborts the handshakes in progress.
 func (h *handshakes) Close() error {
 	h.cancel()
 	err := h.Listener.Close()
@@ -87,16 +88,16 @@ func (h *handshakes) Close() error {
 	return err
 }
 
-// IsTLS tells by a connection's first byte whether the client speaks TLS (RFC 8446, section 5.1).
+// IsTLS reports whether a connection's first byte starts a TLS handshake (RFC 8446, section 5.1).
 func IsTLS(first byte) bool { return first == 0x16 }
 
-// Silent tells whether a handshake failed because the client hung up or said nothing. Probes do that to see whether a
+// Silent reports whether a handshake failed because the client hung up or sent nothing. Probes do that to see whether a
 // port is open.
 func Silent(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// spokePlain tells whether a handshake failed because the server does not speak TLS.
+// spokePlain reports whether a handshake failed because the server does not speak TLS.
 func spokePlain(err error) bool {
 	_, garbage := errors.AsType[tls.RecordHeaderError](err)
 	return garbage || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)

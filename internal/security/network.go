@@ -12,28 +12,28 @@ import (
 	"time"
 )
 
-// A Network connects nodes by mutual TLS. Both ends need a node's certificate: one that a trusted CA has signed for use
-// by servers. A nil Network uses plain text.
+// A Network connects nodes by mutual TLS. Both ends must present a node certificate, meaning one that is signed by a
+// trusted CA and valid for server authentication. A nil Network uses plain text.
 type Network struct {
 	certificates *Certificates
 	plainText    bool // also accept plain text, and use it with nodes that have no TLS
 	refused      func(address string, err error)
-	next         atomic.Int64 // when refused may be called again, in nanoseconds since 1970
+	next         atomic.Int64 // earliest time of the next call of n.refused, in Unix nanoseconds
 }
 
 const (
 	handshakeLimit = 5 * time.Second
 	handshakesMax  = 1024        // concurrent handshakes per port
-	refusalPause   = time.Second // rate limit for the callback refused, which any client can trigger
+	refusalPause   = time.Second // minimum interval between calls of Network.refused, which any client can trigger
 )
 
-// NewNetwork returns a network that uses these certificates. The callback refused receives the address and the error of
-// rejected connections.
-func NewNetwork(c *Certificates, plainText bool, refused func(address string, err error)) *Network {
-	return &Network{certificates: c, plainText: plainText, refused: refused}
+// NewNetwork returns a network that uses these certificates. The onRefused callback receives the address and the error
+// of rejected connections.
+func NewNetwork(c *Certificates, plainText bool, onRefused func(address string, err error)) *Network {
+	return &Network{certificates: c, plainText: plainText, refused: onRefused}
 }
 
-// Dial connects to another node. If that node has no TLS, Dial falls back to plain text where permitted.
+// Dial connects to another node. If that node has no TLS, Dial falls back to plain text if n.plainText allows it.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil || n == nil {
@@ -55,7 +55,8 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	return nil, err
 }
 
-// Listen returns a listener that accepts only connections from other nodes. It offers protocols by ALPN.
+// Listen returns a listener that accepts only connections from other nodes. It advertises the given protocols through
+// ALPN.
 func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 	if n == nil {
 		return l
@@ -74,7 +75,7 @@ func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 		if now := time.Now().UnixNano(); ctx.Err() == nil && !Silent(err) {
 			if next := n.next.Load(); now >= next && n.next.CompareAndSwap(next, now+int64(refusalPause)) {
 				if by, is := errors.AsType[*net.OpError](err); is && by.Op == "remote error" {
-					err = fmt.Errorf("it does not accept this node's certificate: %w", err)
+					err = fmt.Errorf("the other side does not accept this node's certificate: %w", err)
 				}
 				n.refused(c.RemoteAddr().String(), err)
 			}
@@ -83,7 +84,7 @@ func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 	})
 }
 
-var errPlainText = errors.New("it speaks plain text: it may have no certificates, or http:// in its -initialCluster")
+var errPlainText = errors.New("the other side speaks plain text: it may have no certificates, or http:// in its -initialCluster")
 
 func (n *Network) shake(ctx context.Context, c net.Conn, config *tls.Config) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Close() })()
@@ -128,5 +129,5 @@ func (n *Network) Copy(folder string) (cas, certificate, key string, err error) 
 	return n.certificates.Copy(folder)
 }
 
-// Strict tells whether plain text is refused.
+// Strict reports whether plain text is refused.
 func (n *Network) Strict() bool { return n != nil && !n.plainText }

@@ -28,7 +28,7 @@ func TestNodesChangeToTLSOneByOne(t *testing.T) {
 		{"both", "TLS", ""},
 		{"TLS", "both", ""},
 		{"TLS", "TLS", ""},
-		{"plain text", "TLS", "it speaks plain text"},
+		{"plain text", "TLS", "the other side speaks plain text"},
 	} {
 		t.Run(tc.from+" to "+tc.to, func(t *testing.T) {
 			l, err := net.Listen("tcp", "127.0.0.1:0")

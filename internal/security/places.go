@@ -9,12 +9,13 @@ import (
 
 const (
 	strangerTime = time.Second            // time for a new client to authenticate before it can be evicted
-	placesLook   = 100 * time.Millisecond // interval between eviction attempts while all places are taken
+	placesLook   = 100 * time.Millisecond // interval between eviction attempts while the port is at its limit
 )
 
-// Places limits the connections of one port. A stranger is a connection whose client has not authenticated yet. If all
-// places are taken, a new connection evicts the oldest stranger. So nobody can shut others out just by holding
-// connections. The methods may run concurrently.
+// Places limits the number of open connections on one port. Each connection occupies one slot, called a place. A
+// stranger is a connection whose client has not authenticated yet. If all places are taken, a new connection evicts the
+// oldest stranger. This keeps anyone from locking out other clients just by holding connections open. The methods may
+// run concurrently.
 type Places struct {
 	taken chan struct{} // semaphore with one slot per connection
 	evict func(net.Conn)
@@ -29,14 +30,14 @@ type stranger struct {
 	since time.Time
 }
 
-// NewPlaces returns Places with the given capacity. evict must close a connection at once. The connection's handler
-// then calls Leave.
+// NewPlaces returns Places with the given capacity. The evict callback must close its connection immediately. The
+// connection's handler then calls Leave.
 func NewPlaces(most int, evict func(net.Conn)) *Places {
 	return &Places{taken: make(chan struct{}, most), evict: evict, at: map[net.Conn]*list.Element{}}
 }
 
-// Take waits for a free place. It returns false if the channel over is closed first.
-func (p *Places) Take(over <-chan struct{}) bool {
+// Take waits for a free place. It returns false if the done channel is closed first.
+func (p *Places) Take(done <-chan struct{}) bool {
 	select {
 	case p.taken <- struct{}{}:
 		return true
@@ -49,7 +50,7 @@ func (p *Places) Take(over <-chan struct{}) bool {
 		select {
 		case p.taken <- struct{}{}:
 			return true
-		case <-over:
+		case <-done:
 			return false
 		case <-look.C:
 		}

@@ -21,7 +21,7 @@ import (
 
 // A Token is an entry of the token file: the hash of a secret, and the permissions that it grants.
 type Token struct {
-	Name    string   `yaml:"-"` // the key of the entry
+	Name    string   `yaml:"-"` // the entry's key in the YAML mapping
 	SHA256  digest   `yaml:"sha256"`
 	Read    Prefixes `yaml:"read,flow,omitempty"`
 	Write   Prefixes `yaml:"write,flow,omitempty"`
@@ -32,12 +32,13 @@ type Token struct {
 // Prefixes are prefixes of keys; "" matches all keys.
 type Prefixes []string
 
-// Has tells whether k begins with one of the prefixes.
+// Has reports whether k begins with one of the prefixes.
 func (p Prefixes) Has(k string) bool {
 	return slices.ContainsFunc(p, func(prefix string) bool { return strings.HasPrefix(k, prefix) })
 }
 
-// UnmarshalYAML also takes a single prefix. YAML's null must not become "", as that stands for all keys.
+// UnmarshalYAML accepts a list of prefixes or a single prefix. It rejects a YAML null, which would otherwise decode to
+// "" and grant access to all keys.
 func (p *Prefixes) UnmarshalYAML(n *yaml.Node) error {
 	list := []*yaml.Node{n}
 	if n.Kind == yaml.SequenceNode {
@@ -56,7 +57,7 @@ func (p *Prefixes) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// A digest is the SHA-256 of a secret, in the file as hexadecimal digits.
+// A digest is the SHA-256 of a secret. The token file stores it in hexadecimal.
 type digest [sha256.Size]byte
 
 func (d digest) MarshalYAML() (any, error) { return hex.EncodeToString(d[:]), nil }
@@ -70,11 +71,11 @@ func (d *digest) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// Valid returns what is wrong with a token's name or grants.
+// Valid returns an error if the token's name or permissions are invalid.
 func (t *Token) Valid() error {
 	switch {
 	case !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(t.Name):
-		return fmt.Errorf("the name %.70q of a token is not 1 to 63 of A-Z a-z 0-9 . _ -", t.Name)
+		return fmt.Errorf("the name %.70q of a token is not 1 to 63 characters from A-Z a-z 0-9 . _ -", t.Name)
 	case slices.ContainsFunc(append(slices.Clone(t.Read), t.Write...), func(p string) bool { return strings.HasPrefix(p, "/") }):
 		return fmt.Errorf("the token %s has a prefix that begins with a slash: keys have no leading slash, so write orders/ for /orders/", t.Name)
 	case len(t.Read)+len(t.Write) == 0 && !t.Metrics && !t.Admin:
@@ -83,7 +84,7 @@ func (t *Token) Valid() error {
 	return nil
 }
 
-// A tokenFile is the content of the file at one moment, or why it could not be read.
+// A tokenFile is a snapshot of the token file. If the file could not be read, the fault field holds the reason.
 type tokenFile struct{ path, text, fault string }
 
 const secretDigits = 64 // length of a secret, in hexadecimal digits
@@ -146,7 +147,7 @@ func (v tokenFile) errorf(format string, args ...any) error {
 	return fmt.Errorf("the token file %s: "+format, append([]any{v.path}, args...)...)
 }
 
-// plainYAML makes one line of YAML's errors, without the names of Go's types.
+// plainYAML formats a YAML error as one line, and rewords unknown-field errors so that they name no Go types.
 func plainYAML(err error) string {
 	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "yaml: "), "unmarshal errors:")
 	text = regexp.MustCompile(`field (.*) not found in type \S+`).ReplaceAllString(text, "$1 is unknown: use sha256, read, write, metrics or admin")
@@ -169,7 +170,7 @@ func AddToken(path string, t Token) (token string, err error) {
 	if err != nil {
 		return "", err
 	}
-	defer folder.Close() // this ends the lock, too
+	defer folder.Close() // closing also releases the lock taken below
 	if err := unix.Flock(int(folder.Fd()), unix.LOCK_EX); err != nil {
 		return "", fmt.Errorf("lock %s: %w", folder.Name(), err)
 	}
@@ -200,7 +201,7 @@ func AddToken(path string, t Token) (token string, err error) {
 	}
 	now.text += entry.String()
 	if all, err := now.parse(); err != nil || len(all) != len(known)+1 {
-		return "", old.errorf("no entry can be appended: begin each with 'NAME:' at the start of a line")
+		return "", old.errorf("no entry can be appended: begin each entry with 'NAME:' at the start of a line")
 	}
 	if err := now.write(); err != nil {
 		return "", now.errorf("it cannot be written: %w; nothing was changed", err)
@@ -208,7 +209,7 @@ func AddToken(path string, t Token) (token string, err error) {
 	return Prefix + t.Name + "_" + secret, nil
 }
 
-// write replaces the file as a whole, and keeps its owner and mode.
+// write replaces the file atomically, and keeps its owner and mode.
 func (v tokenFile) write() error {
 	f, err := os.CreateTemp(filepath.Dir(v.path), ".tokens-*") // with mode 0600
 	if err != nil {

@@ -10,13 +10,14 @@ import (
 	"time"
 )
 
-// Prefix begins every token: esto_NAME_SECRET. It lets scanners find tokens that were published by mistake.
+// Prefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find tokens
+// that were published by mistake.
 const Prefix = "esto_"
 
 // reread is the interval at which Watch polls the token file.
 const reread = time.Second
 
-// Tokens are the tokens of one file, in its newest valid version. Its methods may run concurrently.
+// Tokens holds the entries from the latest valid version of a token file. Its methods may run concurrently.
 type Tokens struct {
 	path    string
 	seen    tokenFile // the last version parsed, valid or not; only OpenTokens and Watch use it
@@ -24,19 +25,19 @@ type Tokens struct {
 	refused atomic.Bool
 }
 
-// known is one parsed version of the token file.
+// The known type holds one parsed version of the token file.
 type known struct {
 	tokens map[string]*Token
-	digest string // equal on nodes with the same file
+	digest string // hash of the file's contents; equal on nodes that have the same file
 }
 
-// OpenTokens reads the token file. Its errors are one line for the user.
+// OpenTokens reads the token file. Errors are one-line messages for the user.
 func OpenTokens(path string) (*Tokens, error) {
 	t := &Tokens{path: path, seen: readTokenFile(path)}
 	return t, t.take()
 }
 
-// take puts t.seen into use, if it is valid.
+// take parses t.seen and, if it is valid, makes it the current version.
 func (t *Tokens) take() error {
 	tokens, err := t.seen.parse()
 	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(t.seen.text) == "" {
@@ -62,7 +63,7 @@ func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) 
 		case <-look.C:
 		}
 		now := readTokenFile(t.path)
-		if now == last && now != t.seen { // a file that still changes may be half written
+		if now == last && now != t.seen { // require two identical reads, because a changing file may be half written
 			t.seen = now
 			err := t.take()
 			report(t.Count(), err)
@@ -79,7 +80,8 @@ func (t *Tokens) Count() int {
 	return 0
 }
 
-// Digest returns a hash of the token file in use, for comparing nodes. It returns "" if there is no token file.
+// Digest returns a hash of the token file in use, so that the files of different nodes can be compared. It returns ""
+// if there is no token file.
 func (t *Tokens) Digest() string {
 	if t == nil {
 		return ""
@@ -87,7 +89,7 @@ func (t *Tokens) Digest() string {
 	return t.known.Load().digest
 }
 
-// Refused tells whether the newest version of the file was rejected.
+// Refused reports whether the newest version of the file was rejected.
 func (t *Tokens) Refused() bool { return t != nil && t.refused.Load() }
 
 // Find returns the entry of a token, or nil. The time that it takes does not depend on the secret.
@@ -101,7 +103,8 @@ func (t *Tokens) Find(token string) *Token {
 	secret := rest[min(at+1, len(rest)):]
 	sum := sha256.Sum256([]byte(secret))
 	same := subtle.ConstantTimeCompare(sum[:], entry.SHA256[:]) == 1
-	if !same || !known || !prefixed || len(secret) != secretDigits { // a short, hand-made secret could be guessed
+	// The length check rejects short, hand-made secrets, which could be guessed.
+	if !same || !known || !prefixed || len(secret) != secretDigits {
 		return nil
 	}
 	return entry
