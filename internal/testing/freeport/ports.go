@@ -1,10 +1,10 @@
 // Package freeport finds ports for daemons that tests start, stop and start again.
 //
-// A port that was free a moment ago may be taken when the daemon starts, and even more so when it comes back after a
-// kill: packages are tested in parallel, each by its own process. So this process claims a port until the process ends.
-// The claim is a UDP socket with the same port number, which does not disturb TCP listeners. No port is from the range
-// that the kernel gives to outgoing connections (32768 and up). So no client's own socket can occupy such a port, and
-// no client can connect to itself there.
+// Packages are tested in parallel, each in its own process. Another process could therefore take a free port before the
+// daemon starts, or while it restarts. To prevent that, a process claims each port until it exits. The claim is a UDP
+// socket with the same port number, which does not disturb TCP listeners. All ports lie below the ephemeral range,
+// which the kernel uses for outgoing connections (32768 and up). So a client's socket can neither occupy one of them
+// nor accidentally connect to itself.
 package freeport
 
 import (
@@ -18,7 +18,7 @@ import (
 const (
 	low   = 12000
 	high  = 32000
-	tries = 1000 // for each port
+	tries = 1000 // attempts per requested port
 )
 
 // claims holds sockets that stay open until the process ends. Only then may another process take the ports.
@@ -44,7 +44,7 @@ func Free(n int, hosts ...string) (found []int, err error) {
 	return found, nil
 }
 
-// claimed tries to claim the port for this process, and tells whether that succeeded. A port that turns out not to be
+// claimed tries to claim the port for this process, and reports whether that succeeded. A port that turns out not to be
 // free stays claimed: there are enough ports.
 func claimed(port int) bool {
 	claim, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))

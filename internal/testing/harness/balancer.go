@@ -16,8 +16,8 @@ type Balancer struct {
 	Port int
 }
 
-// NewBalancer describes a balancer on Host and a port. The parameter upstreams holds the host:port of each node's API.
-// Port 0 stands for a free one. Caddy's own files and its log go to dir. Nothing is started.
+// NewBalancer describes a balancer that listens on Host at the given port, or at a free port if port is 0. Each
+// upstream is the host:port of a node's API. Caddy's own files and its log go to dir. Nothing is started.
 func NewBalancer(binary, caddyfile, dir string, port int, upstreams ...string) (*Balancer, error) {
 	if port == 0 {
 		found, err := freeport.Free(1, Host)

@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// RequestPatience bounds one request; the daemon's own timeouts are shorter.
+// RequestPatience is the timeout of one request; the daemon's own timeouts are shorter.
 const RequestPatience = 30 * time.Second
 
 // A Client speaks HTTP to one daemon, or to the balancer. It is safe for use by many goroutines.
@@ -23,7 +23,7 @@ type Client struct {
 	Host string // with the port
 }
 
-// NewClient gives a client that keeps up to conns idle connections open.
+// NewClient returns a client that keeps up to conns idle connections open.
 func NewClient(server Server, conns int) Client {
 	return Client{
 		HTTP: &http.Client{
@@ -43,7 +43,7 @@ type Answer struct {
 
 func (a Answer) ETag() string { return a.Header.Get("ETag") }
 
-// String names what went wrong in an unexpected answer.
+// String describes the answer for error messages.
 func (a Answer) String() string {
 	if a.Status < http.StatusBadRequest {
 		return fmt.Sprintf("%d (%d bytes)", a.Status, len(a.Body))
@@ -51,7 +51,7 @@ func (a Answer) String() string {
 	return fmt.Sprintf("%d %s", a.Status, a.Body)
 }
 
-// Do sends one request for a key and reads the whole answer. The parameter header alternates names and values.
+// Do sends one request for a key and reads the whole answer. Request headers are given as alternating names and values.
 func (c Client) Do(ctx context.Context, method, key string, body io.Reader, header ...string) (Answer, error) {
 	return c.send(ctx, method, url.URL{Path: "/" + key}, body, header...)
 }
@@ -104,8 +104,8 @@ func (a Answer) TraceID() string {
 	return fields[1]
 }
 
-// Untouched tells whether a failed write says that it changed nothing. The tests then hold the product to that. If the
-// outcome is unknown, the answer may quote single replicas, which says nothing about the write as a whole.
+// Untouched reports whether the answer to a failed write says that nothing was changed. Tests then verify that claim.
+// An 'outcome unknown' answer never counts, even if it quotes a single replica that changed nothing.
 func (a Answer) Untouched() bool {
 	return bytes.Contains(a.Body, []byte("; nothing was ")) && !bytes.Contains(a.Body, []byte("outcome unknown"))
 }

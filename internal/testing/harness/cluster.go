@@ -11,8 +11,9 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A Cluster is a number of daemons that know each other by -initialCluster. They listen on 127.0.0.1, 127.0.0.2 and so
-// on, all with the same ports, as the nodes of a real cluster do. Each can be killed, stopped and started separately.
+// A Cluster is a group of daemons that find each other through -initialCluster. They listen on 127.0.0.1, 127.0.0.2 and
+// so on, all with the same ports, as the nodes of a real cluster do. Each can be killed, stopped and started
+// separately.
 type Cluster struct {
 	Nodes []*Daemon // node_1, node_2...
 }
@@ -27,7 +28,7 @@ func NewCluster(binary, dir string, n int, flags ...string) (*Cluster, error) {
 	return NewClusterAt(Hosts(n), ports, binary, dir, flags...), nil
 }
 
-// NewClusterAt is NewCluster with a node on each of the hosts, and given ports.
+// NewClusterAt is like NewCluster, but puts one node on each of the given hosts and uses the given ports.
 func NewClusterAt(hosts []string, ports Ports, binary, dir string, flags ...string) *Cluster {
 	c := &Cluster{}
 	initial := InitialCluster(hosts, ports)
@@ -53,10 +54,10 @@ func InitialCluster(hosts []string, ports Ports) string {
 	return strings.Join(list, ",")
 }
 
-// NodeName is the name of the i-th node, from 0.
+// NodeName is the name of the i-th node, counting from 0.
 func NodeName(i int) string { return fmt.Sprintf("node_%d", i+1) }
 
-// Hosts are the addresses of n nodes. All of 127.0.0.0/8 is this machine.
+// Hosts returns a loopback address for each of n nodes. Every address in 127.0.0.0/8 refers to this machine.
 func Hosts(n int) (list []string) {
 	for i := range n {
 		list = append(list, fmt.Sprintf("127.0.0.%d", i+1))
@@ -72,8 +73,8 @@ func (c *Cluster) Addresses() (list []string) {
 	return list
 }
 
-// Start launches all nodes, one after the other, and waits until all serve. The parameter order holds the nodes'
-// indexes; nil stands for the usual order. The first node that fails ends the wait.
+// Start launches all nodes, one after the other, and waits until all serve. The slice order lists the nodes' indexes in
+// launch order; nil means the order of c.Nodes. Start returns as soon as one node fails.
 func (c *Cluster) Start(ctx context.Context, order []int) error {
 	for i := range c.Nodes {
 		if order != nil {
@@ -108,7 +109,7 @@ func (c *Cluster) Stop(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Kill ends all nodes that run.
+// Kill kills all running nodes.
 func (c *Cluster) Kill() {
 	for _, d := range c.Nodes {
 		d.Kill()

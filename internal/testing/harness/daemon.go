@@ -1,14 +1,16 @@
 // Package harness runs the daemon as users do: as a real process on real sockets and a real disk. Tests can kill or
 // freeze it, cut its power, or fill its disk.
 //
-// A Daemon is such a process over all its restarts. A Cluster is several of them, and a Balancer is Caddy in front of
-// them. The acceptance tests, the bench, `make cluster` and `make chaos` use these types.
+// A Daemon is one such process, which can be restarted. A Cluster is several of them, and a Balancer is Caddy in front
+// of them. The acceptance tests, the bench, `make cluster` and `make chaos` use these types.
 //
-// Clients hold the product to its promises in two ways. Keys with a single writer have a ledger: the writer notes what
-// was acknowledged (Account). After a crash such a key must show its newest acknowledged state, or that of the one
-// write that was under way. This needs no search for an order of events, and finds every loss, every torn value and
-// every delete that was undone. A LedgerClient keeps such ledgers and goes on whatever happens. Clients that share keys
-// are Witnesses: a Historian records what they do and are told, and porcupine judges that history.
+// Clients check the product's guarantees in two ways. First, if a key has a single writer, that writer keeps a ledger
+// of acknowledged writes (Account). After a crash, the key must show the last acknowledged write or the one that was in
+// flight. This check needs no search for an order of events. It finds every lost write, torn value and undone delete. A
+// LedgerClient keeps such ledgers, and continues after failed requests.
+//
+// Second, clients of type Witness share their keys. A Historian records their requests and answers, and porcupine
+// checks that this history is linearizable.
 package harness
 
 import (
@@ -24,10 +26,10 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 )
 
-// Host is the address that a daemon under test listens on, unless it is one of a cluster.
+// Host is the address that a daemon under test listens on, unless it is part of a cluster.
 const Host = "127.0.0.1"
 
-// Build compiles the daemon into dir and gives the path of the binary. It must be called from within the module.
+// Build compiles the daemon into dir and returns the path of the binary. It must be called from within the module.
 func Build(dir string, flags ...string) (string, error) {
 	binary := filepath.Join(dir, "estorajed")
 	args := append([]string{"build", "-o", binary}, flags...)
@@ -38,8 +40,8 @@ func Build(dir string, flags ...string) (string, error) {
 	return binary, nil
 }
 
-// A Daemon is one estorajed process under test, over all its restarts: same data directory, same ports, one log. Its
-// methods are not safe for concurrent use, except URL, Address, Log and Ready.
+// A Daemon is one estorajed process under test. It keeps its data directory, ports and log across restarts. Its methods
+// are not safe for concurrent use, except URL, Address, Log and Ready.
 type Daemon struct {
 	Process
 	Binary   string
@@ -100,7 +102,7 @@ func (d *Daemon) AwaitReady(ctx context.Context) error {
 	return nil
 }
 
-// Ready waits until /_ready says 200, or ctx ends.
+// Ready waits until /_ready returns 200, or ctx ends.
 func (d *Daemon) Ready(ctx context.Context) error {
 	return Await(ctx, func() error { return healthy(ctx, d.URL("_ready")) })
 }
@@ -114,13 +116,16 @@ func (d *Daemon) URL(path string) string {
 func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa(d.Ports.API)) }
 
 const (
-	awaitLeast = 5 * time.Millisecond // the pause between two tries, at first
+	awaitLeast = 5 * time.Millisecond // the initial pause between two attempts
 	awaitMost  = 50 * time.Millisecond
-	awaitShare = 50 // the pause grows to the elapsed time divided by this number, so measured times stay within 2 %
+	// The pause is the elapsed time divided by awaitShare, within the limits above. So polling adds about 2 % to a
+	// measured duration.
+	awaitShare = 50
 )
 
-// Await repeats the function try until that function returns nil, or ctx ends. Then Await returns the last error that
-// ctx did not cause. The pauses grow over time, because attempts cost the nodes processor time.
+// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the last error from before
+// that moment, or else the error of its only attempt. The pauses grow over time, because attempts cost the nodes
+// processor time.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
 	var last error

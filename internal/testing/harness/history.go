@@ -46,31 +46,32 @@ type Request struct {
 	Cause        string // why it failed, see CauseOf
 }
 
-// perKey is how many unknown outcomes a key may have before clients go on to a fresh key. Each unknown outcome doubles
-// what porcupine may have to try.
+// perKey is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome doubles
+// the number of cases that porcupine, the linearizability checker, may have to try.
 const perKey = 10
 
-// A Historian records what clients do and are told in one era. An era has its own keys, and is judged as a whole.
+// A Historian records the requests and answers of all clients during one era. An era is a phase of a test that uses its
+// own keys. Its history is checked as a whole.
 type Historian struct {
 	era      string
 	began    time.Time
 	patience time.Duration
 	doubts   []atomic.Int64
 	Clients  int
-	values   atomic.Uint64 // IDs given so far
+	values   atomic.Uint64 // the number of value IDs assigned so far
 
 	mu     sync.Mutex // guards the fields below
 	done   []porcupine.Operation
 	Causes map[string]int // failed requests by cause
 }
 
-// NewHistorian begins an era with the given number of keys. The parameter patience is the timeout of each request.
-func NewHistorian(era string, keys int, patience time.Duration) *Historian {
-	return &Historian{era: era, began: time.Now(), patience: patience, doubts: make([]atomic.Int64, keys), Causes: map[string]int{}}
+// NewHistorian starts an era with the given number of keys. The timeout applies to each request.
+func NewHistorian(era string, keys int, timeout time.Duration) *Historian {
+	return &Historian{era: era, began: time.Now(), patience: timeout, doubts: make([]atomic.Int64, keys), Causes: map[string]int{}}
 }
 
-// Judge returns an error if the history is not known to be linearizable, and then leaves a picture in dir. All clients
-// must have stopped.
+// Judge returns an error if the history is not known to be linearizable. In that case it writes a visualization to dir.
+// All clients must have stopped.
 func (h *Historian) Judge(dir string) error {
 	all, _ := h.Operations()
 	return Judge(all, dir)
@@ -89,15 +90,15 @@ func (h *Historian) Operations() (all []porcupine.Operation, unknown int) {
 	return all, unknown
 }
 
-// Witness returns another client, for one goroutine. The callback told runs after each request, and may be nil.
-func (h *Historian) Witness(server Server, rng *rand.Rand, told func(Request)) *Witness {
+// Witness returns a new client, for use by one goroutine. If onRequest is not nil, it is called after each request.
+func (h *Historian) Witness(server Server, rng *rand.Rand, onRequest func(Request)) *Witness {
 	h.Clients++
 	c := NewClient(server, 1)
 	c.HTTP.Timeout = h.patience
-	return &Witness{historian: h, client: c, id: h.Clients, rng: rng, told: told, seen: map[string]version{}}
+	return &Witness{historian: h, client: c, id: h.Clients, rng: rng, told: onRequest, seen: map[string]version{}}
 }
 
-// A Witness is one client of a history.
+// A Witness is a client whose requests and answers a Historian records.
 type Witness struct {
 	historian *Historian
 	client    Client
@@ -112,14 +113,14 @@ type version struct {
 	etag  string
 }
 
-// Work sends requests until ctx ends. The parameter pause limits the wait between requests, and the parameter rest
-// limits the wait after a failed request. These waits keep the history short enough to be judged.
-func (w *Witness) Work(ctx context.Context, pause, rest time.Duration) {
+// Work sends requests until ctx ends. Between requests it waits for a random time of up to maxPause, or up to
+// maxBackoff after a failure. These waits keep the history short enough to be judged.
+func (w *Witness) Work(ctx context.Context, maxPause, maxBackoff time.Duration) {
 	for ctx.Err() == nil {
-		wait := pause
+		wait := maxPause
 		n := w.rng.IntN(len(w.historian.doubts))
 		if !w.do(context.WithoutCancel(ctx), witnessed[w.rng.IntN(len(witnessed))], n, w.historian.turn(n)) {
-			wait = rest
+			wait = maxBackoff
 		}
 		select {
 		case <-ctx.Done():
@@ -165,8 +166,8 @@ func kindName(k history.Kind) string {
 	return [...]string{history.Get: "get", history.Put: "put", history.Delete: "delete", history.PutIfMatch: "if-match", history.PutIfAbsent: "if-absent"}[k]
 }
 
-// do sends one request and records it, unless it surely had no effect. It tells whether the request succeeded, or was
-// refused because of its condition.
+// do sends one request and records it, unless it surely had no effect. It returns false if the request failed or its
+// outcome is unknown. An unmet condition does not count as a failure.
 func (w *Witness) do(ctx context.Context, kind history.Kind, n, turn int) bool {
 	h := w.historian
 	op := history.Operation{Key: h.key(n, turn), Kind: kind}
@@ -240,14 +241,14 @@ func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happen
 		op.Result = history.Refused
 		return true
 	case got.Status >= http.StatusBadRequest && (op.Kind != history.Get || got.Status != http.StatusNotFound):
-		return false // 429: nothing was begun
+		return false // 429: the operation was never started
 	}
 	op.Result = history.Done
 	op.Created = got.Status == http.StatusCreated // 201: new. 200: replaced, or unknown whether it existed.
 	if op.Kind == history.Get && got.Status == http.StatusOK {
 		op.Got, err = strconv.ParseUint(string(got.Body), 10, 64)
 		if err != nil {
-			op.Got = 1 << 63 // no client wrote that
+			op.Got = 1 << 63 // an ID that no client writes, so the check will fail
 		}
 		w.seen[op.Key] = version{op.Got, got.ETag()}
 	}
@@ -258,11 +259,11 @@ func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happen
 }
 
 const (
-	judgePatience   = 2 * time.Minute // a verdict takes seconds, or never comes
+	judgePatience   = 2 * time.Minute // porcupine either finishes in seconds or practically never
 	picturePatience = 20 * time.Second
 )
 
-// Judge returns an error if a history is not known to be linearizable. Then it leaves a picture in dir.
+// Judge returns an error if a history is not known to be linearizable. In that case it writes a visualization to dir.
 func Judge(all []porcupine.Operation, dir string) error {
 	err := history.Judge(all, judgePatience)
 	if err == nil {
@@ -276,7 +277,7 @@ func Judge(all []porcupine.Operation, dir string) error {
 		ferr = history.Draw(all, picturePatience, picture.Name())
 	}
 	if ferr != nil {
-		return fmt.Errorf("%w; no picture: %w", err, ferr)
+		return fmt.Errorf("%w; cannot write the visualization: %w", err, ferr)
 	}
 	return fmt.Errorf("%w; see %s", err, picture.Name())
 }
@@ -284,13 +285,15 @@ func Judge(all []porcupine.Operation, dir string) error {
 // The kinds of operations that writers mix.
 const (
 	OpPutSmall = iota // up to SmallMax bytes
-	OpPutLarge        // too large to travel in the journal
+	OpPutLarge        // too large to be stored in the journal
 	OpDelete
 	OpIfMatch     // with the right version: must succeed
 	OpIfStale     // with an old version: must be refused
 	OpIfNoneMatch // '*': succeeds if the key does not exist
 	OpGet
-	OpNothing // no part of the mix: writes that changed nothing, as a condition did not hold or there was nothing to delete
+	// OpNothing is not part of Mix. It counts writes that changed nothing, because their condition did not hold or
+	// there was nothing to delete.
+	OpNothing
 	OpCount
 )
 
@@ -300,5 +303,5 @@ const (
 	LargeMax = 256 << 10
 )
 
-// Mix is how many of a hundred operations are of each kind.
+// Mix is the percentage of operations of each kind.
 var Mix = [OpCount]int{OpPutSmall: 45, OpPutLarge: 8, OpDelete: 15, OpIfMatch: 12, OpIfStale: 5, OpIfNoneMatch: 5, OpGet: 10}

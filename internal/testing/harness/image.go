@@ -15,14 +15,14 @@ const (
 	noLogFlush   = 2
 )
 
-// An Image is an ext4 file system in a file, whose power can be cut. It needs root, and Debian's e2fsprogs and
-// util-linux.
+// An Image is an ext4 file system in a file. Tests use it to simulate power cuts. It needs root, and Debian's e2fsprogs
+// and util-linux.
 type Image struct {
 	File string
 	Dir  string // where it is mounted
 }
 
-// Make creates a sparse file with an empty file system of that size, and the folder to mount it on.
+// Make creates a sparse file with an empty file system of the given size, and the folder to mount it on.
 func (i Image) Make(bytes int64) error {
 	if err := os.MkdirAll(i.Dir, 0o700); err != nil {
 		return err

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// A state is what one write makes of a key. The sequence number grows by one with each write that is tried. So the zero
+// A state describes a key after one write. The sequence number grows by one with each attempted write. So the zero
 // state is 'never written', and a larger number is a later write.
 type state struct {
 	Seq     uint64
@@ -31,16 +31,17 @@ func (s state) String() string {
 // An Account is what the only writer of a key knows about it.
 type Account struct {
 	Key   string
-	Tried uint64   // sequence number of the last write that was tried
-	Acked state    // the newest state that was acknowledged or read
-	ETag  string   // the ETag of the state Acked; "" if unknown
-	open  []state  // the states of writes with an unknown outcome: each may take effect until the daemon is dead
+	Tried uint64 // sequence number of the last write that was tried
+	Acked state  // the newest state that was acknowledged or read
+	ETag  string // the ETag of the state Acked; "" if unknown
+	// open holds the open writes, whose outcome is unknown. Each may still take effect while the daemon runs.
+	open  []state
 	story []string // the last events, for error messages
 }
 
 const storyMax = 12
 
-// Note adds an event to the story.
+// Note adds an event to the list of recent events that error messages show.
 func (a *Account) Note(format string, args ...any) {
 	if len(a.story) == storyMax {
 		a.story = slices.Delete(a.story, 0, 1)
@@ -48,14 +49,14 @@ func (a *Account) Note(format string, args ...any) {
 	a.story = append(a.story, time.Now().Format("05.000 ")+fmt.Sprintf(format, args...))
 }
 
-// A Violation is a broken promise of the product, unlike a request that failed honestly.
+// A Violation reports that the product broke a guarantee. A request that merely fails is not a Violation.
 type Violation string
 
 func (v Violation) Error() string { return string(v) }
 
-// Check compares the answer to a GET with the states that are allowed. It adopts the state that it finds: what was read
-// once must be as durable as what was acknowledged. An answer that is neither a value nor 'not found' is an error, but
-// no Violation.
+// Check compares the answer to a GET with the states that are allowed. If the answer shows an open write, that write
+// counts as acknowledged from now on: a state that was read must be durable. An answer that is neither a value nor 'not
+// found' is an error, but not a Violation.
 func (a *Account) Check(got Answer) error {
 	seen, err := a.seen(got)
 	if err != nil {
@@ -73,7 +74,8 @@ func (a *Account) Check(got Answer) error {
 	return nil
 }
 
-// Forget drops the open writes. The process that worked on them is dead, and a read did not find them.
+// Forget drops the open writes. Call it when the daemon that received them has died and a later read has not found
+// them.
 func (a *Account) Forget() {
 	a.open = nil
 	a.Note("restart")
@@ -105,7 +107,7 @@ func (a *Account) describe(seen state) string {
 	return seen.String()
 }
 
-// breach names the promise that is broken if a read shows this state.
+// breach describes which guarantee is violated if a read shows this state.
 func (a *Account) breach(seen state) string {
 	switch {
 	case !seen.Present:
@@ -117,13 +119,14 @@ func (a *Account) breach(seen state) string {
 	case seen.Seq < a.Acked.Seq:
 		return "older than acknowledged"
 	}
-	return "a write that was refused is there"
+	return "a write that was refused has taken effect"
 }
 
-// Certain tells whether Acked is the only state that is allowed.
+// Certain reports whether Acked is the only state that is allowed.
 func (a *Account) Certain() bool { return len(a.open) == 0 }
 
-// Next begins a write of a value, or a delete. The write is open until Settle or Refuse is called.
+// Next records the start of a put, or of a delete if present is false. The write is open until Settle or Refuse is
+// called.
 func (a *Account) Next(present bool) state {
 	a.Tried++
 	s := state{a.Tried, present}
@@ -156,7 +159,7 @@ func MakeValue(key string, seq uint64, size int) []byte {
 	return append(fmt.Appendf(nil, "%q %d %x\n", key, seq, sha256.Sum256(body)), body...)
 }
 
-// readValue checks a value of MakeValue and returns its sequence number.
+// readValue checks a value built by MakeValue and returns its sequence number.
 func readValue(key string, value []byte) (uint64, error) {
 	head, body, ok := bytes.Cut(value, []byte("\n"))
 	name := fmt.Sprintf("%q ", key)
@@ -167,7 +170,7 @@ func readValue(key string, value []byte) (uint64, error) {
 	var seq uint64
 	var sum string
 	if _, err := fmt.Sscanf(rest, "%d %s", &seq, &sum); err != nil {
-		return 0, Violation(fmt.Sprintf("key %.60q shows a torn head: %.100q", key, head))
+		return 0, Violation(fmt.Sprintf("key %.60q shows a torn header: %.100q", key, head))
 	}
 	if sum != fmt.Sprintf("%x", sha256.Sum256(body)) {
 		return 0, Violation(fmt.Sprintf("key %.60q shows write %d torn: %d bytes do not match their checksum", key, seq, len(body)))

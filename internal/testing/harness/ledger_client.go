@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// A LedgerClient has many keys of its own. Most are written once and left alone, and few are written again or deleted.
-// No other client writes them, so each answer can be checked against the ledger. Its methods are not safe for
-// concurrent use, except Keys.
+// A LedgerClient has many keys of its own. Most are written once and left alone, and a few are written again or
+// deleted. No other client writes them, so each answer can be checked against a ledger of the client's own writes (one
+// Account per key). The client's methods are not safe for concurrent use, except Keys.
 type LedgerClient struct {
 	clients  []Client // used in turn
 	accounts []*Account
@@ -25,13 +25,13 @@ type LedgerClient struct {
 	keys     atomic.Int64
 }
 
-// NewLedgerClient returns a client whose keys begin with the given prefix. The parameter most limits the number of
-// keys. The parameter patience is the timeout of each request. The callback told runs after each request.
-func NewLedgerClient(servers []Server, prefix string, most int, patience time.Duration, rng *rand.Rand, told func(Request)) *LedgerClient {
-	k := &LedgerClient{prefix: prefix, most: most, rng: rng, told: told}
+// NewLedgerClient returns a client whose keys begin with the given prefix. The client writes at most maxKeys keys. The
+// timeout applies to each request, and onRequest is called after each request.
+func NewLedgerClient(servers []Server, prefix string, maxKeys int, timeout time.Duration, rng *rand.Rand, onRequest func(Request)) *LedgerClient {
+	k := &LedgerClient{prefix: prefix, most: maxKeys, rng: rng, told: onRequest}
 	for _, s := range servers {
 		c := NewClient(s, 1)
-		c.HTTP.Timeout = patience
+		c.HTTP.Timeout = timeout
 		k.clients = append(k.clients, c)
 	}
 	return k
@@ -40,23 +40,23 @@ func NewLedgerClient(servers []Server, prefix string, most int, patience time.Du
 // Keys returns how many keys the client has written.
 func (k *LedgerClient) Keys() int { return int(k.keys.Load()) }
 
-// These are the percentages of steps that read, write or delete an old key. The other steps write a new key.
+// These are the percentages of steps that read, write or delete an existing key. The other steps write a new key.
 const (
 	ledgerReads   = 35
 	ledgerAnew    = 10
 	ledgerDeletes = 10
 )
 
-// Work does one step after the other, until ctx ends or an answer breaks a promise. The parameter pause limits the wait
-// between steps, and the parameter rest limits the wait after a failed request.
-func (k *LedgerClient) Work(ctx context.Context, pause, rest time.Duration) error {
+// Work sends requests until ctx ends or an answer violates a guarantee of the product. Between requests it waits for a
+// random time of up to maxPause, or up to maxBackoff after a failure.
+func (k *LedgerClient) Work(ctx context.Context, maxPause, maxBackoff time.Duration) error {
 	for n := 0; ctx.Err() == nil; n++ {
-		wait := pause
+		wait := maxPause
 		if err := k.step(context.WithoutCancel(ctx), k.clients[n%len(k.clients)]); err != nil {
 			if v := Violation(""); errors.As(err, &v) {
 				return err
 			}
-			wait = rest
+			wait = maxBackoff
 		}
 		select {
 		case <-ctx.Done():
@@ -98,7 +98,7 @@ func (k *LedgerClient) put(ctx context.Context, c Client, a *Account) error {
 	return k.conclude(c, "put", began, a, got, err)
 }
 
-// conclude enters the answer to a write into the ledger.
+// conclude records the answer to a write in the ledger.
 func (k *LedgerClient) conclude(c Client, kind string, began time.Time, a *Account, got Answer, err error) error {
 	r := Request{Kind: kind, Key: a.Key, Server: c.Host, Began: began, Ended: time.Now(), Cause: CauseOf(got, err)}
 	switch {

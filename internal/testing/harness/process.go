@@ -12,8 +12,8 @@ import (
 	"syscall"
 )
 
-// A Process is a program under test over all its restarts, with one log. Its methods are not safe for concurrent use,
-// except Log and Ended.
+// A Process is a program under test. It can be restarted, and all its runs share one log. Its methods are not safe for
+// concurrent use, except Log and Ended.
 type Process struct {
 	LogPath string   // standard output and error of all runs
 	Env     []string // in addition to the environment of the test
@@ -44,7 +44,7 @@ func (p *Process) launch(args []string) error {
 	p.process, p.ended = cmd.Process, ended
 	go func() {
 		defer close(ended)
-		_ = cmd.Wait() // the state says more than the error
+		_ = cmd.Wait() // ProcessState is more informative than the error
 		p.State = cmd.ProcessState
 	}()
 	return nil
@@ -87,7 +87,7 @@ func (p *Process) Stop(ctx context.Context) error {
 	}
 	code, err := p.Wait(ctx)
 	if err != nil {
-		return fmt.Errorf("%s does not stop: %w", p.name(), err)
+		return fmt.Errorf("%s did not stop: %w", p.name(), err)
 	}
 	if code != 0 {
 		return fmt.Errorf("%s stopped with exit code %d\n%s", p.name(), code, p.LogTail())
@@ -112,7 +112,7 @@ func (p *Process) Wait(ctx context.Context) (int, error) {
 // PID is the process ID, while the process runs.
 func (p *Process) PID() int { return p.process.Pid }
 
-// Running tells whether the process was launched and has not ended.
+// Running reports whether the process was launched and has not ended.
 func (p *Process) Running() bool {
 	if p.process == nil {
 		return false
@@ -125,8 +125,8 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Freeze stops all threads of the process, so nothing that they are about to send gets out. A thread in the kernel for
-// a sync cannot be stopped, but does not return from there.
+// Freeze stops all threads of the process, so nothing that they are about to send gets out. A thread that is blocked in
+// a disk sync cannot be stopped right away, but it stops before that system call returns.
 func (p *Process) Freeze(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -150,7 +150,7 @@ func (p *Process) Freeze(ctx context.Context) error {
 	})
 }
 
-// Memory returns the present and the largest resident set of the running process, in bytes.
+// Memory returns the current and the peak resident set size of the running process, in bytes.
 func (p *Process) Memory() (now, peak int64, err error) { return MemoryOf(p.PID()) }
 
 // MemoryOf is Process.Memory for any process.
@@ -195,8 +195,8 @@ func (p *Process) LogTail() string {
 // A Tracer is an strace that injects errors into a running process.
 type Tracer struct{ cmd *exec.Cmd }
 
-// FailSyncs attaches to a process. In each thread the first of these system calls fails with EIO. Later calls would
-// succeed. Commas separate the names of the calls.
+// FailSyncs attaches strace to a process. It takes a comma-separated list of system calls. In each thread, the first
+// such call fails with EIO, and later calls are not affected.
 func FailSyncs(pid int, calls string) (*Tracer, error) {
 	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
@@ -206,7 +206,7 @@ func FailSyncs(pid int, calls string) (*Tracer, error) {
 	return &Tracer{cmd}, nil
 }
 
-// Detach releases the process. It may be called again.
+// Detach releases the process. It is safe to call more than once.
 func (tr *Tracer) Detach() {
 	if tr.cmd == nil {
 		return

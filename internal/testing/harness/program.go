@@ -23,7 +23,7 @@ func (p *Program) Start(ctx context.Context) error {
 	ctx, cancel := p.whileItRuns(ctx)
 	defer cancel()
 	if err := Await(ctx, func() error { return healthy(ctx, p.Healthy) }); err != nil {
-		return fmt.Errorf("%s does not serve: %w (%w)\n%s", p.Args[0], context.Cause(ctx), err, p.LogTail())
+		return fmt.Errorf("%s is not serving: %w (%w)\n%s", p.Args[0], context.Cause(ctx), err, p.LogTail())
 	}
 	return nil
 }
@@ -31,7 +31,7 @@ func (p *Program) Start(ctx context.Context) error {
 // probes is the client for health checks. It does not check certificates, as it only asks whether a server is up.
 var probes = http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
-// healthy returns nil if a GET request for that URL is answered with 200.
+// healthy returns nil if a GET request for url is answered with 200.
 func healthy(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// ReceiveSpans returns an OTLP/HTTP collector that passes on the spans of each request.
+// ReceiveSpans returns an OTLP/HTTP collector that passes the spans of each request to the callback.
 func ReceiveSpans(received func([]*otlp.Span)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		b, err := io.ReadAll(r.Body)

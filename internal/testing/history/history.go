@@ -1,9 +1,10 @@
-// Package history judges what the clients of keys were told. Each key must behave as if there were a single copy of it.
+// Package history checks that the answers that clients received are linearizable. Each key must behave as if there were
+// a single copy of it.
 //
-// A history consists of porcupine's operations, whose Input is an Operation. Porcupine looks for an order in which
-// every answer is true. In that order, operation A precedes operation B if A ended before B began (Herlihy and Wing,
-// 'Linearizability', 1990). Operations that surely had no effect are no part of a history, nor are reads without an
-// answer.
+// A history consists of porcupine's operations, whose Input is an Operation. Porcupine, a linearizability checker,
+// searches for a sequential order of the operations that explains every answer. In that order, operation A precedes
+// operation B if A ended before B began (Herlihy and Wing, 'Linearizability', 1990). A history leaves out unanswered
+// reads, and operations that are known to have had no effect.
 package history
 
 import (
@@ -31,7 +32,7 @@ func (k Kind) String() string {
 	return [...]string{"GET", "PUT", "PUT If-Match", "PUT If-None-Match: *", "DELETE", "DELETE If-Match"}[k]
 }
 
-// Puts tells whether operations of this kind write a value.
+// Puts reports whether operations of this kind write a value.
 func (k Kind) Puts() bool { return k == Put || k == PutIfMatch || k == PutIfAbsent }
 
 // Result is what the client was told.
@@ -47,16 +48,17 @@ const (
 
 func (r Result) String() string { return [...]string{"unknown", "done", "nothing there", "refused"}[r] }
 
-// An Operation is what a client asked for, and what it was told. Values have numbers; 0 is no value.
+// An Operation is what a client asked for, and what it was told. Each value is identified by a number. The number 0
+// means that the key has no value.
 type Operation struct {
 	Key      string
 	Kind     Kind
-	Value    uint64 // of a put: the number of its value
-	Expected uint64 // of If-Match: the number of the expected value; an unused number matches nothing
+	Value    uint64 // for a put: the number of the value to write
+	Expected uint64 // for If-Match: the number of the expected value; an unused number matches nothing
 	Result   Result
-	Got      uint64 // of a successful read: the number of the value
-	Created  bool   // of a successful write: it surely replaced no value
-	Replaced bool   // of a successful write: it surely replaced a value
+	Got      uint64 // for a successful read: the number of the value returned
+	Created  bool   // the write succeeded, and the key is known to have had no value before
+	Replaced bool   // the write succeeded, and is known to have replaced a value
 }
 
 func (o *Operation) String() string {
@@ -76,37 +78,37 @@ func (o *Operation) String() string {
 	return s + ": " + o.Result.String()
 }
 
-// apply tells whether the operation can have its result given the key's current value (the parameter now). It also
-// returns the key's value after the operation.
-func (o *Operation) apply(now uint64) (possible bool, next uint64) {
+// apply reports whether the operation's result is possible, given the key's current value. It also returns the key's
+// value after the operation.
+func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	holds := true // the condition holds
 	switch o.Kind {
 	case Get:
-		return o.Got == now, now
+		return o.Got == current, current
 	case PutIfMatch, DeleteIfMatch:
-		holds = now != 0 && now == o.Expected
+		holds = current != 0 && current == o.Expected
 	case PutIfAbsent:
-		holds = now == 0
+		holds = current == 0
 	}
 	next = o.Value // 0 for a delete
 	switch o.Result {
 	case Done:
-		// A delete that was taken over may write a tombstone although there is nothing to delete, because the answer
-		// 'nothing there' cannot be settled.
-		return holds && (now == 0 || !o.Created) && (now != 0 || !o.Replaced), next
+		// A delete may succeed even if the key has no value. A coordinator that takes over a delete cannot make the
+		// answer 'nothing there' final, so it may write a tombstone instead.
+		return holds && (current == 0 || !o.Created) && (current != 0 || !o.Replaced), next
 	case Absent:
-		return holds && now == 0, now
+		return holds && current == 0, current
 	case Refused:
-		return !holds, now
+		return !holds, current
 	default:
 		if !holds {
-			return true, now
+			return true, current
 		}
 		return true, next
 	}
 }
 
-// model is one key with a single copy. Its state is the number of the value.
+// model returns porcupine's model of one key with a single copy. Its state is the number of the value.
 func model() porcupine.Model {
 	return porcupine.Model{
 		Partition: byKey,
@@ -136,22 +138,22 @@ func byKey(all []porcupine.Operation) (parts [][]porcupine.Operation) {
 	return parts
 }
 
-// Judge returns an error if a history is not linearizable. It also returns an error if porcupine times out. The
-// parameter patience is the timeout.
-func Judge(all []porcupine.Operation, patience time.Duration) error {
-	switch porcupine.CheckOperationsTimeout(model(), all, patience) {
+// Judge returns an error if a history is not linearizable. It also returns an error if porcupine reaches no verdict
+// within the timeout.
+func Judge(all []porcupine.Operation, timeout time.Duration) error {
+	switch porcupine.CheckOperationsTimeout(model(), all, timeout) {
 	case porcupine.Illegal:
 		return fmt.Errorf("the history of %d operations is not linearizable", len(all))
 	case porcupine.Unknown:
-		return fmt.Errorf("porcupine has not decided within %v whether the history of %d operations is linearizable", patience, len(all))
+		return fmt.Errorf("porcupine has not decided within %v whether the history of %d operations is linearizable", timeout, len(all))
 	}
 	return nil
 }
 
-// Draw writes porcupine's picture of a history into a file.
-func Draw(all []porcupine.Operation, patience time.Duration, file string) error {
+// Draw writes porcupine's HTML visualization of a history to a file.
+func Draw(all []porcupine.Operation, timeout time.Duration, file string) error {
 	m := model()
-	_, info := porcupine.CheckOperationsVerbose(m, all, patience)
+	_, info := porcupine.CheckOperationsVerbose(m, all, timeout)
 	f, err := os.Create(file)
 	if err != nil {
 		return err

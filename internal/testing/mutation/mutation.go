@@ -1,4 +1,4 @@
-// Package mutation makes deliberate bugs, to check that a test would catch them.
+// Package mutation injects deliberate bugs, to check that a test would catch them.
 //
 // A mutant is a test binary of the product's own code in which one place, or a few, are changed. The go command takes
 // the changed files from an overlay, so the product needs no switch for the bug. If the code to be changed is gone, the
@@ -24,18 +24,18 @@ import (
 
 // A Change replaces the text Old with the text New in a file. The old text must occur exactly once.
 type Change struct {
-	File     string // below internal/
+	File     string // path relative to internal/
 	Old, New string
 }
 
-var part rotation.Part // the part of the mutants that this run makes
+var part rotation.Part // selects the mutants that this run tests
 
 func init() {
-	flag.Var(&part, "part", "make only one part of the mutants, such as 3/7: every seventh from the third on")
+	flag.Var(&part, "part", "test only a subset of the mutants; 3/7 means every seventh mutant, starting with the third")
 }
 
-// Turn checks that all mutants still fit the code. It returns the mutants of this run: all of them, or those that the
-// flag -part selects. It builds nothing.
+// Turn checks that the changes of every mutant still apply to the source. It returns the mutants of this run: all of
+// them, or those that the flag -part selects. It builds nothing.
 func Turn[M any](t *testing.T, all []M, changes func(M) []Change) []M {
 	t.Helper()
 	internal := root(t)
@@ -63,7 +63,7 @@ func apply(internal string, changes []Change) (map[string]string, error) {
 			source = string(b)
 		}
 		if n := strings.Count(source, c.Old); n != 1 {
-			return nil, fmt.Errorf("%s holds what the mutant changes %d times, not once: change the mutant with the code", c.File, n)
+			return nil, fmt.Errorf("%s contains the text to replace %d times, want once: update the mutant to match the code", c.File, n)
 		}
 		files[path] = strings.Replace(source, c.Old, c.New, 1)
 	}
@@ -101,22 +101,22 @@ func Build(t *testing.T, pkg string, changes ...Change) string {
 	return binary
 }
 
-// Run runs the named tests of a binary that Build made, in the package's folder. The parameter limit is the timeout.
-// Run returns the output and whether the binary failed.
-func Run(t *testing.T, pkg, binary, tests string, limit time.Duration, args ...string) (out string, failed bool) {
+// Run runs the named tests of a binary that Build made, in the package's folder and with the given timeout. Run returns
+// the output and whether the binary failed.
+func Run(t *testing.T, pkg, binary, tests string, timeout time.Duration, args ...string) (out string, failed bool) {
 	t.Helper()
-	const grace = 15 * time.Second // for the binary to report a timeout
-	ctx, cancel := context.WithTimeout(t.Context(), limit+grace)
+	const grace = 15 * time.Second // extra time for the binary to report its own timeout
+	ctx, cancel := context.WithTimeout(t.Context(), timeout+grace)
 	defer cancel()
-	args = append([]string{"-test.run", tests, "-test.count=1", "-test.v", "-test.timeout", limit.String()}, args...)
+	args = append([]string{"-test.run", tests, "-test.count=1", "-test.v", "-test.timeout", timeout.String()}, args...)
 	run := exec.CommandContext(ctx, binary, args...)
 	run.Dir = filepath.Join(root(t), pkg)
-	run.Env = append(os.Environ(), "TMPDIR="+t.TempDir()) // for what the binary leaves behind
+	run.Env = append(os.Environ(), "TMPDIR="+t.TempDir()) // so that the binary's temporary files are cleaned up
 	b, err := run.CombinedOutput()
 	return string(b), err != nil
 }
 
-// root returns the folder internal, which holds all packages.
+// root returns the path of the module's internal/ folder.
 func root(t *testing.T) string {
 	t.Helper()
 	folder, err := findRoot()

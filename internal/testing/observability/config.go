@@ -11,11 +11,10 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// adapt writes Prometheus' shipped configuration and rules to dir, for the test's own targets, and returns the path of
-// the configuration. It changes only where the targets are, and how often everything happens. Labels and relabelling
-// stay.
+// adapt writes test versions of the shipped Prometheus configuration and rules to dir, and returns the path of the
+// configuration. It changes only the targets and the durations. Labels and relabelling rules stay the same.
 //
-// The parameter targets holds the addresses of each job's targets, by target name.
+// The map targets holds the addresses to scrape, indexed by job name and then by target name.
 func adapt(shipped, dir string, targets map[string]map[string]string) (string, error) {
 	rules, err := os.ReadFile(filepath.Join(shipped, "rules.yml"))
 	if err != nil {
@@ -38,7 +37,8 @@ func adapt(shipped, dir string, targets map[string]map[string]string) (string, e
 	return path, os.WriteFile(path, config, 0o600)
 }
 
-// retarget returns the configuration with these targets. The file rules.yml must be in the same folder.
+// retarget returns the configuration with its targets replaced by the given ones. The new configuration expects
+// rules.yml in the same folder.
 func retarget(file []byte, targets map[string]map[string]string) ([]byte, error) {
 	var config map[string]any
 	if err := yaml.Unmarshal(file, &config); err != nil {

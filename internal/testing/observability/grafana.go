@@ -13,7 +13,7 @@ import (
 	"time"
 )
 
-// A Dashboard is what Grafana reads, as far as queries are concerned.
+// A Dashboard holds the parts of a Grafana dashboard's JSON that concern queries.
 type Dashboard struct {
 	UID         string
 	Title       string
@@ -49,12 +49,12 @@ type Annotation struct {
 	Target struct{ Expr string }
 }
 
-// A Query is an expression and the place where it stands.
+// A Query is an expression and its location in a dashboard or rule.
 type Query struct {
 	Place  string // "estorajed-store, panel 12 A", or the rule's name
-	Title  string // of the panel
+	Title  string // the panel's title
 	Expr   string
-	Single bool // the panel shows only the newest number of each series
+	Single bool // the panel shows only the latest value of each series
 }
 
 func (q Query) String() string { return fmt.Sprintf("%s (%s): %s", q.Place, q.Title, q.Expr) }
@@ -109,9 +109,9 @@ func (d Dashboard) queries(panels []Panel) (list []Query) {
 // labelValues matches the only function that the dashboards' variables call.
 var labelValues = regexp.MustCompile(`^label_values\((?:(.+), *)?([a-z_]+)\)$`)
 
-// Source returns the selector ("" for all series) and the label whose values the variable offers. The result named asks
-// is false if the variable does not query Prometheus.
-func (v Variable) Source() (selector, label string, asks bool, err error) {
+// Source returns the selector ("" for all series) and the label whose values the variable offers. isQuery is false if
+// the variable does not query Prometheus.
+func (v Variable) Source() (selector, label string, isQuery bool, err error) {
 	if v.Type != "query" {
 		return "", "", false, nil
 	}
@@ -144,17 +144,17 @@ func (v Variable) All(values []string) string {
 // variableName matches $name, ${name} and ${name:format}, but not the $1 of label_replace.
 var variableName = regexp.MustCompile(`\$(?:([A-Za-z_]\w*)|\{(\w+)(?::\w+)?\})`)
 
-// Interpolate inserts values for Grafana's variables. It knows Grafana's own variables too; the parameter seen is the
-// panel's time range. An unknown variable is an error, because Grafana would pass it on as it is.
-func Interpolate(expr string, values map[string]string, seen time.Duration) (string, error) {
+// Interpolate inserts values for Grafana's variables. It also handles built-in variables such as $__range, for a panel
+// that shows timeRange. An unknown variable is an error, because Grafana would pass it on as it is.
+func Interpolate(expr string, values map[string]string, timeRange time.Duration) (string, error) {
 	seconds := func(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
 	own := map[string]string{
 		"__interval":      seconds(scrapeEvery) + "s",
 		"__interval_ms":   strconv.Itoa(int(scrapeEvery.Milliseconds())),
 		"__rate_interval": seconds(4*scrapeEvery) + "s", // four scrapes, unless the interval is longer
-		"__range":         seconds(seen) + "s",
-		"__range_s":       seconds(seen),
-		"__range_ms":      strconv.Itoa(int(seen.Milliseconds())),
+		"__range":         seconds(timeRange) + "s",
+		"__range_s":       seconds(timeRange),
+		"__range_ms":      strconv.Itoa(int(timeRange.Milliseconds())),
 	}
 	var unknown []string
 	text := variableName.ReplaceAllStringFunc(expr, func(found string) string {
@@ -170,7 +170,7 @@ func Interpolate(expr string, values map[string]string, seen time.Duration) (str
 	})
 	if len(unknown) > 0 {
 		slices.Sort(unknown)
-		return "", fmt.Errorf("nobody defines %s", strings.Join(slices.Compact(unknown), ", "))
+		return "", fmt.Errorf("undefined variables: %s", strings.Join(slices.Compact(unknown), ", "))
 	}
 	return text, nil
 }

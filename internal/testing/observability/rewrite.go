@@ -12,11 +12,12 @@ import (
 )
 
 const (
-	// haste is the number by which the test divides the windows and waits of the shipped rules.
+	// haste is the speed-up factor. The test divides the time windows and waiting periods of the shipped rules by it.
 	haste = 60
-	// scrapeEvery replaces the shipped interval of scrapes and rules.
+	// scrapeEvery replaces the shipped scrape interval and rule evaluation interval.
 	scrapeEvery = time.Second
-	// shortestWindow has enough scrapes for a rate, even on a busy machine.
+	// shortestWindow is the lower limit for a shortened window. It spans enough scrapes to compute a rate, even on a
+	// busy machine.
 	shortestWindow = 10 * scrapeEvery
 )
 
@@ -84,8 +85,8 @@ func parse(expr string) (parser.Expr, error) {
 	return tree, nil
 }
 
-// conditions returns the parts of an alert's expression. Each part has data whether its condition holds or not, because
-// comparisons return 0 or 1 instead of dropping the series for which they do not hold.
+// conditions splits an alert's expression into its conditions. It rewrites comparisons to return 0 or 1 instead of
+// dropping series. So each condition yields data, whether it is true or not.
 func conditions(expr string) ([]string, error) {
 	tree, err := parse(expr)
 	if err != nil {
@@ -124,7 +125,7 @@ func operands(tree parser.Expr) []parser.Expr {
 	return []parser.Expr{found}
 }
 
-// field returns the value of a mapping's key, or nil. A document stands for its content.
+// field returns the value of a mapping's key, or nil. If node is a YAML document, field searches its top-level mapping.
 func field(node *yaml.Node, name string) *yaml.Node {
 	if node.Kind == yaml.DocumentNode {
 		node = node.Content[0]

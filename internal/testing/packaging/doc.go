@@ -1,6 +1,7 @@
-// Package packaging tests the Debian package as administrators use it. Three machines install it, form a cluster,
-// reload, crash, lose power, upgrade, remove and purge. `make test-package` runs it.
+// Package packaging tests the Debian package as administrators use it. Three machines install it and form a cluster.
+// The test then reloads and crashes the daemon, cuts the power, and upgrades, removes and purges the package. `make
+// test-package` runs the test.
 //
-// The machines are Debian trees that systemd-nspawn boots, with systemd as PID 1. The test runs in network, mount and
-// PID namespaces of its own. So it leaves nothing behind on the host.
+// The machines are Debian root file systems that systemd-nspawn boots, with systemd as PID 1. The test runs in network,
+// mount and PID namespaces of its own. So it leaves nothing behind on the host.
 package packaging

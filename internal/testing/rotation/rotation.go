@@ -1,10 +1,10 @@
-// Package rotation divides a long campaign into parts, so that successive runs can take turns.
+// Package rotation divides a long list of tests into parts, so that each CI run can execute a different part.
 package rotation
 
 import "fmt"
 
-// A Part is one of several equal parts of a list. The field Of is their count, and the field Number starts at 1. The
-// zero Part is the whole list. A Part is a flag.Value, written as 3/7.
+// A Part is one of several equal parts of a list. Part{Number: 3, Of: 7} is the third of seven parts. The zero Part is
+// the whole list. A Part is a flag.Value, written as 3/7.
 type Part struct{ Number, Of int }
 
 func (p *Part) String() string {
@@ -27,8 +27,8 @@ func (p *Part) Set(text string) error {
 	return nil
 }
 
-// Share returns one part of a list: every p.Of-th element. Neighbours fall into different parts, because they often
-// take equally long.
+// Share returns one part of a list: for the part 3/7, every seventh element, starting with the third. Adjacent elements
+// often take equally long, so spreading them out balances the parts.
 func Share[T any](p Part, all []T) (share []T) {
 	if p.Of == 0 {
 		return all

@@ -2,8 +2,9 @@ package simulation
 
 import "time"
 
-// A long absence: one node is crashed or cut off while months pass for the others. Nothing would happen in most of that
-// time. So the absence takes only seconds of simulated time, and the wall clocks leap in between.
+// This file simulates long absences, in which one node is crashed or cut off while months pass for the others. Nothing
+// would happen in most of that time. So the absence takes only seconds of simulated time, and the wall clocks jump
+// forward during it.
 
 // Limits of one absence.
 const (
@@ -12,10 +13,10 @@ const (
 	leapsMax    = 4
 	awayMin     = 300 * time.Millisecond // in simulated time
 	awayMax     = 2 * time.Second
-	clockLagMax = 50 * time.Millisecond // until every clock has followed a leap
+	clockLagMax = 50 * time.Millisecond // the longest delay before a node's clock follows a jump
 )
 
-// tryAbsence takes a node away for weeks to a year, and tells whether it did. Only one node is away at a time. Two
+// tryAbsence takes a node away for weeks to a year, and reports whether it did. Only one node is away at a time. Two
 // absent nodes would stop all work until one came back.
 func (w *world) tryAbsence(n *node) bool {
 	for _, n := range w.nodes {
@@ -53,11 +54,11 @@ func (w *world) goAway(n *node, crashes, clockStops bool) {
 	}
 }
 
-// skipTime lets d pass without events. Each node's wall clock follows after a short delay of its own. Until then the
-// node receives timestamps from too far ahead.
+// skipTime advances wall-clock time by d without running events. Each node's clock jumps after a short random delay.
+// Until its clock has jumped, a node sees the others' timestamps as too far in the future.
 func (w *world) skipTime(d time.Duration) {
 	w.skipped += d
-	w.logf("%v pass without events", d)
+	w.logf("wall clocks skip %v", d)
 	for _, n := range w.nodes {
 		w.after(w.upTo(clockLagMax), func() { w.syncClock(n) })
 	}

@@ -11,15 +11,15 @@ type image struct {
 	table int
 }
 
-// takeImage sometimes copies a node's disk. replaceDisk may put the copy back in a later life.
+// takeImage sometimes copies a node's disk. replaceDisk may restore the copy after a later crash.
 func (w *world) takeImage(n *node) {
 	if w.profile.wipes > 0 && n.image.disk == nil && w.percent(50) {
 		w.on(n, w.upTo(w.profile.downMax), func() { n.image = image{n.disk.Image(), n.diskLife, n.diskTable} })
 	}
 }
 
-// replaceDisk may give a crashed node an empty disk, or an older image of its own. Every key keeps a majority of its
-// copies.
+// replaceDisk may give a crashed node an empty disk, or an older image of its own disk. It does so only if every key
+// keeps a majority of its copies.
 func (w *world) replaceDisk(n *node) {
 	if !w.chance(w.profile.wipes) {
 		return
@@ -44,14 +44,15 @@ func (w *world) replaceDisk(n *node) {
 	n.image = image{}
 }
 
-// refused tells whether a starting node is refused before it answers anything. Each start number is recorded on the
-// node's disk and at its peers. If the peers know a later start than the disk does, the disk holds less than the node
-// has acknowledged. The node could only join as a new member. Its old ID can return only with the newer disk.
+// refused reports whether a starting node must be kept out of the cluster. A node counts its starts, and both its disk
+// and its peers record that number. If the peers know a higher number than the disk does, the disk may lack writes that
+// the node has acknowledged. With that disk, the node could only join as a new member. To rejoin under its old ID, it
+// needs the newer disk.
 func (w *world) refused(n *node) bool {
 	if n.diskLife >= n.life {
 		return false
 	}
-	w.logf("%v is refused: its disk knows its start %d, its peers its start %d", n.id, n.diskLife, n.life)
+	w.logf("%v is refused: its disk has start number %d, but its peers have seen %d", n.id, n.diskLife, n.life)
 	n.excluded = true
 	return true
 }

@@ -12,8 +12,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A checker follows one key and sees all nodes at once. It knows every version that was made, and where each became
-// durable.
+// A checker verifies the invariants of one key, and sees all nodes at once. It knows every version that was created,
+// and where each became durable.
+//
+// A record is chosen once a quorum holds it durably. A tombstone is proven once all replicas are known to hold it, and
+// may then be purged. A blind write replaces a state that is too damaged to be read.
 type checker struct {
 	key     key.Key
 	hash    uint64
@@ -21,23 +24,25 @@ type checker struct {
 	members []ring.NodeID
 	cold    bool
 
-	records        map[register.Stamp]*register.Record // by version
-	base           map[register.Stamp]register.Stamp   // by version: the version that the record names as its base
-	parent         map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
-	tombstones     []register.Record                   // tombstones that a replica accepted as proven, by ballot
-	holders        map[holding]uint16                  // bit set of the nodes that ever held a ballot durably in an epoch of their set
-	proposed       map[register.Stamp]register.Stamp   // by ballot: the version that replicas were told to store
-	chosen         register.Record                     // the chosen record with the highest ballot
-	newestReturned register.Stamp                      // the newest version that a client was told of
-	knownVersions  []register.Stamp                    // versions of values that clients were told of, for If-Match
-	values         []string                            // by number; 0 is no value
-	versions       map[int32]register.Stamp            // by value number: the version that clients saw it under
-	damaged        uint16                              // bit set of the nodes whose copy was damaged
-	noEffect       map[register.Stamp]string           // by operation: why its client was told that it had no effect
-	blindWrites    map[register.Stamp]bool             // versions that replaced a state that could not be read
+	records    map[register.Stamp]*register.Record // by version
+	base       map[register.Stamp]register.Stamp   // by version: the version that the record names as its base
+	parent     map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
+	tombstones []register.Record                   // tombstones that a replica accepted as proven, by ballot
+	// holders has a bit set for each ballot and epoch: the nodes that held the ballot durably in that epoch.
+	holders        map[holding]uint16
+	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
+	chosen         register.Record                   // the chosen record with the highest ballot
+	newestReturned register.Stamp                    // the newest version that a client was told of
+	knownVersions  []register.Stamp                  // versions of values that clients were told of, for If-Match
+	values         []string                          // contents by value number; number 0 means no value
+	versions       map[int32]register.Stamp          // by value number: the version that clients saw it under
+	damaged        uint16                            // bit set of the nodes whose copy was damaged
+	noEffect       map[register.Stamp]string         // by operation: why its client was told that it had no effect
+	blindWrites    map[register.Stamp]bool           // versions that replaced a state that could not be read
 }
 
-// A holding is a ballot that nodes hold in one epoch of their set. A quorum of that set makes the record chosen.
+// A holding identifies a ballot within one epoch of the key's replica set. The ballot's record is chosen once a quorum
+// of that set holds it.
 type holding struct {
 	ballot register.Stamp
 	epoch  uint64
@@ -82,11 +87,11 @@ func base(r *register.Record) register.Stamp {
 	return r.History[0].Version
 }
 
-// checkSubmitted checks a record that a replica is told to store. A ballot stands for one version at all replicas, and
-// a version for one content.
+// checkSubmitted checks a record that a replica is told to store. At all replicas, a given ballot must carry the same
+// version, and a given version the same content.
 func (w *world) checkSubmitted(n *node, c *checker, r *register.Record) {
 	if v, ok := c.proposed[r.Ballot]; ok && v != r.Version {
-		w.fail("%s: ballot %v stands for versions %v and %v", c.key, r.Ballot, v, r.Version)
+		w.fail("%s: ballot %v is used for both versions %v and %v", c.key, r.Ballot, v, r.Version)
 	}
 	c.proposed[r.Ballot] = r.Version
 	if high := n.durable[c]; r.Ballot.Less(high) {
@@ -106,7 +111,7 @@ func (w *world) checkSubmitted(n *node, c *checker, r *register.Record) {
 	}
 }
 
-// noteDurable notes a record that surely is on a node's disk. A majority of such disks makes the record chosen.
+// noteDurable notes that a record is known to be on a node's disk. Once a quorum of nodes has it, the record is chosen.
 func (w *world) noteDurable(n *node, c *checker, r *register.Record) {
 	if n.durable[c].Less(r.Ballot) {
 		n.durable[c] = r.Ballot
@@ -126,7 +131,7 @@ func (w *world) noteDurable(n *node, c *checker, r *register.Record) {
 	}
 }
 
-// checkAccepted checks an answer that says that a record is stored.
+// checkAccepted checks a replica's claim that it has stored a record.
 func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 	if m.Phase == register.Accept {
 		w.noteDurable(n, c, m.Record)
@@ -139,14 +144,14 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 	}
 }
 
-// checkGone checks that a record that was stored before a discard is gone after the discard.
+// checkGone checks that discarding a partition also removed a record that was stored before the discard.
 func (w *world) checkGone(n *node, c *checker, old *register.Record) {
 	if r, err := n.store.Head(c.key); err == nil && r.Ballot == old.Ballot && n.durable[c] != old.Ballot {
-		w.fail("%v has discarded its copies of partition %d, and stored %v of %s, which it accepted before", n.id, c.part, old.Ballot, c.key)
+		w.fail("%v has discarded its copies of partition %d, but still holds %v of %s, which it accepted before the discard", n.id, c.part, old.Ballot, c.key)
 	}
 }
 
-// isQuorum tells whether the nodes of a bit set are a quorum of the key's replica set in the given epoch.
+// isQuorum reports whether the nodes of a bit set are a quorum of the key's replica set in the given epoch.
 func (w *world) isQuorum(c *checker, epoch uint64, nodes uint16) bool {
 	votes := w.tables[epoch-1].Sets[c.part].Votes()
 	for _, n := range w.nodes {
@@ -196,8 +201,8 @@ func (w *world) noteProof(n *node, c *checker, q *register.Request, a *register.
 }
 
 // purgedBase returns the version that a record was really built on. If the record was built on 'no record', that is the
-// last tombstone that may have been purged by then. All purged tombstones lie at or below the floor that the record
-// names.
+// last tombstone that may have been purged by then. Such a record names a time, the floor, and all purged tombstones
+// have ballots at or below that time.
 func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 	if v := base(r); !v.IsZero() || len(r.History) == 0 {
 		return v
@@ -210,15 +215,15 @@ func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 	return version
 }
 
-// resolve returns the version that 'no record' stands for in the answer to an operation. The parameter before is the
-// newest version that any client had been told of when the operation began. So 'no record' stands for the first proven
-// tombstone that is that version or descends from it.
-func (c *checker) resolve(before, version register.Stamp) register.Stamp {
-	if !version.IsZero() || before.IsZero() {
+// resolve returns the version that 'no record' stands for in the answer to an operation. Other versions are returned
+// unchanged. newestSeen is the newest version that any client had been told of when the operation began. So 'no record'
+// stands for the first proven tombstone that equals newestSeen or descends from it.
+func (c *checker) resolve(newestSeen, version register.Stamp) register.Stamp {
+	if !version.IsZero() || newestSeen.IsZero() {
 		return version
 	}
 	for i := range c.tombstones {
-		if c.isAncestor(before, c.tombstones[i].Version) {
+		if c.isAncestor(newestSeen, c.tombstones[i].Version) {
 			return c.tombstones[i].Version
 		}
 	}
@@ -233,7 +238,7 @@ func (c *checker) newestTombstone(r *register.Record) register.Stamp {
 	return r.Version
 }
 
-// checkDamage notes a copy that a store reports as damaged. Damage without a known cause fails the run.
+// checkDamage checks a copy that a store reports as damaged. Damage without a known cause fails the run.
 func (w *world) checkDamage(n *node, c *checker, damage *register.DamageError) {
 	if c.damaged&(1<<n.id) == 0 && !n.maybeSuspect[n.store.Leaf(c.key)] {
 		w.fail("%v reports %s as damaged, but the run did not damage it: %v", n.id, c.key, damage)
@@ -262,7 +267,7 @@ func (w *world) forget(n *node, c *checker) {
 	}
 }
 
-// checkStillChosen checks that no majority of the replicas would answer without the chosen state.
+// checkStillChosen checks that the chosen state is not missing from the answers of a majority of the replicas.
 func (w *world) checkStillChosen(c *checker) {
 	without := 0
 	for _, id := range c.members {
@@ -298,42 +303,43 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 	c.chosen = *newer
 }
 
-// overwritten tells whether a blind write may have replaced the version old, which was chosen at the given ballot. The
-// blind write must be the parameter version or one of its ancestors. If so, the version old becomes the predecessor of
-// the first such write above that ballot.
-func (c *checker) overwritten(old, ballot, version register.Stamp) bool {
+// overwritten reports whether a blind write may have replaced oldVersion, which was chosen at the given ballot. The
+// blind write must be newVersion or one of its ancestors, and must be newer than the ballot. If the result is true,
+// oldVersion is recorded as the predecessor of the earliest such write.
+func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) bool {
 	var first register.Stamp
-	for ; !version.IsZero(); version = c.parent[version] {
-		if c.blindWrites[version] && ballot.Less(version) {
-			first = version
+	for ; !newVersion.IsZero(); newVersion = c.parent[newVersion] {
+		if c.blindWrites[newVersion] && ballot.Less(newVersion) {
+			first = newVersion
 		}
 	}
 	if first.IsZero() {
 		return false
 	}
-	if before := c.parent[first]; !c.isAncestor(before, old) && !c.overwritten(before, before, old) {
+	if before := c.parent[first]; !c.isAncestor(before, oldVersion) && !c.overwritten(before, before, oldVersion) {
 		return false
 	}
-	c.parent[first] = old
+	c.parent[first] = oldVersion
 	return true
 }
 
-// keeps tells whether a node that shows this record respects the given version. Either that version is in the record's
-// past, or the record would replace that version, as does a blind write that is not chosen yet.
+// keeps reports whether the record that a node shows is consistent with the given version. That is the case if the
+// record has that version or descends from it. It is also the case if a blind write, perhaps not chosen yet, replaces
+// that version.
 func (c *checker) keeps(version, ballot register.Stamp, shown *register.Record) bool {
 	newest := c.newestTombstone(shown)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)
 }
 
-// isAncestor tells whether the parameter old equals the parameter version or is one of its ancestors. The zero version
-// is an ancestor of every version.
-func (c *checker) isAncestor(old, version register.Stamp) bool {
+// isAncestor reports whether candidate equals version or is one of its ancestors. The zero version is an ancestor of
+// every version.
+func (c *checker) isAncestor(candidate, version register.Stamp) bool {
 	for ; !version.IsZero(); version = c.parent[version] {
-		if version == old {
+		if version == candidate {
 			return true
 		}
 	}
-	return old.IsZero()
+	return candidate.IsZero()
 }
 
 // checkReturned checks a version that a client is told of. The version must be chosen. It must also descend from every
@@ -358,7 +364,7 @@ func (w *world) noteNoEffect(c *checker, operation register.Stamp, why string) {
 	}
 }
 
-// wasApplied tells whether the operation is in the past of the chosen state.
+// wasApplied reports whether the operation produced the chosen state or one of its ancestors.
 func (c *checker) wasApplied(operation register.Stamp) bool {
 	for v := c.chosen.Version; !v.IsZero(); v = c.parent[v] {
 		if c.records[v].Operation == operation {

@@ -8,9 +8,9 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// client runs a client's operations one after the other. The parameter left is how many remain.
-func (w *world) client(id, left int) {
-	if left == 0 {
+// client runs a client's remaining operations, one after the other.
+func (w *world) client(id, remaining int) {
+	if remaining == 0 {
 		w.activeClients--
 		return
 	}
@@ -23,14 +23,14 @@ func (w *world) client(id, left int) {
 		k := pick(w.rng, w.profile.kinds...)
 		if !n.up {
 			w.counts.NoNode++
-			w.after(20*time.Millisecond, func() { w.client(id, left) })
+			w.after(20*time.Millisecond, func() { w.client(id, remaining) })
 			return
 		}
 		waits := true
 		a := w.newOp(id, c, k, func() {
 			if waits {
 				waits = false
-				w.client(id, left-1)
+				w.client(id, remaining-1)
 			}
 		})
 		w.after(w.profile.patience+w.upTo(time.Second), func() { // the client disconnects; the write may go on
@@ -38,14 +38,14 @@ func (w *world) client(id, left int) {
 				waits = false
 				a.late = true
 				w.counts.Disconnected++
-				w.client(id, left-1)
+				w.client(id, remaining-1)
 			}
 		})
 		w.begin(n, a)
 	})
 }
 
-// newOp records that a client begins an operation. It runs the callback as soon as the client has its answer.
+// newOp records that a client begins an operation. The callback runs as soon as the client has its answer.
 func (w *world) newOp(client int, c *checker, k kind, then func()) *clientOp {
 	a := &clientOp{client: client, checker: c, kind: k, began: w.tick(), before: c.newestReturned, then: then}
 	w.history = append(w.history, a)
@@ -74,7 +74,7 @@ func (w *world) begin(n *node, a *clientOp) {
 	w.startWrite(n, a, change, content)
 }
 
-// drawIfMatch draws the version for If-Match: usually the newest that any client knows.
+// drawIfMatch picks the version for If-Match: usually the newest that any client knows.
 func (w *world) drawIfMatch(a *clientOp) register.Tags {
 	c := a.checker
 	if len(c.knownVersions) == 0 || w.percent(5) {
@@ -90,7 +90,8 @@ func (w *world) drawIfMatch(a *clientOp) register.Tags {
 	return register.Tags{Sent: true, Versions: []register.Stamp{v}}
 }
 
-// noteVersion records the version that a client saw a value under. All clients must see the same one.
+// noteVersion records the version that a client saw a value under. All clients must see the same version for that
+// value.
 func (w *world) noteVersion(a *clientOp, version register.Stamp, value int32) {
 	c := a.checker
 	if other, ok := c.versions[value]; ok && other != version {
@@ -133,7 +134,7 @@ func (w *world) finishRead(a *clientOp, s readResult) {
 	a.end(w, done)
 }
 
-// finishWrite ends a write with the report of its entry node.
+// finishWrite ends a write with the report of its entry node, the node that the client contacted.
 func (w *world) finishWrite(e *entry, r register.Report) {
 	a, c := e.a, e.checker
 	a.version = c.resolve(a.before, r.Outcome.Version)
@@ -179,7 +180,7 @@ func count(b bool) int {
 	return 0
 }
 
-// coldWrites writes the cold keys once, before any fault.
+// coldWrites writes the cold keys once, before any fault. Cold keys are those that the regular clients never use.
 func (w *world) coldWrites() {
 	w.healed = true
 	left := w.profile.cold
@@ -211,7 +212,7 @@ func (w *world) readEverywhere(when string) {
 	}
 	w.runUntil(func() bool { return left == 0 || w.now > limit+getLimit*forwards*2 })
 	if left > 0 {
-		w.fail("%s %d of %d reads have not ended", when, left, len(w.checkers)*len(w.nodes))
+		w.fail("%s, %d of %d reads did not finish", when, left, len(w.checkers)*len(w.nodes))
 	}
 }
 

@@ -9,18 +9,23 @@ import (
 type Counts struct {
 	Seeds, Events                                                       int
 	Operations, Reads, Writes, Done, Absent, Refused, NoEffect, Unknown int
-	Faultless, FaultlessOpen                                            int // writes in runs without faults; those with an unknown outcome
-	FinalReads, FinalRetries                                            int // reads after the faults; those that had to be repeated
-	Lost                                                                int // writes that no record's history mentions any more
-	Late, Disconnected, NoNode                                          int
-	Turns, Takeovers, Overdue, Optimistic                               int
-	Conflicts, Settles, Stale, Raises, Fetches, Staged                  int
-	Moves                                                               int
-	Proofs, Purges, Mends                                               int
-	MajorityDamaged, Overwrites, Rewrites                               int // damage beyond a minority; blind writes; keys written anew after the faults
-	Scrubs, Slices, Listings, Cleared, RefusedClearings                 int
-	Repairs, Updates, DamageMet, Checkpoints, DiskCalls                 int
-	faults                                                              [faultCount]int
+	// Faultless counts the writes in runs without faults. FaultlessOpen counts those whose outcome is unknown.
+	Faultless, FaultlessOpen int
+	// FinalReads counts the reads after the faults, and FinalRetries counts their retries.
+	FinalReads, FinalRetries int
+	// Lost counts the writes whose outcome no coordinator can determine any more.
+	Lost                                               int
+	Late, Disconnected, NoNode                         int
+	Turns, Takeovers, Overdue, Optimistic              int
+	Conflicts, Settles, Stale, Raises, Fetches, Staged int
+	Moves                                              int
+	Proofs, Purges, Mends                              int
+	// MajorityDamaged counts damage that left a key without a majority of intact copies. Overwrites counts proposals to
+	// replace an unreadable state. Rewrites counts the unreadable keys that were rewritten after the faults.
+	MajorityDamaged, Overwrites, Rewrites               int
+	Scrubs, Slices, Listings, Cleared, RefusedClearings int
+	Repairs, Updates, DamageMet, Checkpoints, DiskCalls int
+	faults                                              [faultCount]int
 }
 
 func (c *Counts) fault(f fault) { c.faults[f]++ }
@@ -93,7 +98,7 @@ func (c *Counts) fields() []*int {
 	}
 }
 
-// String returns a summary for people.
+// String returns a human-readable summary.
 func (c *Counts) String() string {
 	var b strings.Builder
 	share := func(part, of int) string {

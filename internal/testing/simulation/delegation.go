@@ -10,15 +10,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// handOver names one hand-over of a write to a coordinator. A node begins a hand-over at most once, and only in the
-// life that the hand-over names.
+// A handOver identifies one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
+// once, and ignores it if the coordinator has restarted since it was sent.
 type handOver struct {
 	operation register.Stamp
 	turn      int
 	life      int
 }
 
-// An entry is a write at its entry node, from the stamp that names it to the client's answer.
+// An entry tracks a write at its entry node, the node that the client contacted. It exists from when the write gets its
+// ID until the client gets its answer.
 type entry struct {
 	*world
 	n          *node
@@ -96,8 +97,8 @@ func (e *entry) stage(content string) {
 	})
 }
 
-// begin starts the delegation and its deadline. A node with a copy sometimes begins with an optimistic round, even if
-// the key is contended.
+// begin starts the delegation, which offers the write to one coordinator after another until the deadline. A node with
+// a copy sometimes first tries to coordinate the write itself (an optimistic round), even if the key is contended.
 func (e *entry) begin() {
 	e.delegation = register.NewDelegation(e.id)
 	e.on(e.n, e.deadline-e.now, e.timeUp)
@@ -139,7 +140,7 @@ func (e *entry) delegate() {
 		e.finish()
 		return
 	}
-	// The ballots of the next coordinator must lie above those of all earlier ones.
+	// The ballots of the next coordinator must lie above those of all earlier coordinators.
 	if err := e.n.clock.Merge(e.delegation.Passed(), e.wallClock(e.n)); err != nil {
 		e.delegation.GiveUp(err)
 		e.finish()
@@ -238,7 +239,7 @@ func (e *entry) finish() {
 	e.finishWrite(e, e.delegation.Report())
 }
 
-// beginHandedOver begins a write that another node handed over, at most once.
+// beginHandedOver starts a write that another node handed over, at most once.
 func (w *world) beginHandedOver(n *node, c *checker, name handOver, order register.Order, report func(register.Report)) {
 	if name.life != n.life || n.begunHandOvers[name] {
 		w.counts.fault(handOverRepeated)
@@ -258,7 +259,7 @@ func (w *world) beginHandedOver(n *node, c *checker, name handOver, order regist
 	}, func() { report(register.Report{Err: register.ErrOverload}) })
 }
 
-// coordinate carries out a write that has the key's turn.
+// coordinate carries out a write that holds the key's turn, the coordinator's lock on that key.
 func (w *world) coordinate(n *node, c *checker, order register.Order, report func(register.Report)) *proposer {
 	op := register.NewWrite(order.Change, order.Value, order.Entry)
 	op.UseLineage(n.lineage)

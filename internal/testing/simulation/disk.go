@@ -44,7 +44,7 @@ func (w *world) batch(n *node) {
 	})
 }
 
-// scheduleBackground schedules background work: writeback of key files, checkpoints and sweeps.
+// scheduleBackground schedules background work: writeback of key files, checkpoints and cleanup (Sweep).
 func (w *world) scheduleBackground(n *node) {
 	if n.work.scheduled {
 		return

@@ -51,7 +51,8 @@ func (w *world) publish(t *ring.Table) {
 	}
 }
 
-// learn makes a node fetch the newest table. The table is on the node's disk before the node answers in its epoch.
+// learn makes a node fetch the newest table. The node saves the table to disk before it answers requests in the new
+// epoch.
 func (w *world) learn(n *node) {
 	if n.learning || n.table == len(w.tables) {
 		return
@@ -78,7 +79,7 @@ func (w *world) learn(n *node) {
 	})
 }
 
-// checkEpoch checks that no node answers in an older epoch of a partition than before.
+// checkEpoch checks that the epoch in which a node answers for a partition never decreases.
 func (w *world) checkEpoch(n *node, part int, epoch uint64) {
 	if epoch == 0 {
 		return
@@ -89,7 +90,7 @@ func (w *world) checkEpoch(n *node, part int, epoch uint64) {
 	n.answeredEpoch[part] = epoch
 }
 
-// replicates tells whether a node has a copy of a key, by the newest table.
+// replicates reports whether a node has a copy of a key, according to the newest table.
 func (w *world) replicates(n *node, c *checker) bool { return slices.Contains(c.members, n.id) }
 
 // tableOf returns the table that a node uses.
@@ -98,8 +99,8 @@ func (w *world) tableOf(n *node) *ring.Table { return w.tables[n.table-1] }
 // setOf returns the replicas of a key according to a node's table.
 func (w *world) setOf(n *node, c *checker) ring.Set { return w.tableOf(n).Sets[c.part] }
 
-// epochOf returns the epoch in which a node answers for a partition, or 0 if it does not answer now. See
-// node.epoch.
+// epochOf returns the epoch in which a node answers for a partition, or 0 if it does not answer now. It mirrors
+// Node.epoch in package node.
 func (w *world) epochOf(n *node, part int) uint64 {
 	if n.closed[part] {
 		return 0

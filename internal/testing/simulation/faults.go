@@ -64,7 +64,7 @@ func (f fault) String() string {
 // twice is twice as likely.
 var everyFault = []fault{crashOne, crashOne, crashAtDisk, crashAll, cutOne, cutOne, cutOne, slowOne, stallOne, stallOne, stallForGood, slowNode, fullOne, jumpOne, jumpOne, awayOne}
 
-// faults injects random faults until the world is healed or faultsMax is reached.
+// faults injects random faults until world.heal is called or faultsMax is reached.
 func (w *world) faults() {
 	if w.profile.faults == 0 {
 		return
@@ -137,7 +137,7 @@ func (w *world) stallFor(n *node, d time.Duration) {
 	w.after(n.stalledUntil-w.now, func() { w.resume(n) })
 }
 
-// resume ends a stall. Everything that arrived meanwhile is done now.
+// resume ends a stall. Everything that arrived meanwhile is processed now.
 func (w *world) resume(n *node) {
 	if n.stalledUntil > w.now {
 		return
@@ -149,9 +149,9 @@ func (w *world) resume(n *node) {
 	n.parked = nil
 }
 
-// jump moves a node's wall clock. In some runs a few clocks are so far ahead that the other nodes refuse their
-// messages (skewed). The other clocks must then be close together: otherwise one of them would accept a wrong time and
-// pass it on to the rest. And the skewed nodes must be fewer than a majority.
+// jump moves a node's wall clock. In some runs a few clocks are so far ahead that the other nodes refuse their messages
+// (skewed). In these runs the other clocks must stay close together. If they did not, the fastest could accept a skewed
+// time and pass it on to the rest. The skewed nodes must also remain a minority.
 func (w *world) jump(n *node) fault {
 	skewed := 0
 	for _, n := range w.nodes {
@@ -172,8 +172,8 @@ func (w *world) jump(n *node) fault {
 	return f
 }
 
-// damageCopy damages a copy of a key on disk. Usually at most a minority of the copies is damaged, in some runs more.
-// Runs with tampering never damage more: that would leave other keys in doubt for good.
+// damageCopy damages a copy of a key on disk. Usually at most a minority of the copies is damaged, but some runs exceed
+// that limit. Runs with tampering never do, because the other keys in the same leaf would stay untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
 	few := w.expendable(n, c)
 	if !few && (w.profile.tampering > 0 || !w.chance(w.profile.majorityDamage)) {
@@ -182,7 +182,7 @@ func (w *world) damageCopy(n *node, c *checker) {
 	for _, path := range w.files(n, c) {
 		if n.disk.Rot(path, -1-w.rng.Int64N(400)) {
 			c.damaged |= 1 << n.id
-			n.maybeSuspect[n.store.Leaf(c.key)] = true // the digest may no longer tell what this copy held
+			n.maybeSuspect[n.store.Leaf(c.key)] = true // the digest may no longer reflect what this copy held
 			w.counts.fault(copyDamaged)
 			w.counts.MajorityDamaged += count(!few)
 			w.logf("%v: %s is damaged", n.id, path)

@@ -54,15 +54,15 @@ type clientOp struct {
 	client   int
 	checker  *checker
 	kind     kind
-	value    int32 // of a put: the number of its value
-	expected int32 // of If-Match: the number of the expected value; -1: no value matches
+	value    int32 // for a put: the number of its value
+	expected int32 // for If-Match: the number of the expected value, or -1 to match nothing
 	version  register.Stamp
 	began    int64
 	ended    int64
 	result   result
-	got      int32          // of a read: the number of the value; 0: absent
-	replaced bool           // of a successful put: it replaced a value
-	exact    bool           // the field replaced is reliable
+	got      int32          // for a read: the number of the value, or 0 if the key was absent
+	replaced bool           // for a successful put: it replaced a value
+	exact    bool           // whether clientOp.replaced is reliable
 	final    bool           // a read after the faults
 	late     bool           // the client had disconnected before the answer
 	before   register.Stamp // the newest version that any client had been told of when the operation began
@@ -86,7 +86,7 @@ func (a *clientOp) operation() history.Operation {
 	}
 }
 
-// tick returns the next moment on the clients' common clock. No two events share a moment.
+// tick returns the next moment on the clients' shared logical clock. No two events share a moment.
 func (w *world) tick() int64 {
 	w.clock++
 	return w.clock
@@ -107,10 +107,11 @@ func (w *world) checkHistory() {
 // historyOf returns what the clients of a key saw. It leaves out operations that surely had no effect, and reads
 // without an answer.
 //
-// A write without an answer may take effect at any time after its start. With many such writes porcupine would never
-// end, but the checker knows more. If a write is not among the chosen states, it has not happened, and must not excuse
-// what other clients saw. If it is among them, its place in their order is known. Then it may as well have happened as
-// early as that place allows: right after the latest start of any operation that was told of an earlier state.
+// A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
+// too slow, so historyOf uses the checker's list of chosen states. An unanswered write that was never chosen is left
+// out, so porcupine cannot use it to explain what other clients saw. A write that was chosen has a known position in
+// the order of states. It is pinned to the earliest time that fits this position: right after it and all operations
+// that saw an earlier state have started.
 func (w *world) historyOf(c *checker) (list []porcupine.Operation) {
 	earliest := w.earliest(c)
 	for i, a := range w.history {
@@ -131,8 +132,8 @@ func (w *world) historyOf(c *checker) (list []porcupine.Operation) {
 	return list
 }
 
-// chainMax exceeds the number of states of a key in one run. That many points lie between two moments of the clients'
-// clock.
+// chainMax is the factor by which the clients' clock is scaled for porcupine. It exceeds the number of states of a key
+// in one run, so all of them fit between two ticks.
 const chainMax = 1 << 12
 
 // earliest returns the writes that are among the chosen states, each with the earliest moment at which it may have
@@ -158,7 +159,7 @@ func (w *world) earliest(c *checker) map[*clientOp]int64 {
 	return at
 }
 
-// drawHistories writes porcupine's picture of each key's history into dir and returns the paths.
+// drawHistories writes porcupine's visualization of each key's history into dir and returns the paths.
 func (w *world) drawHistories(dir string) (files []string, err error) {
 	for _, c := range w.checkers {
 		path := filepath.Join(dir, fmt.Sprintf("estorajed-seed-%d-%s.html", w.seed, c.key))

@@ -10,19 +10,19 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// This file is the runner of repair.LeafRepair, which mends suspect leaves. A node may stall between the steps, and
-// then goes on with what it knew.
+// This file drives repair.LeafRepair, which repairs suspect leaves. Clearing a leaf, the last step, makes the node
+// trust it again. A node may stall between the steps, and then continues with outdated information.
 
 const (
-	entriesMax = 3                // entries in one listing
-	listLimit  = 2 * time.Second  // for the listings of other replicas
-	leafLimit  = 30 * time.Second // for all of a leaf's keys
+	entriesMax = 3                // maximum number of entries in one listing
+	listLimit  = 2 * time.Second  // time limit for the listings of other replicas
+	leafLimit  = 30 * time.Second // time limit for repairing all of a leaf's keys
 )
 
-// elapsed is the store's clock. It goes on while a node stalls, and does not depend on the wall clock.
+// elapsed is the store's clock. It keeps running while a node stalls, and does not depend on the wall clock.
 func (w *world) elapsed() time.Time { return time.Unix(era, 0).Add(w.now) }
 
-// mendLeaves mends the copies that a node knows to be damaged, and then the suspect leaves that are due.
+// mendLeaves repairs the copies that a node knows to be damaged, and then the suspect leaves that are ready for repair.
 func (w *world) mendLeaves(n *node) {
 	for k := range n.store.Damaged {
 		w.mend(n, w.checkerOf(string(k)), func(bool) {})
@@ -51,7 +51,7 @@ func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
 			next()
 		})
 	case repair.MendKeys:
-		w.logf("%v would mend %v of its leaf %v", n.id, l.Keys(), at)
+		w.logf("%v is about to repair the keys %v of its leaf %v", n.id, l.Keys(), at)
 		w.mendKeys(n, l.Keys(), func(failed int) {
 			l.Mended(failed)
 			next()
@@ -114,9 +114,9 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 	})
 }
 
-// forgetLostCopies removes from the checkers what a node acknowledged and then lost with its leaf. When the leaf is
-// due, the operations that counted these acknowledgements are over. So the lost copies must not count when other nodes
-// store such a record from now on.
+// forgetLostCopies makes the checkers forget the copies that a node acknowledged but then lost in a suspect leaf. By
+// the time the leaf is ready for repair, all operations that counted these acknowledgements have ended. So if other
+// nodes store the same record later, the lost copies must not count towards its quorum.
 func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
 	marked := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -129,8 +129,8 @@ func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
 	}
 }
 
-// list makes a node answer a listing. The node does not answer while one of the leaves has a tampered file that no
-// scrub has passed.
+// list makes a node list the keys in the requested leaves. The node does not answer while one of the leaves has a
+// tampered file that no scrub has checked yet.
 func (w *world) list(n *node, l inventory.Listing, then func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.StandsSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {
@@ -167,7 +167,7 @@ func (w *world) list(n *node, l inventory.Listing, then func(inventory.Entries))
 	}))
 }
 
-// mendKeys mends keys, and tells how many of them could not be mended.
+// mendKeys repairs the given keys, and passes the number of failures to the callback.
 func (w *world) mendKeys(n *node, keys []key.Key, then func(failed int)) {
 	left, failed, over := len(keys), 0, false
 	end := func() {
@@ -192,7 +192,8 @@ func (w *world) mendKeys(n *node, keys []key.Key, then func(failed int)) {
 	}
 }
 
-// raiseFloor raises a node's floor to that of other nodes, durably.
+// raiseFloor durably raises a node's floor to the value that other nodes reported. The floor is the time up to which a
+// node refuses all ballots.
 func (w *world) raiseFloor(n *node, floor register.Time, then func(error)) {
 	if err := n.clock.Merge(floor, w.wallClock(n)); err != nil {
 		then(err)
@@ -206,11 +207,11 @@ func (w *world) raiseFloor(n *node, floor register.Time, then func(error)) {
 	})
 }
 
-// clearSuspect clears a leaf whose keys have all been mended.
+// clearSuspect clears a leaf whose keys have all been repaired.
 func (w *world) clearSuspect(n *node, at inventory.Suspect, listed time.Time, then func(error)) {
 	n.clearing[at] = true
 	if c := pick(w.rng, w.checkers...); n.store.Leaf(c.key) == at && w.chance(w.profile.tampering) {
-		w.tamperWith(n, c, 1) // what was listed and mended has changed since
+		w.tamperWith(n, c, 1) // change the leaf again after it was listed and repaired
 	}
 	w.runTask(n, n.store.ClearSuspect(at, listed, func() { w.checkCleared(n, at) }, func(err error) {
 		w.logf("%v: clearing of leaf %v: %v", n.id, at, err)
@@ -253,7 +254,7 @@ func (w *world) noteCleared(n *node, at inventory.Suspect) {
 	}
 }
 
-// noteClearedBeforeCrash notes, after a start, the clearings that became durable before the crash.
+// noteClearedBeforeCrash runs after a restart. It records the leaves that were durably cleared before the crash.
 func (w *world) noteClearedBeforeCrash(n *node) {
 	for _, c := range w.checkers {
 		at := n.store.Leaf(c.key)
@@ -262,8 +263,8 @@ func (w *world) noteClearedBeforeCrash(n *node) {
 	}
 }
 
-// checkCleared notes a clearing as soon as it is visible. The store reports what became durable together in any order,
-// so the clearing's own report may come later.
+// checkCleared records that a leaf was cleared as soon as the store shows it. The callback of ClearSuspect may come too
+// late for that, because the store runs the callbacks of one batch in any order.
 func (w *world) checkCleared(n *node, at inventory.Suspect) {
 	if n.clearing[at] && !n.store.Doubted(at) {
 		n.clearing[at] = false

@@ -12,16 +12,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Partitions move between nodes. ring.Advance decides on each table, and repair.Verification on when a node's copies are
-// complete. The runners below carry their decisions out, as packages node and repair do.
+// Partitions move between nodes. ring.Advance decides on each table, and repair.Verification decides when a node's
+// copies are complete. The functions below execute these decisions, as packages node and repair do.
 
 const (
-	movesMax   = 60                     // tables in one run in which sets change
-	reportWait = 300 * time.Millisecond // for the nodes' reports
-	atOnce     = 4                      // moves that a node takes part in at a time
+	movesMax   = 60                     // limit on the number of tables while faults are injected
+	reportWait = 300 * time.Millisecond // the longest wait for the nodes' progress reports
+	atOnce     = 4                      // maximum number of concurrent moves per node
 )
 
-// newTarget draws the nodes that each partition should have.
+// newTarget picks a random target set of nodes for each partition.
 func (w *world) newTarget() {
 	w.target = &ring.Table{Sets: make([]ring.Set, partCount)}
 	for part := range w.target.Sets {
@@ -29,7 +29,7 @@ func (w *world) newTarget() {
 			w.target.Sets[part].Current = append(w.target.Sets[part].Current, ring.NodeID(i+1))
 		}
 	}
-	w.logf("wanted are the sets %v", w.target.Sets)
+	w.logf("the target sets are %v", w.target.Sets)
 }
 
 // advance has a node collect the reports of all nodes and publish the next table. Several nodes may do so at the same
@@ -77,12 +77,12 @@ func (w *world) advance(n *node) {
 func (w *world) checkTakeover(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {
-			w.fail("%v has joined partition %d, whose copies it discarded in epoch %d, not %d", id, part, n.generation[part], s.Epoch)
+			w.fail("%v has joined partition %d, but last discarded its copies in epoch %d, want %d", id, part, n.generation[part], s.Epoch)
 		}
 	}
 	for _, c := range w.checkers {
 		proven := slices.ContainsFunc(c.tombstones, func(r register.Record) bool { return r.Ballot == c.chosen.Ballot })
-		if c.part != part || proven { // a proven tombstone may be purged
+		if c.part != part || proven { // a tombstone that all replicas held may already be purged
 			continue
 		}
 		votes := ring.Set{Current: s.Next}.Votes()
@@ -97,7 +97,7 @@ func (w *world) checkTakeover(part int, s ring.Set) {
 	}
 }
 
-// discardOld makes a node give up the copies that it had of partitions which it now joins. The node answers no
+// discardOld makes a node discard its leftover copies of the partitions that it is joining. The node answers no
 // questions about these partitions until it uses the new table.
 func (w *world) discardOld(n *node, t *ring.Table, then func(error)) {
 	left, failed := 1, error(nil)
@@ -186,7 +186,7 @@ func (w *world) verify(n *node) {
 			if err == nil && !over {
 				for _, part := range parts {
 					n.moves.Compared(id, part, t.Sets[part].Epoch)
-					w.logf("%v lacks nothing of partition %d that %v had, in epoch %d", n.id, part, id, t.Sets[part].Epoch)
+					w.logf("%v has everything in partition %d that %v had, in epoch %d", n.id, part, id, t.Sets[part].Epoch)
 				}
 			}
 			end()
@@ -279,7 +279,7 @@ func (w *world) pull(n *node, keys []key.Key, then func([]repair.Result)) {
 	w.on(n, askLimit, end)
 }
 
-// finishMoves lets all moves end after the faults.
+// finishMoves runs all moves to completion after the faults.
 func (w *world) finishMoves() {
 	if w.profile.moves == 0 || w.violation != "" {
 		return
@@ -304,7 +304,7 @@ func (w *world) finishMoves() {
 			return
 		}
 		if w.now > limit {
-			w.fail("%v after the faults, the sets are %v, wanted are %v", settleLimit, w.newest().Sets, w.target.Sets)
+			w.fail("%v after the faults, the sets are %v, want %v", settleLimit, w.newest().Sets, w.target.Sets)
 			return
 		}
 		for _, n := range w.nodes {

@@ -10,17 +10,17 @@ const nodesMax = 7
 
 var errUnreachable = errors.New("the node cannot be reached")
 
-// send sends a message, which runs the callback do at another node. The message may be lost, late, duplicated or
-// overtaken. If the other node is down, the sender may learn that. Then the callback named refused runs at the sender
-// instead, unless that callback is nil.
-func (w *world) send(from, to *node, do, refused func()) {
+// send sends a message, which runs onArrival at another node. The message may be lost, late, duplicated or reordered.
+// If the other node is down and onRefused is not nil, the connection may be refused. In that case onRefused runs at the
+// sender instead.
+func (w *world) send(from, to *node, onArrival, onRefused func()) {
 	if from == to {
-		w.on(from, w.upTo(50*time.Microsecond), do)
+		w.on(from, w.upTo(50*time.Microsecond), onArrival)
 		return
 	}
-	if refused != nil && !to.up && w.percent(60) {
+	if onRefused != nil && !to.up && w.percent(60) {
 		w.counts.fault(unreachable)
-		w.on(from, w.upTo(time.Millisecond), refused)
+		w.on(from, w.upTo(time.Millisecond), onRefused)
 		return
 	}
 	if from.cut[to.id] || from.away || to.away {
@@ -31,15 +31,15 @@ func (w *world) send(from, to *node, do, refused func()) {
 		w.counts.fault(messageLost)
 		return
 	}
-	w.deliver(from, to, do)
+	w.deliver(from, to, onArrival)
 	if w.chance(w.profile.duplicate) {
 		w.counts.fault(messageDuplicated)
-		w.deliver(from, to, do)
+		w.deliver(from, to, onArrival)
 	}
 }
 
-// replyTo returns a function that answers a node in its present life. A later life knows nothing of the question, so
-// the answer is dropped.
+// replyTo returns a function that sends an answer to a node. The answer is dropped if the node has restarted in the
+// meantime, because it no longer knows the request.
 func (w *world) replyTo(to *node) func(from *node, do func()) {
 	life := to.life
 	return func(from *node, do func()) {
@@ -66,7 +66,8 @@ func (w *world) deliver(from, to *node, do func()) {
 	if w.profile.gossip {
 		heard, tell := from.clock.Time(w.wallClock(from)), do
 		do = func() {
-			_ = to.clock.Merge(heard, w.wallClock(to)) // an error does not matter: only the times in the message itself count
+			// Ignore a sender's clock that is too far ahead. Only timestamps in the message itself can get it refused.
+			_ = to.clock.Merge(heard, w.wallClock(to))
 			tell()
 		}
 	}

@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 
-// A node is one member of the cluster. A crash resets the fields below the comment 'memory', except those marked 'in
-// any life'.
+// A node is one member of the cluster. A crash resets the fields in the section 'In-memory state', except those marked
+// 'kept across restarts'.
 type node struct {
 	id           ring.NodeID
 	up           bool
@@ -29,24 +29,24 @@ type node struct {
 	disk         *disktest.Disk
 	image        image                       // an earlier state of its disk
 	diskLife     int                         // the newest start number on its disk
-	excluded     bool                        // its disk was older than its peers know, so it never joins again
+	excluded     bool                        // it restarted with an outdated disk, and may never rejoin
 	fullUntil    time.Duration               // its disk has no room until then
-	slowUntil    time.Duration               // everything takes long here until then
+	slowUntil    time.Duration               // its messages and syncs are slow until then
 	diskTable    int                         // the number of the table on its disk
-	purged       map[*checker]register.Stamp // tombstones that it purged, in any life
-	removing     map[*checker]register.Stamp // tombstones that it may have purged, and copies that it may have given up
+	purged       map[*checker]register.Stamp // tombstones that it purged; kept across restarts
+	removing     map[*checker]register.Stamp // ballots of tombstones and damaged copies that it may have removed
 	readFailed   map[string]bool             // files whose read has failed once
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
 	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
-	clearing     map[inventory.Suspect]bool  // leaves whose clearing may be durable already
+	clearing     map[inventory.Suspect]bool  // suspect leaves that may already be durably marked as trusted
 	away         bool                        // it reaches no node, and no node reaches it
 	clockStopped bool                        // its wall clock stands still while world.skipped grows
-	generation   [partCount]uint64           // by partition: the generation that the run has seen
+	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards
 	cut          [nodesMax + 1]bool
 	slow         [nodesMax + 1]bool // by node: messages to it are lost (cut) or late (slow)
 
-	// memory
+	// In-memory state.
 	stalledUntil   time.Duration // it does nothing until then
 	parked         []event       // events that came during a stall
 	clock          register.Clock
@@ -54,28 +54,29 @@ type node struct {
 	store          *store.Stepped
 	work           work
 	raising        bool
-	raises         []raise               // callers that wait for a higher ceiling
-	awaiting       map[*checker][]func() // requests that wait for a key's turn
+	raises         []raise               // callers that wait for a higher ceiling; see type raise
+	awaiting       map[*checker][]func() // requests that wait for a key's turn (its lock)
 	turns          map[*checker]*turn    // writes that this node coordinates
 	lineage        *coordinator.Lineage
-	begunHandOvers map[handOver]bool // hand-overs that were begun in this life
+	begunHandOvers map[handOver]bool // forwarded writes that it has already started
 	table          int               // the number of the table that it serves with
 	learning       bool              // it is fetching a newer table
-	closed         [partCount]bool   // by partition: it joins the partition, and gives no answers yet
+	closed         [partCount]bool   // by partition: it is joining the partition, and gives no answers yet
 	moves          repair.Verification
 	verifying      bool
-	answeredEpoch  [partCount]uint64           // by partition: the newest epoch that it answered in, in any life
-	durable        map[*checker]register.Stamp // the highest ballot that is surely on its disk, in any life
+	answeredEpoch  [partCount]uint64           // by partition: newest epoch it answered in; kept across restarts
+	durable        map[*checker]register.Stamp // the highest ballot known to be on its disk; kept across restarts
 	awaitingScrub  map[*checker][]func()       // requests that wait for a scrub
 	tasks          []*store.Task
 	scrubbing      bool
 	scrubAgain     bool                       // another scrub follows this one
 	scrubbed       bool                       // a scrub was completed
-	mending        map[inventory.Suspect]bool // leaves that are being mended
+	mending        map[inventory.Suspect]bool // leaves that are being repaired
 	purgeRetries   repair.PurgeRetries
 }
 
-// A raise waits until the durable ceiling covers stamps of that time.
+// A raise is a caller that waits for the node's ceiling to exceed the given time. The ceiling is a durable upper bound
+// on the stamps that the node issues, promises or accepts.
 type raise struct {
 	time register.Time
 	then func(error)
@@ -198,7 +199,7 @@ func (w *world) maybeCrashSoon(n *node) {
 	}
 }
 
-// diskError draws the error of a call to the disk, if any.
+// diskError decides at random whether a disk call fails, and returns the error.
 func (w *world) diskError(n *node, op, name string) error {
 	if n.fullUntil > w.now && (op == "create" || op == "allocate" || op == "mkdir") {
 		return syscall.ENOSPC
@@ -240,7 +241,8 @@ func (w *world) readError(n *node, name string) error {
 	return syscall.EIO
 }
 
-// periodicWork raises a node's floor and ceiling, and purges what is due.
+// periodicWork raises a node's ceiling and its floor, the time up to which it refuses all ballots. It also purges the
+// tombstones that are due.
 func (w *world) periodicWork(n *node) {
 	now := n.clock.Time(w.wallClock(n))
 	n.acceptor.Tick(now)
@@ -295,8 +297,8 @@ func (w *world) raise(n *node, t register.Time, then func(error)) {
 	w.journal(n)
 }
 
-// stamp draws a stamp of the node's own above the given time. It runs the callback once the durable ceiling covers the
-// stamp.
+// stamp takes a new stamp from the node's clock, later than the given time. It runs the callback once the durable
+// ceiling covers the stamp.
 func (w *world) stamp(n *node, above register.Time, then func(register.Stamp, error)) {
 	if err := n.clock.Merge(above, w.wallClock(n)); err != nil {
 		w.counts.fault(skewRefused)
@@ -307,9 +309,9 @@ func (w *world) stamp(n *node, above register.Time, then func(register.Stamp, er
 	w.raise(n, s.Time, func(err error) { then(s, err) })
 }
 
-var errDisk = errors.New("the disk gives an error")
+var errDisk = errors.New("the disk returned an error")
 
-// locate implements store.Config.Locate: a key's name says where the key belongs.
+// locate implements store.Config.Locate: it takes the hash and the partition from the key's checker.
 func (w *world) locate(k key.Key) (hash uint64, partition int) {
 	c := w.checkerOf(string(k))
 	return c.hash, c.part

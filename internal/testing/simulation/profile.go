@@ -8,7 +8,7 @@ import (
 )
 
 // A profile sets the conditions of one run: how many nodes and clients there are, what the clients do, and what fails
-// how often. Rates are in thousandths. Named profiles combine rare events that would hardly ever meet by chance.
+// how often. Rates are in thousandths. Named profiles combine rare events that would hardly ever coincide by chance.
 type profile struct {
 	name string
 
@@ -18,41 +18,52 @@ type profile struct {
 	patience                    time.Duration // how long a client waits for an answer
 	kinds                       []kind        // what clients do; a kind that is named twice is twice as likely
 
-	gossip                  bool // every message carries its sender's time, not only those that must
-	drop, duplicate, late   int  // rates of lost, duplicated and late messages
-	lateMax                 time.Duration
-	sync, syncLate          time.Duration // the longest sync, and the longest slow one
-	slowSync                int           // rate of slow syncs
-	roundLimit              time.Duration
-	ahead                   time.Duration // how far ahead of the clock a ceiling is raised
-	segment                 int64         // entries in a journal segment
-	staged                  int           // rate of values that are staged at the replicas instead of sent with the accept
-	turns, otherCoordinator int           // maximum number of coordinators per write; percent of turns that do not go to the first replica
+	gossip                bool // all messages carry the sender's time, even where the protocol does not need it
+	drop, duplicate, late int  // rates of lost, duplicated and late messages
+	lateMax               time.Duration
+	sync, syncLate        time.Duration // the longest sync, and the longest slow one
+	slowSync              int           // rate of slow syncs
+	roundLimit            time.Duration
+	// ahead is how far beyond its clock a node raises its ceiling, the durable upper bound on its ballots.
+	ahead   time.Duration
+	segment int64 // entries in a journal segment
+	// staged is the rate of values that are staged at the replicas instead of being sent with the accept.
+	staged int
+	// turns is the maximum number of coordinators that one write tries. otherCoordinator is the percentage of these
+	// attempts that go to a random node instead of the first live replica.
+	turns, otherCoordinator int
 	wait                    time.Duration // the longest wait for a coordinator
 	interrupts              int           // rate of proposals that a crash or stall of the coordinator interrupts
 	crashSoon               int           // rate of crashes shortly after a node has promised or stored something
-	faults                  time.Duration // average time between two faults from the field list; 0: no faults
-	list                    []fault       // a fault that is named twice is twice as likely
+	faults                  time.Duration // average time between two faults; 0 disables them
+	list                    []fault       // the faults to choose from; listing one twice makes it twice as likely
 	stall                   time.Duration // the longest stall, except for stalls that last to the end
 	jump                    time.Duration // the largest jump of a wall clock
 	skewedClocks            bool          // some clocks jump further ahead than other nodes accept
-	repairs                 time.Duration // average time between two repairs; 0: none
-	purges, mends           time.Duration // the same for proofs of tombstones, and for mends
-	repairStall             int           // rate of repairs, proofs and mends that stall before they act
-	window                  time.Duration // how far floors stay behind clocks, if less than register.Window; 0: register.Window
-	wipes                   int           // rate of crashes after which the disk is empty or an older one
-	moves                   time.Duration // average time between two tables in which partitions move; 0: they never move
-	sizes                   []int         // how many nodes a partition may have, while partitions move
-	epochs                  time.Duration // average time between two epochs; 0: there is one epoch
-	tampering               int           // rate of durable records whose file soon vanishes or reverts; the same for crashes
-	leaves                  int           // leaves of the digest that the keys share; 0: each key has its own
-	damages                 int           // chance, every 30 ms, that a copy is damaged
-	majorityDamage          int           // rate of such damage that happens even if too few sound copies are left
-	diskErrors              int           // rate of failing disk calls
-	downFirst, downMax      time.Duration // the longest downtime after a crash, usually and rarely
+	repairs                 time.Duration // average time between two repairs of stale copies; 0 disables them
+	// purges is the average time between two attempts to purge a tombstone. mends is the average time between two
+	// repairs of damaged copies. 0 disables either.
+	purges, mends time.Duration
+	repairStall   int // rate of repairs and purges that stall before they act
+	// window is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor. The lag is
+	// at most register.Window, which also applies if window is 0.
+	window time.Duration
+	wipes  int           // rate of crashes after which the disk is empty or an older one
+	moves  time.Duration // average time between two steps of partition moves; 0 disables moves
+	sizes  []int         // how many nodes a partition may have, while partitions move
+	epochs time.Duration // average time between two epochs; 0: there is one epoch
+	// tampering is the rate at which a key's file vanishes or reverts soon after a write. It is also the rate of
+	// crashes after which files are tampered with.
+	tampering      int
+	leaves         int // number of digest leaves that the keys share; if 0, each key has its own
+	damages        int // chance, every 30 ms, that a copy is damaged
+	majorityDamage int // chance that a copy is damaged even if that leaves no intact majority
+	diskErrors     int // rate of failing disk calls
+	// Most downtimes after a crash last at most downFirst. The others last at most downMax.
+	downFirst, downMax time.Duration
 }
 
-// defaultProfile draws the values that a named profile may leave as they are.
+// defaultProfile returns a profile with random settings. Named profiles override some of them.
 func defaultProfile(r *rand.Rand) profile {
 	ms := time.Millisecond
 	p := profile{
@@ -110,7 +121,8 @@ var profiles = []struct {
 		p.list, p.replicas, p.nodes = []fault{stallOne, stallOne, crashOne, cutOne}, 3, 4+r.IntN(3)
 		p.kinds = kindMixes[r.IntN(len(kindMixes))]
 	}},
-	{"duplicate hand-overs", func(r *rand.Rand, p *profile) { // hand-overs are duplicated, and come late to coordinators that have crashed
+	// Forwarded writes are duplicated, and arrive late at coordinators that have crashed in the meantime.
+	{"duplicate hand-overs", func(r *rand.Rand, p *profile) {
 		p.duplicate, p.late, p.lateMax, p.drop = 300, 300, pick[time.Duration](r, 100, 400)*time.Millisecond, pick(r, 0, 30)
 		p.turns, p.otherCoordinator, p.wait, p.interrupts, p.faults = 2+r.IntN(3), 100, 2*time.Second, pick(r, 50, 150), 0
 		p.keys, p.think, p.replicas, p.roundLimit, p.clients = 1, 2*time.Millisecond, 3, 100*time.Millisecond, 5
@@ -155,7 +167,7 @@ var profiles = []struct {
 		p.think, p.roundLimit, p.operations, p.patience = pick[time.Duration](r, 40, 150, 400)*ms, 100*ms, 30+r.IntN(40), 2*time.Second
 		p.damages, p.wipes, p.epochs = pick(r, 0, 0, 30), 0, pick[time.Duration](r, 0, 0, 300)*ms
 	}},
-	{"mend", func(r *rand.Rand, p *profile) { // damaged copies are mended while others write, purge and repair
+	{"mend", func(r *rand.Rand, p *profile) { // damaged copies are replaced during writes, purges and repairs
 		ms := time.Millisecond
 		p.damages, p.mends, p.repairStall, p.keys, p.cold = 1000, 15*ms, pick(r, 100, 400), 1, 0
 		p.segment, p.replicas, p.nodes = 8, pick(r, 3, 3, 5), 5+r.IntN(2)
@@ -165,7 +177,8 @@ var profiles = []struct {
 		p.kinds, p.faults = pick(r, kindMixes[0], kindMixes[1], kindMixes[5]), pick[time.Duration](r, 0, 200)*ms
 		p.list = []fault{stallOne, crashOne, cutOne, slowNode}
 	}},
-	{"majority damage", func(r *rand.Rand, p *profile) { // too many copies are damaged; keys are written anew while others write and mend
+	// Keys lose their majority of intact copies, and are overwritten during other writes and repairs.
+	{"majority damage", func(r *rand.Rand, p *profile) {
 		ms := time.Millisecond
 		p.damages, p.majorityDamage, p.mends, p.repairStall, p.keys, p.cold = 1000, pick(r, 200, 1000), pick[time.Duration](r, 15, 100, 400)*ms, pick(r, 0, 200), 1, 0
 		p.segment, p.replicas, p.nodes, p.wipes = 8, pick(r, 3, 3, 3, 5, 1), 5+r.IntN(2), 0
@@ -176,7 +189,8 @@ var profiles = []struct {
 		p.kinds, p.faults = kindMixes[r.IntN(len(kindMixes))], pick[time.Duration](r, 0, 200)*ms
 		p.list = []fault{stallOne, crashOne, cutOne, slowNode}
 	}},
-	{"scrub", func(r *rand.Rand, p *profile) { // key files vanish or revert; scrubs notice, and leaves are mended and cleared
+	// Key files vanish or revert. Scrubs detect that, and the suspect leaves are repaired.
+	{"scrub", func(r *rand.Rand, p *profile) {
 		ms := time.Millisecond
 		p.tampering, p.leaves, p.mends, p.repairStall, p.damages = pick(r, 60, 200, 500), pick(r, 1, 1, 2, 8), 300*ms, pick(r, 0, 150, 400), pick(r, 0, 0, 20)
 		p.keys, p.cold, p.replicas, p.nodes, p.wipes = 1+r.IntN(6), r.IntN(3), pick(r, 3, 3, 5), 5+r.IntN(3), 0
@@ -208,28 +222,30 @@ var profiles = []struct {
 	{"moves", func(r *rand.Rand, p *profile) { // partitions move while clients write and nodes crash
 		movesProfile(r, p)
 	}},
-	{"moves and purges", func(r *rand.Rand, p *profile) { // the same, while tombstones are purged soon
+	{"moves and purges", func(r *rand.Rand, p *profile) { // partitions move while tombstones are purged early
 		ms := time.Millisecond
 		movesProfile(r, p)
 		p.purges, p.repairs, p.repairStall, p.window = 10*ms, pick[time.Duration](r, 10, 40)*ms, pick(r, 0, 200), pick[time.Duration](r, 60, 150)*ms
 		p.kinds, p.think, p.gossip = pick(r, kindMixes[1], kindMixes[4], kindMixes[5]), pick[time.Duration](r, 40, 150)*ms, false
 	}},
-	{"moves on slow disks", func(r *rand.Rand, p *profile) { // the same, while accepts take longer than their coordinators wait
+	// Partitions move while accepts take longer than their coordinators wait.
+	{"moves on slow disks", func(r *rand.Rand, p *profile) {
 		movesProfile(r, p)
 		p.slowSync, p.syncLate, p.drop, p.roundLimit = 300, pick(r, 200*time.Millisecond, 2*time.Second), pick(r, 30, 150), 100*time.Millisecond
 	}},
-	{"there and back", func(r *rand.Rand, p *profile) { // nodes leave a partition while they are down, and join it again after deletes and purges
+	// Nodes leave a partition while they are down, and rejoin it after deletes and purges.
+	{"there and back", func(r *rand.Rand, p *profile) {
 		ms := time.Millisecond
 		movesProfile(r, p)
 		p.moves, p.nodes, p.keys, p.cold, p.window, p.purges, p.repairs = pick[time.Duration](r, 60, 150)*ms, 4, 2, 0, 60*ms, 5*ms, 20*ms
 		p.kinds, p.think, p.operations, p.gossip = kindMixes[1], 60*ms, 60, false
 		p.faults, p.list, p.downFirst, p.downMax, p.late, p.slowSync, p.drop = 300*ms, []fault{crashOne}, 2*time.Second, 4*time.Second, 0, 0, 0
 	}},
-	{"one, two, three", func(r *rand.Rand, p *profile) { // partitions grow and shrink
+	{"one, two, three", func(r *rand.Rand, p *profile) { // replica sets grow and shrink
 		movesProfile(r, p)
 		p.sizes, p.nodes, p.replicas = []int{1, 2, 3}, 3+r.IntN(2), pick(r, 1, 3)
 	}},
-	{"window", func(r *rand.Rand, p *profile) { // anything may take longer than promises are remembered
+	{"window", func(r *rand.Rand, p *profile) { // delays may last longer than replicas remember their promises
 		p.think, p.late, p.lateMax, p.slowSync, p.syncLate = 2*time.Second, 100, 2*register.Window, 100, 2*register.Window
 		p.stall, p.list, p.faults = 3*register.Window, []fault{stallOne, crashOne, cutOne}, 2*time.Second
 		p.repairs, p.repairStall, p.keys = pick(r, 0, 500*time.Millisecond), 300, 1
@@ -247,7 +263,7 @@ func movesProfile(r *rand.Rand, p *profile) {
 	p.list, p.faults, p.jump = []fault{stallOne, crashOne, cutOne, slowNode}, pick[time.Duration](r, 0, 100, 400)*ms, time.Second
 }
 
-// drawProfile makes the profile of that name for a run. If name is empty, the seed chooses the profile.
+// drawProfile returns the named profile for a run. If name is empty, the seed chooses the profile.
 func drawProfile(r *rand.Rand, name string) profile {
 	p := defaultProfile(r)
 	if i := r.IntN(2 * len(profiles)); name == "" && i < len(profiles) {

@@ -19,15 +19,14 @@ type proposer struct {
 	op        *register.Operation
 	scheduled bool // the next round is scheduled
 	over      bool
-	failed    error  // why no ballot could be drawn; the operation had no effect
+	failed    error  // why no ballot could be issued; the operation had no effect
 	round     uint64 // epoch of the replica set in this round
 	done      func()
 }
 
-// runOperation runs an operation until it is decided or given up. Then it runs the callback done, unless the node
-// crashes first.
-func (w *world) runOperation(n *node, c *checker, op *register.Operation, done func()) *proposer {
-	p := &proposer{world: w, n: n, checker: c, op: op, done: done}
+// runOperation runs an operation until it is decided or given up. Then it calls onDone, unless the node crashes first.
+func (w *world) runOperation(n *node, c *checker, op *register.Operation, onDone func()) *proposer {
+	p := &proposer{world: w, n: n, checker: c, op: op, done: onDone}
 	w.on(n, patience, p.expire)
 	p.step()
 	return p
@@ -129,7 +128,7 @@ func (p *proposer) sendPhase(out []register.Message) {
 	}
 }
 
-// interrupt makes the coordinator crash or stall while it sends accepts. Some accepts leave at once, the others much
+// interrupt makes the coordinator crash or stall while it sends accepts. Some accepts are sent at once, the others much
 // later or never.
 func (p *proposer) interrupt(out []register.Message) []register.Message {
 	p.rng.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
@@ -179,7 +178,8 @@ func (p *proposer) deliver(m register.Message, a register.Answer, err error) {
 	}
 	if err == nil && a.Reply == register.Refused {
 		p.counts.Conflicts++
-		err = p.n.clock.Merge(a.Rests.Time, p.wallClock(p.n)) // a refusal whose time is too far ahead does not count: no ballot could exceed that time
+		// Treat a refusal as an error if its time is too far ahead, because this node cannot issue a ballot above it.
+		err = p.n.clock.Merge(a.Rests.Time, p.wallClock(p.n))
 	}
 	if a.Reply == register.Stale && a.Epoch > p.set().Epoch {
 		p.learn(p.n)

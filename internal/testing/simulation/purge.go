@@ -6,7 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Proven tombstones are purged and damaged copies are mended, as in packages replica and coordinator.
+// This file purges tombstones that all replicas are known to hold, and replaces damaged copies (a 'mend'). It mirrors
+// packages replica and coordinator.
 
 // purge removes the tombstones that are due at a node.
 func (w *world) purge(n *node) {
@@ -20,7 +21,7 @@ func (w *world) purge(n *node) {
 	}
 }
 
-var errEpoch = errors.New("the epoch is another by now")
+var errEpoch = errors.New("the epoch has changed")
 
 func ignore(register.Answer, error) {}
 
@@ -43,7 +44,7 @@ func (w *world) unlinkTombstone(n *node, c *checker, q *register.Request, reply 
 	w.journal(n)
 }
 
-// mend replaces a damaged copy, if there still is one, and tells whether it succeeded.
+// mend replaces a node's copy if it is still damaged, and reports success or failure to the callback.
 func (w *world) mend(n *node, c *checker, then func(ok bool)) {
 	if len(c.members) == 1 {
 		then(false)
@@ -63,7 +64,8 @@ func (w *world) mend(n *node, c *checker, then func(ok bool)) {
 	}, func() { then(false) })
 }
 
-// gatherForMend runs the round that finds the state for a mend. The node may stall before it installs that state.
+// gatherForMend runs the Paxos round that finds the state with which to replace a damaged copy. The node may stall
+// before it installs that state.
 func (w *world) gatherForMend(n *node, c *checker, q *register.Request, reply func(register.Answer, error)) {
 	op := register.NewMend(n.id)
 	var p *proposer
@@ -77,7 +79,7 @@ func (w *world) gatherForMend(n *node, c *checker, q *register.Request, reply fu
 			return
 		}
 		found := register.Found{Epoch: p.round, Record: state, Sources: c.members, Floor: op.Floor()}
-		w.logf("%v would put %v in the place of its damaged %s", n.id, state.Ballot, c.key)
+		w.logf("%v is about to store %v in place of its damaged copy of %s", n.id, state.Ballot, c.key)
 		d := w.upTo(0)
 		if w.chance(w.profile.repairStall) {
 			d = w.upTo(w.profile.stall)
@@ -121,7 +123,7 @@ func (w *world) noteMended(n *node, c *checker) {
 	c.damaged &^= 1 << n.id
 }
 
-// mendAll starts mends of all copies that are known to be damaged.
+// mendAll starts to repair all copies that are known to be damaged.
 func (w *world) mendAll() {
 	for _, c := range w.checkers {
 		for _, id := range c.members {

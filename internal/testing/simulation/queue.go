@@ -2,11 +2,12 @@ package simulation
 
 import "time"
 
-// An event happens at a moment of simulated time. A node's event happens only in the life that the event names; anyLife
-// matches every life. The event waits while the node is stalled.
+// An event happens at a moment of simulated time. A node's event is dropped if the node is down. It is also dropped if
+// the node has restarted since it was scheduled, unless event.life is anyLife. The event waits while the node is
+// stalled.
 type event struct {
 	at   time.Duration
-	seq  uint64 // order of planning, for events of the same moment
+	seq  uint64 // scheduling order; breaks ties between events with the same time
 	node *node
 	life int
 	do   func()
@@ -16,7 +17,7 @@ const anyLife = -1
 
 func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
-// A queue returns events in the order of their moments. It is a binary heap.
+// A queue returns events in chronological order. It is a binary heap.
 type queue struct {
 	heap []event
 	seq  uint64

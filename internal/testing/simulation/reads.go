@@ -9,9 +9,9 @@ import (
 
 // Limits of reads, as in package coordinator.
 const (
-	fetchesMax = 4               // tries of a read whose state is replaced before its bytes are fetched
+	fetchesMax = 4               // maximum attempts of a read if the value keeps changing before it is fetched
 	forwards   = 3               // replicas that a read is forwarded to, one after the other
-	getLimit   = 2 * time.Second // for one forwarded read
+	getLimit   = 2 * time.Second // time limit for one forwarded read
 )
 
 // A readResult is the result of a read. The field ok is false if the read failed.
@@ -22,7 +22,7 @@ type readResult struct {
 	ok      bool
 }
 
-// get has a read coordinated by a replica: this node, if it has a copy, or another.
+// get reads a key. Node n coordinates the read if it has a copy, and otherwise forwards the read to a replica.
 func (w *world) get(n *node, c *checker, then func(readResult)) {
 	if slices.Contains(w.setOf(n, c).Current, n.id) {
 		w.readAt(n, c, fetchesMax, then)

@@ -9,13 +9,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// These runners carry out package repair's decisions: they bring copies up to date, and prove tombstones. Each may
-// stall between what it learns and what it does. What to repair is drawn at random. The product finds stale copies by
-// hints and rounds. Hints and rounds decide only how soon a copy is repaired, so package virtual tests them.
+// This file executes the decisions of package repair. It brings copies up to date, and purges tombstones that all
+// replicas hold. Each job may stall between gathering information and acting on it.
+//
+// The simulation picks the copies to repair at random. The product finds them through hints (notes about missed writes)
+// and comparison rounds. These affect only how soon a copy is repaired, so they are left to package virtual.
 
 const (
-	backgroundMax = 150              // background work of each kind in one run
-	askLimit      = 10 * time.Second // for the answers of all replicas, as in package repair
+	backgroundMax = 150              // maximum number of background jobs of each kind in one run
+	askLimit      = 10 * time.Second // time limit for the answers of all replicas, as in package repair
 )
 
 // background schedules repairs, new epochs and damage.
@@ -87,14 +89,14 @@ func (w *world) background() {
 	}
 }
 
-// repairAny has a node repair some copy.
+// repairAny has a node repair a random copy.
 func (w *world) repairAny(n *node) {
 	c := pick(w.rng, w.checkers...)
 	w.repair(n, c, pick(w.rng, c.members...))
 }
 
-// repair has a node bring a replica's copy of a key up to date. A node repairs its own copy after a round, and
-// another's after a hint.
+// repair has a node bring a replica's copy of a key up to date. In the product, a node repairs its own copy after a
+// comparison round, and another node's copy after a hint.
 func (w *world) repair(n *node, c *checker, holder ring.NodeID) {
 	w.counts.Repairs++
 	last := holder
@@ -155,7 +157,7 @@ func (w *world) stepCopy(n *node, c *checker, r *repair.CopyRepair, then func(re
 	}
 }
 
-// purgeOne proves the tombstone of a key, if every replica holds it.
+// purgeOne checks whether every replica holds the key's tombstone. If so, it tells the replicas that they may purge it.
 func (w *world) purgeOne(n *node, c *checker) {
 	s := register.NewSurvey(w.setOf(n, c), n.clock.Time(w.wallClock(n)))
 	w.askAll(n, c, s.Outbox(), func(from ring.NodeID, a register.Answer) { s.Deliver(from, a) }, func() {
@@ -169,7 +171,7 @@ func (w *world) purgeOne(n *node, c *checker) {
 	})
 }
 
-// retryPurges repeats the purges that replicas have not heard of.
+// retryPurges resends the purge messages that replicas have not answered.
 func (w *world) retryPurges(n *node) {
 	for _, t := range n.purgeRetries.Due(w.elapsed(), func(k key.Key) uint64 { return w.setOf(n, w.checkerOf(string(k))).Epoch }) {
 		n.purgeRetries.Tried(w.elapsed(), t, false)
@@ -181,7 +183,7 @@ func (w *world) sendPurge(n *node, c *checker, t repair.PurgeRetry) {
 	w.askReplica(n, c, t.Message, func(register.Answer, error) { n.purgeRetries.Tried(w.elapsed(), t, true) })
 }
 
-// repairDelay draws how long a repair pauses between what it learns and what it does.
+// repairDelay returns a random pause for a repair, between gathering information and acting on it.
 func (w *world) repairDelay() time.Duration {
 	if w.chance(w.profile.repairStall) {
 		return w.upTo(2 * w.profile.stall)
@@ -189,14 +191,14 @@ func (w *world) repairDelay() time.Duration {
 	return 0
 }
 
-// askAll sends questions to replicas, one of them perhaps after a stall, and takes in the answers. The callback named
-// then runs when all replicas have answered, or when the node waits no longer.
-func (w *world) askAll(n *node, c *checker, questions []register.Message, take func(from ring.NodeID, a register.Answer), then func()) {
+// askAll sends questions to replicas, and passes each answer to onAnswer. One of the questions may be delayed. It calls
+// onDone when all replicas have answered, or after a timeout.
+func (w *world) askAll(n *node, c *checker, questions []register.Message, onAnswer func(from ring.NodeID, a register.Answer), onDone func()) {
 	heard, over := make(map[ring.NodeID]bool), false
 	end := func() {
 		if !over {
 			over = true
-			then()
+			onDone()
 		}
 	}
 	limit := askLimit
@@ -212,7 +214,7 @@ func (w *world) askAll(n *node, c *checker, questions []register.Message, take f
 					return
 				}
 				if err == nil {
-					take(m.To, a)
+					onAnswer(m.To, a)
 				}
 				if heard[m.To] = true; len(heard) == len(questions) {
 					end()
@@ -222,7 +224,7 @@ func (w *world) askAll(n *node, c *checker, questions []register.Message, take f
 	}
 }
 
-// askReplica sends a message. The callback reply might never be called.
+// askReplica sends a message. The reply callback might never be called.
 func (w *world) askReplica(n *node, c *checker, m register.Message, reply func(register.Answer, error)) {
 	to, back := w.node(m.To), w.replyTo(n)
 	w.send(n, to, func() {

@@ -9,16 +9,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// This file is the runner of a node's acceptor. It stands in for the goroutines of package replica and the messages of
-// package peer.
+// This file drives a node's acceptor. It stands in for the goroutines of package replica and the messages of package
+// peer.
 
 // Limits of a replica.
 const (
-	fetchLimit = 500 * time.Millisecond // for the bytes of a value from one other replica
-	waitingMax = 16                     // requests that wait for a key's turn
+	fetchLimit = 500 * time.Millisecond // time limit for fetching a value from one other replica
+	waitingMax = 16                     // maximum number of requests that wait for a key's turn (its lock)
 )
 
-// ask makes a node answer a message. The callback reply might never be called, and is not called once the node has
+// ask makes a node answer a message. The reply callback might never be called, and is not called once the node has
 // crashed.
 func (w *world) ask(n *node, c *checker, m register.Message, reply func(register.Answer, error)) {
 	if w.answerStale(n, c, m.Epoch, reply) {
@@ -44,7 +44,7 @@ func (w *world) ask(n *node, c *checker, m register.Message, reply func(register
 	})
 }
 
-// answerStale tells whether a message's epoch differs from the node's epoch for the key. If so, it replies Stale.
+// answerStale reports whether a message's epoch differs from the node's epoch for the key. If so, it replies Stale.
 func (w *world) answerStale(n *node, c *checker, epoch uint64, reply func(register.Answer, error)) bool {
 	have := w.epochOf(n, c.part)
 	w.checkEpoch(n, c.part, have)
@@ -114,7 +114,7 @@ func ballot(m *register.Message) register.Stamp {
 	return m.Ballot
 }
 
-// wake lets the requests that wait for a key's turn try again.
+// wake retries the requests that are waiting for a key's turn.
 func (w *world) wake(n *node, c *checker) {
 	waiting := n.awaiting[c]
 	delete(n.awaiting, c)
@@ -242,7 +242,8 @@ func (w *world) fetch(n *node, c *checker, sources []ring.NodeID, version regist
 	}, func() { end(nil) })
 }
 
-// readBytes reads a node's own copy. The bytes of a value are never nil.
+// readBytes reads a node's own copy. If the copy has a value, the returned slice is not nil, even if the value is
+// empty.
 func (w *world) readBytes(n *node, c *checker) ([]byte, register.Record, error) {
 	if n.unscrubbed[c] {
 		return nil, register.Record{}, errUnscrubbed

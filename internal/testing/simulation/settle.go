@@ -8,14 +8,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// After the faults, while scrubs, mends and repairs go on, all doubts must end and all copies become equal.
+// This file checks that the cluster converges after the faults. Scrubs and repairs continue until no leaf is suspect,
+// no copy is damaged, and all copies are equal.
 
 const (
 	settleLimit = 5 * time.Minute
 	settleEvery = 500 * time.Millisecond
 )
 
-// settle scrubs, mends and repairs until nothing is left to do.
+// settle runs scrubs and repairs until nothing is left to do.
 func (w *world) settle() {
 	if w.profile.tampering == 0 && w.profile.moves == 0 || w.violation != "" {
 		return
@@ -62,7 +63,8 @@ func (w *world) settleOnce() {
 	}
 }
 
-// available returns the members of a partition that have their disks, and clocks that other nodes accept.
+// available returns the members of a partition that can still take part. It leaves out nodes that lost their disk, and
+// nodes whose clock is too far ahead.
 func (w *world) available(part int) []ring.NodeID {
 	return slices.DeleteFunc(slices.Clone(w.newest().Sets[part].Current), func(id ring.NodeID) bool { return w.node(id).excluded || w.node(id).skewed })
 }
@@ -80,7 +82,7 @@ func (w *world) unsettled() string {
 			case !n.scrubbed || n.scrubbing || len(n.unscrubbed) > 0:
 				return fmt.Sprintf("%v has not scrubbed everything", n.id)
 			case st.Suspects > 0:
-				return fmt.Sprintf("%v doubts the leaves %v", n.id, n.store.AllSuspects())
+				return fmt.Sprintf("%v still has the suspect leaves %v", n.id, n.store.AllSuspects())
 			case st.Damaged > 0:
 				return fmt.Sprintf("%v has %d damaged copies", n.id, st.Damaged)
 			case !slices.Equal(n.store.Digest(part), w.node(ids[0]).store.Digest(part)):

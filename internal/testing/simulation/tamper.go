@@ -12,11 +12,12 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// Tampering removes key files at a node, or puts older ones back. The product promises nothing about such a key until a
-// scrub has passed over its leaf. Until then the simulated node gives no answer about the key: requests wait
-// (unscrubbed, awaitingScrub). From then on the node must not answer as if nothing had happened.
+// Tampering removes key files at a node, or puts older ones back. The product guarantees nothing about such a key until
+// a scrub (a background check of all key files) has covered its leaf. Until then, requests for the key wait at the
+// simulated node (see node.unscrubbed and node.awaitingScrub). After the scrub, the node must not present the missing
+// or outdated copy as valid.
 
-// An oldFile is a key file that was on the disk once.
+// An oldFile is an earlier version of a key file.
 type oldFile struct {
 	path   string
 	kind   register.Kind
@@ -25,9 +26,10 @@ type oldFile struct {
 }
 
 // errUnscrubbed means that a file was tampered with, and no scrub has read it yet.
-var errUnscrubbed = errors.New("the file is not read yet")
+var errUnscrubbed = errors.New("the file has not been scrubbed yet")
 
-// tamperSoon sometimes tampers with the file of a record that has just become durable, once the file is written.
+// tamperSoon sometimes tampers with the file of a record that has just become durable. It waits until the file has been
+// written.
 func (w *world) tamperSoon(n *node, c *checker) {
 	if w.chance(w.profile.tampering) {
 		w.on(n, w.upTo(60*time.Millisecond), func() { w.tamperWith(n, c, 8) })
@@ -85,8 +87,9 @@ func (w *world) files(n *node, c *checker) (paths []string) {
 	return paths
 }
 
-// tamper damages, removes or reverts the file of a key, which holds a record of that ballot and kind. Other keys come
-// into doubt with that key; each of them keeps a majority of its copies.
+// tamper damages, removes or reverts the file of a key. The arguments ballot and kind describe the record in that file.
+// Tampering makes the node distrust all keys in the same leaf. So tamper acts only if each of them keeps a majority of
+// trusted copies.
 func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register.Kind) {
 	if !w.expendable(n, c) {
 		return
@@ -118,7 +121,8 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 	n.maybeSuspect[n.store.Leaf(c.key)] = true
 }
 
-// tamperWhileDown tampers with files of a node that is down. The node writes again what its journal still holds.
+// tamperWhileDown tampers with files of a node that is down. On restart, the node rewrites the files of the records
+// that its journal still holds.
 func (w *world) tamperWhileDown(n *node) {
 	if n.excluded || !w.chance(w.profile.tampering) {
 		return
@@ -130,7 +134,7 @@ func (w *world) tamperWhileDown(n *node) {
 	}
 }
 
-// sameLeaf returns the keys in the same leaf. Their copies come into doubt together.
+// sameLeaf returns the keys in the same leaf as c. If the leaf becomes suspect, the node distrusts all of them.
 func (w *world) sameLeaf(n *node, c *checker) (list []*checker) {
 	for _, other := range w.checkers {
 		if n.store.Leaf(other.key) == n.store.Leaf(c.key) {
@@ -140,7 +144,7 @@ func (w *world) sameLeaf(n *node, c *checker) (list []*checker) {
 	return list
 }
 
-// expendable tells whether the cluster can lose a node's copies of the key's leaf.
+// expendable reports whether the cluster can afford to lose a node's copies of the key's leaf.
 func (w *world) expendable(n *node, c *checker) bool {
 	for _, other := range w.sameLeaf(n, c) {
 		if w.countLost(other, n) > (len(other.members)-1)/2 {
@@ -150,7 +154,7 @@ func (w *world) expendable(n *node, c *checker) bool {
 	return true
 }
 
-// doubtful tells whether a node's copy cannot be trusted, now or soon.
+// doubtful reports whether a node's copy is untrusted, or will be once the node notices the damage.
 func (w *world) doubtful(n *node, c *checker) bool {
 	if n.store == nil {
 		return false
@@ -163,13 +167,14 @@ func (w *world) doubtful(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// A record that waits for writeback may have lost its staged bytes. That shows only when its file is to be written.
+	// A record that waits for writeback may have lost its staged bytes. The store finds out only when it writes the
+	// key's file.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.Filed(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}
 	_, err := n.store.Head(c.key)
 	if n.disk.Crashed() {
-		w.on(n, 0, func() {}) // an event, so that world.step notices the crash
+		w.on(n, 0, func() {}) // schedule an empty event, so that world.step notices the crash
 	}
 	return err != nil
 }
@@ -182,7 +187,7 @@ func (w *world) logDoubts(c *checker) {
 	}
 }
 
-// countLost counts the copies of a key that are unavailable, this node's copy included.
+// countLost counts the copies of a key that are unavailable, assuming that n loses its copy too.
 func (w *world) countLost(c *checker, n *node) int {
 	lost := uint16(1 << n.id)
 	for _, id := range c.members {
@@ -193,14 +198,16 @@ func (w *world) countLost(c *checker, n *node) int {
 	return bits.OnesCount16(lost)
 }
 
-// scrub begins a scrub at a node. If one is running, another follows it.
+// scrub starts a scrub at a node. If a scrub is already running, the new one starts after it.
 func (w *world) scrub(n *node) {
 	if n.scrubbing {
 		n.scrubAgain = true
 		return
 	}
 	n.scrubbing, n.scrubAgain = true, false
-	var ahead map[*checker]register.Stamp // the ballots held when the scrub reached the partition; later writes wait for the next scrub
+	// The ballots that the node held when the scrub reached the partition. A key that is written after that moment has
+	// to wait for the next scrub.
+	var ahead map[*checker]register.Stamp
 	w.runTask(n, n.store.Scrub(func(part int) {
 		ahead = make(map[*checker]register.Stamp)
 		for _, c := range w.checkers {
@@ -227,8 +234,8 @@ func (w *world) scrub(n *node) {
 	}))
 }
 
-// scrubPassed notes that a scrub has passed over a copy. From here on the node must not answer as if nothing had
-// happened.
+// scrubPassed notes that a scrub has checked a tampered copy, and resumes the requests that wait for it. From now on
+// the node must not present that copy as valid.
 func (w *world) scrubPassed(n *node, c *checker) {
 	w.logf("%v: a scrub has passed over %s", n.id, c.key)
 	delete(n.unscrubbed, c)
@@ -239,7 +246,7 @@ func (w *world) scrubPassed(n *node, c *checker) {
 	}
 }
 
-// runTask takes a task of the store through its steps.
+// runTask runs a task of the store step by step, with random delays.
 func (w *world) runTask(n *node, t *store.Task) {
 	n.tasks = append(n.tasks, t)
 	slow := pick(w.rng, 200*time.Microsecond, 200*time.Microsecond, 2*time.Millisecond, 20*time.Millisecond)

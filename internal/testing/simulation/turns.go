@@ -1,6 +1,6 @@
 package simulation
 
-// A turn is a key that a node is writing, with the writes that wait for it.
+// A turn is a coordinator's lock on a key that it is writing, with the queue of writes that wait for the lock.
 type turn struct {
 	queue []*waiter
 }
@@ -10,7 +10,7 @@ type waiter struct {
 	gone  bool
 }
 
-// takeTurn lets the writes of a key at one coordinator go one after the other. A write that waits too long gives up.
+// takeTurn serializes the writes of a key at one coordinator. A write that waits too long gives up.
 func (w *world) takeTurn(n *node, c *checker, begin func(leave func()), giveUp func()) {
 	leave := func() { w.leaveTurn(n, c) }
 	t := n.turns[c]

@@ -4,10 +4,10 @@ import (
 	"time"
 )
 
-// If too many copies of a key are damaged, the key cannot be read. A client then writes or deletes it without a
-// condition, at any node.
+// If too many copies of a key are damaged, the key cannot be read. To recover, a client sends an unconditional put or
+// delete to any node.
 
-// unreadable tells whether too few copies of a key are sound, so that no mend can help.
+// unreadable reports whether a key has too few intact copies to be repaired.
 func (w *world) unreadable(c *checker) bool {
 	sound := 0
 	for _, id := range c.members {
@@ -16,7 +16,8 @@ func (w *world) unreadable(c *checker) bool {
 	return sound <= len(c.members)/2
 }
 
-// rewriteUnreadable writes unreadable keys anew when the faults are over. That must succeed.
+// rewriteUnreadable overwrites or deletes each unreadable key after the faults. The run fails if such a write does not
+// succeed in time.
 func (w *world) rewriteUnreadable() {
 	if w.violation != "" {
 		return
@@ -43,7 +44,7 @@ func (w *world) rewrite(c *checker, limit time.Duration, then func()) {
 		case a.result == done: // 'nothing to delete' does not count: the copies that said so may be damaged on disk
 			then()
 		case w.now > limit:
-			w.fail("%s cannot be written anew though all faults are over: %v", c.key, a)
+			w.fail("%s cannot be rewritten although all faults are over: %v", c.key, a)
 		default:
 			w.after(100*time.Millisecond, func() { w.rewrite(c, limit, then) })
 		}

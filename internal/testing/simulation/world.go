@@ -14,12 +14,14 @@ const (
 	eventsMax      = 4_000_000        // a run with more events is taken to be stuck
 	linger         = 3 * time.Second  // extra wait for work in flight, after the faults and the longest delay
 	endOfTime      = 400 * time.Hour  // limit of simulated time
-	finalReadLimit = 30 * time.Second // for a read after the faults
-	workPeriod     = 1 * time.Second  // between two turns of a node's periodic work
-	reserve        = 3 * time.Second  // how far ahead of the clock periodicWork keeps the ceiling, as in replica
-	traceLinesMax  = 200_000          // lines
-	era            = 1_000_000_000    // seconds since 1970 at which simulated time begins
-	partCount      = 2                // partitions
+	finalReadLimit = 30 * time.Second // time limit for a read after the faults
+	workPeriod     = 1 * time.Second  // interval of a node's periodic work
+	// reserve is how far ahead of the clock periodicWork keeps the ceiling, as package replica does. The ceiling is a
+	// durable upper bound on the ballots that a node issues, promises or accepts.
+	reserve       = 3 * time.Second
+	traceLinesMax = 200_000       // maximum length of the trace
+	era           = 1_000_000_000 // seconds since 1970 at which simulated time begins
+	partCount     = 2             // partitions
 )
 
 // A world is one run: a cluster, its clients and all that happens to it.
@@ -28,13 +30,13 @@ type world struct {
 	rng      *rand.Rand
 	profile  profile
 	now      time.Duration
-	skipped  time.Duration // time that absences have skipped; no events happened in it
+	skipped  time.Duration // wall-clock time skipped while nodes were away; see absence.go
 	queue    queue
 	nodes    []*node       // node number i is nodes[i-1]
 	checkers []*checker    // by key
-	tables   []*ring.Table // by epoch, which begins with 1; the last one is the newest
+	tables   []*ring.Table // the table of epoch i is tables[i-1]
 	target   *ring.Table   // where partitions move to
-	mute     ring.NodeID   // a node that answers no questions about its copies of moving partitions; 0: none
+	mute     ring.NodeID   // this node ignores requests to compare moving partitions; 0 means no node
 
 	healed        bool // the faults are over
 	activeClients int  // clients that are not done
@@ -48,13 +50,13 @@ type world struct {
 	trace   []string
 }
 
-// newWorld makes the cluster of a seed. Without the name of a profile the seed chooses one.
+// newWorld creates a cluster from a random seed. If profile is empty, the seed also selects the profile.
 func newWorld(seed uint64, profile string) *world {
 	r := rand.New(rand.NewPCG(seed, 0x5ca1ab1e))
 	return worldOf(seed, r, drawProfile(r, profile))
 }
 
-// worldOf makes a cluster with that profile.
+// worldOf makes a cluster with the profile p.
 func worldOf(seed uint64, r *rand.Rand, p profile) *world {
 	w := &world{seed: seed, rng: r, profile: p, writes: make(map[register.Stamp]*clientOp)}
 	w.tables = []*ring.Table{w.firstTable()}
@@ -67,13 +69,13 @@ func worldOf(seed uint64, r *rand.Rand, p profile) *world {
 	return w
 }
 
-// upTo draws a duration of at most d.
+// upTo returns a random duration of at most d.
 func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d) + 1)) }
 
-// between draws a duration from a to b.
+// between returns a random duration from a to b.
 func (w *world) between(a, b time.Duration) time.Duration { return a + w.upTo(b-a) }
 
-// chance returns true with probability perMille/1000, and never once the faults are over.
+// chance returns true with probability perMille/1000. Once the faults are over, it always returns false.
 func (w *world) chance(perMille int) bool {
 	return perMille > 0 && !w.healed && w.rng.IntN(1000) < perMille
 }
@@ -93,7 +95,7 @@ func (w *world) on(n *node, d time.Duration, do func()) {
 	w.queue.push(event{at: w.now + d, node: n, life: n.life, do: do})
 }
 
-// step lets the next event happen.
+// step runs the next event.
 func (w *world) step() {
 	e := w.queue.pop()
 	w.now = max(w.now, e.at)
@@ -115,9 +117,9 @@ func (w *world) step() {
 	}
 }
 
-// runUntil lets events happen until the function over returns true, no event is left, or an invariant is violated.
-func (w *world) runUntil(over func() bool) {
-	for w.queue.len() > 0 && w.violation == "" && !over() {
+// runUntil runs events until finished() returns true, no event is left, or an invariant is violated.
+func (w *world) runUntil(finished func() bool) {
+	for w.queue.len() > 0 && w.violation == "" && !finished() {
 		w.step()
 		if w.counts.Events > eventsMax || w.now > endOfTime {
 			w.fail("the run does not end: %d events, %v", w.counts.Events, w.now)
@@ -139,7 +141,7 @@ func (w *world) logf(format string, args ...any) {
 	}
 }
 
-// run lets clients and faults do their work, ends the faults, and then checks everything.
+// run runs the clients while injecting faults, ends the faults, and then checks everything.
 func (w *world) run() {
 	w.logf("seed %d: %s", w.seed, w.describe())
 	for _, n := range w.nodes {
@@ -159,7 +161,7 @@ func (w *world) run() {
 	w.readEverywhere("right after the faults")
 	rest := w.now + w.profile.lateMax + w.profile.syncLate + linger
 	w.runUntil(func() bool { return w.now > rest })
-	w.readEverywhere("when nothing is on its way any more")
+	w.readEverywhere("when no messages are in flight")
 	w.finishMoves()
 	w.settle()
 	if w.profile.tampering > 0 || w.profile.moves > 0 {
@@ -182,8 +184,8 @@ func (w *world) describe() string {
 	return fmt.Sprintf("profile %q, %d nodes, %d keys (%d of them cold), partitions at %v\n%+v", p.name, p.nodes, p.keys+p.cold, p.cold, w.tables[0].Sets, *p)
 }
 
-// schedulePeriodicWork plans the periodic work of all nodes, as replica.Run does: floors rise, and ceilings are raised
-// ahead.
+// schedulePeriodicWork schedules the work that replica.Run does periodically, for all nodes. Each node raises its
+// ceiling ahead of time. It also raises its floor, the time up to which it refuses all ballots.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
 		w.on(n, 0, func() { w.periodicWork(n) })

@@ -14,9 +14,11 @@ const piece = 64 << 10
 // A farBody is a value that streams from another node while it is read.
 type farBody struct {
 	*session
-	free   chan struct{} // a semaphore for the fields below; waiting for a mutex would stop the bubble's time
+	// free is a semaphore that guards the fields below. A mutex would not work: the virtual time of testing/synctest
+	// does not advance while a goroutine waits for a mutex.
+	free   chan struct{}
 	body   io.ReadSeekCloser
-	cancel context.CancelFunc // ends what the other node keeps open
+	cancel context.CancelFunc // cancels the read at the other node
 	stop   func() bool
 	closed bool
 }
@@ -69,7 +71,7 @@ func (f *farBody) Close() error {
 // stream hangs, so does Stage, until one side gives up.
 func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	pieces := make(chan []byte)
-	over, end := context.WithCancelCause(ctx) // ends with the exchange
+	over, end := context.WithCancelCause(ctx) // cancelled when the call to exchange returns
 	defer end(nil)
 	type staged = answered[register.Value]
 	var got staged

@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 
-// doubtsMax is how many unknown outcomes a key may have before clients go on to a fresh key. Each unknown outcome
-// doubles what porcupine may have to try.
+// doubtsMax is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome
+// doubles the number of cases that porcupine, the linearizability checker, may have to try.
 const doubtsMax = 6
 
 // A client does one operation after the other.
@@ -56,10 +56,10 @@ func (c *client) work() {
 	}
 }
 
-// keyAt returns the current key of a place, which is a slot for one key. A place gets a fresh key after doubtsMax
-// unknown outcomes.
-func (w *world) keyAt(place int) key.Key {
-	return key.Key(fmt.Sprintf("k%d.%d", place, w.doubts[place].Load()/doubtsMax))
+// keyAt returns the key that currently occupies a slot. Clients work on a fixed number of slots, and each slot gets a
+// fresh key after doubtsMax unknown outcomes.
+func (w *world) keyAt(slot int) key.Key {
+	return key.Key(fmt.Sprintf("k%d.%d", slot, w.doubts[slot].Load()/doubtsMax))
 }
 
 // do sends one operation to a node and records the answer.
@@ -101,7 +101,7 @@ func (c *client) do(ctx context.Context, n *life, place int, kind history.Kind) 
 		c.seen[k] = observation{op.Value, out.Version}
 	}
 	if told && op.Result == history.Unknown && !unknown(err) {
-		return // nothing has happened; if that is false, the history will show it
+		return // the node says that the write had no effect; the history check will expose a false claim
 	}
 	ended := c.tick.Add(1)
 	if op.Result == history.Unknown {
@@ -208,12 +208,12 @@ func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (go
 		return 0, version, nil
 	}
 	if got = number(a.b); got == 0 || !bytes.Equal(a.b, content(got, len(a.b))) || int64(len(a.b)) != a.rec.Value.Length {
-		c.fail("%s: %v gives %d bytes, of %d, that nobody wrote", k, n.id, len(a.b), a.rec.Value.Length)
+		c.fail("%s: %v returned %d bytes (recorded length %d) that no client wrote", k, n.id, len(a.b), a.rec.Value.Length)
 	}
 	return got, a.rec.Version, nil
 }
 
-// value makes a value of that number and a random size.
+// value returns a value with the given identifying number and a random size.
 func (c *client) value(number uint64) []byte {
 	size := 8 + c.rng.upTo(200)
 	if c.rng.strikes(c.p.long) {
@@ -222,8 +222,8 @@ func (c *client) value(number uint64) []byte {
 	return content(number, size)
 }
 
-// content returns the value of that number and size. The first 8 bytes hold the number; the rest depends on the number
-// and the size.
+// content returns the value with the given number and size. The first 8 bytes hold the number; the rest depends on the
+// number and the size.
 func content(number uint64, size int) []byte {
 	b := make([]byte, 0, size+8)
 	for x := number; len(b) < size; x = x*0x9e3779b97f4a7c15 + uint64(size) {
@@ -241,11 +241,11 @@ func number(b []byte) uint64 {
 
 var errBrokenOff = errors.New("the upload was broken off")
 
-// An upload is a value that comes from a client. The client may be slow, or break off the upload.
+// An upload is a value that comes from a client. The client may be slow, or abort the upload.
 type upload struct {
 	*client
 	rest  []byte
-	pause time.Duration // the longest pause before a piece
+	pause time.Duration // the longest pause before each Read
 	ends  int           // bytes after which the upload is aborted; negative: never
 }
 

@@ -32,7 +32,7 @@ func (c *Counts) Of(what string) int {
 	return c.of[what]
 }
 
-// String lists the counts for people.
+// String lists the counts in human-readable form.
 func (c *Counts) String() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -46,7 +46,8 @@ func (c *Counts) String() string {
 	return b.String()
 }
 
-// Everything names the events that must happen within some seconds of runs. Without them the runs prove little.
+// Everything lists the events that a few seconds of testing must trigger. If one never occurs, the runs have a gap in
+// their coverage.
 func Everything() []string {
 	list := []string{
 		"operations", "told done", "told refused", "told nothing there", "told unknown", "told nothing happened", "reads", "eventual reads",

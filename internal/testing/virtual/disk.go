@@ -8,8 +8,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// A slowDisk is a simulated disk with latency. A call ends the node's life if the call finds that the node's host has
-// crashed.
+// A slowDisk is a simulated disk with latency. If a call finds that the simulated host has crashed, it ends the node's
+// process.
 type slowDisk struct {
 	*disktest.Disk
 	life *life
@@ -112,7 +112,7 @@ func (f *slowFile) Sync() error {
 	return f.disk.ends(f.File.Sync())
 }
 
-// pause waits for d, but not beyond the node's end.
+// pause waits for d, or until the node's process ends.
 func (l *life) pause(d time.Duration) {
 	if d <= 0 {
 		return

@@ -101,7 +101,8 @@ func (w *world) happen(l *rng, f fault) {
 	}
 }
 
-// rot damages a byte in the file of some key. Only one node's files rot, so the other replicas can mend them.
+// rot damages a byte in the file of a random key. Only one node's files are ever damaged, so they can be repaired from
+// the other replicas.
 func (l *life) rot(random *rng) {
 	var files []string
 	for _, folder := range l.disk.Names("keys") {
@@ -113,7 +114,7 @@ func (l *life) rot(random *rng) {
 	}
 }
 
-// meanwhile sets a flag for the time d.
+// meanwhile sets a flag and clears it again after d.
 func (w *world) meanwhile(flag *atomic.Bool, d time.Duration) {
 	flag.Store(true)
 	w.chores.Go(func() {

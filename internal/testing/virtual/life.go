@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 
-// A machine is one node of the cluster, over all its lives.
+// A machine is one node of the cluster. It holds the state that survives restarts.
 type machine struct {
 	*world
 	id    ring.NodeID
@@ -63,7 +63,7 @@ func (s *machine) isStill() bool {
 	return s.still != nil
 }
 
-// A life is one process of a node.
+// A life is one run of a node's process, from start to stop or crash.
 type life struct {
 	*machine
 	rng     *rng
@@ -77,7 +77,7 @@ type life struct {
 	end      context.CancelFunc
 	ended    atomic.Bool
 	serving  atomic.Bool
-	handlers atomic.Int64   // requests of other nodes that are being served
+	handlers atomic.Int64   // requests from other nodes that are being served
 	work     sync.WaitGroup // the goroutines that life.serve starts
 }
 
@@ -96,17 +96,17 @@ func (l *life) stand(ctx context.Context) {
 	}
 }
 
-// start begins a life on a disk. If the parameter fuse is n > 0, the host loses its power at the n-th disk call of the
-// recovery, and starts again.
-func (s *machine) start(disk *disktest.Disk, again bool, fuse int) {
+// start starts the node on the given disk. If crashAtCall is n > 0, the host loses power at the n-th disk call of the
+// recovery, and then starts again.
+func (s *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
 	for {
-		if fuse > 0 {
-			disk.CrashAfter(fuse)
-			fuse = 0
+		if crashAtCall > 0 {
+			disk.CrashAfter(crashAtCall)
+			crashAtCall = 0
 		}
 		l := &life{machine: s, disk: disk, rng: newRNG(s.seed, 3, uint64(s.id), s.lives.Add(1))}
 		l.ctx, l.end = context.WithCancel(context.Background())
-		err := l.build(again)
+		err := l.build(restart)
 		disk.CrashAfter(-1)
 		if err == nil && disk.Crashed() {
 			err = disktest.ErrCrashed // the crash came in a call whose error was ignored
@@ -158,7 +158,7 @@ func (l *life) build(again bool) (err error) {
 	return nil
 }
 
-// serve runs the life's parts until the life ends.
+// serve starts the store, the replica and the repairer. They run until the process ends.
 func (l *life) serve() {
 	for _, run := range []func(context.Context) error{l.store.Run, l.replica.Run, l.repair.Run} {
 		l.work.Go(func() { _ = run(l.ctx) })
@@ -167,22 +167,22 @@ func (l *life) serve() {
 	l.serving.Store(true)
 }
 
-// crash ends a life at once, and starts the next one after a while. If the parameter power is true, the host loses its
-// power, and what was not synced may be lost. Otherwise only the process is killed. crash returns false if the life has
-// already ended.
-func (s *machine) crash(l *life, power bool) bool {
+// crash ends the process l at once, and restarts the node after a while. If cutPower is true, the host loses power, and
+// what was not synced may be lost. Otherwise only the process is killed. crash returns false if the process has already
+// ended.
+func (s *machine) crash(l *life, cutPower bool) bool {
 	if !l.ended.CompareAndSwap(false, true) {
 		return false
 	}
 	s.life.CompareAndSwap(l, nil)
 	disk := (*disktest.Disk)(nil)
-	if power {
+	if cutPower {
 		disk = l.disk.Cut()
 	} else {
 		disk = l.disk.Kill()
 	}
 	l.end()
-	if !power || l.rng.strikes(300) {
+	if !cutPower || l.rng.strikes(300) {
 		s.reset(s)
 	}
 	fuse := 0
@@ -207,7 +207,7 @@ func (l *life) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 	return rec, body, err
 }
 
-// A clock is the node's clock. It gives no stamps while the node is frozen.
+// A clock is the node's clock. Stamp blocks while the node is frozen.
 type clock struct {
 	*replica.Replica
 	life *life

@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// A link is another node as one life of a node sees it. It takes the place of peer.Peer. Like peer.Peer, it begins no
-// hand-over twice.
+// A link is a running node's handle for calling another node. It stands in for peer.Peer. Like peer.Peer, it never
+// delivers a hand-over (a write forwarded to another coordinator) twice.
 type link struct {
 	from *life
 	*way
@@ -32,10 +32,10 @@ func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
 
-// exchange runs the callback do at the other node and waits for the answer. If err is nil or the result sent is true,
-// the callback may have begun there. If the parameter twice is true, the request may be duplicated. An answer that
-// nobody waits for any more goes to the callback lose, which may be nil.
-func exchange[T any](ctx context.Context, l link, twice bool, do func(ctx context.Context, s *session) T, lose func(T)) (answer T, sent bool, err error) {
+// exchange runs handler at the other node and waits for the answer. The boolean result reports whether the request was
+// sent, in which case handler may have started even if err is not nil. If mayDuplicate is true, the request may arrive
+// twice. An answer that is lost or no longer awaited is passed to discard, which may be nil.
+func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.stand(ctx)
 	s := l.open()
 	switch {
@@ -48,13 +48,13 @@ func exchange[T any](ctx context.Context, l link, twice bool, do func(ctx contex
 	answers, left := make(chan T), make(chan struct{})
 	defer close(left)
 	copies := 1
-	if twice && !l.over.Load() && l.random.strikes(l.p.twice) {
+	if mayDuplicate && !l.over.Load() && l.random.strikes(l.p.twice) {
 		l.counts.one("messages doubled")
 		copies = 2
 	}
 	for range copies {
 		l.traffic.Go(func() {
-			a, ok := serve(ctx, s, do)
+			a, ok := serve(ctx, s, handler)
 			if ok && s.travel(s.back, "answers lost") {
 				select {
 				case answers <- a:
@@ -63,8 +63,8 @@ func exchange[T any](ctx context.Context, l link, twice bool, do func(ctx contex
 				case <-s.ctx.Done():
 				}
 			}
-			if ok && lose != nil {
-				lose(a)
+			if ok && discard != nil {
+				discard(a)
 			}
 		})
 	}
@@ -79,9 +79,9 @@ func exchange[T any](ctx context.Context, l link, twice bool, do func(ctx contex
 	return answer, true, err
 }
 
-// serve is the receiving side of exchange. The request may be lost. Otherwise the callback do may run until the
-// caller's deadline, or until a message says that the caller has given up.
-func serve[T any](ctx context.Context, s *session, do func(ctx context.Context, s *session) T) (answer T, ok bool) {
+// serve is the receiving side of exchange. Unless the request is lost, serve calls handler. The handler may run until
+// the caller's deadline, or until a message says that the caller has given up.
+func serve[T any](ctx context.Context, s *session, handler func(ctx context.Context, s *session) T) (answer T, ok bool) {
 	if !s.travel(s.way, "requests lost") {
 		return answer, false
 	}
@@ -104,7 +104,7 @@ func serve[T any](ctx context.Context, s *session, do func(ctx context.Context, 
 	})()
 	n.handlers.Add(1)
 	defer n.handlers.Add(-1)
-	answer = do(far, s)
+	answer = handler(far, s)
 	n.stand(s.ctx)
 	return answer, true
 }
@@ -142,8 +142,8 @@ func (l *life) answer(ctx context.Context, k key.Key, m register.Message) (regis
 	return l.replica.Ask(ctx, k, m)
 }
 
-// wired returns an answer as it comes off the wire, without the bytes of values. If the record was only looked at, its
-// history and metadata are missing too.
+// wired returns an answer as it comes off the wire, without the bytes of values. The answer to a plain Look also lacks
+// the record's history and metadata.
 func wired(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {
@@ -152,8 +152,8 @@ func wired(a register.Answer) register.Answer {
 	return a
 }
 
-// crossed returns an error as it comes off the wire. What the other node could not reach may still be reachable from
-// here.
+// crossed returns an error as it comes off the wire. It strips register.ErrUnreachable, because a node that the remote
+// side could not reach may still be reachable from here.
 func crossed(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err

@@ -11,10 +11,10 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// How nodes notice each other.
+// The heartbeat interval and timeout.
 const (
 	pulse     = 100 * time.Millisecond
-	downAfter = peer.DownAfter // without a sign of life
+	downAfter = peer.DownAfter // a node that is silent for this long counts as down
 )
 
 var (
@@ -30,11 +30,11 @@ type way struct {
 	cut      atomic.Bool // messages do not arrive
 	slow     atomic.Bool // many messages are late
 	session  atomic.Pointer[session]
-	heard    time.Time // used only by way.notice
+	heard    time.Time // time of the last successful heartbeat; used only by way.notice
 }
 
-// A session is a connection between one life of a node and one life of another. When it ends, requests under way get no
-// answer.
+// A session is a connection between two nodes, and does not survive a restart of either. When it ends, requests in
+// flight get no answer.
 type session struct {
 	*way
 	from, to *life
@@ -43,7 +43,7 @@ type session struct {
 	end      context.CancelCauseFunc
 }
 
-// beat does all heartbeats until ctx ends.
+// beat simulates the heartbeats between all nodes until ctx ends.
 func (w *world) beat(ctx context.Context) {
 	tick := time.NewTicker(pulse)
 	defer tick.Stop()
@@ -97,7 +97,7 @@ func (w *world) reset(of *machine) {
 	}
 }
 
-// fate draws how long a message takes, and whether it is lost.
+// fate decides at random how long a message takes, and whether it is lost.
 func (y *way) fate() (delay time.Duration, lost bool) {
 	if y.over.Load() {
 		return y.random.within(2 * ms), false
@@ -110,7 +110,7 @@ func (y *way) fate() (delay time.Duration, lost bool) {
 	return delay, lost
 }
 
-// travel waits for a message's delay, and tells whether the message arrives.
+// travel waits for a message's delay, and reports whether the message arrives.
 func (s *session) travel(y *way, lost string) bool {
 	delay, gone := y.fate()
 	switch {

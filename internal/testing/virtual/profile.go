@@ -14,12 +14,12 @@ type profile struct {
 	kinds                          []history.Kind
 	long                           int // rate of values that have to be staged
 	slow, broken                   int // rates of slow and of aborted uploads
-	hangUp                         int // rate of clients that soon hang up
+	hangUp                         int // rate of clients that hang up early
 
 	delay, lateMost   time.Duration // the longest delay of a message, and of a late one
 	late, lost, twice int
-	cutOff            int           // rate of pieces of a value at which the stream breaks
-	reset             int           // rate of hand-overs during which the connection is lost
+	cutOff            int           // rate at which a value's stream breaks, per chunk
+	reset             int           // rate of forwarded writes during which the connection is lost
 	sync, syncLate    time.Duration // the longest sync, and the longest slow one
 	slowSync          int
 
@@ -50,7 +50,7 @@ func newProfile(seed uint64) profile {
 		still:      of(l, 300*ms, 4*time.Second, 45*time.Second), skew: of(l, 0, time.Second, 10*time.Hour),
 	}
 	p.replicas = of(l, 3, p.nodes)
-	if l.strikes(500) { // all clients want one key, and messages of one round arrive during another
+	if l.strikes(500) { // all clients contend for one key, and messages are delayed into later Paxos rounds
 		p.keys, p.clients, p.think = 1, 8, 5*ms
 		p.late, p.lateMost, p.faults, p.down = of(l, 50, 150), of(l, 1500*ms, 3*time.Second), of(l, 1500*ms, 5*time.Second), time.Second
 	}

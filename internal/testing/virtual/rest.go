@@ -11,14 +11,15 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 )
 
-// How long a cluster may take to come to rest.
+// Time limits for the cluster to converge after the faults.
 const (
 	equalLimit = 5 * time.Minute
-	clearLimit = 15 * time.Minute // for values that were staged by nodes that died
+	clearLimit = 15 * time.Minute // to remove values that were staged by nodes that then died
 	lookLimit  = 20 * time.Second // to read one key at one node
 )
 
-// rest checks what is left when the faults are over and repair has had its time.
+// rest runs after the faults. It checks that the cluster converges: all keys are readable, all copies are equal and
+// undamaged, nothing is staged, and all nodes are idle.
 func (w *world) rest() {
 	w.until(equalLimit, w.unequal)
 	looker := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}
@@ -35,11 +36,12 @@ func (w *world) rest() {
 	w.until(equalLimit, w.atWork)
 }
 
-// until polls the callback matter until the callback returns "", which means that all is well.
-func (w *world) until(limit time.Duration, matter func() string) {
+// until polls the callback, which describes a remaining problem, until it returns "". The run fails if that takes
+// longer than limit.
+func (w *world) until(limit time.Duration, problem func() string) {
 	began := time.Now()
 	for {
-		what := matter()
+		what := problem()
 		if what == "" {
 			return
 		}
@@ -123,11 +125,11 @@ func (w *world) atWork() string {
 		n := s.life.Load()
 		c, r := n.coord.Status(), n.replica.Status()
 		if h := n.handlers.Load(); h > 0 || c.Operations > 0 || c.Turns > 0 || c.Waiting > 0 || r.Waiting > 0 {
-			return fmt.Sprintf("%v is at work: %d requests of others, coordinator %+v, replica %+v", s.id, h, c, r)
+			return fmt.Sprintf("%v is still busy: %d requests from other nodes, coordinator %+v, replica %+v", s.id, h, c, r)
 		}
 		for _, p := range n.repair.Status().Peers {
 			if p.Owed > 0 {
-				return fmt.Sprintf("%v owes %d keys to %v", s.id, p.Owed, p.Node)
+				return fmt.Sprintf("%v still has to repair %d keys at %v", s.id, p.Owed, p.Node)
 			}
 		}
 	}
@@ -149,7 +151,7 @@ func (w *world) stop() {
 	}
 }
 
-// held describes what a node's disk holds of a partition, for people.
+// held lists a node's records of a partition, for error messages.
 func (l *life) held(part int) string {
 	var list []string
 	err := l.store.List(context.Background(), part, func(int) bool { return true }, func(e inventory.Entry) error {

@@ -6,13 +6,13 @@ import (
 	"time"
 )
 
-// An rng draws from a seed. It is safe for concurrent use.
+// An rng is a seeded random number generator. It is safe for concurrent use.
 type rng struct {
 	mu sync.Mutex
 	r  *rand.Rand
 }
 
-// newRNG makes one of the many generators that follow from a seed.
+// newRNG returns a generator derived from seed. The other arguments select one of many independent streams.
 func newRNG(seed uint64, which ...uint64) *rng {
 	stream := uint64(0)
 	for _, w := range which {
@@ -21,7 +21,7 @@ func newRNG(seed uint64, which ...uint64) *rng {
 	return &rng{r: rand.New(rand.NewPCG(seed, stream))}
 }
 
-// upTo draws a number below n.
+// upTo returns a random number below n.
 func (l *rng) upTo(n int) int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -31,12 +31,12 @@ func (l *rng) upTo(n int) int {
 // strikes returns true with the given probability, in thousandths.
 func (l *rng) strikes(thousandths int) bool { return l.upTo(1000) < thousandths }
 
-// within draws a duration of at most d.
+// within returns a random duration of at most d.
 func (l *rng) within(d time.Duration) time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return time.Duration(l.r.Int64N(int64(d) + 1))
 }
 
-// of draws one of the given values.
+// of returns one of the given values at random.
 func of[T any](l *rng, from ...T) T { return from[l.upTo(len(from))] }

@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// A watched store checks every write for an invariant: a ballot stands for one version at all replicas.
+// A watched store checks every write for an invariant: a given ballot must carry the same version at all replicas.
 type watched struct {
 	*store.Store
 	machine *machine
@@ -31,7 +31,7 @@ func (w *world) put(k key.Key, rec *register.Record) {
 	w.proposed[proposal{k, rec.Ballot}] = rec.Version
 	w.mu.Unlock()
 	if is && known != rec.Version {
-		w.fail("%s: ballot %v stands for versions %v and %v", k, rec.Ballot, known, rec.Version)
+		w.fail("%s: ballot %v is used for both versions %v and %v", k, rec.Ballot, known, rec.Version)
 	}
 }
 

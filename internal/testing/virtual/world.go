@@ -31,7 +31,7 @@ func locate(k key.Key) (uint64, int) {
 	return h, ring.Partition(h, partitions)
 }
 
-// A world is one run.
+// A world holds the state of one run: the nodes (type machine), the network paths (type way) and the clients' history.
 type world struct {
 	seed     uint64
 	p        profile
@@ -39,14 +39,14 @@ type world struct {
 	began    time.Time
 	table    *ring.Table
 	machines []*machine
-	rotten   *machine // the node whose files rot
+	rotten   *machine // the only node whose files get corrupted
 	ways     []*way
-	doubts   []atomic.Int64 // unknown outcomes by place, see keyAt
-	tick     atomic.Int64   // the clients' common clock
+	doubts   []atomic.Int64 // the number of unknown outcomes per key slot; see keyAt
+	tick     atomic.Int64   // the clients' shared logical clock
 	over     atomic.Bool    // the faults are over
 
-	traffic sync.WaitGroup // messages and what they cause
-	clients sync.WaitGroup // requests of clients at the nodes
+	traffic sync.WaitGroup // goroutines that deliver and handle messages
+	clients sync.WaitGroup // goroutines that serve client requests
 	chores  sync.WaitGroup // goroutines that end faults or restart nodes
 
 	mu       sync.Mutex // guards the fields below
@@ -109,7 +109,7 @@ func (w *world) between(from, to *machine) *way {
 	return w.ways[i]
 }
 
-// run is the whole run: load and faults, and then the checks.
+// run applies load and faults to the cluster, and then checks the result.
 func (w *world) run() {
 	w.live(func() {
 		var load sync.WaitGroup
@@ -122,7 +122,7 @@ func (w *world) run() {
 	})
 }
 
-// live starts all nodes, runs the callback, and then lets the cluster come to rest.
+// live starts all nodes, runs the callback, and then ends the faults and checks that the cluster converges.
 func (w *world) live(meanwhile func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var pulses sync.WaitGroup
@@ -138,7 +138,7 @@ func (w *world) live(meanwhile func()) {
 	cancel()
 	pulses.Wait()
 	w.traffic.Wait()
-	w.sleep(time.Minute) // for timers that nobody waits for
+	w.sleep(time.Minute) // let leftover timers fire
 }
 
 // heal ends all faults.
