@@ -8,8 +8,8 @@ import (
 
 const allocConns = 32
 
-// allocs compares how many objects a request allocates. Reading the counter allocates some too, but few in comparison
-// with seconds of requests.
+// allocs compares how many objects a request allocates in the bare server and in the daemon. Reading the counter also
+// allocates, but that is negligible next to several seconds of requests.
 func (b *bench) allocs(ctx context.Context) error {
 	bare, err := b.startBare(ctx, sharedKeys)
 	if err != nil {
@@ -41,7 +41,7 @@ func (b *bench) allocs(ctx context.Context) error {
 // allocated runs a load and returns how many objects each request allocated.
 func (b *bench) allocated(ctx context.Context, l load, port int, metrics string) (float64, error) {
 	l.Port = port
-	if _, err := b.load(ctx, l); err != nil { // objects that are made only once do not count
+	if _, err := b.load(ctx, l); err != nil { // warm up, so that one-time allocations are not counted
 		return 0, err
 	}
 	before, err := metric(metrics, mallocsMetric, "")

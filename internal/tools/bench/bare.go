@@ -17,8 +17,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// serveBare is 'bench bare': the server that the daemon is compared with. GET reads a file, and POST discards the body.
-// A second port shows how many objects the server has allocated.
+// serveBare implements 'bench bare', the minimal HTTP server that the daemon is compared with. GET reads a file, and
+// POST discards the body. A second port shows how many objects the server has allocated.
 func serveBare(args []string) error {
 	flags := flag.NewFlagSet("bare", flag.ContinueOnError)
 	port := flags.Int("port", 0, "")
@@ -55,17 +55,17 @@ func serveBare(args []string) error {
 
 func local(port int) string { return net.JoinHostPort(harness.Host, strconv.Itoa(port)) }
 
-// mallocsMetric is what Prometheus' client for Go calls the number of allocated objects.
+// mallocsMetric is the metric in which the Prometheus Go client counts allocated objects.
 const mallocsMetric = "go_memstats_mallocs_total"
 
 // A bare is a running bare server.
 type bare struct {
 	*process
 	port    int
-	metrics string // the URL
+	metrics string // URL of the server's metrics
 }
 
-// startBare starts a bare server with that many files.
+// startBare starts a bare server with the given number of keys, one file each.
 func (b *bench) startBare(ctx context.Context, keys int) (*bare, error) {
 	dir, err := b.folder("bare")
 	if err != nil {

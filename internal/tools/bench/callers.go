@@ -9,21 +9,23 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A caller sends one request after the other with a client that blocks. It corresponds to a connection of a generator.
+// A caller sends one request after the other through a blocking client library. Each caller plays the role of one
+// connection in the epoll-based generator.
 type caller struct {
 	load
 	request   func(ctx context.Context, key string) error
 	rng       *rand.Rand
-	sent      *atomic.Int64 // requests of all callers
+	sent      *atomic.Int64 // number of requests sent, shared by all callers
 	latencies []time.Duration
 }
 
-// runCallers runs the load. requests returns what the i-th caller does for a key.
-func (l load) runCallers(ctx context.Context, requests func(i int) func(ctx context.Context, key string) error) (result, error) {
+// runCallers runs the load with l.Conns concurrent callers. newSender(i) returns the function with which caller i sends
+// a request for a key.
+func (l load) runCallers(ctx context.Context, newSender func(i int) func(ctx context.Context, key string) error) (result, error) {
 	callers := make([]*caller, l.Conns)
 	var sent atomic.Int64
 	for i := range callers {
-		callers[i] = &caller{load: l, request: requests(i), rng: rand.New(rand.NewPCG(1, uint64(i))), sent: &sent}
+		callers[i] = &caller{load: l, request: newSender(i), rng: rand.New(rand.NewPCG(1, uint64(i))), sent: &sent}
 	}
 	group, ctx := errgroup.WithContext(ctx)
 	start, before := time.Now(), ownCPU()

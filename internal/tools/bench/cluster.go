@@ -16,11 +16,13 @@ type operation struct {
 	title    string
 	method   string
 	eventual bool
-	trips    float64 // round trips in etcd, by its design
+	trips    float64 // mean round trips per request in etcd, derived from its design
 }
 
-// operations returns what clients do. Two of three clients ask a member of etcd that is not the leader. That member
-// forwards puts and linearizable reads to the leader. The leader needs one round for a put, and one for all
+// operations returns the kinds of request to measure.
+//
+// The round trips for etcd are derived as follows. Two thirds of the clients talk to a follower, which
+// forwards puts and linearizable reads to the leader. The leader needs one round trip for a put, and one for all
 // linearizable reads that wait at that moment (Raft, section 6.4).
 func operations() []operation {
 	const handedOn = float64(nodes-1) / nodes
@@ -31,9 +33,9 @@ func operations() []operation {
 	}
 }
 
-// cluster compares three nodes with three members of etcd and with the bare server. All run all the time, and are
-// loaded in turn. etcd is loaded in two ways: its client can send the requests of many callers over one connection,
-// which HTTP/1.1 cannot.
+// cluster compares three nodes with three members of etcd and with the bare server. All servers keep running, but only
+// one system (a "side") is under load at a time. Unlike HTTP/1.1, etcd's client can multiplex many callers over one
+// connection. So etcd is measured twice: with shared connections, and with one connection per caller.
 func (b *bench) cluster(ctx context.Context) error {
 	alone, etcd, estorajed := &side{name: "bare", metrics: bareMetrics()}, &side{name: "etcd", metrics: etcdMetrics()}, &side{name: "estorajed", metrics: clusterMetrics()}
 	for _, s := range []*side{alone, etcd, estorajed} {
@@ -67,13 +69,14 @@ func (b *bench) cluster(ctx context.Context) error {
 	return observers.report()
 }
 
-// startCluster starts three nodes as they are shipped, with the flags that have always formed a cluster.
+// startCluster starts three nodes with default settings, apart from the flags that form the cluster and any extra flags
+// given.
 func (b *bench) startCluster(ctx context.Context, s *side, ports harness.Ports, collector string, more ...string) error {
 	s.aim = load{Port: ports.API, Hosts: nodes}
 	return b.launch(ctx, s, "/_ready", sharedKeys, b.shipped(ports, collector, more...))
 }
 
-// shipped returns the command line of the i-th node.
+// shipped returns a function that builds the command line of the i-th node, with default tuning.
 func (b *bench) shipped(ports harness.Ports, collector string, more ...string) func(i int, name, dir string) []string {
 	return func(i int, name, dir string) []string {
 		return append([]string{
@@ -84,7 +87,8 @@ func (b *bench) shipped(ports harness.Ports, collector string, more ...string) f
 	}
 }
 
-// threeNodes starts a cluster with observers; stop ends both.
+// threeNodes starts a cluster and a 'bench watch' process that collects its metrics and traces. The returned function
+// stops both.
 func (b *bench) threeNodes(ctx context.Context, name string, flags ...string) (s *side, stop func(), err error) {
 	ports, err := harness.FreePorts()
 	if err != nil {
@@ -106,10 +110,10 @@ func (b *bench) threeNodes(ctx context.Context, name string, flags ...string) (s
 	return s, stop, nil
 }
 
-const explanation = `All servers share one core, so that no generator, of which etcd's costs more, takes time from them; one side is loaded at a time.
+const explanation = `All servers share one core. The load generator has another, because etcd's client needs more processor time and must not take it from the servers. One system is under load at a time.
 Every node's metrics are read once a second, and the daemon's spans (1 % of its traces) go to a collector; these observers run beside the generator.
-etcd is asked with its Go client: one for each member, over whose connection all callers' requests go; and, "apart", one for each caller, so
-that etcd has as many connections as the others. Where a cell has four figures, they are of bare handler, etcd, etcd apart and estorajed.
+etcd is measured with its Go client in two ways. In "etcd", all callers share one connection per member. In "etcd apart", each caller has its own, so
+that etcd has as many connections as the other systems. Where a cell has four figures, they are for the bare handler, etcd, etcd apart and estorajed.
 
 `
 
@@ -140,17 +144,17 @@ func (b *bench) contest(ctx context.Context, sides []*side) error {
 	fmt.Println("\n| per request | callers | processor ms | allocations | bytes between nodes | journal syncs | round trips |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: |")
 	fmt.Println(strings.Join(spent, "\n"))
-	fmt.Println("\nWhat limits: the core of servers or generator where it is nearly all busy; else the waiting for syncs and for other nodes.")
+	fmt.Println("\nIf the servers or the generator are nearly 100 % busy, their core is the bottleneck. If neither is, the bottleneck is the wait for syncs and for other nodes.")
 	return nil
 }
 
-// A showing is what one side achieved in all rounds.
+// A showing holds the results of one side over all rounds.
 type showing struct {
 	rounds
 	costs
 }
 
-// price is the cost of a request.
+// price returns the mean cost of the given kind per request.
 func (s showing) price(kind int) float64 { return s.costs[kind] / float64(s.requests) }
 
 // match runs the interleaved rounds of one operation.
@@ -183,7 +187,8 @@ func (b *bench) match(ctx context.Context, op operation, conns int, sides []*sid
 	return shown, nil
 }
 
-// speeds returns the cells of a row about time. The last side is compared with each of the others.
+// speeds returns the cells of a row in the table of rates and latencies. The last side is compared with each of the
+// others.
 func speeds(shown []showing) string {
 	own := shown[len(shown)-1]
 	var cells, ratios []string
@@ -207,7 +212,7 @@ func speeds(shown []showing) string {
 	return strings.Join(cells, " | ")
 }
 
-// prices returns the cells of a row about costs.
+// prices returns the cells of a row in the table of costs.
 func prices(shown []showing) string {
 	var cells []string
 	for kind, format := range [kindsOfCost]string{cpuMillis: "%.3f", allocations: "%.0f", bytesBetween: "%.0f", syncs: "%.3f", roundTrips: "%.2f"} {

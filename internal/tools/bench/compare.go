@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	warmth     = 500 * time.Millisecond // of load before the first round that counts
+	warmth     = 500 * time.Millisecond // duration of the warm-up load before the first measured round
 	sharedKeys = 10_000                 // keys that the requests are spread over
 )
 
@@ -47,7 +47,7 @@ func (b *bench) compare(ctx context.Context, method string) error {
 	return nil
 }
 
-// duel measures one row of the table.
+// duel runs l against the bare server and the daemon in turn, and returns one row of the table.
 func (b *bench) duel(ctx context.Context, l load, bare *bare, d *harness.Daemon) (string, error) {
 	atBare, atDaemon := l, l
 	atBare.Port, atDaemon.Port = bare.port, d.Ports.API
@@ -96,7 +96,7 @@ type rounds struct {
 	syncs                   float64
 }
 
-// add adds the result of load.
+// add records one round. It takes the return values of bench.load, and passes an error on.
 func (r *rounds) add(got result, err error) error {
 	if err != nil {
 		return err
@@ -124,8 +124,8 @@ func median(values []float64) float64 {
 	return (sorted[middle-1] + sorted[middle]) / 2
 }
 
-// percentile returns the smallest latency that at least this share (0 to 1) of all latencies does not exceed. This
-// nearest-rank method returns only values that occurred. Without latencies it returns 0.
+// percentile returns the given quantile (0 to 1) of the sorted latencies, or 0 if there are none. It uses the
+// nearest-rank method, so the result is always a measured value.
 func percentile(sorted []time.Duration, share float64) time.Duration {
 	if len(sorted) == 0 {
 		return 0

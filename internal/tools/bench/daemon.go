@@ -20,12 +20,12 @@ const (
 	readyWithin = 2 * time.Minute // with a million keys a start should take seconds
 	stopWithin  = 2 * time.Minute
 	fillConns   = 64
-	loadSlack   = time.Minute // how much longer than its length a load may take
-	loadWithin  = time.Hour   // for a load that is limited by its number of requests
+	loadSlack   = time.Minute // how far a load may overrun its Length before it is killed
+	loadWithin  = time.Hour   // timeout for a load that is limited by its number of requests
 )
 
-// newDaemon describes a daemon on the servers' core. Its flags have their defaults, except for name, drain delay, ports
-// and data directory.
+// newDaemon configures a daemon that is pinned to serverCore, but does not start it. Its flags have their defaults,
+// except for name, drain delay, ports and data directory.
 func (b *bench) newDaemon(name string) (*harness.Daemon, error) {
 	dir, err := b.folder(name)
 	if err != nil {
@@ -39,7 +39,7 @@ func (b *bench) newDaemon(name string) (*harness.Daemon, error) {
 	return d, nil
 }
 
-// startDaemon starts a daemon and writes that many keys.
+// startDaemon starts a daemon and writes the given number of keys.
 func (b *bench) startDaemon(ctx context.Context, name string, keys int) (*harness.Daemon, error) {
 	d, err := b.newDaemon(name)
 	if err != nil {
@@ -50,7 +50,7 @@ func (b *bench) startDaemon(ctx context.Context, name string, keys int) (*harnes
 	}
 	if _, err := b.load(ctx, load{Port: d.Ports.API, Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.value}); err != nil {
 		d.Kill()
-		return nil, fmt.Errorf("put the keys in: %w", err)
+		return nil, fmt.Errorf("write the initial keys: %w", err)
 	}
 	return d, nil
 }
@@ -67,7 +67,7 @@ func start(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
 	return time.Since(began), nil
 }
 
-// stop stops a daemon in good order and returns how long that took.
+// stop stops a daemon gracefully and returns how long that took.
 func stop(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, stopWithin)
 	defer cancel()
@@ -76,7 +76,7 @@ func stop(ctx context.Context, d *harness.Daemon) (time.Duration, error) {
 	return time.Since(began), err
 }
 
-// load runs the generator on its core.
+// load runs l in a load generator process that is pinned to generatorCore.
 func (b *bench) load(ctx context.Context, l load) (result, error) {
 	limit := loadWithin
 	if l.Length > 0 {

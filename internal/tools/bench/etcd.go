@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// serveEtcd is 'bench etcd': one member of the etcd that the cluster is compared with. It is the version that the
-// daemon embeds, with etcd's default tuning.
+// serveEtcd implements 'bench etcd'. It runs one member of the etcd cluster that serves as a baseline. It uses the
+// version that the daemon embeds, with etcd's default tuning.
 func serveEtcd(args []string) error {
 	cfg := embed.NewConfig()
 	flags := flag.NewFlagSet("etcd", flag.ContinueOnError)
@@ -41,7 +41,7 @@ func serveEtcd(args []string) error {
 	return <-e.Err()
 }
 
-// startEtcd starts three members.
+// startEtcd starts three etcd members.
 func (b *bench) startEtcd(ctx context.Context, s *side) error {
 	ports, err := harness.FreePorts()
 	if err != nil {

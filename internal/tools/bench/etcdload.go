@@ -9,8 +9,8 @@ import (
 	"go.uber.org/zap"
 )
 
-// runEtcd runs the load with etcd's own client. The callers of a member share one client, as they would in one program.
-// With Apart each caller has its own, as if it were a program of its own.
+// runEtcd runs the load with etcd's own client. By default, all goroutines that call the same etcd member share one
+// client, as they would within one program. If l.Apart is set, each has its own client, as separate programs would.
 func (l load) runEtcd() (result, error) {
 	ctx := context.Background()
 	if l.Length > 0 {
@@ -29,7 +29,7 @@ func (l load) runEtcd() (result, error) {
 			return result{}, err
 		}
 		defer client.Close()
-		if _, err := client.Get(ctx, keyText(0)); err != nil { // the client connects now
+		if _, err := client.Get(ctx, keyText(0)); err != nil { // connect before the measurement starts
 			return result{}, err
 		}
 		clients[i] = client
@@ -56,7 +56,7 @@ func (l load) askEtcd(ctx context.Context, client *clientv3.Client, key, value s
 		return err
 	}
 	if len(r.Kvs) != 1 || len(r.Kvs[0].Value) != l.Value {
-		return fmt.Errorf("key %s has no value of %d bytes", key, l.Value)
+		return fmt.Errorf("key %s is missing, or its value is not %d bytes long", key, l.Value)
 	}
 	return nil
 }

@@ -17,35 +17,35 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// A load is what one run of the generator does. Each connection sends a request, waits for the whole response, and
-// sends the next request, until the time is over or the number is reached.
+// A load describes one run of the load generator. Each connection sends a request, waits for the whole response, and
+// sends the next request, until Length has elapsed or Count requests have been sent.
 type load struct {
 	Port     int
-	Hosts    int    // connections are spread over so many addresses from 127.0.0.1 on; 0: only that one
+	Hosts    int    // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
 	Etcd     bool   // the servers are etcd; a POST is a put
-	Apart    bool   // each caller of etcd has a connection of its own
-	Plain    bool   // Go's HTTP client sends the requests, in plain text
-	CA       string // the same over TLS; path of the CA's certificate
+	Apart    bool   // give each concurrent caller its own connection to etcd
+	Plain    bool   // use Go's HTTP client, without TLS
+	CA       string // path of a CA certificate; if set, use Go's HTTP client with TLS
 	Method   string // GET or POST
 	Eventual bool   // GETs are eventually consistent
 	Conns    int
-	Keys     int           // keys are drawn at random below this number
-	First    int           // if Count is set: the keys are First, First+1, ...
-	Count    int           // number of requests; 0: as many as fit into Length
-	Length   time.Duration // 0: until Count is reached
+	Keys     int           // if Count is 0, key numbers are drawn at random from [0, Keys)
+	First    int           // if Count is set, the key numbers are First, First+1, ...
+	Count    int           // number of requests; 0 means as many as fit into Length
+	Length   time.Duration // duration of the load; 0 means until Count is reached
 	Value    int           // bytes of a POST's body, and of a GET's answer
-	List     bool          // the result has all latencies
-	Shed     bool          // the servers may refuse requests for overload; the connection then tries again at once
+	List     bool          // return every latency in result.All
+	Shed     bool          // tolerate refusals due to overload, and send the next request at once
 }
 
 // A result is what the generator measured. All requests that were sent were answered, with the expected status.
 type result struct {
 	Requests int
-	Shed     int // requests that were refused for overload; not among Requests
+	Shed     int // requests that were refused for overload; not counted in Requests
 	Elapsed  time.Duration
 	P50, P99 time.Duration
-	All      []time.Duration `json:",omitempty"` // sorted
-	Busy     float64         // share of the time in which the generator used its core; near 1, the generator is the limit
+	All      []time.Duration `json:",omitempty"` // all latencies, sorted; set only with load.List
+	Busy     float64         // the generator's CPU utilization; near 1, the generator is the bottleneck
 }
 
 // rate returns the requests per second.
@@ -99,9 +99,9 @@ func generate(args []string) error {
 
 const (
 	keyDigits    = 9
-	responseMax  = 64 << 10         // bytes of a response, headers included
-	responseHead = 4 << 10          // bytes of headers, or of an error
-	answerWithin = 30 * time.Second // a server that is silent for longer is an error
+	responseMax  = 64 << 10         // largest response in bytes, headers included
+	responseHead = 4 << 10          // buffer space for the headers or for an error response
+	answerWithin = 30 * time.Second // the load fails if no response arrives for this long
 	latencyRoom  = 1 << 20          // initial capacity for latencies
 )
 
@@ -112,7 +112,7 @@ func keyText(n int) string { return fmt.Sprintf("k%0*d", keyDigits, n) }
 // that it costs less than the servers that it measures.
 type generator struct {
 	load
-	request   []byte // with room for the key's digits
+	request   []byte // template; send fills in the key's digits
 	digits    int    // offset of these digits in request
 	rng       *rand.Rand
 	sent      int
@@ -128,7 +128,7 @@ type connection struct {
 	fd   int
 	sent time.Time
 	in   []byte
-	have int // how many bytes of in are filled
+	have int // number of response bytes received so far
 }
 
 // run runs the load.
@@ -151,7 +151,7 @@ func (l load) run() (result, error) {
 	return r, nil
 }
 
-// summary returns the result of a load whose requests took so long. It sorts the latencies.
+// summary computes the result of a load from its latencies, which it sorts in place.
 func summary(latencies []time.Duration, elapsed, cpu time.Duration) result {
 	slices.Sort(latencies)
 	return result{
@@ -249,7 +249,7 @@ func (g *generator) exchange() error {
 	return nil
 }
 
-// over tells whether to send no further request.
+// over reports whether the load has reached its request count or its duration.
 func (g *generator) over(now time.Time) bool {
 	return g.Count > 0 && g.sent >= g.Count || g.Length > 0 && now.Sub(g.start) >= g.Length
 }
@@ -268,7 +268,7 @@ func (g *generator) send(c *connection, now time.Time) error {
 	c.sent = now
 	w, err := unix.Write(c.fd, g.request)
 	if err == nil && w < len(g.request) {
-		err = errors.New("the socket takes no whole request")
+		err = errors.New("short write: the socket accepted only part of the request")
 	}
 	return err
 }

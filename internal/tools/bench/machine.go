@@ -13,10 +13,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// canPin tells whether generator and servers can each have a core.
+// canPin reports whether the load generator and the servers can run on separate cores.
 func canPin() bool { return runtime.NumCPU() > max(generatorCore, serverCore) }
 
-// pinned returns the beginning of a command line that runs on that core.
+// pinned returns the command prefix that pins a program to the given core, or nil if there are too few cores.
 func (b *bench) pinned(core int) []string {
 	if !canPin() {
 		return nil
@@ -24,9 +24,10 @@ func (b *bench) pinned(core int) []string {
 	return []string{b.self, "pin", strconv.Itoa(core)}
 }
 
-// pin puts this process on the core args[0] and becomes the command args[1:]. The new process inherits the affinity of
-// the thread that calls exec. Go would derive GOMAXPROCS from the affinity too, so pin sets it to the machine's number
-// of cores. With GOMAXPROCS=1, a system call that waits for the disk would hold up all other goroutines for a while.
+// pin pins this process to the core args[0] and then execs the command args[1:]. The new process inherits the affinity
+// of the thread that calls exec. Go would derive GOMAXPROCS from the affinity too, so pin sets GOMAXPROCS to the
+// machine's number of cores. With GOMAXPROCS=1, a system call that waits for the disk would hold up all other
+// goroutines for a while.
 func pin(args []string) error {
 	if len(args) < 2 {
 		return errors.New("usage: bench pin CORE COMMAND")
@@ -62,7 +63,7 @@ func processor() string {
 	return runtime.GOARCH
 }
 
-// fileSystem names the file system under dir.
+// fileSystem names the file system that holds dir.
 func fileSystem(dir string) string {
 	var fs unix.Statfs_t
 	if err := unix.Statfs(dir, &fs); err != nil {
@@ -75,7 +76,7 @@ func fileSystem(dir string) string {
 	return fmt.Sprintf("a file system of type %#x", fs.Type)
 }
 
-// dropCaches makes the kernel drop its page cache, if that is allowed.
+// dropCaches asks the kernel to drop its page cache, and reports whether that succeeded.
 func dropCaches() bool {
 	unix.Sync()
 	return os.WriteFile("/proc/sys/vm/drop_caches", []byte("3"), 0) == nil

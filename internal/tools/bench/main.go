@@ -2,17 +2,19 @@
 // time. It prints Markdown.
 //
 // Requests per second say little by themselves: machines differ, and one machine differs from one minute to the next.
-// So every round runs the bare server and the daemon one after the other under the same load. What counts is the median
-// of the rounds' ratios. The bare server is net/http behind httprouter: GET calls os.ReadFile, and POST discards the
-// body. It shows the best that these libraries allow; nothing in it is durable, checked or observed.
+// So every round runs the bare server and the daemon one after the other under the same load. Each round yields the
+// ratio of their rates, and the median ratio is reported. The bare server is net/http behind httprouter: GET calls
+// os.ReadFile, and POST discards the body. It shows the best that these libraries allow; nothing in it is durable,
+// checked or instrumented.
 //
-// A cluster is compared with etcd too: with three members of the version that the daemon embeds. Each is a process of
-// its own with etcd's default tuning, and is asked with etcd's own client. Besides rates, the bench measures what a
-// request costs: processor time, allocations, bytes, syncs and round trips. These figures hold on other machines as
-// well.
+// A three-node cluster is also compared with three etcd members, of the version that the daemon embeds. Each member is
+// a separate process with default tuning, and receives its load from etcd's Go client. Besides rates, the bench
+// measures what a request costs: processor time, allocations, bytes, syncs and round trips. These figures hold on other
+// machines as well.
 //
-// The load generator is a process of its own on one core; the servers share another core. Generator and servers are
-// this binary, run again (bench load, bench bare, bench etcd). 'bench pin' puts them on their cores.
+// The load generator is a process of its own on one core; the servers share another core. The generator, the bare
+// server and etcd are subcommands of this binary: 'bench load', 'bench bare' and 'bench etcd'. 'bench pin' pins a
+// process to its core.
 package main
 
 import (
@@ -58,21 +60,21 @@ func run(ctx context.Context, args []string) error {
 	return b.run(ctx)
 }
 
-// The cores that the processes are put on.
+// The cores that the processes are pinned to.
 const (
 	generatorCore = 0
 	serverCore    = 1
 )
 
-// A bench is what one run of the command measures.
+// A bench holds the settings for one run of the command. A run consists of parts, each a separate benchmark.
 type bench struct {
-	only     []string // parts to run; empty: all
+	only     []string // parts to run; empty means all
 	rounds   int
-	length   time.Duration // of one measurement
+	length   time.Duration // duration of one measurement
 	conns    []int
 	keys     int // number of keys in the part 'keys'
-	value    int // bytes of a value
-	keyValue int // bytes of a value in the part 'keys'
+	value    int // value size in bytes
+	keyValue int // value size in bytes in the part 'keys'
 	dir      string
 	binary   string // path of the daemon
 	profile  string // path for a CPU profile; if set, no part is run
@@ -83,14 +85,14 @@ type bench struct {
 func parts() []part {
 	return []part{
 		{"get", "GET against os.ReadFile", (*bench).get},
-		{"post", "POST against a body thrown away", (*bench).post},
+		{"post", "POST against a server that discards the body", (*bench).post},
 		{"syncs", "Syncs per acknowledged write", (*bench).syncs},
 		{"allocs", "Allocations per request", (*bench).allocs},
 		{"keys", "Many keys", (*bench).many},
 		{"repair", "A node that was away", (*bench).away},
 		{"moves", "A node that joins, and one that leaves", (*bench).moves},
-		{"overload", "Ten times as many clients as it serves best", (*bench).overload},
-		{"telemetry", "What observation costs", (*bench).telemetry},
+		{"overload", "Overload: ten times the optimal number of clients, and more", (*bench).overload},
+		{"telemetry", "What telemetry costs", (*bench).telemetry},
 		{"tls", "What TLS costs", (*bench).tls},
 		{"cluster", "Three nodes against three members of etcd", (*bench).cluster},
 	}
@@ -104,23 +106,23 @@ type part struct {
 func parse(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "parts to run, with commas between: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, cluster (default all)")
-	conns := flags.String("conns", "1,32,128", "numbers of connections")
-	flags.IntVar(&b.rounds, "rounds", 5, "rounds, of which the median counts")
+	only := flags.String("only", "", "comma-separated parts to run: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, cluster (default all)")
+	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
+	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
 	flags.DurationVar(&b.length, "length", 2*time.Second, "length of one measurement")
-	flags.IntVar(&b.keys, "keys", 1_000_000, "number of keys in the part keys")
-	flags.IntVar(&b.value, "value", 1<<10, "bytes of a value")
-	flags.IntVar(&b.keyValue, "key-value", 100, "bytes of a value in the part keys")
-	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data: the disk under it is what is measured")
+	flags.IntVar(&b.keys, "keys", 1_000_000, "number of keys in the part 'keys'")
+	flags.IntVar(&b.value, "value", 1<<10, "value size in bytes")
+	flags.IntVar(&b.keyValue, "key-value", 100, "value size in bytes in the part 'keys'")
+	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
 	flags.StringVar(&b.profile, "profile", "", "measure nothing, but write a CPU profile of three nodes under load to this file")
-	flags.StringVar(&b.binary, "binary", "", "the daemon (default: it is built)")
+	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
 	}
 	for text := range strings.SplitSeq(*conns, ",") {
 		n, err := strconv.Atoi(text)
 		if err != nil || n < 1 {
-			return nil, fmt.Errorf("-conns %s: want numbers with commas between", *conns)
+			return nil, fmt.Errorf("-conns %s: want comma-separated positive numbers", *conns)
 		}
 		b.conns = append(b.conns, n)
 	}
@@ -172,7 +174,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 	return nil
 }
 
-// setting describes the machine and how it was measured.
+// setting describes the machine and the parameters of the measurement.
 func (b *bench) setting() string {
 	pinned := fmt.Sprintf("load generator pinned to core %d, servers to core %d", generatorCore, serverCore)
 	if !canPin() {

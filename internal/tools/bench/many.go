@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// The targets, for a million keys.
+// The targets for a node with a million keys: startup time after a clean stop and after a kill, and memory.
 const (
 	cleanTarget  = 3 * time.Second
 	killedTarget = 5 * time.Second
@@ -18,7 +18,7 @@ const (
 
 const (
 	manyConns  = 128
-	restarts   = 3                // of each kind; the median counts
+	restarts   = 3                // number of clean restarts, and of kills; the median is reported
 	killAfter  = 5 * time.Second  // how long the load lasts before the kill
 	readsAfter = 20 * time.Second // how long random reads last before memory is measured again
 )
@@ -63,11 +63,11 @@ func (b *bench) loadMany(ctx context.Context, d *harness.Daemon) error {
 	if err != nil {
 		return err
 	}
-	fmt.Printf("| putting %d keys of %d bytes in, %d connections | %.0f req/s | |\n", b.keys, b.keyValue, manyConns, r.rate())
-	return memoryRow(d, fmt.Sprintf("resident set after %d keys were put in", b.keys), true)
+	fmt.Printf("| writing %d keys of %d bytes, %d connections | %.0f req/s | |\n", b.keys, b.keyValue, manyConns, r.rate())
+	return memoryRow(d, fmt.Sprintf("resident set after %d keys were written", b.keys), true)
 }
 
-// cleanRestarts measures the time from start to ready after a clean stop. At its end the daemon runs.
+// cleanRestarts measures the time from start to ready after a clean stop. It leaves the daemon running.
 func (b *bench) cleanRestarts(ctx context.Context, d *harness.Daemon) error {
 	var stops, warm []float64
 	for range restarts {

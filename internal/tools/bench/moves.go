@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	hotKeys     = 200    // that the requests are spread over; one cluster has no others
-	coldKeys    = 10_000 // of the other cluster
+	hotKeys     = 200    // keys that receive requests; the small cluster has only these
+	coldKeys    = 10_000 // keys in the large cluster
 	moveWithin  = 10 * time.Minute
-	moveTarget  = 2 // times the p99 of the same event with nothing to move
+	moveTarget  = 2 // highest acceptable ratio of the large cluster's p99 to the small cluster's
 	moveMethods = http.MethodGet + " " + http.MethodPost
 )
 
@@ -28,8 +28,8 @@ const (
 type mover struct {
 	*side
 	*bench
-	fourth *struct{ before, now int }             // numbers of the fourth node: of the one before the latest, and as last seen
-	admin  string                                 // the flag
+	fourth *struct{ before, now int }             // the fourth node's ID before its latest join, and its last seen ID
+	admin  string                                 // the -admin-port flag, with its value
 	more   func(i int, name, dir string) []string // command line of a node that joins
 }
 
@@ -49,7 +49,7 @@ func events() []event {
 }
 
 // moves measures what clients notice while partitions move. A cluster with many keys is compared with one that has
-// nothing to move to speak of. So only the cost of copying counts, and not that of a process that starts.
+// almost nothing to move. The comparison separates the cost of copying from the cost of starting a process.
 func (b *bench) moves(ctx context.Context) error {
 	var movers []mover
 	for _, keys := range []int{coldKeys, hotKeys} {
@@ -60,7 +60,7 @@ func (b *bench) moves(ctx context.Context) error {
 		defer stop()
 		movers = append(movers, m)
 	}
-	fmt.Printf("%d connections ask the first three nodes, by turns with GET and with POST. One cluster has %d keys, the other %d. Both are asked for as long as the one with more keys takes.\n\n", easyConns, hotKeys, coldKeys)
+	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. One cluster has %d keys, the other %d. Both are under load for as long as the event takes in the larger cluster.\n\n", easyConns, hotKeys, coldKeys)
 	fmt.Println("| event | operation | p99 with nothing to move, ms | p99, ms | ratio | target | time, s |")
 	fmt.Println("| --- | --- | ---: | ---: | ---: | ---: | ---: |")
 	type row struct{ few, many, ratios, took []float64 }
@@ -95,7 +95,7 @@ func (b *bench) moves(ctx context.Context) error {
 	return nil
 }
 
-// mover starts a cluster with that many keys.
+// mover starts a cluster with the given number of keys.
 func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err error) {
 	ports, err := harness.FreePorts(harness.Hosts(nodes + 1)...)
 	if err != nil {
@@ -125,16 +125,16 @@ func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err 
 	return m, stop, nil
 }
 
-// during loads the cluster from the beginning of an event until it is over, and at least that long. It returns the p99
-// of each method in ms, and the time that the event took.
-func (m mover) during(ctx context.Context, e event, least time.Duration) (p99s map[string]float64, took time.Duration, err error) {
+// during starts an event and keeps the cluster under load until the event is over, but at least for minDuration. It
+// returns the p99 of each method in ms, and the time that the event took.
+func (m mover) during(ctx context.Context, e event, minDuration time.Duration) (p99s map[string]float64, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveWithin)
 	defer cancel()
 	began, all := time.Now(), map[string][]time.Duration{}
 	if err := e.begin(m, ctx); err != nil {
 		return nil, 0, fmt.Errorf("%s: %w", e.title, err)
 	}
-	for busy := true; busy || time.Since(began) < least; busy = busy && e.over(m) != nil {
+	for busy := true; busy || time.Since(began) < minDuration; busy = busy && e.over(m) != nil {
 		for method := range strings.FieldsSeq(moveMethods) {
 			r, err := m.load(ctx, m.aimed(load{Method: method, Conns: easyConns, Keys: hotKeys, Value: m.value, Length: m.length, List: true}))
 			if err != nil {
@@ -165,14 +165,14 @@ func (m mover) join(ctx context.Context) error {
 	return err
 }
 
-// succeed ends the fourth node, loses its disk, and starts a successor.
+// succeed kills the fourth node, deletes its data, and starts a replacement.
 func (m mover) succeed(ctx context.Context) error {
 	m.servers[nodes].stop()
 	m.servers = m.servers[:nodes]
 	return m.join(ctx)
 }
 
-// remove asks for the removal of that node, which ends by itself.
+// remove asks the cluster to remove the fourth node, which then exits by itself.
 func (m mover) remove(ctx context.Context) error {
 	p, err := m.spawn(ctx, generatorCore, filepath.Join(m.dir, m.name+"-removing.log"), m.binary, "remove", nodeName(nodes), m.admin)
 	if err != nil {
@@ -181,7 +181,7 @@ func (m mover) remove(ctx context.Context) error {
 	return p.cmd.Wait()
 }
 
-// joined returns nil once the node that joined last has its share.
+// joined returns nil once the node that joined last holds its share of the partitions.
 func (m mover) joined() error {
 	return m.settled(func(id, partitions int) bool { return partitions > 0 && id != m.fourth.before })
 }
@@ -195,9 +195,9 @@ func (m mover) removed() error {
 	return nil
 }
 
-// settled returns nil if no partition is to move any more, and the fourth node is as wanted. Its id is 0 if there is no
-// such node.
-func (m mover) settled(wanted func(id, partitions int) bool) error {
+// settled returns nil if no partition is left to move and checkNode accepts the fourth node's ID and partition count.
+// The ID is 0 if the cluster has no fourth node.
+func (m mover) settled(checkNode func(id, partitions int) bool) error {
 	resp, err := http.Get(node(0, m.aim.Port) + "/_cluster_status")
 	if err != nil {
 		return err
@@ -221,7 +221,7 @@ func (m mover) settled(wanted func(id, partitions int) bool) error {
 			id, partitions = one.ID, one.Partitions
 		}
 	}
-	if s.Rebalance.Left > 0 || !wanted(id, partitions) {
+	if s.Rebalance.Left > 0 || !checkNode(id, partitions) {
 		return fmt.Errorf("%d partitions are still to move, %s has %d", s.Rebalance.Left, nodeName(nodes), partitions)
 	}
 	m.fourth.now = id

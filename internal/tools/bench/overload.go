@@ -10,17 +10,18 @@ import (
 )
 
 const (
-	goodputTarget = 0.8              // share of the best rate that must remain under overload
-	crowdedFor    = 10 * time.Second // at least: connecting so many clients takes a while by itself
-	afterwards    = 2 * time.Second  // how long the best load lasts after an overload
-	bestConns     = 128              // connections with which three nodes on one core are at their best, or nearly
+	goodputTarget = 0.8              // fraction of the peak rate that must remain under overload
+	crowdedFor    = 10 * time.Second // minimum length of an overload; just connecting all clients takes a while
+	afterwards    = 2 * time.Second  // how long the optimal load runs after an overload
+	bestConns     = 128              // connections at which three nodes on one core are near their peak rate
 )
 
-// crowds returns numbers of connections that are too many. The larger number is more than the nodes admit at a time.
+// crowds returns the connection counts that overload the cluster. The larger one exceeds the number of requests that
+// the nodes admit at a time.
 func crowds() []int { return []int{10 * bestConns, 75 * bestConns} }
 
-// overload measures what three nodes still do for the requests that they admit. There are ten times as many clients as
-// the nodes serve best, and more. A refused client tries again at once.
+// overload measures the throughput and latency of the requests that three overloaded nodes admit. It uses at least ten
+// times the optimal number of clients. A refused client tries again at once.
 func (b *bench) overload(ctx context.Context) error {
 	s, stop, err := b.threeNodes(ctx, "overload")
 	if err != nil {
@@ -39,7 +40,8 @@ func (b *bench) overload(ctx context.Context) error {
 	return nil
 }
 
-// crowd measures one row: interleaved rounds of the best load, of far too much load, and of the best load again.
+// crowd measures one row of the table. Each round runs the optimal load, then the overload, and then the optimal load
+// again.
 func (b *bench) crowd(ctx context.Context, s *side, method string, conns int) error {
 	best := s.aimed(load{Method: method, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length})
 	much, after := best, best

@@ -15,15 +15,15 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A process was started by the bench and does not outlive it.
+// A process is a child process. It is killed when the bench exits.
 type process struct {
 	cmd *exec.Cmd
-	log string // path of its output
+	log string // path of the file that receives stdout and stderr
 }
 
 const startWithin = 30 * time.Second
 
-// spawn starts a command on a core.
+// spawn starts a command pinned to the given core.
 func (b *bench) spawn(ctx context.Context, core int, log string, command ...string) (*process, error) {
 	file, err := os.Create(log)
 	if err != nil {
@@ -38,8 +38,8 @@ func (b *bench) spawn(ctx context.Context, core int, log string, command ...stri
 }
 
 func (p *process) stop() {
-	_ = p.cmd.Process.Kill() // it may have ended
-	_ = p.cmd.Wait()         // a signal ended it: always an error
+	_ = p.cmd.Process.Kill() // the process may have exited already
+	_ = p.cmd.Wait()         // always fails for a killed process
 }
 
 // serves waits until url answers with 200.
@@ -57,17 +57,19 @@ func (p *process) serves(ctx context.Context, url string) error {
 		return errors.Join(err, resp.Body.Close())
 	})
 	if err != nil {
-		said, _ := os.ReadFile(p.log) // err says more than an error here
+		said, _ := os.ReadFile(p.log) // best effort: the failure to start is the error to report
 		return fmt.Errorf("%s does not start: %w\n%s", p.cmd.Args, err, said[max(0, len(said)-logShown):])
 	}
 	return nil
 }
 
-const logShown = 2 << 10 // bytes of a log's end in an error
+const logShown = 2 << 10 // how many bytes from the end of a log an error message includes
 
 // cpuMillis returns the processor time that the process has used so far, in its own code and in the kernel.
 func (p *process) cpuMillis() (float64, error) {
-	clock := ^int32(p.cmd.Process.Pid)<<3 | 2 // as clock_getcpuclockid(3) returns it; /proc counts only in steps of 10 ms
+	// Compute the ID of the process's CPU clock as clock_getcpuclockid(3) does. The times in /proc are too coarse: they
+	// advance in steps of 10 ms.
+	clock := ^int32(p.cmd.Process.Pid)<<3 | 2
 	var used unix.Timespec
 	if err := unix.ClockGettime(clock, &used); err != nil {
 		return 0, fmt.Errorf("processor time of %s: %w", p.cmd.Args, err)

@@ -14,7 +14,7 @@ import (
 const (
 	awayKeys   = 100_000 // keys that exist before a node goes away
 	awayWrites = 10_000  // writes that the node misses
-	easyConns  = 8       // enough to keep the servers busy, and so few that no request has to queue
+	easyConns  = 8       // enough to keep the servers busy, but few enough that no request has to queue
 	awayWithin = 2 * time.Minute
 )
 
@@ -29,8 +29,8 @@ func (b *bench) away(ctx context.Context) error {
 	if _, err := b.load(ctx, fill); err != nil {
 		return err
 	}
-	fmt.Printf("%d keys; the third node is killed, %d of them are written anew, it is started again; %d connections ask all the while, of whose p99 over each %v the median counts. "+
-		"The start itself costs, too: so it is also killed and started with nothing missed.\n\n", awayKeys, awayWrites, easyConns, 2*b.length)
+	fmt.Printf("The cluster has %d keys. The third node is killed, %d keys are overwritten, and the node is restarted. %d connections send requests throughout. Their p99 is taken over periods of %v, and the median is shown. "+
+		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", awayKeys, awayWrites, easyConns, 2*b.length)
 	fmt.Println("| operation | p99 before, ms | p99 after a start with nothing missed, ms | p99 while it is repaired, ms | ratio to before | target | ratio to nothing missed | copies equal after, s | target |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
@@ -41,7 +41,8 @@ func (b *bench) away(ctx context.Context) error {
 	return nil
 }
 
-// returns measures one row, with one absence for each round.
+// returns measures and prints one row of the table. In each round the third node restarts twice: once without missing
+// any writes, and once after missing awayWrites.
 func (b *bench) returns(ctx context.Context, s *side, method string) error {
 	var before, started, meanwhile, ratios, own, took []float64
 	easy := s.aimed(load{Method: method, Conns: easyConns, Keys: sharedKeys, Value: b.value, Length: 2 * b.length})
@@ -104,7 +105,7 @@ func (b *bench) until(ctx context.Context, s *side, l load) (p99 float64, err er
 	return median(all), nil
 }
 
-// again starts a node that was stopped.
+// again restarts the stopped node i and waits until it is ready.
 func (b *bench) again(ctx context.Context, s *side, i int) error {
 	dir := filepath.Join(b.dir, fmt.Sprintf("%s-%d", s.name, 1+i))
 	p, err := b.spawn(ctx, serverCore, dir+".log", s.command(i, nodeName(i), dir)...)
@@ -152,7 +153,7 @@ func digestAt(url string) (string, error) {
 		return "", err
 	}
 	if status.Repair.Digest == "" {
-		return "", fmt.Errorf("%s tells no digest", url)
+		return "", fmt.Errorf("%s reports no digest", url)
 	}
 	return status.Repair.Digest, nil
 }

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// metric reads one metric of a server and adds up its series with that label. The label is written as in the text
-// format; "" stands for all series.
+// metric reads one metric of a server and adds up its series with the given label. The label is written as in the
+// Prometheus text format, such as result="ok". An empty label matches all series.
 func metric(url, name, label string) (float64, error) {
 	text, err := scrape(url)
 	if err != nil {
@@ -36,7 +36,7 @@ func scrape(url string) (string, error) {
 	return string(text), err
 }
 
-// total adds up all series of one metric that have that label; found is false if there are none.
+// total adds up all series of one metric that have the given label; found is false if there are none.
 func total(text, name, label string) (sum float64, found bool, err error) {
 	for line := range strings.Lines(text) {
 		rest, ok := strings.CutPrefix(strings.TrimSpace(line), name)

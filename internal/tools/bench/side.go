@@ -15,13 +15,13 @@ const nodes = 3
 
 func nodeName(i int) string { return fmt.Sprintf("node_%d", 1+i) }
 
-// host is the address of the i-th node, from 0.
+// host is the address of the i-th node, counting from 0.
 func host(i int) string { return fmt.Sprintf("127.0.0.%d", 1+i) }
 
 // node returns the URL of the i-th node, without a path.
 func node(i, port int) string { return "http://" + net.JoinHostPort(host(i), strconv.Itoa(port)) }
 
-// initialCluster names all nodes and the ports of their etcds, in the syntax that etcd and the daemon share.
+// initialCluster names all nodes and their etcd peer URLs, in the syntax that etcd and the daemon share.
 func initialCluster(port int) string {
 	var members []string
 	for i := range nodes {
@@ -33,7 +33,7 @@ func initialCluster(port int) string {
 // A side is one of the compared systems: its servers, how to load them, and how to read their costs.
 type side struct {
 	name    string
-	aim     load // target of a load: Port, Hosts, Etcd, Apart
+	aim     load // how to reach the servers; only the fields that side.aimed copies are used
 	metrics [kindsOfCost][]series
 	servers []server
 	command func(i int, name, dir string) []string // returns the command that starts the i-th server
@@ -42,7 +42,7 @@ type side struct {
 // A server is one process of a side.
 type server struct {
 	*process
-	metrics string // the URL
+	metrics string // URL of the server's metrics
 }
 
 // A series is a metric that counts a cost, or a part of it.
@@ -80,8 +80,8 @@ func bareMetrics() [kindsOfCost][]series {
 	return [kindsOfCost][]series{allocations: {{mallocsMetric, ""}}}
 }
 
-// launch starts all nodes of a side, waits until each serves, and writes that many keys. command returns the command
-// line of the i-th node.
+// launch starts all nodes of a side, waits until each serves, and writes the given number of keys. The callback returns
+// the command line of the i-th node.
 func (b *bench) launch(ctx context.Context, s *side, ready string, keys int, command func(i int, name, dir string) []string) error {
 	s.command = command
 	for i := range nodes {
@@ -123,10 +123,10 @@ func (s *side) aimed(l load) load {
 // costs are what all servers of a side have spent since they started. NaN stands for an unknown cost.
 type costs [kindsOfCost]float64
 
-// minus returns what was spent since before.
-func (c costs) minus(before costs) costs {
+// minus returns the difference between c and an earlier reading, prev.
+func (c costs) minus(prev costs) costs {
 	for kind := range c {
-		c[kind] -= before[kind]
+		c[kind] -= prev[kind]
 	}
 	return c
 }
@@ -159,7 +159,7 @@ func (s *side) spent() (costs, error) {
 	return all, nil
 }
 
-// told reads a server's costs from its metrics. A cost is known only if all its parts are there.
+// told reads a server's costs from its metrics. A cost is NaN if any of its series is missing.
 func (s *side) told(text string) (c costs, err error) {
 	for kind, parts := range s.metrics {
 		if len(parts) == 0 {

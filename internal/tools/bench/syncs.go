@@ -20,10 +20,11 @@ const (
 	syncWriters = 64
 	syncWrites  = 20_000
 	syncDelay   = 5 * time.Millisecond // added to each sync
-	syncTarget  = 0.1                  // most syncs per acknowledged write with that delay
+	syncTarget  = 0.1                  // upper limit for syncs per acknowledged write, with syncDelay added
 )
 
-// syncs counts the system calls with strace: once as they are, once with a delay added to each.
+// syncs counts the daemon's sync system calls with strace. It runs once at the disk's real speed, and once with
+// syncDelay added to each sync.
 func (b *bench) syncs(ctx context.Context) error {
 	if _, err := exec.LookPath("strace"); err != nil {
 		fmt.Println("Not measured: strace is not installed.")
@@ -31,7 +32,7 @@ func (b *bench) syncs(ctx context.Context) error {
 	}
 	fmt.Printf("| %d connections | req/s | p50 | p99 | system calls per acknowledged write | journal syncs per acknowledged write |\n", syncWriters)
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: |")
-	plain, err := b.counted(ctx, "as it is, under strace", load{Count: syncWrites})
+	plain, err := b.counted(ctx, "no added delay, under strace", load{Count: syncWrites})
 	if err != nil {
 		return err
 	}
@@ -46,7 +47,8 @@ func (b *bench) syncs(ctx context.Context) error {
 }
 
 // counted runs writers against a daemon under strace and returns a row of the table. Daemon and strace may use all
-// cores; on one core strace would take time from the daemon. The calls of start and stop count too, but they are few.
+// cores; on one core strace would take time from the daemon. Syncs during startup and shutdown are counted too, but
+// they are few.
 func (b *bench) counted(ctx context.Context, what string, l load, options ...string) (string, error) {
 	dir, err := b.folder("strace")
 	if err != nil {
@@ -57,7 +59,8 @@ func (b *bench) counted(ctx context.Context, what string, l load, options ...str
 	if err != nil {
 		return "", err
 	}
-	// -D: the daemon stays our own child; --seccomp-bpf: other calls do not stop it; -c: only a table at the end.
+	// -D keeps the daemon a direct child of this process. --seccomp-bpf stops the daemon only at the traced calls. -c
+	// prints only a summary table at the end.
 	d.Wrap = append([]string{"strace", "-D", "-f", "--seccomp-bpf", "-c", "-e", "trace=" + syncCalls, "-o", counts}, options...)
 	defer remove(d)
 	defer d.Kill()
@@ -89,7 +92,8 @@ func (b *bench) counted(ctx context.Context, what string, l load, options ...str
 		what, r.rate(), r.P50.Microseconds(), r.P99.Microseconds(), calls/writes, (after-before)/writes), nil
 }
 
-// callCount reads the number of calls from the table of strace -c, which is written a moment after the daemon has ended.
+// callCount reads the number of calls from the table of strace -c, which is written a moment after the daemon has
+// ended.
 func callCount(ctx context.Context, file string) (calls float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
@@ -104,8 +108,8 @@ func callCount(ctx context.Context, file string) (calls float64, err error) {
 	return calls, err
 }
 
-// totalCalls reads the last line of that table: share of the time, seconds, microseconds per call, calls, errors if
-// any, and 'total'.
+// totalCalls returns the number of calls from the last line of the output of strace -c. The columns of that line are:
+// share of the time, seconds, microseconds per call, calls, errors if any, and 'total'.
 func totalCalls(table string) (float64, error) {
 	for line := range strings.Lines(table) {
 		fields := strings.Fields(line)

@@ -16,8 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// tls measures what TLS costs, between nodes and with clients. A cluster with TLS on every port runs beside one without,
-// and both are loaded in turn, with the same client.
+// tls measures what TLS costs, between nodes and with clients. A cluster with TLS on every port runs beside one
+// without, and both are loaded in turn, with the same client.
 func (b *bench) tls(ctx context.Context) error {
 	collector, err := b.startWatch(ctx)
 	if err != nil {
@@ -48,7 +48,7 @@ func (b *bench) tls(ctx context.Context) error {
 			s.aim.CA = filepath.Join(certs, "ca.crt")
 			plain := command
 			command = func(i int, name, dir string) []string {
-				// This bench asks for the nodes' state in plain text.
+				// TLS must be optional, because the bench reads the nodes' state over plain HTTP.
 				return append(plain(i, name, dir), "-tls=optional", "-certs="+filepath.Join(certs, name),
 					"-initialCluster="+strings.ReplaceAll(initialCluster(ports.EtcdPeer), "http://", "https://"))
 			}

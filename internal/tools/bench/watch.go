@@ -16,9 +16,9 @@ import (
 
 const scrapeEvery = time.Second
 
-// watch is 'bench watch': it stands for the observers of a cluster, which normally run on other machines. As an OTLP
-// collector it counts the bytes of spans. Decoding them would slow the load generator, which shares its core.
-// Like Prometheus it reads the metrics at the URLs that are its arguments.
+// watch implements 'bench watch'. It stands in for Prometheus and an OTLP collector, which normally run on other
+// machines. It scrapes the URLs given as arguments, and counts the bytes of the spans that it receives. It does not
+// decode the spans, because that would slow down the load generator on the same core.
 func watch(args []string) error {
 	flags := flag.NewFlagSet("watch", flag.ContinueOnError)
 	port := flags.Int("port", 0, "")
@@ -55,10 +55,10 @@ const (
 // observers is a running 'bench watch'.
 type observers struct {
 	*process
-	url string // without a path
+	url string // base URL of the process
 }
 
-// startWatch observes all nodes of the clusters whose API is at these ports, now or later.
+// startWatch starts 'bench watch' for the clusters with the given API ports. The clusters need not be running yet.
 func (b *bench) startWatch(ctx context.Context, apiPorts ...int) (*observers, error) {
 	ports, err := harness.FreePorts()
 	if err != nil {
@@ -77,7 +77,8 @@ func (b *bench) startWatch(ctx context.Context, apiPorts ...int) (*observers, er
 	return o, o.serves(ctx, o.url+"/metrics")
 }
 
-// report prints what was observed. Nothing would mean that telemetry was not on, which is an error.
+// report prints the bytes of spans received and the number of scrapes. It returns an error if either is zero, because
+// that means that telemetry was off.
 func (o *observers) report() error {
 	text, err := scrape(o.url + "/metrics")
 	if err != nil {

@@ -20,32 +20,35 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// What a campaign's clients do.
+// Parameters of the client load. Most clients share a few hot keys, which change with each step. Ledger clients have
+// many rarely written keys of their own, and check each answer against what they wrote.
 const (
-	eraKeys        = 8
+	eraKeys        = 8 // hot keys per step
 	direct         = 1 // clients at each node
 	balanced       = 5 // clients at the balancer
 	ledgerClients  = 3
-	ledgerKeys     = 5000 // per client, at most: at the end all are read from each node
+	ledgerKeys     = 5000 // limit per client, because at the end every key is read from every node
 	clientPause    = 50 * time.Millisecond
 	clientRest     = time.Second
 	ledgerPause    = 100 * time.Millisecond
 	clientPatience = 10 * time.Second
-	quiet          = 1200 * time.Millisecond // between two steps; the nodes then write journaled records to key files, within a second
+	// quiet is the pause between two steps. Idle nodes write their journaled records to key files within a second.
+	quiet = 1200 * time.Millisecond
 )
 
-// What a campaign demands of the product.
+// Time limits that the product must meet.
 const (
 	formWithin   = 2 * time.Minute  // from the launch of all nodes to a cluster that serves
-	settleWithin = time.Minute      // from the end of a fault until every node says that all is well
-	pauseMost    = 20 * time.Second // the longest time without success for a key, while the product must keep answering
-	readWithin   = time.Minute      // to read the keys of an era at one node
-	repairWithin = 5 * time.Minute  // from the end of the last fault until no damage is left; a scrub has to find the damage
+	settleWithin = time.Minute      // from the end of a fault until every node reports a healthy cluster
+	pauseMost    = 20 * time.Second // how long a key may be unavailable during a fault that must be tolerated
+	readWithin   = time.Minute      // to read the keys of one step at one node
+	repairWithin = 5 * time.Minute  // from the end of the last fault until all damage is found by a scrub and repaired
 	auditWithin  = 10 * time.Minute // to read all keys at one node
-	commonWithin = 3 * time.Minute  // a campaign of at least this length runs until all common faults have occurred
+	// A campaign that lasts at least commonWithin continues until all common faults have occurred.
+	commonWithin = 3 * time.Minute
 )
 
-// A campaign is one run.
+// A campaign is one run of this command: a series of steps, each of which injects faults under client load.
 type campaign struct {
 	targets
 	dir     string
@@ -54,19 +57,19 @@ type campaign struct {
 	began   time.Time
 	ledgers []*harness.LedgerClient
 
-	clients uint64 // clients that have got a random generator so far
+	clients uint64 // number of random generators handed out to clients
 
 	judging   errgroup.Group
 	eras      []era
-	lastWrite time.Time // no client has written since then
+	lastWrite time.Time // when the clients last stopped writing
 
 	mu     sync.Mutex // guards the fields below
 	report *report
-	seen   []clientRequest // requests of this era
+	seen   []clientRequest // requests for the hot keys of the current step
 }
 
-// run leads the whole campaign: steps until the time is over, then the last checks. It returns errors of the campaign
-// itself; broken promises are in the report.
+// run runs steps until the time is up, and then makes the final checks. It returns only failures of the campaign
+// itself. Failures of the product ("broken promises") go into the report.
 func (c *campaign) run(ctx context.Context, steps *schedule, lasts time.Duration) error {
 	if err := c.start(ctx); err != nil {
 		return err
@@ -84,7 +87,7 @@ func (c *campaign) run(ctx context.Context, steps *schedule, lasts time.Duration
 	return c.reportViolation(c.finish(ctx))
 }
 
-// start makes the cluster and the balancer serve.
+// start starts the nodes and the balancer, and waits until the cluster is healthy.
 func (c *campaign) start(ctx context.Context) error {
 	c.began = time.Now()
 	ctx, cancel := context.WithTimeout(ctx, formWithin)
@@ -106,16 +109,18 @@ func (c *campaign) start(ctx context.Context) error {
 		return err
 	}
 	for _, m := range c.members {
-		if _, err := m.newLogLines(); err != nil { // skips what was logged so far: while a cluster forms, nodes miss each other
+		// Skip the log so far: while a cluster forms, it is normal that nodes cannot reach each other.
+		if _, err := m.newLogLines(); err != nil {
 			return err
 		}
 	}
-	c.print("five nodes and Caddy serve")
+	c.print("the nodes and Caddy are serving")
 	c.began = time.Now()
 	return nil
 }
 
-// reportViolation puts a broken promise into the report and returns any other error.
+// reportViolation adds err to the report and returns nil if err is a broken promise. It returns any other error
+// unchanged.
 func (c *campaign) reportViolation(err error) error {
 	if v := (violation{}); errors.As(err, &v) {
 		c.reportBroken(err)
@@ -145,7 +150,8 @@ func (c *campaign) print(format string, args ...any) {
 	fmt.Fprintf(c.out, "%7.1f s  %s\n", time.Since(c.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// told returns a function that records a client's requests.
+// told returns a callback that counts a client's requests in the report. If the client uses the hot keys, the callback
+// also appends the requests to c.seen.
 func (c *campaign) told(hot, unaffected bool) func(harness.Request) {
 	return func(r harness.Request) {
 		c.mu.Lock()
@@ -157,14 +163,14 @@ func (c *campaign) told(hot, unaffected bool) func(harness.Request) {
 	}
 }
 
-// An era is one step with its clients, which have keys of their own.
+// An era is the record of what the clients of one step did. Each era has its own keys.
 type era struct {
 	number  int
 	history *harness.Historian
 	seen    []clientRequest
 }
 
-// runStep runs one era.
+// runStep runs step number n under client load and checks the results.
 func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.print("step %d: %v", n, s)
 	c.seen = nil
@@ -194,7 +200,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.lastWrite = ended
 	during, after := longestPause(c.seen, struck, healed), longestPause(c.seen, healed, ended)
 	c.report.addStep(s, during, after, recovered.Sub(healed))
-	c.print("        lasted %s, all well after %s; longest without success %s, then %s; %d requests",
+	c.print("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
 		seconds(healed.Sub(struck)), seconds(recovered.Sub(healed)), seconds(during), seconds(after), len(c.seen))
 	if worst := max(during, after); !s.beyond && worst > pauseMost {
 		return broken("%s: no request for a key succeeded for %s", s, seconds(worst))
@@ -211,11 +217,10 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	return nil
 }
 
-// judge checks what an era's clients were told, and what was read since. A single copy of each key must be able to give
-// these answers.
+// judge checks that an era's history, including later reads of its keys, is linearizable.
 func (c *campaign) judge(e era) {
 	if err := e.history.Judge(c.dir); err != nil {
-		c.reportBroken(fmt.Errorf("step %d: %w, and %s", e.number, err, c.list(e.number, e.seen)))
+		c.reportBroken(fmt.Errorf("step %d: %w; list of requests: %s", e.number, err, c.list(e.number, e.seen)))
 	}
 }
 
@@ -223,7 +228,7 @@ func (c *campaign) judge(e era) {
 // file was written.
 func (c *campaign) list(n int, seen []clientRequest) string {
 	if len(seen) == 0 {
-		return "its requests were not kept for so long"
+		return "no longer available"
 	}
 	slices.SortFunc(seen, func(a, b clientRequest) int { return cmp.Or(cmp.Compare(a.Key, b.Key), a.Began.Compare(b.Began)) })
 	var b strings.Builder
@@ -245,13 +250,14 @@ func (c *campaign) readEra(ctx context.Context, e era) error {
 		err := e.history.Witness(m, c.rng(e.number, 2), c.told(false, true)).ReadAll(within)
 		cancel()
 		if err != nil {
-			return broken("after everything was well again: %w", err)
+			return broken("after the cluster had recovered: %w", err)
 		}
 	}
 	return nil
 }
 
-// runFaults begins and ends the faults of a step, and waits until all is well again. Errors may be violations.
+// runFaults injects the faults of a step, heals them, and waits until the cluster is healthy again. The error is a
+// violation if the product broke a promise.
 func (c *campaign) runFaults(ctx context.Context, s step) (struck, healed, recovered time.Time, err error) {
 	if err = wait(ctx, s.lead); err != nil {
 		return struck, healed, recovered, err
@@ -289,7 +295,7 @@ func (c *campaign) runFaults(ctx context.Context, s step) (struck, healed, recov
 	return struck, healed, recovered, wait(ctx, s.rest)
 }
 
-// checkLogs checks what the nodes have logged since its last call.
+// checkLogs checks what the nodes have logged since the previous check.
 func (c *campaign) checkLogs(errorsAllowed bool, when string) error {
 	var errs []error
 	for _, m := range c.members {

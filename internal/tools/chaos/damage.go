@@ -21,16 +21,16 @@ import (
 // damagedAtOnce limits how many files one step damages.
 const damagedAtOnce = 12
 
-// A keyFile is a sound key file.
+// A keyFile is an intact key file.
 type keyFile struct {
-	name   string // below the data directory
+	name   string // relative to the data directory
 	key    key.Key
 	ballot register.Stamp
 }
 
-// keepDamageAtOneNode lets a step damage or lose files only at the node that was damaged last, until that damage is repaired.
-// The reason is a file that vanished: it leaves a whole leaf of the digest in doubt, and a leaf that two of three nodes
-// doubt gives no answers.
+// keepDamageAtOneNode redirects faults that damage or lose files to the most recently damaged node, until that node is
+// repaired. Damage at two nodes could make keys unavailable. One missing file makes a whole leaf of the digest suspect.
+// If a leaf is suspect at two of three replicas, its keys cannot be served.
 func (s *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := s.damage.last; (f.kind == damaged || f.kind == diskLost) && last != nobody && f.nodes[0] != last && s.unrepaired(ctx) != nil {
@@ -40,8 +40,8 @@ func (s *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	return st
 }
 
-// damageFiles damages some files of a node. Two other nodes must hold the same record, so that a majority still holds
-// what was acknowledged. In half of the cases the node is down meanwhile.
+// damageFiles damages some files of a node. It picks only files whose record two other nodes also hold, so that a
+// majority keeps every acknowledged write. Half of the time, it kills the node first.
 func (s *targets) damageFiles(m *member, rng *rand.Rand) error {
 	if rng.IntN(2) == 0 {
 		m.Kill()
@@ -92,11 +92,12 @@ func (s *targets) copies(m *member, f keyFile) (n int) {
 	return n
 }
 
-// filesOf returns the key files of a data directory for one key: values and tombstones, of any generation. The
-// parameter name is a file of that key, maybe in another data directory.
-func filesOf(dataPath, name string) (names []string, err error) {
-	for _, folder := range []string{partitionOf(name) + ".g*", partitionOf(name) + ".g*/deleted"} { // generations differ between nodes
-		paths, err := filepath.Glob(filepath.Join(dataPath, folder, filepath.Base(name)))
+// filesOf returns the key files of a data directory for one key: values and tombstones, of any generation. fileName
+// identifies the key: it is the name of any of the key's files, on this node or another.
+func filesOf(dataPath, fileName string) (names []string, err error) {
+	// Match any generation, because generations differ between nodes.
+	for _, folder := range []string{partitionOf(fileName) + ".g*", partitionOf(fileName) + ".g*/deleted"} {
+		paths, err := filepath.Glob(filepath.Join(dataPath, folder, filepath.Base(fileName)))
 		if err != nil {
 			return nil, err
 		}
@@ -117,7 +118,7 @@ func partitionOf(name string) string {
 	return partition
 }
 
-// damageFile damages a file in place, as a disk would.
+// damageFile damages a file in place, as a faulty disk would.
 func damageFile(path string, rng *rand.Rand) (what string, err error) {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -152,7 +153,7 @@ func flip(path string, at int64, rng *rand.Rand) (what string, err error) {
 	return fmt.Sprintf("a bit of byte %d flipped", at), err
 }
 
-// examineAll examines all key files of a data directory. It leaves out files that vanish meanwhile.
+// examineAll examines all key files of a data directory. It skips files that are deleted during the scan.
 func examineAll(dataPath string) (found []keyFile, bad map[string]error, err error) {
 	bad = map[string]error{}
 	files, err := disk.Open(dataPath)
@@ -164,7 +165,7 @@ func examineAll(dataPath string) (found []keyFile, bad map[string]error, err err
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil
 		}
-		if err != nil || e.IsDir() || strings.HasPrefix(e.Name(), "t") { // a file that is still being written
+		if err != nil || e.IsDir() || strings.HasPrefix(e.Name(), "t") { // "t" marks a file that is still being written
 			return err
 		}
 		name, err := filepath.Rel(dataPath, path)

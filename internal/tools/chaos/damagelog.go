@@ -24,10 +24,10 @@ type damageLog struct {
 // nobody is the node number that means 'no node'.
 const nobody = -1
 
-// A fileLocation is where a file is.
+// A fileLocation identifies a file on a node.
 type fileLocation struct {
-	node int    // from 0
-	name string // below the data directory
+	node int    // zero-based index
+	name string // relative to the data directory
 }
 
 // A fileDamage is the latest damage to a file.
@@ -47,8 +47,8 @@ func (h *damageLog) add(node int, f keyFile, what string, at time.Time) {
 	h.files[fileLocation{node, f.name}] = &fileDamage{what: what, ballot: f.ballot, at: at}
 }
 
-// of returns a function that tells whether a file of the given node was damaged. For a partition's folder, the function
-// tells whether any file in the folder was damaged.
+// of returns a function that reports whether a file of the given node was damaged. For a partition's folder, the
+// function reports whether any file in the folder was damaged.
 func (h *damageLog) of(node int) func(name string) bool {
 	return func(name string) bool {
 		for at := range h.files {
@@ -72,8 +72,9 @@ func (h *damageLog) nodes() []int {
 // scrubbedWithin is how long a scrub may take to read everything.
 const scrubbedWithin = 3 * time.Minute
 
-// doubtfulElsewhere tells whether a file's partition may still be in doubt at another node. If a file vanished there,
-// its leaf does not match the digest, even if the key has a new file. Only a scrub will notice that.
+// doubtfulElsewhere reports whether another node may still have undetected damage in the named file's partition. If a
+// file was deleted there, the files of its leaf no longer match the digest, even if the key has been written again.
+// Only a scrub detects that mismatch.
 func (h *damageLog) doubtfulElsewhere(node int, name string) bool {
 	for at, w := range h.files {
 		if at.node != node && partitionOf(at.name) == partitionOf(name) && time.Since(w.at) < scrubbedWithin {
@@ -83,7 +84,7 @@ func (h *damageLog) doubtfulElsewhere(node int, name string) bool {
 	return false
 }
 
-// unrepaired returns what is not repaired yet, file by file, or nil if everything is.
+// unrepaired returns an error that lists the damage that is not repaired yet, or nil if there is none.
 func (s *targets) unrepaired(ctx context.Context) error {
 	var errs []error
 	inOrder := slices.SortedFunc(maps.Keys(s.damage.files), func(a, b fileLocation) int { return cmp.Or(a.node-b.node, cmp.Compare(a.name, b.name)) })
@@ -110,10 +111,12 @@ func (s *targets) unrepaired(ctx context.Context) error {
 
 const copiesOfKey = 3
 
-var errVanished = errors.New("no copy as new as it was is there, while there are files of its key")
+var errVanished = errors.New("the node's copy is missing or older than the damaged one, although the key still has files")
 
-// checkRepaired returns nil if a damaged file is repaired. Its key must have a sound copy again, as new as the file
-// was; or no node may have a file of the key any more; or its partition has moved, and other nodes have all copies.
+// checkRepaired returns nil if a damaged file counts as repaired, which it does in three cases:
+//   - The node has an intact copy of the key that is at least as new as the damaged one.
+//   - No node has a file for the key any more.
+//   - The partition has moved, and other nodes hold all copies.
 func (s *targets) checkRepaired(at fileLocation, w *fileDamage) error {
 	path := s.members[at.node].DataPath
 	names, err := filesOf(path, at.name)
@@ -124,7 +127,7 @@ func (s *targets) checkRepaired(at fileLocation, w *fileDamage) error {
 	for _, name := range names {
 		got, err := examine(path, name)
 		switch {
-		case errors.Is(err, fs.ErrNotExist): // replaced meanwhile
+		case errors.Is(err, fs.ErrNotExist): // the node has just replaced the file
 		case err != nil:
 			return err
 		default:

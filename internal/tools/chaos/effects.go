@@ -16,11 +16,11 @@ import (
 )
 
 // A fault without an effect proves nothing. So the campaign looks for the effect of each fault before it ends the
-// fault. If there is no effect, the campaign is wrong, not the product.
+// fault. If there is no effect, the bug is in this tool, not in the product.
 
 const (
-	proofWithin = 5 * time.Second
-	clockWithin = time.Minute // tolerated difference of a clock
+	proofWithin = 5 * time.Second // how long to wait for a fault's effect
+	clockWithin = time.Minute     // how far a node's clock may be from the expected time
 )
 
 // hasEffect returns an error if a fault has no visible effect.
@@ -43,7 +43,7 @@ func (s *targets) hasEffect(ctx context.Context, f fault) error {
 		return harness.Await(ctx, func() error { return first.clockShows(ctx, time.Now().Add(f.skew)) })
 	case balancerKilled:
 		if s.balancer.Running() {
-			return errors.New("it runs")
+			return errors.New("the balancer is still running")
 		}
 	}
 	return nil
@@ -52,7 +52,7 @@ func (s *targets) hasEffect(ctx context.Context, f fault) error {
 // refusedPackets matches the number of packets that a rule has dropped.
 var refusedPackets = regexp.MustCompile(`counter packets ([0-9]+)`)
 
-// checkDropped returns nil if packets from one node to another were dropped since the cut.
+// checkDropped returns nil if packets from one node to another were dropped since their link was cut.
 func checkDropped(from, to int) error {
 	out, err := exec.Command("nsenter", append(within(to)[1:], "nft", "list", "set", "ip", "chaos", "deaf")...).CombinedOutput()
 	if err != nil {
@@ -61,10 +61,10 @@ func checkDropped(from, to int) error {
 	_, rest, found := strings.Cut(string(out), address(from)+" counter")
 	count := refusedPackets.FindStringSubmatch("counter" + rest)
 	if !found || len(count) < 2 {
-		return fmt.Errorf("node %d is not deaf for node %d: %s", to+1, from+1, out)
+		return fmt.Errorf("node %d has no rule to drop packets from node %d: %s", to+1, from+1, out)
 	}
 	if n, err := strconv.Atoi(count[1]); err != nil || n == 0 {
-		return fmt.Errorf("node %d has not been spoken to by node %d since it is deaf for it", to+1, from+1)
+		return fmt.Errorf("node %d has dropped no packet from node %d since the link was cut", to+1, from+1)
 	}
 	return nil
 }
@@ -84,27 +84,27 @@ func (m *member) get(ctx context.Context, path string) (status int, header http.
 	return resp.StatusCode, resp.Header, string(b), err
 }
 
-// shows returns nil if a node answers with that status and those words.
-func (m *member) shows(ctx context.Context, path string, status int, words string) error {
+// shows returns nil if the node answers a GET of path with the given status and a body that contains substr.
+func (m *member) shows(ctx context.Context, path string, status int, substr string) error {
 	got, _, body, err := m.get(ctx, path)
-	if err == nil && (got != status || !strings.Contains(body, words)) {
-		err = fmt.Errorf("/%s of %s says %d without %q", path, m, got, words)
+	if err == nil && (got != status || !strings.Contains(body, substr)) {
+		err = fmt.Errorf("/%s of %s says %d without %q", path, m, got, substr)
 	}
 	return err
 }
 
-// clockShows returns nil if a node's clock shows about that time.
-func (m *member) clockShows(ctx context.Context, it time.Time) error {
+// clockShows returns nil if a node's clock is close to wantTime.
+func (m *member) clockShows(ctx context.Context, wantTime time.Time) error {
 	_, header, _, err := m.get(ctx, "_health")
 	if err != nil {
 		return err
 	}
 	shown, err := http.ParseTime(header.Get("Date"))
 	if err != nil {
-		return errors.New(m.String() + " shows no time")
+		return errors.New(m.String() + " sent no valid Date header")
 	}
-	if off := shown.Sub(it); off.Abs() > clockWithin {
-		return fmt.Errorf("the clock of %s shows %v, want %v", m, shown, it.UTC())
+	if off := shown.Sub(wantTime); off.Abs() > clockWithin {
+		return fmt.Errorf("the clock of %s shows %v, want %v", m, shown, wantTime.UTC())
 	}
 	return nil
 }

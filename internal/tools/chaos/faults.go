@@ -13,14 +13,14 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// Limits for what the campaign does to nodes.
+// Time limits for injecting and healing faults.
 const (
 	stopWithin   = 30 * time.Second // from SIGTERM to the exit
-	refuseWithin = 30 * time.Second // from the start with a wrong directory to the refusal
+	refuseWithin = 30 * time.Second // for a node to refuse a data directory that was tampered with
 	startWithin  = 30 * time.Second // from Caddy's start until it answers
 	freezeWithin = 10 * time.Second
 	removeWithin = time.Minute     // until the other nodes have a removed node's partitions, and that node has exited
-	agedFor      = 2 * time.Second // how long a node runs between the copy of its directory and the return of that copy
+	agedFor      = 2 * time.Second // how long a node runs after its directory is copied, before the rollback
 )
 
 // targets holds everything that faults act on.
@@ -33,7 +33,7 @@ type targets struct {
 	log      func(format string, args ...any) // reports a fault's random details and its outcome
 }
 
-// first returns the first node that a fault strikes, or nil if the fault strikes no node.
+// first returns the first node that a fault affects, or nil if it affects no node.
 func (s *targets) first(f fault) *member {
 	if len(f.nodes) == 0 {
 		return nil
@@ -41,7 +41,7 @@ func (s *targets) first(f fault) *member {
 	return s.members[f.nodes[0]]
 }
 
-// inject begins a fault.
+// inject starts a fault.
 func (s *targets) inject(ctx context.Context, f fault) error {
 	first := s.first(f)
 	rng := rand.New(rand.NewPCG(f.seed, 0))
@@ -60,7 +60,7 @@ func (s *targets) inject(ctx context.Context, f fault) error {
 		if err := first.fill(); err != nil || rng.IntN(2) == 0 {
 			return err
 		}
-		first.Kill() // a node must start, too, when its disk is full
+		first.Kill() // a node must also be able to start with a full disk
 		return first.Launch()
 	case syncFailed:
 		tracer, err := harness.FailSyncs(first.PID(), "fsync,fdatasync,syncfs")
@@ -95,7 +95,7 @@ func (s *targets) inject(ctx context.Context, f fault) error {
 		s.balancer.Kill()
 		return nil
 	}
-	return fmt.Errorf("nobody knows how to do %q", f.kind)
+	return fmt.Errorf("cannot inject unknown fault %q", f.kind)
 }
 
 // heal ends a fault. It does not wait for the nodes to notice.
@@ -115,7 +115,7 @@ func (s *targets) heal(ctx context.Context, f fault) error {
 		return nil
 	case diskFull:
 		return errors.Join(first.freeSpace(), s.restartIfAsked(ctx, first))
-	case syncFailed: // as if the disk were replaced: until a restart the node takes no writes
+	case syncFailed: // restart as after a disk replacement, because the node refuses writes until then
 		s.tracers[first.number].Detach()
 		first.Kill()
 		return first.Launch()
@@ -143,7 +143,7 @@ func (s *targets) heal(ctx context.Context, f fault) error {
 		defer cancel()
 		return s.balancer.Start(ctx)
 	}
-	return fmt.Errorf("nobody knows how to undo %q", f.kind)
+	return fmt.Errorf("cannot heal unknown fault %q", f.kind)
 }
 
 // remove removes a node from the cluster, and deletes the node's data directory.
@@ -154,7 +154,7 @@ func (s *targets) remove(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
 	if code, err := m.Wait(ctx); err != nil || code != expelled {
-		return broken("%s was removed and should end with exit code %d: %d, %w\n%s", m, expelled, code, err, m.LogTail())
+		return broken("%s was removed and should exit with code %d: got %d, %w\n%s", m, expelled, code, err, m.LogTail())
 	}
 	return os.RemoveAll(m.DataPath)
 }
@@ -167,7 +167,7 @@ func (s *targets) each(f fault, do func(*member) error) error {
 	return errors.Join(errs...)
 }
 
-// cuts returns the pairs of nodes in which the second does not hear the first. The fault must strike at least one node.
+// cuts returns the pairs {sender, receiver} whose packets the fault drops. f.nodes must not be empty.
 func cuts(f fault, nodes int) (list [][2]int) {
 	struck := map[int]bool{}
 	for _, i := range f.nodes {
@@ -208,8 +208,8 @@ func cutAll(list [][2]int) error {
 	return nil
 }
 
-// returnOlderCopy copies a node's directory, lets the node run on for a while, and then puts the copy in the
-// directory's place.
+// returnOlderCopy copies a node's directory, lets the node run for a while, and then rolls the directory back to the
+// copy.
 func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 	m.Kill()
 	if err := tool("cp", "-a", "--sparse=always", m.DataPath, m.aside("older")); err != nil {
@@ -221,7 +221,7 @@ func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 	ready, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
 	if err := m.AwaitReady(ready); err != nil {
-		return broken("%s does not come back: %w", m, err)
+		return broken("%s is not ready after its restart: %w", m, err)
 	}
 	if err := wait(ctx, agedFor); err != nil {
 		return err
@@ -230,8 +230,9 @@ func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 	return errors.Join(os.Rename(m.DataPath, m.aside("kept")), os.Rename(m.aside("older"), m.DataPath))
 }
 
-// restartIfAsked restarts a node that asks for a restart: its etcd may have run out of space and left something behind.
-// A node may also say only that its etcd does not run. Then restartIfAsked waits until the node knows more.
+// restartIfAsked restarts a node if its status asks for a restart. That can happen when its etcd ran out of space and
+// did not shut down completely. While the status says only that etcd is not running, restartIfAsked waits to see
+// whether etcd recovers or the node asks for a restart.
 func (s *targets) restartIfAsked(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
@@ -253,7 +254,7 @@ func (s *targets) restartIfAsked(ctx context.Context, m *member) error {
 	return m.Launch()
 }
 
-// restore checks that a node refuses the directory that it was given, and then restores the node's own directory.
+// restore checks that a node refuses its wiped or rolled-back directory, and then restores the original directory.
 func (s *targets) restore(ctx context.Context, m *member, why string) error {
 	ctx, cancel := context.WithTimeout(ctx, refuseWithin)
 	defer cancel()
@@ -268,7 +269,7 @@ func (s *targets) restore(ctx context.Context, m *member, why string) error {
 	return m.giveBack()
 }
 
-// giveBack starts a node with the directory that was kept for it.
+// giveBack restores the data directory that was set aside before the fault, and starts the node.
 func (m *member) giveBack() error {
 	return errors.Join(os.RemoveAll(m.DataPath), os.Rename(m.aside("kept"), m.DataPath), m.Launch())
 }

@@ -9,7 +9,7 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// finish makes the last checks: all damage is repaired, every node has every key, and every key file is sound.
+// finish makes the final checks: all damage is repaired, every node has every key, and every key file is intact.
 func (c *campaign) finish(ctx context.Context) error {
 	if err := c.settle(ctx); err != nil {
 		return err
@@ -26,13 +26,13 @@ func (c *campaign) finish(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, e := range c.eras { // later steps may have damaged keys that were sound after this era's step
+	for _, e := range c.eras { // later steps may have damaged keys that were intact at the end of their own step
 		if err := c.readEra(ctx, e); err != nil {
 			return err
 		}
 		c.judge(e)
 	}
-	c.note("%d keys, and those of %d steps, were read from each of %d nodes and held against what was acknowledged, in %s",
+	c.note("%d rarely written keys and the keys of %d steps were read from each of %d nodes and checked against the acknowledged writes, in %s",
 		keys, len(c.eras), len(c.members), seconds(time.Since(began)))
 	if err := c.checkLogs(false, "at the end"); err != nil {
 		return err
@@ -59,7 +59,7 @@ func (c *campaign) finish(ctx context.Context) error {
 		return err
 	}
 	if len(left) > 0 {
-		return broken("processes are left: %q", left)
+		return broken("processes are still running: %q", left)
 	}
 	return c.inspect()
 }
@@ -79,7 +79,7 @@ func (c *campaign) audit(ctx context.Context, m *member) error {
 	return audits.Wait()
 }
 
-// repairPause is the time between two looks at what is not repaired yet.
+// repairPause is the interval at which awaitRepaired polls.
 const repairPause = 500 * time.Millisecond
 
 // awaitRepaired waits until all damage is repaired and all copies are equal.
@@ -107,7 +107,7 @@ func (c *campaign) awaitRepaired(ctx context.Context) error {
 	return nil
 }
 
-// inspect examines every key file. None may be damaged.
+// inspect verifies every key file, and returns an error if any is damaged.
 func (c *campaign) inspect() error {
 	total := 0
 	var errs []error
@@ -126,7 +126,7 @@ func (c *campaign) inspect() error {
 	}
 	c.note("%d key files were examined, %d are damaged", total+len(errs), len(errs))
 	if all := c.journal.refused + c.journal.served; all > 0 {
-		c.note("of %d starts with a bit flipped in the journal %d were refused, and %d served", all, c.journal.refused, c.journal.served)
+		c.note("nodes started %d times with a bit flipped in the journal: they refused to serve %d times and served %d times", all, c.journal.refused, c.journal.served)
 	}
 	return errors.Join(errs...)
 }

@@ -11,7 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// settle waits until all is well. It is a violation if that takes too long.
+// settle waits until the cluster is healthy. It returns a violation (a product failure) if that takes longer than
+// settleWithin.
 func (c *campaign) settle(ctx context.Context) error {
 	within, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
@@ -25,12 +26,12 @@ func (c *campaign) settle(ctx context.Context) error {
 	return nil
 }
 
-// awaitHealthy waits until each node is ready, and reports that all other nodes and etcd are well.
+// awaitHealthy waits until every node is ready and sees all other nodes and etcd as healthy.
 func (c *campaign) awaitHealthy(ctx context.Context) error {
 	return harness.Await(ctx, func() error {
 		for _, m := range c.members {
 			if !m.Running() {
-				return fmt.Errorf("%s has ended: %s", m, m.LogTail())
+				return fmt.Errorf("%s has exited: %s", m, m.LogTail())
 			}
 		}
 		for _, m := range c.members {
@@ -45,8 +46,7 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 // statusPatience limits the wait for a node's status.
 const statusPatience = 2 * time.Second
 
-// reportsHealthy returns nil if a node reports the given number of members, all of them ready, and an etcd that is
-// healthy.
+// reportsHealthy returns nil if a node reports the given number of members, all of them ready, and a healthy etcd.
 func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 	ctx, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()
@@ -81,26 +81,27 @@ func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 	}
 	for _, other := range s.Members {
 		if !other.Ready {
-			return fmt.Errorf("it says that %s is %s: %s", other.Name, other.State, other.Reason)
+			return fmt.Errorf("its status shows that %s is %s: %s", other.Name, other.State, other.Reason)
 		}
 	}
 	if s.Rebalance.Left > 0 {
-		return fmt.Errorf("it says that %d partitions are not where they should be: %s", s.Rebalance.Left, s.Rebalance.Waits)
+		return fmt.Errorf("its status shows that %d partitions are not where they should be: %s", s.Rebalance.Left, s.Rebalance.Waits)
 	}
 	voters := 0
 	for _, v := range s.Etcd.Voters {
 		if !v.Healthy {
-			return fmt.Errorf("it says that the etcd of %s is not healthy", v.Name)
+			return fmt.Errorf("its status shows that the etcd of %s is not healthy", v.Name)
 		}
 		voters++
 	}
 	if len(s.Members) != nodes || voters == 0 || voters%2 == 0 || !s.Etcd.HasLeader || !s.Etcd.Connected {
-		return fmt.Errorf("it says %+v", s)
+		return fmt.Errorf("unexpected members or etcd state: %+v", s)
 	}
 	return nil
 }
 
-// unequalCopies returns which copies are not known to be equal since the last write, or nil if all are.
+// unequalCopies returns an error that lists the pairs of nodes whose copies have not been found equal since the last
+// write. It returns nil if there is no such pair.
 func (c *campaign) unequalCopies(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()

@@ -13,19 +13,20 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost. The
-// last batch is an exception: it looks as if a power cut had torn it. But then the other nodes know that the directory
-// had a newer state. And the flipped bit may not matter: behind an entry, or in a segment that a checkpoint covers.
+// A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost.
+// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut.
+// However, the other nodes know that the node's directory once had a newer state. A flipped bit can also be harmless:
+// it may lie in the padding after an entry, or in a segment that a checkpoint covers.
 
 // journalDamage records the damage to journals.
 type journalDamage struct {
-	what            string // the latest damage
-	refused, served int    // starts with a damaged journal, by outcome
+	what            string // describes the most recent damage
+	refused, served int    // how often a node with a damaged journal refused to start, and how often it served
 }
 
-// damageJournal kills a node and flips a bit of its journal, half of the time in the last batch. Before the flip, it
-// copies the whole directory. A node that misses its last batch removes the staged values that the batch named. Only
-// later do the other nodes tell that node not to serve.
+// damageJournal kills a node and flips a bit of its journal, half of the time in the last batch. It first backs up the
+// whole directory, because restoring only the journal would not be enough. A node that has lost its last batch deletes
+// the staged values that the batch referred to, before the other nodes tell it not to serve.
 func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
@@ -49,14 +50,15 @@ func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) 
 	if err != nil {
 		return err
 	}
-	s.journal.what = fmt.Sprintf("%s of %d that are written of %s", what, at.written, at.name)
+	s.journal.what = fmt.Sprintf("%s, of %d bytes written to %s", what, at.written, at.name)
 	return nil
 }
 
 // sector is the size to which batches are padded, in bytes. So the last written sector belongs to the last batch.
 const sector = 512
 
-// startDamaged starts a node whose journal is damaged. If the node refuses to serve, it gets its directory back.
+// startDamaged starts a node whose journal is damaged. If the node refuses to serve, it is restarted from the backup of
+// its directory.
 func (s *targets) startDamaged(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, refuseWithin)
 	defer cancel()
@@ -76,13 +78,13 @@ func (s *targets) startDamaged(ctx context.Context, m *member) error {
 
 // A segment is a file of a journal.
 type segment struct {
-	name    string // below the data directory
-	written int64  // bytes; only zeros follow
+	name    string // relative to the data directory
+	written int64  // length in bytes, without the trailing zeros
 }
 
-var errUnwritten = errors.New("no segment of the journal is written")
+var errUnwritten = errors.New("no journal segment contains data")
 
-// segments returns the written segments of a data directory, in order. There is at least one, or an error.
+// segments returns the journal segments that contain data, in order. It returns errUnwritten if there are none.
 func segments(dataPath string) (list []segment, err error) {
 	files, err := os.ReadDir(filepath.Join(dataPath, "journal"))
 	if err != nil {
@@ -91,7 +93,7 @@ func segments(dataPath string) (list []segment, err error) {
 	for _, f := range files {
 		name := filepath.Join("journal", f.Name())
 		b, err := os.ReadFile(filepath.Join(dataPath, name))
-		if errors.Is(err, fs.ErrNotExist) { // dropped meanwhile
+		if errors.Is(err, fs.ErrNotExist) { // the node has just deleted the segment
 			continue
 		}
 		if err != nil {

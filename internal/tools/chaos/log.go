@@ -24,19 +24,19 @@ func (m *member) newLogLines() (string, error) {
 	return string(b), err
 }
 
-// suspicious returns the lines of a log that nothing explains. The parameter errors is true if error messages are
-// expected. Messages about a damaged file, or about its folder, always have an explanation.
-func suspicious(log string, errors bool, wasDamaged func(name string) bool) (lines []string) {
+// suspicious returns the unexpected lines of a log: lines with a forbidden word and, unless errorsAllowed is set, error
+// messages. Errors about a file that the campaign damaged, or about its folder, are always allowed.
+func suspicious(log string, errorsAllowed bool, wasDamaged func(name string) bool) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimSpace(line)
-		var said struct {
+		var entry struct {
 			Level  string `json:"@level"`
 			File   string `json:"file"`
 			Folder string `json:"folder"`
 		}
-		_ = json.Unmarshal([]byte(line), &said) // what is not JSON has no level
+		_ = json.Unmarshal([]byte(line), &entry) // a line that is not JSON has no level
 		alarming := slices.ContainsFunc(forbiddenWords, func(alarm string) bool { return strings.Contains(line, alarm) })
-		if alarming || said.Level == "error" && !errors && !wasDamaged(said.File) && !wasDamaged(said.Folder) {
+		if alarming || entry.Level == "error" && !errorsAllowed && !wasDamaged(entry.File) && !wasDamaged(entry.Folder) {
 			lines = append(lines, line)
 		}
 	}

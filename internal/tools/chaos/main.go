@@ -1,17 +1,18 @@
-// Command chaos is `make chaos`: a cluster of real processes, in a network of its own, suffers everything that the
-// product promises to survive, and more.
+// Command chaos implements `make chaos`. It runs a cluster of real processes in a private network. It injects every
+// fault that the product promises to survive, and some that are worse.
 //
-// A campaign is a series of steps, drawn from a seed. In each step clients write, read and delete at every node and
-// through Caddy. Something fails for some seconds, and then everything must be well again. Porcupine judges the history
-// of each step's keys. Other keys are written once or rarely. At the end every node is asked for them, and the answers
-// are checked against what was acknowledged. By then all damaged files must be repaired, and every key file is
-// examined.
+// A run, called a campaign, is a series of steps generated from a random seed. In each step, clients write, read and
+// delete keys at every node and through Caddy. A fault lasts for a few seconds, after which the cluster must become
+// healthy again. Each step has its own keys, and Porcupine checks that their history is linearizable.
 //
-// During a step that stays within the product's promises, the cluster must keep answering. Steps marked as 'beyond' go
-// further: then the cluster may refuse requests, but must not give wrong answers.
+// A second set of keys is written once or rarely. At the end, these keys are read from every node and compared with the
+// acknowledged writes. By then all damaged files must have been repaired, and every key file is verified.
 //
-// The campaign needs root, because nodes live in network namespaces and on ext4 images. All of it runs in namespaces of
-// its own, see runInside.
+// During a step that stays within the product's promises, the cluster must keep answering. Steps marked as 'beyond'
+// exceed those promises. During such a step the cluster may refuse requests, but must not give wrong answers.
+//
+// The campaign needs root, because nodes live in network namespaces and on ext4 images. The campaign itself also runs
+// in private namespaces; see runInside.
 package main
 
 import (
@@ -35,7 +36,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rotation"
 )
 
-const nodesMin = 5 // the faults of the schedule need this many nodes
+const nodesMin = 5 // the smallest cluster in which all scheduled faults are possible
 
 func main() {
 	runtime.LockOSThread() // child processes are killed when this thread ends, for whatever reason
@@ -61,14 +62,14 @@ type options struct {
 
 func parse(args []string) (o options, err error) {
 	flags := flag.NewFlagSet("chaos", flag.ContinueOnError)
-	flags.IntVar(&o.seconds, "seconds", 60, "how long steps are begun")
-	flags.Uint64Var(&o.seed, "seed", 0, "what the steps follow from; 0: any")
-	flags.Var(&o.part, "part", "only one part of all steps, such as 2/3: every third from the second on")
-	flags.IntVar(&o.nodes, "nodes", nodesMin, "how many nodes")
-	flags.BoolVar(&o.keep, "keep", false, "keep the directory even if no promise was broken")
-	flags.StringVar(&o.dir, "dir", "", "where to make the campaign's directory; the system's for temporary files if empty")
-	flags.StringVar(&o.only, "only", "", "only steps whose name in the report holds these words")
-	flags.StringVar(&o.daemon, "daemon", "", "a daemon with a clock that can be put wrong, which an earlier campaign has built and kept; built if empty")
+	flags.IntVar(&o.seconds, "seconds", 60, "keep starting new steps for this many seconds")
+	flags.Uint64Var(&o.seed, "seed", 0, "random seed that determines the steps; 0 picks a seed at random")
+	flags.Var(&o.part, "part", "run only a part of the steps; for example, 2/3 runs every third step, starting with the second")
+	flags.IntVar(&o.nodes, "nodes", nodesMin, "number of nodes")
+	flags.BoolVar(&o.keep, "keep", false, "keep the logs and disk images even if the campaign passes")
+	flags.StringVar(&o.dir, "dir", "", "where to create the campaign's directory (default: the system's temporary directory)")
+	flags.StringVar(&o.only, "only", "", "run only the steps whose name in the report contains this text")
+	flags.StringVar(&o.daemon, "daemon", "", "daemon binary whose clock can be skewed, kept from an earlier campaign (default: build one)")
 	flags.StringVar(&o.caddy, "caddy", "bin/caddy", "Caddy's binary")
 	flags.StringVar(&o.balancedBy, "caddyfile", "packaging/Caddyfile", "the balancer's configuration")
 	if err := flags.Parse(args); err != nil {
@@ -79,12 +80,13 @@ func parse(args []string) (o options, err error) {
 	}
 	all := append(single(), beyond()...)
 	if !slices.ContainsFunc(all, func(k kind) bool { return strings.Contains(string(k), o.only) }) {
-		return o, fmt.Errorf("-only %q: there are %q", o.only, all)
+		return o, fmt.Errorf("-only %q matches no kind of fault; the kinds are %q", o.only, all)
 	}
 	return o, nil
 }
 
-// run is the whole program, outside of the campaign's namespaces and inside.
+// run is the whole program. It runs twice: first outside the campaign's namespaces, then in a child process inside
+// them.
 func run(ctx context.Context, args []string, out io.Writer) (code int, err error) {
 	o, err := parse(args[1:])
 	if err != nil {
@@ -96,7 +98,7 @@ func run(ctx context.Context, args []string, out io.Writer) (code int, err error
 	return o.outside(ctx, out)
 }
 
-// outside builds what is needed, runs the campaign in namespaces of its own, and cleans up.
+// outside builds the daemon if necessary, runs the campaign in namespaces of its own, and cleans up.
 func (o options) outside(ctx context.Context, out io.Writer) (int, error) {
 	if err := needs(ctx); err != nil {
 		return 0, err
@@ -120,13 +122,13 @@ func (o options) outside(ctx context.Context, out io.Writer) (int, error) {
 		})
 	}
 	if (code != 0 || o.keep) && err == nil && ctx.Err() == nil {
-		fmt.Fprintf(out, "logs and disks are in %s; mount -o loop,ro,noload %s/%s.ext4 /mnt shows one\n", dir, dir, harness.NodeName(0))
+		fmt.Fprintf(out, "logs and disks are in %s; to inspect a disk: mount -o loop,ro,noload %s/%s.ext4 /mnt\n", dir, dir, harness.NodeName(0))
 		return code, nil
 	}
 	return code, errors.Join(err, os.RemoveAll(dir))
 }
 
-// inside is the campaign itself.
+// inside runs the campaign itself, inside the namespaces.
 func (o options) inside(ctx context.Context, out io.Writer) error {
 	if err := makeNetwork(o.nodes); err != nil {
 		return err

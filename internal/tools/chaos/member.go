@@ -17,26 +17,26 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// imageBytes is the size of a node's disk. The file behind it is sparse.
+// imageBytes is the size of a node's disk. The image file is sparse.
 const imageBytes = 2 << 30
 
 // A member is a node with its disk, its network and its clock.
 type member struct {
 	*harness.Daemon
 	disk   harness.Image
-	number int    // from 0
-	clock  string // the file that holds the error of its clock, in seconds
+	number int    // zero-based index
+	clock  string // path of the file that holds the node's clock skew, in seconds
 	read   int64  // how many bytes of its log were checked
 }
 
-// newMembers describes the nodes of a cluster below dir and makes their disks; it starts nothing.
+// newMembers configures n nodes and creates their disks under dir. It does not start the nodes.
 func newMembers(binary, dir string, n int) ([]*member, error) {
 	var hosts []string
 	for i := range n {
 		hosts = append(hosts, host(i))
 	}
 	ports := harness.Ports{API: 8000, Peer: 9000, EtcdClient: 2379, EtcdPeer: 2380}
-	// A scrub reads everything within a minute, so scrub and repair take part in all that happens.
+	// A scrub reads everything within a minute, so scrubbing and repair overlap with all faults.
 	cluster := harness.NewClusterAt(hosts, ports, binary, dir, "-log-format=json", "-drain-delay=1s", "-scrub-period=1m", "-partitions=128")
 	var members []*member
 	for i, d := range cluster.Nodes {
@@ -58,7 +58,7 @@ func newMembers(binary, dir string, n int) ([]*member, error) {
 
 func (m *member) String() string { return harness.NodeName(m.number) }
 
-// skew sets the error of the node's clock, at once.
+// skew sets the offset of the node's clock from real time. It also works while the node runs.
 func (m *member) skew(by time.Duration) error {
 	temp := m.clock + ".new"
 	if err := os.WriteFile(temp, []byte(strconv.Itoa(int(by/time.Second))), 0o600); err != nil {
@@ -67,10 +67,10 @@ func (m *member) skew(by time.Duration) error {
 	return os.Rename(temp, m.clock)
 }
 
-// aside returns the path of another folder on the node's disk.
+// aside returns the path of a file or folder next to the node's data directory.
 func (m *member) aside(name string) string { return filepath.Join(m.disk.Dir, name) }
 
-// fill leaves no free space on the node's disk.
+// fill uses up all free space on the node's disk.
 func (m *member) fill() error {
 	f, err := os.OpenFile(m.aside("ballast"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
@@ -95,7 +95,7 @@ func (m *member) fill() error {
 // freeSpace frees the space that member.fill took.
 func (m *member) freeSpace() error { return os.Remove(m.aside("ballast")) }
 
-// cutPower cuts the node's power. What was not synced is lost, and nothing that the node was about to send gets out.
+// cutPower cuts the node's power. Unsynced data is lost, and nothing that the node was about to send gets out.
 func (m *member) cutPower(ctx context.Context) error {
 	if err := m.Freeze(ctx); err != nil {
 		return fmt.Errorf("freeze %s: %w", m, err)
@@ -113,16 +113,16 @@ const (
 	expelled = 3 // it was removed from its cluster
 )
 
-// command asks the cluster for a change that concerns the node.
-func (m *member) command(ctx context.Context, what string) error {
-	args := append(within(m.number), m.Binary, what, m.String())
+// command runs "estorajed <subcommand> <node name>", for example to drain or remove the node.
+func (m *member) command(ctx context.Context, subcommand string) error {
+	args := append(within(m.number), m.Binary, subcommand, m.String())
 	if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
-		return broken("%s %s: %w: %s", what, m, err, out)
+		return broken("%s %s: %w: %s", subcommand, m, err, out)
 	}
 	return nil
 }
 
-// join starts the node as a new one. Later starts are without -add, so that they refuse an empty directory.
+// join starts the node with -add, as a new member. Later starts omit -add, so that the node refuses an empty directory.
 func (m *member) join() error {
 	flags := m.Flags
 	defer func() { m.Flags = flags }()
@@ -130,9 +130,10 @@ func (m *member) join() error {
 	return m.Launch()
 }
 
-// startsWithDirectory starts the node with a data directory that was tampered with, and tells whether the node serves.
-// A node that does not serve must refuse in one line that gives the reason.
-func (m *member) startsWithDirectory(ctx context.Context, directory string) (serves bool, err error) {
+// startsWithDirectory starts the node with a data directory that was tampered with, and reports whether the node
+// serves. A node that does not serve must exit with a one-line reason. dirState describes the tampering, for error
+// messages.
+func (m *member) startsWithDirectory(ctx context.Context, dirState string) (serves bool, err error) {
 	before := len(m.Log())
 	if err := m.Launch(); err != nil {
 		return false, err
@@ -148,7 +149,7 @@ func (m *member) startsWithDirectory(ctx context.Context, directory string) (ser
 			return true, nil
 		}
 		m.Kill()
-		return false, broken("%s does not say that its data directory is %s:\n%s", m, directory, m.LogTail())
+		return false, broken("%s neither serves nor exits, although its data directory is %s:\n%s", m, dirState, m.LogTail())
 	}
 	code, err := m.Wait(ctx)
 	if err != nil {
@@ -157,12 +158,12 @@ func (m *member) startsWithDirectory(ctx context.Context, directory string) (ser
 	said := m.Log()[before:]
 	lines := slices.Collect(strings.Lines(said))
 	if n := len(lines); code != misused || n == 0 || !strings.HasPrefix(lines[n-1], "estorajed: ") {
-		return false, broken("%s ends with exit code %d, want %d and one line, as its data directory is %s:\n%s", m, code, misused, directory, said)
+		return false, broken("%s exited with code %d, want %d and a one-line reason, because its data directory is %s:\n%s", m, code, misused, dirState, said)
 	}
 	return false, nil
 }
 
-// A violation is a broken promise of the product, as opposed to a failure of the campaign.
+// A violation means that the product broke one of its guarantees. Other errors are failures of this tool.
 type violation struct{ error }
 
 func (v violation) Unwrap() error { return v.error }

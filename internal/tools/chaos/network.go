@@ -15,13 +15,13 @@ import (
 )
 
 // The campaign runs in namespaces of its own. This program starts itself again as the first process of a new PID
-// namespace, with its own network and mounts. Interfaces, rules, mounts and processes in there end with that process,
-// however it ends.
+// namespace, with its own network and mounts. When that process exits for any reason, the kernel removes all
+// interfaces, firewall rules, mounts and processes in the namespaces.
 
-// insideName is this program's name inside these namespaces.
+// insideName is the value of os.Args[0] that tells this program that it runs inside the namespaces.
 const insideName = "chaos-inside"
 
-// runInside runs this program in namespaces of its own, with those arguments, and returns its exit code.
+// runInside runs this program in namespaces of its own, with the given arguments, and returns its exit code.
 func runInside(args []string) (int, error) {
 	inside := exec.Command("/proc/self/exe")
 	inside.Args = append([]string{insideName}, args...)
@@ -35,13 +35,13 @@ func runInside(args []string) (int, error) {
 	signal.Notify(asked, os.Interrupt, syscall.SIGTERM)
 	defer signal.Stop(asked)
 	if err := inside.Start(); err != nil {
-		return 0, fmt.Errorf("make a world of its own (this needs root): %w", err)
+		return 0, fmt.Errorf("create the campaign's namespaces (this needs root): %w", err)
 	}
 	ended := make(chan struct{})
 	go func() {
 		select {
 		case <-asked:
-			_ = inside.Process.Signal(syscall.SIGTERM) // it may have ended by itself
+			_ = inside.Process.Signal(syscall.SIGTERM) // the child may have exited already
 		case <-ended:
 			return
 		}
@@ -63,7 +63,7 @@ func runInside(args []string) (int, error) {
 // namespaces.
 func address(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
-// host returns the name under which all others know the node.
+// host returns the host name of node i.
 func host(i int) string { return fmt.Sprintf("h%d", i+1) }
 
 // nameHosts makes the nodes' host names resolvable, in the campaign's namespaces only.
@@ -89,7 +89,7 @@ const outside = "10.0.0.254/24"
 func networkNamespace(i int) string { return fmt.Sprintf("n%d", i+1) }
 
 // makeNetwork makes the network: a namespace for each node, all joined by one bridge. In each namespace a rule drops
-// and counts what comes from the addresses in the nftables set "deaf". The set is empty at first.
+// and counts the packets from the addresses in the nftables set "deaf". The set is empty at first.
 func makeNetwork(nodes int) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts private: %w", err)
@@ -138,19 +138,19 @@ func makeNetwork(nodes int) error {
 	return nil
 }
 
-// within returns the beginning of a command line that runs in a node's network.
+// within returns the command prefix that runs a program in the network namespace of node i.
 func within(i int) []string { return []string{"nsenter", "--net=/run/netns/" + networkNamespace(i)} }
 
-// rules passes a command to nft in a node's network.
+// rules passes a command to nft in the network namespace of node i.
 func rules(i int, what string) error { return tool(append(within(i), "nft", what)...) }
 
 // cut drops the packets that the first node sends to the second. Packets in the other direction still arrive.
 func cut(from, to int) error { return rules(to, "add element ip chaos deaf { "+address(from)+" }") }
 
-// join lets a node hear all others again.
+// join undoes cut: node i receives packets from all nodes again.
 func join(i int) error { return rules(i, "flush set ip chaos deaf") }
 
-// tool runs a command line that must succeed.
+// tool runs an external command. If the command fails, the error includes its output.
 func tool(args ...string) error {
 	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%s: %w: %s", strings.Join(args, " "), err, out)
@@ -158,14 +158,14 @@ func tool(args ...string) error {
 	return nil
 }
 
-// needs returns an error if something is missing that the campaign needs.
+// needs returns an error if the process is not root or a required program is missing.
 func needs(ctx context.Context) error {
 	if os.Geteuid() != 0 {
-		return errors.New("this needs root: for namespaces, mounts and ptrace")
+		return errors.New("the campaign needs root for namespaces, mounts and ptrace")
 	}
 	for _, name := range []string{"ip", "nft", "nsenter", "mount", "mkfs.ext4", "strace", "go"} {
 		if _, err := exec.LookPath(name); err != nil {
-			return fmt.Errorf("%w: the Debian packages iproute2, nftables, util-linux, mount, e2fsprogs and strace are needed, and Go", err)
+			return fmt.Errorf("%w: install Go and the Debian packages iproute2, nftables, util-linux, mount, e2fsprogs and strace", err)
 		}
 	}
 	return ctx.Err()

@@ -12,16 +12,17 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A clientRequest is a request of the era, as far as the report needs it.
+// A clientRequest is a request that a client sent during a step.
 type clientRequest struct {
 	harness.Request
-	unaffected bool // it was sent to the balancer, or to a node without a part in the fault
+	unaffected bool // sent to a server (a node or the balancer) that the fault did not affect
 }
 
-// longestPause returns the longest time within the interval [from, to] in which no unaffected request for one of the
-// keys succeeded. The clients ask for all keys all the time.
+// longestPause returns the longest time within [from, to] that any one key went without a successful request. Only
+// requests to unaffected servers count. The clients request all keys continuously, so a long gap means that the key was
+// unavailable.
 func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
-	last := map[string]time.Time{} // the last success, by the key's place
+	last := map[string]time.Time{} // time of the last success, by the directory part of the key
 	var longest time.Duration
 	pause := func(place string, until time.Time) {
 		began := from
@@ -35,7 +36,9 @@ func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
 	}
 	inOrder := slices.SortedFunc(slices.Values(seen), func(a, b clientRequest) int { return a.Ended.Compare(b.Ended) })
 	for _, s := range inOrder {
-		place := path.Dir(s.Key) // a key with too many unknown outcomes has a successor in the same place
+		// After too many unknown outcomes, clients replace a key with a new one in the same directory. Treat both as
+		// one key.
+		place := path.Dir(s.Key)
 		if _, known := last[place]; !known {
 			last[place] = time.Time{}
 		}
@@ -51,13 +54,13 @@ func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
 	return longest
 }
 
-// A tally is what all faults of one name have cost.
+// A tally summarizes all steps that have the same name.
 type tally struct {
 	count    int
 	beyond   bool
 	during   time.Duration // the longest time without success during the fault
-	after    time.Duration // the same from the end of the fault to the end of the era
-	recovery time.Duration // the longest time from the end of the fault until every node said that all is well
+	after    time.Duration // the longest time without success in the rest of the step
+	recovery time.Duration // the longest time from the end of the fault until every node reported a healthy cluster
 }
 
 // A report is what a campaign has found so far.
@@ -68,8 +71,8 @@ type report struct {
 	requests map[string]*[harness.Results]int // by kind
 	causes   map[string]int                   // failed requests by cause
 	faults   map[string]*tally                // by name of the fault
-	notes    []string                         // figures of the last checks
-	broken   []error                          // broken promises
+	notes    []string                         // results of the final checks
+	broken   []error                          // guarantees that the product violated
 }
 
 func newReport(seed uint64, nodes int) *report {
@@ -89,7 +92,7 @@ func (r *report) count(q harness.Request) {
 	}
 }
 
-// addStep adds a step that is over.
+// addStep adds a finished step.
 func (r *report) addStep(s step, during, after, recovery time.Duration) {
 	t := r.faults[s.name()]
 	if t == nil {
@@ -141,8 +144,8 @@ func (r *report) write(w io.Writer) {
 		}
 		fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", name, t.count, seconds(t.during), seconds(t.after), seconds(t.recovery))
 	}
-	fmt.Fprint(w, "\nWithout success: no request for one of the era's keys succeeded, of those sent to the balancer or to a node that has no part in the fault. "+
-		"Recovery: from the end of the fault until every node says that all is well. Beyond: more than is promised to be answered through; only safety counts.\n")
+	fmt.Fprint(w, "\nWithout success: the longest time that any one key went without a successful request, counting only servers that the fault did not affect. "+
+		"Recovery: from the end of the fault until every node reports a healthy cluster. Beyond: the fault exceeds what the cluster must tolerate; it may refuse requests, but must not give wrong answers.\n")
 
 	if len(r.causes) > 0 {
 		fmt.Fprint(w, "\n| requests failed because | times |\n| --- | ---: |\n")

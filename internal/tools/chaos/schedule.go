@@ -10,32 +10,32 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/rotation"
 )
 
-// A kind of fault.
+// A kind is a type of fault.
 type kind string
 
-// Kinds that leave the product able to answer every request: each key misses at most one of its replicas.
+// Kinds that leave the product able to answer every request: each key loses at most one of its replicas.
 const (
 	killed             kind = "kill -9"
 	restarted          kind = "restart"
 	paused             kind = "SIGSTOP"
-	isolated           kind = "cut off"          // both ways from all others
-	deaf               kind = "deaf"             // hears none of the others, is heard by all
-	mute               kind = "mute"             // hears all of the others, is heard by none
-	linkCut            kind = "link cut"         // two nodes do not hear each other, all others hear both
-	oneWay             kind = "link cut one way" // the second node does not hear the first
+	isolated           kind = "cut off"          // packets to and from all other nodes are dropped
+	deaf               kind = "deaf"             // packets from all other nodes are dropped
+	mute               kind = "mute"             // packets to all other nodes are dropped
+	linkCut            kind = "link cut"         // packets between two nodes are dropped in both directions
+	oneWay             kind = "link cut one way" // packets from the first node to the second are dropped
 	diskFull           kind = "disk full"
 	syncFailed         kind = "sync error"
-	powerCut           kind = "power cut" // what was not synced is gone
+	powerCut           kind = "power cut" // unsynced data is lost
 	damaged            kind = "files damaged"
 	wiped              kind = "directory wiped"
 	rolledBack         kind = "directory rolled back"
 	journalFlipped     kind = "bit flipped in the journal"
 	skewed             kind = "clock skew"
 	backWithWrongClock kind = "kill -9, back with a wrong clock"
-	diskLost           kind = "disk lost"    // and a successor takes the node's place
-	drained            kind = "drained"      // and takes its partitions back
-	removed            kind = "removed"      // and joins again, as a new node
-	balancerKilled     kind = "Caddy killed" // strikes no node
+	diskLost           kind = "disk lost"    // afterwards, a new node replaces the lost one
+	drained            kind = "drained"      // afterwards, the node takes its partitions back
+	removed            kind = "removed"      // afterwards, the node joins again as a new member
+	balancerKilled     kind = "Caddy killed" // affects no node
 )
 
 // Kinds that exceed the product's promise of availability. The product may refuse requests, but must not give wrong
@@ -48,21 +48,21 @@ const (
 	powerCutOfAll kind = "power cut of all"
 )
 
-// single returns the kinds that strike one or two nodes, or the balancer.
+// single returns the kinds that affect one or two nodes, or the balancer.
 func single() []kind {
 	return append(common(), restarted, mute, linkCut, oneWay, powerCut, rolledBack, journalFlipped, backWithWrongClock, diskLost, drained, removed, balancerKilled)
 }
 
-// common returns the kinds from the function single that every campaign must include, even one of three minutes.
+// common returns the subset of single() that even a three-minute campaign must include.
 func common() []kind {
 	return []kind{killed, paused, isolated, deaf, diskFull, syncFailed, damaged, wiped, skewed}
 }
 
-// beyond returns the kinds during which only safety counts.
+// beyond returns the kinds that exceed the promise of availability, so that only safety is checked.
 func beyond() []kind { return []kind{manyKilled, manyPaused, split, allCutOff, powerCutOfAll} }
 
-// besides returns the kinds that can be combined: with a wrong clock at another node or, beyond the promises, with each
-// other.
+// besides returns the kinds that can occur together with a second fault at another node. The second fault is clock skew
+// or another kind from this list. In the latter case, only safety is checked.
 func besides() []kind {
 	return []kind{killed, paused, isolated, deaf, mute, linkCut, diskFull, powerCut}
 }
@@ -70,9 +70,9 @@ func besides() []kind {
 // A fault is one thing that goes wrong.
 type fault struct {
 	kind  kind
-	nodes []int         // the nodes that it strikes, from 0; empty if it strikes the balancer
-	skew  time.Duration // of a wrong clock
-	seed  uint64        // for its other random choices
+	nodes []int         // zero-based indexes of the affected nodes; empty for a fault of the balancer
+	skew  time.Duration // clock offset, for the kinds that skew a clock
+	seed  uint64        // seeds the random choices made while injecting the fault
 }
 
 func (f fault) String() string {
@@ -93,10 +93,10 @@ func (f fault) String() string {
 // A step is one or more faults at the same time, with load before, during and after them.
 type step struct {
 	faults []fault
-	lead   time.Duration // before the faults
-	length time.Duration // of the faults
-	rest   time.Duration // after everything works again
-	beyond bool          // only safety counts
+	lead   time.Duration // how long the load runs before the faults
+	length time.Duration // how long the faults last
+	rest   time.Duration // how long the load continues after recovery
+	beyond bool          // the cluster may refuse requests; only safety is checked
 }
 
 // name is the step's name in the report.
@@ -123,7 +123,7 @@ func (s step) String() string {
 	return said
 }
 
-// struck returns the nodes whose own clients notice the faults.
+// struck returns the nodes whose directly connected clients may see failures during the step.
 func (s step) struck() (list []int) {
 	for _, f := range s.faults {
 		if f.kind != skewed && f.kind != damaged && f.kind != drained && f.kind != oneWay && f.kind != linkCut {
@@ -139,16 +139,18 @@ const (
 	lengthMin  = 2 * time.Second
 	lengthMost = 5 * time.Second
 	restMost   = time.Second
-	skewMost   = 10 * time.Hour // in either direction: two clocks then differ by less than a day, the skew at which messages are refused
+	// skewMost applies in either direction. It keeps any two clocks less than a day apart; at that difference, nodes
+	// would refuse each other's messages.
+	skewMost = 10 * time.Hour
 )
 
-// A schedule deals the steps of a campaign, all drawn from its seed. It deals kinds like cards from a deck: each comes
-// once before any comes again. The common kinds come before the others.
+// A schedule generates the steps of a campaign from a random seed. It deals the kinds of fault like cards from a
+// shuffled deck: each kind occurs once before any is repeated. The common kinds come before the others.
 type schedule struct {
 	rng   *rand.Rand
 	nodes int
 	only  string        // if not empty: the name of each step must contain this text
-	part  rotation.Part // the part of all steps to deal; every step of that part is dealt
+	part  rotation.Part // the subset of the deck to use; each of its steps is dealt
 	deck  []func() step
 	dealt int
 }
@@ -173,8 +175,8 @@ func (s *schedule) next() step {
 	return st
 }
 
-// incomplete tells whether a common kind has not come yet. If only a part of the steps is dealt, it tells whether any
-// step of that part has not come yet.
+// incomplete reports whether a required step has not been dealt yet. The common kinds are required. If s.part is set,
+// all steps of that part are required.
 func (s *schedule) incomplete() bool {
 	first, others := s.steps()
 	owed := len(first)
@@ -192,14 +194,15 @@ func (s *schedule) shuffle() {
 	}
 }
 
-// steps returns the steps of one deck, or of a part of it: those with common faults, and the others.
+// steps returns the steps of one deck, restricted to s.part. The first list has the common faults, and the second has
+// the rest.
 func (s *schedule) steps() (first, others []func() step) {
 	for _, k := range single() {
 		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.some(2))}} })
 	}
 	n := len(common())
 	first, others = others[:n:n], others[n:]
-	for range 2 { // a wrong clock, and something else at another node
+	for range 2 { // clock skew at one node, and a different fault at another
 		others = append(others, func() step {
 			nodes, k := s.some(3), besides()[s.rng.IntN(len(besides()))]
 			return step{faults: []fault{s.fault(skewed, nodes[:1]), s.fault(k, nodes[1:])}}
@@ -208,7 +211,7 @@ func (s *schedule) steps() (first, others []func() step) {
 	for _, k := range beyond() {
 		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.some(s.nodes))}, beyond: true} })
 	}
-	others = append(others, func() step { // two of five nodes hold a majority of some keys' replicas
+	others = append(others, func() step { // two faulty nodes are a majority of the replicas of some keys
 		nodes := s.some(4)
 		a, b := besides()[s.rng.IntN(len(besides()))], besides()[s.rng.IntN(len(besides()))]
 		return step{faults: []fault{s.fault(a, nodes[:2]), s.fault(b, nodes[2:])}, beyond: true}
@@ -216,7 +219,7 @@ func (s *schedule) steps() (first, others []func() step) {
 	return rotation.Share(s.part, first), rotation.Share(s.part, others)
 }
 
-// fault draws the details of a fault. It strikes as many of the nodes as its kind needs.
+// fault chooses the random details of a fault. It uses as many of the given nodes as the kind needs.
 func (s *schedule) fault(k kind, nodes []int) fault {
 	f := fault{kind: k, nodes: nodes[:1], seed: s.rng.Uint64()}
 	switch k {
@@ -236,15 +239,16 @@ func (s *schedule) fault(k kind, nodes []int) fault {
 	return f
 }
 
-// some draws n different nodes.
+// some picks n distinct nodes at random.
 func (s *schedule) some(n int) []int { return s.rng.Perm(s.nodes)[:min(n, s.nodes)] }
 
 func (s *schedule) upTo(d time.Duration) time.Duration { return time.Duration(s.rng.Int64N(int64(d))) }
 
-// unaffected tells whether a node has no part in a step, so that its answers count.
+// unaffected reports whether the node's clients should see no failures during the step. Only such nodes count when
+// availability is measured.
 func (s step) unaffected(node int) bool { return !slices.Contains(s.struck(), node) }
 
-// balanced tells whether the balancer has no part in the step.
+// balanced reports whether the balancer stays up during the step.
 func (s step) balanced() bool {
 	return !slices.ContainsFunc(s.faults, func(f fault) bool { return f.kind == balancerKilled })
 }

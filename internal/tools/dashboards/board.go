@@ -1,6 +1,6 @@
 package dashboards
 
-//lint:file-ignore SA1019 Every Grafana takes dashboards of this form, from files and by import; the newer one needs a recent server.
+//lint:file-ignore SA1019 Every Grafana can load or import this dashboard schema; the newer one needs a recent server.
 
 import (
 	"strings"
@@ -12,12 +12,12 @@ import (
 )
 
 const (
-	prefix  = "estorajed-" // begins every uid
-	columns = 24           // of Grafana's grid
-	rowIDs  = 1000         // rows have ids from here on, panels stay below
+	prefix  = "estorajed-" // prefix of every dashboard's uid
+	columns = 24           // width of Grafana's grid
+	rowIDs  = 1000         // first ID for rows; panels have smaller IDs
 )
 
-// A board is one dashboard before Grafana's builders make it.
+// A board describes one dashboard. board.build converts it to Grafana's model.
 type board struct {
 	name        string // the uid without its prefix
 	title       string
@@ -26,15 +26,15 @@ type board struct {
 	sections    []section
 }
 
-// A section is a row of the dashboard with the panels below it. The first section has no title, because it shows what
-// matters most.
+// A section is a row of the dashboard with the panels below it. The first section holds the most important figures and
+// has no title.
 type section struct {
 	title     string
-	collapsed bool // for what is rarely needed; Grafana queries the data only when the row is opened
+	collapsed bool // for rarely needed panels; Grafana queries the data only when the row is opened
 	panels    []cog.Builder[dashboard.Panel]
 }
 
-// build makes the dashboard and adds what is the same on all dashboards.
+// build makes the dashboard and adds the settings that all dashboards share.
 func (b board) build() dashboard.Dashboard {
 	d := dashboard.NewDashboardBuilder("estorajed / "+b.title).
 		Uid(prefix+b.name).
@@ -90,13 +90,13 @@ func (b board) place() []dashboard.PanelOrRowPanel {
 			panic("dashboards: the last line of " + b.name + ", " + s.title + ", is not full")
 		}
 		if s.collapsed {
-			y = top // the next row follows at once
+			y = top // collapsed panels take up no space
 		}
 	}
 	return all
 }
 
-// finished adds to a panel what Grafana's editor would: names for its queries, and its data source.
+// finished fills in the fields that Grafana's editor would set: the names of the panel's queries, and its data source.
 func finished(p dashboard.Panel) dashboard.Panel {
 	source := metrics()
 	p.Datasource = &source
@@ -113,13 +113,13 @@ func finished(p dashboard.Panel) dashboard.Panel {
 // refID returns the name of a panel's i-th query.
 func refID(i int) string { return string('A' + rune(i)) }
 
-// metrics refers to the Prometheus that the variable datasource names.
+// metrics returns a reference to the Prometheus that is selected in the dashboard variable "datasource".
 func metrics() common.DataSourceRef {
 	return common.DataSourceRef{Type: new("prometheus"), Uid: new("${datasource}")}
 }
 
-// expand replaces $nodes and $cluster by matchers. $nodes are the nodes that are chosen at the top; $cluster are all
-// nodes.
+// expand replaces $nodes and $cluster with label matchers. $nodes matches the nodes selected at the top of the
+// dashboard, and $cluster matches all nodes.
 func expand(expr string) string {
 	return strings.NewReplacer("$nodes", `job=~"$job",instance=~"$instance"`, "$cluster", `job=~"$job"`).Replace(expr)
 }
@@ -130,7 +130,7 @@ func variables() []cog.Builder[dashboard.VariableModel] {
 		labelValues("job", "Cluster", "estorajed_build_info", "job").
 			Description("The job under which Prometheus scrapes the nodes of one cluster."),
 		labelValues("instance", "Node", `estorajed_build_info{job=~"$job"}`, "instance").
-			Description("Nodes side by side. What is said of the whole cluster does not depend on this.").
+			Description("The nodes to compare. Panels about the whole cluster ignore this selection.").
 			Multi(true).IncludeAll(true).
 			Current(dashboard.VariableOption{Text: texts("All"), Value: texts("$__all")}),
 	}

@@ -9,7 +9,8 @@ import (
 func balancer() board {
 	const (
 		caddies = `instance=~"$balancer"`
-		// Only the outermost handler counts, whichever that is: inner handlers count the same requests again.
+		// Select only the outermost handler, which is subroute or reverse_proxy. Inner handlers count the same requests
+		// again.
 		requests = caddies + `,handler=~"subroute|reverse_proxy"`
 	)
 	return board{
@@ -17,54 +18,54 @@ func balancer() board {
 		title:       "Caddy",
 		description: "What clients get through the balancer, and which nodes it uses.",
 		variables: []cog.Builder[dashboard.VariableModel]{
-			labelValues("balancer", "Balancer", "caddy_http_requests_in_flight", "instance").Description("Caddies side by side.").
+			labelValues("balancer", "Balancer", "caddy_http_requests_in_flight", "instance").Description("The Caddy instances to compare.").
 				Multi(true).IncludeAll(true).Current(dashboard.VariableOption{Text: texts("All"), Value: texts("$__all")}),
 		},
 		sections: []section{
 			{panels: panels{
 				number(1, "Nodes in use", units.Short,
-					"Nodes that the balancer sends requests to. Normal: all that are ready. Otherwise: it does not reach them, or their /_ready says 503.",
+					"Nodes that the balancer sends requests to. Normal: all that are ready. If not, the balancer cannot reach some nodes, or their /_ready returns 503.",
 					now("", `min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`}))`)).Thresholds(from("red", step{1, "transparent"})),
 				number(2, "Ready, but not in use", units.Short,
-					"Normal: 0. Otherwise: these nodes are missing in the balancer's list, or it does not reach them.",
+					"Ready nodes that the balancer does not use. Normal: 0. These nodes are missing from the balancer's list, or the balancer cannot reach them.",
 					now("", `clamp_min(sum(estorajed_ready{$cluster}) - min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`})), 0)`)).Thresholds(calm(step{1, "orange"})),
 				number(3, "Requests that fail", units.PercentUnit,
-					"Share of the answers to clients within 5 minutes that were 5xx. Normal: below 0.1 %. Otherwise: if nodes fail less, the balancer does not reach them.",
+					"Share of the answers to clients within 5 minutes that were 5xx. Normal: below 0.1 %. If the nodes themselves report fewer failures, the balancer cannot reach them.",
 					now("", `sum(rate(caddy_http_request_duration_seconds_count{`+requests+`,code=~"5.."}[5m])) / (sum(rate(caddy_http_request_duration_seconds_count{`+requests+`}[5m])) > 0) or 0 * sum(rate(caddy_http_request_duration_seconds_count{`+requests+`}[5m]) > 0)`)).
 					Decimals(2).Thresholds(calm(step{0.001, "orange"}, step{0.0144, "red"})).NoValue("no requests"),
 				number(4, "Requests", units.RequestsPerSecond,
-					"Normal: whatever the clients ask for. Otherwise: 0 means that they do not reach the balancer.",
+					"Normal: depends on the workload. A rate of 0 means that no client reaches the balancer.",
 					now("", `sum(rate(caddy_http_requests_total{`+requests+`}[5m]))`)),
 				number(5, "Time, p99", units.Seconds,
-					"99 of 100 requests take less. Normal: below 250 ms. Otherwise: compare with the nodes below.",
+					"The 99th percentile of request duration at the balancer. Normal: below 250 ms. If not, compare with the nodes below.",
 					now("", `histogram_quantile(0.99, sum by (le) (rate(caddy_http_request_duration_seconds_bucket{`+requests+`}[5m])))`)).
 					Thresholds(calm(step{0.25, "orange"}, step{1, "red"})).NoValue("no requests"),
 				number(6, "Under way", units.Short,
-					"Requests that the balancer works on. Normal: follows the rate. Otherwise: growing while the rate does not, nodes are slow.",
+					"Requests in flight at the balancer. Normal: follows the request rate. If the number grows while the rate does not, the nodes are slow.",
 					now("", `sum(caddy_http_requests_in_flight{`+requests+`})`)),
 			}},
 			{title: "What clients get", panels: panels{
 				byCode(stacked(10, "Answers", units.RequestsPerSecond,
-					"By status code. Normal: 2xx and 404. Otherwise: 502 and 504 are the balancer's own, when a node broke off or did not answer.",
+					"Responses by status code. Normal: 2xx and 404. The balancer itself returns 502 or 504 when a node drops the connection or does not answer.",
 					query("{{code}}", rate("caddy_http_request_duration_seconds_count", requests, "code")))),
 				graph(11, "Time, with and without the balancer, p99", units.Seconds,
-					"Normal: both lines are close. Otherwise: the balancer tries several nodes, as some do not answer, or it is short of processor time.",
+					"Normal: both lines are close. If not, the balancer is retrying because some nodes do not answer, or it is short of processor time.",
 					query("balancer", p99("caddy_http_request_duration_seconds", requests)),
 					query("nodes", p99("estorajed_http_request_duration_seconds", `$cluster,route="/{key}"`))),
 				timeline(12, "Nodes that it uses",
-					"Normal: green. Otherwise: the node is down, or its /_ready says 503.",
+					"Normal: green. If not, the node is down, or its /_ready says 503.",
 					words(map[string]word{"0": {"left out", "red"}, "1": {"in use", "green"}}),
 					query("{{upstream}}", `min by (upstream) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`})`)).Span(third),
 			}},
 			{title: "The balancer itself", panels: panels{
 				graph(20, "Requests under way", units.Short,
-					"Normal: follows the rate. Otherwise: growing while the rate does not, nodes are slow; a line that ends, that balancer is down.",
+					"Normal: follows the request rate. If the number grows while the rate does not, the nodes are slow. If a line ends, that balancer is down.",
 					query(byNode, `sum by (instance) (caddy_http_requests_in_flight{`+requests+`})`)),
 				graph(21, "Processor", units.PercentUnit,
-					"100 % is one core. Normal: below the number of cores. Otherwise: add a balancer.",
+					"100 % is one core. Normal: below the number of cores. If not, add a balancer.",
 					query(byNode, `rate(process_cpu_seconds_total{`+caddies+`}[$__rate_interval])`)),
 				graph(22, "Memory", units.BytesIEC,
-					"Normal: level. Otherwise: it follows the requests under way.",
+					"Normal: steady. Memory use grows with the number of requests in flight.",
 					query(byNode, `process_resident_memory_bytes{`+caddies+`}`)),
 			}},
 		},

@@ -1,8 +1,8 @@
 // Package dashboards is the source of the dashboards that Grafana reads from dashboards/grafana. Its test compares
-// these files with the source, and with -rewrite writes them anew.
+// these files with the source, and regenerates them when run with -rewrite.
 package dashboards
 
-//lint:file-ignore SA1019 Every Grafana takes dashboards of this form, from files and by import; the newer one needs a recent server.
+//lint:file-ignore SA1019 Every Grafana can load or import this dashboard schema; the newer one needs a recent server.
 
 import (
 	"bytes"
@@ -44,12 +44,13 @@ func JSON(d dashboard.Dashboard) ([]byte, error) {
 	return text.Bytes(), err
 }
 
-// A Panel is what an expression belongs to. Annotations and variables ask Prometheus too; they have the ID 0.
+// A Panel lists the PromQL expressions of one dashboard panel. Annotations and variables also query Prometheus, so they
+// are listed as Panels with ID 0.
 type Panel struct {
-	Dashboard   string // its uid
-	ID          uint32 // an alert links to it as /d/<Dashboard>?viewPanel=<ID>
+	Dashboard   string // the dashboard's uid
+	ID          uint32 // an alert links to the panel as /d/<Dashboard>?viewPanel=<ID>
 	Title       string
-	Expressions []string // with Grafana's variables, see promql.Plain
+	Expressions []string // may contain Grafana's variables; see promql.Plain
 }
 
 // Panels lists the panels of all dashboards, those in collapsed rows included.
@@ -94,7 +95,8 @@ func expressions(p dashboard.Panel) []string {
 	return list
 }
 
-// must returns what a builder has made. An error is a mistake in this package, which its tests find.
+// must returns a builder's result, and panics on an error. Such an error is a bug in this package, which its tests
+// catch.
 func must[T any](made T, err error) T {
 	if err != nil {
 		panic(fmt.Sprintf("dashboards: %v", err))

@@ -14,14 +14,14 @@ import (
 	"github.com/estorajed/estorajed/internal/observe"
 )
 
-// Values of nodeState that no node reports of itself. The others are the positions in observe.States.
+// Values of nodeState that no node reports about itself. All other values are indexes into observe.States.
 const (
-	stateDown  = -1 // no other node reaches it
-	stateBlind = 99 // others reach it, but Prometheus does not
+	stateDown  = -1 // no other node can reach the node
+	stateBlind = 99 // other nodes can reach the node, but Prometheus cannot
 )
 
-// nodeState is a number for the state of each node. A node that is down reports nothing, so its state comes from the
-// other nodes.
+// nodeState returns an expression that encodes the state of each node as a number. A node that is down reports nothing,
+// so its state comes from the other nodes.
 func nodeState() string {
 	var own []string
 	for at, state := range observe.States.Values {
@@ -46,14 +46,14 @@ func nodeStates() dashboard.ValueMapping {
 	return words(of)
 }
 
-// A column is one fact about each node.
+// A column is a column of a nodeTable. It shows one value for each node.
 type column struct {
 	title, unit, expr string
 	colours           []step                  // the cell's colours, each with its threshold
 	states            *dashboard.ValueMapping // words and colours that replace values
 }
 
-// nodeTable has a line for each node. Each expression must return one value per instance.
+// nodeTable returns a table with one row for each node. Each expression must return one value per instance.
 func nodeTable(id uint32, title, description string, of ...column) *table.PanelBuilder {
 	p := table.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(columns).Height(7).

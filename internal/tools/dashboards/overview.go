@@ -5,7 +5,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
-// keys selects the requests of clients for keys, without those of operators.
+// keys selects client requests for keys, and excludes status and other operator endpoints.
 const keys = `$nodes,route="/{key}"`
 
 // failed selects answers that count against the service level, as the rules for alerts do. 501 does not count, because
@@ -16,34 +16,34 @@ func overview() board {
 	return board{
 		name:        "overview",
 		title:       "Overview",
-		description: "Is it well, is it balanced, who is slow.",
+		description: "Whether the cluster is healthy and balanced, and which node is slow.",
 		sections: []section{
 			{panels: panels{
 				number(1, "Alerts", units.Short,
-					"Alerts that fire now. Normal: 0. Otherwise: they are listed below; the runbook has a section for each.",
+					"Alerts that are firing now. Normal: 0. Any firing alerts are listed below, and the runbook has a section for each.",
 					now("", `count(`+firing+`) or vector(0)`)).Thresholds(from("green", step{1, "red"})),
 				number(2, "Keys not served", units.PercentUnit,
-					"Share of all keys of which a majority of the copies is out of reach, so that they answer 503. Normal: 0 %. Otherwise: start the nodes that are down.",
+					"Share of keys that return 503 because a majority of their copies is unreachable. Normal: 0 %. If not, start the nodes that are down.",
 					now("", `max(estorajed_ring_impaired_partitions{$cluster,state="unavailable"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
 					Thresholds(calm(step{0.000001, "red"})),
 				number(3, "Requests that fail", units.PercentUnit,
-					"Share of the requests on keys within 5 minutes that got a 5xx. Normal: below 0.1 %, which is what the service level allows. Otherwise: the table tells whether one node fails or all.",
+					"Share of key requests that got a 5xx in the last 5 minutes. Normal: below 0.1 %, which is what the service level allows. If not, check in the table below whether one node is failing or all are.",
 					now("", `sum(rate(estorajed_http_requests_total{$cluster,route="/{key}",`+failed+`}[5m])) / (sum(rate(estorajed_http_requests_total{$cluster,route="/{key}"}[5m])) > 0)`)).
 					Decimals(2).Thresholds(calm(step{0.001, "orange"}, step{0.0144, "red"})).NoValue("no requests"),
 				number(4, "Nodes down", units.Short,
-					"Nodes that no other node reaches. Normal: 0. Otherwise: start them; their log says why they ended.",
+					"Nodes that no other node reaches. Normal: 0. If not, start them; their logs say why they exited.",
 					now("", `count(max by (peer) (estorajed_peer_up{$cluster}) == 0)`+orNone)).Thresholds(calm(step{1, "red"})),
 				number(5, "Largest imbalance", units.PercentUnit,
-					"How far the worst node is from its share of the ring by weight and zone. Normal: below 10 %. Otherwise: see the dashboard Ring balance.",
+					"Largest deviation of any node from the share of the ring that its weight and zone call for. Normal: below 10 %. If not, see the dashboard Ring balance.",
 					now("", `max(abs(sum by (instance) (estorajed_ring_partitions{$cluster}) / (sum by (instance) (estorajed_ring_expected_partitions{$cluster}) > 0) - 1))`)).
 					Decimals(0).Thresholds(calm(step{0.1, "orange"})),
 				named(6, "Slowest node", units.Seconds,
-					"The node whose own work, reads and durable writes, takes longest: 99 of 100 take less. Normal: below 100 ms. Otherwise: its disk or processor is busy; see Store and disk.",
+					"The node with the highest p99 latency of local reads and durable writes. Normal: below 100 ms. If not, its disk or processor is busy; see the dashboard Store and disk.",
 					now(byNode, `topk(1, histogram_quantile(0.99, sum by (instance, le) (rate(estorajed_store_op_duration_seconds_bucket{$cluster,op=~"read|put"}[5m]))) > 0)`)).
 					Thresholds(calm(step{0.1, "orange"}, step{0.25, "red"})).NoValue("no requests"),
 			}},
 			{title: "Nodes side by side", panels: panels{
-				nodeTable(10, "Nodes", "One line for each node. Normal: all serve, and the figures of a column are alike. Otherwise: the node that stands out is the one to look at; its name leads to its disk. p99: 99 of 100 take less. Sync: of its disk. Missed: keys that it is still to be taught.",
+				nodeTable(10, "Nodes", "One row per node. Sync p99 is the 99th percentile of disk sync time. Missed counts the keys whose writes the node has yet to receive. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
 					column{title: "State", unit: units.NoUnit, expr: nodeState(), states: new(nodeStates())},
 					column{title: "Requests", unit: units.RequestsPerSecond, expr: rate("estorajed_http_requests_total", keys, "instance")},
 					column{
@@ -74,40 +74,40 @@ func overview() board {
 					},
 					column{title: "Runs for", unit: units.Seconds, expr: `time() - max by (instance) (estorajed_start_timestamp_seconds{$nodes})`}),
 				graph(11, "Requests by node", units.RequestsPerSecond,
-					"Requests on keys that each node answers. Normal: alike, as the balancer takes turns. Otherwise: a node without requests is not ready, or missing in the balancer's list.",
+					"Requests on keys that each node answers. Normal: similar on all nodes, because the balancer uses them in turn. A node without requests is not ready, or is missing from the balancer's list.",
 					query(byNode, rate("estorajed_http_requests_total", keys, "instance"))).Span(quarter),
 				graph(12, "Answer by node, p99", units.Seconds,
-					"Time from the start of an operation to its outcome, whichever nodes it needed; 99 of 100 take less. Normal: alike. Otherwise: one node apart is slow itself; all together wait for a slow majority. Points lead to traces.",
+					"Duration of operations, including the wait for other nodes. Normal: similar on all nodes. If one node stands out, that node is slow. If all are high, they are waiting for a slow majority. Dots link to traces.",
 					traced(byNode, p99("estorajed_coordinator_op_duration_seconds", "$nodes", "instance"))).Span(quarter),
 				graph(13, "Round trip to each node", units.Seconds,
-					"Time that a node takes to answer a heartbeat, mean over the others. Normal: about the network's own. Otherwise: that node is short of processor time, or its network is bad.",
+					"Time that a node takes to answer a heartbeat, averaged over its peers. Normal: close to the network's round-trip time. If not, that node is short of processor time, or its network is bad.",
 					query("{{peer}}", `avg by (peer) (estorajed_peer_round_trip_seconds{$cluster} and estorajed_peer_up{$cluster} == 1)`)).Span(quarter),
 				graph(14, "Answers too late for the others", units.OpsPerSecond,
-					"Answers of a node for which the others did not wait, but asked elsewhere. Normal: near 0. Otherwise: a node far above the rest has a slow disk, network or processor.",
+					"Answers from a node that took so long that the coordinator asked another replica instead. Normal: near 0. A node far above the rest has a slow disk, network or processor.",
 					query("{{peer}}", rate("estorajed_coordinator_late_answers_total", "$cluster", "peer"))).Span(quarter),
 			}},
 			{title: "Service", panels: panels{
 				byCode(stacked(20, "Answers", units.RequestsPerSecond,
-					"Requests on keys by what came of them. Normal: 2xx and 4xx, as 404 is an answer, too. Otherwise: 5xx are this store's fault; 429 means that more is asked than it can do.",
+					"Key requests by status code. Normal: 2xx and 4xx, since 404 is a valid answer. A 5xx is a failure of the store, and 429 means overload.",
 					query("{{code}}", rate("estorajed_http_requests_total", keys, "code")+" > 0"))),
 				graph(21, "Reads and writes", units.Seconds,
-					"Time to the outcome of operations. Normal: below 250 ms for 99 of 100. Otherwise: the dashboard Latency says where the time goes. Points lead to traces.",
+					"Duration of operations. Normal: p99 below 250 ms. If not, the dashboard Latency shows where the time goes. Dots link to traces.",
 					query("{{op}}, median", quantile("0.5", "estorajed_coordinator_op_duration_seconds", "$nodes", "op")),
 					traced("{{op}}, p99", p99("estorajed_coordinator_op_duration_seconds", "$nodes", "op"))),
-				alertTable(22, "Alerts that fire", "Normal: none. Otherwise: look the name up in the runbook, pages before tickets."),
+				alertTable(22, "Alerts that fire", "Normal: none. Look up each alert in the runbook. Handle severity 'page' before severity 'ticket'."),
 			}},
 			{title: "Service level of 30 days", collapsed: true, panels: panels{
 				number(30, "Available", units.PercentUnit,
-					"Share of the requests within 30 days that did not fail. Normal: 99.9 % or more. Otherwise: what failed most is worth more than new features.",
+					"Share of the requests within 30 days that did not fail. Normal: 99.9 % or more. If not, fix the most common cause of failures before working on new features.",
 					now("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster})`)).Decimals(3).Thresholds(from("red", step{0.999, "green"})),
 				number(31, "Failures left", units.PercentUnit,
-					"How much of what may fail within 30 days is left. Normal: above 0 %. Otherwise: put risky changes off.",
+					"Remaining share of the 30-day error budget. Normal: above 0 %. If not, postpone risky changes.",
 					now("", `1 - max(estorajed:slo_errors:ratio_rate30d{$cluster}) / 0.001`)).Decimals(0).Thresholds(from("red", step{0, "orange"}, step{0.25, "green"})),
 				number(32, "Fast enough", units.PercentUnit,
-					"Share of the operations within 30 days that took at most 250 ms. Normal: 99 % or more. Otherwise: see the dashboard Latency.",
+					"Share of the operations within 30 days that took at most 250 ms. Normal: 99 % or more. If not, see the dashboard Latency.",
 					now("", `1 - max(estorajed:slo_slow:ratio_rate30d{$cluster})`)).Decimals(2).Thresholds(from("red", step{0.99, "green"})),
 				graph(33, "How fast failures use up what is allowed", units.NoUnit,
-					"1 uses up in 30 days what may fail in 30 days. Normal: below 1. Otherwise: an alert fires from 14.4 within an hour on, or from 6 within six.",
+					"Burn rate of the error budget. At a rate of 1, the budget lasts exactly 30 days. Normal: below 1. An alert fires at a rate of 14.4 over one hour, or 6 over six hours.",
 					query("within an hour", `max(estorajed:slo_errors:ratio_rate1h{$cluster}) / 0.001`),
 					query("within 6 hours", `max(estorajed:slo_errors:ratio_rate6h{$cluster}) / 0.001`),
 					query("within 3 days", `max(estorajed:slo_errors:ratio_rate3d{$cluster}) / 0.001`)).

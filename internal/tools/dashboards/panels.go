@@ -21,7 +21,7 @@ type (
 	target = *prometheus.DataqueryBuilder
 )
 
-// The grid has 24 columns. Lines of figures are 4 rows high, and lines of graphs 8.
+// The grid has 24 columns. Panels with a single number are 4 units high, and graphs are 8.
 const (
 	sixth   = columns / 6
 	quarter = columns / 4
@@ -32,11 +32,12 @@ const (
 // byNode is the legend of a query with one series per node.
 const byNode = "{{instance}}"
 
-// orNone turns an expression without a result into 0. If no node delivers metrics, there is still no result, because
-// then the value is unknown.
+// orNone is appended to an expression to turn an empty result into 0. If no node delivers metrics, there is still no
+// result, because then the value is unknown.
 const orNone = ` or 0 * max(estorajed_ready{$cluster})`
 
-// firing selects the alerts of rules.yml that fire. The same Prometheus may have alerts about other things.
+// firing selects the alerts of rules.yml that fire. It filters by name, because the same Prometheus may have unrelated
+// alerts.
 const firing = `ALERTS{alertstate="firing",alertname=~"Estorajed.+"}`
 
 // query is an expression over the time range that is shown. The legend may contain labels, such as {{instance}}.
@@ -62,7 +63,8 @@ func p99(histogram, matchers string, by ...string) string {
 	return quantile("0.99", histogram, matchers, by...)
 }
 
-// latest99 is p99 over the last 5 minutes, for a figure. It has no result if nothing was observed.
+// latest99 is p99 over the last 5 minutes, for panels that show only the current value. It has no result if nothing was
+// observed.
 func latest99(histogram, matchers string, by ...string) string {
 	return latest("0.99", histogram, matchers, by...)
 }
@@ -71,7 +73,7 @@ func latest(q, histogram, matchers string, by ...string) string {
 	return strings.ReplaceAll(quantile(q, histogram, matchers, by...), "$__rate_interval", "5m") + " >= 0"
 }
 
-// rare99 is p99 for events that do not happen every minute.
+// rare99 is p99 over a 10-minute window, for events that do not happen every minute.
 func rare99(histogram, matchers string, by ...string) string {
 	return fmt.Sprintf("histogram_quantile(0.99, %s(increase(%s_bucket{%s}[10m])))", sumBy(append(by, "le")), histogram, matchers)
 }
@@ -105,7 +107,7 @@ func named(id uint32, title, unit, description string, t target) *stat.PanelBuil
 	return number(id, title, unit, description, t).TextMode(common.BigValueTextModeValueAndName)
 }
 
-// bars compares nodes. Each has one bar, in the order of the expression.
+// bars compares nodes. Each node has one bar, in the order of the query's results.
 func bars(id uint32, title, unit, description string, targets ...target) *bargauge.PanelBuilder {
 	p := bargauge.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).
 		Span(quarter).Height(7).
@@ -122,7 +124,7 @@ func bars(id uint32, title, unit, description string, targets ...target) *bargau
 	return p
 }
 
-// graph shows lines over time, from zero on.
+// graph shows lines over time, with a y-axis that starts at zero.
 func graph(id uint32, title, unit, description string, targets ...target) *timeseries.PanelBuilder {
 	p := timeseries.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).
 		Span(third).Height(8).
@@ -150,7 +152,7 @@ func byCode(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
 	return p
 }
 
-// limited draws a dashed line where an alert begins, or where a limit is.
+// limited draws a dashed line at an alert's threshold or at a hard limit.
 func limited(p *timeseries.PanelBuilder, limit float64) *timeseries.PanelBuilder {
 	return p.Thresholds(from("transparent", step{limit, "red"})).
 		ThresholdsStyle(common.NewGraphThresholdsStyleConfigBuilder().Mode(common.GraphThresholdsStyleModeDashed))
@@ -177,7 +179,7 @@ type step struct {
 	colour string
 }
 
-// calm shows no colour below the first step. So colour appears only where something has to be done.
+// calm returns thresholds with no colour below the first step, so that colour appears only when action is needed.
 func calm(steps ...step) cog.Builder[dashboard.ThresholdsConfig] {
 	return from("transparent", steps...)
 }
@@ -193,7 +195,7 @@ func from(base string, steps ...step) cog.Builder[dashboard.ThresholdsConfig] {
 // A word is a coloured text that a panel shows instead of a value.
 type word struct{ text, colour string }
 
-// words replaces values by words.
+// words returns a mapping that displays each given value as coloured text.
 func words(of map[string]word) dashboard.ValueMapping {
 	m := dashboard.NewValueMap()
 	m.Options = make(map[string]dashboard.ValueMappingResult)

@@ -2,7 +2,7 @@
 // and stops everything at Ctrl-C.
 //
 // Each node has its own loopback address and the default ports, as on three machines. If a node is killed, the others
-// go on, and the program prints the command that restarts it.
+// keep running, and the program prints the command that restarts the killed node.
 package main
 
 import (
@@ -47,9 +47,9 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	caddy := flags.String("caddy", "bin/caddy", "Caddy's binary")
 	caddyfile := flags.String("caddyfile", "packaging/Caddyfile", "the balancer's configuration")
 	data := flags.String("data", "data-cluster", "folder for all data and logs")
-	former := flags.String("former", "", "former folder of the data, which is moved to -data")
-	moveOnly := flags.Bool("move-only", false, "only move the data of -former; start nothing")
-	first := flags.String("first", "127.0.0.1", "address of the first node of a new cluster; the others have the next ones")
+	former := flags.String("former", "", "old data folder; if it exists, it is moved to -data")
+	moveOnly := flags.Bool("move-only", false, "move the -former folder to -data, then exit")
+	first := flags.String("first", "127.0.0.1", "address of the first node of a new cluster; the other nodes get consecutive addresses")
 	var ports harness.Ports
 	flags.IntVar(&ports.API, "port", 8000, "each node's port for clients")
 	flags.IntVar(&ports.Peer, "peer-port", 9000, "each node's port for the other nodes")
@@ -165,7 +165,7 @@ func (e *environment) watch(ctx context.Context) error {
 // reportEnded prints that a node has exited, and how to restart it.
 func (e *environment) reportEnded(i int) {
 	d := e.cluster.Nodes[i]
-	code, err := d.Wait(context.Background()) // it has exited
+	code, err := d.Wait(context.Background()) // does not block: the node has exited
 	how := fmt.Sprintf("with exit code %d, see %s", code, d.LogPath)
 	if code < 0 && err == nil {
 		how = "by a signal"

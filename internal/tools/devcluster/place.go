@@ -15,30 +15,30 @@ import (
 // The addresses of the nodes are fixed when the cluster is formed. So the data folder keeps the first node's address.
 const (
 	addressFile   = "first-address"
-	formerAddress = "127.0.0.1" // of clusters without that file
+	formerAddress = "127.0.0.1" // first address of an existing cluster that has no addressFile
 )
 
-// hosts returns the addresses of the nodes whose data is in the folder. A new cluster gets consecutive addresses,
-// starting at the parameter first.
-func hosts(data, first string) ([]string, error) {
-	file := filepath.Join(data, addressFile)
+// hosts returns the addresses of the nodes whose data is in dataDir. A new cluster gets consecutive addresses,
+// starting at firstAddr.
+func hosts(dataDir, firstAddr string) ([]string, error) {
+	file := filepath.Join(dataDir, addressFile)
 	b, err := os.ReadFile(file)
 	switch {
 	case err == nil:
-		first = strings.TrimSpace(string(b))
+		firstAddr = strings.TrimSpace(string(b))
 	case !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	default:
-		if existing, _ := filepath.Glob(filepath.Join(data, "node_*", "identity")); len(existing) > 0 {
-			first = formerAddress
+		if existing, _ := filepath.Glob(filepath.Join(dataDir, "node_*", "identity")); len(existing) > 0 {
+			firstAddr = formerAddress
 		}
-		if err := os.WriteFile(file, []byte(first+"\n"), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(firstAddr+"\n"), 0o600); err != nil {
 			return nil, err
 		}
 	}
-	address, err := netip.ParseAddr(first)
+	address, err := netip.ParseAddr(firstAddr)
 	if err != nil {
-		return nil, fmt.Errorf("the first node's address is %q: give an IP address with -first, or correct the file %s", first, file)
+		return nil, fmt.Errorf("the first node's address is %q: give an IP address with -first, or correct the file %s", firstAddr, file)
 	}
 	var list []string
 	for range nodes {
@@ -48,10 +48,10 @@ func hosts(data, first string) ([]string, error) {
 	return list, nil
 }
 
-// move moves a cluster from its former folder, which was inside the folder of `make run`. It refuses to move a running
-// cluster.
+// move moves a cluster's data out of its old location inside the data folder of `make run`. It refuses to move a
+// running cluster.
 func move(from, to string) error {
-	if at, err := os.Stat(from); err != nil || !at.IsDir() { // in the folder of a single node, this is a file
+	if at, err := os.Stat(from); err != nil || !at.IsDir() { // a single node keeps a regular file under this name
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// checkPorts returns an error that names all needed addresses that are in use.
+// checkPorts checks that the addresses of the nodes and the balancer are free. The error names each one that is in use.
 func checkPorts(ctx context.Context, hosts []string, ports harness.Ports, balancerPort int) error {
 	var errs []error
 	for _, host := range hosts {

@@ -1,5 +1,5 @@
 // Package promql checks the expressions of dashboards and rules against the catalogue of metrics, so that no expression
-// asks for something that no node has.
+// refers to a metric or label that the nodes do not export.
 package promql
 
 import (
@@ -27,8 +27,8 @@ var foreign = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prometheus)_.+
 // expression, such as $1.
 var variable = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
 
-// Plain replaces Grafana's variables, so that Prometheus accepts the expression. Variables that stand for a duration
-// are replaced by the parameter window; the other variables match all nodes.
+// Plain replaces Grafana's variables, so that Prometheus accepts the expression. It substitutes window, such as "1m",
+// for duration variables, and the pattern ".+" for all others.
 func Plain(expr, window string) string {
 	return variable.ReplaceAllStringFunc(expr, func(name string) string {
 		if strings.HasPrefix(name, "$__") || strings.HasPrefix(name, "${__") {
@@ -62,14 +62,15 @@ func Metrics(expr string) ([]string, error) {
 }
 
 // Check returns an error if the syntax of an expression is wrong, or if it names a metric, a label or a label's value
-// that does not exist. The parameter recorded holds the names of recording rules, whose labels are not known.
-func Check(expr string, recorded ...string) error {
+// that does not exist. ruleNames lists the recording rules that the expression may use. Their labels are unknown and
+// are not checked.
+func Check(expr string, ruleNames ...string) error {
 	tree, err := Parse(expr)
 	if err != nil {
 		return fmt.Errorf("%w, in %s", err, expr)
 	}
 	for _, s := range selectors(tree) {
-		if foreign.MatchString(s.Name) || slices.Contains(recorded, s.Name) {
+		if foreign.MatchString(s.Name) || slices.Contains(ruleNames, s.Name) {
 			continue
 		}
 		m, suffix, known := lookUp(s.Name)
@@ -82,7 +83,7 @@ func Check(expr string, recorded ...string) error {
 			}
 		}
 	}
-	if err := checkGrouping(tree, recorded); err != nil {
+	if err := checkGrouping(tree, ruleNames); err != nil {
 		return fmt.Errorf("%w, in %s", err, expr)
 	}
 	return nil
@@ -98,8 +99,8 @@ func selectors(tree parser.Node) (list []*parser.VectorSelector) {
 	return list
 }
 
-// lookUp finds the catalogue's row for a scraped name. The result suffix is the part of the name that follows the row's
-// name.
+// lookUp finds the catalogue's row for a scraped name. For a series of a histogram, it also returns the suffix:
+// _bucket, _sum or _count.
 func lookUp(name string) (m telemetry.Metric, suffix string, known bool) {
 	for _, m := range observe.Catalogue() {
 		suffix, begins := strings.CutPrefix(name, m.FullName())
@@ -126,7 +127,7 @@ func checkMatcher(m telemetry.Metric, suffix string, matcher *labels.Matcher) er
 		return fmt.Errorf("%s has no label %s", m.FullName(), matcher.Name)
 	}
 	values := m.Labels[at].Values
-	if m.ByPeer() || m.Name == "build_info" { // its values are known at run time only
+	if m.ByPeer() || m.Name == "build_info" { // the label values are known only at run time
 		return nil
 	}
 	positive := matcher
@@ -156,8 +157,8 @@ func alternatives(m *labels.Matcher) []*labels.Matcher {
 	return list
 }
 
-// checkBound accepts only bounds of the classic buckets. It refuses whole numbers: Prometheus 2 keeps "1", Prometheus 3
-// makes it "1.0".
+// checkBound checks that a matcher on the label le names a bound of the histogram's classic buckets. It refuses whole
+// numbers, because Prometheus 2 stores "1" where Prometheus 3 stores "1.0".
 func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 	if matcher.Value == "+Inf" {
 		return nil
@@ -167,7 +168,7 @@ func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 		return fmt.Errorf("%s has no bucket %s", m.FullName(), matcher)
 	}
 	if bound == float64(int64(bound)) {
-		return fmt.Errorf("%s is written differently by Prometheus 2 and 3; take a bound that is no whole number", matcher)
+		return fmt.Errorf("%s is written differently by Prometheus 2 and 3; use a bound that is not a whole number", matcher)
 	}
 	return nil
 }
@@ -187,7 +188,7 @@ func checkGrouping(tree parser.Expr, recorded []string) (err error) {
 		}
 		for _, label := range wanted {
 			if !carried(node, label, recorded) && err == nil {
-				err = fmt.Errorf("nothing has a label %s to group by", label)
+				err = fmt.Errorf("no operand has a label %s to group by", label)
 			}
 		}
 		return nil
@@ -195,7 +196,7 @@ func checkGrouping(tree parser.Expr, recorded []string) (err error) {
 	return err
 }
 
-// carried tells whether a metric in the syntax tree may have the label, or a function in the tree creates the label.
+// carried reports whether a metric in the syntax tree may have the label, or a function in the tree creates the label.
 func carried(tree parser.Node, label string, recorded []string) (found bool) {
 	if slices.Contains(targetLabels(), label) {
 		return true

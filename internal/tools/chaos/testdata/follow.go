@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// This file is built into the daemon of a campaign only.
+// This file is compiled only into the daemon that the chaos tool builds. It polls the file named by CHAOS_CLOCK, and
+// skews the clock by the number of seconds in that file.
 func init() {
 	name := os.Getenv("CHAOS_CLOCK")
 	if name == "" {
