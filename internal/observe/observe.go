@@ -11,7 +11,7 @@
 //
 //	PUT /{key}              the request, to the last byte of its answer
 //	  coordinate put        the operation; events for quorums, conflicts, retries
-//	    store stage         receiving the body
+//	    store stage         receiving the body, if that was slow
 //	    store head          what the replica knows of the key, if the look-up was slow
 //	    store put           until the write was durable
 //	      journal sync      the batch that contained its entry
@@ -20,9 +20,9 @@
 // each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. Below `peer carry` is all
 // the work of the coordinator there.
 //
-// Most look-ups in a replica only read memory. So `store head`, `store read`, and the answering end of `peer ask look`
-// and `peer ask prepare` get their span afterwards, and only if they failed or took longer than Config.Quick. These
-// spans therefore have no children.
+// Some steps usually touch only memory: `store head`, `store read`, `store stage`, and the answering end of `peer ask
+// look` and `peer ask prepare`. They get a span only if they failed or took longer than Config.Quick. Such a span is
+// created after its step has ended, so it has no children.
 //
 // A journal batch serves many writes, so it is a trace of its own, `journal commit`. It links to each kept write, and
 // the write's `journal sync` links to the batch.
@@ -51,7 +51,7 @@ type Config struct {
 	Name    string                   // of this node
 	NameOf  func(ring.NodeID) string // of another node; nil: its number
 	Slow    time.Duration            // requests that take longer are logged; 0: SlowRequest
-	Quick   time.Duration            // look-ups that take no longer get no span; 0: QuickLook; negative: all get one
+	Quick   time.Duration            // in-memory steps up to this duration get no span; 0: QuickLook; negative: all get one
 	Scrub   time.Duration            // period in which the scrub should read all files; 0: never
 }
 

@@ -75,11 +75,11 @@ func found(rec *register.Record, err error) int {
 }
 
 func (d *disk) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	ctx, span := d.tracer.Start(ctx, onStore(StoreStage))
 	start := startStopwatch()
 	v, err := d.next.Stage(ctx, id, body, size)
 	result := resultOfUpload(body, err)
-	d.count(ctx, StoreStage, result, start)
+	took := d.count(ctx, StoreStage, result, start)
+	span := d.looked(ctx, onStore(StoreStage), start, took, result, trace.SpanKindInternal)
 	end(span, result, err, valueBytes.Int64(v.Length))
 	return v, err
 }

@@ -144,14 +144,14 @@ func TestServerSpanHasHTTPAttributes(t *testing.T) {
 	}
 }
 
-func TestQuickReadsHaveSpansOnlyIfTheyFail(t *testing.T) {
+func TestQuickStepsHaveSpansOnlyIfTheyFail(t *testing.T) {
 	damage := &register.DamageError{Where: "file", What: "block 2"}
 	for _, tc := range []struct {
 		name  string
 		quick time.Duration
 		err   error
 		want  int
-	}{{"quick", time.Hour, nil, 0}, {"slow", -1, nil, 3}, {"failed", time.Hour, damage, 3}} {
+	}{{"quick", time.Hour, nil, 0}, {"slow", -1, nil, 4}, {"failed", time.Hour, damage, 4}} {
 		t.Run(tc.name, func(t *testing.T) {
 			sink := newSink(t)
 			s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{}), quick: tc.quick}
@@ -159,6 +159,7 @@ func TestQuickReadsHaveSpansOnlyIfTheyFail(t *testing.T) {
 			given, ctx := part{record: register.Record{Kind: register.Data}, err: tc.err}, o.Extract(t.Context(), kept)
 			o.Store(&disk{given}).Head(ctx, "k")
 			o.Store(&disk{given}).Read(ctx, "k")
+			o.Store(&disk{given}).Stage(ctx, register.Stamp{}, strings.NewReader("v"), 1)
 			o.Local(&here{remote{part: given}}).Ask(ctx, "k", register.Message{Phase: register.Look})
 			s.flush(t)
 			spans := sink.trace(traceID)

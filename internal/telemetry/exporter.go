@@ -21,6 +21,7 @@ import (
 // Limits on exporting.
 const (
 	spanQueue   = 8192             // spans; while so many wait, further ones are dropped
+	spanBatch   = 2048             // spans per export request, about 500 kB; smaller batches cost more CPU time per span
 	retryFor    = 10 * time.Second // a batch that the collector does not take is given up after this
 	retryPause  = time.Second      // pause before the second try; doubles up to retryMax
 	retryMax    = 5 * time.Second

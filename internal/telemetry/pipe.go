@@ -53,7 +53,7 @@ type batch struct {
 func newPipe(to otlptrace.Client, header func([]byte) request, m *Metrics, complain *complaints, queue int, getenv func(string) string) *pipe {
 	p := &pipe{
 		client: to, header: header, complain: complain, queue: queue,
-		most:  min(positive(getenv, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE", 512), queue),
+		most:  min(positive(getenv, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE", spanBatch), queue),
 		every: time.Duration(positive(getenv, "OTEL_BSP_SCHEDULE_DELAY", 5000)) * time.Millisecond,
 		limit: time.Duration(positive(getenv, "OTEL_BSP_EXPORT_TIMEOUT", 30000)) * time.Millisecond,
 		ended: m.Spans.At(SpansEnded), exported: m.Spans.At(SpansExported), failed: m.Spans.At(SpansFailed), dropped: m.Spans.At(SpansDropped),
