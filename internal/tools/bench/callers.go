@@ -46,13 +46,13 @@ func (l load) runCallers(ctx context.Context, newSender func(i int) func(ctx con
 // call sends one request after the other until the load is over.
 func (c *caller) call(ctx context.Context, start time.Time) error {
 	for began := time.Now(); c.Length == 0 || began.Sub(start) < c.Length; {
-		n := c.rng.IntN(max(c.Keys, 1))
-		if c.Count > 0 {
-			sent := int(c.sent.Add(1))
-			if sent > c.Count {
-				return nil
-			}
-			n = c.First + sent - 1
+		sent := int(c.sent.Add(1))
+		if c.Count > 0 && sent > c.Count {
+			return nil
+		}
+		n := c.First + sent - 1
+		if c.Keys > 0 {
+			n = c.rng.IntN(c.Keys)
 		}
 		if err := c.request(ctx, keyText(n)); err != nil {
 			return err

@@ -58,3 +58,16 @@ func TestPercentile(t *testing.T) {
 		}
 	}
 }
+
+// The expected ranks come from the binomial distribution.
+func TestMedianInterval(t *testing.T) {
+	for _, tc := range []struct{ n, low, high float64 }{{1, 1, 1}, {20, 6, 15}, {100, 40, 61}} {
+		var samples []float64
+		for v := tc.n; v > 0; v-- {
+			samples = append(samples, v)
+		}
+		if low, high := medianInterval(samples); low != tc.low || high != tc.high {
+			t.Errorf("1 to %v: the interval is %v to %v, want %v to %v", tc.n, low, high, tc.low, tc.high)
+		}
+	}
+}

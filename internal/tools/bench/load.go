@@ -29,8 +29,8 @@ type load struct {
 	Method   string // GET or POST
 	Eventual bool   // GETs are eventually consistent
 	Conns    int
-	Keys     int           // if Count is 0, key numbers are drawn at random from [0, Keys)
-	First    int           // if Count is set, the key numbers are First, First+1, ...
+	Keys     int           // if set, key numbers are drawn at random from [0, Keys)
+	First    int           // if Keys is 0, the key numbers are First, First+1, ...
 	Count    int           // number of requests; 0 means as many as fit into Length
 	Length   time.Duration // duration of the load; 0 means until Count is reached
 	Value    int           // bytes of a POST's body, and of a GET's answer
@@ -257,7 +257,7 @@ func (g *generator) over(now time.Time) bool {
 // send writes the next request.
 func (g *generator) send(c *connection, now time.Time) error {
 	n := g.First + g.sent
-	if g.Count == 0 {
+	if g.Keys > 0 {
 		n = g.rng.IntN(g.Keys)
 	}
 	for at := g.digits + keyDigits - 1; at >= g.digits; at-- {

@@ -38,7 +38,7 @@ func (b *bench) syncs(ctx context.Context) error {
 	}
 	fmt.Println(plain)
 	inject := fmt.Sprintf("inject=fdatasync,fsync,syncfs:delay_exit=%d", syncDelay.Microseconds())
-	slow, err := b.counted(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Length: 2 * b.length}, "-e", inject)
+	slow, err := b.counted(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Length: 2 * b.length}, "-e", inject)
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (b *bench) counted(ctx context.Context, what string, l load, options ...str
 	if err != nil {
 		return "", err
 	}
-	l.Port, l.Method, l.Conns, l.Keys, l.Value = d.Ports.API, http.MethodPost, syncWriters, sharedKeys, b.value
+	l.Port, l.Method, l.Conns, l.Value = d.Ports.API, http.MethodPost, syncWriters, b.value
 	r, err := b.load(ctx, l)
 	if err != nil {
 		return "", err

@@ -43,25 +43,19 @@ func (b *bench) telemetry(ctx context.Context) error {
 		if err := by.startCluster(ctx, s, ports, collector.url, share); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
-		if _, err := s.cpuMillisAtRest(ctx, load{Method: http.MethodPost}); err != nil { // startCluster has written all keys
-			return err
-		}
 	}
 	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: |")
 	for _, op := range operations() {
-		// The machine's speed drifts by more than telemetry costs. Many short rounds cancel the drift.
-		fine := *b
-		fine.rounds, fine.length = 16*b.rounds, b.length/8
-		if op.method == http.MethodPost { // each round of writes ends with a wait
-			fine.rounds, fine.length = 5*b.rounds, b.length/2
+		length := b.length / 8
+		if op.method == http.MethodPost {
+			length = b.length / 2 // writes are slower, and opening the connections must stay a small part of the load
 		}
-		l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: fine.length}
-		without, ratios, err := fine.weigh(ctx, l, sides)
+		c, err := b.compareCPU(ctx, op, sides, 20*b.rounds, length)
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %d of %v | %.3f | **%.3f** | **%.3f** |\n", op.title, fine.rounds, fine.length, without, ratios[1], ratios[2])
+		fmt.Printf("| %s | %s | %.3f | %s | %s |\n", op.title, c.method(), median(c.costs[0]), c.ratio(1), c.ratio(2))
 	}
 	if err := sides[2].reportSpans(); err != nil {
 		return err
@@ -84,76 +78,6 @@ func (s *side) reportSpans() error {
 	}
 	fmt.Printf("\n%.0f spans were exported, and %.0f were lost.\n", spans["exported"], spans["dropped"]+spans["failed"])
 	return nil
-}
-
-// weigh runs interleaved rounds. It returns what a request costs the first side, in ms, and for each side the median of
-// the rounds' ratios to the first.
-func (b *bench) weigh(ctx context.Context, l load, sides []*side) (first float64, ratios []float64, err error) {
-	prices := make([][]float64, len(sides))
-	for round := range b.rounds + 1 {
-		for turn := range sides {
-			i := (round + turn) % len(sides) // no side is always measured first
-			s := sides[i]
-			before, err := s.cpuMillis()
-			if err != nil {
-				return 0, nil, err
-			}
-			r, err := b.load(ctx, s.aimed(l))
-			if err != nil {
-				return 0, nil, fmt.Errorf("%s: %w", s.name, err)
-			}
-			after, err := s.cpuMillisAtRest(ctx, l)
-			if err != nil {
-				return 0, nil, err
-			}
-			if round > 0 { // the first round warms up
-				prices[i] = append(prices[i], (after-before)/float64(r.Requests))
-			}
-		}
-	}
-	for _, own := range prices {
-		perRound := make([]float64, len(own))
-		for round := range own {
-			perRound[round] = own[round] / prices[0][round]
-		}
-		ratios = append(ratios, median(perRound))
-	}
-	return median(prices[0]), ratios, nil
-}
-
-// cpuMillis returns the processor time that all servers of a side have used so far.
-func (s *side) cpuMillis() (sum float64, err error) {
-	for _, server := range s.servers {
-		one, err := server.cpuMillis()
-		if err != nil {
-			return 0, err
-		}
-		sum += one
-	}
-	return sum, nil
-}
-
-const (
-	writebackWithin = 1100 * time.Millisecond // after the last write, a store begins to write its key files
-	restFor         = 100 * time.Millisecond  // a side that is nearly idle for so long has finished
-)
-
-// cpuMillisAtRest is cpuMillis once the side has finished the work of a load. Key files are written after the answers.
-// That work belongs to these requests, and must not disturb the next side.
-func (s *side) cpuMillisAtRest(ctx context.Context, l load) (float64, error) {
-	began := time.Now()
-	used, err := s.cpuMillis()
-	for busy := l.Method == http.MethodPost; busy && err == nil; {
-		select {
-		case <-ctx.Done():
-			return 0, ctx.Err()
-		case <-time.After(restFor):
-		}
-		before := used
-		used, err = s.cpuMillis()
-		busy = time.Since(began) < writebackWithin || used-before > float64(restFor.Milliseconds())/5
-	}
-	return used, err
 }
 
 const scrapesTimed = 20

@@ -57,14 +57,14 @@ func (b *bench) tls(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
-	fmt.Println("| processor time per request | without TLS, ms | with TLS on every port |")
-	fmt.Println("| --- | ---: | ---: |")
+	fmt.Println("| processor time per request | rounds | without TLS, ms | with TLS on every port |")
+	fmt.Println("| --- | ---: | ---: | ---: |")
 	for _, op := range operations() {
-		without, ratios, err := b.weigh(ctx, load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}, sides)
+		c, err := b.compareCPU(ctx, op, sides, 2*b.rounds, b.length) // long rounds, so that handshakes matter little
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %.3f | **%.2f** |\n", op.title, without, ratios[1])
+		fmt.Printf("| %s | %s | %.3f | %s |\n", op.title, c.method(), median(c.costs[0]), c.ratio(1))
 	}
 	return nil
 }

@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+)
+
+// A cpuComparison holds the CPU time per request of several clusters (sides). The first side is the baseline.
+type cpuComparison struct {
+	requests int         // per side and round
+	costs    [][]float64 // milliseconds per request, by side and round
+}
+
+// compareCPU loads the sides in turn. In each round, every side gets a load that lasts about as long as length. The
+// comparison must resolve differences of a few percent, so it reduces three sources of error:
+//
+//   - The machine's speed drifts. So only sides of the same round are compared.
+//   - Some work is periodic, such as checkpoints. So all sides get the same number of requests, which keeps them in step.
+//   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
+func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rounds int, length time.Duration) (cpuComparison, error) {
+	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}
+	c := cpuComparison{costs: make([][]float64, len(sides))}
+	for _, s := range sides { // warms up, and finds out how many requests fit into a round
+		r, err := b.load(ctx, s.aimed(l))
+		if err != nil {
+			return c, fmt.Errorf("%s: %w", s.name, err)
+		}
+		c.requests = max(c.requests, int(r.rate()*length.Seconds()), l.Conns)
+	}
+	l.Count, l.Length = c.requests, 0
+
+	order := make([]int, len(sides))
+	for i := range order {
+		order[i] = i
+	}
+	usedBefore := make([]float64, len(sides))
+	for round := range rounds + 1 { // the extra round only ends the measurement of the round before it
+		for _, i := range order {
+			used, err := sides[i].cpuMillis()
+			if err == nil {
+				_, err = b.load(ctx, sides[i].aimed(l))
+			}
+			if err != nil {
+				return c, fmt.Errorf("%s: %w", sides[i].name, err)
+			}
+			if round > 0 {
+				c.costs[i] = append(c.costs[i], (used-usedBefore[i])/float64(c.requests))
+			}
+			usedBefore[i] = used
+		}
+		slices.Reverse(order[1:]) // a side should not always run after the same neighbour
+	}
+	return c, nil
+}
+
+// method describes the rounds, for a table cell.
+func (c cpuComparison) method() string {
+	return fmt.Sprintf("%d of %d requests", len(c.costs[0]), c.requests)
+}
+
+// ratio formats a side's cost relative to the baseline: the median of all rounds, and its confidence interval.
+func (c cpuComparison) ratio(side int) string {
+	ratios := make([]float64, len(c.costs[side]))
+	for round, cost := range c.costs[side] {
+		ratios[round] = cost / c.costs[0][round]
+	}
+	low, high := medianInterval(ratios)
+	return fmt.Sprintf("**%.3f** (%.3f to %.3f)", median(ratios), low, high)
+}
+
+// medianInterval returns the 95 % confidence interval of the median of independent samples. The number of samples below
+// the true median is binomially distributed, so the bounds lie 1.96·√n/2 ranks from the middle.
+func medianInterval(samples []float64) (low, high float64) {
+	sorted, n := slices.Sorted(slices.Values(samples)), float64(len(samples))
+	rank := max(int(math.Round((n-1.96*math.Sqrt(n))/2)), 1)
+	return sorted[rank-1], sorted[len(sorted)-rank]
+}
+
+// cpuMillis returns the CPU time that all servers of a side have used so far.
+func (s *side) cpuMillis() (sum float64, err error) {
+	for _, server := range s.servers {
+		used, err := server.cpuMillis()
+		if err != nil {
+			return 0, err
+		}
+		sum += used
+	}
+	return sum, nil
+}
