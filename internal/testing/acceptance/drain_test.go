@@ -18,9 +18,10 @@ const (
 	drainPatience = 2 * time.Minute
 )
 
-// TestDrainUnderLoad takes all partitions away from a node, gives them back, and stops another node that gives its own
+// testDrainUnderLoad takes all partitions away from a node, gives them back, and stops another node that gives its own
 // away first, while clients read and write. No request may fail, no key may be lost, and a drained node keeps nothing.
-func TestDrainUnderLoad(t *testing.T) {
+func testDrainUnderLoad(t *testing.T) {
+	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
 	if err != nil {
 		t.Fatal(err)

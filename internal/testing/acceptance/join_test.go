@@ -10,9 +10,10 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// TestOneNodeBecomesFour lets nodes join a node that serves alone, one after the other, while clients read and write. No
+// testOneNodeBecomesFour lets nodes join a node that serves alone, one after the other, while clients read and write. No
 // request may fail, and no key may be lost. In the end, the others go on without the first node.
-func TestOneNodeBecomesFour(t *testing.T) {
+func testOneNodeBecomesFour(t *testing.T) {
+	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
 	if err != nil {
 		t.Fatal(err)

@@ -123,17 +123,12 @@ func (c testCluster) write(n int, do func(at harness.Client, i int) (harness.Ans
 	}
 }
 
-// A node is down while clients write. After its restart it soon gets exactly the missing records. The other nodes keep
-// hints about these, but lose them if they are restarted, too. Then a comparison of digests finds the records.
-func TestReplicaCatchesUpAfterRestart(t *testing.T) {
-	t.Parallel()
-	for _, tc := range []struct {
-		name      string
-		forgotten bool
-	}{{"by hints", false}, {"by digests", true}} {
-		t.Run(tc.name, func(t *testing.T) { catchesUp(t, tc.forgotten) })
-	}
-}
+// A node is down while clients write. After its restart it soon gets exactly the missing records, because the
+// other nodes keep hints about them.
+func TestReplicaCatchesUpAfterRestart(t *testing.T) { catchesUp(t, false) }
+
+// The other nodes lose their hints if they restart, too. A comparison of digests must then find the missing records.
+func TestReplicaCatchesUpAfterRestartWithoutHints(t *testing.T) { catchesUp(t, true) }
 
 func catchesUp(t *testing.T, forgotten bool) {
 	t.Parallel()

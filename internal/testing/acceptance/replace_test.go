@@ -14,10 +14,11 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// TestNodesAreReplacedAndRemoved loses the data directory of a node, whose successor takes its place under the same name.
+// testNodesAreReplacedAndRemoved loses the data directory of a node, whose successor takes its place under the same name.
 // Then a fourth node takes the place of one that is removed, and all others are removed, too, until one is left. Clients
 // read and write meanwhile. No request may fail, no key may be lost, and etcd must always have the voters that it needs.
-func TestNodesAreReplacedAndRemoved(t *testing.T) {
+func testNodesAreReplacedAndRemoved(t *testing.T) {
+	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
 	if err != nil {
 		t.Fatal(err)

@@ -16,6 +16,7 @@ import (
 // TestOneDiskIsLeft loses the disks of two nodes of three. The third goes on alone, with all keys, and the others join it
 // again.
 func TestOneDiskIsLeft(t *testing.T) {
+	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
 	at := c.client(0, 1)
 	for i := range drainKeys {
@@ -23,6 +24,7 @@ func TestOneDiskIsLeft(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	eventually(t, repairWithin, c.equal) // a write is acknowledged once any two nodes have it
 	c.Kill()
 	for _, d := range c.Nodes[1:] {
 		if err := os.RemoveAll(d.DataPath); err != nil {
@@ -73,6 +75,7 @@ func TestOneDiskIsLeft(t *testing.T) {
 // TestLostNodeOfTwoIsReplaced: each key was on both nodes, so the one that is left has everything. But it cannot decide
 // anything alone until the other was replaced.
 func TestLostNodeOfTwoIsReplaced(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 2)
 	c.Nodes[0].Flags = append(c.Nodes[0].Flags, "-partitions=16", "-initialCluster="+c.entry(0))
 	c.Nodes[1].Flags = append(c.Nodes[1].Flags, "-add", "-initialCluster="+c.entry(0)+","+c.entry(1))
@@ -126,6 +129,7 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 // TestFirstNodeDoesNotServeAnEmptyStore: a node that began alone, and was joined by another, loses its disk. Started as
 // ever, it would begin a new store at the same address. The node that is left can go on without it.
 func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
+	t.Parallel()
 	c := newTestCluster(t, 2)
 	first, second := c.Nodes[0], c.Nodes[1]
 	first.Flags = append(first.Flags, "-partitions=16", "-initialCluster="+c.entry(0))

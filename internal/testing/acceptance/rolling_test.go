@@ -13,6 +13,15 @@ import (
 // second.
 const rollingDrain = 2 * time.Second
 
+// TestReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for timers. They
+// tolerate no failed request, so they stay apart from the package's other parallel tests, which overload the machine.
+func TestReconfigurationFailsNoRequest(t *testing.T) {
+	t.Run("drain", testDrainUnderLoad)
+	t.Run("join", testOneNodeBecomesFour)
+	t.Run("replace and remove", testNodesAreReplacedAndRemoved)
+	t.Run("change to TLS", testClusterChangesToTLS)
+}
+
 // TestRollingRestartFailsNoRequest stops each of three nodes with SIGTERM and starts it again, under load through the
 // balancer.
 func TestRollingRestartFailsNoRequest(t *testing.T) {

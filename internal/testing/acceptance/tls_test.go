@@ -255,8 +255,9 @@ func TestClusterOverTLS(t *testing.T) {
 	c.refusesStrangers(certs)
 }
 
-// TestClusterChangesToTLS restarts each node twice under load, as the manual says: first it accepts both, then only TLS.
-func TestClusterChangesToTLS(t *testing.T) {
+// testClusterChangesToTLS restarts each node twice under load, as the manual says: first it accepts both, then only TLS.
+func testClusterChangesToTLS(t *testing.T) {
+	t.Parallel()
 	c := startTestCluster(t, 3, "-drain-delay="+rollingDrain.String())
 	certs := filepath.Join(t.TempDir(), "certs")
 	certify(t, certs, c.Nodes[0].Flags[1])
