@@ -1,6 +1,6 @@
 # Every target is what CI runs; there is no second truth. Needed: Go, git, make and a module proxy, unless a line says otherwise.
 .DEFAULT_GOAL := help
-.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger cluster test test-rules test-system test-observability test-install race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
+.PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger nfpm cluster test test-rules test-system test-observability test-install race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
 
 BINARY    := bin/estorajed
 ARCH      ?= amd64 arm64
@@ -32,8 +32,9 @@ TOOL      := go tool -modfile=.ci/tools.mod
 # Packages whose tests need no daemon of their own: the others build one, and time it.
 PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e /internal/tools/bench -e /internal/tools/devcluster)
 
-# What is shipped and measured is compiled with the profile in cmd/estorajed/default.pgo. That takes longer, and tests can do without.
-test test-system test-upgrade test-observability test-compose test-package test-install race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
+# What is shipped and measured is compiled with the profile in cmd/estorajed/default.pgo. These targets do without it, so that they share
+# their compiled packages. The tests of the image, the Debian package and the dashboards run the shipped build.
+released test test-system test-upgrade test-install race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
 help: ## this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
@@ -52,10 +53,13 @@ define program
 	@test -x bin/$1 && test "$$(cat bin/.$1 2>/dev/null)" = '$3' || { \
 		echo 'building $1 ($3)'; \
 		dir=$$(go mod download -json $2@$3 | sed -n 's/^\t"Dir": "\(.*\)",$$/\1/p') && \
-		CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go build -C "$$dir" -trimpath -tags '$6' -ldflags '-s -w $5' -o '$(CURDIR)/bin/$1' ./$4 && \
+		CGO_ENABLED=0 GOWORK=off GOGC=400 GOFLAGS=-buildvcs=false go build -C "$$dir" -trimpath -gcflags 'all=-dwarf=false $(INLINING)' -tags '$6' -ldflags '-s -w $5' -o '$(CURDIR)/bin/$1' ./$4 && \
 		echo '$3' > bin/.$1; \
 	}
 endef
+
+# These programs need not be fast, and they compile faster without inlining.
+prometheus jaeger nfpm: INLINING := -l
 
 caddy: ## bin/caddy, the balancer of make cluster and of the tests; takes some two minutes, once
 	$(call program,caddy,github.com/caddyserver/caddy/v2,$(CADDY),cmd/caddy,-X github.com/caddyserver/caddy/v2.CustomVersion=$(CADDY))
@@ -72,8 +76,10 @@ image: ## the container image estorajed: the daemon and nothing else (needs Dock
 	@$(MAKE) -s build BINARY=bin/image/estorajed GOOS=linux
 	docker build -q -t '$(IMAGE)' -f packaging/Dockerfile --build-arg VERSION='$(VERSION)' --build-arg REVISION='$(REVISION)' bin/image
 
-deb: ## bin/estorajed_VERSION_ARCH.deb, the Debian package; ARCH=amd64 for one of both
+nfpm: ## bin/nfpm, which makes the Debian package
 	$(call program,nfpm,github.com/goreleaser/nfpm/v2,$(NFPM),cmd/nfpm,-X main.version=$(NFPM))
+
+deb: nfpm ## bin/estorajed_VERSION_ARCH.deb, the Debian package; ARCH=amd64 for one of both
 	@rm -f $(DEBS)/estorajed_*.deb; mkdir -p $(DEBS)
 	@for arch in $(ARCH); do \
 		$(MAKE) -s build BINARY=bin/deb/estorajed GOOS=linux GOARCH=$$arch && packaging/deb/build.sh $$arch '$(VERSION)' $(DEBS) || exit; \
@@ -112,13 +118,13 @@ test-rules: prometheus ## the rules of Prometheus: each alert fires on its state
 test-system: ## power cuts, full disks, what takes minutes, and other tests that need root and Debian packages (.ci/run installs them)
 	go test -tags system -count=1 -timeout 30m -run '^TestSystem' ./internal/testing/acceptance
 
-released: ## bin/released/COMMIT, the daemon of each released version; some two minutes, once
+released: ## bin/released/COMMIT, the daemon of each released version
 	@for commit in $(RELEASED); do \
 		test ! -x bin/released/$$commit || continue; \
 		git cat-file -e "$$commit^{commit}" 2>/dev/null || { echo "this clone lacks the commit of the released version $$commit: git fetch --unshallow"; exit 1; }; \
 		echo "building the released version $$commit"; \
 		rm -rf bin/.released && mkdir -p bin/.released && git archive "$$commit" | tar -x -C bin/.released && \
-		CGO_ENABLED=0 go build -C bin/.released -buildvcs=false -ldflags "-X main.version=$$commit" -o ../released/$$commit ./cmd/estorajed || exit; \
+		go build -C bin/.released -buildvcs=false -ldflags "-X main.version=$$commit" -o ../released/$$commit ./cmd/estorajed || exit; \
 		rm -rf bin/.released; \
 	done
 
