@@ -47,7 +47,7 @@ func parseChange(args []string) ([]string, *change, error) {
 		return args, nil, nil
 	}
 	rest := slices.Clone(args[1:])
-	if slices.ContainsFunc(rest, func(arg string) bool { return slices.Contains([]string{"-help", "--help", "-h"}, arg) }) {
+	if slices.ContainsFunc(rest, isHelp) {
 		return []string{"-help"}, nil, nil
 	}
 	sure := args[0] == "forget" && takeSwitch(&rest, "yes")

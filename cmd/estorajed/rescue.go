@@ -35,7 +35,7 @@ func parseRescue(args []string) ([]string, *rescue, error) {
 		r.lost = append(r.lost, rest[at])
 		rest = slices.Delete(rest, at, at+1)
 	}
-	if len(r.lost) == 0 && !slices.Contains(rest, "-help") {
+	if len(r.lost) == 0 && !slices.ContainsFunc(rest, isHelp) {
 		return nil, nil, errors.New("rescue needs the names of the nodes whose disks are lost: estorajed rescue NODE... [flags]")
 	}
 	return rest, r, nil

@@ -42,7 +42,7 @@ func parseGrant(args []string) ([]string, *grant, error) {
 		return args, nil, nil
 	}
 	rest := slices.Clone(args[1:])
-	if slices.ContainsFunc(rest, func(arg string) bool { return slices.Contains([]string{"-help", "--help", "-h"}, arg) }) {
+	if slices.ContainsFunc(rest, isHelp) {
 		return []string{"-help"}, nil, nil
 	}
 	g := &grant{security.Token{Metrics: takeSwitch(&rest, "metrics"), Admin: takeSwitch(&rest, "admin")}}

@@ -155,3 +155,6 @@ func markdown() string {
 	}
 	return b.String()
 }
+
+// isHelp reports whether a command-line argument asks for the help text.
+func isHelp(arg string) bool { return arg == "-help" || arg == "--help" || arg == "-h" }

@@ -38,7 +38,7 @@ func parseView(args []string) ([]string, *view, error) {
 		if len(rest) == 0 || rest[at] == "" {
 			return nil, nil, errors.New("explain needs a key: estorajed explain some/key")
 		}
-		if slices.Contains([]string{"-help", "--help", "-h"}, rest[at]) {
+		if isHelp(rest[at]) {
 			return []string{"-help"}, nil, nil
 		}
 		v.key = rest[at]
