@@ -111,7 +111,7 @@ func (c *Counts) String() string {
 	fmt.Fprintf(&b, "answers: %d done, %d nothing to delete, %d refused, %d without effect, %d unknown\n", c.Done, c.Absent, c.Refused, c.NoEffect, c.Unknown)
 	fmt.Fprintf(&b, "unknown outcomes of writes: %s with faults, %s without; %d because no history mentions them any more\n",
 		share(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), share(c.FaultlessOpen, c.Faultless), c.Lost)
-	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d of them repeated\n", c.FinalReads, c.FinalRetries)
+	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d retries\n", c.FinalReads, c.FinalRetries)
 	fmt.Fprintf(&b, "coordinators: %d turns, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settled, %d stale\n", c.Turns, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
 	fmt.Fprintf(&b, "replicas: %d ceilings, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
 		c.Raises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamageMet, c.Checkpoints, c.DiskCalls)

@@ -201,7 +201,10 @@ func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (go
 	case <-n.ctx.Done():
 		return 0, version, errDied
 	}
-	if a.err != nil || n.ended.Load() {
+	if n.ended.Load() { // a crash sets this flag before it cancels n.ctx
+		return 0, version, errors.Join(a.err, errDied)
+	}
+	if a.err != nil {
 		return 0, version, errors.Join(a.err, ctx.Err(), n.ctx.Err())
 	}
 	if !a.rec.Present() {

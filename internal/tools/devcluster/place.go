@@ -32,13 +32,15 @@ func hosts(dataDir, firstAddr string) ([]string, error) {
 		if existing, _ := filepath.Glob(filepath.Join(dataDir, "node_*", "identity")); len(existing) > 0 {
 			firstAddr = formerAddress
 		}
-		if err := os.WriteFile(file, []byte(firstAddr+"\n"), 0o600); err != nil {
-			return nil, err
-		}
 	}
 	address, err := netip.ParseAddr(firstAddr)
 	if err != nil {
 		return nil, fmt.Errorf("the first node's address is %q: give an IP address with -first, or correct the file %s", firstAddr, file)
+	}
+	if len(b) == 0 {
+		if err := os.WriteFile(file, []byte(firstAddr+"\n"), 0o600); err != nil {
+			return nil, err
+		}
 	}
 	var list []string
 	for range nodes {

@@ -25,6 +25,9 @@ func writeEmpty(t *testing.T, files ...string) {
 
 func TestNodesKeepTheirAddresses(t *testing.T) {
 	dir := t.TempDir()
+	if _, err := hosts(dir, "127.0.0"); err == nil { // a typo must not be remembered
+		t.Error("an invalid address was accepted")
+	}
 	for _, first := range []string{"127.0.0.11", "127.0.0.21"} { // the second time, the first node's address is remembered
 		got, err := hosts(dir, first)
 		if want := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}; err != nil || !slices.Equal(got, want) {

@@ -209,7 +209,10 @@ func carried(tree parser.Node, label string, recorded []string) (found bool) {
 				label == "le" && suffix == "_bucket" ||
 				slices.ContainsFunc(m.Labels, func(l telemetry.Label) bool { return l.Name == label })
 		case *parser.Call:
-			if made, ok := node.Args[min(1, len(node.Args)-1)].(*parser.StringLiteral); ok && strings.HasPrefix(node.Func.Name, "label_") {
+			if !strings.HasPrefix(node.Func.Name, "label_") {
+				break
+			}
+			if made, ok := node.Args[1].(*parser.StringLiteral); ok {
 				found = found || made.Val == label
 			}
 		case *parser.AggregateExpr:

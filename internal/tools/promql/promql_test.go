@@ -18,6 +18,7 @@ func TestCheck(t *testing.T) {
 		{"a recording rule", `estorajed:errors:ratio_rate5m > 0.1`, ""},
 		{"what a function makes", `sum by (node) (label_replace(estorajed_peer_up, "node", "$1", "peer", "(.*)"))`, ""},
 		{"what is counted", `count_values("epoch", estorajed_ring_epoch)`, ""},
+		{"a function without arguments", `sum by (peer) (time() - estorajed_peer_up)`, ""},
 		{"nonsense", `sum(`, "parse error"},
 		{"a misspelt metric", `estorajed_redy`, "estorajed_redy"},
 		{"a bucket of a counter", `estorajed_http_requests_total_bucket`, "no node has"},
