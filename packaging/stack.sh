@@ -78,7 +78,7 @@ Not all is well after two minutes. If the logs above speak of an older data dire
 	cat <<-END
 
 		  $url                  the store: curl -d hello $url/greeting; curl $url/greeting
-		  http://$(address grafana 3000)                  Grafana: is it well, is it balanced, who is slow
+		  http://$(address grafana 3000)                  Grafana: health, balance and latency
 		  http://$(address prometheus 9090)/alerts           Prometheus: metrics and alerts
 		  http://$(address jaeger 16686)                 Jaeger: what each request did, on which node
 

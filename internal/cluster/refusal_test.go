@@ -137,7 +137,7 @@ func TestImpossibleSettingsCanBeCorrectedBeforeBootstrap(t *testing.T) {
 	for _, wanted := range []cluster.Settings{{Partitions: 1 << 17, Replicas: 3}, {Partitions: 16, Replicas: 8}} {
 		n := newNodes(t, 1)[0]
 		n.config.Wanted.Partitions, n.config.Wanted.Replicas = wanted.Partitions, wanted.Replicas
-		refused(t, n.start(), "take ")
+		refused(t, n.start(), "use ")
 	}
 	nodes := newNodes(t, 4)
 	ended := make(chan error, 4)

@@ -6,7 +6,7 @@
 
 ## This node
 
-# node name, unique in the cluster (default: the one in the data directory, else the host name)
+# node name, unique in the cluster (default: the name stored in the data directory, else the host name)
 #name: ""
 
 # data directory: everything this node keeps (default: data)
@@ -26,7 +26,7 @@ dataPath: /var/lib/estorajed
 # address to listen on, for all listeners; * is all interfaces (default: -host if it is an IP address, else all interfaces)
 #bind: ""
 
-# ca.crt, tls.crt and tls.key, for TLS; 'estorajed certs' makes them, and changed files are taken over (default: none: plain text)
+# ca.crt, tls.crt and tls.key, for TLS; 'estorajed certs' creates them; reloaded when they change (default: none: plain text)
 #certs: ""
 
 # with -certs: required, optional (plain text is accepted, too) or mutual (API clients need a certificate) (default: required)
@@ -35,7 +35,7 @@ dataPath: /var/lib/estorajed
 # how long /_ready says 503 before the listener closes (default: 3s)
 #drain-delay: 3s
 
-# a client is cut off when nothing at all has moved for so long; it may be as slow as it likes (default: 10m)
+# disconnect a client that transfers no data for this long; there is no minimum speed (default: 10m)
 #stall-timeout: 10m
 
 ## Access
@@ -54,7 +54,7 @@ dataPath: /var/lib/estorajed
 # partitions of the hash space, a power of two; fixed by the first node (default: 1024)
 #partitions: 1024
 
-# every file is read once in this time, and compared (default: 7d)
+# every file is read and verified once per period (default: 7d)
 #scrub-period: 7d
 
 ## Logs and traces
@@ -68,7 +68,7 @@ dataPath: /var/lib/estorajed
 # the same as -log-level debug (default: false)
 #debug: false
 
-# share of traces kept when the parent does not say, 0 to 1 (default: 0.01)
+# fraction of requests traced if the caller made no sampling decision, 0 to 1 (default: 0.01)
 #trace-sample: 0.01
 
 # where traces go: OTLP over gRPC at port 4317, else over HTTP; the standard OTEL_* variables work too (default: none)
@@ -79,13 +79,13 @@ dataPath: /var/lib/estorajed
 # name=http://host:2380,... as in etcd; https:// is TLS between nodes, with -certs (default: this node alone)
 #initialCluster: ""
 
-# join the running cluster of the other nodes in -initialCluster, and take over what is fixed there; it may stay (default: false)
+# join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards (default: false)
 #add: false
 
 # port for the other nodes (default: 9000)
 #peer-port: 9000
 
-# port for commands like drain, on 127.0.0.1 or -host if that is loopback; not needed to serve (default: 8999)
+# port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it (default: 8999)
 #admin-port: 8999
 
 # port of the embedded etcd for its clients (default: 2379)
@@ -97,17 +97,17 @@ dataPath: /var/lib/estorajed
 # copies of each key; fewer while there are fewer nodes; fixed by the first node (default: 3)
 #replicas: 3
 
-# nodes that run etcd, at most; fixed by the first node (default: 5)
+# maximum number of nodes that run etcd; fixed by the first node (default: 5)
 #max-voters: 5
 
-# where the node stands: copies of a key go to different zones (default: none)
+# the node's failure domain: copies of a key go to different zones (default: none)
 #zone: ""
 
-# the node's share of the keys, against the others' weights (default: 1)
+# the node's share of the keys, relative to the other nodes' weights (default: 1)
 #weight: 1
 
-# a dead node's partitions are copied to other nodes after this, if there are enough; 0: never (default: 15m)
+# how long a node may be down before its partitions are copied elsewhere, if enough nodes remain; 0 means never (default: 15m)
 #replace-after: 15m
 
-# before it stops, the node gives its partitions to the others, until it starts again (default: false)
+# move the node's partitions to other nodes before it stops; it gets its share back when it restarts (default: false)
 #drain-on-stop: false
