@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// BenchmarkUnkeptPut measures all observation of one put whose trace is not kept: what telemetry costs each request.
+// BenchmarkUnkeptPut measures the telemetry overhead of an unsampled put. Every request pays this cost.
 func BenchmarkUnkeptPut(b *testing.B) {
 	o := bare(b, observe.NewMetrics(observe.Build{}))
 	d, k := o.Store(&still{}), o.Keys(&stillKeys{})
@@ -32,7 +32,7 @@ func BenchmarkUnkeptPut(b *testing.B) {
 	}
 }
 
-// BenchmarkUnkeptGet is the same for a get.
+// BenchmarkUnkeptGet measures the telemetry overhead of an unsampled get.
 func BenchmarkUnkeptGet(b *testing.B) {
 	o := bare(b, observe.NewMetrics(observe.Build{}))
 	d, k := o.Store(&still{}), o.Keys(&stillKeys{})
@@ -47,8 +47,8 @@ func BenchmarkUnkeptGet(b *testing.B) {
 	}
 }
 
-// BenchmarkKeptGet measures all observation of one linearizable get whose trace is kept: at the node that coordinates
-// the get, at the two nodes that it asks, and in the export.
+// BenchmarkKeptGet measures the telemetry overhead of a sampled linearizable get. It covers the coordinator, the two
+// peers that the coordinator asks, and the export.
 func BenchmarkKeptGet(b *testing.B) {
 	collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) { io.Copy(io.Discard, r.Body) }))
 	defer collector.Close()

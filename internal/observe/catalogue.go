@@ -21,7 +21,7 @@ type Metrics struct {
 	families
 }
 
-// NewMetrics makes every metric, all at 0.
+// NewMetrics creates and registers all metrics.
 func NewMetrics(build Build) *Metrics {
 	m := &Metrics{}
 	m.Metrics = telemetry.NewMetrics(m.families.table(build))
@@ -30,12 +30,12 @@ func NewMetrics(build Build) *Metrics {
 	return m
 }
 
-// Catalogue is the table of all metrics, in the order in which people read it.
+// Catalogue returns the table of all metrics, in the order in which they are documented.
 func Catalogue() []telemetry.Metric {
 	return append(new(families).table(Build{Version: "version", Revision: "revision"}), telemetry.Own()...)
 }
 
-// KeyRequests is how many requests for keys were answered so far.
+// KeyRequests returns the number of requests for keys answered so far.
 func (m *Metrics) KeyRequests() uint64 {
 	sum := 0.0
 	for method := range Methods.Values {
@@ -49,8 +49,8 @@ func (m *Metrics) KeyRequests() uint64 {
 	return uint64(sum)
 }
 
-// Markdown returns the catalogue as a table for people. The text depends only on the code, so it can be kept in a
-// document and compared.
+// Markdown returns the catalogue as a Markdown table. The output is deterministic, so a test can compare it with the
+// documentation.
 func Markdown() string {
 	var b strings.Builder
 	b.WriteString("| metric (`" + telemetry.Namespace + "...`) | type | labels | meaning | use |\n| --- | --- | --- | --- | --- |\n")
@@ -65,11 +65,12 @@ func Markdown() string {
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n", name, m.Type(), strings.Join(labels, " "), m.Help, m.Use)
 	}
-	b.WriteString("\nBold: what belongs on an overview. Beside these there are Go's `go_...` and the process's `process_...` metrics, and, where a node votes, etcd's own `etcd_...`.\n")
+	b.WriteString("\nMetrics in bold belong on an overview dashboard. Every node also exports the standard `go_...` and `process_...` metrics, and voters export etcd's `etcd_...` metrics.\n")
 	return b.String()
 }
 
-// families has one field for each metric. The method table ties each field to its row.
+// families has one field for each metric. The trailing comments list the labels and, for some histograms and gauges,
+// the unit. families.table links each field to its row in the catalogue.
 type families struct {
 	HTTPRequests      telemetry.Counters   // route, method, code
 	HTTPDuration      telemetry.Histograms // route, method, code class; seconds
@@ -236,10 +237,10 @@ func (f *families) table(build Build) []telemetry.Metric {
 	return rows
 }
 
-// sizes are the bounds of every histogram of bodies: 256 B to 64 MiB.
+// sizes returns the bucket bounds for body sizes: 256 B to 64 MiB.
 func sizes() []float64 { return doubling(256, 4, 10) }
 
-// doubling returns n bounds, beginning with first. Each is factor times the one before.
+// doubling returns n bucket bounds that grow exponentially: first, first*factor, and so on.
 func doubling(first, factor float64, n int) []float64 {
 	bounds := make([]float64, n)
 	for i := range bounds {
@@ -249,8 +250,9 @@ func doubling(first, factor float64, n int) []float64 {
 	return bounds
 }
 
-// foldRequest keeps the number of series for requests small. On endpoints, HEAD counts as GET, and all other methods
-// count as _OTHER. On other reserved names and for malformed requests, every method counts as _OTHER.
+// foldRequest merges label combinations to keep the number of request series small. It rewrites the indexes of route
+// and method in place. On endpoints such as /_health, HEAD counts as GET, and all other methods count as _OTHER. On
+// other reserved names and for malformed requests, every method counts as _OTHER.
 func foldRequest(at []int) {
 	switch {
 	case at[0] == RouteKey:
@@ -261,7 +263,8 @@ func foldRequest(at []int) {
 	}
 }
 
-// foldRequestCode is foldRequest for metrics with a status code. Endpoints use few codes; the rest count as other.
+// foldRequestCode is like foldRequest, for metrics with a status code. On routes other than keys, unusual codes count
+// as "other".
 func foldRequestCode(at []int) {
 	foldRequest(at)
 	if at[0] == RouteKey {
@@ -274,8 +277,8 @@ func foldRequestCode(at []int) {
 	}
 }
 
-// foldDuration is foldRequest for metrics with a class of status codes. No request ends with 1xx, and only keys get
-// 3xx. Except on keys, a request whose method counts as _OTHER always fails.
+// foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
+// only keys get 3xx. Except on keys, a request whose method counts as _OTHER always fails.
 func foldDuration(at []int) {
 	foldRequest(at)
 	if at[2] == Class1xx || at[2] == Class3xx && at[0] != RouteKey {
@@ -286,20 +289,20 @@ func foldDuration(at []int) {
 	}
 }
 
-// lateDuration tells which series appear only with their first event. Service levels are computed from successful
-// answers on keys, so those exist from the start.
+// lateDuration reports whether a series is hidden until its first observation. The series for successful key requests
+// exist from the start, because service levels are computed from them.
 func lateDuration(at []int) bool {
 	return at[0] != RouteKey || at[1] == MethodHead || at[1] == MethodOther || at[2] != Class2xx
 }
 
-// foldOperation: only a get can be eventual.
+// foldOperation counts all writes as linearizable, because only a get can be eventually consistent.
 func foldOperation(at []int) {
 	if at[0] != OpGet {
 		at[1] = Linearizable
 	}
 }
 
-// foldStore: the store has no preconditions, no unknown outcomes and no overload.
+// foldStore maps the results that the store never returns to "error".
 func foldStore(at []int) {
 	switch at[1] {
 	case ResultPrecondition, ResultUnknown, ResultOverload:
@@ -307,10 +310,11 @@ func foldStore(at []int) {
 	}
 }
 
-// foldCoordinated: a coordinator's operations have no phases learn and purge.
+// foldCoordinated maps the learn and purge phases, which a coordinator's operations do not have, to "accept".
 func foldCoordinated(at []int) { at[0] = min(at[0], PhaseAccept) }
 
-// foldRepaired: only a damaged copy can be mended or blocked. A copy that differs is taught or settled.
+// foldRepaired maps the results that do not fit their cause to "error". The results "mended" and "blocked" apply to
+// damaged copies. The other results apply to copies that merely differ.
 func foldRepaired(at []int) {
 	damage := at[0] >= RepairDamage
 	if of := at[1] == RepairMended || at[1] == RepairBlocked; of != damage {

@@ -16,7 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// seriesBudget is what one node may add to a Prometheus, classic buckets included. Metrics by peer come on top: 4,000 in all.
+// seriesBudget is the maximum number of series that one node may export, including classic buckets. Per-peer metrics
+// are extra; with them, the budget is 4,000.
 const seriesBudget = 1700
 
 func TestGatheredMetricsMatchCatalogue(t *testing.T) {
@@ -29,10 +30,10 @@ func TestGatheredMetricsMatchCatalogue(t *testing.T) {
 		}
 		delete(families, row.FullName())
 		if got := strings.ToLower(f.GetType().String()); got != row.Type() {
-			t.Errorf("%s is a %s, in the table a %s", row.FullName(), got, row.Type())
+			t.Errorf("%s is a %s, want a %s as in the catalogue", row.FullName(), got, row.Type())
 		}
 		if f.GetHelp() != row.Help {
-			t.Errorf("%s: help is %q, in the table %q", row.FullName(), f.GetHelp(), row.Help)
+			t.Errorf("%s: help is %q, but the catalogue has %q", row.FullName(), f.GetHelp(), row.Help)
 		}
 		checkLabels(t, row, f)
 	}
@@ -47,7 +48,7 @@ func TestGatheredMetricsMatchCatalogue(t *testing.T) {
 func checkLabels(t *testing.T, row telemetry.Metric, f *dto.MetricFamily) {
 	for _, m := range f.GetMetric() {
 		if len(m.GetLabel()) != len(row.Labels) {
-			t.Errorf("%s has %d labels, in the table %d", row.FullName(), len(m.GetLabel()), len(row.Labels))
+			t.Errorf("%s has %d labels, but the catalogue has %d", row.FullName(), len(m.GetLabel()), len(row.Labels))
 		}
 		for _, pair := range m.GetLabel() {
 			i := slices.IndexFunc(row.Labels, func(l telemetry.Label) bool { return l.Name == pair.GetName() })
@@ -61,7 +62,7 @@ func checkLabels(t *testing.T, row telemetry.Metric, f *dto.MetricFamily) {
 		want /= len(f.GetMetric()[0].GetHistogram().GetBucket()) + 3
 	}
 	if got := len(f.GetMetric()); got != want {
-		t.Errorf("a fresh node has %d series of %s, not %d", got, row.FullName(), want)
+		t.Errorf("a fresh node has %d series of %s, want %d", got, row.FullName(), want)
 	}
 }
 
@@ -79,19 +80,19 @@ func TestCatalogueRowsAreComplete(t *testing.T) {
 	seen := make(map[string]bool)
 	for _, row := range observe.Catalogue() {
 		if seen[row.Name] {
-			t.Errorf("%s is there twice", row.Name)
+			t.Errorf("%s appears twice in the catalogue", row.Name)
 		}
 		seen[row.Name] = true
 		if row.Unit == "" || row.Type() == "" || !strings.HasSuffix(row.Help, ".") || !strings.HasSuffix(row.Use, ".") {
-			t.Errorf("%s: unit %q, type %q, help %q, use %q; the texts are sentences, none is empty", row.Name, row.Unit, row.Type(), row.Help, row.Use)
+			t.Errorf("%s: unit %q, type %q, help %q, use %q; want all non-empty, and help and use ending in a period", row.Name, row.Unit, row.Type(), row.Help, row.Use)
 		}
 		base := strings.TrimSuffix(row.Name, "_total")
 		if (row.Unit == "seconds" || row.Unit == "bytes") && !strings.HasSuffix(base, "_"+row.Unit) {
-			t.Errorf("%s counts %s and does not say so", row.Name, row.Unit)
+			t.Errorf("%s is measured in %s, but its name lacks that suffix", row.Name, row.Unit)
 		}
 		for _, l := range row.Labels {
 			if values := slices.Clone(l.Values); len(slices.Compact(values)) != len(l.Values) || slices.Contains(values, "") {
-				t.Errorf("%s: label %s has the values %q", row.Name, l.Name, l.Values)
+				t.Errorf("%s: label %s has the values %q; want no empty or repeated value", row.Name, l.Name, l.Values)
 			}
 		}
 	}
@@ -106,7 +107,7 @@ func TestEveryMetricHasCatalogueRow(t *testing.T) {
 		}
 	}
 	if rows := len(observe.Catalogue()); rows != handles {
-		t.Errorf("%d rows for %d handles", rows, handles)
+		t.Errorf("the catalogue has %d rows, want %d: one per metric field", rows, handles)
 	}
 }
 
@@ -138,17 +139,17 @@ func TestImpossibleLabelCombinationsAreFolded(t *testing.T) {
 		route, method int
 		want          string
 	}{
-		{"keys take every method", observe.RouteKey, observe.MethodPut, `method="PUT",route="/{key}"`},
-		{"unknown methods too", observe.RouteKey, observe.MethodOther, `method="_OTHER",route="/{key}"`},
-		{"a system route has its own", observe.RouteHealth, observe.MethodGet, `method="GET",route="/_health"`},
-		{"and no other", observe.RouteHealth, observe.MethodPost, `method="_OTHER",route="/_health"`},
-		{"what is no endpoint has no method", observe.RouteReserved, observe.MethodGet, `method="_OTHER",route="/_{reserved}"`},
+		{"PUT on a key", observe.RouteKey, observe.MethodPut, `method="PUT",route="/{key}"`},
+		{"unknown method on a key", observe.RouteKey, observe.MethodOther, `method="_OTHER",route="/{key}"`},
+		{"GET on an endpoint", observe.RouteHealth, observe.MethodGet, `method="GET",route="/_health"`},
+		{"POST on an endpoint is folded", observe.RouteHealth, observe.MethodPost, `method="_OTHER",route="/_health"`},
+		{"GET on a reserved name is folded", observe.RouteReserved, observe.MethodGet, `method="_OTHER",route="/_{reserved}"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			before := lineOf(t, m, "estorajed_http_requests_total", tc.want)
 			m.HTTPRequests.At(tc.route, tc.method, ok).Inc()
 			if after := lineOf(t, m, "estorajed_http_requests_total", tc.want); after == before {
-				t.Errorf("{%s} stayed at %s", tc.want, after)
+				t.Errorf("{%s} stayed at %s; want an increase", tc.want, after)
 			}
 		})
 	}
@@ -159,14 +160,14 @@ func TestRareSeriesAppearWithTheirFirstEvent(t *testing.T) {
 	const want = `estorajed_http_request_duration_seconds_count{code_class="5xx",method="GET",route="/{key}"} 1`
 	failed := m.HTTPDuration.At(observe.RouteKey, observe.MethodGet, observe.Class5xx)
 	if strings.Contains(scrape(t, m, "text/plain"), strings.TrimSuffix(want, "1")) {
-		t.Error("it is there before its first event")
+		t.Error("the series is already exported before its first event")
 	}
 	failed.Observe(0.001, telemetry.Trace{})
 	if !strings.Contains(scrape(t, m, "text/plain"), want) {
-		t.Error("it is not there after its first event")
+		t.Error("the series is still missing after its first event")
 	}
 	if n := testing.AllocsPerRun(1000, func() { failed.Observe(0.001, telemetry.Trace{}) }); n != 0 {
-		t.Errorf("%v allocations for each event after the first", n)
+		t.Errorf("%v allocations for each event after the first, want 0", n)
 	}
 }
 
@@ -191,7 +192,7 @@ func TestOnlySampledTracesLeaveExemplars(t *testing.T) {
 		t.Error("the kept trace left no exemplar")
 	}
 	if strings.Contains(body, `trace_id="cd`) {
-		t.Error("a trace that nobody keeps left an exemplar")
+		t.Error("an unsampled trace left an exemplar; want none")
 	}
 }
 
@@ -208,7 +209,7 @@ func TestMetricsOfTwoNodesAreSeparate(t *testing.T) {
 	a, b := fresh(), fresh()
 	a.HTTPPanics.At().Inc()
 	if got := lineOf(t, b, "estorajed_http_panics_total", ""); got != "0" {
-		t.Errorf("one node's panic counts %s for the other", got)
+		t.Errorf("after a panic on one node, the other node counts %s panics, want 0", got)
 	}
 }
 
@@ -235,11 +236,11 @@ func TestOnlyOwnMetricsOfEtcdAreServed(t *testing.T) {
 	}
 	for _, name := range []string{"etcd_debugging_mvcc_keys_total", "grpc_server_started_total", "os_fd_used"} {
 		if families[name] != nil {
-			t.Errorf("%s is served", name)
+			t.Errorf("%s is served; want it filtered out", name)
 		}
 	}
 	if n := len(families["go_goroutines"].GetMetric()); n != 1 {
-		t.Errorf("go_goroutines is served %d times", n)
+		t.Errorf("go_goroutines is served %d times, want once", n)
 	}
 }
 
@@ -275,7 +276,7 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 		requests.Inc()
 		duration.Observe(0.001, telemetry.Trace{})
 	}); n != 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
@@ -374,8 +375,8 @@ func lineOf(t *testing.T, m *observe.Metrics, name, labels string) string {
 	return ""
 }
 
-// An exemplar costs much more than an observation. A slow request always leaves one, but one more quick request does
-// not.
+// An exemplar costs much more than an observation. So while an exemplar is recent, only a slower request leaves
+// another.
 func TestExemplarsOfQuickRequestsAreFew(t *testing.T) {
 	m := fresh()
 	trace := func(n byte) telemetry.Trace {
@@ -390,7 +391,7 @@ func TestExemplarsOfQuickRequestsAreFew(t *testing.T) {
 	body := scrape(t, m, "application/openmetrics-text; version=1.0.0")
 	for id, want := range map[string]bool{"a1": true, "a2": false, "a3": true} {
 		if strings.Contains(body, `trace_id="`+id) != want {
-			t.Errorf("trace %s... left an exemplar: %v", id, !want)
+			t.Errorf("trace %s... left an exemplar: %v, want %v", id, !want, want)
 		}
 	}
 }

@@ -7,8 +7,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// ClusterEvents logs what happens to this node's etcd and to its connection with the cluster. Metrics come from
-// cluster.Status instead.
+// ClusterEvents returns callbacks that log what happens to this node's etcd and to its connection with the cluster.
+// Metrics come from cluster.Status instead.
 func (o *Observer) ClusterEvents() cluster.Events {
 	return cluster.Events{
 		Log: func(level, message string, of []any) {
@@ -20,33 +20,33 @@ func (o *Observer) ClusterEvents() cluster.Events {
 			o.logger.Error("etcd reports an error", of...)
 		},
 		Failed: func(err error, next time.Duration) {
-			o.logger.Error("this node's etcd does not run; keys are served, and the other voters decide without it; mend the cause, and it is started again by itself", "error", err, "next_try", next.String())
+			o.logger.Error("this node's etcd does not run; keys are served, and the other voters continue without it; fix the cause, and etcd will restart automatically", "error", err, "next_try", next.String())
 		},
 		Back: func(tries int) {
 			o.logger.Info("this node's etcd runs again", "tries", tries)
 		},
 		Over: func(err error) {
-			o.logger.Error("this node's etcd is over; keys are served, and the other voters decide without it, until the node is started again", "error", err)
+			o.logger.Error("this node's etcd is over: it failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err)
 		},
 		Votes: func(votes bool) {
 			if votes {
-				o.logger.Info("this node begins to vote in etcd")
+				o.logger.Info("this node is becoming an etcd voter")
 				return
 			}
-			o.logger.Info("this node votes in etcd no more; it has removed the files of its etcd")
+			o.logger.Info("this node is no longer an etcd voter and has removed its etcd files")
 		},
 		WatchLost: func(cause error) {
-			o.logger.Warn("etcd does not answer: members and ring do not change, keys are served; see that a majority of the voters is well", "error", cause)
+			o.logger.Warn("etcd does not answer: members and ring do not change, keys are served; make sure that a majority of the voters is healthy", "error", cause)
 		},
 		LeaseLost: func(cause error) {
-			o.logger.Warn("the sign of life in etcd is lost; trying again", "error", cause)
+			o.logger.Warn("this node lost its liveness lease in etcd; retrying", "error", cause)
 		},
 		Full: func() {
-			o.logger.Error("etcd takes no changes of members and ring: its file reached the quota; keys are served, and the leader's node makes room")
+			o.logger.Error("etcd takes no changes of members and ring because its database reached the quota; keys are served, and the etcd leader will free space")
 		},
 		Roomy: func(err error) {
 			if err != nil {
-				o.logger.Error("no room could be made in etcd's file; trying again: look at the voters, all must be well", "error", err)
+				o.logger.Error("no room could be made in etcd's file; retrying; make sure that all voters are healthy", "error", err)
 				return
 			}
 			o.logger.Info("etcd takes changes again")

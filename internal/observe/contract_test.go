@@ -50,7 +50,7 @@ func onDisk(t *testing.T, events store.Events) replica.Store {
 	return opened
 }
 
-// inTrace is a store that is always called as part of a trace.
+// inTrace wraps a store and starts a new trace for each read or write.
 type inTrace struct {
 	replica.Store
 	tracer *telemetry.Tracer

@@ -16,7 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// StoreEvents counts what the store reports, and logs what an operator may have to act on.
+// StoreEvents returns callbacks that count the store's events and log what an operator may have to act on.
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics
 	hits, misses := m.CacheHits.At(), m.CacheMisses.At()
@@ -28,33 +28,33 @@ func (o *Observer) StoreEvents() store.Events {
 			m.StoreFiled.At(doneOr(err)).Inc()
 			m.StoreFiledDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if filing.began(err) {
-				o.logger.Warn("key files cannot be written behind the journal", "error", err)
+				o.logger.Warn("key files cannot be written from the journal", "error", err)
 			}
 		},
 		Checkpointed: func(took time.Duration, err error) {
 			m.Checkpoints.At(doneOr(err)).Inc()
 			m.CheckpointDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if checkpoints.began(err) {
-				o.logger.Warn("checkpoint failed; the journal cannot be dropped", "error", err)
+				o.logger.Warn("checkpoint failed; old journal segments cannot be removed", "error", err)
 			}
 		},
 		Recovered: o.recovered,
 		Unclaimed: func(files int, bytes int64) {
-			o.logger.Info("values were staged here for writes that never came; they are removed", "files", files, "bytes", bytes)
+			o.logger.Info("removed staged values that no write claimed in time", "files", files, "bytes", bytes)
 		},
 		Damaged: func(ctx context.Context, file, what, foundBy string) {
 			m.StoreDamages.At(DetectedBy.Position(foundBy)).Inc()
 			o.logger.Error("damaged copy", fields(ctx, "file", file, "what", what, "detected_by", foundBy,
-				"hint", "it is kept in quarantine/ and mended from other nodes, or by the next write: check the disk")...)
+				"hint", "the file is kept in quarantine/; the copy will be repaired from other nodes or by the next write; check the disk")...)
 		},
 		Suspected: func(folder string, leaf int) {
 			m.ScrubSuspects.At().Inc()
-			o.logger.Error("files vanished or became older than they were", "folder", folder, "leaf", leaf,
-				"hint", "keys of this leaf are not answered for until they are mended from other nodes, or written: see who changes the data directory")
+			o.logger.Error("files vanished or reverted to older versions", "folder", folder, "leaf", leaf,
+				"hint", "this node does not answer for the affected keys until they are repaired from other nodes or overwritten; find out what is changing the data directory")
 		},
 		Stray: func(file string) {
 			m.ScrubStrays.At().Inc()
-			o.logger.Warn("a file that is no key's; it is left alone", "file", file)
+			o.logger.Warn("ignoring a file that belongs to no key", "file", file)
 		},
 		Scrubbed: func(bytes int64, damage error) {
 			m.ScrubFiles.At(doneOr(damage)).Inc()
@@ -69,7 +69,7 @@ func (o *Observer) StoreEvents() store.Events {
 		ScrubFailed: func(err error) {
 			m.ScrubPasses.At(Failed).Inc()
 			if scrubbing.began(err) {
-				o.logger.Warn("the scrub cannot go on; it tries again", "error", err)
+				o.logger.Warn("the scrub cannot go on; will retry", "error", err)
 			}
 		},
 		Failed: func(err error) {
@@ -80,7 +80,7 @@ func (o *Observer) StoreEvents() store.Events {
 				"free_inodes", u.FreeInodes, "reserve_inodes", u.ReserveInodes)
 		},
 		Room: func(u store.Usage) {
-			o.logger.Info("the disk has room again; writes are taken", "free_bytes", u.Free, "free_inodes", u.FreeInodes)
+			o.logger.Info("the disk has room again; accepting writes", "free_bytes", u.Free, "free_inodes", u.FreeInodes)
 		},
 		CacheHit:  hits.Inc,
 		CacheMiss: misses.Inc,
@@ -94,11 +94,11 @@ func (o *Observer) recovered(r store.Recovered) {
 	o.logger.Info("journal replayed", "segments", r.Segments, "batches", r.Batches, "entries", r.Entries, "bytes", r.Bytes,
 		"torn_bytes", r.Torn, "pending_files", r.Pending, "staged_cleared", r.Staged, "took", r.Took.String())
 	if r.Spare {
-		o.logger.Warn("the checkpoint was damaged and its copy was used: look at the disk")
+		o.logger.Warn("the checkpoint was damaged and its spare copy was used; check the disk")
 	}
 }
 
-// ReplicaEvents counts what this node's acceptors report.
+// ReplicaEvents returns callbacks that count the events of this node's replica.
 func (o *Observer) ReplicaEvents() replica.Events {
 	m := o.metrics
 	var raising trouble
@@ -116,13 +116,14 @@ func (o *Observer) ReplicaEvents() replica.Events {
 			m.CeilingRaises.At(doneOr(err)).Inc()
 			m.CeilingDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if raising.began(err) {
-				o.logger.Warn("the promise ceiling cannot be raised; writes will stop", "error", err)
+				o.logger.Warn("the promise ceiling (the on-disk upper bound of ballots) cannot be raised; writes will stop", "error", err)
 			}
 		},
 	}
 }
 
-// CoordinatorEvents counts what happens during the operations of node self, and adds it to their spans.
+// CoordinatorEvents returns callbacks that count the coordinator's events and add them to the current span. self is the
+// ID of this node.
 func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 	m := o.metrics
 	return coordinator.Events{
@@ -169,7 +170,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 		Quorum: func(ctx context.Context, p register.Phase, took time.Duration) {
 			m.QuorumDuration.At(phase(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
 			if p == register.Look {
-				return // a read ends with this quorum, so its span says the same
+				return // a read ends with this quorum, so an event would only repeat the span's duration
 			}
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("quorum", phaseKey.String(p.String()), millisKey.Float64(millis(took)))
@@ -201,14 +202,14 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 		},
 		Overwrote: func(ctx context.Context, k key.Key, version register.Stamp) {
 			m.RegisterOverwrites.At().Inc()
-			o.logger.Warn("a write takes the place of what nobody can read, as too many copies of its key are damaged",
+			o.logger.Warn("a write is replacing an unreadable value; too many copies of the key are damaged",
 				fields(ctx, "key_hash", o.hashed(k), "version", version.String())...)
 		},
 		Unknown: func(context.Context, error) { m.RegisterUnknown.At().Inc() },
 	}
 }
 
-// takeover is the position of the reason why another coordinator took over.
+// takeover maps the error that made another coordinator take over to an index of the "cause" label.
 func takeover(cause error) int {
 	switch {
 	case errors.Is(cause, coordinator.ErrLate):
@@ -221,7 +222,7 @@ func takeover(cause error) int {
 	return TakeoverFailed
 }
 
-// doneOr is the position of an outcome in a label result that has only ok and error.
+// doneOr returns the label index Done if err is nil, and Failed otherwise.
 func doneOr(err error) int {
 	if err != nil {
 		return Failed
@@ -229,10 +230,10 @@ func doneOr(err error) int {
 	return Done
 }
 
-// A trouble is an error that repeats until its cause is gone. It is logged when it begins, not each time.
+// A trouble tracks a recurring error, so that only the first failure in a row is logged.
 type trouble struct {
 	on atomic.Bool
 }
 
-// began tells whether err is the first error after a success.
+// began reports whether err is the first error after a success.
 func (t *trouble) began(err error) bool { return !t.on.Swap(err != nil) && err != nil }

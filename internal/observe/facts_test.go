@@ -25,10 +25,10 @@ func TestEventsAreCountedAndLogged(t *testing.T) {
 		metric string
 		labels []string
 		want   float64
-		line   string // logged once; "" for none
+		line   string // message that must be logged once; "" skips the check
 	}{
 		{"batch", func() { disk.Synced(store.Synced{Entries: 3}) }, "journal_syncs_total", []string{"result", "ok"}, 1, ""},
-		{"its entries", func() {}, "journal_batch_entries", nil, 1, ""},
+		{"batch size", func() {}, "journal_batch_entries", nil, 1, ""},
 		{"failed batch", func() { disk.Synced(store.Synced{Err: failure}) }, "journal_syncs_total", []string{"result", "error"}, 1, ""},
 		{"wait for the journal", func() { disk.Durable(ctx, 1, time.Second) }, "journal_wait_seconds", nil, 1, ""},
 		{"file", func() { disk.Filed(1, time.Second, nil) }, "store_filed_total", []string{"result", "ok"}, 1, ""},
@@ -36,49 +36,49 @@ func TestEventsAreCountedAndLogged(t *testing.T) {
 			"file that fails again and again", func() { disk.Filed(1, 0, failure); disk.Filed(1, 0, failure) },
 			"store_filed_total",
 			[]string{"result", "error"},
-			2, "key files cannot be written behind the journal",
+			2, "key files cannot be written from the journal",
 		},
 		{"checkpoint", func() { disk.Checkpointed(time.Second, nil) }, "store_checkpoints_total", []string{"result", "ok"}, 1, ""},
 		{
 			"failed checkpoint", func() { disk.Checkpointed(0, failure); disk.Checkpointed(0, failure) },
 			"store_checkpoints_total",
 			[]string{"result", "error"},
-			2, "checkpoint failed; the journal cannot be dropped",
+			2, "checkpoint failed; old journal segments cannot be removed",
 		},
 		{"recovery", func() { disk.Recovered(store.Recovered{Entries: 7}) }, "store_recovery_entries", nil, 7, "journal replayed"},
-		{"stages without a write", func() { disk.Unclaimed(2, 7) }, "", nil, 0, "values were staged here for writes that never came; they are removed"},
+		{"unclaimed staged values", func() { disk.Unclaimed(2, 7) }, "", nil, 0, "removed staged values that no write claimed in time"},
 		{"damage", func() { disk.Damaged(ctx, "file", "checksum", "scrub") }, "store_damages_total", []string{"detected_by", "scrub"}, 1, "damaged copy"},
 		{"scrub", func() { disk.Scrubbed(5, nil) }, "store_scrub_files_total", []string{"result", "ok"}, 1, ""},
-		{"its bytes", func() {}, "store_scrub_bytes_total", nil, 5, ""},
-		{"suspicion", func() { disk.Suspected("folder", 3) }, "store_scrub_suspect_leaves_total", nil, 1, "files vanished or became older than they were"},
-		{"stray", func() { disk.Stray("file") }, "store_scrub_strays_total", nil, 1, "a file that is no key's; it is left alone"},
-		{"pass", func() { disk.ScrubPassed(store.ScrubStatus{}) }, "store_scrub_passes_total", []string{"result", "ok"}, 1, "scrub finished"},
-		{"no pass", func() { disk.ScrubFailed(failure); disk.ScrubFailed(failure) }, "store_scrub_passes_total", []string{"result", "error"}, 2, "the scrub cannot go on; it tries again"},
+		{"scrubbed bytes", func() {}, "store_scrub_bytes_total", nil, 5, ""},
+		{"suspect leaf", func() { disk.Suspected("folder", 3) }, "store_scrub_suspect_leaves_total", nil, 1, "files vanished or reverted to older versions"},
+		{"stray", func() { disk.Stray("file") }, "store_scrub_strays_total", nil, 1, "ignoring a file that belongs to no key"},
+		{"scrub pass", func() { disk.ScrubPassed(store.ScrubStatus{}) }, "store_scrub_passes_total", []string{"result", "ok"}, 1, "scrub finished"},
+		{"failed scrub pass", func() { disk.ScrubFailed(failure); disk.ScrubFailed(failure) }, "store_scrub_passes_total", []string{"result", "error"}, 2, "the scrub cannot go on; will retry"},
 		{"failure", func() { disk.Failed(failure) }, "", nil, 0, "the store takes no more writes until the node is replaced or repaired"},
 		{"full", func() { disk.Full(store.Usage{}) }, "", nil, 0, "the disk is full; writes are refused until there is room"},
-		{"room", func() { disk.Room(store.Usage{}) }, "", nil, 0, "the disk has room again; writes are taken"},
+		{"room", func() { disk.Room(store.Usage{}) }, "", nil, 0, "the disk has room again; accepting writes"},
 		{"hit", func() { disk.CacheHit(); disk.CacheHit() }, "cache_hits_total", nil, 2, ""},
 		{"miss", func() { disk.CacheMiss() }, "cache_misses_total", nil, 1, ""},
-		{"turn of a key", func() { local.Waited(ctx, register.Accept, time.Second) }, "replica_wait_seconds", []string{"phase", "accept"}, 1, ""},
+		{"wait for a key's lock", func() { local.Waited(ctx, register.Accept, time.Second) }, "replica_wait_seconds", []string{"phase", "accept"}, 1, ""},
 		{"ceiling", func() { local.Raised(1, time.Second, true, nil) }, "replica_ceiling_raises_total", []string{"result", "ok"}, 1, ""},
-		{"no ceiling", func() { local.Raised(1, 0, true, failure) }, "replica_ceiling_raises_total", []string{"result", "error"}, 1, "the promise ceiling cannot be raised; writes will stop"},
+		{"failure to raise the ceiling", func() { local.Raised(1, 0, true, failure) }, "replica_ceiling_raises_total", []string{"result", "error"}, 1, "the promise ceiling (the on-disk upper bound of ballots) cannot be raised; writes will stop"},
 		{"fetch", func() { local.Fetched(ctx, 2, 5, time.Second, nil) }, "replica_fetches_total", []string{"result", "ok"}, 1, ""},
-		{"no fetch", func() { local.Fetched(ctx, 2, 5, time.Second, failure) }, "replica_fetches_total", []string{"result", "error"}, 1, ""},
+		{"failed fetch", func() { local.Fetched(ctx, 2, 5, time.Second, failure) }, "replica_fetches_total", []string{"result", "error"}, 1, ""},
 		{"forward", func() { operations.Forwarded(ctx, 2, coordinator.ReasonPreferred) }, "coordinator_forwards_total", []string{"reason", "preferred"}, 1, ""},
-		{"forward from nowhere", func() { operations.Forwarded(ctx, 2, coordinator.ReasonNoCopy) }, "coordinator_forwards_total", []string{"reason", "no_copy"}, 1, ""},
+		{"forward from a node without a copy", func() { operations.Forwarded(ctx, 2, coordinator.ReasonNoCopy) }, "coordinator_forwards_total", []string{"reason", "no_copy"}, 1, ""},
 		{"late", func() { operations.TakenOver(ctx, 2, 1, fmt.Errorf("2s: %w", coordinator.ErrLate)) }, "coordinator_takeovers_total", []string{"cause", "late"}, 1, ""},
 		{"lost", func() { operations.TakenOver(ctx, 2, 1, coordinator.ErrLost) }, "coordinator_takeovers_total", []string{"cause", "lost"}, 1, ""},
 		{"unreachable", func() { operations.TakenOver(ctx, 2, 1, register.ErrUnreachable) }, "coordinator_takeovers_total", []string{"cause", "unreachable"}, 1, ""},
 		{"failed", func() { operations.TakenOver(ctx, 2, 1, failure) }, "coordinator_takeovers_total", []string{"cause", "failed"}, 1, ""},
 		{"hedge", func() { operations.Hedged(ctx, 2) }, "coordinator_hedges_total", nil, 1, ""},
 		{"overload", func() { operations.Overloaded(ctx, "turn") }, "coordinator_overloads_total", []string{"where", "turn"}, 1, ""},
-		{"turn of a write", func() { operations.Waited(ctx, time.Second) }, "coordinator_turn_wait_seconds", nil, 1, ""},
+		{"wait for an earlier write", func() { operations.Waited(ctx, time.Second) }, "coordinator_turn_wait_seconds", nil, 1, ""},
 		{"quorum", func() { operations.Quorum(ctx, register.Prepare, time.Second) }, "coordinator_quorum_duration_seconds", []string{"phase", "prepare"}, 1, ""},
 		{"conflict", func() { operations.Conflict(ctx, ring.NodeID(2), register.Prepare, register.Stamp{}) }, "register_ballot_conflicts_total", []string{"phase", "prepare"}, 1, ""},
 		{"silence", func() { operations.Silent(ctx, 2, register.Look, failure) }, "coordinator_silences_total", []string{"phase", "look"}, 1, ""},
 		{"retry", func() { operations.Retry(ctx, 2, time.Second) }, "register_retries_total", nil, 1, ""},
 		{"settle", func() { operations.Settle(ctx, register.Stamp{}) }, "register_settles_total", nil, 1, ""},
-		{"overwrite", func() { operations.Overwrote(ctx, "k", register.Stamp{}) }, "register_overwrites_total", nil, 1, "a write takes the place of what nobody can read, as too many copies of its key are damaged"},
+		{"overwrite", func() { operations.Overwrote(ctx, "k", register.Stamp{}) }, "register_overwrites_total", nil, 1, "a write is replacing an unreadable value; too many copies of the key are damaged"},
 		{"unknown", func() { operations.Unknown(ctx, failure) }, "register_unknown_total", nil, 1, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -104,9 +104,9 @@ func TestScrubDueTimeFollowsPeriod(t *testing.T) {
 		at   store.ScrubStatus
 		want float64
 	}{
-		{"before the first pass nobody knows", store.ScrubStatus{}, 0},
-		{"a pass has one period", store.ScrubStatus{Started: began, Done: 0.5}, 1_003_600},
-		{"the next pass has another", store.ScrubStatus{Started: began, Done: 1}, 1_007_200},
+		{"no deadline before the first pass", store.ScrubStatus{}, 0},
+		{"a running pass is due after one period", store.ScrubStatus{Started: began, Done: 0.5}, 1_003_600},
+		{"the next pass is due after two periods", store.ScrubStatus{Started: began, Done: 1}, 1_007_200},
 	} {
 		m := observe.NewMetrics(observe.Build{})
 		observe.New(observe.Config{Metrics: m, Scrub: time.Hour}).Scrape(observe.Status{Store: func() store.Status { return store.Status{Scrub: tc.at} }})

@@ -31,15 +31,15 @@ func TestRequestKnowsItsCoordinator(t *testing.T) {
 		coordinator string
 		hops        int
 	}{
-		{"nobody", func(context.Context) {}, "", 0},
+		{"no operation", func(context.Context) {}, "", 0},
 		{"this node", func(ctx context.Context) { _, _, _ = dressed.Read(ctx, "k", false) }, "node_n1", 0},
 		{"this node, a write", func(ctx context.Context) { _, _ = dressed.Write(ctx, "k", register.Change{}, nil, 0) }, "node_n1", 0},
-		{"another", func(ctx context.Context) { events.Forwarded(ctx, 2, coordinator.ReasonNoCopy) }, "node_n2", 1},
-		{"one after the other", func(ctx context.Context) {
+		{"forwarded", func(ctx context.Context) { events.Forwarded(ctx, 2, coordinator.ReasonNoCopy) }, "node_n2", 1},
+		{"taken over by a third node", func(ctx context.Context) {
 			events.Forwarded(ctx, 2, coordinator.ReasonNoCopy)
 			events.TakenOver(ctx, 2, 3, coordinator.ErrLate)
 		}, "node_n3", 1},
-		{"this node after another", func(ctx context.Context) {
+		{"taken over by this node", func(ctx context.Context) {
 			events.Forwarded(ctx, 2, coordinator.ReasonPreferred)
 			events.TakenOver(ctx, 2, 1, coordinator.ErrLost)
 		}, "node_n1", 0},
@@ -47,11 +47,11 @@ func TestRequestKnowsItsCoordinator(t *testing.T) {
 		ctx := o.Requests().Started(t.Context(), httptest.NewRequest("GET", "/k", nil), api.RouteKey)
 		tc.happen(ctx)
 		if name, hops := o.Hop(ctx); name != tc.coordinator || hops != tc.hops {
-			t.Errorf("%s: %q, %d hops", tc.name, name, hops)
+			t.Errorf("%s: Hop = %q, %d; want %q, %d", tc.name, name, hops, tc.coordinator, tc.hops)
 		}
 	}
 	if name, _ := o.Hop(t.Context()); name != "" {
-		t.Errorf("of no request: %q", name)
+		t.Errorf("Hop outside a request returned %q, want an empty name", name)
 	}
-	events.Forwarded(t.Context(), 2, coordinator.ReasonNoCopy) // of no request: nothing to keep it with
+	events.Forwarded(t.Context(), 2, coordinator.ReasonNoCopy) // must not panic outside a request
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// synced counts a batch of the journal. If traces of its writes are kept, it also records the batch as spans: one in a
-// trace of its own, and one in each of these traces.
+// synced returns a callback that updates the metrics for each journal batch. If the batch contains sampled writes, the
+// callback also creates spans for it; see drawCommit.
 func (o *Observer) synced() func(store.Synced) {
 	m := o.metrics
 	syncs := [...]interface{ Inc() }{m.JournalSyncs.At(Done), m.JournalSyncs.At(Failed)}
@@ -30,9 +30,9 @@ func (o *Observer) synced() func(store.Synced) {
 	}
 }
 
-// drawCommit makes the spans of one batch after it has ended. The batch gets the span `journal commit`, which links to
-// each kept write. Each kept write gets a child `journal sync`, which links to the commit. drawCommit returns the
-// commit's trace, or the zero Trace if no write's trace is kept.
+// drawCommit creates the spans of one batch after it has ended. The batch gets the span `journal commit`, which links
+// to each sampled write. Each sampled write gets a child `journal sync`, which links to the commit. drawCommit returns
+// the commit's trace, or the zero Trace if no write is sampled.
 func (o *Observer) drawCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {
@@ -66,7 +66,7 @@ func (o *Observer) drawCommit(s store.Synced) telemetry.Trace {
 	return telemetry.TraceOf(whole)
 }
 
-// durable notes how long an entry waited for its batch.
+// durable returns a callback that records how long a journal entry waited for its batch.
 func (o *Observer) durable() func(ctx context.Context, batch uint64, queued time.Duration) {
 	wait := o.metrics.JournalWait.At()
 	return func(ctx context.Context, batch uint64, queued time.Duration) {

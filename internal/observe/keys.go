@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Keys observes operations on keys. Each gets a count and a duration, and each write a span `coordinate ...`. A read
-// gets no span, because it would be as long as the request's own.
+// Keys returns a wrapper that counts and times operations on keys. Each write also gets a span `coordinate ...`. A read
+// gets no span, because that span would only duplicate the span of the HTTP request.
 func (o *Observer) Keys(next api.Keys) api.Keys {
 	return &keys{o, next}
 }
@@ -23,7 +23,7 @@ type keys struct {
 	next api.Keys
 }
 
-// coordinate is the name of an operation's span.
+// coordinate returns the name of an operation's span.
 func coordinate(op int) string {
 	return [...]string{OpPut: "coordinate put", OpDelete: "coordinate delete"}[op]
 }
@@ -70,7 +70,7 @@ func (d *keys) Read(ctx context.Context, k key.Key, eventual bool) (register.Rec
 	return rec, body, err
 }
 
-// hashed is how spans and log lines name a key: 16 hexadecimal digits.
+// hashed returns the hash of k as 16 hexadecimal digits. Spans and log lines show the hash instead of the key.
 func (o *Observer) hashed(k key.Key) string {
 	var hash [8]byte
 	binary.BigEndian.PutUint64(hash[:], o.hash(k))

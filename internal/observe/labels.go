@@ -9,7 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Positions of the label route: the API's names for its routes.
+// The constants in this file are indexes into a label's list of values. They select a series in telemetry.Family.At.
+
+// Values of the "route" label, one for each route of the API.
 const (
 	RouteKey = iota
 	RouteMetrics
@@ -24,7 +26,7 @@ const (
 	RouteMalformed
 )
 
-// Positions of the label method.
+// Values of the "method" label.
 const (
 	MethodGet = iota
 	MethodHead
@@ -34,7 +36,7 @@ const (
 	MethodOther
 )
 
-// Positions of the label code_class.
+// Values of the "code_class" label.
 const (
 	Class1xx = iota
 	Class2xx
@@ -43,20 +45,20 @@ const (
 	Class5xx
 )
 
-// Positions of the label op of the coordinator.
+// Values of the "op" label of the coordinator.
 const (
 	OpGet = iota
 	OpPut
 	OpDelete
 )
 
-// Positions of the label consistency.
+// Values of the "consistency" label.
 const (
 	Linearizable = iota
 	Eventual
 )
 
-// Positions of the label result: how an operation of the coordinator or of the store ended.
+// Values of the "result" label: how an operation of the coordinator or of the store ended.
 const (
 	ResultOK = iota
 	ResultNotFound
@@ -66,11 +68,11 @@ const (
 	ResultFull
 	ResultOverload
 	ResultDamaged
-	ResultClient // the client went away, or its body was not what it had announced
+	ResultClient // the client disconnected, or its body did not match its headers
 	ResultError
 )
 
-// Positions of the label phase.
+// Values of the "phase" label.
 const (
 	PhaseLook = iota
 	PhasePrepare
@@ -79,7 +81,7 @@ const (
 	PhasePurge
 )
 
-// Positions of the label op of the store.
+// Values of the "op" label of the store.
 const (
 	StoreHead = iota
 	StoreRead
@@ -90,26 +92,26 @@ const (
 	StoreClear
 )
 
-// Positions of the label result for metrics that know only success and failure.
+// Values of the "result" label for metrics that distinguish only success and failure.
 const (
 	Done = iota
 	Failed
 )
 
-// Positions of the label detected_by.
+// Values of the "detected_by" label.
 const (
 	ByRead = iota
 	ByRecovery
 	ByScrub
 )
 
-// Positions of the label reason of forwarded operations.
+// Values of the "reason" label of forwarded operations.
 const (
 	ForwardNoCopy = iota
 	ForwardPreferred
 )
 
-// Positions of the label cause of takeovers.
+// Values of the "cause" label of takeovers.
 const (
 	TakeoverUnreachable = iota
 	TakeoverLate
@@ -117,31 +119,31 @@ const (
 	TakeoverFailed
 )
 
-// Positions of the label role: a node comes first for a partition, or holds a further copy.
+// Values of the "role" label. The primary is the first node in a partition's preference order.
 const (
 	RolePrimary = iota
 	RoleReplica
 )
 
-// Positions of the label state of impaired partitions.
+// Values of the "state" label of impaired partitions.
 const (
 	ImpairedDegraded = iota
 	ImpairedUnavailable
 )
 
-// Positions of the label result of moves.
+// Values of the "result" label of moves.
 const (
 	MoveCompleted = iota
 	MoveTakenBack
 )
 
-// Positions of the label direction.
+// Values of the "direction" label.
 const (
 	DirectionIn = iota
 	DirectionOut
 )
 
-// Positions of the label kind of requests to peers. The first five equal the positions of the label phase.
+// Values of the "kind" label of requests to peers. The first five equal the Phase constants.
 const (
 	RequestLook = iota
 	RequestPrepare
@@ -154,28 +156,28 @@ const (
 	RequestStage
 )
 
-// Positions of the labels cause and result of repaired keys, as far as the code refers to them.
+// Values of the "cause" and "result" labels of repaired keys. Only the values that the code refers to are listed.
 const (
-	RepairDamage  = 2 // the next position is suspect
+	RepairDamage  = 2 // a cause, followed by the cause "suspect"; the constants below are results
 	RepairMended  = 3
 	RepairBlocked = 4
 	RepairError   = 5
 )
 
-// Positions of the label cause of keys that cannot be repaired.
+// Values of the "cause" label of keys that cannot be repaired.
 const (
 	BlockedDamaged = iota
 	BlockedSilent
 )
 
-// Positions of the label result of rounds, and of compared partitions, of repair.
+// Values of the "result" label of repair rounds and of the partitions that they compare.
 const (
 	RepairEqual = iota
 	RepairDivergent
 	RepairFailed
 )
 
-// Positions of the label state.
+// Values of the "state" label.
 const (
 	StateStarting = iota
 	StateServing
@@ -188,7 +190,7 @@ func label(name string, values []string) telemetry.Label {
 	return telemetry.Label{Name: name, Values: values}
 }
 
-// texts returns values that another package declares with a type of their own.
+// texts converts values of a named string type to plain strings.
 func texts[T ~string](values ...T) []string {
 	all := make([]string, len(values))
 	for i, v := range values {
@@ -197,7 +199,7 @@ func texts[T ~string](values ...T) []string {
 	return all
 }
 
-// kinds are all kinds of messages between nodes.
+// kinds returns the names of all kinds of messages between nodes.
 func kinds() (names []string) {
 	for k := range peer.KindFetch + 1 {
 		names = append(names, k.String())
@@ -205,7 +207,7 @@ func kinds() (names []string) {
 	return names
 }
 
-// The labels of the table. Where other packages have constants for the values that they report, the table uses these.
+// The labels of the metrics catalogue. Their values come from the reporting package's constants, where it has any.
 var (
 	Routes = label("route", []string{
 		RouteKey: api.RouteKey, RouteMetrics: api.RouteMetrics, RouteHealth: api.RouteHealth, RouteReady: api.RouteReady,

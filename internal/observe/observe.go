@@ -1,31 +1,31 @@
 // Package observe makes the daemon's work visible in metrics, traces and log lines.
 //
 // It connects package telemetry with the other packages in three ways. It wraps parts, such as the store, in decorators
-// with the same interface. It provides the functions in a package's Events. It reads a part's Status during a scrape.
-// It changes no result and no error. It looks up each metric it needs once, at the start. It builds nothing for traces
-// that are not kept.
+// with the same interface. It provides the callbacks in each package's Events struct. It reads a part's Status during a
+// scrape. It never changes a result or an error. It looks up each metric once, at startup. It builds spans only for
+// traces that are kept, that is, sampled for export.
 //
-// The metrics are the table of Catalogue. Its rows are in rows.go and rows_*.go, its labels in labels.go.
+// Catalogue returns the table of all metrics. Its rows are in rows.go and rows_*.go, its labels in labels.go.
 //
-// A kept write is this tree, in one trace:
+// The trace of a write has these spans:
 //
 //	PUT /{key}              the request, to the last byte of its answer
 //	  coordinate put        the operation; events for quorums, conflicts, retries
 //	    store stage         receiving the body, if that was slow
-//	    store head          what the replica knows of the key, if the look-up was slow
+//	    store head          looking up the key's record, if that was slow
 //	    store put           until the write was durable
 //	      journal sync      the batch that contained its entry
 //
 // Work on other nodes belongs to the same trace. Each request to another node has two spans of the same name, one at
-// each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. Below `peer carry` is all
-// the work of the coordinator there.
+// each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. `peer carry` is a
+// forwarded write; its children show the work of the remote coordinator.
 //
 // Some steps usually touch only memory: `store head`, `store read`, `store stage`, and the answering end of `peer ask
 // look` and `peer ask prepare`. They get a span only if they failed or took longer than Config.Quick. Such a span is
 // created after its step has ended, so it has no children.
 //
-// A journal batch serves many writes, so it is a trace of its own, `journal commit`. It links to each kept write, and
-// the write's `journal sync` links to the batch.
+// A journal batch serves many writes, so it is a trace of its own, `journal commit`. That span links to each sampled
+// write, and the write's `journal sync` links to the batch.
 package observe
 
 import (
@@ -47,12 +47,16 @@ type Config struct {
 	Metrics *Metrics
 	Tracer  *telemetry.Tracer
 	Logger  hclog.Logger
-	Hash    func(key.Key) uint64     // of a key, for spans and log lines, which never contain keys themselves
-	Name    string                   // of this node
-	NameOf  func(ring.NodeID) string // of another node; nil: its number
-	Slow    time.Duration            // requests that take longer are logged; 0: SlowRequest
-	Quick   time.Duration            // in-memory steps up to this duration get no span; 0: QuickLook; negative: all get one
-	Scrub   time.Duration            // period in which the scrub should read all files; 0: never
+	Hash    func(key.Key) uint64     // hashes a key; spans and log lines show only the hash
+	Name    string                   // this node's name
+	NameOf  func(ring.NodeID) string // returns another node's name; if nil, the node ID is used
+	Slow    time.Duration            // requests that take longer are logged; 0 means SlowRequest
+
+	// Quick is the duration up to which an in-memory step gets no span. Zero means QuickLook. If Quick is negative,
+	// every step gets a span.
+	Quick time.Duration
+
+	Scrub time.Duration // time in which the store should verify all its files; 0 means never
 }
 
 // SlowRequest is the default of Config.Slow.
@@ -72,7 +76,7 @@ type Observer struct {
 	slow    time.Duration
 	quick   time.Duration
 	scrub   time.Duration
-	late    sync.Map // of ring.NodeID: *atomic.Uint64, the number of that node's late answers
+	late    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts the node's late answers
 }
 
 // New makes an observer; it starts nothing.
@@ -91,7 +95,7 @@ func New(c Config) *Observer {
 	}
 }
 
-// Trace gives the API the traceparent for its responses and the trace id for its errors.
+// Trace returns the traceparent and the trace id of ctx. The API includes them in responses and errors, respectively.
 func Trace(ctx context.Context) (traceparent, traceID string) {
 	t := telemetry.TraceOf(ctx)
 	if t.IsZero() {
@@ -101,8 +105,8 @@ func Trace(ctx context.Context) (traceparent, traceID string) {
 	return traceparent, traceparent[len("00-") : len("00-")+2*len(t.ID)]
 }
 
-// Hop gives the API the node that coordinated a request's operation, and how many hops away that node is. The name is
-// "" if no operation was begun.
+// Hop returns the name of the node that coordinated a request's operation, and how many hops away that node is. The
+// name is "" if no operation was started.
 func (o *Observer) Hop(ctx context.Context) (coordinator string, hops int) {
 	r := requestOf(ctx)
 	switch {
@@ -121,12 +125,12 @@ func coordinated(ctx context.Context, by ring.NodeID) {
 	}
 }
 
-// fields returns the fields of a log line, with the trace of ctx's request if there is one.
+// fields appends the trace and span ids of ctx, if any, to the given log fields.
 func fields(ctx context.Context, more ...any) []any {
 	return append(more, telemetry.TraceOf(ctx).Fields()...)
 }
 
-// phase is the position of p in the label phase.
+// phase returns the index of p among the values of the "phase" label.
 func phase(p register.Phase) int {
 	switch p {
 	case register.Prepare:
@@ -141,7 +145,7 @@ func phase(p register.Phase) int {
 	return PhaseLook
 }
 
-// Attributes of our own. Where OpenTelemetry defines a name, that name is used.
+// Span attributes for which OpenTelemetry defines no standard name.
 const (
 	keyHash        = attribute.Key("estorajed.key.hash")
 	valueBytes     = attribute.Key("estorajed.value.bytes")

@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Inject returns the traceparent with which another node continues ctx's trace, or "" if the trace is not kept.
+// Inject returns the traceparent with which another node continues ctx's trace, or "" if the trace is not sampled.
 func Inject(ctx context.Context) string {
 	if t := telemetry.TraceOf(ctx); t.Sampled {
 		return t.Traceparent()
@@ -31,7 +31,8 @@ func (o *Observer) Extract(ctx context.Context, traceparent string) context.Cont
 	return o.tracer.Continue(ctx, traceparent)
 }
 
-// PeerEvents counts the traffic between nodes. It logs which peers come up, go down and are refused.
+// PeerEvents returns callbacks that count the traffic between nodes, and log when a peer comes up, goes down or is
+// refused.
 func (o *Observer) PeerEvents() peer.Events {
 	m := o.metrics
 	var messages [peer.KindFetch + 1][2]interface{ Inc() }
@@ -65,7 +66,7 @@ func (o *Observer) PeerEvents() peer.Events {
 		},
 		Failed: func(node ring.NodeID, cause error) {
 			if trouble.isNew(node, cause.Error()) {
-				o.logger.Info("peer cannot be reached; trying on", "peer", o.name(node), "error", cause)
+				o.logger.Info("peer cannot be reached; retrying", "peer", o.name(node), "error", cause)
 			}
 		},
 		Overloaded: func(ring.NodeID) { m.PeerOverloads.At().Inc() },
@@ -110,7 +111,7 @@ func (o *Observer) ofPeers(s *telemetry.Scrape, at []peer.Status) {
 	}
 }
 
-// A Peer is the connection to another node, with that node's number.
+// A Peer is the connection to another node, with that node's ID.
 type Peer interface {
 	coordinator.Peer
 	Node() ring.NodeID
@@ -119,13 +120,13 @@ type Peer interface {
 // Peer observes the requests to another node. Each gets a duration and a span `peer ...`.
 func (o *Observer) Peer(next Peer) coordinator.Peer { return &caller{next, o} }
 
-// A caller is the requesting end.
+// A caller wraps a Peer to observe outgoing requests.
 type caller struct {
 	Peer
 	o *Observer
 }
 
-// onPeer is the name of a request's span, the same at both ends.
+// onPeer returns the span name for a kind of request. Sender and receiver use the same name.
 func onPeer(request int) string {
 	return [...]string{
 		RequestLook: "peer ask look", RequestPrepare: "peer ask prepare", RequestAccept: "peer ask accept",
@@ -134,7 +135,7 @@ func onPeer(request int) string {
 	}[request]
 }
 
-// The span kinds of the two ends, allocated once.
+// Span options for the sender and the receiver of a request, allocated once.
 var (
 	asks    = telemetry.Opening{Kind: trace.SpanKindClient}
 	answers = telemetry.Opening{Kind: trace.SpanKindServer}
@@ -142,7 +143,7 @@ var (
 
 func (c *caller) begin(ctx context.Context, request int) (context.Context, telemetry.Span, stopwatch) {
 	ctx, span := c.o.tracer.Open(ctx, onPeer(request), asks)
-	if span.Recording() && request > RequestPurge { // for an Ask, endAnswer sets the node
+	if span.Recording() && request > RequestPurge { // for an Ask, endAnswer sets the node attribute
 		span.Set(nodeKey.String(c.o.name(c.Node())))
 	}
 	return ctx, span, startStopwatch()
@@ -163,17 +164,17 @@ func (c *caller) Ask(ctx context.Context, k key.Key, m register.Message) (regist
 	return a, err
 }
 
-// endAnswer ends the span of an Ask with its answer. The parameter about names the node or the key.
-func endAnswer(span telemetry.Span, a *register.Answer, err error, about attribute.KeyValue) {
+// endAnswer ends the span of an Ask with its answer. attr identifies the node or the key.
+func endAnswer(span telemetry.Span, a *register.Answer, err error, attr attribute.KeyValue) {
 	if err != nil {
-		end(span, resultOf(err), err, about)
+		end(span, resultOf(err), err, attr)
 		return
 	}
 	if a.Reply == register.Shown {
-		end(span, ResultOK, nil, about) // the usual reply, which needs no attribute
+		end(span, ResultOK, nil, attr) // the usual reply, which needs no attribute
 		return
 	}
-	end(span, ResultOK, nil, about, replyKey.String(a.Reply.String()))
+	end(span, ResultOK, nil, attr, replyKey.String(a.Reply.String()))
 }
 
 func (c *caller) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
@@ -214,11 +215,11 @@ func (c *caller) Execute(ctx context.Context, k key.Key, order register.Order) (
 	return report, err
 }
 
-// Local observes the requests that this node answers to its peers. Each gets a span `peer ...` in the trace of the
+// Local observes the requests that this node receives from its peers. Each gets a span `peer ...` in the trace of the
 // requesting node.
 func (o *Observer) Local(next peer.Local) peer.Local { return &answering{next, o} }
 
-// An answering is the answering end.
+// answering wraps a peer.Local to observe incoming requests.
 type answering struct {
 	peer.Local
 	o *Observer

@@ -22,7 +22,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A remote is a part in the role of another node: either the node that is asked, or the node that answers.
+// A remote is a fake with the methods that both ends of a peer connection share.
 type remote struct {
 	part
 	answer register.Answer
@@ -61,7 +61,7 @@ func (r *remote) List(context.Context, inventory.Listing) (inventory.Entries, er
 	return inventory.Entries{Epoch: 1}, r.err
 }
 
-// A there is a remote that is asked.
+// The type "there" is a fake observe.Peer, which takes outgoing requests.
 type there struct{ remote }
 
 func (r *there) Node() ring.NodeID  { return 2 }
@@ -73,7 +73,7 @@ func (r *there) Execute(_ context.Context, k key.Key, o register.Order) (registe
 	return r.report, r.err
 }
 
-// A here is a remote that answers.
+// The type "here" is a fake peer.Local, which answers incoming requests.
 type here struct{ remote }
 
 func (r *here) Prompt(key.Key, register.Message, bool) bool { return true }
@@ -131,10 +131,10 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 					want := call(&bareThere, &bareHere)
 					got := call(o.Peer(&dressedThere), o.Local(&dressedHere))
 					if !reflect.DeepEqual(got, want) {
-						t.Errorf("%s: dressed gives %v, bare %v", name, got, want)
+						t.Errorf("%s: got %v through the observer, want %v as without it", name, got, want)
 					}
 					if !reflect.DeepEqual(dressedThere.asked, bareThere.asked) || !reflect.DeepEqual(dressedHere.asked, bareHere.asked) {
-						t.Errorf("%s: dressed was asked %v %v, bare %v %v", name, dressedThere.asked, dressedHere.asked, bareThere.asked, bareHere.asked)
+						t.Errorf("%s: the observer passed on the arguments %v %v, want %v %v", name, dressedThere.asked, dressedHere.asked, bareThere.asked, bareHere.asked)
 					}
 				}
 			})
@@ -142,8 +142,8 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 	}
 }
 
-// connected starts two nodes on loopback ports, observed as in the daemon. local answers at node 2. The result is the
-// observed connection to it from node 1.
+// connected starts two nodes on loopback ports, observed as in the daemon. Node 2 answers with the given fake.
+// connected returns the observed connection from node 1 to node 2, and node 1's Peers.
 func connected(t *testing.T, o *observe.Observer, local *here) (coordinator.Peer, *peer.Peers) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -222,10 +222,10 @@ func TestOneTraceSpansBothNodes(t *testing.T) {
 			continue
 		}
 		if fmt.Sprintf("%x", asking.GetParentSpanId()) != caller || string(answering.GetParentSpanId()) != string(asking.GetSpanId()) {
-			t.Errorf("%s: the spans do not hang together", name)
+			t.Errorf("%s: wrong parent spans; want caller > client span > server span", name)
 		}
 		if attribute(asking, "estorajed.node") != "n2" || strings.Contains(asking.String()+answering.String(), "some/key") {
-			t.Errorf("%s: %v, %v", name, asking, answering)
+			t.Errorf("%s: got spans %v and %v; want node n2 in the first, and the key in neither", name, asking, answering)
 		}
 	}
 }
@@ -262,7 +262,7 @@ func TestPeersAreCountedAndScraped(t *testing.T) {
 	for _, direction := range []string{"in", "out"} {
 		frames, bytes := value(t, s.metrics, "peer_frames_total", "direction", direction), value(t, s.metrics, "peer_bytes_total", "direction", direction)
 		if frames < 20 || bytes < frames {
-			t.Errorf("%s: %v frames of %v bytes", direction, frames, bytes)
+			t.Errorf("%s: %v frames of %v bytes, want at least 20 frames and a byte per frame", direction, frames, bytes)
 		}
 	}
 	eventually(t, func() error {
@@ -286,10 +286,10 @@ func TestPeerEventsAreCountedAndLogged(t *testing.T) {
 		line   string
 		lines  int
 	}{
-		{"not there yet", func() { e.Failed(2, refused); e.Failed(2, refused); e.Failed(3, refused) }, "", nil, 0, "peer cannot be reached; trying on", 2},
+		{"not reachable yet", func() { e.Failed(2, refused); e.Failed(2, refused); e.Failed(3, refused) }, "", nil, 0, "peer cannot be reached; retrying", 2},
 		{"up", func() { e.Up(2, 1, time.Second) }, "", nil, 0, "peer is up", 1},
 		{"down", func() { e.Down(2, peer.DownBroken, gone) }, "peer_downs_total", []string{"reason", "broken"}, 1, "peer is down", 1},
-		{"and still", func() { e.Failed(2, gone) }, "", nil, 0, "peer cannot be reached; trying on", 2},
+		{"still down for the same reason", func() { e.Failed(2, gone) }, "", nil, 0, "peer cannot be reached; retrying", 2},
 		{"silent", func() { e.Down(3, peer.DownSilent, gone) }, "peer_downs_total", []string{"reason", "silent"}, 1, "peer is down", 2},
 		{"refused", func() { e.Refused(peer.ReasonCluster, "10.0.0.1:5", "it is of cluster x") }, "peer_refusals_total", []string{"reason", "cluster"}, 1, "a peer was refused", 1},
 		{"overload", func() { e.Overloaded(2) }, "peer_overloads_total", nil, 1, "", 0},

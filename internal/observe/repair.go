@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// RepairEvents counts repairs, and logs what an operator may have to act on. The repair of each key is a trace of its
-// own, `repair key`.
+// RepairEvents returns callbacks that count repairs and log what an operator may have to act on. The repair of each key
+// is a trace of its own, `repair key`.
 func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
 	stored, dropped, listed, moved := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
@@ -30,7 +30,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			}
 			dropped.Inc()
 			if !overflow.on.Swap(true) {
-				o.logger.Warn("a peer missed more writes than are noted; it will find them by comparing digests", "peer", o.name(node))
+				o.logger.Warn("a peer missed more writes than this node can track; comparing digests will find the rest", "peer", o.name(node))
 			}
 		},
 		Drained: func(d repair.Drain) {
@@ -38,7 +38,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			if d.Away {
 				level = hclog.Info
 			}
-			o.logger.Log(level, "a peer has been taught what it missed", "peer", o.name(d.Node), "keys", d.Keys, "bytes", d.Bytes,
+			o.logger.Log(level, "a peer has received the writes that it missed", "peer", o.name(d.Node), "keys", d.Keys, "bytes", d.Bytes,
 				"left_to_rounds", d.Left, "took", d.Took.Round(time.Millisecond).String())
 		},
 		Begin: func(ctx context.Context, cause repair.Cause) (context.Context, func(error)) {
@@ -59,7 +59,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			}
 		},
 		CaughtUp: func(took time.Duration) {
-			o.logger.Info("the copies here are the same as the others' again", "took", took.Round(time.Millisecond).String())
+			o.logger.Info("this node has caught up with the other replicas", "took", took.Round(time.Millisecond).String())
 		},
 		Round:  o.compared(),
 		Listed: func(_ ring.NodeID, entries int) { listed.Add(float64(entries)) },
@@ -69,24 +69,24 @@ func (o *Observer) RepairEvents() repair.Events {
 		SuspectCleared: func(s inventory.Suspect, keys int, err error) {
 			m.LeavesCleared.At(doneOr(err)).Inc()
 			if err == nil {
-				o.logger.Info("a part of a folder is mended", "partition", s.Partition, "leaf", s.Leaf, "keys", keys)
+				o.logger.Info("repaired a part of a partition that had lost files", "partition", s.Partition, "leaf", s.Leaf, "keys", keys)
 			} else if lines.take(time.Now()) {
-				o.logger.Warn("a part of a folder could not be mended; it will be tried again", "partition", s.Partition, "leaf", s.Leaf, "error", err)
+				o.logger.Warn("could not repair a part of a partition that has lost files; will retry", "partition", s.Partition, "leaf", s.Leaf, "error", err)
 			}
 		},
 	}
 }
 
 // blockedPause is the shortest time between two log lines about keys that cannot be repaired for the same reason. Such
-// keys are tried again and again.
+// keys are retried repeatedly, and would otherwise flood the log.
 const blockedPause = time.Minute
 
-// blocked logs keys that cannot be repaired at present, with a hint what to do.
+// blocked returns a function that logs keys that cannot be repaired at present, with advice for the operator.
 func (o *Observer) blocked() func(ctx context.Context, k key.Key, err error) {
 	hints := map[repair.Obstacle]string{
-		repair.ObstacleDamaged: "another copy is damaged, too, and neither can be mended: reads and conditional writes of the key answer 503 until it is written anew, " +
-			"or deleted, without a condition; ?consistency=eventual may still read a sound copy; see dashboards/RUNBOOK.md",
-		repair.ObstacleSilent: "start the nodes that give no answer, or look into their logs: the key is mended as soon as enough of them answer",
+		repair.ObstacleDamaged: "another copy is also damaged, so neither can be repaired; reads and conditional writes of the key fail with 503 " +
+			"until it is overwritten or deleted unconditionally; ?consistency=eventual may still read an intact copy; see dashboards/RUNBOOK.md",
+		repair.ObstacleSilent: "start the nodes that do not answer, or check their logs; the key is repaired as soon as enough of them answer",
 	}
 	said := map[repair.Obstacle]*rarely{repair.ObstacleDamaged: {pause: blockedPause}, repair.ObstacleSilent: {pause: blockedPause}}
 	return func(ctx context.Context, k key.Key, err error) {
@@ -97,7 +97,7 @@ func (o *Observer) blocked() func(ctx context.Context, k key.Key, err error) {
 	}
 }
 
-// compared counts rounds of comparison. It logs those that repaired something, or that could not.
+// compared returns a callback that counts repair rounds. It logs the rounds that repaired a key or failed to.
 func (o *Observer) compared() func(ctx context.Context, r repair.Round) {
 	m := o.metrics
 	return func(_ context.Context, r repair.Round) {
@@ -106,11 +106,11 @@ func (o *Observer) compared() func(ctx context.Context, r repair.Round) {
 		switch {
 		case r.Err != nil:
 			result = RepairFailed
-			o.logger.Debug("comparing copies was broken off", "peer", o.name(r.Node), "error", r.Err)
+			o.logger.Debug("the comparison of copies was aborted", "peer", o.name(r.Node), "error", r.Err)
 		case r.Divergent > 0:
 			result = RepairDivergent
 			if r.Taught+r.Settled+r.Failed == 0 {
-				break // the partition was being written, or the other node has to pull
+				break // the partition was being written, or the peer is behind and must fetch the keys itself
 			}
 			o.logger.Info("copies differed", "peer", o.name(r.Node), "partitions", r.Divergent, "lacking", r.Lacking,
 				"taught", r.Taught, "settled", r.Settled, "failed", r.Failed, "took", r.Took.Round(time.Millisecond).String())

@@ -23,13 +23,13 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 		metric string
 		labels []string
 		want   float64
-		line   string // logged once; "" for none
+		line   string // message that must be logged once; "" skips the check
 	}{
-		{"caught up", func() { e.CaughtUp(3 * time.Second) }, "", nil, 0, "the copies here are the same as the others' again"},
+		{"caught up", func() { e.CaughtUp(3 * time.Second) }, "", nil, 0, "this node has caught up with the other replicas"},
 		{"hint", func() { e.Hinted(2, true) }, "repair_hints_stored_total", nil, 1, ""},
-		{"hints without room", func() { e.Hinted(2, false); e.Hinted(2, false) }, "repair_hints_dropped_total", nil, 2, "a peer missed more writes than are noted; it will find them by comparing digests"},
+		{"dropped hints", func() { e.Hinted(2, false); e.Hinted(2, false) }, "repair_hints_dropped_total", nil, 2, "a peer missed more writes than this node can track; comparing digests will find the rest"},
 		{"taught key", func() { e.Key(ctx, "k", repair.CauseHint, repair.Taught, 7, nil) }, "repair_keys_total", []string{"cause", "hint", "result", "taught"}, 1, ""},
-		{"its bytes", func() {}, "repair_value_bytes_total", nil, 7, ""},
+		{"bytes of the updated key", func() {}, "repair_value_bytes_total", nil, 7, ""},
 		{"settled key", func() { e.Key(ctx, "k", repair.CauseRound, repair.Settled, 0, nil) }, "repair_keys_total", []string{"cause", "round", "result", "settled"}, 1, ""},
 		{"mended key", func() { e.Key(ctx, "k", repair.CauseDamage, repair.Mended, 0, nil) }, "repair_keys_total", []string{"cause", "damage", "result", "mended"}, 1, ""},
 		{
@@ -39,7 +39,7 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 			1, "a key could not be repaired; it will be tried again",
 		},
 		{
-			"key that waits for another damaged one", func() {
+			"key blocked by a second damaged copy", func() {
 				damaged := &register.QuorumError{Partition: 7, Answered: 1, Replicas: 2, Damaged: 1, Detail: "n2 has a damaged copy: rot"}
 				e.Key(ctx, "k", repair.CauseDamage, repair.Blocked, 0, damaged)
 				e.Key(ctx, "l", repair.CauseDamage, repair.Blocked, 0, damaged)
@@ -52,13 +52,13 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 		{"equal round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9}) }, "repair_rounds_total", []string{"result", "equal"}, 1, ""},
 		{"divergent round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Divergent: 4, Taught: 1}) }, "repair_rounds_total", []string{"result", "divergent"}, 1, "copies differed"},
 		{"divergent round with nothing to do", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Divergent: 1}) }, "repair_rounds_total", []string{"result", "divergent"}, 2, "copies differed"},
-		{"round that is broken off", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Err: failure}) }, "repair_rounds_total", []string{"result", "error"}, 1, ""},
-		{"their partitions", func() {}, "repair_partitions_compared_total", []string{"result", "equal"}, 9 + 5 + 8, ""},
-		{"those that differed", func() {}, "repair_partitions_compared_total", []string{"result", "divergent"}, 4 + 1, ""},
+		{"aborted round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9, Err: failure}) }, "repair_rounds_total", []string{"result", "error"}, 1, ""},
+		{"equal partitions", func() {}, "repair_partitions_compared_total", []string{"result", "equal"}, 9 + 5 + 8, ""},
+		{"divergent partitions", func() {}, "repair_partitions_compared_total", []string{"result", "divergent"}, 4 + 1, ""},
 		{"purge", func() { e.Purging(ctx, "k", nil) }, "repair_tombstones_proven_total", []string{"result", "ok"}, 1, ""},
-		{"purge that not all have heard of", func() { e.Purging(ctx, "k", failure) }, "repair_tombstones_proven_total", []string{"result", "error"}, 1, ""},
-		{"leaf", func() { e.SuspectCleared(inventory.Suspect{}, 3, nil) }, "repair_leaves_acquitted_total", []string{"result", "ok"}, 1, "a part of a folder is mended"},
-		{"leaf that is left", func() { e.SuspectCleared(inventory.Suspect{}, 3, failure) }, "repair_leaves_acquitted_total", []string{"result", "error"}, 1, "a part of a folder could not be mended; it will be tried again"},
+		{"purge that did not reach all replicas", func() { e.Purging(ctx, "k", failure) }, "repair_tombstones_proven_total", []string{"result", "error"}, 1, ""},
+		{"leaf", func() { e.SuspectCleared(inventory.Suspect{}, 3, nil) }, "repair_leaves_acquitted_total", []string{"result", "ok"}, 1, "repaired a part of a partition that had lost files"},
+		{"leaf that cannot be repaired", func() { e.SuspectCleared(inventory.Suspect{}, 3, failure) }, "repair_leaves_acquitted_total", []string{"result", "error"}, 1, "could not repair a part of a partition that has lost files; will retry"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.happen()
@@ -77,13 +77,13 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 	}
 }
 
-// After an outage, the operator learns that it is over, and how much was repaired.
+// When a peer has caught up after an outage, the log says so and shows how much was repaired.
 func TestEndOfOutageIsLogged(t *testing.T) {
 	log := &lines{}
 	o := logging(t, observe.NewMetrics(observe.Build{}), log, "info")
 	o.RepairEvents().Drained(repair.Drain{Node: 2, Keys: 1, Took: time.Second}) // the peer was only slow
 	o.RepairEvents().Drained(repair.Drain{Node: 2, Keys: 40, Left: 2, Bytes: 700, Away: true, Took: 1_234_567 * time.Microsecond})
-	got := log.with(t, "a peer has been taught what it missed")
+	got := log.with(t, "a peer has received the writes that it missed")
 	if len(got) != 1 {
 		t.Fatalf("%d lines, want 1", len(got))
 	}
@@ -120,7 +120,7 @@ func TestRepairStatusIsScraped(t *testing.T) {
 		}
 	}
 	if got := value(t, m, "repair_catching_up"); got != 1 {
-		t.Errorf("repair_catching_up is %v", got)
+		t.Errorf("repair_catching_up is %v, want 1", got)
 	}
 }
 
@@ -144,7 +144,7 @@ func TestRepairCausesAndResultsHaveLabels(t *testing.T) {
 		{observe.RepairResults, string(repair.Failed), observe.RepairError},
 	} {
 		if got := tc.label.Values[tc.at]; got != tc.name {
-			t.Errorf("label %s has %q where the room says %q", tc.label.Name, got, tc.name)
+			t.Errorf("label %s has %q, want %q as in package repair", tc.label.Name, got, tc.name)
 		}
 	}
 }

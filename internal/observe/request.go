@@ -22,19 +22,19 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// slowRate allows for a request's length: a request counts as slow only if it takes longer than Config.Slow plus the
-// time for its bytes at this rate. Time spent waiting for the client does not count, because a slow line is not the
-// node's fault.
+// slowRate gives large requests extra time. A request counts as slow only if it takes longer than Config.Slow plus the
+// time to transfer its bytes at this rate. Time spent waiting for the client does not count, because a slow connection
+// is not the node's fault.
 const slowRate = 1 << 20 // bytes a second
 
 // linesMax bounds the log lines per second about requests that failed or were slow. If the disk is full or a quorum is
-// missing, all requests fail for the same reason. All of them are still counted. Internal errors are bugs and are
-// always logged.
+// missing, all requests fail for the same reason. The metrics still count every request. Internal errors are bugs and
+// are always logged.
 const linesMax = 100
 
-// Requests returns the functions to which the API reports its requests. Each request gets a trace, a server span if the
-// trace is kept, counts, durations and a log line. The line has level debug, or a higher one if the request failed or
-// was slow.
+// Requests returns the functions to which the API reports its requests. Each request is counted, timed, logged and
+// given a trace id. A sampled request also gets a server span. The line has level debug, or a higher one if the request
+// failed or was slow.
 func (o *Observer) Requests() api.Events {
 	q := &requests{Observer: o, refusals: rarely{pause: refusalPause}}
 	for status := range q.codes {
@@ -44,7 +44,7 @@ func (o *Observer) Requests() api.Events {
 		var names [MethodOther + 1]string
 		for i, method := range Methods.Values {
 			if i == MethodOther {
-				method = "HTTP" // as the semantic conventions for HTTP spans have it
+				method = "HTTP" // as the semantic conventions for HTTP spans require
 			}
 			names[i] = method + " " + route
 		}
@@ -55,26 +55,27 @@ func (o *Observer) Requests() api.Events {
 
 type requests struct {
 	*Observer
-	codes    [600]uint8                // position of each status in the label code
-	names    [][MethodOther + 1]string // of spans, by route and method
+	codes    [600]uint8                // maps a status code to its index in Codes
+	names    [][MethodOther + 1]string // span names, by route and method
 	lines    budget
 	refusals rarely
 }
 
-// refusalPause is the time between two log lines about clients whose TLS handshake failed. Anybody can cause these.
+// refusalPause is the minimum time between two log lines about clients whose TLS handshake failed. Without a limit,
+// anybody could flood the log.
 const refusalPause = 10 * time.Second
 
 // A request is the context of all work for one request, together with what is known about the request so far.
 type request struct {
 	context.Context
 	of    *http.Request
-	route int // position
+	route int // index in Routes
 	span  telemetry.Span
 
 	// Used only by the request's own goroutine.
 	cause       error       // why the request failed
-	coordinated bool        // an operation was begun
-	coordinator ring.NodeID // of the operation; 0: this node
+	coordinated bool        // whether an operation on a key was started
+	coordinator ring.NodeID // node that coordinates the operation; 0 means this node
 }
 
 type requestKey struct{}
@@ -86,7 +87,7 @@ func (r *request) Value(key any) any {
 	return r.Context.Value(key)
 }
 
-// requestOf returns the request that the method started put into ctx, or nil if ctx belongs to none.
+// requestOf returns the request that requests.started stored in ctx, or nil if there is none.
 func requestOf(ctx context.Context) *request {
 	if r, ok := ctx.(*request); ok {
 		return r
@@ -109,7 +110,7 @@ func (q *requests) started(ctx context.Context, r *http.Request, route string) c
 	return state
 }
 
-// one returns the value of a header that is valid only if it was sent once, else "".
+// one returns a header's value if the header was sent exactly once, and "" otherwise.
 func one(values []string) string {
 	if len(values) != 1 {
 		return ""
@@ -130,7 +131,7 @@ func (q *requests) finished(ctx context.Context, s api.Summary) {
 	m.HTTPInFlight.At(route).Dec()
 	m.HTTPRequests.At(route, method, int(q.codes[min(s.Status, len(q.codes)-1)])).Inc()
 	m.HTTPDuration.At(route, method, class(s.Status)).Observe(s.Elapsed.Seconds(), t)
-	body := min(route, 1) // position: 0 for keys, 1 for everything else
+	body := min(route, 1) // route index: 0 for keys, 1 for everything else
 	if s.BytesIn > 0 {
 		m.HTTPRequestBytes.At(body).Observe(float64(s.BytesIn), t)
 	}
@@ -151,7 +152,7 @@ func class(status int) int { return min(max(status/100-1, Class1xx), Class5xx) }
 func (q *requests) log(ctx context.Context, state *request, s api.Summary, slow bool) {
 	level := hclog.Debug
 	switch {
-	case s.Route == api.RouteReady || s.Route == api.RouteHealth: // for a probe, 'not now' is a normal answer
+	case s.Route == api.RouteReady || s.Route == api.RouteHealth: // for a probe, 503 is a normal answer
 	case s.Status == http.StatusInternalServerError:
 		level = hclog.Error
 	case (s.Status > http.StatusInternalServerError || s.Status == http.StatusTooManyRequests || slow || state.cause != nil) && q.lines.take(time.Now()):
@@ -163,7 +164,7 @@ func (q *requests) log(ctx context.Context, state *request, s api.Summary, slow 
 	message := "request"
 	switch {
 	case s.Status == http.StatusRequestTimeout:
-		message = "client stood still and was cut off"
+		message = "client stalled and was disconnected"
 	case s.Status >= http.StatusInternalServerError || state.cause != nil:
 		message = "failed request"
 	case s.Status == http.StatusTooManyRequests:
@@ -182,7 +183,8 @@ func (q *requests) log(ctx context.Context, state *request, s api.Summary, slow 
 	q.logger.Log(level, message, line...)
 }
 
-// clientOf is the address of the client: as a load balancer before this node reports it, else that of the connection.
+// clientOf returns the client's address. It prefers the last X-Forwarded-For entry, which a load balancer adds, and
+// falls back to the connection's remote address.
 func clientOf(r *http.Request) string {
 	if via := r.Header["X-Forwarded-For"]; len(via) > 0 {
 		last := via[len(via)-1]
@@ -193,7 +195,7 @@ func clientOf(r *http.Request) string {
 	return r.RemoteAddr
 }
 
-// keyOf is the hash of the request's key; false if the request is not about a key.
+// keyOf returns the hash of the request's key. It returns false if the request has no valid key.
 func (q *requests) keyOf(r *http.Request, route string) (string, bool) {
 	if route != api.RouteKey || r.URL == nil {
 		return "", false
@@ -202,7 +204,7 @@ func (q *requests) keyOf(r *http.Request, route string) (string, bool) {
 	return q.hashed(k), err == nil
 }
 
-// close ends the server span. Only a fault of the node is an error there: "4xx MUST be left unset" (semantic
+// close ends the server span. Only a 5xx status marks the span as failed: "4xx MUST be left unset" (semantic
 // conventions for HTTP spans).
 func (q *requests) close(state *request, s api.Summary) {
 	if !state.span.Recording() {
@@ -294,8 +296,8 @@ type budget struct {
 	taken  atomic.Int64
 }
 
-// take tells whether this second has a line left. If two goroutines meet at the turn of a second, one extra line may
-// pass.
+// take reports whether another line may be logged in the current second. A race at the start of a second may let an
+// extra line through.
 func (b *budget) take(now time.Time) bool {
 	if second := now.Unix(); b.second.Swap(second) != second {
 		b.taken.Store(0)
@@ -303,13 +305,13 @@ func (b *budget) take(now time.Time) bool {
 	return b.taken.Add(1) <= linesMax
 }
 
-// rarely allows one log line per pause.
+// rarely is a rate limiter that enforces a minimum pause between log lines.
 type rarely struct {
 	pause time.Duration
-	next  atomic.Int64 // nanoseconds since 1970
+	next  atomic.Int64 // earliest time for the next line, in Unix nanoseconds
 }
 
-// take tells whether it is time for a line.
+// take reports whether a line may be logged now. If so, it starts a new pause.
 func (r *rarely) take(now time.Time) bool {
 	next := r.next.Load()
 	return now.UnixNano() >= next && r.next.CompareAndSwap(next, now.Add(r.pause).UnixNano())

@@ -20,13 +20,13 @@ import (
 
 func TestLabelsMatchNamesOfTheAPI(t *testing.T) {
 	if got := observe.Routes.Values; !slices.Equal(got, api.Routes()) {
-		t.Errorf("routes are %q, of the API %q", got, api.Routes())
+		t.Errorf("routes are %q, want %q as in package api", got, api.Routes())
 	}
 	if got := observe.Rejections.Values; !slices.Equal(got, append(api.Reasons(), "other")) {
-		t.Errorf("reasons are %q, of the API %q", got, api.Reasons())
+		t.Errorf("reasons are %q, want %q as in package api", got, api.Reasons())
 	}
 	if got := observe.Methods.Values[observe.MethodOther]; got != api.MethodOther {
-		t.Errorf("other methods are %q, of the API %q", got, api.MethodOther)
+		t.Errorf("other methods are %q, want %q as in package api", got, api.MethodOther)
 	}
 }
 
@@ -98,11 +98,11 @@ func TestNodeServesWholeCatalogue(t *testing.T) {
 	}
 	for _, row := range observe.Catalogue() {
 		if !told[row.FullName()] {
-			t.Errorf("nobody reads %s", row.FullName())
+			t.Errorf("%s is in the catalogue, but the node does not export it", row.FullName())
 		}
 	}
 	if got := s.do(t, "GET", "/metrics", ""); got.status != http.StatusOK || !strings.Contains(got.body, "\nestorajed_store_keys 0\n") {
-		t.Errorf("status %d, and no estorajed_store_keys", got.status)
+		t.Errorf("GET /metrics: status %d; want 200 and the line 'estorajed_store_keys 0'", got.status)
 	}
 }
 
@@ -110,7 +110,7 @@ func TestNodesInOneProcessCountSeparately(t *testing.T) {
 	a, b := newStack(t, "", 0), newStack(t, "", 0)
 	a.do(t, "PUT", "/k", "value")
 	if got := value(t, b.metrics, "http_requests_total"); got != 0 {
-		t.Errorf("one node's request counts %v for the other", got)
+		t.Errorf("after a request to one node, the other node counts %v requests, want 0", got)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestUnusualRequestsCreateNoSeries(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const first = 10_000 // requests; some series appear with their first event
+	const first = 10_000 // number of warm-up requests, because some series appear with their first event
 	before := 0
 	rng := rand.New(rand.NewPCG(1, 2))
 	methods := []string{"GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "TRACE", "BREW", "get", "PROPFIND"}
@@ -142,15 +142,15 @@ func TestUnusualRequestsCreateNoSeries(t *testing.T) {
 		server.ServeHTTP(httptest.NewRecorder(), r)
 	}
 	if after := countSeries(t, m); after != before {
-		t.Errorf("%d series after %d random requests, %d after 100,000", before, first, after)
+		t.Errorf("%d series after %d random requests, %d after 100,000; want no change", before, first, after)
 	}
 	if got := value(t, m, "http_requests_total"); got != 100_000 {
-		t.Errorf("%v requests are counted", got)
+		t.Errorf("%v requests were counted, want 100,000", got)
 	}
 }
 
 func TestScrapeStaysSmallUnderMixedUse(t *testing.T) {
-	const sizeMax, seriesMax = 250_000, 2800 // the series of two peers come on top
+	const sizeMax, seriesMax = 250_000, 2800 // not counting the series for two peers
 	s := newStack(t, "", 0)
 	for _, method := range []string{"GET", "HEAD", "PUT", "POST", "DELETE", "BREW"} {
 		for _, path := range []string{"/some/key", "/" + strings.Repeat("k", 2000), "/_health", "/_ready", "/_nodes_discovery", "/_cluster_status", "/_nodes/k", "/_what", "/metrics"} {
@@ -208,7 +208,7 @@ func TestLogLinesHaveIDsOfTheSpan(t *testing.T) {
 		}
 	}
 	if lines[0]["trace_id"] != got.traceID() {
-		t.Errorf("the line says %v, the response %s", lines[0]["trace_id"], got.traceID())
+		t.Errorf("the log line has trace id %v, want %s as in the response", lines[0]["trace_id"], got.traceID())
 	}
 }
 
@@ -230,7 +230,7 @@ func TestFailedRequestIsLoggedWithItsTraceID(t *testing.T) {
 	}
 	cause, _ := lines[0]["error"].(string)
 	if lines[0]["@level"] != "error" || lines[0]["trace_id"] != got.traceID() || !strings.Contains(cause, "the disk is gone") {
-		t.Errorf("the line is %v; the trace id %s", lines[0], got.traceID())
+		t.Errorf("the log line is %v; want level error, the disk error and trace id %s", lines[0], got.traceID())
 	}
 }
 
@@ -241,9 +241,9 @@ func TestLogLineNamesTheClient(t *testing.T) {
 		want string
 	}{
 		{"without a balancer", nil, "192.0.2.1:1234"},
-		{"behind one", []string{"10.0.0.7"}, "10.0.0.7"},
-		{"who is before the balancer may write what they like", []string{"nonsense", "10.9.9.9, 2001:db8::1"}, "2001:db8::1"},
-		{"what is no address is not believed", []string{strings.Repeat("x", 1000)}, "192.0.2.1:1234"},
+		{"behind a balancer", []string{"10.0.0.7"}, "10.0.0.7"},
+		{"only the last entry is trusted", []string{"nonsense", "10.9.9.9, 2001:db8::1"}, "2001:db8::1"},
+		{"an invalid address is ignored", []string{strings.Repeat("x", 1000)}, "192.0.2.1:1234"},
 	} {
 		log := &lines{}
 		events := logging(t, observe.NewMetrics(observe.Build{}), log, "info").Requests()
@@ -266,13 +266,13 @@ func TestRequestIsLoggedByItsOutcome(t *testing.T) {
 		slow    float64
 	}{
 		{"fast", api.Summary{Status: 200, Elapsed: time.Millisecond}, nil, "request", "debug", 0},
-		{"not there", api.Summary{Status: 404, Elapsed: time.Millisecond}, nil, "request", "debug", 0},
+		{"not found", api.Summary{Status: 404, Elapsed: time.Millisecond}, nil, "request", "debug", 0},
 		{"slow", api.Summary{Status: 200, Elapsed: 2 * time.Second}, nil, "slow request", "warn", 1},
 		{"a long transfer is not slow", api.Summary{Status: 200, Elapsed: 30 * time.Second, BytesOut: 64 << 20}, nil, "request", "debug", 0},
-		{"a slow client is not slowness of ours", api.Summary{Status: 200, Elapsed: 30 * time.Second, Waited: 29 * time.Second}, nil, "request", "debug", 0},
-		{"stalled", api.Summary{Status: 408, Elapsed: time.Minute, Waited: time.Minute}, errors.New("nothing has moved"), "client stood still and was cut off", "warn", 0},
+		{"a slow client does not make the request slow", api.Summary{Status: 200, Elapsed: 30 * time.Second, Waited: 29 * time.Second}, nil, "request", "debug", 0},
+		{"stalled", api.Summary{Status: 408, Elapsed: time.Minute, Waited: time.Minute}, errors.New("nothing has moved"), "client stalled and was disconnected", "warn", 0},
 		{"turned away", api.Summary{Status: 429, Elapsed: 2 * time.Second}, nil, "request turned away", "warn", 0},
-		{"a longer one is", api.Summary{Status: 200, Elapsed: 90 * time.Second, BytesIn: 64 << 20}, nil, "slow request", "warn", 1},
+		{"a transfer below the minimum rate is slow", api.Summary{Status: 200, Elapsed: 90 * time.Second, BytesIn: 64 << 20}, nil, "slow request", "warn", 1},
 		{"full", api.Summary{Status: 507}, nil, "failed request", "warn", 0},
 		{"no quorum", api.Summary{Status: 503}, errors.New("no quorum"), "failed request", "warn", 0},
 		{"bug", api.Summary{Status: 500}, errors.New("bug"), "failed request", "error", 0},
@@ -327,13 +327,13 @@ func TestPanicsAndServerErrorsAreLogged(t *testing.T) {
 	panics := log.with(t, "panic in a request")
 	_, traceID := observe.Trace(ctx)
 	if len(panics) != 1 || panics[0]["stack"] != "goroutine 1" || panics[0]["trace_id"] != traceID {
-		t.Errorf("lines about the panic: %v", panics)
+		t.Errorf("lines about the panic: %v; want one with the stack and the trace id", panics)
 	}
 	if words := log.with(t, "http"); len(words) != 1 || words[0]["error"] != "http: TLS handshake error" {
-		t.Errorf("lines about the handshake: %v", words)
+		t.Errorf("lines about the handshake: %v; want one with the error", words)
 	}
 	if got := value(t, m, "http_panics_total"); got != 1 {
-		t.Errorf("%v panics counted", got)
+		t.Errorf("%v panics counted, want 1", got)
 	}
 }
 
@@ -341,7 +341,7 @@ func TestMalformedRequestsHaveATrace(t *testing.T) {
 	events := bare(t, observe.NewMetrics(observe.Build{})).Requests()
 	ctx := events.Started(context.Background(), &http.Request{}, api.RouteMalformed)
 	if _, id := observe.Trace(ctx); len(id) != 32 {
-		t.Errorf("the trace id is %q", id)
+		t.Errorf("the trace id is %q, want 32 digits", id)
 	}
 	events.Rejected(ctx, api.ReasonMalformed)
 	events.Finished(ctx, api.Summary{Route: api.RouteMalformed, Method: api.MethodOther, Status: 400})
@@ -352,7 +352,7 @@ func TestDuplicateTraceparentIsIgnored(t *testing.T) {
 	r := httptest.NewRequest("GET", "/k", nil)
 	r.Header["Traceparent"] = []string{kept, unkept}
 	if _, id := observe.Trace(events.Started(t.Context(), r, api.RouteKey)); id == traceID || len(id) != 32 {
-		t.Errorf("the trace id is %q; it should have been drawn", id)
+		t.Errorf("the trace id is %q; want a new random id", id)
 	}
 }
 

@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// resultOf is the position of an outcome in the label result. Errors wrap their causes, so the order of the checks
-// matters. It follows the API's choice of a status.
+// resultOf maps err to an index of the "result" label. Errors wrap their causes, so the order of the checks
+// matters. The API uses the same order to choose a status code.
 func resultOf(err error) int {
 	if err == nil {
 		return ResultOK
@@ -54,7 +54,7 @@ func resultOf(err error) int {
 	return ResultError
 }
 
-// fault tells whether a result is the node's fault. The span of such a result is marked as failed.
+// fault reports whether a result is the node's fault. The span of such a result is marked as failed.
 func fault(result int) bool {
 	switch result {
 	case ResultOK, ResultNotFound, ResultPrecondition, ResultClient:
@@ -63,7 +63,7 @@ func fault(result int) bool {
 	return true
 }
 
-// end closes a span with its attributes and its result. The result ok is left out.
+// end sets a span's attributes and result, and ends the span. The result attribute is omitted for ResultOK.
 func end(span telemetry.Span, result int, err error, attributes ...attribute.KeyValue) {
 	if !span.Recording() {
 		return
@@ -79,8 +79,8 @@ func end(span telemetry.Span, result int, err error, attributes ...attribute.Key
 	span.End()
 }
 
-// looked returns the span of a look-up that began at start and has ended. A quick look-up without a fault gets the zero
-// Span.
+// looked creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace is not
+// sampled, or if the lookup was quick and did not fail.
 func (o *Observer) looked(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
 	if !o.tracer.Keeps(ctx) || took <= o.quick && !fault(result) {
 		return telemetry.Span{}
@@ -89,12 +89,11 @@ func (o *Observer) looked(ctx context.Context, name string, start stopwatch, too
 	return span
 }
 
-// An upload is a request's body on its way to the store. It remembers an error of the client, so that the error does
-// not count as a fault of the node. If a write's trace is not kept, the upload is the only allocation that observing
-// the write costs.
+// An upload is a request's body on its way to the store. It remembers read errors, so that they are blamed on the
+// client rather than the node. For an unsampled write, this wrapper is the observer's only allocation.
 type upload struct {
 	from io.Reader
-	err  error // from reading the body; never io.EOF
+	err  error // last error from reading the body; never io.EOF
 }
 
 func (u *upload) Read(p []byte) (int, error) {
@@ -105,7 +104,7 @@ func (u *upload) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// resultOfUpload is resultOf for an operation that read a body.
+// resultOfUpload is like resultOf, but returns ResultClient instead of ResultError if reading the body failed.
 func resultOfUpload(body io.Reader, err error) int {
 	result := resultOf(err)
 	if u, ok := body.(*upload); ok && result == ResultError && u.err != nil {
@@ -114,14 +113,14 @@ func resultOfUpload(body io.Reader, err error) int {
 	return result
 }
 
-// A download is the bytes of a read whose trace is kept. Its span lasts until Close.
+// A download wraps the body returned by a sampled read. Its span lasts until Close.
 type download struct {
 	io.ReadSeekCloser
-	span   func(result int, read time.Duration) telemetry.Span // called once, at the end
+	span   func(result int, read time.Duration) telemetry.Span // returns the span to end; called by Close
 	result int
-	read   time.Duration // time spent reading; the client's pace does not count
+	read   time.Duration // time spent inside Read, which excludes waiting for the client
 	given  int64
-	err    error // from reading; never io.EOF
+	err    error // error to report in the span; never io.EOF
 }
 
 func (d *download) Read(p []byte) (int, error) {
@@ -144,7 +143,8 @@ func (d *download) Close() error {
 	return err
 }
 
-// follow ends the span of a read when its body is closed, or at once if there is no body. It returns the body.
+// follow ends the span of a read when its body is closed, or at once if there is no body. The caller must use the
+// returned body.
 func follow(span telemetry.Span, body io.ReadSeekCloser, result int, err error) io.ReadSeekCloser {
 	if !span.Recording() {
 		return body

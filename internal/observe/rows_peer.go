@@ -9,48 +9,48 @@ func (f *families) peer() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "peer_up", Unit: "0 or 1", Labels: peer, Essential: true, Into: &f.PeerUp,
-			Help: "1 while the other node answers this one's heartbeats.",
-			Use:  "0 as seen from all others: the node is down; from one only: look at the network between the two.",
+			Help: "1 while the peer answers this node's heartbeats.",
+			Use:  "If all nodes report 0 for a peer, it is down. If only one node does, check the network between that node and the peer.",
 		},
 		{
 			Name: "peer_round_trip_seconds", Unit: "seconds", Labels: peer, Into: &f.PeerRoundTrip,
-			Help: "Time of a heartbeat there and back, smoothed.",
-			Use:  "Every write waits for one or two of these to a majority; far above the network's own: the other node is short of processor time.",
+			Help: "Smoothed round-trip time of heartbeats.",
+			Use:  "Every write needs one or two round trips to a majority. A value far above the network latency means that the peer is short of CPU time.",
 		},
 		{
 			Name: "peer_queue_length", Unit: "messages", Labels: peer, Into: &f.PeerQueue,
-			Help: "Messages that wait to be sent to the other node.",
-			Use:  "Growing: the node, or the way to it, is too slow; beyond a limit they are turned away, see peer_overloads_total.",
+			Help: "Messages waiting to be sent to the peer.",
+			Use:  "If it grows, the peer or the network is too slow. Beyond a limit, messages are rejected; see peer_overloads_total.",
 		},
 		{
 			Name: "peer_pending_messages", Unit: "messages", Labels: peer, Into: &f.PeerPending,
-			Help: "Messages to the other node that wait for their answer.",
-			Use:  "Growing while the rate does not: the node is slow.",
+			Help: "Messages to the peer that are awaiting an answer.",
+			Use:  "If it grows while the message rate is steady, the peer is slow.",
 		},
 		{
 			Name: "peer_streams", Unit: "values", Labels: peer, Into: &f.PeerStreams,
-			Help: "Long values on their way to or from the other node.",
-			Use:  "Long-lived ones: slow clients, or a slow disk there.",
+			Help: "Large values being streamed to or from the peer.",
+			Use:  "Long-lived streams point to slow clients or a slow disk on the peer.",
 		},
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.Durations(), Into: &f.PeerDuration,
 			Help: "Time from a request to another node until its answer; for a read, until the first byte.",
-			Use:  "accept follows the other nodes' journals, look and prepare the network; carry and get are whole operations there.",
+			Use:  "Accept requests depend on the peers' journals; look (read) and prepare requests depend on the network. The kinds carry and get are entire writes and reads forwarded to the peer.",
 		},
 		{
 			Name: "peer_messages_total", Unit: "messages", Labels: []telemetry.Label{Messages, Directions}, Into: &f.PeerMessages,
-			Help: "Messages to and from other nodes, questions and answers alike, by what is asked.",
-			Use:  "Against peer_frames_total: how many travel together.",
+			Help: "Requests and responses exchanged with other nodes, by kind of request.",
+			Use:  "Divide by peer_frames_total to see how well messages are batched.",
 		},
 		{
 			Name: "peer_frames_total", Unit: "frames", Labels: []telemetry.Label{Directions}, Into: &f.PeerFrames,
 			Help: "Frames to and from other nodes: batches of messages, pieces of values, heartbeats.",
-			Use:  "Under load, far fewer than messages.",
+			Use:  "Under load, there should be far fewer frames than messages.",
 		},
 		{
 			Name: "peer_bytes_total", Unit: "bytes", Labels: []telemetry.Label{Directions}, Into: &f.PeerBytes,
 			Help: "Bytes in frames to and from other nodes.",
-			Use:  "The rate is the bandwidth that replication takes.",
+			Use:  "The rate is the bandwidth used by replication.",
 		},
 		{
 			Name: "peer_refusals_total", Unit: "refusals", Labels: []telemetry.Label{Refusals}, Into: &f.PeerRefusals,
@@ -60,12 +60,12 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{Downs}, Into: &f.PeerDowns,
 			Help: "Times that another node went down, as seen from here.",
-			Use:  "silent: it hangs, or the network does; broken: its process ended; stopped: it was told to.",
+			Use:  "silent: the peer or the network hangs. broken: the connection broke, usually because the peer's process ended. stopped: the peer announced its shutdown.",
 		},
 		{
 			Name: "peer_overloads_total", Unit: "messages", Into: &f.PeerOverloads,
 			Help: "Messages that were refused because too many were pending to or from one peer.",
-			Use:  "A node is too slow for what is asked of it.",
+			Use:  "Rises when a node cannot keep up with its peers' requests.",
 		},
 	}
 }

@@ -41,7 +41,7 @@ func (p *part) Read(_ context.Context, k key.Key, eventual bool) (register.Recor
 	return p.record, p.body, p.err
 }
 
-// text reads a body. A missing body differs from an empty one.
+// text returns the contents of body and any read error as a string. It returns nil if body is nil.
 func text(body io.Reader) any {
 	if body == nil {
 		return nil
@@ -116,7 +116,7 @@ func TestObserverChangesNoCallOrResult(t *testing.T) {
 						out, err := k.Write(ctx, "k", put, strings.NewReader("value"), 5)
 						return []any{out, err}
 					}},
-					{"write of nothing", func(k api.Keys, _ replica.Store) []any {
+					{"delete", func(k api.Keys, _ replica.Store) []any {
 						out, err := k.Write(ctx, "k", register.Change{Kind: register.Tombstone}, nil, 0)
 						return []any{out, err}
 					}},
@@ -140,10 +140,10 @@ func TestObserverChangesNoCallOrResult(t *testing.T) {
 					want := call.do(&bareKeys, &bareDisk)
 					got := call.do(o.Keys(&dressedKeys), o.Store(&dressedDisk))
 					if !reflect.DeepEqual(got, want) {
-						t.Errorf("%s: dressed gives %v, bare %v", call.name, got, want)
+						t.Errorf("%s: got %v through the observer, want %v as without it", call.name, got, want)
 					}
 					if !reflect.DeepEqual(dressedKeys.asked, bareKeys.asked) || !reflect.DeepEqual(dressedDisk.asked, bareDisk.asked) {
-						t.Errorf("%s: dressed was asked %v %v, bare %v %v", call.name, dressedKeys.asked, dressedDisk.asked, bareKeys.asked, bareDisk.asked)
+						t.Errorf("%s: the observer passed on the arguments %v %v, want %v %v", call.name, dressedKeys.asked, dressedDisk.asked, bareKeys.asked, bareDisk.asked)
 					}
 				}
 			})
@@ -198,7 +198,7 @@ func TestReadSpansEndWithTheLastByte(t *testing.T) {
 					t.Errorf("%v spans ended before their bytes were read", n)
 				}
 				if b, err := io.ReadAll(from); string(b) != "value" || !errors.Is(err, tc.err) {
-					t.Errorf("read %q, %v", b, err)
+					t.Errorf("read %q, %v; want \"value\", %v", b, err, tc.err)
 				}
 				from.Close()
 			}
@@ -208,7 +208,7 @@ func TestReadSpansEndWithTheLastByte(t *testing.T) {
 			s.flush(t)
 			for _, name := range []string{"peer get", "store read"} {
 				if span := sink.named(name)[0]; attribute(span, "estorajed.result") != tc.result || attribute(span, "estorajed.value.bytes") != "5" {
-					t.Errorf("%s: %v", name, span.GetAttributes())
+					t.Errorf("%s has attributes %v, want result %q and 5 bytes", name, span.GetAttributes(), tc.result)
 				}
 			}
 		})
@@ -229,7 +229,7 @@ func TestErrorsMapToResultLabels(t *testing.T) {
 		{"stopped", register.ErrStopped, "unavailable"},
 		{"overload", register.ErrOverload, "overload"},
 		{"quorum", &register.QuorumError{}, "unavailable"},
-		{"unknown above all", &register.UnknownError{Cause: register.ErrFull}, "unknown"},
+		{"unknown outcome takes precedence", &register.UnknownError{Cause: register.ErrFull}, "unknown"},
 		{"damage", &register.DamageError{}, "damaged"},
 		{"client gone", fmt.Errorf("wait: %w", context.Canceled), "client"},
 		{"too late", context.DeadlineExceeded, "unavailable"},
@@ -272,8 +272,8 @@ func TestObservingUnsampledWorkRarelyAllocates(t *testing.T) {
 		{"put", 0, func() { d.Put(ctx, "k", 1, rec) }},
 		{"get", 0, func() { k.Read(ctx, "k", false) }},
 		{"delete", 0, func() { k.Write(ctx, "k", register.Change{Kind: register.Tombstone}, nil, 0) }},
-		{"write", 1, func() { k.Write(ctx, "k", register.Change{Kind: register.Data}, body, 0) }}, // the upload
-		{"request", 2, func() { // the trace, and the request
+		{"write", 1, func() { k.Write(ctx, "k", register.Change{Kind: register.Data}, body, 0) }}, // the body wrapper
+		{"request", 2, func() { // allocates the trace context and the request context
 			ctx := q.Started(context.Background(), r, api.RouteKey)
 			q.Finished(ctx, api.Summary{Route: api.RouteKey, Method: "PUT", Status: 201})
 		}},
@@ -319,7 +319,7 @@ func (s *stillKeys) Read(context.Context, key.Key, bool) (register.Record, io.Re
 	return s.record, nil, nil
 }
 
-// nothing is Keys that hold no key and accept none.
+// nothing is an api.Keys that finds no key and rejects every write.
 type nothing struct{}
 
 func (nothing) Write(_ context.Context, _ key.Key, _ register.Change, body io.Reader, _ int64) (register.Outcome, error) {

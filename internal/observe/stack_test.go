@@ -51,7 +51,8 @@ type stack struct {
 	quick   time.Duration // as in observe.Config
 }
 
-// newStack starts a node that exports the given share of its traces to endpoint ("": nowhere).
+// newStack starts a node that exports the given share of its traces to endpoint. An empty endpoint turns the export
+// off.
 func newStack(t *testing.T, endpoint string, share float64) *stack {
 	t.Helper()
 	s := &stack{
@@ -204,12 +205,12 @@ func has(series *dto.Metric, labels []string) bool {
 	return true
 }
 
-// eventually waits until what returns nil. If that does not happen, it shows the last error.
-func eventually(t *testing.T, what func() error) {
+// eventually polls check until it returns nil. On timeout, it fails the test with the last error.
+func eventually(t *testing.T, check func() error) {
 	t.Helper()
 	deadline := time.After(patience)
 	for {
-		err := what()
+		err := check()
 		if err == nil {
 			return
 		}
@@ -221,7 +222,7 @@ func eventually(t *testing.T, what func() error) {
 	}
 }
 
-// lines is a log in JSON.
+// lines collects JSON log lines.
 type lines struct {
 	mu sync.Mutex
 	b  bytes.Buffer
@@ -298,7 +299,8 @@ func (s *sink) named(name string) []*otlp.Span {
 	return found
 }
 
-// paths returns spans as their names from the root down, sorted. A path begins with "?" if a parent is missing.
+// paths returns the path of each span, such as "root > child", in sorted order. A path begins with "?" if a parent is
+// missing.
 func paths(spans []*otlp.Span) []string {
 	byID := make(map[string]*otlp.Span)
 	for _, span := range spans {

@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Status is where a scrape reads the state of a node's parts. A nil part is left out.
+// Status holds the functions that a scrape calls to read the state of a node's parts. Nil functions are skipped.
 type Status struct {
 	Store       func() store.Status
 	Replica     func() replica.Status
@@ -25,12 +25,12 @@ type Status struct {
 	Cluster     func() cluster.Status
 	Rebalancer  func() rebalance.Status
 	Node        func() (state string, ready bool)  // state is one of States
-	Expires     func() time.Time                   // when the certificate expires; zero: there is none
-	Impaired    func() (degraded, unavailable int) // partitions, as ring.Table.Impaired counts them
-	Tokens      func() (refused bool)              // whether the newest version of the token file is not in use
+	Expires     func() time.Time                   // when the certificate expires; zero without a certificate
+	Impaired    func() (degraded, unavailable int) // partition counts from ring.Table.Impaired
+	Tokens      func() (refused bool)              // whether the newest version of the token file was rejected
 }
 
-// Scrape makes /metrics read the parts' Status.
+// Scrape registers the given functions to be called on every scrape of /metrics.
 func (o *Observer) Scrape(parts Status) {
 	m := o.metrics
 	if read := parts.Store; read != nil {
@@ -146,7 +146,8 @@ func (o *Observer) ofStore(s *telemetry.Scrape, at store.Status) {
 	s.Flag(m.DiskFull, at.Full)
 }
 
-// scrubDue is the deadline of the current or next scrub pass, in seconds since 1970. It is 0 before the first pass.
+// scrubDue returns the Unix time by which the current or next scrub pass (a check of all files) should finish. It
+// returns 0 before the first pass.
 func (o *Observer) scrubDue(at store.ScrubStatus) float64 {
 	if at.Started.IsZero() {
 		return 0

@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Store observes this node's store. Each call gets a count, a duration and a span `store ...`.
+// Store wraps this node's store. Calls are counted, timed and traced with a span `store ...`.
 func (o *Observer) Store(next replica.Store) replica.Store {
 	return &disk{o, next}
 }
@@ -23,7 +23,7 @@ type disk struct {
 	next replica.Store
 }
 
-// onStore is the name of a call's span.
+// onStore returns the span name for a store operation.
 func onStore(op int) string {
 	return [...]string{
 		StoreHead: "store head", StoreRead: "store read", StoreStage: "store stage",
@@ -65,7 +65,7 @@ func (d *disk) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSee
 
 func (d *disk) Glance(k key.Key, bytes bool) (register.Stamp, bool) { return d.next.Glance(k, bytes) }
 
-// found is resultOf for a read, which may also find no value.
+// found is like resultOf, but returns ResultNotFound if a successful read found no value.
 func found(rec *register.Record, err error) int {
 	result := resultOf(err)
 	if result == ResultOK && !rec.Present() {
@@ -84,7 +84,7 @@ func (d *disk) Stage(ctx context.Context, id register.Stamp, body io.Reader, siz
 	return v, err
 }
 
-// Unstage does too little to be observed.
+// Unstage is too cheap to be worth measuring.
 func (d *disk) Unstage(v register.Value) { d.next.Unstage(v) }
 
 func (d *disk) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {

@@ -66,7 +66,7 @@ func TestSpansOfRequestFormOneTree(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			sink := newSink(t)
 			s := newStack(t, sink.url, 0)
-			s.do(t, "PUT", "/warm", "y") // raises the ceiling
+			s.do(t, "PUT", "/warm", "y") // the first write also persists a ballot bound, which would add spans
 			if tc.before != "" {
 				s.do(t, "PUT", "/some/key", tc.before)
 			}
@@ -90,7 +90,8 @@ func TestSpansOfRequestFormOneTree(t *testing.T) {
 	}
 }
 
-// synced waits for the journal's own span, which is made just after the answer was sent.
+// synced returns an error until all expected spans have ended. The journal's spans are created just after the response
+// is sent.
 func synced(s *stack, want []string) error {
 	spans := 0.0
 	if slices.ContainsFunc(want, func(path string) bool { return strings.HasSuffix(path, "journal sync") }) {
@@ -109,13 +110,13 @@ func checkSpans(t *testing.T, spans []*otlp.Span) {
 	for _, span := range spans {
 		isRoot := span.GetKind() == otlp.Span_SPAN_KIND_SERVER
 		if isRoot != strings.HasSuffix(span.GetName(), "/{key}") {
-			t.Errorf("%s is of kind %v", span.GetName(), span.GetKind())
+			t.Errorf("%s is of kind %v; want the root, and only the root, to be a server span", span.GetName(), span.GetKind())
 		}
 		if isRoot && fmt.Sprintf("%x", span.GetParentSpanId()) != caller {
 			t.Errorf("the root's parent is %x, want %s", span.GetParentSpanId(), caller)
 		}
 		if strings.Contains(span.String(), "some/key") {
-			t.Errorf("%s tells the key: %v", span.GetName(), span)
+			t.Errorf("%s leaks the key: %v", span.GetName(), span)
 		}
 		if span.GetStatus().GetCode() == otlp.Status_STATUS_CODE_ERROR {
 			t.Errorf("%s failed: %v", span.GetName(), span.GetStatus())
@@ -168,7 +169,7 @@ func TestQuickStepsHaveSpansOnlyIfTheyFail(t *testing.T) {
 			}
 			for _, span := range spans {
 				if failed := span.GetStatus().GetCode() == otlp.Status_STATUS_CODE_ERROR; failed != (tc.err != nil) {
-					t.Errorf("%s failed: %v", span.GetName(), failed)
+					t.Errorf("%s failed: %v, want %v", span.GetName(), failed, tc.err != nil)
 				}
 			}
 		})
@@ -193,17 +194,17 @@ func TestBatchAndItsMembersLinkToEachOther(t *testing.T) {
 	})
 	s.flush(t)
 	commits, syncs := sink.named("journal commit"), sink.named("journal sync")
-	links := make(map[string]string) // from a commit to the puts of its batch
+	links := make(map[string]string) // maps the span id of a put to the span id of its commit
 	for _, commit := range commits {
 		if len(commit.GetParentSpanId()) != 0 {
-			t.Errorf("a commit is part of one member's trace: %v", commit)
+			t.Errorf("a commit span has a parent, want a root span: %v", commit)
 		}
 		for _, l := range commit.GetLinks() {
 			links[string(l.GetSpanId())] = string(commit.GetSpanId())
 		}
 	}
 	if len(links) < writers || len(syncs) < writers {
-		t.Errorf("%d links to members and %d syncs in them, want %d", len(links), len(syncs), writers)
+		t.Errorf("%d links to puts and %d sync spans, want at least %d of each", len(links), len(syncs), writers)
 	}
 	for _, sync := range syncs {
 		back := sync.GetLinks()
@@ -220,14 +221,14 @@ func TestUnsampledRequestsExportNoSpans(t *testing.T) {
 			for _, header := range []string{"", unkept} {
 				got := s.do(t, "PUT", "/k", "value", "Traceparent", header)
 				if len(got.traceID()) != 32 || header != "" && got.header.Get("Traceresponse") != unkept {
-					t.Errorf("the response says %q", got.header.Get("Traceresponse"))
+					t.Errorf("Traceresponse is %q; want the request's traceparent, or a new one if it had none", got.header.Get("Traceresponse"))
 				}
 			}
 			if problem := s.do(t, "PUT", "/_x", "value"); !strings.Contains(problem.body, problem.traceID()) || problem.traceID() == "" {
 				t.Errorf("the error does not carry the trace id %s: %s", problem.traceID(), problem.body)
 			}
 			if n := s.ended(); n != 0 {
-				t.Errorf("%v spans", n)
+				t.Errorf("%v spans were recorded, want 0", n)
 			}
 		})
 	}
@@ -247,7 +248,7 @@ func TestDeadCollectorDoesNotAffectRequests(t *testing.T) {
 	}
 	s.flush(t)
 	if n := value(t, s.metrics, "telemetry_spans_total", "result", "failed"); n < 600 {
-		t.Errorf("%v spans are counted as failed, 600 were to be exported", n)
+		t.Errorf("%v spans are counted as failed, want at least 600", n)
 	}
 }
 
@@ -263,7 +264,7 @@ func TestFailedSyncMarksSpansButMissingKeyDoesNot(t *testing.T) {
 		return nil
 	})
 	if got := s.do(t, "PUT", "/k", "value", "Traceparent", kept); got.status < 500 {
-		t.Fatalf("status %d", got.status)
+		t.Fatalf("status %d, want 5xx", got.status)
 	}
 	eventually(t, func() error {
 		if n := s.ended(); n < 2+7 {
@@ -290,7 +291,7 @@ func TestFailedSyncMarksSpansButMissingKeyDoesNot(t *testing.T) {
 	}
 }
 
-// ended is how many spans have ended so far.
+// ended returns how many spans have ended so far.
 func (s *stack) ended() float64 {
 	families, err := s.metrics.Gather()
 	if err != nil {

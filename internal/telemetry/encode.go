@@ -16,16 +16,17 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// Spans are encoded directly as protobuf. The SDK's exporter builds a Go message for each span and attribute, which costs
-// five times as much. The SDK's client takes our bytes as unknown fields, and sends them unchanged.
+// Spans are encoded directly as protobuf. The OpenTelemetry SDK's exporter builds a Go message for each span and
+// attribute, which costs five times as much. The encoded bytes are attached to a message as unknown protobuf fields,
+// which the SDK's client sends unchanged.
 
 // A request is what the SDK's client sends.
 type request = []*otlp.ResourceSpans
 
-// spansField is the field of ScopeSpans that has the spans.
+// spansField is the protobuf field number of ScopeSpans.spans.
 const spansField = 2
 
-// header returns a function that makes requests of encoded spans. All spans have the same resource and scope.
+// header returns a function that wraps encoded spans in an export request. All spans have the same resource and scope.
 func header(about *resource.Resource, scope instrumentation.Scope) func(spans []byte) request {
 	of := appendAttributes(nil, 1, about.Attributes())
 	return func(spans []byte) request {
@@ -37,7 +38,7 @@ func header(about *resource.Resource, scope instrumentation.Scope) func(spans []
 	}
 }
 
-// The numbers below are those of the fields in opentelemetry/proto/trace/v1/trace.proto and common/v1/common.proto.
+// The numbers below are the field numbers from opentelemetry/proto/trace/v1/trace.proto and common/v1/common.proto.
 // Fields with their default value are left out.
 
 // appendSpan appends a span that has ended.
@@ -115,8 +116,8 @@ func appendValue(b []byte, v attribute.Value) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), valid(v.String()))
 }
 
-// appendMessage appends a message that the callback fill writes. Its length goes before it, so the message moves by a
-// byte or two.
+// appendMessage appends a message that the callback fill writes. One byte is reserved for the length prefix. If the
+// length needs more bytes, the message is shifted to make room.
 func appendMessage(b []byte, field protowire.Number, fill func([]byte) []byte) []byte {
 	b = protowire.AppendTag(b, field, protowire.BytesType)
 	start := len(b)
@@ -152,10 +153,10 @@ func appendString(b []byte, field protowire.Number, v string) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), valid(v))
 }
 
-// valid replaces bytes that are not UTF-8, such as those of a strange Host header. Collectors refuse whole batches with
-// such a text.
+// valid replaces invalid UTF-8, which may come from a malformed Host header, for example. A single invalid string makes
+// collectors reject the whole batch.
 func valid(text string) string {
-	if utf8.ValidString(text) { // several times as fast for ASCII
+	if utf8.ValidString(text) { // for ASCII, several times faster than ToValidUTF8
 		return text
 	}
 	return strings.ToValidUTF8(text, "\uFFFD")

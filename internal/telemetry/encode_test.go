@@ -19,7 +19,7 @@ import (
 	"google.golang.org/protobuf/proto"
 )
 
-// A recorder keeps what a client of the SDK would send.
+// A recorder is a fake OTLP client that stores the last request instead of sending it.
 type recorder struct{ sent []byte }
 
 func (*recorder) Start(context.Context) error { return nil }
@@ -30,7 +30,7 @@ func (r *recorder) UploadTraces(_ context.Context, spans []*otlp.ResourceSpans) 
 	return err
 }
 
-// received returns what a collector reads.
+// received decodes the stored request, as a collector would.
 func (r *recorder) received(t *testing.T) *otlp.TracesData {
 	t.Helper()
 	got := &otlp.TracesData{}

@@ -20,15 +20,16 @@ import (
 
 // Limits on exporting.
 const (
-	spanQueue   = 8192             // spans; while so many wait, further ones are dropped
+	spanQueue   = 8192             // maximum number of queued spans; further spans are dropped
 	spanBatch   = 2048             // spans per export request, about 500 kB; smaller batches cost more CPU time per span
-	retryFor    = 10 * time.Second // a batch that the collector does not take is given up after this
+	retryFor    = 10 * time.Second // how long a failed batch is retried before it is dropped
 	retryPause  = time.Second      // pause before the second try; doubles up to retryMax
 	retryMax    = 5 * time.Second
 	complaintIn = 30 * time.Second // pause between two log lines about failed exports
 )
 
-// about returns what every span says about its process. OTEL_RESOURCE_ATTRIBUTES and OTEL_SERVICE_NAME take precedence.
+// about returns the OpenTelemetry resource, which describes this process in every export. OTEL_RESOURCE_ATTRIBUTES and
+// OTEL_SERVICE_NAME take precedence.
 func about(cfg TraceConfig) (*resource.Resource, error) {
 	own := []attribute.KeyValue{
 		semconv.ServiceName("estorajed"),
@@ -48,12 +49,13 @@ func about(cfg TraceConfig) (*resource.Resource, error) {
 	return r, nil
 }
 
-// newClient starts the client for the collector that flags and environment configure. It is nil if they configure none.
+// newClient starts the client for the collector that flags and environment configure. It returns nil if no collector is
+// configured.
 func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Client, error) {
 	if disabled(cfg.Getenv, warn) {
 		return nil, nil
 	}
-	u, whole, err := collectorURL(cfg, warn)
+	u, fullPath, err := collectorURL(cfg, warn)
 	if u == nil || err != nil {
 		return nil, err
 	}
@@ -73,12 +75,12 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Cli
 		return client, client.Start(ctx)
 	}
 	// "v1/traces is relative to the endpoint; an endpoint for traces alone is used as it is" (OTLP exporter specification)
-	if !whole && !strings.HasSuffix(u.Path, "/v1/traces") {
+	if !fullPath && !strings.HasSuffix(u.Path, "/v1/traces") {
 		u = u.JoinPath("v1/traces")
 	}
 	client := otlptracehttp.NewClient(
 		otlptracehttp.WithEndpointURL(u.String()),
-		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // spans come encoded, whatever the environment says
+		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // our spans are always protobuf
 		otlptracehttp.WithProxy(func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }),
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
 			Enabled: true, InitialInterval: retryPause, MaxInterval: retryMax, MaxElapsedTime: retryFor,
@@ -87,7 +89,7 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Cli
 	return client, client.Start(ctx)
 }
 
-// disabled tells whether the environment turns traces off.
+// disabled reports whether the environment turns traces off.
 func disabled(getenv func(string) string, warn warner) bool {
 	switch off := strings.TrimSpace(getenv("OTEL_SDK_DISABLED")); strings.ToLower(off) {
 	case "true":
@@ -106,9 +108,9 @@ func disabled(getenv func(string) string, warn warner) bool {
 	return false
 }
 
-// collectorURL returns where traces go, or nil if they go nowhere. The result whole tells whether the URL's path is
-// complete, so that nothing is appended to it. Errors concern -otlp-endpoint only.
-func collectorURL(cfg TraceConfig, warn warner) (u *url.URL, whole bool, err error) {
+// collectorURL returns the collector's URL, or nil if none is configured. If fullPath is true, the caller must not
+// append v1/traces. Only an invalid -otlp-endpoint is an error; invalid environment variables cause a warning.
+func collectorURL(cfg TraceConfig, warn warner) (u *url.URL, fullPath bool, err error) {
 	if flag := strings.TrimSpace(cfg.Endpoint); flag != "" {
 		if u, err = parseEndpoint(flag); err != nil {
 			err = fmt.Errorf("-otlp-endpoint is %q: %w", flag, err)
@@ -124,7 +126,7 @@ func collectorURL(cfg TraceConfig, warn warner) (u *url.URL, whole bool, err err
 		if u, err = parseEndpoint(endpoint); err == nil {
 			return u, setting == forTraces && strings.Contains(endpoint, "://"), nil
 		}
-		warn(setting, endpoint, "a URL as in http://127.0.0.1:4318")
+		warn(setting, endpoint, "a URL such as http://127.0.0.1:4318")
 	}
 	return nil, false, nil
 }
@@ -140,14 +142,14 @@ func protocolOf(endpoint *url.URL) string {
 	return "http/protobuf"
 }
 
-// parseEndpoint takes a URL, or host:port without TLS.
+// parseEndpoint parses a URL or a bare host:port, which implies http://.
 func parseEndpoint(endpoint string) (*url.URL, error) {
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "http://" + endpoint
 	}
 	u, err := url.Parse(endpoint)
 	if err != nil {
-		return nil, errors.New("it must be a URL as in http://127.0.0.1:4318")
+		return nil, errors.New("it must be a URL such as http://127.0.0.1:4318")
 	}
 	if u.Scheme != "http" && u.Scheme != "https" || u.Host == "" {
 		return nil, errors.New("it must begin with http:// or https:// and name a host")
@@ -155,7 +157,7 @@ func parseEndpoint(endpoint string) (*url.URL, error) {
 	return u, nil
 }
 
-// first returns the first of the names that is set, and its value.
+// first returns the name and value of the first of the given environment variables that is set.
 func first(getenv func(string) string, names ...string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(getenv(name)); value != "" {

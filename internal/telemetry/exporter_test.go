@@ -20,12 +20,12 @@ func TestTraceEndpointPrecedence(t *testing.T) {
 		name string
 		flag string
 		env  env
-		want string // the path at which the sink is called; "" for never
+		want string // URL path at which spans arrive; "" if none are exported
 	}{
-		{"nowhere", "", env{}, ""},
+		{"no endpoint", "", env{}, ""},
 		{"flag", "SINK", env{}, "/v1/traces"},
 		{"flag with a path", "SINK/in", env{}, "/in/v1/traces"},
-		{"flag that is whole", "SINK/v1/traces", env{}, "/v1/traces"},
+		{"flag with the full path", "SINK/v1/traces", env{}, "/v1/traces"},
 		{"host and port", "ADDRESS", env{}, "/v1/traces"},
 		{"environment", "", env{"OTEL_EXPORTER_OTLP_ENDPOINT": "SINK/base"}, "/base/v1/traces"},
 		{"environment for traces", "", env{"OTEL_EXPORTER_OTLP_ENDPOINT": "http://no.invalid", "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "SINK/as/is"}, "/as/is"},
@@ -47,7 +47,7 @@ func TestTraceEndpointPrecedence(t *testing.T) {
 				t.Errorf("spans came to %q, want %q", s.path, tc.want)
 			}
 			if span.Recording() != (tc.want != "") {
-				t.Errorf("recording is %v", span.Recording())
+				t.Errorf("Recording() = %v, want %v", span.Recording(), tc.want != "")
 			}
 		})
 	}
@@ -118,8 +118,8 @@ func TestInvalidEndpointIsReported(t *testing.T) {
 func TestInvalidVariablesAreLoggedAndIgnored(t *testing.T) {
 	for _, tc := range []struct {
 		env  env
-		want string // in the log
-		path string // at which spans come in; "" for never
+		want string // text that the log must contain
+		path string // URL path at which spans arrive; "" if none are exported
 	}{
 		{env{"OTEL_EXPORTER_OTLP_ENDPOINT": "udp://x"}, "OTEL_EXPORTER_OTLP_ENDPOINT", ""},
 		{env{"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT": "udp://x", "OTEL_EXPORTER_OTLP_ENDPOINT": "SINK"}, "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT", "/v1/traces"},
@@ -167,12 +167,12 @@ func TestUnreachableCollectorDelaysNoSpan(t *testing.T) {
 		slowest = max(slowest, time.Since(start))
 	}
 	if slowest > time.Second {
-		t.Errorf("a span took %v", slowest)
+		t.Errorf("a span took %v, want at most 1s", slowest)
 	}
 	shutdown(t, tracer)
 	wantSpans(t, m, map[int]float64{SpansEnded: spans, SpansExported: 0, SpansFailed: spans, SpansDropped: 0})
 	if n := strings.Count(log.String(), "traces cannot be exported"); n != 1 {
-		t.Errorf("%d lines complain, want 1:\n%s", n, log)
+		t.Errorf("%d log lines report the failed export, want 1:\n%s", n, log)
 	}
 }
 
@@ -203,12 +203,12 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 	defer cancel()
 	start := time.Now()
 	if err := tracer.Shutdown(patience); err == nil {
-		t.Error("it says that all was exported")
+		t.Error("Shutdown succeeded although the collector hangs; want an error")
 	}
 	if took := time.Since(start); took > 5*time.Second {
-		t.Errorf("shutting down took %v", took)
+		t.Errorf("shutting down took %v, want at most 5s", took)
 	}
-	eventually(t, func() bool { return tracer.pipe.waiting() == 0 }, "the exporter went on after its patience ended")
+	eventually(t, func() bool { return tracer.pipe.waiting() == 0 }, "spans are still queued after Shutdown timed out; want them discarded")
 	_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
 	span.End()
 	wantSpans(t, m, map[int]float64{SpansFailed: queue, SpansExported: 0})

@@ -5,26 +5,26 @@ import (
 )
 
 // A Family holds the handles of one metric, one for each combination of its label values. All handles exist from the
-// start, so no hot path ever looks up a label. Their series also start at 0, unless the row says that they appear with
-// their first event.
+// start, so no hot path ever looks up a label. Each series is exported as 0 from the start, unless Metric.Late hides it
+// until its first observation.
 type Family[H any] struct {
-	sizes   []int // number of values of each label, in the order of the table
+	sizes   []int // number of values of each label, in the order of Metric.Labels
 	handles []H
-	few     [3]int // memory of sizes, to spare At a cache miss
+	few     [3]int // backing array of the sizes slice; saves a cache miss in Family.At
 }
 
-// The kinds of families that are updated while the daemon works.
+// The kinds of families that are updated as events happen, rather than during a scrape.
 type (
 	Counters   = Family[prometheus.Counter]
 	Gauges     = Family[prometheus.Gauge]
 	Histograms = Family[Histogram]
 )
 
-// At returns the handle for one position of each label, in the order of the table. An unknown position or a wrong
-// number of positions is a programming error and panics.
+// At returns the handle for one series. It takes the index of one value for each label, in the order of Metric.Labels.
+// An index out of range or a wrong number of indexes is a programming error and panics.
 func (f *Family[H]) At(at ...int) H {
 	if len(at) != len(f.sizes) {
-		panic("telemetry: a family was asked with the wrong number of labels")
+		panic("telemetry: Family.At was called with the wrong number of labels")
 	}
 	return f.handles[index(f.sizes, at)]
 }
@@ -51,15 +51,15 @@ func index(sizes, at []int) int {
 	i := 0
 	for n, size := range sizes {
 		if at[n] < 0 || at[n] >= size {
-			panic("telemetry: a label has no such position")
+			panic("telemetry: label value index out of range")
 		}
 		i = i*size + at[n]
 	}
 	return i
 }
 
-// combinations calls the given function for every combination of positions. The last label changes fastest. Without
-// labels there is one call.
+// combinations calls the given function for every combination of label value indexes. The last label changes fastest.
+// Without labels there is one call.
 func combinations(sizes []int, do func(at []int)) {
 	at := make([]int, len(sizes))
 	for {
@@ -105,20 +105,20 @@ func (s *Scrape) Counter(c ScrapedCounter, v float64, at ...int) { s.send(&c.Scr
 // Gauge reports the gauge's value.
 func (s *Scrape) Gauge(g ScrapedGauge, v float64, at ...int) { s.send(&g.Scraped, v, at) }
 
-// CounterOf is Counter for the label peer, whose values are known only at run time.
+// CounterOf is like Counter, for a metric with the "peer" label, whose values are known only at run time.
 func (s *Scrape) CounterOf(c ScrapedCounter, v float64, of string) {
 	s.to <- prometheus.MustNewConstMetric(c.desc, c.kind, v, of)
 }
 
-// GaugeOf is Gauge for the label peer, whose values are known only at run time.
+// GaugeOf is like Gauge, for a metric with the "peer" label, whose values are known only at run time.
 func (s *Scrape) GaugeOf(g ScrapedGauge, v float64, of string) {
 	s.to <- prometheus.MustNewConstMetric(g.desc, g.kind, v, of)
 }
 
-// FlagOf is GaugeOf for a condition: 1 if it holds, else 0.
+// FlagOf is like GaugeOf, but reports 1 for true and 0 for false.
 func (s *Scrape) FlagOf(g ScrapedGauge, so bool, of string) { s.GaugeOf(g, number(so), of) }
 
-// Flag is Gauge for a condition: 1 if it holds, else 0.
+// Flag is like Gauge, but reports 1 for true and 0 for false.
 func (s *Scrape) Flag(g ScrapedGauge, so bool, at ...int) {
 	s.send(&g.Scraped, number(so), at)
 }

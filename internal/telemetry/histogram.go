@@ -10,12 +10,12 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// A Histogram observes values. If a value's trace is kept, the trace id can be attached to the value's bucket as an
+// A Histogram observes values. If a value's trace is sampled, the trace id can be attached to the value's bucket as an
 // exemplar.
 //
-// Each request observes some thirty values, so this must cost little. The histograms of client_golang keep their classic
-// and their native buckets apart, the latter in a map. Here one array of counters serves both, and only a scrape tells
-// them apart.
+// Each request observes about thirty values, so Observe must be cheap. client_golang counts classic and native buckets
+// separately, and keeps the native buckets in a map. This type uses a single array of counters, and derives both kinds
+// of buckets from it during a scrape.
 type Histogram struct {
 	series *series
 }
@@ -49,15 +49,16 @@ func nativeIndex(v float64) int {
 	return (exponent-1)*perDoubling + i
 }
 
-// A scale says which cell counts a value. The cells of a native bucket i are 2i and 2i+1, counted from the lowest. A
-// classic bound inside the bucket separates them. Classic bounds are so far apart that a bucket contains at most one.
+// A scale maps a value to a cell, which is one counter in a series' array. The i-th native bucket of the scale has two
+// cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell.
+// Classic bounds must be far enough apart that no native bucket contains two.
 type scale struct {
-	lowest int       // index of the first native bucket. It counts all lower values too, as the zero bucket
+	lowest int       // index of the first native bucket, which serves as the zero bucket for all lower values
 	splits []float64 // the classic bound inside each native bucket, or +Inf
-	bounds []float64 // of the classic buckets
+	bounds []float64 // upper bounds of the classic buckets
 }
 
-// The native buckets reach from a 256th of the lowest classic bound to 4096 times the highest. The last one also counts
+// The native buckets range from 1/256 of the lowest classic bound to 4096 times the highest. The last one also counts
 // all higher values.
 const (
 	doublingsBelow = 8
@@ -71,7 +72,7 @@ func newScale(bounds []float64) *scale {
 	for _, bound := range bounds {
 		split := &s.splits[nativeIndex(bound)-s.lowest]
 		if !math.IsInf(*split, 1) {
-			panic("telemetry: two classic bounds are closer than a native bucket is wide")
+			panic("telemetry: two classic bounds fall into the same native bucket")
 		}
 		*split = bound
 	}
@@ -91,17 +92,17 @@ func (s *scale) cell(v float64) int {
 
 // A series is one combination of a histogram's label values.
 type series struct {
-	// Observe uses these fields. They stand together, because cache misses are most of its cost.
+	// Observe uses these fields. They are adjacent because cache misses dominate the cost of Observe.
 	sum   atomic.Uint64 // the bits of a float64
 	used  atomic.Bool   // a value was observed
 	cells []atomic.Uint64
 	scale
 
 	labels  []string
-	late    bool // appears with its first event
+	late    bool // whether the series is hidden until its first observation
 	created time.Time
 
-	exemplars []atomic.Pointer[prometheus.Exemplar] // the latest of each classic bucket
+	exemplars []atomic.Pointer[prometheus.Exemplar] // the latest exemplar of each classic bucket
 	latest    atomic.Pointer[prometheus.Exemplar]
 }
 
@@ -134,7 +135,8 @@ func (h Histogram) Observe(v float64, t Trace) {
 // observing ten values, and a scrape takes at most one for each bucket.
 const exemplarPause = time.Second
 
-// exemplify leaves v as an exemplar, unless there is a recent one. Concurrent calls may each leave one.
+// exemplify stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls may
+// each store an exemplar.
 func (s *series) exemplify(v float64, t Trace) {
 	if last := s.latest.Load(); last != nil && v <= last.Value && time.Since(last.Timestamp) < exemplarPause {
 		return
@@ -145,8 +147,8 @@ func (s *series) exemplify(v float64, t Trace) {
 	s.exemplars[bucket].Store(e)
 }
 
-// scrape returns the series in the form of client_golang, or nil if the series appears only with its first event and
-// has had none. The sum and the counts may differ by the values that are being observed.
+// scrape returns the series as a client_golang metric, or nil if the series is still hidden (see series.late).
+// Concurrent calls to Observe may leave the sum and the counts slightly inconsistent.
 func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 	var cells []atomic.Uint64
 	if s.used.Load() {

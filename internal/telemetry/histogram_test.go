@@ -44,7 +44,7 @@ func TestHistogramEqualsThatOfTheLibrary(t *testing.T) {
 			theirs.Observe(v)
 		}
 		observe(0)
-		for _, bound := range bounds { // at and beside each edge
+		for _, bound := range bounds { // test values at and next to each bound
 			for _, v := range []float64{bound, math.Nextafter(bound, 0), math.Nextafter(bound, math.Inf(1)), math.Exp2(math.Round(math.Log2(bound)))} {
 				observe(v)
 			}
@@ -59,7 +59,7 @@ func TestHistogramEqualsThatOfTheLibrary(t *testing.T) {
 	}
 }
 
-// A reading is what a histogram says, without the freedom that its encoding has.
+// A reading is a histogram in canonical form, so that different encodings of the same data compare equal.
 type reading struct {
 	Count, Zero uint64
 	Sum         float64
@@ -120,11 +120,11 @@ func TestLateSeriesAppearWithTheirFirstEvent(t *testing.T) {
 	s := newSeries(newScale(Durations()), nil, true)
 	desc := prometheus.NewDesc("x", "x", nil, nil)
 	if m, err := s.scrape(desc); m != nil || err != nil {
-		t.Errorf("before: %v, %v", m, err)
+		t.Errorf("scrape before the first observation = %v, %v; want nil, nil", m, err)
 	}
 	Histogram{s}.Observe(1, Trace{})
 	if m, err := s.scrape(desc); m == nil || err != nil {
-		t.Errorf("after: %v, %v", m, err)
+		t.Errorf("scrape after the first observation = %v, %v; want a metric", m, err)
 	}
 }
 

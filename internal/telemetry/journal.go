@@ -13,14 +13,14 @@ import (
 type JournalSender func(message string, priority journal.Priority, fields map[string]string) error
 
 // A journalSink writes each message to systemd's journal as one entry. The message's arguments become fields, so that
-// journalctl can search by TRACE_ID. A message that the journal does not take goes to the standard error stream.
+// journalctl can search by TRACE_ID. A message that the journal rejects goes to the standard error stream.
 type journalSink struct {
 	level func() hclog.Level
 	send  JournalSender
 	lines *lines
 
-	// These need no lock: hclog calls Accept one at a time.
-	format hclog.Logger // writes to text
+	// The fields below need no lock, because hclog never calls Accept concurrently.
+	format hclog.Logger // formats a message into the buffer below
 	text   bytes.Buffer
 }
 
@@ -34,7 +34,7 @@ func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, l *lines
 	return logger
 }
 
-// counting counts messages and writes none.
+// counting is a log output that counts messages and discards them. The journalSink does the writing.
 type counting struct{ *lines }
 
 func (c counting) LevelWrite(level hclog.Level, p []byte) (int, error) {
@@ -68,7 +68,7 @@ func journalFields(args []any) map[string]string {
 			return '_'
 		}, strings.ToUpper(fmt.Sprint(args[i])))
 		name = strings.TrimLeft(name, "_0123456789")
-		if name != "" && name != "MESSAGE" && name != "PRIORITY" { // these belong to the entry itself
+		if name != "" && name != "MESSAGE" && name != "PRIORITY" { // the journal reserves these two names
 			fields[name] = fmt.Sprint(args[i+1])
 		}
 	}

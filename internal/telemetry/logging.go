@@ -21,7 +21,9 @@ type LogConfig struct {
 	Output io.Writer // the standard error stream, in the daemon
 	Getenv func(string) string
 
-	Journal JournalSender // used if the output is systemd's journal; nil: lines that begin with their priority
+	// Journal sends the entries if Output is systemd's journal. If Journal is nil, lines are written to Output with a
+	// priority prefix instead.
+	Journal JournalSender
 }
 
 // NewLogger makes the logger of a node. Messages are counted by level. If the output is systemd's journal, text
@@ -32,10 +34,10 @@ func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 	}
 	level := hclog.LevelFromString(cfg.Level)
 	if level == hclog.NoLevel {
-		return nil, fmt.Errorf("-log-level is %q; known are trace, debug, info, warn, error and off", cfg.Level)
+		return nil, fmt.Errorf("-log-level is %q; valid values are trace, debug, info, warn, error and off", cfg.Level)
 	}
 	if cfg.Format != "text" && cfg.Format != "json" {
-		return nil, fmt.Errorf("-log-format is %q; known are text and json", cfg.Format)
+		return nil, fmt.Errorf("-log-format is %q; valid values are text and json", cfg.Format)
 	}
 	lines := &lines{to: cfg.Output, journal: cfg.Format == "text" && IsJournal(cfg.Output, cfg.Getenv("JOURNAL_STREAM"))}
 	for at := range lines.written {
@@ -53,7 +55,7 @@ func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 		logger = newJournalLogger(options, cfg.Journal, lines)
 	}
 	lines.patience.lost = func(messages int) {
-		logger.Warn("the log took nothing for a while, so messages were dropped", "messages", messages)
+		logger.Warn("the log output was blocked for a while, so messages were dropped", "messages", messages)
 	}
 	return logger, nil
 }
@@ -80,18 +82,18 @@ func (l *lines) LevelWrite(level hclog.Level, p []byte) (int, error) {
 
 func (l *lines) count(level hclog.Level) { l.written[indexOf(level)].Inc() }
 
-// priorities are the levels of syslog.
+// priorities maps log levels to syslog priorities.
 var priorities = [...]int{LevelTrace: 7, LevelDebug: 7, LevelInfo: 6, LevelWarn: 4, LevelError: 3}
 
-// indexOf returns the position of a level among the values of the label level.
+// indexOf returns the index of level in Levels.Values.
 func indexOf(level hclog.Level) int { return min(max(int(level-hclog.Trace), LevelTrace), LevelError) }
 
-// prefixed returns a copy of p in the form that the output needs.
+// prefixed returns a copy of p. If the output is systemd's journal, each line gets a priority prefix.
 func (l *lines) prefixed(level hclog.Level, p []byte) []byte {
 	if !l.journal {
 		return bytes.Clone(p)
 	}
-	// "<N> before a line is its priority" (sd-daemon(3)). A message of several lines needs this before each line.
+	// "<N> before a line is its priority" (sd-daemon(3)). A message of several lines needs the prefix on each line.
 	var text bytes.Buffer
 	for line := range bytes.Lines(p) {
 		fmt.Fprintf(&text, "<%d>%s", priorities[indexOf(level)], line)
@@ -99,11 +101,12 @@ func (l *lines) prefixed(level hclog.Level, p []byte) []byte {
 	return text.Bytes()
 }
 
-// patience keeps a blocked log from stopping the node. A paused terminal blocks, and so does a pipe that nobody reads.
+// patience puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks, and
+// so does a pipe that nobody reads.
 type patience struct {
-	late    chan struct{}      // closed when the blocked message has been written; nil: none is blocked
+	late    chan struct{}      // closed when the blocked message has been written; nil if none is blocked
 	dropped int                // messages dropped since that message blocked
-	lost    func(messages int) // called with their number once the log works again
+	lost    func(messages int) // called with the number of dropped messages once the log works again
 }
 
 const logPatience = time.Second // longest wait for one message
@@ -115,7 +118,7 @@ func (p *patience) with(write func()) {
 		select {
 		case <-p.late:
 			if p.dropped > 0 {
-				go p.lost(p.dropped) // p.lost logs a message, so it calls p.with again
+				go p.lost(p.dropped) // needs its own goroutine, because p.lost logs and so re-enters p.with
 			}
 			p.late, p.dropped = nil, 0
 		default:
@@ -135,8 +138,8 @@ func (p *patience) with(write func()) {
 	}
 }
 
-// IsJournal tells whether output is the stream that systemd connected to its journal. JOURNAL_STREAM has the device and
-// inode of that stream.
+// IsJournal reports whether output is the stream that systemd connected to its journal. The second argument is the
+// value of JOURNAL_STREAM, which has the form device:inode.
 func IsJournal(output io.Writer, stream string) bool {
 	f, ok := output.(*os.File)
 	if !ok {

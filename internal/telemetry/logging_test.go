@@ -46,7 +46,7 @@ func TestLevelsAreFilteredAndCounted(t *testing.T) {
 		t.Errorf("%d lines, want 4:\n%s", got, out)
 	}
 	if !strings.Contains(out.String(), "[INFO]  disk is full: free=12\n") {
-		t.Errorf("the line is %s", out)
+		t.Errorf("the log lacks the expected 'disk is full' line:\n%s", out)
 	}
 	for level, want := range map[string]float64{"trace": 0, "debug": 0, "info": 1, "warn": 2, "error": 1} {
 		if got := testutil.ToFloat64(m.LogMessages.At(telemetry.Levels.Position(level))); got != want {
@@ -73,10 +73,10 @@ func TestJSONLinesCarryTheTrace(t *testing.T) {
 		t.Fatalf("%v: %s", err, out)
 	}
 	if line.Message != "request" || line.Level != "debug" || line.Status != 200 || line.TraceID != tr.ID.String() || line.SpanID != tr.Span.String() {
-		t.Errorf("the line is %+v", line)
+		t.Errorf("the line is %+v; want a debug line 'request' with status 200 and the trace's ids", line)
 	}
 	if line.Time.Location() != time.UTC || time.Since(line.Time) > time.Minute {
-		t.Errorf("its time is %v; now in UTC is %v", line.Time, time.Now().UTC())
+		t.Errorf("the timestamp is %v, want about %v in UTC", line.Time, time.Now().UTC())
 	}
 }
 
@@ -87,9 +87,9 @@ func TestJournalLinesHavePriorities(t *testing.T) {
 		journal      bool
 		want         string
 	}{
-		{"text in a unit", "text", true, "<4>[WARN]  full:\n<4>  path=\n<4>  | a\n<4>  | b\n<4>  \n<3>[ERROR] failed\n<6>[INFO]  started\n<7>[DEBUG] d\n<7>[TRACE] t\n"},
+		{"text under systemd", "text", true, "<4>[WARN]  full:\n<4>  path=\n<4>  | a\n<4>  | b\n<4>  \n<3>[ERROR] failed\n<6>[INFO]  started\n<7>[DEBUG] d\n<7>[TRACE] t\n"},
 		{"text elsewhere", "text", false, ""},
-		{"JSON in a unit", "json", true, ""},
+		{"JSON under systemd", "json", true, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			f, stream := journalStream(t)
@@ -108,7 +108,7 @@ func TestJournalLinesHavePriorities(t *testing.T) {
 			}
 			if tc.want == "" {
 				if bytes.HasPrefix(b, []byte("<")) {
-					t.Errorf("the first line has a priority: %s", b)
+					t.Errorf("the first line has a priority prefix, want none: %s", b)
 				}
 				return
 			}
@@ -178,7 +178,7 @@ func TestUnreadLogDoesNotBlock(t *testing.T) {
 		logger.Info(strings.Repeat("x", 1000)) // far more than a pipe holds
 	}
 	if took := time.Since(began); took > 30*time.Second {
-		t.Errorf("1000 messages took %v", took)
+		t.Errorf("1000 messages took %v, want at most 30s", took)
 	}
 	said := make(chan bool)
 	go func() {
@@ -204,7 +204,8 @@ func TestUnreadLogDoesNotBlock(t *testing.T) {
 	}
 }
 
-// journalStream stands for the stream that systemd connects to its journal. It returns a file, and its JOURNAL_STREAM.
+// journalStream creates a file that stands in for systemd's journal stream. It also returns the matching value of
+// JOURNAL_STREAM.
 func journalStream(t *testing.T) (*os.File, string) {
 	t.Helper()
 	f, err := os.Create(filepath.Join(t.TempDir(), "journal"))

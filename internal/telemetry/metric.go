@@ -15,12 +15,20 @@ type Metric struct {
 	Labels    []Label
 	Help      string // one sentence
 	Use       string // when to look at the metric, and what to conclude
-	Essential bool   // belongs on an overview
+	Essential bool   // whether the metric belongs on an overview dashboard
 
-	Buckets []float64           // upper bounds of a histogram's classic buckets
-	Fold    func(at []int)      // replaces an impossible combination of labels with a possible one; may be nil
-	Late    func(at []int) bool // histograms only: series that appear with their first event; nil: none
-	Into    any                 // where the handles go: *Counters, *Gauges, *Histograms, *ScrapedCounter or *ScrapedGauge
+	Buckets []float64 // upper bounds of a histogram's classic buckets
+
+	// Fold, if set, reduces the number of series. It receives one value index per label, and rewrites in place any
+	// combination that needs no series of its own.
+	Fold func(at []int)
+
+	// Late, if set, reports whether a series is hidden until its first observation. It applies to histograms only.
+	Late func(at []int) bool
+
+	// Into points to the variable that NewMetrics initializes for this metric. Its type is *Counters, *Gauges,
+	// *Histograms, *ScrapedCounter or *ScrapedGauge.
+	Into any
 }
 
 // FullName is the name under which the metric is scraped.
@@ -37,7 +45,7 @@ func (m *Metric) Type() string {
 	return "gauge"
 }
 
-// The methods sizes, labelNames, values and folded read a row of the table.
+// sizes returns the number of values of each label.
 func (m *Metric) sizes() []int {
 	sizes := make([]int, len(m.Labels))
 	for i, l := range m.Labels {
@@ -74,11 +82,11 @@ func (m *Metric) folded(at []int) []int {
 	return to
 }
 
-// ByPeer tells whether the metric has one series for each peer.
+// ByPeer reports whether the metric has one series for each peer.
 func (m *Metric) ByPeer() bool { return len(m.Labels) == 1 && m.Labels[0].Values == nil }
 
-// Series is how many time series the metric has from the start. A classic histogram's buckets, sums and counts are
-// included. For a metric by peer, it is the number for each peer.
+// Series returns how many time series the metric has from the start. A classic histogram's buckets, sums and counts are
+// included. For a metric with the "peer" label, it returns the number per peer.
 func (m *Metric) Series() int {
 	if m.ByPeer() {
 		return 1
@@ -95,12 +103,12 @@ func (m *Metric) Series() int {
 	return n
 }
 
-// A Label is one dimension of a metric: its name, and every value that it can have. If the observed values are open
+// A Label is one dimension of a metric: its name, and every value that it can have. If the set of values is open-ended
 // (methods, status codes), the last value stands for all that are not listed. Keys, addresses and raw paths are never
 // labels.
 //
-// The values of the label peer are few, but known only at run time. So this label has no values here, and only scraped
-// metrics use it.
+// The values of the "peer" label are few, but known only at run time. So this label has no values here, and only
+// scraped metrics use it.
 type Label struct {
 	Name   string
 	Values []string

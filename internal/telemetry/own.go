@@ -1,6 +1,6 @@
 package telemetry
 
-// Own returns the rows of the metrics that this package counts itself.
+// Own returns the catalogue rows of the metrics that this package counts itself.
 func Own() []Metric { return new(Metrics).table() }
 
 func (m *Metrics) table() []Metric {
@@ -8,32 +8,32 @@ func (m *Metrics) table() []Metric {
 		{
 			Name: "telemetry_spans_total", Unit: "spans", Labels: []Label{SpanResults}, Into: &m.Spans,
 			Help: "Spans that ended, and what became of them: exported, failed to be exported, or dropped because the queue was full.",
-			Use:  "failed or dropped: the collector is away or too slow; requests do not suffer.",
+			Use:  "failed or dropped: the collector is unreachable or too slow. Requests are not affected.",
 		},
 		{
 			Name: "telemetry_span_queue_length", Unit: "spans", Into: &m.SpanQueue,
 			Help: "Spans that wait to be exported.",
-			Use:  "Near its capacity spans are about to be dropped.",
+			Use:  "New spans are dropped when it reaches telemetry_span_queue_capacity.",
 		},
 		{
 			Name: "telemetry_span_queue_capacity", Unit: "spans", Into: &m.SpanQueueLimit,
-			Help: "Spans that may wait to be exported; 0 while traces go nowhere.",
-			Use:  "For comparison.",
+			Help: "Maximum number of queued spans; 0 if trace export is off.",
+			Use:  "Compare with telemetry_span_queue_length.",
 		},
 		{
 			Name: "telemetry_export_duration_seconds", Unit: "seconds", Buckets: Durations(), Into: &m.ExportDuration,
 			Help: "Time for exporting one batch of spans, retries included.",
-			Use:  "The collector's health as seen from here.",
+			Use:  "High values mean that the collector is slow or hard to reach.",
 		},
 		{
 			Name: "telemetry_last_export_success_timestamp_seconds", Unit: "seconds", Into: &m.ExportSuccess,
 			Help: "When spans were last exported, in seconds since 1970; 0 for never.",
-			Use:  "Old while telemetry_spans_total grows: traces are being lost.",
+			Use:  "If it stops advancing while telemetry_spans_total grows, traces are being lost.",
 		},
 		{
 			Name: "log_messages_total", Unit: "messages", Labels: []Label{Levels}, Into: &m.LogMessages,
 			Help: "Log messages written, by level.",
-			Use:  "A rising rate of warn or error is worth a look before an alert says so.",
+			Use:  "A rising rate of warnings or errors can reveal a problem before an alert fires.",
 		},
 	}
 }
@@ -44,7 +44,7 @@ var (
 	Levels      = Label{"level", []string{LevelTrace: "trace", LevelDebug: "debug", LevelInfo: "info", LevelWarn: "warn", LevelError: "error"}}
 )
 
-// Positions of the label result of spans.
+// Indexes into SpanResults.Values.
 const (
 	SpansEnded = iota
 	SpansExported
@@ -52,7 +52,7 @@ const (
 	SpansDropped
 )
 
-// Positions of the label level.
+// Indexes into Levels.Values.
 const (
 	LevelTrace = iota
 	LevelDebug
@@ -61,7 +61,8 @@ const (
 	LevelError
 )
 
-// Durations are the usual bucket bounds for seconds: from a cached read to longer than any client waits.
+// Durations returns the usual bucket bounds for latencies, in seconds. They range from the time of a cached read to
+// longer than any client waits.
 func Durations() []float64 {
 	return []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 }

@@ -22,25 +22,25 @@ type pipe struct {
 	header   func(spans []byte) request
 	complain *complaints
 
-	queue int           // spans that may wait
-	most  int           // spans in one batch
+	queue int           // maximum number of queued spans
+	most  int           // maximum number of spans in one batch
 	every time.Duration // interval at which a partial batch is sent
 	limit time.Duration // time limit for sending one batch
 
 	ended, exported, failed, dropped prometheus.Counter
 	took                             Histogram
 
-	succeeded atomic.Int64 // unix milliseconds
+	succeeded atomic.Int64 // time of the last successful export, in Unix milliseconds
 	full      chan struct{}
 	closing   chan struct{}
 	over      chan struct{}
-	abort     context.Context // ends with Shutdown, and stops a batch that is still being sent
+	abort     context.Context // canceled by Shutdown, to abort a batch that is still being sent
 	aborted   context.CancelFunc
 
 	mu      sync.Mutex // guards the fields below
-	batches []batch    // only the last one is not full
+	batches []batch    // all but the last are full
 	pending int        // spans that wait or are being sent
-	spare   []byte     // memory of the latest batch that was sent
+	spare   []byte     // buffer of the last batch sent, kept for reuse
 	closed  bool
 }
 
@@ -65,7 +65,8 @@ func newPipe(to otlptrace.Client, header func([]byte) request, m *Metrics, compl
 	return p
 }
 
-// positive reads a number from 1 to 2³¹-1 from the environment. Without one it returns the default.
+// positive reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns the
+// default.
 func positive(getenv func(string) string, name string, usual int) int {
 	if n, err := strconv.Atoi(strings.TrimSpace(getenv(name))); err == nil && n > 0 && n <= math.MaxInt32 {
 		return n
@@ -110,11 +111,11 @@ func (p *pipe) append(span []byte) bool {
 	return true
 }
 
-// next removes the first batch, or returns none. It takes a partial batch only if the argument all is true.
-func (p *pipe) next(all bool) (batch, bool) {
+// next removes and returns the oldest batch, if any. It returns a partial batch only if allowPartial is set.
+func (p *pipe) next(allowPartial bool) (batch, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.batches) == 0 || !all && p.batches[0].n < p.most {
+	if len(p.batches) == 0 || !allowPartial && p.batches[0].n < p.most {
 		return batch{}, false
 	}
 	b := p.batches[0]
@@ -142,7 +143,7 @@ func (p *pipe) run() {
 	}
 }
 
-// send sends one batch. It counts an error, and sometimes logs it.
+// send sends one batch. Failures are always counted, but their logging is rate-limited.
 func (p *pipe) send(b batch) {
 	ctx, cancel := context.WithTimeout(p.abort, p.limit)
 	defer cancel()
@@ -162,7 +163,7 @@ func (p *pipe) send(b batch) {
 	p.spare = b.spans[:0]
 }
 
-// Shutdown sends the waiting spans until ctx ends, and gives up the rest.
+// Shutdown sends the waiting spans until ctx ends, and discards the rest.
 func (p *pipe) Shutdown(ctx context.Context) error {
 	p.mu.Lock()
 	again := p.closed
@@ -207,8 +208,8 @@ func (p *pipe) lastSuccess() float64 {
 	return float64(p.succeeded.Load()) / 1000
 }
 
-// complaints logs errors of the export. It pauses after each line. The next line says how many errors were skipped
-// during the pause.
+// complaints logs export errors, with a minimum pause between lines. Each line says how many errors were suppressed
+// since the previous line.
 type complaints struct {
 	logger hclog.Logger
 	pause  time.Duration

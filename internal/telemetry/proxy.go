@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// proxies returns the proxy for a collector, as HTTP_PROXY, HTTPS_PROXY and NO_PROXY say. The exporters would find it
-// themselves, but the daemon disables proxies for its whole process.
+// proxies returns a function that selects the proxy for a URL from HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The exporters
+// would normally select it themselves, but the daemon disables proxies for its whole process.
 func proxies(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	_, plain := first(getenv, "HTTP_PROXY", "http_proxy")
 	_, secure := first(getenv, "HTTPS_PROXY", "https_proxy")
@@ -25,7 +25,7 @@ func proxies(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 }
 
 // grpcWay returns the options by which gRPC reaches the collector, through a proxy if there is one. Like gRPC itself,
-// it always asks for the https proxy.
+// it always uses HTTPS_PROXY, even for a collector without TLS.
 func grpcWay(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc.Option {
 	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpointURL(u.String())}
 	by, err := proxy(&url.URL{Scheme: "https", Host: u.Host})
@@ -42,7 +42,8 @@ func grpcWay(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc
 	))
 }
 
-// A tunnel is a connection through a proxy. Its reader holds the bytes that came directly after the proxy's answer.
+// A tunnel is a connection through a proxy. Its reader may have buffered bytes that followed the proxy's response to
+// CONNECT.
 type tunnel struct {
 	net.Conn
 	reader *bufio.Reader
@@ -50,7 +51,7 @@ type tunnel struct {
 
 func (t tunnel) Read(p []byte) (int, error) { return t.reader.Read(p) }
 
-// through connects to host:port by the proxy's CONNECT (RFC 9110, section 9.3.6).
+// through opens a tunnel to address by sending the proxy a CONNECT request (RFC 9110, section 9.3.6).
 func through(ctx context.Context, proxy *url.URL, address string) (_ net.Conn, err error) {
 	port := proxy.Port()
 	if port == "" {

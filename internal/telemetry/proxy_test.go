@@ -9,14 +9,14 @@ import (
 	"testing"
 )
 
-// Only the proxy can find the collector of this test.
+// The collector's host name does not resolve, so spans can arrive only through the proxy.
 func TestTracesUseProxyFromEnvironment(t *testing.T) {
 	for _, protocol := range []string{"http/protobuf", "grpc"} {
 		t.Run(protocol, func(t *testing.T) {
 			s := newSink(t, protocol)
 			proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.Header.Get("Proxy-Authorization") != "Basic dTpw" || !strings.HasPrefix(r.Host, "collector.invalid") {
-					t.Errorf("the proxy is asked for %s with %v", r.Host, r.Header)
+					t.Errorf("the proxy got a request for %s with headers %v; want collector.invalid and credentials", r.Host, r.Header)
 				}
 				if r.Method != http.MethodConnect {
 					s.post(w, r)
@@ -47,7 +47,7 @@ func TestTracesUseProxyFromEnvironment(t *testing.T) {
 			span.End()
 			shutdown(t, tracer)
 			if n := s.count(); n != 1 {
-				t.Errorf("%d spans came, want 1", n)
+				t.Errorf("%d spans arrived, want 1", n)
 			}
 		})
 	}

@@ -20,11 +20,12 @@ const (
 	scrapeTimeout = 10 * time.Second
 )
 
-// fine matches runtime histograms that help only the runtime's developers, and that take many lines.
+// fine matches the fine-grained Go runtime histograms that are not exported. They add many series, and help only the
+// runtime's developers.
 var fine = regexp.MustCompile(`^/gc/heap/.*-by-size:|^/sched/pauses/(stopping/|total/other:)`)
 
-// Metrics are a registry and the metrics of this package itself. Each Metrics has a registry of its own, so that two nodes
-// can live in one process.
+// Metrics holds a registry and the metrics of this package itself. Each Metrics has a registry of its own, so that two
+// nodes can live in one process.
 type Metrics struct {
 	Spans          Counters // result
 	SpanQueue      ScrapedGauge
@@ -40,7 +41,7 @@ type Metrics struct {
 	foreign []prometheus.Gatherer
 }
 
-// NewMetrics makes every metric of the table and of this package, all at 0.
+// NewMetrics registers the metrics in table and this package's own metrics. All start at 0.
 func NewMetrics(table []Metric) *Metrics {
 	m := &Metrics{registry: prometheus.NewPedanticRegistry()}
 	m.registry.MustRegister(
@@ -61,8 +62,8 @@ func NewMetrics(table []Metric) *Metrics {
 	return m
 }
 
-// register makes the handles of one row. A scraped metric is not registered here; register returns its description
-// instead.
+// register registers one metric and stores its series in row.Into. A scraped metric is not registered here; register
+// returns its description instead.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
 	switch into := row.Into.(type) {
 	case *Counters:
@@ -98,7 +99,7 @@ func (m *Metrics) OnScrape(read func(*Scrape)) {
 	m.reads = append(m.reads, read)
 }
 
-// Include also serves what g gathers: the metrics of a library with its own registry.
+// Include adds the metrics of g to every scrape. It is meant for libraries that have their own registry.
 func (m *Metrics) Include(g prometheus.Gatherer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -151,8 +152,8 @@ func (s scraped) Collect(to chan<- prometheus.Metric) {
 }
 
 // OfEtcd selects etcd's own metrics from a registry that etcd's code shares with others. The metrics of the Go runtime
-// and the process are left out, because our registry serves them already. So are those for debugging, because etcd
-// makes no promises about them.
+// and the process are left out, because our registry serves them already. The etcd_debugging_ metrics are also left
+// out, because etcd does not keep them stable.
 func OfEtcd(shared prometheus.Gatherer) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		all, err := shared.Gather()

@@ -6,21 +6,23 @@ import (
 	"strings"
 )
 
-// A sampler decides which traces are kept. It decides once, where a request enters, before any span is built.
+// A sampler decides which traces are kept for export. It decides once, when a request arrives, before any span is
+// built.
 type sampler struct {
-	share       float64 // of the traces that begin here
-	bound       uint64  // trace ids below this bound make up that share
-	parentBased bool    // follow a caller's decision
+	share       float64 // fraction of new traces to keep
+	bound       uint64  // a trace is kept if 63 bits of its id, read as a number, are below this bound
+	parentBased bool    // whether to follow the caller's sampling decision
 }
 
-// sampled keeps a share of the traces. As in the SDK, the choice depends on the trace id, so services with the same
-// share keep the same traces.
+// sampled returns a sampler that keeps the given share of the traces. As in the OpenTelemetry SDK, the choice depends
+// on the trace id, so services with the same share keep the same traces.
 func sampled(share float64, parentBased bool) sampler {
 	return sampler{share, uint64(share * (1 << 63)), parentBased}
 }
 
-// newSampler follows OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG as their specification says. Without them, or with
-// an unknown name, it keeps the given share of the traces that begin here, and follows callers.
+// newSampler follows OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG as their specification says. If the sampler name
+// is unset or unknown, the sampler keeps the given share of new traces. For a trace that a caller started, it then
+// follows the caller's decision.
 func newSampler(share float64, getenv func(string) string, warn warner) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
 	usual := sampled(share, true)
@@ -36,7 +38,7 @@ func newSampler(share float64, getenv func(string) string, warn warner) sampler 
 	case "traceidratio":
 		return sampled(ratioOf(getenv("OTEL_TRACES_SAMPLER_ARG"), warn), parentBased)
 	}
-	warn("OTEL_TRACES_SAMPLER", name, "always_on, always_off, traceidratio, each also with parentbased_ before it")
+	warn("OTEL_TRACES_SAMPLER", name, "always_on, always_off, traceidratio, each optionally prefixed with parentbased_")
 	return usual
 }
 
@@ -54,9 +56,9 @@ func ratioOf(text string, warn warner) float64 {
 	return ratio
 }
 
-// keeps decides whether t is kept. The parameter caller tells whether t came with the request.
-func (s sampler) keeps(t Trace, caller bool) bool {
-	if caller && s.parentBased {
+// keeps decides whether t is kept. fromCaller is true if t came with the request.
+func (s sampler) keeps(t Trace, fromCaller bool) bool {
+	if fromCaller && s.parentBased {
 		return t.Sampled
 	}
 	return binary.BigEndian.Uint64(t.ID[8:])>>1 < s.bound

@@ -18,7 +18,7 @@ type Span struct {
 }
 
 // A record holds a span until it ends, and is then encoded. It takes the place of the SDK's spans, which cost several
-// times as much. Records are reused, so only Span.lock may hand one out.
+// times as much. Records are reused, so a span's record must be accessed only through Span.lock.
 type record struct {
 	tracer     *Tracer
 	at, parent trace.SpanContext
@@ -31,7 +31,7 @@ type record struct {
 	events     []event
 	failed     bool
 	failure    string
-	dropped    struct{ attributes, events, links int } // beyond the limits
+	dropped    struct{ attributes, events, links int } // numbers of items dropped for exceeding the span limits
 }
 
 var records = sync.Pool{New: func() any { return new(record) }}
@@ -41,22 +41,22 @@ type event struct {
 	time       time.Time
 	name       string
 	attributes []attribute.KeyValue
-	dropped    int // attributes beyond the limit
+	dropped    int // number of attributes dropped for exceeding the limit
 }
 
-// Opening says more about a step that begins.
+// Opening holds the options for starting a span.
 type Opening struct {
-	Kind  trace.SpanKind      // 0: internal
-	At    time.Time           // zero: now
-	Links []trace.SpanContext // Open keeps the slice
+	Kind  trace.SpanKind      // zero means SpanKindInternal
+	At    time.Time           // start time; zero means now
+	Links []trace.SpanContext // retained by Open, not copied
 }
 
-// Start begins a span as a step of ctx's trace, if the trace is kept. Otherwise it returns ctx and the zero Span.
+// Start begins a span as a step of ctx's trace, if the trace is sampled. Otherwise it returns ctx and the zero Span.
 func (t *Tracer) Start(ctx context.Context, name string) (context.Context, Span) {
 	return t.Open(ctx, name, Opening{})
 }
 
-// Open works like Start, but takes further details of the step.
+// Open works like Start, but takes options.
 func (t *Tracer) Open(ctx context.Context, name string, o Opening) (context.Context, Span) {
 	c := traceOf(ctx)
 	if t.pipe == nil || c == nil || !c.trace.Sampled {
@@ -75,7 +75,7 @@ func (t *Tracer) Open(ctx context.Context, name string, o Opening) (context.Cont
 	return inner, Span{inner}
 }
 
-// SpanOf returns the current span of ctx, or the zero Span if its trace is not kept.
+// SpanOf returns the current span of ctx, or the zero Span if its trace is not sampled.
 func SpanOf(ctx context.Context) Span {
 	if c := traceOf(ctx); c != nil && c.own {
 		return Span{c}
@@ -83,10 +83,10 @@ func SpanOf(ctx context.Context) Span {
 	return Span{}
 }
 
-// Recording tells whether s is recorded. Check this before building attributes.
+// Recording reports whether s is recorded. Check this before building attributes.
 func (s Span) Recording() bool { return s.ctx != nil }
 
-// Context is what a link to s needs; invalid for the zero Span.
+// Context returns the span context, which other spans use to link to s. It is invalid for the zero Span.
 func (s Span) Context() trace.SpanContext {
 	if s.ctx == nil {
 		return trace.SpanContext{}
@@ -94,7 +94,7 @@ func (s Span) Context() trace.SpanContext {
 	return s.ctx.spanContext()
 }
 
-// lock returns the span's record for a change. If the span is not recorded or has ended, lock returns nil and holds no
+// lock locks the span and returns its record. If the span is not recorded or has ended, lock returns nil and holds no
 // lock.
 func (s Span) lock() *record {
 	if s.ctx == nil {
@@ -135,7 +135,7 @@ next:
 	}
 }
 
-// Event adds something that happened at one moment of the step.
+// Event adds a timestamped event to the span.
 func (s Span) Event(name string, attributes ...attribute.KeyValue) {
 	r := s.lock()
 	if r == nil {
@@ -147,7 +147,7 @@ func (s Span) Event(name string, attributes ...attribute.KeyValue) {
 		if len(r.events) == 0 {
 			return
 		}
-		r.events = r.events[1:] // the latest events say how the step ended
+		r.events = r.events[1:] // drop the oldest event, because the latest ones show how the span ended
 	}
 	r.events = slices.Grow(r.events, 1)[:len(r.events)+1]
 	e := &r.events[len(r.events)-1]
@@ -158,7 +158,7 @@ func (s Span) Event(name string, attributes ...attribute.KeyValue) {
 	e.dropped = len(attributes) - len(e.attributes)
 }
 
-// Fail marks this step as failed by err, but not the steps around it.
+// Fail marks the span as failed with err. Its parent is not affected.
 func (s Span) Fail(kind string, err error) {
 	if r := s.lock(); r != nil {
 		defer s.unlock()
@@ -167,10 +167,10 @@ func (s Span) Fail(kind string, err error) {
 	}
 }
 
-// End ends the step. Further calls change nothing.
+// End ends the span. Further calls change nothing.
 func (s Span) End() { s.EndAt(time.Time{}) }
 
-// EndAt is End for a step that ended at that moment. The zero time stands for now.
+// EndAt is like End, but takes the end time. The zero time stands for now.
 func (s Span) EndAt(moment time.Time) {
 	r := s.lock()
 	if r == nil {
@@ -188,5 +188,5 @@ func (s Span) EndAt(moment time.Time) {
 	records.Put(r)
 }
 
-// now reads only the monotonic clock. So a span's length is right even if the wall clock is set meanwhile.
+// now derives the current time from the monotonic clock, so a span's duration is correct even if the wall clock jumps.
 func (r *record) now() time.Time { return r.start.Add(time.Since(r.start)) }

@@ -29,18 +29,18 @@ func TestSpanKeepsOpenTelemetrysLimits(t *testing.T) {
 	sync.End()
 	put.Set(attribute.String("text", "éèêë"), attribute.Int("a", 1), attribute.Int("b", 2))
 	put.Event("first", attribute.Int("a", 1), attribute.Int("b", 2))
-	put.Event("second\xff") // a collector would refuse the whole batch
+	put.Event("second\xff") // invalid UTF-8, which would make a collector refuse the whole batch
 	put.End()
 	shutdown(t, tracer)
 	got := s.span(t, "put")
 	if a := got.GetAttributes(); len(a) != 2 || a[0].GetValue().GetStringValue() != "éèê" || got.GetDroppedAttributesCount() != 1 {
-		t.Errorf("attributes %v", got)
+		t.Errorf("got span %v, want 2 attributes, the first truncated, and 1 dropped", got)
 	}
 	if e := got.GetEvents(); len(e) != 1 || e[0].GetName() != "second\uFFFD" || got.GetDroppedEventsCount() != 1 {
-		t.Errorf("events %v", got)
+		t.Errorf("got span %v, want only the second event, as valid UTF-8, and 1 dropped", got)
 	}
 	if got := s.span(t, "sync"); len(got.GetLinks()) != 1 || got.GetDroppedLinksCount() != 1 {
-		t.Errorf("links %v", got)
+		t.Errorf("got span %v, want 1 link and 1 dropped", got)
 	}
 }
 
@@ -62,7 +62,7 @@ func TestSpanDoesNotChangeAfterItsEnd(t *testing.T) {
 	shutdown(t, tracer)
 	got := s.span(t, "put")
 	if len(got.GetAttributes()) != 1 || len(got.GetEvents()) != 0 || got.GetStatus().GetCode() != 0 || got.GetEndTimeUnixNano() != 1<<33*1e9 {
-		t.Errorf("%v", got)
+		t.Errorf("got span %v, want it unchanged by the calls after EndAt", got)
 	}
 	wantSpans(t, m, map[int]float64{SpansEnded: 1, SpansExported: 1})
 }
@@ -99,7 +99,8 @@ func (c *slowClient) UploadTraces(context.Context, []*otlp.ResourceSpans) error 
 	return nil
 }
 
-// The SDK's client reads this variable, too. It would encode the spans as JSON, and leave out what it does not know.
+// The SDK's client also reads OTEL_EXPORTER_OTLP_PROTOCOL. If it switched to JSON, it would drop our spans, which it
+// sees as unknown protobuf fields.
 func TestSpansAreSentDespiteJSONProtocol(t *testing.T) {
 	t.Setenv("OTEL_EXPORTER_OTLP_PROTOCOL", "http/json")
 	s := newSink(t, "http/protobuf")

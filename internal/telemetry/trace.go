@@ -11,18 +11,18 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// A Trace identifies the request that is being worked on: in its response, in log lines, in exemplars and towards other
-// nodes. Every request has a Trace, whether or not its spans are kept. The zero Trace stands for work that belongs to
-// no request.
+// A Trace identifies a request in its response, in log lines, in exemplars and in messages to other nodes. Every
+// request has a Trace, whether or not its spans are kept for export. The zero Trace stands for work that belongs to no
+// request.
 type Trace struct {
 	ID      trace.TraceID
 	Span    trace.SpanID // our current span; if none is kept, the caller's span or a random id
 	Sampled bool         // this node or another service keeps the trace
-	Flags   byte         // as received, except for the sampled bit; passed on
+	Flags   byte         // the caller's trace flags without the sampled bit; passed on
 	State   string       // the caller's tracestate; passed on
 }
 
-// IsZero tells whether t names nothing.
+// IsZero reports whether t has no trace id.
 func (t Trace) IsZero() bool { return !t.ID.IsValid() }
 
 // Traceparent formats t for the header traceparent (W3C Trace Context). The header traceresponse has the same form.
@@ -34,7 +34,8 @@ func (t Trace) Traceparent() string {
 	return string(b[:])
 }
 
-// Fields returns t as fields of a log line, with the names that OpenTelemetry uses in logs; none for the zero Trace.
+// Fields returns t as fields of a log line, with the names that OpenTelemetry uses in logs. It returns nil for the zero
+// Trace.
 func (t Trace) Fields() []any {
 	if t.IsZero() {
 		return nil
@@ -46,7 +47,7 @@ func (t Trace) flags() trace.TraceFlags { return trace.TraceFlags(t.Flags).WithS
 
 const traceparentLength = len("00-0123456789abcdef0123456789abcdef-0123456789abcdef-00")
 
-// parseTraceparent reads the header by W3C Trace Context, section 3.2. A malformed header counts as missing.
+// parseTraceparent parses the header according to W3C Trace Context, section 3.2. A malformed header counts as missing.
 func parseTraceparent(header string) (Trace, bool) {
 	if len(header) < traceparentLength || header[2] != '-' || header[35] != '-' || header[52] != '-' {
 		return Trace{}, false
@@ -108,11 +109,11 @@ func drawSpanID() (id trace.SpanID) {
 	return id
 }
 
-// traced is a context that carries a trace: one allocation, where context.WithValue takes two.
+// traced is a context that carries a trace. It takes one allocation, whereas context.WithValue takes two.
 type traced struct {
 	context.Context
 	trace  Trace
-	state  trace.TraceState // the caller's, if it is valid and the trace is kept
+	state  trace.TraceState // the caller's tracestate, if it is valid and the trace is kept
 	own    bool             // trace.Span is a span of this node
 	caller bool             // trace.Span is the caller's span
 
@@ -120,14 +121,14 @@ type traced struct {
 	record *record    // this node's span; nil once it has ended
 }
 
-// spanContext names the current span, or the caller's.
+// spanContext identifies the current span, which may be the caller's.
 func (c *traced) spanContext() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
 		TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state, Remote: !c.own,
 	})
 }
 
-// parent names the span to which a new step belongs. It is invalid if there is none.
+// parent returns the parent for a new span, or an invalid SpanContext if the new span is a root.
 func (c *traced) parent() trace.SpanContext {
 	if !c.own && !c.caller {
 		return trace.SpanContext{}
@@ -137,7 +138,7 @@ func (c *traced) parent() trace.SpanContext {
 
 type traceKey struct{}
 
-// Value returns the trace, and leaves all other keys to the context below.
+// Value returns c for traceKey, and delegates all other keys to the parent context.
 func (c *traced) Value(key any) any {
 	if _, ok := key.(traceKey); ok {
 		return c
@@ -145,7 +146,7 @@ func (c *traced) Value(key any) any {
 	return c.Context.Value(key)
 }
 
-// withTrace returns ctx as part of t.
+// withTrace returns a child of ctx that carries t.
 func withTrace(ctx context.Context, t Trace) context.Context { return &traced{Context: ctx, trace: t} }
 
 // traceOf returns what withTrace put into ctx, or nil.

@@ -14,16 +14,16 @@ const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
 func TestTraceparentIsParsedByTheStandard(t *testing.T) {
 	for _, tc := range []struct {
 		name, header string
-		want         string // written again; "" if the header is ignored
+		want         string // the header after parsing and formatting; "" if the header is ignored
 	}{
 		{"unsampled", parent, parent},
 		{"sampled", strings.TrimSuffix(parent, "00") + "01", strings.TrimSuffix(parent, "00") + "01"},
 		{"other flags are kept", strings.TrimSuffix(parent, "00") + "03", strings.TrimSuffix(parent, "00") + "03"},
 		{"a later version may be longer", "cc" + parent[2:] + "-what-else", parent},
-		{"a later version may be as long", "cc" + parent[2:], parent},
+		{"a later version may have the same length", "cc" + parent[2:], parent},
 		{"a later version needs a dash", "cc" + parent[2:] + ".x", ""},
 		{"version 00 is never longer", parent + "-x", ""},
-		{"version ff is none", "ff" + parent[2:], ""},
+		{"version ff is invalid", "ff" + parent[2:], ""},
 		{"none", "", ""},
 		{"cut short", parent[:54], ""},
 		{"upper case", strings.ToUpper(parent), ""},
@@ -53,24 +53,24 @@ func FuzzTraceparentNeverPanics(f *testing.F) {
 			return
 		}
 		if again, ok := parseTraceparent(tr.Traceparent()); !ok || again != tr {
-			t.Errorf("%q came back as %v", header, again)
+			t.Errorf("%q changed to %v after formatting and parsing again", header, again)
 		}
 	})
 }
 
 func TestEveryRequestHasATrace(t *testing.T) {
 	tracer := off(t)
-	for _, tc := range []struct{ name, header string }{{"drawn", ""}, {"its caller's", parent}, {"malformed is drawn", "00-nonsense"}} {
+	for _, tc := range []struct{ name, header string }{{"no header", ""}, {"valid header", parent}, {"malformed header", "00-nonsense"}} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := TraceOf(tracer.Begin(t.Context(), tc.header, "a=b"))
 			if got.IsZero() || !got.Span.IsValid() || len(got.Traceparent()) != traceparentLength {
-				t.Fatalf("the trace is %+v", got)
+				t.Fatalf("the trace is %+v, want valid ids", got)
 			}
 			if wanted := tc.header == parent; wanted && (got.Traceparent() != parent || got.State != "a=b") {
 				t.Errorf("%q, state %q; want %q, a=b", got.Traceparent(), got.State, parent)
 			}
 			if got.Sampled {
-				t.Error("nobody keeps it, and it says sampled")
+				t.Error("the trace is marked as sampled; want it unsampled")
 			}
 		})
 	}
@@ -79,7 +79,7 @@ func TestEveryRequestHasATrace(t *testing.T) {
 func TestSampledFlagOfCallerIsKept(t *testing.T) {
 	sampled := strings.TrimSuffix(parent, "00") + "01"
 	if got := TraceOf(off(t).Begin(t.Context(), sampled, "")); got.Traceparent() != sampled {
-		t.Errorf("%q became %q", sampled, got.Traceparent())
+		t.Errorf("traceparent %q became %q; want it unchanged", sampled, got.Traceparent())
 	}
 }
 
@@ -88,7 +88,7 @@ func TestGeneratedTracesAreUnique(t *testing.T) {
 	for range 1000 {
 		tr := TraceOf(tracer.Begin(t.Context(), "", ""))
 		if seen[tr] {
-			t.Fatalf("%v was drawn twice", tr)
+			t.Fatalf("%v was generated twice", tr)
 		}
 		seen[tr] = true
 	}
@@ -96,14 +96,14 @@ func TestGeneratedTracesAreUnique(t *testing.T) {
 
 func TestContextWithoutRequestHasNoTrace(t *testing.T) {
 	if tr := TraceOf(t.Context()); !tr.IsZero() || tr.Fields() != nil {
-		t.Errorf("%v with %v", tr, tr.Fields())
+		t.Errorf("got trace %v with fields %v, want the zero Trace and no fields", tr, tr.Fields())
 	}
 }
 
 func TestTracedContextCanBeCancelled(t *testing.T) {
 	ctx, cancel := context.WithTimeout(withTrace(t.Context(), drawTrace()), time.Hour)
 	if cancel(); ctx.Err() == nil || TraceOf(ctx).IsZero() {
-		t.Errorf("err %v, trace %v", ctx.Err(), TraceOf(ctx))
+		t.Errorf("err %v, trace %v; want a canceled context that still has its trace", ctx.Err(), TraceOf(ctx))
 	}
 	outer, cancel := context.WithCancel(t.Context())
 	ctx, stop := context.WithCancel(withTrace(outer, drawTrace()))
@@ -112,7 +112,7 @@ func TestTracedContextCanBeCancelled(t *testing.T) {
 	select {
 	case <-ctx.Done():
 	case <-time.After(5 * time.Second):
-		t.Error("the end of the outer context was not passed on")
+		t.Error("canceling the outer context did not cancel the inner one")
 	}
 }
 
@@ -128,7 +128,7 @@ func TestUnsampledTraceCostsOneAllocation(t *testing.T) {
 					ctx := tc.tracer.Begin(base, header, "")
 					ctx, span := tc.tracer.Start(ctx, "store put")
 					if span.Recording() || TraceOf(ctx).Sampled {
-						t.Error("a span is recorded")
+						t.Error("a span is recorded; want none for an unsampled trace")
 					}
 					span.End()
 				}); n > 1 {
@@ -144,7 +144,7 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 	for _, tc := range []struct {
 		sampler, arg        string
 		share               float64
-		root, kept, notKept string // what happens to traces that begin here, to kept ones from callers, and to others from callers
+		root, kept, notKept string // which are kept of: new traces, callers' sampled traces, callers' unsampled traces
 		warned              string // the variable that the warning names
 	}{
 		{"", "", 1, all, all, none, ""},
@@ -175,7 +175,7 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 				"not kept " + tc.notKept: s.keeps(drawTrace(), true),
 			} {
 				if got != strings.HasSuffix(what, all) {
-					t.Errorf("%s: kept is %v", what, got)
+					t.Errorf("%s: kept is %v, want %v", what, got, !got)
 				}
 			}
 		})

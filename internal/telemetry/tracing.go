@@ -17,45 +17,48 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// A TraceConfig says where traces go.
+// A TraceConfig configures the sampling and export of traces.
 type TraceConfig struct {
-	Endpoint string  // -otlp-endpoint; "": OTEL_EXPORTER_OTLP_ENDPOINT and its variants decide; if none is set: no traces
-	Sample   float64 // -trace-sample: which share of the traces that begin here is kept, 0 to 1
-	Node     string
-	Cluster  string // "": left out
-	Version  string
-	Getenv   func(string) string
+	// Endpoint is the value of -otlp-endpoint. If it is empty, OTEL_EXPORTER_OTLP_ENDPOINT and its variants apply. If
+	// those are unset too, no traces are exported.
+	Endpoint string
+
+	Sample  float64 // -trace-sample: the fraction of new traces to keep, 0 to 1
+	Node    string
+	Cluster string // omitted from spans if empty
+	Version string
+	Getenv  func(string) string
 }
 
-// A warner reports a variable with an unknown value, and which values are known.
+// A warner reports an environment variable with an invalid value, and lists the valid values.
 type warner func(setting, value, known string)
 
-// A Tracer gives every request a trace, and records the spans of kept traces. Without an endpoint it keeps no trace and
-// uses neither memory nor goroutines.
+// A Tracer gives every request a trace, and records the spans of the traces that are kept (sampled). Without an
+// endpoint it keeps no trace and uses neither memory nor goroutines.
 type Tracer struct {
 	sampler atomic.Pointer[sampler]
 	getenv  func(string) string
 
-	asked *rate.Limiter // traces that clients want to be kept
+	asked *rate.Limiter // limits the traces that are kept at a client's request
 
-	pipe *pipe // nil without an endpoint
+	pipe *pipe // export queue; nil without an endpoint
 
-	limits sdktrace.SpanLimits // of each span, from OpenTelemetry's variables
+	limits sdktrace.SpanLimits // per-span limits, from OpenTelemetry's environment variables
 }
 
 // askedMax limits the traces per second that are kept at the request of clients.
 const askedMax = 1000
 
-// NewTracer sets up the export of spans, if an endpoint is configured. The goroutine for it ends with Shutdown. An
-// unreachable collector is no error. Errors of OpenTelemetry itself go to logger, one line per complaintIn. A returned
-// error concerns -otlp-endpoint. Unknown values in OpenTelemetry's own variables are logged and ignored, as its
+// NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
+// invalid -otlp-endpoint is an error, but an unreachable collector is not. OpenTelemetry's internal errors are logged,
+// at most once per complaintIn interval. Unknown values in OpenTelemetry's own variables are logged and ignored, as its
 // specification demands.
 func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Logger) (*Tracer, error) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = os.Getenv
 	}
 	warn := func(setting, value, known string) {
-		logger.Warn("a setting of OpenTelemetry is not understood and counts as not given", "setting", setting, "value", value, "known", known)
+		logger.Warn("ignoring an invalid OpenTelemetry setting", "setting", setting, "value", value, "known", known)
 	}
 	t := &Tracer{getenv: cfg.Getenv, asked: rate.NewLimiter(askedMax, askedMax)}
 	t.sampler.Store(new(newSampler(cfg.Sample, cfg.Getenv, warn)))
@@ -76,7 +79,7 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 	return t, nil
 }
 
-// export sends the spans of kept traces to the exporter.
+// export starts sending the spans of kept traces through the given client.
 func (t *Tracer) export(to otlptrace.Client, cfg TraceConfig, m *Metrics, logger hclog.Logger, queue int) error {
 	complain := &complaints{logger: logger, pause: complaintIn}
 	// OpenTelemetry has one error handler for the whole process. If several nodes share the process, the last one gets
@@ -103,7 +106,7 @@ func limits() sdktrace.SpanLimits {
 	return l
 }
 
-// shorten cuts a text that is longer than the limit.
+// shorten truncates a string attribute that exceeds the length limit.
 func (t *Tracer) shorten(a attribute.KeyValue) attribute.KeyValue {
 	most := t.limits.AttributeValueLengthLimit
 	if a.Value.Type() != attribute.STRING || len(a.Value.AsString()) <= most {
@@ -113,12 +116,12 @@ func (t *Tracer) shorten(a attribute.KeyValue) attribute.KeyValue {
 	return a.Key.String(string(runes[:min(len(runes), most)]))
 }
 
-// SetSample changes which share of the traces that begin here is kept; see TraceConfig.Sample.
+// SetSample changes the fraction of new traces to keep; see TraceConfig.Sample.
 func (t *Tracer) SetSample(share float64) {
 	t.sampler.Store(new(newSampler(share, t.getenv, func(_, _, _ string) {}))) // NewTracer has warned already
 }
 
-// Shutdown exports the spans that have ended, until ctx ends, and then ends the exporter.
+// Shutdown flushes the queued spans and stops the exporter. It gives up when ctx is done.
 func (t *Tracer) Shutdown(ctx context.Context) error {
 	if t.pipe == nil {
 		return nil
@@ -133,14 +136,14 @@ func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) cont
 	return t.begin(ctx, traceparent, tracestate, t.asked.Allow)
 }
 
-// Continue is Begin for a message from another node, whose decision always counts.
+// Continue is like Begin, for a message from another node. The askedMax limit does not apply.
 func (t *Tracer) Continue(ctx context.Context, traceparent string) context.Context {
 	return t.begin(ctx, traceparent, "", func() bool { return true })
 }
 
-// begin does the work of Begin and Continue. It calls the function follow only if the request's sender wants the trace
-// to be kept.
-func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, follow func() bool) context.Context {
+// begin does the work of Begin and Continue. If the sender wants the trace to be kept, begin calls mayFollow to check
+// the rate limit.
+func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, mayFollow func() bool) context.Context {
 	tr, caller := parseTraceparent(traceparent)
 	if caller {
 		tr.State = tracestate
@@ -150,7 +153,7 @@ func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, foll
 	if t.pipe == nil {
 		return withTrace(ctx, tr)
 	}
-	tr.Sampled = t.sampler.Load().keeps(tr, caller && (!tr.Sampled || follow()))
+	tr.Sampled = t.sampler.Load().keeps(tr, caller && (!tr.Sampled || mayFollow()))
 	c := &traced{Context: ctx, trace: tr, caller: caller}
 	if tr.Sampled && tracestate != "" {
 		c.state, _ = trace.ParseTraceState(tr.State) // "it must be discarded" if it is malformed (W3C Trace Context, section 3.3)
@@ -169,7 +172,7 @@ func (t *Tracer) Root(ctx context.Context) context.Context {
 	return withTrace(ctx, tr)
 }
 
-// Keeps tells whether spans of ctx's trace are recorded. Only then are options and attributes worth building.
+// Keeps reports whether spans of ctx's trace are recorded. Only then are options and attributes worth building.
 func (t *Tracer) Keeps(ctx context.Context) bool {
 	if t.pipe == nil {
 		return false

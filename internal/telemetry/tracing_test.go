@@ -31,7 +31,7 @@ func TestRequestSpansShareOneTrace(t *testing.T) {
 			put.Event("full")
 			put.Fail("full", errors.New("the disk is full"))
 			if got := TraceOf(inner); got.Span != put.Context().SpanID() || got.ID != server.Context().TraceID() {
-				t.Errorf("inside the put the trace is %v", got)
+				t.Errorf("inside the put the trace is %v; want the put's span id and the server's trace id", got)
 			}
 			put.End()
 			server.End()
@@ -72,7 +72,7 @@ func TestRootSpanHasAnnouncedTraceID(t *testing.T) {
 	span.End()
 	shutdown(t, tracer)
 	if got := s.span(t, "GET /{key}"); !bytes.Equal(got.TraceId, before.ID[:]) || !bytes.Equal(got.SpanId, after.Span[:]) || len(got.ParentSpanId) != 0 {
-		t.Errorf("announced %v, then %v; exported %v", before, after, got)
+		t.Errorf("trace %v before Start and %v after; exported %v, want a root span with these ids", before, after, got)
 	}
 }
 
@@ -89,7 +89,7 @@ func TestRootStartsItsOwnTrace(t *testing.T) {
 		t.Errorf("the root span is part of the request's trace: %v", got)
 	}
 	if n := s.count(); n != 1 {
-		t.Errorf("got %d spans, want 1: only that of the sampled request", n)
+		t.Errorf("got %d spans, want 1: only the journal commit", n)
 	}
 }
 
@@ -124,7 +124,7 @@ func shutdown(t *testing.T, tracer *Tracer) {
 	}
 }
 
-// A client may want all its traces to be kept. Then the node keeps only some, but what another node keeps is kept here.
+// Sampling at a client's request is rate-limited. Sampling at another node's request is not.
 func TestClientsCannotHaveAllTracesKept(t *testing.T) {
 	tracer := never(t)
 	parent := Trace{ID: drawTraceID(), Span: drawSpanID(), Sampled: true}.Traceparent()
@@ -134,7 +134,7 @@ func TestClientsCannotHaveAllTracesKept(t *testing.T) {
 			kept++
 		}
 	}
-	if kept < askedMax || kept > 4*askedMax { // more are allowed with each second that the test takes
+	if kept < askedMax || kept > 4*askedMax { // the rate limiter refills while the test runs
 		t.Errorf("%d of %d traces are kept, want about %d", kept, 5*askedMax, askedMax)
 	}
 	if !tracer.Keeps(tracer.Continue(t.Context(), parent)) {
