@@ -1,4 +1,4 @@
-# Every target is what CI runs; there is no second truth. Needed: Go, git, make and a module proxy, unless a line says otherwise.
+# CI runs these same targets. They need Go, git, make and a module proxy, unless a line says otherwise.
 .DEFAULT_GOAL := help
 .PHONY: help build run image deb start stop clear cluster-status add-samples acceptance test-compose debian-tree test-package released test-upgrade caddy prometheus jaeger nfpm cluster test test-rules test-system test-observability test-install race simulate simulate-store simulate-virtual chaos mutants fuzz bench profile lint rewrite proto reproducible vulnerabilities clean
 
@@ -16,9 +16,9 @@ FUZZ      ?= cmd internal
 VULNDB    ?=
 DATA      ?= data-cluster
 TREE      ?= bin/.debian
-# Released versions, by commit. Nodes of each work together with today's, and make test-upgrade proves it.
+# Released versions, by commit. make test-upgrade checks that each works in a cluster with the current code.
 RELEASED  := acff133
-# Modules of programs that are built for tests: 0.316 is Prometheus 3.16, 1.76 holds Jaeger 2.13.
+# Module versions of programs that are built for tests: 0.316 is Prometheus 3.16, 1.76 holds Jaeger 2.13.
 CADDY     := v2.11.9
 JAEGER    := v1.76.0
 PROMETHEUS         := v0.316.0
@@ -29,14 +29,15 @@ IMAGE     ?= estorajed
 VERSION    = $(shell git describe --tags --always --dirty 2>/dev/null || echo unknown)
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
 TOOL      := go tool -modfile=.ci/tools.mod
-# Packages whose tests need no daemon of their own: the others build one, and time it.
+# Packages whose tests need no daemon of their own. The excluded ones build a daemon and depend on its timing.
 PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e /internal/tools/bench -e /internal/tools/devcluster)
 
-# What is shipped and measured is compiled with the profile in cmd/estorajed/default.pgo. These targets do without it, so that they share
-# their compiled packages. The tests of the image, the Debian package and the dashboards run the shipped build.
+# Binaries for releases and benchmarks are compiled with the profile in cmd/estorajed/default.pgo. These targets do
+# without it, so that they share their compiled packages. The tests of the image, the Debian package and the dashboards
+# run the shipped build.
 released test test-system test-upgrade test-install race simulate simulate-store simulate-virtual chaos mutants fuzz lint vulnerabilities: export GOFLAGS += -pgo=off
 
-help: ## this list
+help: ## print this list
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-18s %s\n", $$1, $$2 }' Makefile
 
 build: ## bin/estorajed, static, stamped with version and revision
@@ -46,8 +47,9 @@ run: build ## build and start one node, its data in ./data; ARGS='-port 8080' fo
 	@test ! -d data/cluster || go run ./internal/tools/devcluster -former data/cluster -move-only
 	exec $(BINARY) $(ARGS)
 
-# Programs that the cluster and its tests run beside the daemon. Each is built within the module cache, by its own go.mod and go.sum:
-# 'go install' refuses some and gives none a version. Newer ones may want a newer Go.
+# Programs that the cluster and its tests run beside the daemon. Each is built within the module cache, by its own
+# go.mod and go.sum:
+# 'go install' refuses some of them, and stamps none with a version. Newer versions may need a newer Go.
 # $(call program,NAME,MODULE,VERSION OF THE MODULE,PACKAGE,LDFLAGS,TAGS)
 define program
 	@test -x bin/$1 && test "$$(cat bin/.$1 2>/dev/null)" = '$3' || { \
@@ -61,14 +63,14 @@ endef
 # These programs need not be fast, and they compile faster without inlining.
 prometheus jaeger nfpm: INLINING := -l
 
-caddy: ## bin/caddy, the balancer of make cluster and of the tests; takes some two minutes, once
+caddy: ## bin/caddy, the balancer of make cluster and of the tests; the first build takes about two minutes
 	$(call program,caddy,github.com/caddyserver/caddy/v2,$(CADDY),cmd/caddy,-X github.com/caddyserver/caddy/v2.CustomVersion=$(CADDY))
 
-prometheus: ## bin/prometheus and bin/promtool, for the tests of dashboards and alerts; some four minutes, once
+prometheus: ## bin/prometheus and bin/promtool, for the tests of dashboards and alerts; the first build takes about four minutes
 	$(call program,promtool,github.com/prometheus/prometheus,$(PROMETHEUS),cmd/promtool,$(PROMETHEUS_VERSION),$(PROMETHEUS_TAGS))
 	$(call program,prometheus,github.com/prometheus/prometheus,$(PROMETHEUS),cmd/prometheus,$(PROMETHEUS_VERSION),$(PROMETHEUS_TAGS))
 
-jaeger: ## bin/jaeger, for the tests of traces; some five minutes, once
+jaeger: ## bin/jaeger, for the tests of traces; the first build takes about five minutes
 	$(call program,jaeger,github.com/jaegertracing/jaeger,$(JAEGER),cmd/jaeger,-X github.com/jaegertracing/jaeger/internal/version.latestVersion=v2.13.0)
 
 image: ## the container image estorajed: the daemon and nothing else (needs Docker); IMAGE=name:tag
@@ -79,7 +81,7 @@ image: ## the container image estorajed: the daemon and nothing else (needs Dock
 nfpm: ## bin/nfpm, which makes the Debian package
 	$(call program,nfpm,github.com/goreleaser/nfpm/v2,$(NFPM),cmd/nfpm,-X main.version=$(NFPM))
 
-deb: nfpm ## bin/estorajed_VERSION_ARCH.deb, the Debian package; ARCH=amd64 for one of both
+deb: nfpm ## bin/estorajed_VERSION_ARCH.deb, the Debian package; ARCH=amd64 builds only that architecture
 	@rm -f $(DEBS)/estorajed_*.deb; mkdir -p $(DEBS)
 	@for arch in $(ARCH); do \
 		$(MAKE) -s build BINARY=bin/deb/estorajed GOOS=linux GOARCH=$$arch && packaging/deb/build.sh $$arch '$(VERSION)' $(DEBS) || exit; \
@@ -88,10 +90,10 @@ deb: nfpm ## bin/estorajed_VERSION_ARCH.deb, the Debian package; ARCH=amd64 for 
 start: image ## docker-compose.yml: three nodes behind Caddy with Grafana, Prometheus and Jaeger; profile=load adds traffic, profile=fourth a node; profile=alone is one node
 	@packaging/stack.sh start $(profile)
 
-stop: ## end what make start began; the data stays
+stop: ## stop the containers of make start, and keep their data
 	@packaging/stack.sh stop
 
-clear: ## the same, and remove the data
+clear: ## stop the containers of make start, and remove their data
 	@packaging/stack.sh clear
 
 cluster-status: ## what a node of the stack knows of itself and of the others, as JSON
@@ -100,7 +102,7 @@ cluster-status: ## what a node of the stack knows of itself and of the others, a
 add-samples: ## write random keys through the stack's Caddy; number=100
 	@packaging/stack.sh samples '$(or $(number),100)'
 
-acceptance: ## write, read and delete a key through the stack's Caddy, and check it all
+acceptance: ## write, read and delete a key through the stack's Caddy, and check each response
 	@packaging/stack.sh acceptance
 
 cluster: build caddy ## three nodes and Caddy on this machine, until Ctrl-C; DATA=data-cluster, ARGS='-port 8100' for other ports
@@ -111,11 +113,11 @@ test: caddy ## all tests that need neither root nor Debian packages
 	go vet ./...
 	go test -vet=off -timeout 20m ./...
 
-test-rules: prometheus ## the rules of Prometheus: each alert fires on its state, and stays silent on the nearest harmless one
+test-rules: prometheus ## the rules of Prometheus: each alert fires when it should, and stays silent in a similar but harmless situation
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
 	bin/promtool test rules dashboards/prometheus/rules_test.yml
 
-test-system: ## power cuts, full disks, what takes minutes, and other tests that need root and Debian packages (.ci/run installs them)
+test-system: ## power cuts, full disks, slow tests, and other tests that need root and Debian packages (.ci/run installs them)
 	go test -tags system -count=1 -timeout 30m -run '^TestSystem' ./internal/testing/acceptance
 
 released: ## bin/released/COMMIT, the daemon of each released version
@@ -128,13 +130,13 @@ released: ## bin/released/COMMIT, the daemon of each released version
 		rm -rf bin/.released; \
 	done
 
-test-upgrade: caddy released ## released versions and today's in one cluster, replaced node by node under load, and mixed from the start
+test-upgrade: caddy released ## released versions and the current code in one cluster, replaced node by node under load, and mixed from the start
 	RELEASED='$(addprefix $(CURDIR)/bin/released/,$(RELEASED))' go test -tags system -count=1 -timeout 15m -v -run '^TestUpgrade' ./internal/testing/acceptance
 
 test-compose: caddy prometheus jaeger ## docker-compose.yml from start to clear, with stand-ins for all images (needs Docker, docker-compose, busybox-static)
 	go test -tags system -count=1 -timeout 15m -v ./internal/testing/compose
 
-debian-tree: ## what make test-package boots; TREE=folder says where it is, or was made before (needs root, debootstrap and Debian's mirror)
+debian-tree: ## the Debian root file system that make test-package boots; TREE=folder says where to create or reuse it (needs root, debootstrap and Debian's mirror)
 	@test -d '$(TREE)' || { \
 		{ ! mountpoint -q '$(TREE).part/proc' || umount '$(TREE).part/proc'; } && \
 		rm -rf --one-file-system '$(TREE).part' && mkdir -p '$(TREE).part' && \
@@ -147,35 +149,35 @@ test-package: debian-tree ## the Debian package on three machines, from install 
 	@for version in v0-test1 v0-test2; do $(MAKE) -s deb ARCH=$$(go env GOHOSTARCH) VERSION=$$version DEBS=bin/deb/$$version || exit; done
 	TREE='$(abspath $(TREE))' go test -tags system -count=1 -timeout 15m -v -exec 'unshare --net --mount --pid --fork --kill-child --mount-proc' ./internal/testing/packaging
 
-test-observability: build caddy prometheus jaeger ## dashboards, alerts and traces against a live cluster with faults; some five minutes
+test-observability: build caddy prometheus jaeger ## dashboards, alerts and traces against a live cluster with faults; takes about five minutes
 	go test -tags system -count=1 -timeout 15m ./internal/testing/observability
 
-test-install: ## 'go install' of HEAD from a repository, and the main job with that binary (needs curl)
+test-install: ## 'go install' of HEAD from a repository, and basic use of the installed binary (needs curl)
 	go test -tags system -count=1 -timeout 15m ./internal/testing/install
 
 race: ## the tests of all packages under the race detector, with invariants checked (needs a C compiler)
 	go test -race -vet=off -timeout 30m $(PACKAGES)
 
-simulate: ## a whole cluster in one process, from seeds, with all that can go wrong; SEED=42 replays one run, SECONDS=600 runs longer, BASE=7000 begins with that seed
+simulate: ## a whole cluster in one process, with random faults from a seed; SEED=42 replays one run, SECONDS=600 runs longer, BASE=7000 begins with that seed
 	go test ./internal/testing/simulation -run '^TestSimulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED)) $(if $(PROFILE),-profile='$(PROFILE)')
 
 simulate-store: ## the store alone over a simulated disk with crashes; SEED, SECONDS and BASE as above
 	go test ./internal/store -run '^TestSimulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
 
-simulate-virtual: ## clusters of the goroutines around all that, in virtual time; SECONDS and BASE as above, SEED tries one seed's weather again
+simulate-virtual: ## whole clusters with their real goroutines, in virtual time; SECONDS and BASE as above, SEED runs the faults of one seed again
 	go test ./internal/testing/virtual -run '^TestVirtual$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED))
 
-chaos: caddy ## five real nodes behind Caddy to which everything happens (needs root and Debian packages, see .ci/run); SEED and SECONDS as above, PART=2/3 for every third fault, ARGS=-keep
+chaos: caddy ## five real nodes behind Caddy, with injected faults (needs root and Debian packages, see .ci/run); SEED and SECONDS as above, PART=2/3 for every third fault, ARGS=-keep
 	@go build -o bin/chaos ./internal/tools/chaos
 	@exec bin/chaos -seconds=$(SECONDS) $(if $(SEED),-seed=$(SEED)) $(if $(PART),-part=$(PART)) $(ARGS)
 
-mutants: ## deliberate bugs, each of which a simulation, or a script, must catch; PART=3/7 makes every seventh from the third on
+mutants: ## deliberate bugs, each of which a simulation, or a script, must catch; PART=3/7 runs every seventh, starting with the third
 	go test -tags mutants ./internal/testing/simulation ./internal/store ./internal/testing/virtual -run '^TestMutants$$' -count=1 -timeout 40m -v $(if $(PART),-args -part=$(PART))
 
-fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 takes every fifth from the second on, FUZZ=internal/key those of a folder
+fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 runs every fifth, starting with the second, FUZZ=internal/key those of a folder
 	@tests=$$(grep -ro --include='*_test.go' '^func Fuzz[A-Za-z0-9_]*' $(FUZZ) | sort | awk -F '/[^/]*:func ' -v part='$(or $(PART),1/1)' ' \
 		BEGIN { split(part, p, "/"); if (p[1] < 1 || p[1] > p[2]) exit 1 } \
-		NR % p[2] == p[1] % p[2] { print "./" $$1, $$2 }') || { echo 'PART=$(PART) is no part: write it as 2/5; nothing was tested'; exit 1; }; \
+		NR % p[2] == p[1] % p[2] { print "./" $$1, $$2 }') || { echo 'PART=$(PART) is invalid: use the form 2/5; nothing was tested'; exit 1; }; \
 	echo "$$tests" | while read -r dir name; do \
 		echo "$$dir $$name"; \
 		go test "$$dir" -run '^$$' -fuzz "^$$name\$$" -fuzztime $(FUZZTIME) </dev/null || exit 1; \
@@ -184,7 +186,7 @@ fuzz: ## every fuzz test for FUZZTIME=30s; PART=2/5 takes every fifth from the s
 bench: ## the figures of internal/tools/bench/README.md, against bare handlers and etcd, as Markdown; ARGS='-only get' for a part
 	go run ./internal/tools/bench $(ARGS)
 
-profile: ## cmd/estorajed/default.pgo, by which the compiler optimises: from three nodes under load
+profile: ## record cmd/estorajed/default.pgo, for profile-guided optimisation, from three nodes under load
 	go run ./internal/tools/bench -profile cmd/estorajed/default.pgo
 
 lint: ## format, vet, modern idioms, staticcheck, dead code, go.mod
@@ -192,10 +194,10 @@ lint: ## format, vet, modern idioms, staticcheck, dead code, go.mod
 	go vet -tags system,mutants,profile ./...
 	@test -z "$$(go fix -tags system,mutants,profile -diff ./... | tee -a /dev/stderr)" || { echo 'there are newer idioms: go fix ./...'; exit 1; }
 	$(TOOL) staticcheck -tags system,mutants,profile ./...
-	@test -z "$$($(TOOL) deadcode -tags system,mutants,profile -test ./... | tee -a /dev/stderr)" || { echo 'nobody calls these'; exit 1; }
+	@test -z "$$($(TOOL) deadcode -tags system,mutants,profile -test ./... | tee -a /dev/stderr)" || { echo 'these functions are unreachable'; exit 1; }
 	go mod tidy -diff
 
-rewrite: ## write golden files and the tables of the .md pages anew; read the diff
+rewrite: ## regenerate golden files and the tables in the .md pages; review the diff afterwards
 	go test $$(grep -rl --include='*_test.go' '"rewrite"' cmd internal | xargs -n 1 dirname | sort -u | sed 's|^|./|') -rewrite
 
 proto: ## the code of the messages between nodes, from internal/peer/wire/peer.proto (needs protoc)
@@ -208,7 +210,7 @@ reproducible: build ## build a clean clone elsewhere: the same commit must give 
 		git clone -q . "$$clone/elsewhere" && $(MAKE) -s -C "$$clone/elsewhere" build VERSION=$(VERSION) REVISION=$(REVISION) && \
 		cmp $(BINARY) "$$clone/elsewhere/$(BINARY)" && echo "the same bytes: $$(sha256sum < $(BINARY))"
 
-vulnerabilities: ## known vulnerabilities in what is called; VULNDB=folder where the public database cannot be reached
+vulnerabilities: ## known vulnerabilities in reachable code; VULNDB=folder uses a local copy if the public database cannot be reached
 	$(TOOL) govulncheck $(if $(VULNDB),-db file://$(abspath $(VULNDB))) ./...
 
 clean: ## remove what was built; ./data and ./data-cluster stay

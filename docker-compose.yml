@@ -1,13 +1,15 @@
-# Three nodes behind Caddy, with Prometheus, Grafana and Jaeger watching. 'make start' builds the nodes' image, starts all and says where to
-# look; after that, 'docker compose' and 'docker-compose' do what they always do.
+# Three nodes behind Caddy, with Prometheus, Grafana and Jaeger watching. 'make start' builds the nodes' image, starts
+# all services and prints their URLs. After that, use 'docker compose' or 'docker-compose' as usual.
 #
 #   docker compose kill node2                   # two nodes go on; 'docker compose start node2' brings it back
-#   docker compose --profile load up -d         # and traffic, so that the dashboards move
+#   docker compose --profile load up -d         # add traffic, so that the dashboards show activity
 #   docker compose --profile fourth up -d       # a fourth node joins the others, and gets its share of the keys
 #   docker compose up -d alone                  # after 'stop': one node instead of three, on the same port, with its own data
 #
-# A port that is taken: STORE_PORT=8001, and likewise GRAFANA_PORT, PROMETHEUS_PORT and JAEGER_PORT; also as lines of a file .env.
-# Another image of the nodes: 'make start IMAGE=name:tag'. Compose by itself takes it from the environment: IMAGE=name:tag docker compose up -d.
+# If a port is taken, set STORE_PORT=8001, and likewise GRAFANA_PORT, PROMETHEUS_PORT and JAEGER_PORT. These variables
+# can also be set in a .env file.
+# To use another node image, run 'make start IMAGE=name:tag'. Compose by itself takes it from the environment:
+# IMAGE=name:tag docker compose up -d.
 x-service: &service
   restart: unless-stopped
   read_only: true
@@ -15,7 +17,7 @@ x-service: &service
   security_opt: ["no-new-privileges:true"]
   logging: {driver: local} # bounded, unlike the default
 
-# Docker gives containers the proxy of its own configuration. Nothing here is behind one.
+# Docker passes its own proxy settings to containers. Clear them: these services reach each other directly.
 x-direct: &direct
   HTTP_PROXY: ""
   http_proxy: ""
@@ -27,15 +29,15 @@ x-node: &node
   environment: &node-environment
     <<: *direct
     ESTORAJED_INITIAL_CLUSTER: node1=http://node1:2380,node2=http://node2:2380,node3=http://node3:2380
-    ESTORAJED_OTLP_ENDPOINT: http://jaeger:4318 # which requests are traced is Caddy's decision
+    ESTORAJED_OTLP_ENDPOINT: http://jaeger:4318 # Caddy decides which requests are traced
 
 services:
-  # A node's name is its host name, and that of its service: so Prometheus knows it.
+  # A node is named after its host name. That must match the service name, by which Prometheus labels the node.
   node1: {<<: *node, hostname: node1, volumes: ["node1:/data"]}
   node2: {<<: *node, hostname: node2, volumes: ["node2:/data"]}
   node3: {<<: *node, hostname: node3, volumes: ["node3:/data"]}
 
-  # It joins the cluster that the other three have formed.
+  # node4 joins the cluster that the other three have formed.
   node4:
     <<: *node
     profiles: [fourth]
@@ -50,20 +52,20 @@ services:
     <<: *service
     image: caddy:2.11.9
     user: "65532:65532"
-    cap_add: [NET_BIND_SERVICE] # the binary asks for it, and does not start without
+    cap_add: [NET_BIND_SERVICE] # the binary does not start without this capability
     ports: ["127.0.0.1:${STORE_PORT:-8000}:8000"]
     networks: {default: {aliases: [store]}}
-    dns_search: . # a spare node's name must not find a host outside
+    dns_search: . # a spare node's name must not resolve to an outside host
     stop_grace_period: 35s
     environment:
       <<: *direct
-      # node4 and node5 are spare places: health checks leave out what is not there.
+      # node4 and node5 are spare entries: health checks exclude nodes that do not exist.
       BALANCER_NODES: node1:8000 node2:8000 node3:8000 node4:8000 node5:8000
       BALANCER_PORT: "8000"
       BALANCER_LOG: WARN
       BALANCER_ADMIN: 0.0.0.0:2019 # for Prometheus; never publish this port
       BALANCER_TRACING: "on"
-      XDG_CONFIG_HOME: /tmp # the image's own folders are root's
+      XDG_CONFIG_HOME: /tmp # the image's own folders belong to root
       XDG_DATA_HOME: /tmp
       OTEL_SERVICE_NAME: caddy
       OTEL_EXPORTER_OTLP_ENDPOINT: http://jaeger:4318
@@ -110,7 +112,8 @@ services:
       GF_AUTH_DISABLE_LOGIN_FORM: "true"
       GF_SECURITY_DISABLE_INITIAL_ADMIN_CREATION: "true"
       GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/overview.json
-      # Grafana would replace its plugins for Prometheus and Jaeger by newer ones: it unloads them, and then cannot write.
+      # By default Grafana updates its Prometheus and Jaeger plugins. It would unload them, and then fail to write the
+      # new ones to the read-only file system.
       GF_PLUGINS_PREINSTALL_DISABLED: "true"
       GF_PLUGINS_PREINSTALL_AUTO_UPDATE: "false"
       GF_ANALYTICS_REPORTING_ENABLED: "false"
@@ -125,13 +128,13 @@ services:
     depends_on: [prometheus, jaeger]
     healthcheck: {test: [CMD, wget, -q, --spider, "http://127.0.0.1:3000/api/health"], interval: 5s, timeout: 3s, retries: 20}
 
-  # Reads, writes and deletes keys below load/ at whatever answers as the store.
+  # Reads, writes and deletes keys below load/. The host 'store' is Caddy or the standalone node.
   load:
     <<: *service
     image: ${IMAGE:-estorajed}
     profiles: [load]
     command: [load]
-    tmpfs: [/data] # or each start would leave a volume without a name
+    tmpfs: [/data] # otherwise each start would leave an anonymous volume behind
     environment: {<<: *direct, ESTORAJED_HOST: store, ESTORAJED_TOKEN: "${ESTORAJED_TOKEN:-}"}
     healthcheck: {disable: true}
 

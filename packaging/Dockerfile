@@ -2,7 +2,7 @@
 #
 #   docker run -d --restart unless-stopped --stop-timeout 30 -p 127.0.0.1:8000:8000 -v estorajed:/data estorajed
 #
-# Settings belong in variables (ESTORAJED_PORT for -port): the health check sees those, and no flags.
+# Pass settings as environment variables (ESTORAJED_PORT for -port), because the health check does not see flags.
 FROM scratch
 ARG VERSION=unknown
 ARG REVISION=unknown
@@ -12,9 +12,9 @@ LABEL org.opencontainers.image.title="estorajed" \
       org.opencontainers.image.version="$VERSION" \
       org.opencontainers.image.revision="$REVISION"
 COPY estorajed /usr/bin/estorajed
-# An empty folder: a new volume takes its owner over.
+# A new volume inherits the owner of this empty folder.
 COPY --chown=65532:65532 data /data
-# Loopback, where a node listens otherwise, ends at the container's wall.
+# By default a node listens on loopback, which cannot be reached from outside the container.
 ENV ESTORAJED_BIND=*
 USER 65532:65532
 VOLUME /data

@@ -1,5 +1,5 @@
 #!/bin/sh
-# What 'make start' and its kin do with docker-compose.yml. Needed: Docker, Compose in either form, curl.
+# Implements 'make start' and related targets. Needs Docker, 'docker compose' or 'docker-compose', and curl.
 set -eu
 cd "$(dirname "$0")/.."
 
@@ -11,10 +11,10 @@ compose() {
 	fi
 }
 
-# every COMMAND... is compose for the services of all profiles.
+# every COMMAND... runs compose for the services of all profiles.
 every() { COMPOSE_PROFILES=load,alone,fourth compose "$@"; }
 
-# ask is curl that goes round proxies. Nodes with tokens get that of ESTORAJED_TOKEN.
+# ask runs curl without a proxy. It sends the token in ESTORAJED_TOKEN, if that is set.
 ask() { curl --noproxy '*' --silent --show-error --max-time 30 ${ESTORAJED_TOKEN:+--header "Authorization: Bearer $ESTORAJED_TOKEN"} "$@"; }
 
 fail() {
@@ -22,43 +22,43 @@ fail() {
 	exit 1
 }
 
-# address SERVICE PORT is where this machine reaches a service; nothing if it does not run.
+# address SERVICE PORT prints a service's published address, or nothing if the service is not running.
 address() { every port "$1" "$2" 2>/dev/null || true; }
 
-# store is the URL of the store: Caddy's, or that of the node that runs alone.
+# store prints the URL of the store: Caddy's, or that of the node that runs alone.
 store() {
 	at=$(address caddy 8000)
 	at=${at:-$(address alone 8000)}
-	[ -n "$at" ] || fail "The stack does not run: 'make start' starts it."
+	[ -n "$at" ] || fail "The stack is not running: 'make start' starts it."
 	echo "http://$at"
 }
 
-# states has a line for each container: its name, whether it runs, and whether it is healthy.
+# states prints a line for each container: its name, whether it runs, and whether it is healthy.
 states() {
 	docker inspect -f '{{slice .Name 1}} {{.State.Status}} {{if .State.Health}}{{.State.Health.Status}}{{end}}' $(every ps -a -q)
 }
 
-# unwell has the states of containers that are not as they should be. Those of another profile may be stopped, or never have started;
-# what ends by itself is 'restarting'.
+# unwell prints the states of unhealthy containers. It ignores stopped and never-started ones, which may belong to
+# another profile. A container that crashed is still listed, because its state is 'restarting'.
 unwell() { states | grep -vE ' (running (healthy)?|exited .*|created .*)$'; }
 
-# start [PROFILE]
+# start [PROFILE] starts the stack, waits until it is healthy, and prints its URLs.
 start() {
 	case ${1:-} in
 	alone) other=caddy ;;
 	*) other=alone ;;
 	esac
-	[ -z "$(address $other 8000)" ] || fail "The stack runs with another profile: 'make stop' ends that, and its data stays."
+	[ -z "$(address $other 8000)" ] || fail "The stack is running with another profile. Run 'make stop' first; the data is kept."
 
 	case ${1:-} in
 	"") compose up -d ;;
 	load | fourth) compose --profile "$1" up -d ;;
 	alone) compose --profile alone up -d alone ;;
-	*) fail "There is no profile $1: take load, fourth or alone." ;;
+	*) fail "There is no profile $1: use load, fourth or alone." ;;
 	esac || fail "
-Not all has started. Is a port taken? Choose others: STORE_PORT=8001 make start; likewise GRAFANA_PORT, PROMETHEUS_PORT and JAEGER_PORT."
+Some services did not start. Is a port taken? Choose others: STORE_PORT=8001 make start; likewise GRAFANA_PORT, PROMETHEUS_PORT and JAEGER_PORT."
 
-	printf 'Waiting until all is healthy'
+	printf 'Waiting until all services are healthy'
 	tries=120
 	while [ -n "$(unwell)" ]; do
 		tries=$((tries - 1))
@@ -69,7 +69,7 @@ Not all has started. Is a port taken? Choose others: STORE_PORT=8001 make start;
 				docker logs --tail 5 "$name" 2>&1
 			done
 			fail "
-Not all is well after two minutes. If the logs above speak of an older data directory: 'make clear' begins anew, without the data."
+Some services are still unhealthy after two minutes. If the logs above call a data directory an older copy, 'make clear' deletes all data so that you can start over."
 		fi
 		printf .
 		sleep 1
@@ -82,14 +82,14 @@ Not all is well after two minutes. If the logs above speak of an older data dire
 		  http://$(address prometheus 9090)/alerts           Prometheus: metrics and alerts
 		  http://$(address jaeger 16686)                 Jaeger: what each request did, on which node
 
-		make stop ends all, and the data stays.
+		make stop stops all services and keeps the data.
 	END
-	[ -n "${1:-}" ] || echo "make start profile=load lets the dashboards move."
+	[ -n "${1:-}" ] || echo "make start profile=load adds traffic for the dashboards to show."
 }
 
 stop() {
 	every down
-	echo "Stopped. The data stays: 'make start' goes on with it, 'make clear' removes it."
+	echo "Stopped. The data stays: 'make start' reuses it, 'make clear' removes it."
 }
 
 clear() {
@@ -97,7 +97,7 @@ clear() {
 	echo "Removed: the containers, and all that the stack's nodes, Prometheus and Grafana had stored."
 }
 
-# readable formats JSON, if there is anything that can.
+# readable formats JSON, if jq or python3 is installed.
 readable() {
 	if command -v jq >/dev/null; then
 		jq .
@@ -108,7 +108,8 @@ readable() {
 	fi
 }
 
-# status asks the first node that answers, from within: Caddy does not let such questions through.
+# status prints /_cluster_status of the first node that answers. It asks from inside a container, because Caddy blocks
+# that endpoint.
 status() {
 	store >/dev/null
 	for node in node1 node2 node3 node4 alone; do
@@ -117,7 +118,7 @@ status() {
 			return
 		fi
 	done
-	fail "No node answers: 'docker ps -a' shows how they are."
+	fail "No node answers: 'docker ps -a' shows their state."
 }
 
 # samples N writes N values under random keys, all with one curl.
@@ -140,7 +141,7 @@ samples() {
 	[ "$written" = "$1" ]
 }
 
-# expect WHAT WANTED GOT
+# expect WHAT WANTED GOT fails the check named WHAT unless GOT equals WANTED.
 expect() {
 	[ "$2" = "$3" ] || fail "FAILED: $1 gave '$3', not '$2'."
 	echo "ok: $1"

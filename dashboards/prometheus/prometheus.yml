@@ -1,5 +1,6 @@
-# What Prometheus watches in docker-compose.yml. Elsewhere, name your nodes in the job 'estorajed' and keep the rest: dashboards and
-# alerts rely on the names of the jobs, and on 'instance' being the node's name, as others give it in the label 'peer'.
+# The Prometheus configuration for docker-compose.yml. To use it elsewhere, list your nodes in the job 'estorajed' and
+# keep the rest: dashboards and alerts rely on the names of the jobs, and on 'instance' being the node's name, which
+# other nodes report in the label 'peer'.
 global:
   scrape_interval: 5s
   evaluation_interval: 5s
@@ -10,7 +11,7 @@ global:
 rule_files: [rules.yml]
 
 scrape_configs:
-  # Names that do not resolve are no targets, so spare nodes can stand here, as they do in Caddy's list.
+  # Names that do not resolve do not become targets, so spare nodes can be listed here, as in Caddy's list.
   - job_name: estorajed
     dns_sd_configs:
       - names: [node1, node2, node3, node4, node5, alone]

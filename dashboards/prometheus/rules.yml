@@ -1,16 +1,18 @@
 # The service level, and one alert for each state in which an operator must act.
 #
-# Severities: 'page' is for now, as clients get errors or data may be lost; 'ticket' is for today.
+# Severities: 'page' means act now, as clients get errors or data may be lost; 'ticket' means act today.
 # Every alert has a section in ../RUNBOOK.md and a panel in Grafana.
 #
-# One cause can fire several alerts: a node that is down also leaves keys a copy short. The expressions leave out what another alert says
-# about the same node. Alertmanager hides the rest: its inhibit_rules are in the runbook.
+# One cause can fire several alerts: a node that is down also leaves keys a copy short. The expressions leave out what
+# another alert says about the same node. Alertmanager hides the rest: its inhibit_rules are in the runbook.
 #
-# The scrape configuration calls the nodes' job 'estorajed' and the balancer's 'caddy', and has the node's name as the label 'instance'.
+# The scrape configuration calls the nodes' job 'estorajed' and the balancer's 'caddy', and has the node's name as the
+# label 'instance'.
 groups:
   # Availability: 99.9 % of the requests on keys get no 5xx, over 30 days. 501 is a request that no server could serve.
-  # Latency: 99 % of the reads have their first byte, and 99 % of the writes their majority on disk, within 250 ms. That leaves room for two
-  # round trips and the sync of a slow disk. The time of slow clients is not in it.
+  # Latency: within 250 ms, 99 % of the reads return their first byte, and 99 % of the writes are on disk at a majority.
+  # That leaves room for two round trips and the sync of a slow disk. Time spent waiting for slow clients is not
+  # counted.
   - name: estorajed-service-level
     rules:
       - record: estorajed:slo_requests:rate5m
@@ -30,7 +32,7 @@ groups:
       - record: estorajed:slo_errors:increase1h
         expr: sum by (job) (increase(estorajed_http_requests_total{route="/{key}",code=~"5..",code!="501"}[1h]))
 
-      # Shares of the errors and of the slow operations. Without requests there is none.
+      # The ratios of failed and of slow operations. They have no value while there are no requests.
       - record: estorajed:slo_errors:ratio_rate5m
         expr: estorajed:slo_errors:rate5m / (estorajed:slo_requests:rate5m > 0)
       - record: estorajed:slo_errors:ratio_rate30m
@@ -69,7 +71,7 @@ groups:
       - record: estorajed:slo_slow:ratio_rate30d
         expr: avg_over_time(estorajed:slo_slow:rate5m[30d]) / (avg_over_time(estorajed:slo_operations:rate5m[30d]) > 0)
 
-  # What several alerts and dashboards ask for.
+  # Series that several alerts and dashboards use.
   - name: estorajed-derived
     rules:
       # 1 while some other node reaches the node.
@@ -83,12 +85,13 @@ groups:
         expr: clamp_min(estorajed_disk_free_bytes - estorajed_disk_reserve_bytes, 0) / estorajed_disk_size_bytes
       - record: estorajed:disk_free_inodes:ratio
         expr: clamp_min(estorajed_disk_free_inodes - estorajed_disk_reserve_inodes, 0) / (estorajed_disk_inodes > 0)
-      # 1: the node holds what its weight and zone ask for.
+      # The ratio is 1 if the node holds exactly the share that its weight and zone call for.
       - record: estorajed:ring_share:ratio
         expr: sum by (job, instance) (estorajed_ring_partitions) / (sum by (job, instance) (estorajed_ring_expected_partitions) > 0)
 
-  # Burn rates: a budget of 30 days is used up 14.4 or 6 times as fast as it may be (page), or 3 times or once (ticket). Shorter windows
-  # make sure that it still goes on: nobody is paged for what is over. A few errors among few requests wake nobody.
+  # Burn rates: page if the 30-day error budget is spent at 14.4 or 6 times the sustainable rate; open a ticket at 3
+  # times or 1 times that rate. The shorter windows check that the problem is still present. A minimum count keeps a few
+  # errors under low traffic from firing an alert.
   - name: estorajed-alerts-service
     rules:
       - alert: EstorajedErrorsHigh
@@ -102,7 +105,7 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the requests of the last hours failed; 0.1% may.'
+          summary: '{{ $value | humanizePercentage }} of the requests of the last hours failed; the target is at most 0.1%.'
           description: 'At this rate the errors that are allowed in 30 days are used up within days.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajederrorshigh
           dashboard: /d/estorajed-overview?viewPanel=33
@@ -117,7 +120,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: 'Over the last day or longer {{ $value | humanizePercentage }} of the requests failed; 0.1% may.'
+          summary: 'Over the last day or longer {{ $value | humanizePercentage }} of the requests failed; the target is at most 0.1%.'
           description: 'If it goes on, the service misses its target of 99.9% over 30 days.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajederrorsabovetarget
           dashboard: /d/estorajed-overview?viewPanel=33
@@ -133,8 +136,8 @@ groups:
         for: 2m
         labels: {severity: page}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the reads and writes of the last hours took more than 250 ms; 1% may.'
-          description: 'The time of slow clients is not in it: the disks, the network or the processors of the nodes are slow.'
+          summary: '{{ $value | humanizePercentage }} of the reads and writes of the last hours took more than 250 ms; the target is at most 1%.'
+          description: 'Time spent waiting for slow clients is not counted: the disks, the network or the processors of the nodes are slow.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedlatencyhigh
           dashboard: /d/estorajed-latency?viewPanel=21
 
@@ -148,7 +151,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: 'Over the last day or longer {{ $value | humanizePercentage }} of the reads and writes took more than 250 ms; 1% may.'
+          summary: 'Over the last day or longer {{ $value | humanizePercentage }} of the reads and writes took more than 250 ms; the target is at most 1%.'
           description: 'If it goes on, the service misses its target of 99% within 250 ms over 30 days.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedlatencyabovetarget
           dashboard: /d/estorajed-latency?viewPanel=21
@@ -159,11 +162,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests are turned away with 429.'
-          description: 'More is asked of the cluster, or of a few keys, than it can do.'
+          description: 'The load on the cluster, or on a few keys, exceeds its capacity.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedoverloaded
           dashboard: /d/estorajed-latency?viewPanel=6
 
-  # Whether a node is down is for the others to say: its target may be gone from the list of targets.
+  # A node counts as down if the other nodes report it so, because its own scrape target may have disappeared.
   - name: estorajed-alerts-nodes
     rules:
       - alert: EstorajedKeysUnavailable
@@ -222,7 +225,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $value | humanizePercentage }} of the keys are a copy short.'
+          summary: '{{ $value | humanizePercentage }} of the keys are missing a copy.'
           description: 'Keys are served. One more failure may make them unavailable.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesmissing
           dashboard: /d/estorajed-ring?viewPanel=22
@@ -245,7 +248,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.instance }} was started {{ $value }} times within 30 minutes.'
-          description: 'Something ends it again and again.'
+          description: 'The node keeps crashing or being stopped.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajednoderestarts
           dashboard: /d/estorajed-runtime?viewPanel=13
 
@@ -277,7 +280,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The clocks of the nodes are {{ $value | humanizeDuration }} apart.'
-          description: 'No promise rests on clocks, but deleted keys keep their files longer. From a day on, nodes refuse each other.'
+          description: 'No guarantee depends on clocks, but deleted keys keep their files longer. If the skew exceeds a day, nodes refuse each other.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclocksdiffer
           dashboard: /d/estorajed-cluster?viewPanel=50
 
@@ -307,7 +310,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The token file is broken on {{ $value }} nodes.'
-          description: 'They go on with the version before, so revoked tokens may still work.'
+          description: 'They keep using the previous version, so revoked tokens may still work.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedtokensrefused
           dashboard: /d/estorajed-latency?viewPanel=36
 
@@ -315,7 +318,7 @@ groups:
         expr: round(sum by (job, instance) (increase(estorajed_http_panics_total[1h]))) > 0
         labels: {severity: ticket}
         annotations:
-          summary: 'Requests that met a bug at {{ $labels.instance }} and got 500: {{ $value }}.'
+          summary: 'Requests that hit a bug at {{ $labels.instance }} and got 500: {{ $value }}.'
           description: 'The log has the stack. The node goes on.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedpanic
           dashboard: /d/estorajed-runtime?viewPanel=5
@@ -330,7 +333,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'Damaged files on {{ $labels.instance }}, found within an hour or still there: {{ $value }}.'
-          description: 'They are mended from the other copies by themselves. The disk may be failing.'
+          description: 'They are repaired automatically from the other copies. The disk may be failing.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesdamaged
           dashboard: /d/estorajed-repair?viewPanel=30
 
@@ -340,7 +343,7 @@ groups:
             or estorajed_store_suspect_leaves > 0
         labels: {severity: ticket}
         annotations:
-          summary: 'Files vanished from {{ $labels.instance }}. Parts of folders concerned: {{ $value }}.'
+          summary: 'Files vanished from {{ $labels.instance }}. Parts of folders affected: {{ $value }}.'
           description: 'Somebody, or something, changed the data directory.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedfilesvanished
           dashboard: /d/estorajed-repair?viewPanel=32
@@ -350,7 +353,7 @@ groups:
         for: 10m
         labels: {severity: page}
         annotations:
-          summary: 'Damaged keys on {{ $labels.instance }} that cannot be mended, as other copies are {{ $labels.cause }}: {{ $value }}.'
+          summary: 'Damaged keys on {{ $labels.instance }} that cannot be repaired, as other copies are {{ $labels.cause }}: {{ $value }}.'
           description: 'Most likely these keys answer 503.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedrepairblocked
           dashboard: /d/estorajed-repair?viewPanel=31
@@ -362,8 +365,8 @@ groups:
         for: 2h
         labels: {severity: ticket}
         annotations:
-          summary: 'Copies have not come to agree for 2 hours. Partitions that differ: {{ $value }}.'
-          description: 'Reads are right, as a majority answers them. But fewer copies than there should be are up to date.'
+          summary: 'Copies have differed for 2 hours. Partitions that differ: {{ $value }}.'
+          description: 'Reads are correct, as a majority answers them. But some copies are out of date.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedcopiesdiffer
           dashboard: /d/estorajed-repair?viewPanel=11
 
@@ -389,7 +392,7 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedsyncfailed
           dashboard: /d/estorajed-store?viewPanel=4
 
-      # One full disk costs no request. But nodes hold equal shares, so the next one is full soon.
+      # No request fails because of one full disk. But nodes hold equal shares, so the next one is full soon.
       - alert: EstorajedDiskFull
         expr: estorajed_disk_free_bytes and on (job, instance) estorajed_disk_full == 1
         for: 1m
@@ -400,7 +403,7 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajeddiskfull
           dashboard: /d/estorajed-store?viewPanel=4
 
-      # Minutes of measurements foretell nothing, so there must be some of an hour ago.
+      # A few minutes of samples are too little for a prediction, so the rule requires a sample from an hour ago.
       - alert: EstorajedDiskLow
         expr: |
           (
@@ -456,12 +459,12 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: 'The journal of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit, where writes wait.'
+          summary: 'The journal of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its limit; writes wait at the limit.'
           description: 'The disk does not keep up with the writes, or checkpoints fail.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedjournalfull
           dashboard: /d/estorajed-store?viewPanel=22
 
-  # What all nodes agree on. None of this keeps keys from being served.
+  # etcd, membership and the ring. Keys are still served during these alerts.
   - name: estorajed-alerts-cluster
     rules:
       - alert: EstorajedEtcdNoQuorum
@@ -479,8 +482,8 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          summary: 'The etcd of {{ $labels.instance }} does not run. Starts tried since: {{ $value }}.'
-          description: 'The node serves keys and asks the other voters. One voter less is left for the quorum.'
+          summary: 'The etcd of {{ $labels.instance }} does not run. Restart attempts: {{ $value }}.'
+          description: 'The node serves keys and asks the other voters. One fewer voter is available for the quorum.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedetcdfailed
           dashboard: /d/estorajed-cluster?viewPanel=30
 
@@ -503,13 +506,13 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} is cut off from etcd and goes by epoch {{ $value }} of the ring.'
-          description: 'It does not hear of changes of members and ring. Keys are served.'
+          summary: '{{ $labels.instance }} is cut off from etcd and uses epoch {{ $value }} of the ring.'
+          description: 'It receives no membership or ring updates. Keys are served.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedclusternotfollowed
           dashboard: /d/estorajed-cluster?viewPanel=5
 
-      # While partitions move, the epoch grows every few seconds, and nodes are not scraped at the same moment. So a node is behind if it lacks
-      # what others had a minute ago.
+      # While partitions move, the epoch grows every few seconds, and nodes are not scraped at the same moment. So a
+      # node is behind if it lacks what others had a minute ago.
       - alert: EstorajedEpochsDiffer
         expr: |
           max by (job) (estorajed_ring_epoch offset 1m) - on (job) group_right () (estorajed_ring_epoch > 0) > 0
@@ -517,13 +520,13 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          summary: '{{ $labels.instance }} goes by an older ring than others. Epochs behind: {{ $value }}.'
+          summary: '{{ $labels.instance }} uses an older ring than others. Epochs behind: {{ $value }}.'
           description: 'It refuses to work with the other nodes on partitions that have moved since.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedepochsdiffer
           dashboard: /d/estorajed-ring?viewPanel=23
 
-      # Partitions that are copied for long do not count as stuck: large ones take hours, and more while clients are busy. What a node says
-      # that is cut off from etcd does not count either, as it does not see moves end.
+      # A move that is still copying data is not stuck: large partitions take hours, and longer under client load. Nodes
+      # that are cut off from etcd are ignored, because they do not see moves finish.
       - alert: EstorajedMoveStuck
         expr: |
           max by (job) (estorajed_ring_oldest_move_seconds * on (job, instance) estorajed_cluster_connected) > 900
@@ -533,7 +536,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          summary: 'A partition has been moving for {{ $value | humanizeDuration }}, and nothing arrives.'
+          summary: 'A partition has been moving for {{ $value | humanizeDuration }}, and almost nothing is being copied.'
           description: 'Keys are served. Writes to partitions that move need a majority of the old and of the new nodes.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedmovestuck
           dashboard: /d/estorajed-ring?viewPanel=38
@@ -553,7 +556,7 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedmovesheld
           dashboard: /d/estorajed-ring?viewPanel=36
 
-      # While partitions move, shares are on their way to what they should be.
+      # Imbalance is expected while partitions move, so the alert stays silent then.
       - alert: EstorajedRingImbalanced
         expr: |
           (estorajed:ring_share:ratio > 1.1 or estorajed:ring_share:ratio < 0.9)
@@ -563,11 +566,11 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $labels.instance }} holds {{ $value | humanizePercentage }} of the partitions that it should.'
-          description: 'Partitions do not move to where the weights and zones of the nodes ask for them.'
+          description: 'Partitions are not moving to match the weights and zones of the nodes.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedringimbalanced
           dashboard: /d/estorajed-ring?viewPanel=10
 
-  # What stands around the nodes.
+  # The trace collector and the load balancers.
   - name: estorajed-alerts-around
     rules:
       - alert: EstorajedTracesLost
@@ -578,11 +581,12 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the traces'' spans are lost.'
-          description: 'The collector is away or too slow. Requests do not suffer.'
+          description: 'The collector is unreachable or too slow. Requests are not affected.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedtraceslost
           dashboard: /d/estorajed-runtime?viewPanel=21
 
-      # A target that comes from DNS vanishes with its balancer, so one that was there within a day counts. A node that stands alone needs none.
+      # A target discovered by DNS disappears when its balancer stops, so the rule considers all balancers seen in the
+      # last day. A standalone node needs no balancer.
       - alert: EstorajedBalancerDown
         expr: |
           sum by (job) (up{job=~"caddy.*"}) == 0
@@ -595,11 +599,12 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $value }} balancers answer: clients get no connection.'
-          description: 'The nodes may be well.'
+          description: 'The nodes may be healthy.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancerdown
           dashboard: /d/estorajed-caddy?viewPanel=1
 
-      # All balancers of the last day, but for those that answer. The value is how many do; with none left, EstorajedBalancerDown fires.
+      # Fires for each balancer that was seen in the last day but does not answer now. The value is the number of
+      # balancers that still answer. If none does, EstorajedBalancerDown fires.
       - alert: EstorajedBalancerMissing
         expr: |
           0 * sum by (job, instance) (last_over_time(up{job=~"caddy.*"}[1d]))
@@ -609,7 +614,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: 'The balancer {{ $labels.instance }} is down. Balancers that still answer: {{ $value }}.'
-          description: 'Clients that are sent to it get no connection. The others have its load to carry.'
+          description: 'Clients that are sent to it get no connection. The others carry its load.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancermissing
           dashboard: /d/estorajed-caddy?viewPanel=20
 
@@ -623,7 +628,8 @@ groups:
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancerwithoutnodes
           dashboard: /d/estorajed-caddy?viewPanel=12
 
-      # The service level is measured at the nodes. What hangs, breaks off or is not reached fails only at the balancer.
+      # The service level is measured at the nodes. If a node hangs, drops a connection or is unreachable, only the
+      # balancer sees the failure.
       - alert: EstorajedBalancerErrors
         expr: |
           (
@@ -636,7 +642,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: '{{ $value | humanizePercentage }} of the requests fail at the balancer, and not at the nodes.'
-          description: 'Clients get 502, 503 or 504, as nodes hang, break off or cannot be reached.'
+          description: 'Clients get 502, 503 or 504, as nodes hang, drop connections or cannot be reached.'
           runbook_url: https://github.com/estorajed/estorajed/blob/main/dashboards/RUNBOOK.md#estorajedbalancererrors
           dashboard: /d/estorajed-caddy?viewPanel=10
 

@@ -1,7 +1,9 @@
-# Each alert fires on its state, and stays silent on the nearest harmless one. 'make test-rules' runs this.
+# Checks that each alert fires when it should, and stays silent in a similar but harmless situation. 'make test-rules'
+# runs this.
 #
-# A sample a minute: '1x4' is five of them, '_' is none. Mostly the harmless state comes first. In alert_rule_test an alert without
-# exp_alerts is silent; ALERTS{alertstate="firing"} has all alerts that fire, so what is not listed there is silent, too.
+# Series have one sample a minute: '1x4' is five samples, and '_' is a missing sample. Usually the harmless state comes
+# first. In alert_rule_test an alert without exp_alerts must be silent. ALERTS{alertstate="firing"} returns all firing
+# alerts, so any alert not listed there must be silent, too.
 rule_files: [rules.yml]
 evaluation_interval: 1m
 tests:
@@ -68,7 +70,7 @@ tests:
         eval_time: 40m
         exp_samples: []
 
-  - name: "A new cluster of which two nodes were started: nothing is served, and nobody asks. Ten minutes later the third one is there."
+  - name: "A new cluster of which two nodes were started: nothing is served, and there are no requests. The third node starts ten minutes later."
     interval: 1m
     input_series:
       - {series: 'up{job="estorajed",instance="node_1"}', values: '1x30'}
@@ -100,7 +102,7 @@ tests:
         eval_time: 25m
         exp_samples: []
 
-  - name: "A node that stands alone, and that nobody uses."
+  - name: "An idle standalone node."
     interval: 1m
     input_series:
       - {series: 'up{job="estorajed",instance="node_1"}', values: '1x120'}
@@ -124,7 +126,7 @@ tests:
         eval_time: 2h
         exp_samples: []
 
-  - name: "Availability: one of ten requests fails for 40 minutes. Before that, a single request of a few did."
+  - name: "Availability: one of ten requests fails for 40 minutes. Before that, a single request fails under low traffic."
     interval: 1m
     input_series:
       - {series: 'estorajed_http_requests_total{job="estorajed",instance="node_1",route="/{key}",method="GET",code="200"}', values: '0+1x60 660+600x60'}
@@ -258,7 +260,7 @@ tests:
           - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",job="estorajed",peer="node_1",severity="ticket"}', value: 1}
           - {labels: 'ALERTS{alertname="EstorajedNodeCutOff",alertstate="firing",job="estorajed",peer="node_2",severity="ticket"}', value: 1}
 
-  - name: "A node that is cut off from all others is down, and not they."
+  - name: "A node that is cut off from all others counts as down; the others do not."
     interval: 1m
     input_series:
       - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_2"}', values: '1x60'}
@@ -331,7 +333,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedNodeRestarts",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
-  - name: "A node runs that Prometheus has no target for. Before, it was about to be found."
+  - name: "A node runs that Prometheus has no target for. Earlier, its target is missing only briefly."
     interval: 1m
     input_series:
       - {series: 'estorajed_peer_up{job="estorajed",instance="node_1",peer="node_2"}', values: '1x60'}
@@ -470,7 +472,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedRepairBlocked",alertstate="firing",cause="damaged",instance="node_1",job="estorajed",severity="page"}', value: 1}
 
-  - name: "A node catches up within half an hour. The next time it does not. What differs from a node that is down does not count."
+  - name: "A node catches up within half an hour. The next time it does not. Differences from a node that is down do not count."
     interval: 5m
     input_series:
       - {series: 'estorajed_repair_differing_partitions{job="estorajed",instance="node_1",peer="node_2"}', values: '0x5 400x5 0x9 400x50'}
@@ -506,7 +508,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedScrubOverdue",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
-  - name: "A sync fails. The node is not ready then, which is no second alert."
+  - name: "A sync fails. The node is not ready then, which fires no second alert."
     interval: 1m
     input_series:
       - {series: 'estorajed_store_failed{job="estorajed",instance="node_1"}', values: '0x20 1x60'}
@@ -525,7 +527,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedSyncFailed",alertstate="firing",instance="node_1",job="estorajed",severity="ticket"}', value: 1}
 
-  - name: "The disk is full. That it is low as well is no second alert."
+  - name: "The disk is full. The alert for low disk space does not fire as well."
     interval: 1m
     input_series:
       - {series: 'estorajed_disk_size_bytes{job="estorajed",instance="node_1"}', values: '100e9x300'}
@@ -545,7 +547,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedDiskFull",alertstate="firing",instance="node_1",job="estorajed",severity="page"}', value: 1}
 
-  - name: "The disk fills slowly, then so fast that it lasts for hours."
+  - name: "The disk fills slowly, then so fast that it will be full within hours."
     interval: 1m
     input_series:
       - {series: 'estorajed_disk_size_bytes{job="estorajed",instance="node_1"}', values: '100e9x300'}
@@ -687,7 +689,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedEtcdFull",alertstate="firing",job="estorajed",severity="ticket"}', value: 1}
 
-  - name: "A node does not hear of changes: while a voter restarts, and then for good. It misses one."
+  - name: "A node does not hear of changes: while a voter restarts, and then for good. It misses one change."
     interval: 1m
     input_series:
       - {series: 'estorajed_cluster_has_leader{job="estorajed",instance="node_1"}', values: '1x60'}
@@ -734,7 +736,7 @@ tests:
     alert_rule_test:
       - {eval_time: 50m, alertname: EstorajedEpochsDiffer}
 
-  - name: "Partitions take half an hour each, as much is copied. Later nothing is copied any more, and the moves do not end."
+  - name: "Partitions take half an hour each, because there is much to copy. Later nothing is copied any more, and the moves do not end."
     interval: 1m
     input_series:
       - {series: 'estorajed_ring_oldest_move_seconds{job="estorajed",instance="node_1"}', values: '0x5 0+60x29 0+60x120'}
@@ -814,7 +816,7 @@ tests:
     alert_rule_test:
       - {eval_time: 10h, alertname: EstorajedRingImbalanced}
 
-  - name: "A node was given twice its weight, but not twice its partitions. Another one is off by less than one of a few."
+  - name: "A node was given twice its weight, but not twice its partitions. Another one is off by less than one of its few partitions."
     interval: 5m
     input_series:
       - {series: 'estorajed_ring_partitions{job="estorajed",instance="node_1",role="primary"}', values: '341x200'}
@@ -897,7 +899,7 @@ tests:
           - {labels: 'ALERTS{alertname="EstorajedBalancerMissing",alertstate="firing",instance="balancer_2",job="caddy",severity="ticket"}', value: 1}
           - {labels: 'ALERTS{alertname="EstorajedBalancerMissing",alertstate="firing",instance="balancer_3",job="caddy",severity="ticket"}', value: 1}
 
-  - name: "A cluster and its balancer give way to a node that stands alone."
+  - name: "A cluster and its balancer are replaced by a standalone node."
     interval: 1m
     input_series:
       - {series: 'up{job="caddy",instance="balancer"}', values: '1x5 stale'}
@@ -909,7 +911,7 @@ tests:
     promql_expr_test:
       - {expr: 'ALERTS{alertstate="firing"}', eval_time: 30m, exp_samples: []}
 
-  - name: "The balancer has one node left of two, and a spare name that nobody has. Then it has none."
+  - name: "The balancer has one node left of two, and an unused spare name. Then it has none."
     interval: 1m
     input_series:
       - {series: 'caddy_reverse_proxy_upstreams_healthy{job="caddy",instance="balancer",upstream="10.0.0.1:8000"}', values: '1x9 0x30'}
@@ -924,7 +926,7 @@ tests:
         exp_samples:
           - {labels: 'ALERTS{alertname="EstorajedBalancerWithoutNodes",alertstate="firing",instance="balancer",job="caddy",severity="page"}', value: 1}
 
-  - name: "Nodes fail, and the balancer tells. Later only the balancer fails."
+  - name: "Nodes fail, and the balancer passes their errors on. Later only the balancer fails."
     interval: 1m
     input_series:
       - {series: 'caddy_http_request_duration_seconds_count{job="caddy",instance="balancer",handler="subroute",code="200",method="GET",server="srv0"}', values: '0+1000x60'}

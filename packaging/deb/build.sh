@@ -1,6 +1,7 @@
 #!/bin/sh
-# build.sh ARCH VERSION FOLDER packs bin/deb/estorajed, built for that architecture, as FOLDER/estorajed_*_ARCH.deb. 'make deb' calls it.
-# The same commit gives the same bytes: all times are the commit's.
+# build.sh ARCH VERSION FOLDER packs bin/deb/estorajed, built for that architecture, as FOLDER/estorajed_*_ARCH.deb.
+# 'make deb' calls it.
+# The build is reproducible: all timestamps are set to the commit time.
 set -eu
 cd "$(dirname "$0")/../.."
 
@@ -20,7 +21,7 @@ estorajed ($version) stable; urgency=medium
  -- estorajed developers <estorajed@users.noreply.github.com>  $(commit_time 'format-local:%a, %d %b %Y %H:%M:%S +0000')
 END
 
-# Most licenses ask to come along with the program.
+# Most licenses must be distributed with the program.
 modules=$(GOOS=linux GOARCH=$1 go list -deps -f '{{with .Module}}{{if not .Main}}{{.Path}} {{.Version}} {{.Dir}}{{end}}{{end}}' ./cmd/estorajed | sort -u)
 echo "Go $(go env GOVERSION GOROOT | xargs)
 $modules" | while read -r module release folder; do

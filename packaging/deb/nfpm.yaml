@@ -1,4 +1,4 @@
-# What build.sh packs, from the top of the repository. Files below bin/deb are made by it.
+# The contents of the package. Paths are relative to the repository root. 'make deb' creates the files in bin/deb.
 name: estorajed
 arch: $ARCH
 version: $UPSTREAM
@@ -23,7 +23,8 @@ contents:
   - {src: estorajed.service, dst: /lib/systemd/system/estorajed.service, file_info: {mode: 0644}}
   - {src: packaging/deb/sysusers.conf, dst: /usr/lib/sysusers.d/estorajed.conf, file_info: {mode: 0644}}
   - {src: packaging/deb/tmpfiles.conf, dst: /usr/lib/tmpfiles.d/estorajed.conf, file_info: {mode: 0644}}
-  # tmpfiles.conf makes /etc/estorajed/estorajed.yaml of it. As a file of the package it would stop upgrades with a question, since all edit it.
+  # tmpfiles.conf copies this file to /etc/estorajed/estorajed.yaml. Everybody edits that copy, so shipping it as a
+  # conffile would interrupt upgrades with a prompt.
   - {src: packaging/deb/estorajed.yaml, dst: /usr/share/estorajed/estorajed.yaml, file_info: {mode: 0644}}
   - {src: packaging/deb/completion.bash, dst: /usr/share/bash-completion/completions/estorajed, file_info: {mode: 0644}}
   - {src: packaging/deb/completion.zsh, dst: /usr/share/zsh/vendor-completions/_estorajed, file_info: {mode: 0644}}

@@ -1,25 +1,25 @@
-# Prometheus for nodes on machines: name yours here. Dashboards and alerts rely on the names of the jobs, and on 'instance' being the node's
-# name, as others give it in the label 'peer'.
+# A Prometheus configuration for nodes at fixed addresses. List your nodes below. Dashboards and alerts rely on the
+# names of the jobs, and on 'instance' being the node's name, which other nodes report in the label 'peer'.
 global:
   scrape_interval: 15s
-  # Only Prometheus 3 knows this. Dashboards read the classic buckets, which native histograms would replace.
+  # Only Prometheus 3 has this setting. Dashboards read the classic buckets, which native histograms would replace.
   always_scrape_classic_histograms: true
 
 rule_files: [/usr/share/estorajed/prometheus/rules.yml]
 
 scrape_configs:
   - job_name: estorajed
-    # Where nodes have certificates.
+    # Uncomment if the nodes have certificates.
     #scheme: https
     #tls_config: {ca_file: /etc/prometheus/estorajed-ca.crt}
-    # Where nodes have a token-file; 'estorajed token prometheus -metrics' makes the token.
+    # Uncomment if the nodes have a token-file; 'estorajed token prometheus -metrics' makes the token.
     #authorization: {credentials_file: /etc/prometheus/estorajed.token}
     static_configs:
       - {targets: ["10.0.0.1:8000"], labels: {instance: node_1}}
       - {targets: ["10.0.0.2:8000"], labels: {instance: node_2}}
       - {targets: ["10.0.0.3:8000"], labels: {instance: node_3}}
 
-  # Caddy has metrics where BALANCER_ADMIN is set.
+  # Caddy serves metrics only if BALANCER_ADMIN is set.
   - job_name: caddy
     static_configs:
       - {targets: ["10.0.0.9:2019"], labels: {instance: caddy}}
