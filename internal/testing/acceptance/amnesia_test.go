@@ -20,7 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// copied returns a copy of the i-th node's data directory.
+// copied copies the i-th node's data directory and returns the path of the copy.
 func (c testCluster) copied(i int) string {
 	c.t.Helper()
 	to := filepath.Join(c.t.TempDir(), "copy")
@@ -38,8 +38,8 @@ func (c testCluster) image(i int) string {
 	return c.copied(i)
 }
 
-// remembers waits until the i-th node has written down what it heard of the others so far. The node looks for news
-// every two seconds. If it writes nothing for longer, everything was written before.
+// remembers waits until the i-th node has saved what it knows about the other nodes' progress (the file "heard"). The
+// node checks for changes every two seconds. If the file stays untouched for longer, it was already up to date.
 func (c testCluster) remembers(i int) {
 	c.t.Helper()
 	const settled = 5 * time.Second
@@ -47,35 +47,35 @@ func (c testCluster) remembers(i int) {
 	eventually(c.t, outagePatience, func() error {
 		info, err := os.Stat(filepath.Join(c.Nodes[i].DataPath, "heard"))
 		if err == nil && info.ModTime().Before(now) && time.Since(now) < settled {
-			err = fmt.Errorf("%s was written at %v", info.Name(), info.ModTime())
+			err = fmt.Errorf("file %s has not been updated since %v", info.Name(), info.ModTime())
 		}
 		return err
 	})
 }
 
-// refuses starts the i-th node, which is dead, from another directory, three times. The node must say why it does not
-// start, and answer no client.
-func (c testCluster) refuses(t *testing.T, i int, data string, want ...string) {
+// refuses launches the i-th node, which must be down, three times with dataPath as its data directory. Each time, the
+// node must refuse to start, explain why, and serve no client.
+func (c testCluster) refuses(t *testing.T, i int, dataPath string, want ...string) {
 	t.Helper()
 	d := c.Nodes[i]
 	newest := d.DataPath
-	d.DataPath = data
+	d.DataPath = dataPath
 	defer func() { d.DataPath = newest }()
-	before, err := os.ReadDir(filepath.Join(data, "journal"))
+	before, err := os.ReadDir(filepath.Join(dataPath, "journal"))
 	if err != nil {
 		t.Fatal(err)
 	}
-	for range 3 { // a supervisor retries: that must not make the copy any newer
+	for range 3 { // retry as a supervisor would; failed starts must not make the copy look newer
 		if err := refusal(testNode{d, t}, want); err != nil {
 			t.Error(err)
 		}
 	}
-	after, err := os.ReadDir(filepath.Join(data, "journal")) // a start may drop segments that a checkpoint covers
+	after, err := os.ReadDir(filepath.Join(dataPath, "journal")) // a start may drop segments that a checkpoint covers
 	if err != nil || len(after) == 0 || len(after) > len(before) || after[len(after)-1].Name() != before[len(before)-1].Name() {
-		t.Errorf("it left the segments %v where there were %v: %v", after, before, err)
+		t.Errorf("the refused starts left journal segments %v, want the same last segment as in %v and none added (error: %v)", after, before, err)
 	}
 	if d.State.ExitCode() != 2 {
-		t.Errorf("the exit code is %d", d.State.ExitCode())
+		t.Errorf("exit code %d, want 2", d.State.ExitCode())
 	}
 }
 
@@ -99,12 +99,12 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		t.Helper()
 		c.node(2).start()
 		if got := mustAnswer(t, http.StatusOK)(last.Get(t.Context(), "key")); string(got.Body) != fmt.Sprint(written) {
-			t.Errorf("with its own directory it reads %q, want %d", got.Body, written)
+			t.Errorf("restarted with its own directory, the node returned %q, want %d", got.Body, written)
 		}
 	}
 	write(at, http.StatusCreated)
 
-	t.Run("a copy of an earlier start, taken at rest", func(t *testing.T) {
+	t.Run("copy from an earlier run, taken after a clean stop", func(t *testing.T) {
 		c.node(2).stop()
 		older := c.copied(2)
 		goesOn(t)
@@ -112,7 +112,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		c.refuses(t, 2, older, "is an older copy", "start", "give the newest one back", "start the node with -add")
 		goesOn(t)
 	})
-	t.Run("a copy of the start before, taken after a kill", func(t *testing.T) {
+	t.Run("copy from the previous run, taken after a kill", func(t *testing.T) {
 		write(last)
 		c.Nodes[2].Kill()
 		older := c.copied(2)
@@ -122,23 +122,23 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		c.refuses(t, 2, older, "is an older copy")
 		goesOn(t)
 	})
-	t.Run("an image of this life, rolled back", func(t *testing.T) {
+	t.Run("snapshot from the latest run", func(t *testing.T) {
 		older := c.image(2)
 		write(at)
 		write(last)
-		eventually(t, outagePatience, func() error { // the others may have taken it for dead and gone on without it
+		eventually(t, outagePatience, func() error { // the writes may have skipped the node if it seemed dead
 			got, err := last.GetEventual(t.Context(), "key")
 			if err == nil && string(got.Body) != fmt.Sprint(written) {
-				err = fmt.Errorf("its own copy is %q, want %d", got.Body, written)
+				err = fmt.Errorf("the node's local copy is %q, want %d", got.Body, written)
 			}
 			return err
 		})
-		c.remembers(0) // what the node coordinated itself is heard of with its next heartbeat
+		c.remembers(0) // node_1 learns of writes that node_3 coordinated only from node_3's next heartbeat
 		c.Nodes[2].Kill()
 		c.refuses(t, 2, older, "is an older copy", "its journal ends at")
 		goesOn(t)
 	})
-	t.Run("an image, rolled back at once after an acknowledgement that needed it", func(t *testing.T) {
+	t.Run("snapshot restored right after the node was part of a write quorum", func(t *testing.T) {
 		older := c.image(2)
 		c.Nodes[1].Kill()
 		write(at)
@@ -147,7 +147,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		goesOn(t)
 		c.node(1).start()
 	})
-	t.Run("an image, while the only one who knows better starts, too", func(t *testing.T) {
+	t.Run("snapshot restored while the only node that can detect it is still starting", func(t *testing.T) {
 		c.Nodes[1].Kill()
 		older := c.image(2)
 		write(at)
@@ -179,12 +179,12 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		}
 		c.signal(0, syscall.SIGCONT)
 		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "node_1 knows: ") {
-			t.Errorf("once node_1 answers the exit code is %d\n%s", code, c.Nodes[2].LogTail())
+			t.Errorf("after node_1 resumed, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
 		}
 		c.Nodes[2].DataPath = newest
 		goesOn(t)
 	})
-	t.Run("an image, but all who know better are away when it is started", func(t *testing.T) {
+	t.Run("snapshot restored while all nodes that can detect it are down", func(t *testing.T) {
 		c.Nodes[1].Kill()
 		older := c.image(2)
 		write(at)
@@ -200,13 +200,13 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		}
 		c.launch(0)
 		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "node_1 knows: ") {
-			t.Errorf("once node_1 is back the exit code is %d\n%s", code, c.Nodes[2].LogTail())
+			t.Errorf("after node_1 restarted, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
 		}
 		if err := c.Nodes[0].Ready(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		c.Nodes[2].DataPath = newest
-		c.refuses(t, 2, newest, "was heard of") // now its own directory lacks what the copy may have acknowledged
+		c.refuses(t, 2, newest, "was heard of") // the original directory lacks any writes acknowledged from the snapshot
 	})
 }
 
@@ -246,7 +246,7 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 				})
 				got := mustAnswer(t, http.StatusServiceUnavailable)(c.client(first, 1).GetEventual(t.Context(), "key"))
 				if !bytes.Contains(got.Body, []byte("waiting for a majority")) {
-					t.Errorf("an eventual read of the only node: %s", got)
+					t.Errorf("eventual read at the only running node: got %s, want it to say that it is waiting for a majority", got)
 				}
 				for _, i := range order[1:] {
 					c.launch(i)
@@ -256,7 +256,7 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 						t.Fatal(err)
 					}
 					if got := mustAnswer(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "key")); string(got.Body) != "value" {
-						t.Errorf("%s reads %q", harness.NodeName(i), got.Body)
+						t.Errorf("%s returned %q, want \"value\"", harness.NodeName(i), got.Body)
 					}
 				}
 			}
@@ -273,7 +273,7 @@ func TestNodeStartsWithATornJournal(t *testing.T) {
 		l := c.traffic(t, func(i int) bool { return i < 2 })
 		eventually(t, outagePatience, func() error {
 			if n := l.count(); n < 500 {
-				return fmt.Errorf("%d requests", n)
+				return fmt.Errorf("only %d requests so far, want 500", n)
 			}
 			return nil
 		})
@@ -282,13 +282,13 @@ func TestNodeStartsWithATornJournal(t *testing.T) {
 		tearJournal(t, c.Nodes[2].DataPath)
 		c.node(2).start()
 		if n := c.node(2).scrape().value(t, "estorajed_store_recovery_torn_bytes"); n < 1 {
-			t.Errorf("%v bytes were torn: nothing was proven", n)
+			t.Errorf("recovery found %v torn bytes, want at least 1", n)
 		}
 	}
 	c.readsNewest(2)
 }
 
-// tearJournal writes the beginning of a batch behind the last one of a journal, as a crash during a write does.
+// tearJournal writes a partial batch after the journal's last batch, as a crash during a write would.
 func tearJournal(t *testing.T, dataPath string) {
 	t.Helper()
 	segments, err := filepath.Glob(filepath.Join(dataPath, "journal", "*"))

@@ -27,7 +27,7 @@ func TestBalancerDoesNotChangeKeys(t *testing.T) {
 		rawRequest(t, b.Address(), "GET "+target+" HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n")
 		n.mu.Lock()
 		if len(n.seen) != 1 || n.seen[0] != "GET "+target {
-			t.Errorf("GET %.80s reaches the node as %.80q", target, n.seen)
+			t.Errorf("GET %.80s reached the node as %.80q, want it unchanged", target, n.seen)
 		}
 		n.seen = nil
 		n.mu.Unlock()
@@ -83,7 +83,7 @@ func TestBalancerHidesInternalEndpoints(t *testing.T) {
 		}
 	}
 	if n.requests() != 0 {
-		t.Errorf("the node saw %v", n.seen)
+		t.Errorf("the node received %v, want no requests", n.seen)
 	}
 }
 
@@ -99,7 +99,7 @@ func TestBalancerDoesNotChangeBodies(t *testing.T) {
 	c := harness.NewClient(balance(t, []string{n.address}), 1)
 	got := mustAnswer(t, http.StatusOK)(c.Get(t.Context(), "key"))
 	if string(got.Body) != notGzip || got.Header.Get("Content-Encoding") != "gzip" || got.ETag() != `"1-1"` || got.Header.Get("Accepted") != "" {
-		t.Errorf("got %q with %v", got.Body, got.Header)
+		t.Errorf("got body %q with headers %v, want the node's response unchanged and no Accept-Encoding added to the request", got.Body, got.Header)
 	}
 }
 
@@ -121,7 +121,7 @@ func TestBalancerStreamsBothWays(t *testing.T) {
 		w.WriteHeader(http.StatusOK)
 		fmt.Fprint(w, strings.Repeat("x", 64<<10))
 		_ = http.NewResponseController(w).Flush()
-		<-seen // until the client has seen what was sent so far
+		<-seen // keep the response open while the client reads the first part
 	})
 	defer close(seen)
 	b := balance(t, []string{n.address})
@@ -151,12 +151,12 @@ func TestBalancerStreamsBothWays(t *testing.T) {
 				t.Errorf("%q arrived, want %q", got, part)
 			}
 		case <-ctx.Done():
-			t.Fatalf("%q does not arrive before the body ends", part)
+			t.Fatalf("%q did not reach the node while the request body was still open", part)
 		}
 	}
 	writer.Close()
 	if err := <-answered; err != nil {
-		t.Errorf("the beginning of a response: %v", err)
+		t.Errorf("read the first part of an unfinished response: %v", err)
 	}
 }
 
@@ -187,17 +187,17 @@ func TestBalancerPropagatesTraces(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		env  []string
-		same bool // the node gets the client's traceparent
+		same bool // whether the node gets the client's traceparent
 	}{
-		{"without a span of its own", nil, true},
-		{"with one", []string{"BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT=" + sink.url, "OTEL_BSP_SCHEDULE_DELAY=100"}, false},
+		{"balancer tracing off", nil, true},
+		{"balancer tracing on", []string{"BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT=" + sink.url, "OTEL_BSP_SCHEDULE_DELAY=100"}, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) { w.Header().Set("Got", r.Header.Get("Traceparent")) })
 			c := harness.NewClient(balance(t, []string{n.address}, tc.env...), 1)
 			got := mustAnswer(t, http.StatusOK)(c.Do(t.Context(), http.MethodGet, "key", nil, "Traceparent", parent)).Header.Get("Got")
 			if same := got == parent; same != tc.same || !strings.HasPrefix(got, parent[:35]) {
-				t.Errorf("the node got the traceparent %q", got)
+				t.Errorf("the node got the traceparent %q, want the trace ID of %q (header unchanged: want %v)", got, parent, tc.same)
 			}
 			if tc.same {
 				return
@@ -205,7 +205,7 @@ func TestBalancerPropagatesTraces(t *testing.T) {
 			eventually(t, exportPatience, func() error {
 				spans := sink.trace(parent[3:35])
 				if len(spans) != 1 || !strings.Contains(spans.String(), "balance") {
-					return fmt.Errorf("the collector has %d spans: %s", len(spans), spans)
+					return fmt.Errorf("the collector has %d spans, want only the balancer's span: %s", len(spans), spans)
 				}
 				return nil
 			})

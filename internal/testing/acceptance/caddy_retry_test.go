@@ -19,9 +19,9 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 		name     string
 		method   string
 		header   []string
-		other    string // what the other node does: closed, breaks
-		repeated bool   // the good node answers every request
-		status   int    // of requests that the good node does not answer
+		other    string // how the bad node fails: "closed" refuses connections, "breaks" drops them
+		repeated bool   // whether the balancer retries failed requests at the good node
+		status   int    // expected status of a request that is not retried
 		says     string
 	}{
 		{"a read whose node refuses the connection", http.MethodGet, nil, "closed", true, 0, ""},
@@ -32,7 +32,7 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 		{"a PUT whose connection breaks", http.MethodPut, nil, "breaks", false, http.StatusBadGateway, "unknown"},
 		{"a POST whose connection breaks", http.MethodPost, nil, "breaks", false, http.StatusBadGateway, "unknown"},
 		{"a DELETE whose connection breaks", http.MethodDelete, nil, "breaks", false, http.StatusBadGateway, "unknown"},
-		{"a DELETE that says it may be repeated", http.MethodDelete, []string{"Idempotency-Key", "1"}, "breaks", false, http.StatusBadGateway, "unknown"},
+		{"a DELETE with an Idempotency-Key", http.MethodDelete, []string{"Idempotency-Key", "1"}, "breaks", false, http.StatusBadGateway, "unknown"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
@@ -59,14 +59,14 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 				}
 				failed++
 				if tc.repeated || got.Status != tc.status || !strings.Contains(string(got.Body), tc.says) {
-					t.Errorf("%s %s", tc.method, got)
+					t.Errorf("%s: unexpected response %s", tc.method, got)
 				}
 			}
 			if !tc.repeated && failed == 0 {
 				t.Error("no request failed: the test proves nothing")
 			}
 			if sum := good.requests() + bad.requests(); !tc.repeated && sum != tries {
-				t.Errorf("the nodes saw %d requests, of %d that were sent", sum, tries)
+				t.Errorf("the nodes received %d requests, want the %d that were sent", sum, tries)
 			}
 		})
 	}
@@ -84,7 +84,7 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 			}
 		}
 		if leaves.requests() == before {
-			return errors.New("it gets no requests")
+			return errors.New("the ready node gets no requests")
 		}
 		return nil
 	}
@@ -92,11 +92,11 @@ func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 	leaves.draining.Store(true)
 	eventually(t, probePatience, func() error {
 		if shared() == nil {
-			return errors.New("it still gets requests")
+			return errors.New("the draining node still gets requests")
 		}
 		return nil
 	})
-	// A node goes on serving for 3 s after it has said that it drains.
+	// A real node keeps serving for 3 s after it announces that it is draining.
 	for began := time.Now(); time.Since(began) < time.Second; {
 		if shared() == nil {
 			t.Fatal("a node that is not ready gets requests")
@@ -113,11 +113,11 @@ func TestBalancerWithoutNodesAnswers503(t *testing.T) {
 		began := time.Now()
 		got, err := c.Do(t.Context(), method, "key", nil)
 		if err != nil || got.Status != http.StatusServiceUnavailable || got.Header.Get("Retry-After") == "" || !got.Untouched() || time.Since(began) > 15*time.Second {
-			t.Errorf("%s: %v %v after %v; want 503 with Retry-After soon, which says that nothing was done", method, got, err, time.Since(began))
+			t.Errorf("%s: %v %v after %v; want a prompt 503 with Retry-After and a body saying that nothing was done", method, got, err, time.Since(began))
 		}
 		var problem struct{ Error string }
 		if err := json.Unmarshal(got.Body, &problem); err != nil || problem.Error == "" {
-			t.Errorf("%s: the body is %q: %v", method, got.Body, err)
+			t.Errorf("%s: the body is %q, want JSON with an error: %v", method, got.Body, err)
 		}
 	}
 	mustAnswer(t, http.StatusOK)(c.Get(t.Context(), "_health"))
@@ -125,7 +125,7 @@ func TestBalancerWithoutNodesAnswers503(t *testing.T) {
 
 func TestBalancerForwardsLateAnswers(t *testing.T) {
 	t.Parallel()
-	const late = 5500 * time.Millisecond // a node gives up after 5 s, and may need longer to say so
+	const late = 5500 * time.Millisecond // a node gives up after 5 s, and its response may arrive a little later
 	n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		<-time.After(late)
 		w.Header().Set("Retry-After", "7")
@@ -142,6 +142,6 @@ func TestBalancerForwardsLateAnswers(t *testing.T) {
 		return nil
 	})
 	if n.requests() != 2 {
-		t.Errorf("the node saw %d requests, of 2 that were sent", n.requests())
+		t.Errorf("the node received %d requests, want the 2 that were sent", n.requests())
 	}
 }

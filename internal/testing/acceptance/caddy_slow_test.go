@@ -10,11 +10,11 @@ import (
 	"time"
 )
 
-// A pacedReader pauses before each portion of so many bytes.
+// A pacedReader simulates a slow client: it pauses before each chunk of data.
 type pacedReader struct {
 	io.Reader
 	pause time.Duration
-	bytes int
+	bytes int // size of a chunk
 
 	left int // bytes until the next pause
 }
@@ -29,7 +29,8 @@ func (p *pacedReader) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// The balancer must serve thin lines and pausing clients as a node does. Its own limits are 30 s and 60 s.
+// The balancer must tolerate slow links and pausing clients, just as a node does. The transfers here outlast the
+// balancer's own timeouts of 30 s and 60 s.
 func TestBalancerWaitsForSlowClients(t *testing.T) {
 	const size = 6_000_000
 	value := bytes.Repeat([]byte("0123456789"), size/10)
@@ -70,11 +71,11 @@ func TestBalancerWaitsForSlowClients(t *testing.T) {
 		defer resp.Body.Close()
 		pace.Reader = resp.Body
 		if got, err := io.Copy(io.Discard, &pace); err != nil || got != size {
-			return fmt.Errorf("download %d: %d bytes came of %d: %w", i/2, got, size, err)
+			return fmt.Errorf("download %d: received %d of %d bytes: %w", i/2, got, size, err)
 		}
 		return nil
 	})
-	t.Parallel() // only now: the clients mostly sleep, so they go on beside the tests that run one after the other
+	t.Parallel() // called late, so that the mostly idle clients run during the sequential tests
 	if err := wait(); err != nil {
 		t.Fatal(err)
 	}
@@ -103,7 +104,7 @@ func TestBalancerDetectsHangingNode(t *testing.T) {
 	hangs.hung.Store(true)
 	wait := begin(1, func(int) error {
 		if n, err := io.Copy(io.Discard, resp.Body); err == nil || n > int64(len(half)) || time.Since(began) > 90*time.Second {
-			return fmt.Errorf("a value that came by half ends after %d bytes and %v with %w; want an error within 90 s", n, time.Since(began), err)
+			return fmt.Errorf("a download that stalled halfway ended after %d bytes and %v with %w; want an error within 90 s", n, time.Since(began), err)
 		}
 		return nil
 	})
@@ -117,11 +118,11 @@ func TestBalancerDetectsHangingNode(t *testing.T) {
 			other.Body.Close()
 		}
 		if hangs.requests() != before {
-			return errors.New("it still gets requests")
+			return errors.New("the hanging node still gets requests")
 		}
 		return nil
 	})
-	t.Parallel() // only now: the rest is one long wait, beside the tests that run one after the other
+	t.Parallel() // called late, so that the long wait overlaps the sequential tests
 	if err := wait(); err != nil {
 		t.Error(err)
 	}

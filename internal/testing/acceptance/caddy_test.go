@@ -19,12 +19,12 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// The tests of this file check the configuration in packaging/. They put fake nodes behind the balancer, which can
-// misbehave at will.
+// The tests in caddy*_test.go check the Caddyfile in packaging/. They run the balancer in front of fake nodes, which
+// can be made to misbehave.
 
 const (
 	caddyfile     = "../../../packaging/Caddyfile"
-	probePatience = 10 * time.Second // for the balancer to notice a change of a node; it probes once a second
+	probePatience = 10 * time.Second // time for the balancer to notice a node's new state; it probes every second
 )
 
 // caddy returns the path of the binary that the Makefile builds.
@@ -37,7 +37,7 @@ func caddy(t testing.TB) string {
 	return path
 }
 
-// balance starts a balancer in front of these addresses; it is killed when t ends.
+// balance starts a balancer in front of the given addresses. The balancer is killed when t ends.
 func balance(t testing.TB, upstreams []string, env ...string) *harness.Balancer {
 	t.Helper()
 	b, err := harness.NewBalancer(caddy(t), caddyfile, t.TempDir(), 0, upstreams...)
@@ -64,11 +64,11 @@ func balance(t testing.TB, upstreams []string, env ...string) *harness.Balancer 
 type fakeNode struct {
 	address  string
 	draining atomic.Bool
-	hung     atomic.Bool  // it does not even answer probes
+	hung     atomic.Bool  // if set, readiness probes get no answer
 	probes   atomic.Int64 // requests for /_ready
 
 	mu   sync.Mutex // guards the fields below
-	seen []string   // method and raw target of every other request
+	seen []string   // method and raw target of each request, except for probes
 	do   http.HandlerFunc
 }
 
@@ -109,7 +109,7 @@ func fine(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprint(w, "fine")
 }
 
-// breaks ends the connection after the request was read, without an answer.
+// breaks reads the request and then drops the connection without responding.
 func breaks(_ http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	panic(http.ErrAbortHandler)
@@ -127,8 +127,8 @@ func closedPort(t testing.TB) string {
 
 func TestCaddyfileIsValidAndFormatted(t *testing.T) {
 	t.Parallel()
-	// Validation probes the nodes, so the test validates only with its own nodes. The default addresses are not the
-	// test's own, so the configuration with them is only parsed.
+	// Validation makes Caddy probe the nodes, so the test validates only configurations that point at its fake nodes.
+	// The default addresses may belong to someone else, so the default configuration is only parsed.
 	nodes := "BALANCER_NODES=" + newFakeNode(t, fine).address + " " + newFakeNode(t, fine).address
 	for _, env := range [][]string{nil, {nodes}, {nodes, "BALANCER_TRACING=on", "BALANCER_ADMIN=localhost:2019", "BALANCER_BIND=127.0.0.1"}} {
 		adapt := []string{"adapt", "--config", caddyfile}
@@ -143,7 +143,7 @@ func TestCaddyfileIsValidAndFormatted(t *testing.T) {
 				t.Errorf("caddy %v with %v: %v\n%s", args, env, err, out)
 			}
 			if args[0] == "fmt" && strings.Contains("\n"+string(out), "\n+") {
-				t.Errorf("caddy fmt would change it:\n%s", out)
+				t.Errorf("caddy fmt would change the Caddyfile:\n%s", out)
 			}
 		}
 	}

@@ -23,16 +23,17 @@ type testCluster struct {
 	t testing.TB
 }
 
-// port is the flag by which a command finds the nodes' API. Without it, another node on this machine may answer.
+// port returns the -port flag that points a subcommand at this cluster's API. Without the flag, an unrelated node on
+// this machine might answer.
 func (c testCluster) port() string { return fmt.Sprint("-port=", c.Nodes[0].Ports.API) }
 
-// entry is the i-th node in the form of -initialCluster.
+// entry returns the i-th node's entry for -initialCluster.
 func (c testCluster) entry(i int) string {
 	return fmt.Sprintf("%s=http://%s:%d", harness.NodeName(i), c.Nodes[i].Host, c.Nodes[i].Ports.EtcdPeer)
 }
 
-// newTestCluster describes a cluster for t; it starts nothing. All nodes are killed when t ends, and their logs are
-// printed if t failed.
+// newTestCluster configures a cluster of n nodes without starting it. All nodes are killed when t ends, and their logs
+// are printed if t failed.
 func newTestCluster(t testing.TB, n int, flags ...string) testCluster {
 	t.Helper()
 	c, err := harness.NewCluster(binary, t.TempDir(), n, append([]string{"-drain-delay=0s"}, flags...)...)
@@ -50,7 +51,7 @@ func newTestCluster(t testing.TB, n int, flags ...string) testCluster {
 	return testCluster{c, t}
 }
 
-// startTestCluster returns a cluster that serves.
+// startTestCluster starts a cluster of n nodes and waits until it is ready.
 func startTestCluster(t testing.TB, n int, flags ...string) testCluster {
 	t.Helper()
 	c := newTestCluster(t, n, flags...)
@@ -58,7 +59,7 @@ func startTestCluster(t testing.TB, n int, flags ...string) testCluster {
 	return c
 }
 
-// start launches all nodes in that order and returns when all serve.
+// start launches all nodes in the given order and waits until they are ready.
 func (c testCluster) start(order []int) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), formPatience)
@@ -76,7 +77,7 @@ func (c testCluster) launch(i int) {
 	}
 }
 
-// stop stops all nodes in good order.
+// stop stops all nodes gracefully.
 func (c testCluster) stop() {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
@@ -86,7 +87,7 @@ func (c testCluster) stop() {
 	}
 }
 
-// node returns the i-th node by itself.
+// node returns the i-th node as a testNode.
 func (c testCluster) node(i int) testNode { return testNode{c.Nodes[i], c.t} }
 
 // client returns a client of the i-th node.
@@ -106,7 +107,7 @@ func (c testCluster) balanced() *harness.Balancer {
 	return balance(c.t, c.Addresses())
 }
 
-// signal sends a signal to the i-th node. After SIGSTOP it waits until the whole node has stopped.
+// signal sends a signal to the i-th node. After SIGSTOP it waits until all of the node's threads have stopped.
 func (c testCluster) signal(i int, s syscall.Signal) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), outagePatience)
@@ -148,7 +149,7 @@ func (c testCluster) status(ctx context.Context, i int) (s clusterStatus, err er
 	return s, err
 }
 
-// ask reads JSON from the i-th node.
+// ask sends a GET request to the i-th node and decodes the JSON response.
 func (c testCluster) ask(ctx context.Context, i int, path string, into any) error {
 	got, err := c.client(i, 0).Get(ctx, path)
 	if err != nil {
@@ -169,7 +170,7 @@ func (c testCluster) discovered(ctx context.Context, i int) ([]string, error) {
 	return strings.Fields(string(got.Body)), nil
 }
 
-// A placement is what /_nodes/{key} says.
+// A placement is the response of /_nodes/{key}.
 type placement struct {
 	Partition int
 	Epoch     uint64

@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// compareWithTools checks that the data directory holds every file of the list, equal to its original, and nothing
-// else.
+// compareWithTools uses standard shell tools to check that the data directory holds exactly the given files. Each must
+// equal its original under root.
 func compareWithTools(t *testing.T, dataPath, root string, kept []*source) {
 	t.Helper()
 	keys := make([]string, len(kept))
@@ -30,7 +30,7 @@ func compareWithTools(t *testing.T, dataPath, root string, kept []*source) {
 	}
 }
 
-// compare runs the operator's script and returns what it prints.
+// compare runs testdata/compare.sh and returns its output.
 func compare(t *testing.T, dataPath, root string, keys []string) (string, error) {
 	t.Helper()
 	list := filepath.Join(t.TempDir(), "list")
@@ -41,7 +41,7 @@ func compare(t *testing.T, dataPath, root string, keys []string) (string, error)
 	return string(out), err
 }
 
-// The comparison with tools proves something only if it can find differences.
+// Other tests rely on compare.sh, so check that it really detects differences.
 func TestCompareScriptFindsDifferences(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()

@@ -35,29 +35,29 @@ func TestDamageIsReportedAndNeverServed(t *testing.T) {
 		t.Errorf("no line of the log carries the trace id %s of the failed request:\n%s", got.TraceID(), s.LogTail())
 	}
 	if n := s.scrape().value(t, "estorajed_store_damages_total"); n < 1 {
-		t.Errorf("estorajed_store_damages_total is %v", n)
+		t.Errorf("estorajed_store_damages_total is %v, want at least 1", n)
 	}
 	mustAnswer(t, http.StatusOK)(c.Get(t.Context(), "sound"))
 	mustAnswer(t, http.StatusServiceUnavailable)(c.Get(t.Context(), "rotten"))
 	for key, want := range map[string]int{"rotten": http.StatusOK, "sound": http.StatusOK} {
 		got, err := c.Put(t.Context(), key, "written anew")
 		if err != nil || got.Status != want && got.Status != http.StatusCreated {
-			t.Errorf("write %s anew: %v %v", key, got, err)
+			t.Errorf("overwrite %s: %v %v, want 200 or 201", key, got, err)
 		}
 		if got := mustAnswer(t, http.StatusOK)(c.Get(t.Context(), key)); string(got.Body) != "written anew" {
-			t.Errorf("%s reads %q after it was written anew", key, got.Body)
+			t.Errorf("%s returned %q after the overwrite, want the new value", key, got.Body)
 		}
 	}
 }
 
-// damageValue flips one bit of the value in the file of that name. A read of the value finds the damage.
+// damageValue flips one bit of the value in the named key file. Reading the value detects the damage.
 func damageValue(t *testing.T, dataPath, name string) {
 	t.Helper()
 	flipBit(t, dataPath, name, func(int) int { return 3 })
 }
 
-// flipBit flips one bit in the file of that name. place returns the offset of the byte in a file of that length.
-func flipBit(t *testing.T, dataPath, name string, place func(length int) int) {
+// flipBit flips one bit in the named key file. Given the file's length, offsetOf returns which byte to change.
+func flipBit(t *testing.T, dataPath, name string, offsetOf func(length int) int) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dataPath, "keys", "p*", name))
 	if err != nil || len(files) != 1 {
@@ -67,13 +67,13 @@ func flipBit(t *testing.T, dataPath, name string, place func(length int) int) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	content[place(len(content))] ^= 0x40
+	content[offsetOf(len(content))] ^= 0x40
 	if err := os.WriteFile(files[0], content, 0o600); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// logged tells whether a line of a JSON log has that field.
+// logged reports whether any line of the node's JSON log has the given field and value.
 func logged(s testNode, field, value string) bool {
 	for line := range strings.Lines(s.Log()) {
 		var fields map[string]any
@@ -85,7 +85,7 @@ func logged(s testNode, field, value string) bool {
 }
 
 // TestKeyWithTwoOfThreeCopiesDamaged checks that the answers name the damage and the remedy. The third copy can still
-// be read with eventual consistency. Then one key is written anew, and another is deleted.
+// be read with eventual consistency. Then one key is overwritten, and another is deleted.
 func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
@@ -98,7 +98,7 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	for i := range 2 {
 		c.node(i).stop()
 		for _, key := range keys {
-			flipBit(t, c.Nodes[i].DataPath, "k-"+key, func(length int) int { return length - 3 }) // any request finds it
+			flipBit(t, c.Nodes[i].DataPath, "k-"+key, func(length int) int { return length - 3 }) // in the trailer, so any request detects it
 		}
 	}
 	for i := range 2 {
@@ -114,13 +114,13 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 		} {
 			got := mustAnswer(t, http.StatusServiceUnavailable)(ask())
 			if text := string(got.Body); !strings.Contains(text, "has a damaged copy") || !strings.Contains(text, advice) {
-				t.Errorf("%s of %s says %s, want which copies are damaged, and that %s", name, key, text, advice)
+				t.Errorf("%s of %s returned %s, want it to name the damaged copies and to say %q", name, key, text, advice)
 			}
 		}
 		for i := range 3 {
 			got := mustAnswer(t, http.StatusOK)(c.client(i, 1).GetEventual(t.Context(), key))
 			if string(got.Body) != "what was there" {
-				t.Errorf("an eventual read of %s at %s gives %q", key, harness.NodeName(i), got.Body)
+				t.Errorf("an eventual read of %s at %s returned %q, want the original value", key, harness.NodeName(i), got.Body)
 			}
 		}
 	}
@@ -128,7 +128,7 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	mustAnswer(t, http.StatusNoContent)(c.client(2, 1).Delete(t.Context(), "deleted"))
 	for i := range 3 {
 		if got := mustAnswer(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "written")); string(got.Body) != "written anew" {
-			t.Errorf("%s reads %q after it was written anew", harness.NodeName(i), got.Body)
+			t.Errorf("%s returned %q after the overwrite, want the new value", harness.NodeName(i), got.Body)
 		}
 		mustAnswer(t, http.StatusNotFound)(c.client(i, 1).Get(t.Context(), "deleted"))
 	}

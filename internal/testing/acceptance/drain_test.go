@@ -18,8 +18,9 @@ const (
 	drainPatience = 2 * time.Minute
 )
 
-// testDrainUnderLoad takes all partitions away from a node, gives them back, and stops another node that gives its own
-// away first, while clients read and write. No request may fail, no key may be lost, and a drained node keeps nothing.
+// testDrainUnderLoad drains and undrains a node while clients read and write. It then stops another node, which hands
+// off its partitions first (-drain-on-stop). No request may fail, no key may be lost, and the drained node must end up
+// empty.
 func testDrainUnderLoad(t *testing.T) {
 	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
@@ -48,7 +49,7 @@ func testDrainUnderLoad(t *testing.T) {
 	c.awaitShare(t, drained, func(m node.Member) bool { return m.Drained && m.Partitions == 0 })
 	eventually(t, drainPatience, func() error {
 		if held := c.stored(t, drained); held != 0 {
-			return fmt.Errorf("the drained node has %d keys", held)
+			return fmt.Errorf("the drained node has %d keys, want 0", held)
 		}
 		return nil
 	})
@@ -95,8 +96,8 @@ func testDrainUnderLoad(t *testing.T) {
 	})
 }
 
-// awaitShare waits until the first node shows the i-th one as wanted, and nothing moves.
-func (c testCluster) awaitShare(t *testing.T, i int, wanted func(m node.Member) bool) {
+// awaitShare waits until no partitions are moving and the i-th node's status satisfies cond. It queries the first node.
+func (c testCluster) awaitShare(t *testing.T, i int, cond func(m node.Member) bool) {
 	t.Helper()
 	eventually(t, drainPatience, func() error {
 		var s node.Status
@@ -104,7 +105,7 @@ func (c testCluster) awaitShare(t *testing.T, i int, wanted func(m node.Member) 
 			return err
 		}
 		for _, m := range s.Members {
-			if m.Name == harness.NodeName(i) && wanted(m) && s.Rebalance.Left == 0 {
+			if m.Name == harness.NodeName(i) && cond(m) && s.Rebalance.Left == 0 {
 				return nil
 			}
 		}

@@ -16,10 +16,10 @@ import (
 
 const elasticPartitions = 32
 
-// TestUpgradeThreeNodesBecomeSixAndThree takes a cluster through what happens to it in years, under steady load through
-// the balancer. Three released nodes are upgraded one by one, and three more join. Each of the six is replaced by a
-// successor with an empty disk, and restarted. Then three leave. No request fails, all histories are linearizable, and
-// no key is lost or comes back.
+// TestUpgradeThreeNodesBecomeSixAndThree puts a cluster through years' worth of changes, under steady load through the
+// balancer. Three nodes of a released version are upgraded one by one, and three more join. Each of the six is replaced
+// by a node with an empty disk, and later restarted. Finally, three nodes leave. No request may fail, and all histories
+// must be linearizable. No key may be lost, and no deleted key may reappear.
 func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released string) {
 		const founders, most = 3, 6
@@ -47,7 +47,7 @@ func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
 			rng := rand.New(rand.NewPCG(u.rng.Uint64(), 0))
 			u.owners = append(u.owners, harness.NewLedgerClient([]harness.Server{u.balanced}, fmt.Sprintf("owned/%d/", len(u.owners)), mixedKeys, harness.RequestPatience, rng, u.told))
 		}
-		complete := func(i int) { // the i-th node has its share, and nothing moves
+		complete := func(i int) { // waits until the i-th node has its share of partitions and none are moving
 			u.awaitShare(t, i, func(m node.Member) bool { return m.Ready && m.Partitions >= elasticPartitions*3/len(u.Nodes) })
 		}
 		for i := range founders {

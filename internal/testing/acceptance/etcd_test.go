@@ -21,15 +21,15 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// trouble returns what /_ready of a serving node reports as wrong, or "".
+// trouble returns the problem that the i-th node reports in /_ready, or "" if there is none. The node must be serving.
 func (c testCluster) trouble(i int) (string, error) {
 	var ready struct{ Status, Trouble string }
 	err := c.ask(c.t.Context(), i, "_ready", &ready)
 	return ready.Trouble, err
 }
 
-// reportsTrouble waits until /_ready and a metric of the i-th node report the trouble with etcd, or that there is none.
-// /_ready must still answer with 200.
+// reportsTrouble waits until the i-th node's metric has the given value and /_ready reports a problem that contains all
+// given fragments. With no fragments, /_ready must report no problem. Either way, /_ready must answer 200.
 func (c testCluster) reportsTrouble(t *testing.T, i int, metric string, value float64, want ...string) {
 	t.Helper()
 	eventually(t, outagePatience, func() error {
@@ -43,7 +43,7 @@ func (c testCluster) reportsTrouble(t *testing.T, i int, metric string, value fl
 			}
 		}
 		if (len(want) == 0) != (said == "") {
-			return fmt.Errorf("%s says %q", harness.NodeName(i), said)
+			return fmt.Errorf("%s reports the problem %q, want %q", harness.NodeName(i), said, want)
 		}
 		if got := c.node(i).scrape().value(t, "estorajed_"+metric); got != value {
 			return fmt.Errorf("%s: %s is %v, want %v", harness.NodeName(i), metric, got, value)
@@ -64,13 +64,13 @@ func (c testCluster) worksAt(t *testing.T, i int, key string) {
 		return err
 	})
 	if got := mustAnswer(t, http.StatusOK)(at.Get(t.Context(), key)); string(got.Body) != "value" {
-		t.Errorf("%s reads %q", harness.NodeName(i), got.Body)
+		t.Errorf("%s returned %q, want \"value\"", harness.NodeName(i), got.Body)
 	}
 	mustAnswer(t, http.StatusNoContent)(at.Delete(t.Context(), key))
 	mustAnswer(t, http.StatusNotFound)(at.Get(t.Context(), key))
 }
 
-// TestKeysAreServedWithoutEtcdQuorum kills three of five voters. The two that are left are no quorum for etcd. But
+// TestKeysAreServedWithoutEtcdQuorum kills three of five voters. The remaining two are not a quorum for etcd, but
 // they are a quorum for the keys that both hold.
 func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 	t.Parallel()
@@ -95,13 +95,13 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 		eventually(t, outagePatience, func() error {
 			got, err := c.client(i, 1).Get(t.Context(), unserved)
 			if err == nil && got.Status != http.StatusServiceUnavailable {
-				err = fmt.Errorf("a key that has lost its majority: %v", got)
+				err = fmt.Errorf("read of a key that has lost its majority: got %v, want 503", got)
 			}
 			return err
 		})
 		eventually(t, outagePatience, func() error {
 			if !strings.Contains(c.Nodes[i].Log(), "etcd does not answer: members and ring do not change, keys are served") {
-				return fmt.Errorf("the log of %s does not tell", harness.NodeName(i))
+				return fmt.Errorf("the log of %s does not report that etcd is unavailable", harness.NodeName(i))
 			}
 			return nil
 		})
@@ -113,8 +113,8 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 	}
 }
 
-// TestNodeSurvivesFatalErrorOfEtcd removes the folder of etcd's log from a running node. When etcd begins the log's
-// next file, it meets an error that would end its process. Then the test starts the node with damaged log files.
+// TestNodeSurvivesFatalErrorOfEtcd moves etcd's WAL directory away while the node runs. When etcd creates its next WAL
+// file, it hits an error that would normally exit the process. The test then restarts the node with corrupt WAL files.
 func TestNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
@@ -131,7 +131,7 @@ func TestNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 			c.worksAt(t, i, fmt.Sprint("key/", why, i))
 		}
 		if !strings.Contains(broken.Log(), "this node's etcd is over") {
-			t.Error("the log does not tell")
+			t.Error("the log does not report that etcd has failed")
 		}
 	}
 	gone("running")
@@ -154,7 +154,7 @@ func TestNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 	gone("rotten")
 }
 
-// firstEtcdFails writes into etcd at the other nodes, until the first node's etcd has met an error that ends it.
+// firstEtcdFails writes to etcd through the other nodes until the first node's etcd hits a fatal error.
 func (c testCluster) firstEtcdFails() {
 	c.t.Helper()
 	var urls []string
@@ -172,7 +172,7 @@ func (c testCluster) firstEtcdFails() {
 			return err
 		}
 		if c.node(0).scrape().value(c.t, "estorajed_cluster_etcd_failed") == 0 {
-			return errors.New("etcd goes on")
+			return errors.New("the first node's etcd has not failed yet")
 		}
 		return nil
 	})
@@ -191,7 +191,7 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 	}
 	const page = 4 << 10
 	size, err := db.Seek(0, io.SeekEnd)
-	for at := int64(2 * page); at < size && err == nil; at += page { // after the first two pages, which say where all others are
+	for at := int64(2 * page); at < size && err == nil; at += page { // skip the two meta pages
 		_, err = db.WriteAt(bytes.Repeat([]byte("rotten!!"), 8), at)
 	}
 	if err := errors.Join(err, db.Close()); err != nil {
@@ -204,8 +204,8 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 	}
 }
 
-// TestHangingVoterDelaysNoLease checks that a voter which hangs keeps no other node from renewing its lease.
-// Some requests go to that voter, but they must not delay a renewal at another one.
+// TestHangingVoterDelaysNoLease checks that a hanging voter does not stop other nodes from renewing their leases. Some
+// requests go to the hanging voter, but they must not delay renewal through a healthy voter.
 func TestHangingVoterDelaysNoLease(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)

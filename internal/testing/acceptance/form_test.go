@@ -13,8 +13,9 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// TestClustersFormInAnyOrder starts clusters of all sizes in any order. It writes through each node and reads
-// everything from each node. Then it stops all nodes, starts them in another order, and reads everything again.
+// TestClustersFormInAnyOrder starts clusters of several sizes, launching the nodes in random order. It writes through
+// each node and reads everything from each node. Then it stops all nodes, starts them in another order, and reads
+// everything again.
 func TestClustersFormInAnyOrder(t *testing.T) {
 	t.Parallel()
 	seed := newSeed(t)
@@ -49,7 +50,7 @@ func TestClustersFormInAnyOrder(t *testing.T) {
 				t.Fatal(err)
 			}
 			if len(status.Members) != n || status.Replicas != min(n, 3) {
-				t.Errorf("%d nodes say they are %d, with %d replicas", n, len(status.Members), status.Replicas)
+				t.Errorf("status shows %d members and %d replicas, want %d and %d", len(status.Members), status.Replicas, n, min(n, 3))
 			}
 		})
 	}
@@ -63,7 +64,7 @@ func (c testCluster) readsEverywhere(values map[string]string, deleted ...string
 		reader := c.client(i, 1)
 		for key, value := range values {
 			if got := mustAnswer(t, http.StatusOK)(reader.Get(t.Context(), key)); string(got.Body) != value {
-				t.Errorf("%s reads %s as %q", harness.NodeName(i), key, got.Body)
+				t.Errorf("%s reads %s as %q, want %q", harness.NodeName(i), key, got.Body, value)
 			}
 		}
 		for _, key := range deleted {
@@ -72,7 +73,7 @@ func (c testCluster) readsEverywhere(values map[string]string, deleted ...string
 	}
 }
 
-// hasVoters waits until that many nodes vote in etcd, all of them healthy, under one leader.
+// hasVoters waits until etcd has the given number of voters, all healthy, and exactly one leader.
 func (c testCluster) hasVoters(want int) {
 	c.t.Helper()
 	eventually(c.t, formPatience, func() error {
@@ -114,11 +115,11 @@ func TestMisconfiguredNodeIsRefused(t *testing.T) {
 	}{
 		{"a list that does not name this node", []string{"-name=node_4", "-initialCluster=" + initial}, wiped, []string{"-initialCluster", "node_4"}},
 		{"https", []string{"-name=node_3", "-initialCluster=" + strings.ReplaceAll(initial, "http:", "https:")}, wiped, []string{"https://", "estorajed certs"}},
-		{"another number of replicas", append(slices.Clone(flags), "-replicas=2"), data, []string{"-replicas", "2", "3"}},
-		{"another number of partitions", append(slices.Clone(flags), "-partitions=64"), data, []string{"-partitions", "64", "1024"}},
-		{"another number of voters", append(slices.Clone(flags), "-max-voters=1"), data, []string{"-max-voters", "1", "5"}},
-		{"another name", append(slices.Clone(flags), "-name=node_2"), data, []string{"node_2", "node_3"}},
-		{"a wiped node with its old command", flags, wiped, []string{"node_3 with another data directory", "give it the directory back", "start the node with -add"}},
+		{"a different number of replicas", append(slices.Clone(flags), "-replicas=2"), data, []string{"-replicas", "2", "3"}},
+		{"a different number of partitions", append(slices.Clone(flags), "-partitions=64"), data, []string{"-partitions", "64", "1024"}},
+		{"a different number of voters", append(slices.Clone(flags), "-max-voters=1"), data, []string{"-max-voters", "1", "5"}},
+		{"a different name", append(slices.Clone(flags), "-name=node_2"), data, []string{"node_2", "node_3"}},
+		{"a wiped node with its old flags", flags, wiped, []string{"node_3 with another data directory", "give it the directory back", "start the node with -add"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			third.Flags, third.DataPath = tc.flags, tc.data

@@ -36,7 +36,7 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 				want = "0"
 			}
 			if hops != want || !slices.Contains(wanted, name) {
-				t.Errorf("%s, held by %v, entered at %s: coordinated by %q, %q hops away", key, holders, entry, name, hops)
+				t.Errorf("%s, held by %v, entered at %s: coordinated by %q, %q hops away; want one of %v, %q hops away", key, holders, entry, name, hops, wanted, want)
 			}
 			if hops == "1" {
 				forwarded++
@@ -77,8 +77,9 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 	c.bursts()
 }
 
-// bursts has many clients write a new key at all nodes at once, again and again. No node fails meanwhile, so every
-// client must learn whether its write was made. On a slow disk, the end of the queue may get 429.
+// bursts sends repeated bursts of writes. In each burst, many clients write the same new key through all nodes at once.
+// No node fails, so every client must learn whether its write was applied. On a slow disk, writes at the back of the
+// queue may get 429.
 func (c testCluster) bursts() {
 	c.t.Helper()
 	var clients []harness.Client
@@ -99,7 +100,7 @@ func (c testCluster) bursts() {
 }
 
 // TestOneTraceCoversAForwardedWrite writes through the balancer to a node without a copy. One trace must lead from the
-// client over balancer, entry node and coordinator down to the journal sync of each replica that was needed.
+// client through the balancer, entry node and coordinator down to the journal sync of each replica that was needed.
 func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	sink := newSink(t)
 	c := startTestCluster(t, 5, "-otlp-endpoint="+sink.url, "-trace-sample=0")
@@ -113,10 +114,10 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	const id, client = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
 	got := mustAnswer(t, http.StatusCreated)(harness.NewClient(b, 1).Put(t.Context(), key, "value", "Traceparent", "00-"+id+"-"+client+"-01"))
 	if got.TraceID() != id {
-		t.Errorf("the response carries the trace id %q", got.TraceID())
+		t.Errorf("the response carries the trace id %q, want %q", got.TraceID(), id)
 	}
 	if name, hops := coordinatorOf(got); hops != "1" || name != holders[0] {
-		t.Errorf("coordinated by %q, %q hops away; the key is held by %v", name, hops, holders)
+		t.Errorf("coordinated by %q, %q hops away; want the first of %v, one hop away", name, hops, holders)
 	}
 	var spans spanTree
 	eventually(t, exportPatience, func() error {
@@ -126,8 +127,9 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	t.Logf("the spans of one write:\n%s", spans)
 }
 
-// wholeWrite returns what the trace of a forwarded write lacks. The root is the client, which has no span of its own.
-// Below it all spans must be connected, down to the syncs at the coordinator and at another replica.
+// wholeWrite returns an error if the trace of a forwarded write is incomplete. The root is the client, which exports no
+// span. All spans must descend from it, and they must include the journal syncs at the coordinator and at another
+// replica.
 func (t spanTree) wholeWrite(client string) error {
 	const carried, synced = "balance > PUT /{key} > coordinate put > peer carry > peer carry > ", "store put > journal sync"
 	roots := 0
@@ -143,7 +145,7 @@ func (t spanTree) wholeWrite(client string) error {
 		lacking = slices.DeleteFunc(lacking, func(want string) bool { return want == strings.Join(path, " > ") })
 	}
 	if roots != 1 || len(lacking) > 0 {
-		return fmt.Errorf("%d spans with %d roots; there is no %q:\n%s", len(t), roots, lacking, t)
+		return fmt.Errorf("%d spans with %d roots, want one root; missing paths %q:\n%s", len(t), roots, lacking, t)
 	}
 	return nil
 }

@@ -15,7 +15,7 @@ const treeFailures = 4 * treeConns
 
 // TestGoSourceTreeThroughTheBalancer loads the source of Go itself through the balancer into three nodes. One node is
 // killed after a third of the files, and started again after two thirds. Then the test compares half of the files at
-// each node and deletes them. Each node must miss these, and hold the other half.
+// each node and deletes them. Each node must then return 404 for the deleted files and still serve the rest.
 func TestGoSourceTreeThroughTheBalancer(t *testing.T) {
 	root := goSource(t)
 	files := readTree(t, root)
@@ -80,13 +80,13 @@ func loadThroughOutage(t *testing.T, c testCluster, through harness.Client, root
 	for _, n := range causes {
 		failed += n
 	}
-	if failed > treeFailures { // those under way at the kill, and a few more
-		t.Errorf("%d requests failed: %v", failed, causes)
+	if failed > treeFailures { // allow for the requests in flight at the kill, plus a margin
+		t.Errorf("%d requests failed, want at most %d: %v", failed, treeFailures, causes)
 	}
 	return causes
 }
 
-// A loadError is an answer that acknowledges nothing.
+// A loadError is a response that does not acknowledge the write.
 type loadError struct {
 	key string
 	got harness.Answer
@@ -101,7 +101,7 @@ func causeOfLoad(err error) string {
 	return harness.CauseOf(harness.Answer{}, err)
 }
 
-// everywhere calls do for each file at each node.
+// everywhere runs the given function for each file at each node.
 func everywhere(t *testing.T, c testCluster, files []*source, do func(context.Context, harness.Client, *source) error) {
 	t.Helper()
 	for i, at := range c.clients(treeConns) {

@@ -104,9 +104,9 @@ func readTree(t *testing.T, root string) []*source {
 	return files
 }
 
-// loadWithKills writes each file once. It kills and restarts the daemon whenever a further share of the files is
-// acknowledged. A file whose write failed stays unacknowledged. Its client goes on with the next file when the daemon
-// serves again.
+// loadWithKills writes each file once, and kills and restarts the daemon at evenly spaced points of the upload. A
+// failed write is not retried, so its file stays unacknowledged. The client continues with the next file once the
+// daemon is ready again.
 func loadWithKills(t *testing.T, s testNode, c harness.Client, root string, files []*source, kills int) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), treePatience)
@@ -117,7 +117,7 @@ func loadWithKills(t *testing.T, s testNode, c harness.Client, root string, file
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(files)) && ctx.Err() == nil; i = next.Add(1) - 1 {
 				if load(ctx, c, root, files[i]) != nil {
-					_ = s.Ready(ctx) // if it never serves again, ctx ends the test
+					_ = s.Ready(ctx) // if the daemon never recovers, ctx expires and the test fails
 					continue
 				}
 				acked.Add(1)
@@ -143,7 +143,7 @@ func loadWithKills(t *testing.T, s testNode, c harness.Client, root string, file
 	}
 }
 
-// inParallel calls do for each file over treeConns connections, and fails the test on errors.
+// inParallel runs the given function for each file over treeConns connections, and fails the test on errors.
 func inParallel(t *testing.T, files []*source, do func(context.Context, *source) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), treePatience)
@@ -182,7 +182,7 @@ func load(ctx context.Context, c harness.Client, root string, f *source) error {
 	return nil
 }
 
-// verify compares a key with its file. The key may be absent only if its write was never acknowledged.
+// verify compares a key's value with its source file. The key may be absent only if its write was never acknowledged.
 func verify(ctx context.Context, c harness.Client, f *source, maybeAbsent bool) error {
 	got, err := c.Get(ctx, f.key)
 	if err != nil {
@@ -220,7 +220,7 @@ func gone(ctx context.Context, c harness.Client, f *source) error {
 	return nil
 }
 
-// split puts every other file into each half. Both halves get empty files.
+// split assigns the files alternately to two halves. Both halves include some empty files.
 func split(files []*source) (kept, deleted []*source) {
 	var keptEmpty bool
 	for i, f := range files {

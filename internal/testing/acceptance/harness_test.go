@@ -17,8 +17,8 @@ import (
 // binary is the daemon that all tests run: built once by TestMain, or given by ACCEPTANCE_BINARY.
 var binary = os.Getenv("ACCEPTANCE_BINARY")
 
-// parallelTests is how many parallel tests run at a time, unless -parallel says otherwise. Most of them wait for timeouts
-// and for nodes that start, so there are more than processors.
+// parallelTests is the default for -parallel. It may exceed the number of CPUs because most tests spend their time
+// waiting for timeouts or for nodes to start.
 const parallelTests = "8"
 
 func TestMain(m *testing.M) {
@@ -49,9 +49,9 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// lookAtSource lists all folders of the module. The daemon is not linked into this test, so 'go test' would reuse a
-// cached result although the daemon has changed. But it remembers which folders a test has listed, and runs the test
-// again when a file there has changed.
+// lookAtSource makes the test cache depend on the daemon's source, by listing all source directories. The daemon is not
+// linked into this test, so 'go test' would otherwise reuse a cached result after the daemon has changed. 'go test'
+// records which directories a test lists, and reruns the test when a file in them changes.
 func lookAtSource() error {
 	for _, folder := range []string{"../../../cmd", "../.."} {
 		err := filepath.WalkDir(folder, func(_ string, _ fs.DirEntry, err error) error { return err })
@@ -74,7 +74,7 @@ type testNode struct {
 	t testing.TB
 }
 
-// newTestNode describes a daemon for t, in dir; it starts nothing. The daemon is killed when t ends, and its log is
+// newTestNode configures a daemon in dir without starting it. The daemon is killed when t ends, and its log is
 // printed if t failed.
 func newTestNode(t testing.TB, dir string, flags ...string) testNode {
 	t.Helper()
@@ -91,7 +91,7 @@ func newTestNode(t testing.TB, dir string, flags ...string) testNode {
 	return testNode{d, t}
 }
 
-// start launches the daemon and returns when it serves.
+// start launches the daemon and waits until it is ready.
 func (s testNode) start() {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), startPatience)
@@ -101,7 +101,7 @@ func (s testNode) start() {
 	}
 }
 
-// stop stops the daemon in good order.
+// stop stops the daemon gracefully.
 func (s testNode) stop() {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
@@ -111,31 +111,31 @@ func (s testNode) stop() {
 	}
 }
 
-// exits waits until a launched daemon has ended by itself and returns its exit code.
+// exits waits until a launched daemon exits on its own, and returns its exit code.
 func (s testNode) exits() int {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), startPatience)
 	defer cancel()
 	code, err := s.Wait(ctx)
 	if err != nil {
-		s.t.Fatalf("the daemon does not exit: %v\n%s", err, s.LogTail())
+		s.t.Fatalf("the daemon did not exit: %v\n%s", err, s.LogTail())
 	}
 	return code
 }
 
-// eventually calls try again and again, and fails the test unless it returns nil within the patience.
-func eventually(t testing.TB, patience time.Duration, try func() error) {
+// eventually polls a condition until it returns nil, and fails the test if the timeout expires first.
+func eventually(t testing.TB, timeout time.Duration, try func() error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	if err := harness.Await(ctx, try); err != nil {
-		t.Fatalf("not within %v: %v", patience, err)
+		t.Fatalf("condition not met within %v: %v", timeout, err)
 	}
 }
 
-// notReady returns a function for eventually. It succeeds once /_ready answers with 503, and puts the answer's text
-// into said.
-func notReady(s testNode, said *string) func() error {
+// notReady returns a condition for use with eventually. The condition succeeds once /_ready answers 503, and stores the
+// response body in *readyText.
+func notReady(s testNode, readyText *string) func() error {
 	return func() error {
 		resp, err := http.Get(s.URL("_ready"))
 		if err != nil {
@@ -143,11 +143,11 @@ func notReady(s testNode, said *string) func() error {
 		}
 		defer resp.Body.Close()
 		body := make([]byte, 1<<10)
-		n, _ := resp.Body.Read(body) // an empty text fails the test by itself
+		n, _ := resp.Body.Read(body) // after a failed read, the caller's check of the text fails
 		if resp.StatusCode != http.StatusServiceUnavailable {
-			return fmt.Errorf("/_ready says %d", resp.StatusCode)
+			return fmt.Errorf("/_ready returned %d, want 503", resp.StatusCode)
 		}
-		*said = string(body[:n])
+		*readyText = string(body[:n])
 		return nil
 	}
 }

@@ -13,27 +13,28 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
+// An era is a short period of load with one fault. Each era's history is checked separately.
 const (
 	eras          = 9
 	eraKeys       = 6
 	eraDirect     = 2 // clients at each node
 	eraBalanced   = 4 // clients at the balancer
 	eraLead       = 300 * time.Millisecond
-	eraFault      = 1500 * time.Millisecond // the longest absence of a node
+	eraFault      = 1500 * time.Millisecond // the longest time that a node stays down
 	eraRest       = 300 * time.Millisecond
-	eraPause      = 10 * time.Millisecond // the longest pause of a client; short eras can be judged in bounded time
-	historyAtMost = 0.05                  // share of unknown outcomes; normally it is about one in a hundred
+	eraPause      = 10 * time.Millisecond // longest client pause; pauses keep histories short enough to check
+	historyAtMost = 0.05                  // largest allowed fraction of unknown outcomes; about 0.01 is normal
 )
 
-// TestHistoriesAreLinearizableUnderKillsAndStalls lets clients work at the nodes and at the balancer, while one node
-// after the other is killed or stopped. It judges the history of each key.
+// TestHistoriesAreLinearizableUnderKillsAndStalls runs clients against the nodes and the balancer while nodes are
+// killed or paused, one at a time. It checks that each key's history is linearizable.
 func TestHistoriesAreLinearizableUnderKillsAndStalls(t *testing.T) {
 	t.Parallel()
 	startTestCluster(t, 3).historiesUnderFaults(eras)
 }
 
-// historiesUnderFaults judges that many eras, each with one fault. A slow machine gets up to twice as many, until there
-// are enough operations to prove something.
+// historiesUnderFaults runs and checks the given number of eras. On a slow machine it runs up to twice that number,
+// until there are enough operations for a meaningful result.
 func (c testCluster) historiesUnderFaults(eras int) {
 	c.t.Helper()
 	seed := newSeed(c.t)
@@ -57,7 +58,7 @@ func (c testCluster) historiesUnderFaults(eras int) {
 		c.t.Error("there were too few operations to prove anything")
 	}
 	if share := float64(unknown) / float64(total); share > historyAtMost {
-		c.t.Errorf("%.1f %% of all outcomes are unknown", 100*share)
+		c.t.Errorf("%.1f %% of all outcomes are unknown, want at most %.1f %%", 100*share, 100*historyAtMost)
 	}
 }
 
@@ -69,8 +70,8 @@ func repeated(server harness.Server, n int) (list []harness.Server) {
 	return list
 }
 
-// era lets a client work at each of the servers during one event. Then it reads all keys at each node, and judges the
-// history. Each era has keys of its own, so that histories stay short.
+// era runs one client per server for the duration of event(). It then reads all keys at each node and checks that the
+// history is linearizable. Each era uses its own keys, so that histories stay short.
 func (c testCluster) era(name string, servers []harness.Server, rng *rand.Rand, told func(harness.Request), event func()) *harness.Historian {
 	c.t.Helper()
 	h := harness.NewHistorian(name, eraKeys, harness.RequestPatience)
@@ -99,7 +100,7 @@ func (c testCluster) era(name string, servers []harness.Server, rng *rand.Rand, 
 func (c testCluster) fault(rng *rand.Rand, kill bool) {
 	c.t.Helper()
 	victim := rng.IntN(len(c.Nodes))
-	<-time.After(eraLead + harness.UpTo(rng, eraLead)) // not waiting for anything: this draws the moment of the fault
+	<-time.After(eraLead + harness.UpTo(rng, eraLead)) // deliberate sleep: inject the fault at a random time
 	if kill {
 		c.Nodes[victim].Kill()
 	} else {

@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// testOneNodeBecomesFour lets nodes join a node that serves alone, one after the other, while clients read and write. No
-// request may fail, and no key may be lost. In the end, the others go on without the first node.
+// testOneNodeBecomesFour adds three nodes, one by one, to a single-node cluster while clients read and write. No
+// request may fail, and no key may be lost. Finally the first node is removed, and the others must work without it.
 func testOneNodeBecomesFour(t *testing.T) {
 	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
@@ -46,7 +46,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 		l.add(c.client(i, outageClients), outageClients)
 	}
 	requests := l.end()
-	restart := func(first int) { // with the same commands, each must find its cluster again
+	restart := func(first int) { // each node must rejoin its cluster with unchanged flags
 		t.Helper()
 		for i := first; i < len(c.Nodes); i++ {
 			if err := c.Nodes[i].Stop(t.Context()); err != nil {
@@ -59,7 +59,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 	}
 	restart(0)
 	c.remove(t, 0, admin)
-	restart(1) // although they joined the first node, which is gone
+	restart(1) // must work although -initialCluster still names the removed first node
 	t.Logf("clients sent %d requests", len(requests))
 	for i := 1; i < len(c.Nodes); i++ {
 		for k := range drainKeys {

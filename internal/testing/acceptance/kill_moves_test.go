@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// TestNodesAreKilledWhilePartitionsMove lets a fourth node join and leave again, under load. Meanwhile each node but the
-// one that clients ask is killed and started again. No request may fail, and no key may be lost.
+// TestNodesAreKilledWhilePartitionsMove adds a fourth node and removes it again, under load. Meanwhile it kills and
+// restarts every node except the first, which the clients use. No request may fail, and no key may be lost.
 func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
 	if err != nil {
@@ -43,9 +43,9 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 	}
 	l := c.traffic(t, func(i int) bool { return i == 0 })
 	kills := 0
-	// kill takes one node after the other, each while all nodes are up and partitions move, until the fourth node has as
-	// many as it should.
-	kill := func(wanted int, victims ...int) {
+	// kill kills and restarts the victims in turn. Before each kill, it waits until all nodes are up and partitions are
+	// moving. It returns early once the moves are done and the fourth node holds wantPartitions partitions.
+	kill := func(wantPartitions int, victims ...int) {
 		t.Helper()
 		for _, i := range victims {
 			over := false
@@ -60,11 +60,11 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 						held = m.Partitions
 					}
 				}
-				if over = s.Rebalance.Left == 0 && held == wanted; over {
+				if over = s.Rebalance.Left == 0 && held == wantPartitions; over {
 					return nil
 				}
 				if s.Rebalance.Left == 0 {
-					return errors.New("nothing moves")
+					return errors.New("no partitions are moving")
 				}
 				for i := range c.Nodes {
 					if err := c.seesAll(t, i); err != nil {
@@ -93,12 +93,12 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 	}
 	kill(0, 2, 3, 1)
 	if code, err := c.Nodes[3].Wait(t.Context()); err != nil || code != 3 {
-		t.Errorf("the removed node ends with exit code %d, %v; want 3", code, err)
+		t.Errorf("the removed node exited with code %d, %v; want 3", code, err)
 	}
 	requests := l.end()
 	t.Logf("clients sent %d requests; nodes were killed %d times", len(requests), kills)
 	if kills < 3 {
-		t.Error("that is too few to prove anything")
+		t.Error("too few kills happened while partitions were moving; want at least 3")
 	}
 	for _, r := range requests {
 		if r.err != nil {

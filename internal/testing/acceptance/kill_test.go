@@ -13,7 +13,7 @@ const (
 	kills         = 10
 	writerCount   = 16
 	keysPerWriter = 25                     // per client
-	loadPatience  = 60 * time.Second       // for the load between two kills; it takes about a second
+	loadPatience  = 60 * time.Second       // timeout for the load between two kills, which takes about 1 s
 	startingUp    = 100 * time.Millisecond // a second kill comes within this time, while the daemon recovers
 )
 
@@ -27,11 +27,11 @@ func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
 
 	for kill := range kills {
 		underLoad(t, load, 500+rng.Int64N(4000), s.Kill)
-		if kill%3 == 2 { // sometimes it is killed again while it recovers
+		if kill%3 == 2 { // sometimes the daemon is killed again while it recovers
 			if err := s.Launch(); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Duration(rng.Int64N(int64(startingUp)))) // not waiting for anything: this draws the moment of the fault
+			<-time.After(time.Duration(rng.Int64N(int64(startingUp)))) // deliberate sleep: kill at a random time
 			s.Kill()
 		}
 		s.start()
@@ -45,16 +45,16 @@ func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
 		t.Fatalf("after a clean stop: %v", err)
 	}
 	for op := range load.acks {
-		if op != harness.OpIfStale && load.acks[op].Load() == 0 { // these writes are always refused, so they count as OpNothing
+		if op != harness.OpIfStale && load.acks[op].Load() == 0 { // OpIfStale is always refused and counts as OpNothing
 			t.Errorf("no operation of kind %d was acknowledged: the test proves nothing about them", op)
 		}
 	}
 	t.Logf("%d operations acknowledged, %d kills", load.total(), kills)
 }
 
-// underLoad lets the writers work until they have that many more acknowledgements. Then it calls strike while they go
-// on. It returns when all clients have noticed.
-func underLoad(t testing.TB, load *writers, acks int64, strike func()) {
+// underLoad runs the writers until the given number of additional operations has been acknowledged. It then calls
+// injectFault while they are still running, and returns once all writers have stopped.
+func underLoad(t testing.TB, load *writers, acks int64, injectFault func()) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), loadPatience)
 	defer cancel()
@@ -67,7 +67,7 @@ func underLoad(t testing.TB, load *writers, acks int64, strike func()) {
 		}
 		return nil
 	})
-	strike()
+	injectFault()
 	cancel()
 	if broken := <-done; broken != nil {
 		t.Fatal(broken)

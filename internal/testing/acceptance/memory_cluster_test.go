@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	clusterHuge  = 4         // values of the longest kind at a time
-	clusterBound = 200 << 20 // bytes of resident set of one node, at most; all values together are 256 MiB, in three copies
-	clusterLarge = 1 << 20   // bytes of a value that is sent on a stream of its own
+	clusterHuge  = 4         // number of maximum-size values in flight at once
+	clusterBound = 200 << 20 // RSS limit per node, in bytes; the values total 256 MiB and are stored three times
+	clusterLarge = 1 << 20   // a value size large enough to be sent on a separate stream
 )
 
 // TestClusterMemoryDoesNotGrowWithValueSize writes and reads values of 64 MiB at nodes that hold them and at
@@ -48,11 +48,11 @@ func TestNodeWithoutACopyServesLargeValues(t *testing.T) {
 		value := harness.MakeValue(key, uint64(n), clusterLarge)
 		mustAnswer(t, http.StatusCreated)(at.Do(t.Context(), http.MethodPut, key, bytes.NewReader(value)))
 		if got := mustAnswer(t, http.StatusOK)(at.Get(t.Context(), key)); !bytes.Equal(got.Body, value) {
-			t.Errorf("%s reads as %d bytes that differ", key, len(got.Body))
+			t.Errorf("%s: got %d bytes that differ from what was written", key, len(got.Body))
 		}
 		part := mustAnswer(t, http.StatusPartialContent)(at.Do(t.Context(), http.MethodGet, key, nil, "Range", "bytes=500000-500099"))
 		if !bytes.Equal(part.Body, value[500000:500100]) {
-			t.Errorf("a part of %s reads as %d bytes that differ", key, len(part.Body))
+			t.Errorf("range request for %s: got %d bytes that differ from what was written", key, len(part.Body))
 		}
 	}
 }

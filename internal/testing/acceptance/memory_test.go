@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	hugeValue   = 64 << 20  // bytes of the longest value that is allowed
-	hugeClients = 8         // at a time
-	memoryBound = 150 << 20 // bytes of resident set, at most; all values together would be 512 MiB
+	hugeValue   = 64 << 20  // maximum value size, in bytes
+	hugeClients = 8         // number of concurrent clients
+	memoryBound = 150 << 20 // RSS limit, in bytes; buffering all values would take 512 MiB
 
 	idleConns       = 500              // connections that send half a request, or nothing
-	idlePatience    = 60 * time.Second // for the daemon to close all of them
-	requestPatience = 5 * time.Second  // for an ordinary request meanwhile
+	idlePatience    = 60 * time.Second // time for the daemon to close all idle connections
+	requestPatience = 5 * time.Second  // timeout for a normal request while the idle connections are open
 )
 
 func TestMemoryDoesNotGrowWithValueSize(t *testing.T) {
@@ -61,7 +61,7 @@ func hugeSum(i int) []byte {
 }
 
 func sum(h hash.Hash, r io.Reader) []byte {
-	_, _ = io.Copy(h, r) // a broken stream has another sum
+	_, _ = io.Copy(h, r) // a read error shows up as a wrong checksum
 	return h.Sum(nil)
 }
 
@@ -95,7 +95,7 @@ func getHuge(ctx context.Context, c harness.Client, i int) error {
 	return nil
 }
 
-// concurrently calls do n times at once, and fails the test on errors.
+// concurrently runs the given function in n goroutines, waits for them, and fails the test on errors.
 func concurrently(t *testing.T, n int, do func(i int) error) {
 	t.Helper()
 	if err := begin(n, do)(); err != nil {
@@ -103,8 +103,8 @@ func concurrently(t *testing.T, n int, do func(i int) error) {
 	}
 }
 
-// begin calls do n times at once and returns at once. The function that it returns waits for all calls, and returns
-// their errors.
+// begin runs the given function in n goroutines and returns immediately. The returned function waits for the goroutines
+// and returns their errors.
 func begin(n int, do func(i int) error) (wait func() error) {
 	errs := make([]error, n)
 	var wg sync.WaitGroup
@@ -174,14 +174,14 @@ func idle(t *testing.T, s testNode, beginning string) net.Conn {
 	return conn
 }
 
-// closedBy waits until the other end closes the connection, whatever it may answer before.
+// closedBy waits until the other end closes the connection, and discards any data received.
 func closedBy(conn net.Conn, deadline time.Time) error {
 	if err := conn.SetReadDeadline(deadline); err != nil {
 		return err
 	}
 	_, err := io.Copy(io.Discard, conn)
 	if e := net.Error(nil); errors.As(err, &e) && e.Timeout() {
-		return errors.New("the daemon keeps it open")
+		return errors.New("the daemon did not close the connection in time")
 	}
 	return nil // closed, or reset
 }

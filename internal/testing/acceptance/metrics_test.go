@@ -13,7 +13,7 @@ import (
 // A scrape is the content of /metrics at one moment.
 type scrape map[string]*dto.MetricFamily
 
-// scrape reads /metrics. All of it must parse.
+// scrape fetches and parses /metrics, and fails the test on any error.
 func (s testNode) scrape() scrape {
 	s.t.Helper()
 	families, err := s.tryScrape()
@@ -36,8 +36,7 @@ func (s testNode) tryScrape() (scrape, error) {
 	return parser.TextToMetricFamilies(resp.Body)
 }
 
-// value adds up the series of a counter or gauge that have the given labels: name, value, name, value... The metric
-// must exist.
+// value sums the series of a counter or gauge that match the labels, given as name-value pairs. The metric must exist.
 func (m scrape) value(t testing.TB, name string, labels ...string) float64 {
 	t.Helper()
 	family := m[name]
@@ -49,7 +48,7 @@ func (m scrape) value(t testing.TB, name string, labels ...string) float64 {
 		if !matches(series, labels) {
 			continue
 		}
-		// One of these is set. The others are nil, which reads as 0.
+		// Only one of the three metric types is set. The others are nil, which reads as 0.
 		sum += series.GetCounter().GetValue() + series.GetGauge().GetValue() + series.GetUntyped().GetValue()
 	}
 	return sum

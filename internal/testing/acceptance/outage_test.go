@@ -17,18 +17,18 @@ import (
 )
 
 const (
-	outageClients  = 4 // at each of the remaining nodes
+	outageClients  = 4 // clients per remaining node
 	outageKeys     = 64
-	beforeOutage   = time.Second / 2        // load before the outage, to know the usual times
-	duringOutage   = 5 * time.Second / 2    // load without the node
-	noticed        = time.Second            // how long requests may wait for a dead node; after this time no request waits any more
-	noWait         = 600 * time.Millisecond // longer than any request on a busy machine, shorter than any wait for a dead node
-	slowMost       = 2                      // outages of one kind that may exceed these limits
-	outagePatience = 20 * time.Second       // for everything that must come back
+	beforeOutage   = time.Second / 2        // duration of the load before the outage, for baseline latencies
+	duringOutage   = 5 * time.Second / 2    // duration of the load while the node is down
+	noticed        = time.Second            // time to detect a dead node; later requests must not wait for it
+	noWait         = 600 * time.Millisecond // above any latency on a busy machine, below any wait for a dead node
+	slowMost       = 2                      // how many outages per test case may exceed these limits
+	outagePatience = 20 * time.Second       // general timeout for recovery
 )
 
-// TestClusterServesWithOneOfThreeNodesDown takes a node away under load. Every request that begins at the others after
-// that must succeed. Requests of the first second may wait for a second. Later ones do not wait at all.
+// TestClusterServesWithOneOfThreeNodesDown takes a node down under load. Every request sent to the other nodes from
+// then on must succeed. Requests in the first second may be delayed by a second; later requests must not be delayed.
 func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 	all := startTestCluster(t, 3)
 	for _, tc := range []struct {
@@ -42,10 +42,10 @@ func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c, slow := testCluster{all.Cluster, t}, 0
-			for n := 0; n < len(tc.missing); n++ { // all three, because one of them leads etcd
+			for n := 0; n < len(tc.missing); n++ { // killing each node in turn also covers the etcd leader
 				missing := tc.missing[n]
 				l := c.traffic(t, func(i int) bool { return i != missing })
-				<-time.After(beforeOutage) // not waiting for anything: this is the length of the load
+				<-time.After(beforeOutage) // deliberate sleep: let the load run
 				gone := time.Now()
 				tc.away(c, missing)
 				<-time.After(duringOutage)
@@ -60,21 +60,21 @@ func TestClusterServesWithOneOfThreeNodesDown(t *testing.T) {
 				if first > noticed+noWait || later > max(noWait, 3*usual) {
 					slow++
 					if slow > slowMost {
-						t.Errorf("a request waited %v for a node that was gone, or %v when it had been gone for a second", first, later)
+						t.Errorf("the slowest request took %v in the first second of the outage and %v later, want at most %v and %v", first, later, noticed+noWait, max(noWait, 3*usual))
 					} else {
-						n-- // busy nodes give a silent one more time, so try once more
+						n-- // retry: busy nodes wait longer before they declare a silent peer dead
 					}
 				}
 				tc.back(c, missing)
-				c.readsNewest(missing) // from its first answer on, even if it does not say yet that it is ready
+				c.readsNewest(missing) // reads must be current even before the node reports that it is ready
 				eventually(t, outagePatience, func() error { return c.Nodes[missing].Ready(t.Context()) })
 			}
 		})
 	}
 }
 
-// readsNewest checks that a node which comes back gives right answers from the first one on. It must know what the
-// others acknowledged meanwhile.
+// readsNewest checks that a node returning from an outage never serves a stale value, not even in its first response.
+// Its reads must reflect the writes that the other nodes have acknowledged.
 func (c testCluster) readsNewest(back int) {
 	c.t.Helper()
 	others, returned := c.client((back+1)%3, 1), c.client(back, 1)
@@ -107,7 +107,7 @@ type request struct {
 	err   error // nil if it succeeded
 }
 
-// A traffic is a load: clients that work until end is called.
+// A traffic is a set of clients that send requests until its end method is called.
 type traffic struct {
 	ctx     context.Context
 	cancel  context.CancelFunc
@@ -151,8 +151,8 @@ func (l *traffic) count() int {
 	return len(l.requests)
 }
 
-// work sends one request after the other. The last request may finish after the load has ended, so that it is not cut
-// off and counted as failed.
+// work sends requests in a loop. Ending the load does not cancel the request in flight, because that request would then
+// count as failed.
 func (l *traffic) work(at harness.Client, first int) {
 	for n := first; l.ctx.Err() == nil; n++ {
 		r := request{began: time.Now()}
@@ -193,9 +193,9 @@ func (l *traffic) end() []request {
 	return l.requests
 }
 
-// longest returns the longest times that requests took. usual is for requests that ended before the node was gone,
-// first for those that began within the first second after, and later for the rest. Requests that were under way at
-// that moment do not count, because the dead node may have had to answer them.
+// longest returns the highest latency in three groups of requests: those that ended before the outage, those that
+// started in its first second, and those that started later. It ignores requests in flight when the node went down,
+// because they may have depended on that node.
 func longest(requests []request, gone time.Time) (usual, first, later time.Duration) {
 	for _, r := range requests {
 		switch {
@@ -239,17 +239,17 @@ func TestClusterRefusesWithTwoOfThreeNodesDown(t *testing.T) {
 						return err
 					}
 					if got.Status < http.StatusInternalServerError {
-						t.Fatalf("%s with one of three: %s", name, got)
+						t.Fatalf("%s with one of three nodes up: %s, want a 5xx status", name, got)
 					}
 					if got.Status != http.StatusServiceUnavailable || got.Header.Get("Retry-After") == "" || time.Since(began) > noticed {
-						return fmt.Errorf("%s with one of three: %s, Retry-After %q, after %v; want 503 at once", name, got, got.Header.Get("Retry-After"), time.Since(began))
+						return fmt.Errorf("%s with one of three nodes up: %s, Retry-After %q, after %v; want 503 at once", name, got, got.Header.Get("Retry-After"), time.Since(began))
 					}
 					return nil
 				})
 			}
 			got, err := last.GetEventual(t.Context(), "key")
 			if err != nil || got.Status != http.StatusOK {
-				t.Errorf("an eventual read with one of three: %v %v", got, err)
+				t.Errorf("an eventual read with one of three nodes up: %v %v, want 200", got, err)
 			}
 			tc.back(1)
 			eventually(t, outagePatience, func() error {
@@ -260,7 +260,7 @@ func TestClusterRefusesWithTwoOfThreeNodesDown(t *testing.T) {
 				return nil
 			})
 			if got := mustAnswer(t, http.StatusOK)(c.client(1, 1).Get(t.Context(), "key")); string(got.Body) != "value" {
-				t.Errorf("the node that is back reads %q", got.Body)
+				t.Errorf("the recovered node returned %q, want \"value\"", got.Body)
 			}
 			tc.back(2)
 			c.readsNewest(2)

@@ -13,8 +13,8 @@ import (
 	"time"
 )
 
-// TestOutsiderGetsNowhere lets a client without a token try to fill the log, and one with a token try to reach files
-// outside the data directory.
+// TestOutsiderGetsNowhere checks that a client without a token cannot flood the log, and that a client with a token
+// cannot reach files outside the data directory.
 func TestOutsiderGetsNowhere(t *testing.T) {
 	t.Parallel()
 	around := t.TempDir()
@@ -42,16 +42,16 @@ func TestOutsiderGetsNowhere(t *testing.T) {
 		_, _ = io.WriteString(c, request)
 		said, err := io.ReadAll(c)
 		if err != nil || !strings.Contains(string(said), " 40") {
-			t.Fatalf("%q is answered with %q, %v", request, said, err)
+			t.Fatalf("%q was answered with %q, %v; want a 40x status", request, said, err)
 		}
 		c.Close()
 	}
 	if more := len(s.Log()) - quiet; more > 10*requests {
-		t.Errorf("%d refused requests made the log grow by %d bytes", requests, more)
+		t.Errorf("%d refused requests made the log grow by %d bytes, want at most %d", requests, more, 10*requests)
 	}
 
 	for _, path := range []string{"../../x", "../../../../../../../../etc/passwd", "..%2F..%2Fy", "%2Fetc%2Fpasswd", "..%00/x"} {
-		c, err := net.Dial("tcp", s.Address()) // as it is: Go's client would clean the path
+		c, err := net.Dial("tcp", s.Address()) // send raw requests, because Go's client would clean the path
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -71,7 +71,7 @@ func TestOutsiderGetsNowhere(t *testing.T) {
 	}
 	err := filepath.WalkDir(around, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && !d.IsDir() && !strings.HasPrefix(path, s.DataPath) && path != s.LogPath {
-			t.Errorf("there is a file %s", path)
+			t.Errorf("file %s was created outside the data directory", path)
 		}
 		return err
 	})

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// If more clients come than a daemon admits, it tells them to come back later, and when. Its other endpoints still
-// answer. Once the other clients have gone, everything is as before.
+// A daemon rejects requests beyond its admission limit with 429 and Retry-After. /_ready and /metrics keep working.
+// Once the excess clients disconnect, the daemon serves normally again.
 func TestOverloadedNodeAnswers429(t *testing.T) {
 	t.Parallel()
 	s := newTestNode(t, t.TempDir())
@@ -38,10 +38,10 @@ func TestOverloadedNodeAnswers429(t *testing.T) {
 			return err
 		}
 		if got.Status != http.StatusTooManyRequests || got.Header.Get("Retry-After") == "" || !strings.Contains(string(got.Body), "trace_id") {
-			return fmt.Errorf("a request beside %d others: %s, Retry-After %q", writers, got, got.Header.Get("Retry-After"))
+			return fmt.Errorf("with %d requests in flight: got %s, Retry-After %q; want 429 with Retry-After and a trace ID", writers, got, got.Header.Get("Retry-After"))
 		}
 		if took := time.Since(began); took > 8*time.Second {
-			t.Errorf("it was turned away after %v", took)
+			t.Errorf("the request was rejected after %v, want at most 8s", took)
 		}
 		return nil
 	})
@@ -49,7 +49,7 @@ func TestOverloadedNodeAnswers429(t *testing.T) {
 		t.Error(err)
 	}
 	if n := s.scrape().value(t, "estorajed_http_requests_rejected_total", "reason", "overload"); n < 1 {
-		t.Errorf("%v requests are counted as turned away", n)
+		t.Errorf("the metric counts %v rejected requests, want at least 1", n)
 	}
 	for _, conn := range held {
 		conn.Close()
@@ -63,6 +63,6 @@ func TestOverloadedNodeAnswers429(t *testing.T) {
 		return err
 	})
 	if took := time.Since(gone); took > 8*time.Second {
-		t.Errorf("it served again after %v", took)
+		t.Errorf("the daemon recovered after %v, want at most 8s", took)
 	}
 }

@@ -17,22 +17,24 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A million keys: go test ./internal/testing/acceptance -run TestReplicaCatchesUpAfterRestart -timeout 1h -args
-// -repair-keys=1000000 -repair-writes=10000
+// To test with a million keys:
+//
+//	go test ./internal/testing/acceptance -run TestReplicaCatchesUpAfterRestart -timeout 1h \
+//		-args -repair-keys=1000000 -repair-writes=10000
 var (
-	repairKeys   = flag.Int("repair-keys", 20_000, "keys that there are before a node goes away")
-	repairWrites = flag.Int("repair-writes", 2_000, "writes that it misses")
+	repairKeys   = flag.Int("repair-keys", 20_000, "number of keys written before a node goes down")
+	repairWrites = flag.Int("repair-writes", 2_000, "number of writes that the node misses while it is down")
 )
 
 const (
 	repairConns   = 32
 	missedBytes   = 1 << 10         // bytes of each value that the node misses
-	repairWithin  = 2 * time.Minute // for the copies to become equal again
-	settlesWithin = 2 * time.Minute // for all nodes to compare their copies and find them equal
-	movedAtMost   = 2               // times the bytes that the node missed
+	repairWithin  = 2 * time.Minute // time allowed for the copies to become equal again
+	settlesWithin = 2 * time.Minute // time allowed for all nodes to compare their copies and find them equal
+	movedAtMost   = 2               // limit on repair traffic, as a multiple of the bytes that the node missed
 )
 
-// A copies is the part of /_cluster_status about repair.
+// copies holds the repair section of /_cluster_status.
 type copies struct {
 	Repair struct {
 		Digest     string
@@ -67,7 +69,8 @@ func (c testCluster) equal() error {
 	return nil
 }
 
-// agreed returns nil once each node has found its copies equal to those of every other node, since both were up.
+// agreed returns nil once each node has compared its copies with every other node and found them equal. Only
+// comparisons made since both nodes came up count.
 func (c testCluster) agreed() error {
 	for i := range c.Nodes {
 		s, err := c.copies(i)
@@ -93,7 +96,7 @@ func (c testCluster) sum(name string, labels ...string) (sum float64) {
 	return sum
 }
 
-// write lets many clients do the writes 0 to n-1, at the running nodes.
+// write performs n writes, numbered 0 to n-1, using concurrent clients spread over the running nodes.
 func (c testCluster) write(n int, do func(at harness.Client, i int) (harness.Answer, error)) {
 	c.t.Helper()
 	var clients []harness.Client
@@ -164,10 +167,10 @@ func catchesUp(t *testing.T, forgotten bool) {
 	serves := time.Now()
 	eventually(t, repairWithin, c.equal)
 	moved := c.sum("estorajed_peer_bytes_total", "direction", "out") - sent - idle*time.Since(began).Seconds()
-	t.Logf("%d keys, %d writes missed: the node served after %v, the copies were equal after %v; heartbeats aside, %.0f bytes were moved for %d of values: %.2f times as many",
+	t.Logf("%d keys, %d writes missed: the node served after %v, the copies were equal after %v; heartbeats aside, %.0f bytes were transferred for %d bytes of missed values (ratio %.2f)",
 		*repairKeys, *repairWrites, serves.Sub(began).Round(time.Millisecond), time.Since(began).Round(time.Millisecond), moved, missed.Load(), moved/float64(missed.Load()))
 	if moved > movedAtMost*float64(missed.Load()) {
-		t.Errorf("%.0f bytes were moved for %d that were missed", moved, missed.Load())
+		t.Errorf("%.0f bytes were transferred for %d missed bytes, want a ratio of at most %d", moved, missed.Load(), movedAtMost)
 	}
 	for i := 0; i < *repairWrites; i += max(*repairWrites/20, 1) {
 		if err := c.ownCopy(2, i); err != nil {
@@ -180,7 +183,7 @@ func catchesUp(t *testing.T, forgotten bool) {
 // idleBytes returns how many bytes the idle nodes send each other in a second, mostly as heartbeats.
 func (c testCluster) idleBytes() float64 {
 	sent, began := c.sum("estorajed_peer_bytes_total", "direction", "out"), time.Now()
-	<-time.After(2 * time.Second) // not waiting for anything: this is the length of the measurement
+	<-time.After(2 * time.Second) // deliberate sleep: this is the measurement interval
 	return (c.sum("estorajed_peer_bytes_total", "direction", "out") - sent) / time.Since(began).Seconds()
 }
 
@@ -193,7 +196,7 @@ func noise() string {
 	return string(b)
 }
 
-// ownCopy compares a node's own copy with what write number i has left.
+// ownCopy checks that a node's local copy reflects the i-th write that it missed in catchesUp.
 func (c testCluster) ownCopy(at, i int) error {
 	name, status := fmt.Sprint("before/", i), http.StatusOK
 	switch i % 5 {
@@ -204,12 +207,12 @@ func (c testCluster) ownCopy(at, i int) error {
 	}
 	got, err := c.client(at, 1).GetEventual(c.t.Context(), name)
 	if err != nil || got.Status != status || status == http.StatusOK && len(got.Body) != missedBytes {
-		return fmt.Errorf("%s has of %s: %s, %w", harness.NodeName(at), name, got, err)
+		return fmt.Errorf("%s has the wrong local copy of %s: %s, %w", harness.NodeName(at), name, got, err)
 	}
 	return nil
 }
 
-// staysQuiet waits until all nodes have compared their copies. For that they may send each other nothing but digests.
+// staysQuiet waits until all nodes have compared their copies. It checks that the comparison exchanges only digests.
 func (c testCluster) staysQuiet() {
 	c.t.Helper()
 	traffic := func() string {
@@ -224,11 +227,11 @@ func (c testCluster) staysQuiet() {
 	eventually(c.t, settlesWithin, func() error { return errors.Join(c.equal(), c.agreed()) })
 	after := traffic()
 	if c.sum("estorajed_store_tombstones") != tombstones {
-		c.t.Log("the machine is so slow that tombstones are being purged already, here a moment before there: no word on traffic")
+		c.t.Log("skipping the traffic check: the run was so slow that tombstones are already being purged, which makes copies differ briefly")
 		return
 	}
 	if after != before {
-		c.t.Errorf("copies that agree had repair traffic: %s; before %s", after, before)
+		c.t.Errorf("identical copies caused repair traffic: the counters are %s, want them unchanged at %s", after, before)
 	}
 }
 
@@ -251,7 +254,7 @@ func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 	c.node(2).start()
 	for name, value := range values {
 		if got := mustAnswer(t, http.StatusOK)(at.Get(t.Context(), name)); string(got.Body) != value {
-			t.Errorf("%s reads %.30q while a copy is damaged", name, got.Body)
+			t.Errorf("%s reads %.30q while a copy is damaged, want the original value", name, got.Body)
 		}
 		eventually(t, mendedWithin, func() error {
 			got, err := at.GetEventual(t.Context(), name) // reads this node's own copy, if that is readable
@@ -266,7 +269,7 @@ func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 	}
 	eventually(t, mendedWithin, func() error {
 		if n := c.node(2).scrape().value(t, "estorajed_repair_keys_total", "cause", "damage", "result", "mended"); n != float64(len(values)) {
-			return fmt.Errorf("%.0f copies were mended, want %d", n, len(values))
+			return fmt.Errorf("%.0f copies were repaired, want %d", n, len(values))
 		}
 		return nil
 	})

@@ -14,9 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// testNodesAreReplacedAndRemoved loses the data directory of a node, whose successor takes its place under the same name.
-// Then a fourth node takes the place of one that is removed, and all others are removed, too, until one is left. Clients
-// read and write meanwhile. No request may fail, no key may be lost, and etcd must always have the voters that it needs.
+// testNodesAreReplacedAndRemoved deletes a node's data directory and replaces the node with an empty one of the same
+// name. Then a fourth node joins, and nodes are removed until only the first is left. Clients read and write
+// throughout. No request may fail, no key may be lost, and etcd must always have enough voters.
 func testNodesAreReplacedAndRemoved(t *testing.T) {
 	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(4)...)
@@ -77,7 +77,7 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	if err := c.Nodes[0].Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if err := c.Nodes[0].Start(t.Context()); err != nil { // its list still names the nodes that were removed
+	if err := c.Nodes[0].Start(t.Context()); err != nil { // its -initialCluster still names removed nodes
 		t.Fatal(err)
 	}
 	t.Logf("clients sent %d requests", len(requests))
@@ -93,7 +93,7 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	}
 }
 
-// remove removes the i-th node and waits until it has ended.
+// remove removes the i-th node and waits until its process has exited.
 func (c testCluster) remove(t *testing.T, i int, admin string) {
 	t.Helper()
 	name := harness.NodeName(i)
@@ -103,14 +103,14 @@ func (c testCluster) remove(t *testing.T, i int, admin string) {
 	ctx, cancel := context.WithTimeout(t.Context(), drainPatience)
 	defer cancel()
 	if code, err := c.Nodes[i].Wait(ctx); err != nil || code != 3 {
-		t.Fatalf("%s ends with exit code %d, %v; want 3", name, code, err)
+		t.Fatalf("%s exited with code %d, %v; want 3", name, code, err)
 	}
 	if tail := c.Nodes[i].LogTail(); !strings.Contains(tail, name+" was removed from the cluster") {
-		t.Errorf("%s says: %s", name, tail)
+		t.Errorf("the log of %s does not report its removal: %s", name, tail)
 	}
 }
 
-// votes returns an error unless the first node says that exactly these nodes vote, and are healthy.
+// votes returns an error unless the first node reports exactly the given nodes as etcd voters, all healthy.
 func (c testCluster) votes(t *testing.T, want ...int) error {
 	var s node.Status
 	if err := c.ask(t.Context(), 0, "_cluster_status", &s); err != nil {

@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// TestOneDiskIsLeft loses the disks of two nodes of three. The third goes on alone, with all keys, and the others join it
-// again.
+// TestOneDiskIsLeft wipes the disks of two of three nodes. After a rescue, the survivor runs alone with all keys, and
+// the other two rejoin it.
 func TestOneDiskIsLeft(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
@@ -41,16 +41,16 @@ func TestOneDiskIsLeft(t *testing.T) {
 		return string(said), command.ProcessState.ExitCode()
 	}
 	if said, code := rescue(harness.NodeName(1), "nobody"); code != 2 || !strings.Contains(said, `"nobody" is not another node of this cluster`) {
-		t.Errorf("a wrong name: %d, %s", code, said)
+		t.Errorf("rescue with an unknown node name: exit code %d, output %q; want 2 and a rejection of the name", code, said)
 	}
 	if said, code := rescue(harness.NodeName(1), harness.NodeName(2)); code != 1 || !strings.Contains(said, "of 16 partitions less than half of the copies are left") {
-		t.Errorf("before it is sure: %d, %s", code, said)
+		t.Errorf("rescue without -yes: exit code %d, output %q; want 1 and a description of the loss", code, said)
 	}
 	if said, code := rescue("-yes", harness.NodeName(1)); code != 2 || !strings.Contains(said, "etcd can go on without node_2") {
-		t.Errorf("with too few names: %d, %s", code, said)
+		t.Errorf("rescue with only one lost node: exit code %d, output %q; want 2 and a note that no rescue is needed", code, said)
 	}
 	if said, code := rescue("-yes", harness.NodeName(1), harness.NodeName(2)); code != 0 {
-		t.Fatalf("%d, %s", code, said)
+		t.Fatalf("rescue: exit code %d, want 0: %s", code, said)
 	}
 	if err := c.Nodes[0].Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -72,8 +72,8 @@ func TestOneDiskIsLeft(t *testing.T) {
 	}
 }
 
-// TestLostNodeOfTwoIsReplaced: each key was on both nodes, so the one that is left has everything. But it cannot decide
-// anything alone until the other was replaced.
+// TestLostNodeOfTwoIsReplaced wipes one node of a two-node cluster. Every key was on both nodes, so the survivor has
+// all data. But it has no quorum until the lost node is replaced.
 func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2)
@@ -108,7 +108,7 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 	lose()
 	join()
 	lose()
-	c.Nodes[0].Kill() // it cannot start again without an answer from the other one
+	c.Nodes[0].Kill() // restarting needs an answer from the lost node, so a rescue is required
 	command := exec.CommandContext(t.Context(), binary, append([]string{"rescue", "-yes", harness.NodeName(1)}, c.Nodes[0].Args()[1:]...)...)
 	if said, err := command.CombinedOutput(); err != nil || !strings.Contains(string(said), "no key is lost") {
 		t.Fatalf("%v: %s", err, said)
@@ -126,8 +126,9 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 	}
 }
 
-// TestFirstNodeDoesNotServeAnEmptyStore: a node that began alone, and was joined by another, loses its disk. Started as
-// ever, it would begin a new store at the same address. The node that is left can go on without it.
+// TestFirstNodeDoesNotServeAnEmptyStore wipes the disk of a node that started alone and was later joined by a second
+// node. With its usual flags, the wiped node would create a new, empty store at the same address, so it must refuse to
+// start. After a rescue, the second node can continue alone.
 func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2)
@@ -160,12 +161,12 @@ func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := c.client(1, 1).Do(t.Context(), http.MethodGet, "key", nil); err != nil || string(got.Body) != "value" {
-		t.Errorf("the key is %q, %v", got.Body, err)
+		t.Errorf("read after the rescue = %q, %v; want \"value\"", got.Body, err)
 	}
 }
 
-// TestForgetNamesWhatTwoLostDisksCost kills two of five nodes. Each alone costs nothing, and the user must learn what both
-// cost before he gives up the first.
+// TestForgetNamesWhatTwoLostDisksCost kills two of five nodes. Losing either disk alone loses no data, but losing both
+// may. 'estorajed forget' must report the combined loss before the user gives up the first node.
 func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	t.Parallel()
 	ports, err := freeport.Free(1, harness.Hosts(5)...)
@@ -182,7 +183,7 @@ func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 		eventually(t, drainPatience, func() error {
 			said, _ := exec.CommandContext(t.Context(), binary, append([]string{"forget", name, admin, c.port()}, flags...)...).CombinedOutput()
 			if !strings.Contains(string(said), want) {
-				return fmt.Errorf("forget %s says: %s", name, said)
+				return fmt.Errorf("forget %s printed %q, want it to contain %q", name, said, want)
 			}
 			return nil
 		})

@@ -23,9 +23,9 @@ const (
 	wishesKey   = "/estorajed/agreed/wishes"
 )
 
-// TestRingChangesFailNoRequest changes the ring table again and again under load. Each change gives some partitions
-// another order of preference. Then one node can no longer write the table to its disk. It must leave requests to the
-// others, and take part again once it can write.
+// TestRingChangesFailNoRequest changes the ring table repeatedly under load. Each change reorders the holders of some
+// partitions. The test then prevents one node from saving the table to disk. That node must leave requests to the
+// others, and take part again once it can save the table.
 func TestRingChangesFailNoRequest(t *testing.T) {
 	c := startTestCluster(t, 3)
 	etcd := c.etcd(t)
@@ -45,7 +45,7 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	eventually(t, outagePatience, func() error {
 		err := notReady(c.node(2), &said)()
 		if err != nil {
-			block(t, room) // again, as a write that is under way may move what is in its way
+			block(t, room) // on every attempt, because a write in progress may rename the blocking directory
 			c.changeRing(t, etcd)
 		}
 		return err
@@ -57,7 +57,7 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 		eventually(t, outagePatience, notReady(c.node(2), &said))
 	}
 	if !strings.Contains(said, "ring table") || !strings.Contains(said, "cannot be written") {
-		t.Errorf("/_ready of the node that cannot write says %q", said)
+		t.Errorf("/_ready of the node that cannot save its ring table says %q, want it to name that problem", said)
 	}
 	slowed := l.rate(atFault)
 	if err := os.RemoveAll(room); err != nil {
@@ -68,18 +68,18 @@ func TestRingChangesFailNoRequest(t *testing.T) {
 	eventually(t, outagePatience, func() error { return c.use(epoch, 0, 1, 2) })
 
 	requests := l.end()
-	t.Logf("%d requests, %.0f/s while all nodes followed, %.0f/s while one could not", len(requests), usual, slowed)
+	t.Logf("%d requests, %.0f/s while all nodes could save the ring table, %.0f/s while one could not", len(requests), usual, slowed)
 	for _, r := range requests {
 		if r.err != nil {
 			t.Errorf("%v", r.err)
 		}
 	}
 	if slowed < usual/4 {
-		t.Errorf("one node that cannot write its ring table slows the others down: %.0f requests a second, where there were %.0f before", slowed, usual)
+		t.Errorf("one node that cannot write its ring table slows the others down: %.0f requests per second, down from %.0f", slowed, usual)
 	}
 }
 
-// block puts a folder in the place of a file, so that nobody can write the file.
+// block replaces a file with a directory, so that the file cannot be written.
 func block(t *testing.T, file string) {
 	t.Helper()
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
@@ -93,7 +93,7 @@ func block(t *testing.T, file string) {
 	}
 }
 
-// rate is the number of requests a second since that moment, by those that began after it.
+// rate returns the requests per second since the given time. It counts only requests that started after that time.
 func (l *traffic) rate(since time.Time) float64 {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -118,7 +118,7 @@ func (c testCluster) etcd(t *testing.T) *clientv3.Client {
 	return etcd
 }
 
-// changeRing turns the order of preference in every eighth partition, and returns the new epoch.
+// changeRing rotates the preference order of every eighth partition, and returns the new epoch.
 func (c testCluster) changeRing(t *testing.T, etcd *clientv3.Client) uint64 {
 	t.Helper()
 	now := c.ringTable(t, etcd)
@@ -156,7 +156,7 @@ func publishTable(t *testing.T, etcd *clientv3.Client, next *ring.Table) {
 	}
 }
 
-// use returns nil if these nodes use the ring table of that epoch.
+// use returns nil if all given nodes use the ring table with the given epoch.
 func (c testCluster) use(epoch uint64, nodes ...int) error {
 	for _, i := range nodes {
 		s, err := c.status(c.t.Context(), i)
@@ -164,7 +164,7 @@ func (c testCluster) use(epoch uint64, nodes ...int) error {
 			return err
 		}
 		if s.Epoch != epoch {
-			return fmt.Errorf("%s uses epoch %d, not %d", harness.NodeName(i), s.Epoch, epoch)
+			return fmt.Errorf("%s uses epoch %d, want %d", harness.NodeName(i), s.Epoch, epoch)
 		}
 	}
 	return nil

@@ -13,8 +13,9 @@ import (
 // second.
 const rollingDrain = 2 * time.Second
 
-// TestReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for timers. They
-// tolerate no failed request, so they stay apart from the package's other parallel tests, which overload the machine.
+// TestReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for timers.
+// They tolerate no failed request, so they must not overlap with the package's other parallel tests, which overload the
+// machine.
 func TestReconfigurationFailsNoRequest(t *testing.T) {
 	t.Run("drain", testDrainUnderLoad)
 	t.Run("join", testOneNodeBecomesFour)
@@ -48,7 +49,8 @@ func TestRollingRestartFailsNoRequest(t *testing.T) {
 	}
 }
 
-// TestAllNodesAvoidDrainingNodeAtOnce checks that all nodes leave out a node as soon as it has said that it drains.
+// TestAllNodesAvoidDrainingNodeAtOnce checks that all nodes stop listing a node as soon as it announces that it is
+// draining.
 func TestAllNodesAvoidDrainingNodeAtOnce(t *testing.T) {
 	c := startTestCluster(t, 3, "-drain-delay=3s")
 	leaving := c.Nodes[0]
@@ -59,16 +61,16 @@ func TestAllNodesAvoidDrainingNodeAtOnce(t *testing.T) {
 	var said string
 	eventually(t, outagePatience, notReady(c.node(0), &said))
 	if !strings.Contains(said, "draining") {
-		t.Errorf("/_ready says %q", said)
+		t.Errorf("/_ready says %q, want it to mention draining", said)
 	}
 	for i := range 3 {
 		within(t, atOnce, func() error { return c.lists(i, leaving, false) })
 		within(t, atOnce, func() error { return c.reports(i, 0, "draining") })
 	}
 	if err := mixedOperation(t.Context(), c.client(0, 1), 0); err != nil {
-		t.Errorf("a node that drains still answers: %v", err)
+		t.Errorf("a request to the draining node failed, want it to be served: %v", err)
 	}
-	t.Parallel() // only now: no time limit is left to check
+	t.Parallel() // called late, after the timing-sensitive checks
 	if err := <-stopped; err != nil {
 		t.Fatal(err)
 	}

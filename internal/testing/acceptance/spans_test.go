@@ -17,7 +17,7 @@ import (
 
 // A sink is an OTLP/HTTP collector that keeps every span it gets.
 type sink struct {
-	url string // of the collector, without a path
+	url string // base URL of the collector, without a path
 
 	mu    sync.Mutex // guards spans
 	spans []*otlp.Span
@@ -52,7 +52,7 @@ func (s *sink) trace(id string) spanTree {
 	return t
 }
 
-// A spanTree is the spans of one trace by their IDs.
+// A spanTree holds the spans of one trace, keyed by span ID.
 type spanTree map[string]*otlp.Span
 
 func (t spanTree) parent(span *otlp.Span) (*otlp.Span, bool) {
@@ -63,12 +63,13 @@ func (t spanTree) parent(span *otlp.Span) (*otlp.Span, bool) {
 // path returns the names of the spans from the root to the given one. It is an error if a parent has not arrived.
 func (t spanTree) path(span *otlp.Span) ([]string, error) { return t.pathFrom(span, "") }
 
-// pathFrom is path for a trace that begins with a caller whose span does not arrive. caller is that span's ID, or "".
-func (t spanTree) pathFrom(span *otlp.Span, caller string) ([]string, error) {
+// pathFrom is like path, for a trace started by a caller that does not export its own span. callerID is the ID of that
+// span, or "" if there is no such caller.
+func (t spanTree) pathFrom(span *otlp.Span, callerID string) ([]string, error) {
 	var names []string
 	for {
 		names = append(names, span.GetName())
-		if hex.EncodeToString(span.GetParentSpanId()) == caller {
+		if hex.EncodeToString(span.GetParentSpanId()) == callerID {
 			slices.Reverse(names)
 			return names, nil
 		}
@@ -94,7 +95,7 @@ func (t spanTree) String() string {
 	return strings.Join(lines, "\n")
 }
 
-// knownPath returns the names of the spans from the first that has arrived to the given one.
+// knownPath is like path, but tolerates a missing parent: it starts at the highest ancestor that it can reach.
 func (t spanTree) knownPath(span *otlp.Span) []string {
 	names := []string{span.GetName()}
 	for parent, ok := t.parent(span); ok && len(names) <= len(t); parent, ok = t.parent(parent) {

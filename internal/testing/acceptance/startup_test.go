@@ -40,7 +40,7 @@ func TestFailedStartIsExplainedInOneLine(t *testing.T) {
 		{"data directory of a running process", second, []string{second.DataPath, "held by another"}},
 		{"file in the place of the data directory", notFolder, []string{notFolder.DataPath, "not a directory"}},
 		{"data directory of another node", otherName, []string{otherName.DataPath, "n1", "n2"}},
-		{"wrong flag", another("-no-such-flag"), []string{"-no-such-flag"}},
+		{"unknown flag", another("-no-such-flag"), []string{"-no-such-flag"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.node.t = t
@@ -54,8 +54,8 @@ func TestFailedStartIsExplainedInOneLine(t *testing.T) {
 	}
 }
 
-// refusal launches a daemon that cannot start. The daemon must answer no client. It must end with one line that says
-// why, and with an exit code other than 0.
+// refusal launches a daemon and checks that it refuses to start. The daemon must serve no client and exit with a
+// non-zero code. Its last line of output must give the reason and contain all given fragments.
 func refusal(s testNode, want []string) error {
 	logBefore := len(s.Log())
 	if _, err := os.Stat(s.LogPath); err != nil {
@@ -69,7 +69,7 @@ func refusal(s testNode, want []string) error {
 	if err != nil {
 		go func() { answered <- s.answersNothing() }()
 	} else {
-		answered <- nil // another process has its port
+		answered <- nil // another process is listening on the daemon's port
 	}
 	code := s.exits()
 	if err := <-answered; err != nil {
@@ -77,30 +77,30 @@ func refusal(s testNode, want []string) error {
 	}
 	said := s.Log()[logBefore:]
 	if code == 0 {
-		return errors.New("the exit code is 0")
+		return errors.New("exit code 0, want non-zero")
 	}
 	lines := strings.Split(strings.TrimSpace(said), "\n")
 	last := lines[len(lines)-1]
 	complaints := strings.Count("\n"+said, "\nestorajed: ")
 	if complaints != 1 || !strings.HasPrefix(last, "estorajed: ") || strings.Contains(said, "goroutine ") {
-		return fmt.Errorf("it said\n%s\nwant one line at the end that begins with 'estorajed: '", said)
+		return fmt.Errorf("the daemon printed\n%s\nwant one line at the end that begins with 'estorajed: '", said)
 	}
 	for _, word := range want {
 		if !strings.Contains(last, word) {
-			return fmt.Errorf("it said %q, want %q in it", last, word)
+			return fmt.Errorf("the daemon printed %q, want %q in it", last, word)
 		}
 	}
 	return nil
 }
 
-// answersNothing reads a key until the process ends. It returns an error if a read gets any answer but 503.
+// answersNothing reads a key repeatedly until the process exits. It returns an error if a read gets any answer but 503.
 func (s testNode) answersNothing() error {
 	for {
 		resp, err := http.Get(s.URL("key?consistency=eventual"))
 		if err == nil {
 			resp.Body.Close()
 			if resp.StatusCode != http.StatusServiceUnavailable {
-				return fmt.Errorf("a read was answered with %d", resp.StatusCode)
+				return fmt.Errorf("a read was answered with %d, want 503", resp.StatusCode)
 			}
 		}
 		select {

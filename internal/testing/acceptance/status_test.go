@@ -13,22 +13,22 @@ import (
 )
 
 const (
-	atOnce      = time.Second // for all nodes to notice a change of one of them
-	noticeTries = 4           // further tries, because busy nodes give a silent one more time
+	atOnce      = time.Second // time allowed for all nodes to notice that a node's state has changed
+	noticeTries = 4           // number of retries; busy nodes wait longer before they declare a silent peer dead
 )
 
-// within is eventually for a time limit that the product promises. The time counts from the call on.
+// within is like eventually, but also enforces a time limit that the product promises, measured from the call.
 func within(t testing.TB, limit time.Duration, try func() error) {
 	t.Helper()
 	began := time.Now()
 	eventually(t, outagePatience, try)
 	if took := time.Since(began); took > limit {
-		t.Errorf("it took %v, want at most %v", took, limit)
+		t.Errorf("the condition was met after %v, want at most %v", took, limit)
 	}
 }
 
-// lists returns nil if the i-th node lists d as serving, or does not, as wanted.
-func (c testCluster) lists(i int, d *harness.Daemon, want bool) error {
+// lists checks whether the i-th node's discovery endpoints list d as serving. It returns nil if both match wantListed.
+func (c testCluster) lists(i int, d *harness.Daemon, wantListed bool) error {
 	found, err := c.discovered(c.t.Context(), i)
 	if err != nil {
 		return err
@@ -41,8 +41,8 @@ func (c testCluster) lists(i int, d *harness.Daemon, want bool) error {
 	for _, n := range list.Nodes {
 		inList = inList || n.Address == d.Address()
 	}
-	if plain := slices.Contains(found, d.Address()); plain != want || inList != want {
-		return fmt.Errorf("%s names %v, and as JSON %v", harness.NodeName(i), found, list)
+	if plain := slices.Contains(found, d.Address()); plain != wantListed || inList != wantListed {
+		return fmt.Errorf("%s lists %v as text and %v as JSON; want %s listed: %v", harness.NodeName(i), found, list, d.Address(), wantListed)
 	}
 	return nil
 }
@@ -57,7 +57,7 @@ func (c testCluster) awaitMembers() {
 	}
 }
 
-// reports returns nil if /_cluster_status of the i-th node shows the other node in that state.
+// reports returns nil if /_cluster_status of the i-th node shows the other node in the given state.
 func (c testCluster) reports(i, other int, state string) error {
 	s, err := c.status(c.t.Context(), i)
 	if err != nil {
@@ -86,7 +86,7 @@ func TestNodesReportEachOthersState(t *testing.T) {
 			first += m.Primary
 		}
 		if s.Node != harness.NodeName(i) || s.Epoch == 0 || len(s.Members) != 3 || held != 3*1024 || first != 1024 {
-			t.Errorf("%s says %+v", harness.NodeName(i), s)
+			t.Errorf("%s reports %+v; want its own name, a non-zero epoch, 3 members, and 3 copies of 1024 partitions", harness.NodeName(i), s)
 		}
 		for other := range 3 {
 			within(t, atOnce, func() error { return c.lists(i, c.Nodes[other], true) })
@@ -94,14 +94,14 @@ func TestNodesReportEachOthersState(t *testing.T) {
 		}
 	}
 	if ids[0] == "" || ids[0] != ids[1] || ids[1] != ids[2] {
-		t.Errorf("the nodes name their cluster %q", ids)
+		t.Errorf("the nodes report the cluster IDs %q, want the same non-empty ID", ids)
 	}
-	t.Run("where keys are", func(t *testing.T) {
+	t.Run("key placement", func(t *testing.T) {
 		for n := range 20 {
 			key := fmt.Sprint("key ", n, "/%2f")
 			holders := c.holders(0, key)
 			if len(holders) != 3 || !slices.Equal(holders, c.holders(1, key)) || !slices.Equal(holders, c.holders(2, key)) {
-				t.Errorf("%q is at %v; the others say %v, %v", key, holders, c.holders(1, key), c.holders(2, key))
+				t.Errorf("%q is held by %v, %v or %v, depending on the node asked; want the same three holders", key, holders, c.holders(1, key), c.holders(2, key))
 			}
 		}
 	})
@@ -122,14 +122,13 @@ func TestNodesReportEachOthersState(t *testing.T) {
 				}
 			}
 			if took > atOnce {
-				t.Errorf("it was noticed after %v at the earliest, want %v", took, atOnce)
+				t.Errorf("the fastest detection of the outage took %v, want at most %v", took, atOnce)
 			}
 		})
 	}
 }
 
-// timeToNotice takes a node away and lets it come back. It returns how long it took until all others said that the node
-// was gone.
+// timeToNotice takes a node down and brings it back. It returns how long the other nodes took to report it as down.
 func (c testCluster) timeToNotice(missing int, away, back func(int)) time.Duration {
 	c.t.Helper()
 	gone := time.Now()
@@ -159,8 +158,8 @@ func (c testCluster) timeToNotice(missing int, away, back func(int)) time.Durati
 	return took
 }
 
-// TestFormingNodeNamesMissingNodes starts two of three nodes. There is no cluster yet, and both must say for which
-// node they wait.
+// TestFormingNodeNamesMissingNodes starts two of three nodes. The cluster cannot form yet, and both must name the node
+// that they are waiting for.
 func TestFormingNodeNamesMissingNodes(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
@@ -184,7 +183,7 @@ func TestFormingNodeNamesMissingNodes(t *testing.T) {
 		mustAnswer(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "_health"))
 		got := mustAnswer(t, http.StatusServiceUnavailable)(c.client(i, 1).Put(t.Context(), "key", "value"))
 		if !got.Untouched() || got.Header.Get("Retry-After") == "" {
-			t.Errorf("a write before there is a cluster: %s", got)
+			t.Errorf("write before the cluster has formed: got %s, want Retry-After and a body saying that nothing was done", got)
 		}
 	}
 	if err := c.Nodes[2].Launch(); err != nil {

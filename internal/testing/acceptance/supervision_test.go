@@ -20,7 +20,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// manager stands in for systemd. It records what a daemon with the environment env reports.
+// manager stands in for systemd. It records the notifications from a daemon that has env in its environment.
 type manager struct {
 	env []string
 
@@ -52,17 +52,17 @@ func newManager(t *testing.T) *manager {
 	return m
 }
 
-// received returns a function for eventually. It succeeds once a line with that beginning has come.
-func (m *manager) received(beginning string) func() error {
+// received returns a condition for use with eventually. It succeeds once a line with the given prefix has arrived.
+func (m *manager) received(prefix string) func() error {
 	return func() error {
 		m.mu.Lock()
 		defer m.mu.Unlock()
 		for _, line := range m.heard {
-			if strings.HasPrefix(line, beginning) {
+			if strings.HasPrefix(line, prefix) {
 				return nil
 			}
 		}
-		return fmt.Errorf("no %q among %q", beginning, m.heard)
+		return fmt.Errorf("no %q among %q", prefix, m.heard)
 	}
 }
 
@@ -77,7 +77,7 @@ func TestSystemdIsNotifiedOfTheState(t *testing.T) {
 	}
 	eventually(t, startPatience, m.received("STATUS=forming: waiting for n2"))
 	if m.received("READY=1")() == nil {
-		t.Error("a node that waits for others says that it is ready")
+		t.Error("the node sent READY=1 while still waiting for other nodes")
 	}
 	waiting.stop()
 
@@ -89,7 +89,7 @@ func TestSystemdIsNotifiedOfTheState(t *testing.T) {
 		eventually(t, startPatience, m.received(line))
 	}
 	if m.received("STOPPING=1")() == nil {
-		t.Error("a node that serves says that it stops")
+		t.Error("the node sent STOPPING=1 while still serving")
 	}
 	node.stop()
 	for _, line := range []string{"STOPPING=1", "EXTEND_TIMEOUT_USEC=60000000"} {
@@ -147,7 +147,7 @@ func TestSIGHUPReloadsTheConfiguration(t *testing.T) {
 	}
 	client.Close()
 	if err := <-uploaded; err != nil {
-		t.Errorf("an upload that was under way at three signals: %v", err)
+		t.Errorf("an upload that spanned three SIGHUPs failed: %v", err)
 	}
 	node.stop()
 }
@@ -158,15 +158,15 @@ func TestNodeStopsWhenItsTerminalCloses(t *testing.T) {
 	if err := node.process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startPatience, node.hasReadAgain) // the terminal is still there, so the node only reads its configuration again
+	eventually(t, startPatience, node.hasReadAgain) // while the terminal is open, SIGHUP only triggers a reload
 	terminal.Close()
 	select {
 	case err := <-node.ended:
 		if err != nil {
-			t.Errorf("the node whose terminal was closed ended with %v", err)
+			t.Errorf("the node whose terminal was closed exited with %v, want a clean exit", err)
 		}
 	case <-time.After(stopPatience):
-		t.Error("the node goes on without its terminal")
+		t.Error("the node kept running after its terminal was closed; want it to stop")
 	}
 }
 
@@ -187,7 +187,8 @@ type inTerminal struct {
 	ended   chan error
 }
 
-// startInTerminal starts a node in a terminal and waits until it serves. wrap is a command that starts the node.
+// startInTerminal starts a node in a terminal and waits until it serves. The optional arguments are a wrapper command,
+// such as nohup.
 func startInTerminal(t *testing.T, wrap ...string) (node inTerminal, terminal *os.File) {
 	t.Helper()
 	node = inTerminal{testNode: newTestNode(t, t.TempDir()), ended: make(chan error, 1)}
@@ -202,7 +203,8 @@ func startInTerminal(t *testing.T, wrap ...string) (node inTerminal, terminal *o
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = end, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Pdeathsig: syscall.SIGKILL}
-	// The parent of this test may ignore SIGHUP, and the node would inherit that. A handler is not inherited.
+	// The parent of this test may ignore SIGHUP, and the node would inherit that. Installing a handler prevents this,
+	// because exec resets handled signals to their default action.
 	handled := make(chan os.Signal, 1)
 	signal.Notify(handled, syscall.SIGHUP)
 	defer signal.Stop(handled)
@@ -227,8 +229,8 @@ func (n inTerminal) hasReadAgain() error {
 	return nil
 }
 
-// openTerminal returns both ends of a new terminal: the window's and the program's. Its buffer holds some KiB
-// of unread output.
+// openTerminal opens a pseudo-terminal and returns both ends: one for the terminal window and one for the program. The
+// terminal buffers a few KiB of unread output.
 func openTerminal(t *testing.T) (window, program *os.File) {
 	t.Helper()
 	window, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)

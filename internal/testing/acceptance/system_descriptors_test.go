@@ -32,7 +32,7 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 
 	acknowledged := endure(t, load) // there are too few descriptors for files
 	if acknowledged == 0 {
-		t.Error("no write was acknowledged while files were short of descriptors")
+		t.Error("no write was acknowledged during the shortage of file descriptors")
 	}
 	conns := make([]net.Conn, 0, greedyIdle)
 	for range greedyIdle {
@@ -50,12 +50,12 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	if err := s.Ready(ctx); err != nil {
 		t.Fatalf("after the shortage: %v", err)
 	}
-	load.writers = load.writers[:writerCount] // as many as there are enough descriptors for
+	load.writers = load.writers[:writerCount] // few enough to stay within the descriptor limit
 	if endure(t, load) == 0 {
 		t.Error("no write is acknowledged after the shortage")
 	}
 	if n := s.scrape().value(t, "estorajed_store_failed") + s.scrape().value(t, "estorajed_store_damages_total"); n != 0 {
-		t.Error("the shortage was taken for a broken disk")
+		t.Error("the shortage was mistaken for a broken disk")
 	}
 	s.Kill()
 	s.start()
@@ -64,7 +64,8 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	}
 }
 
-// endure lets the writers try for a while, and returns how many of their writes were acknowledged.
+// endure runs the writers for greedyTime despite failed requests, and returns how many of their writes were
+// acknowledged.
 func endure(t *testing.T, load *writers) int64 {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), greedyTime)

@@ -12,12 +12,12 @@ import (
 	"time"
 )
 
-// comebackPatience covers the wait between two tries to start etcd. That wait doubles while the disk is full.
+// comebackPatience covers the wait between two attempts to start etcd. That wait doubles while the disk is full.
 const comebackPatience = time.Minute
 
-// TestSystemNodeSurvivesFullDiskOfEtcd gives etcd a small disk of its own and fills it. First that happens while etcd
-// runs. Whether another etcd can then be started in the same process depends on what the first one was doing. So the
-// node is started again with the full disk. It must get its etcd back once there is room.
+// TestSystemNodeSurvivesFullDiskOfEtcd gives etcd its own small disk and fills it while etcd runs. Whether etcd can
+// then restart within the same process depends on what it was doing when it failed. The test therefore restarts the
+// node with the disk still full. Once space is freed, etcd must recover on its own.
 func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
@@ -61,7 +61,7 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	}
 	eventually(t, comebackPatience, func() error {
 		if got := c.node(0).scrape().value(t, "estorajed_cluster_etcd_tries_total"); got < 2 {
-			return fmt.Errorf("it was tried again %v times", got)
+			return fmt.Errorf("%v attempts to restart etcd, want at least 2", got)
 		}
 		return nil
 	})
@@ -72,7 +72,7 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	eventually(t, comebackPatience, func() error {
 		if c.node(0).scrape().value(t, "estorajed_cluster_etcd_failed") != 0 {
 			said, err := c.trouble(0)
-			return fmt.Errorf("it says %q, error %v", said, err)
+			return fmt.Errorf("etcd has not recovered: /_ready says %q, error %v", said, err)
 		}
 		return nil
 	})
@@ -80,12 +80,12 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	c.hasVoters(3)
 	c.worksAt(t, 0, "afterwards")
 	if after := c.node(0).scrape().value(t, "estorajed_start_timestamp_seconds"); after != before {
-		t.Error("the node was started again")
+		t.Error("the node restarted; want etcd to recover within the same process")
 	}
 	said := d.Log()[logged:]
 	for line, want := range map[string]int{"this node's etcd does not run": 1, "this node's etcd runs again": 1} {
 		if got := strings.Count(said, line); got != want {
-			t.Errorf("the log says %d times %q, want %d", got, line, want)
+			t.Errorf("the log has %d occurrences of %q, want %d", got, line, want)
 		}
 	}
 }

@@ -17,8 +17,8 @@ import (
 )
 
 const (
-	roomPatience = 30 * time.Second // from free space on the disk to the next accepted write
-	fillMax      = 100_000          // writes after which any of these disks is full
+	roomPatience = 30 * time.Second // time allowed for writes to resume after space is freed
+	fillMax      = 100_000          // enough writes to fill any disk in these tests
 )
 
 func TestSystemFullDiskRefusesOnlyWrites(t *testing.T) {
@@ -28,7 +28,7 @@ func TestSystemFullDiskRefusesOnlyWrites(t *testing.T) {
 		name    string
 		options string
 		value   int // bytes of a value
-		filler  int // files that stand for other data on the disk
+		filler  int // number of files that simulate other data on the disk
 		size    int // bytes of each of these files
 	}{
 		{"bytes, large values", "size=320m", 256 << 10, 1, 64 << 20},
@@ -91,7 +91,7 @@ func TestSystemDeletesFreeSpaceForWrites(t *testing.T) {
 	readAll(t, c, accounts)
 }
 
-// fill writes files of that size to a new folder.
+// fill writes files of the given size to a new folder.
 func fill(t *testing.T, dir string, files, size int) {
 	t.Helper()
 	if err := os.Mkdir(dir, 0o700); err != nil {
@@ -107,7 +107,8 @@ func fill(t *testing.T, dir string, files, size int) {
 // errRefused stands for a write that was answered with 507.
 var errRefused = errors.New("507")
 
-// fillUp writes new keys until a write is refused. It returns all of them, the refused one included.
+// fillUp writes new keys until a write is refused. It returns an account (the expected state) for each key, including
+// the refused key.
 func fillUp(t *testing.T, c harness.Client, prefix string, size int) []*harness.Account {
 	t.Helper()
 	var accounts []*harness.Account
@@ -143,7 +144,7 @@ func write(ctx context.Context, c harness.Client, a *harness.Account, size int) 
 	return fmt.Errorf("write %s: %s", a.Key, got)
 }
 
-// readAll compares every key with the ledger.
+// readAll reads every key and compares it with the expected state in its account.
 func readAll(t *testing.T, c harness.Client, accounts []*harness.Account) {
 	t.Helper()
 	for _, a := range accounts {

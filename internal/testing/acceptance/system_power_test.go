@@ -40,9 +40,9 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 				s.Kill()
 				return
 			}
-			// Here the machine lives on without its disk, as if a cable had been pulled. The daemon must notice that.
-			// From here on acknowledgements prove nothing: ext4 lets an fdatasync succeed that was under way when the
-			// file system was shut down.
+			// Here the machine keeps running without its disk, as if a cable had been pulled. The daemon must notice
+			// that. From here on acknowledgements prove nothing: ext4 lets an fdatasync succeed that was under way when
+			// the file system was shut down.
 			load.ignoreAnswers.Store(true)
 			disk.must(disk.Cut())
 			var said string
@@ -60,7 +60,7 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 	s.stop()
 	t.Logf("%d operations acknowledged, %d power cuts, %.0f checkpoints between them", load.total(), powerCuts, checkpoints)
 	if checkpoints == 0 {
-		t.Error("no checkpoint ended before a power cut: the test proves nothing about them")
+		t.Error("no checkpoint completed before a power cut, so checkpoints were not tested")
 	}
 }
 

@@ -18,7 +18,7 @@ const (
 	purgedWithin = 5 * time.Minute // nodes keep tombstones for a while before they purge them
 )
 
-// Deleted keys leave nothing behind, but not before every replica knows of the delete.
+// Tombstones are eventually purged, but only after every replica knows of the delete.
 func TestSystemDeletedKeysArePurged(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
@@ -29,9 +29,9 @@ func TestSystemDeletedKeysArePurged(t *testing.T) {
 	c.write(purgedKeys, func(at harness.Client, i int) (harness.Answer, error) {
 		return at.Delete(t.Context(), fmt.Sprint("key/", i))
 	})
-	<-time.After(purgedWithin / 2) // not waiting for anything: nothing must happen in this time
+	<-time.After(purgedWithin / 2) // deliberate sleep: no tombstone may be purged during this time
 	if n := c.sum("estorajed_store_tombstones"); n != 2*purgedKeys {
-		t.Fatalf("%.0f tombstones are left at two nodes, want %d at each: the third node holds the values", n, purgedKeys)
+		t.Fatalf("%.0f tombstones are left at two nodes, want %d at each, because the third node still holds the values", n, purgedKeys)
 	}
 	c.node(2).start()
 	began := time.Now()
@@ -44,12 +44,13 @@ func TestSystemDeletedKeysArePurged(t *testing.T) {
 	t.Logf("%d tombstones at each of three nodes were gone after %v", purgedKeys, time.Since(began).Round(time.Second))
 	for i := range 3 {
 		if got, err := c.client(i, 1).Get(t.Context(), "key/7"); err != nil || got.Status != http.StatusNotFound {
-			t.Errorf("%s: %v %v", harness.NodeName(i), got, err)
+			t.Errorf("read of a purged key at %s: %v %v, want 404", harness.NodeName(i), got, err)
 		}
 	}
 }
 
-// vanishedWithin is how long it may take until a scrub has noticed a missing file and the file's leaf is mended.
+// vanishedWithin is the time allowed for a scrub to notice a missing file, and for the repair of the file's leaf (its
+// part of the partition's digest).
 const vanishedWithin = 3 * time.Minute
 
 func TestSystemVanishedFileIsRestored(t *testing.T) {
@@ -70,12 +71,12 @@ func TestSystemVanishedFileIsRestored(t *testing.T) {
 	c.node(2).start()
 	eventually(t, vanishedWithin, func() error {
 		if n := c.node(2).scrape().value(t, "estorajed_repair_leaves_acquitted_total", "result", "ok"); n != 1 {
-			return fmt.Errorf("%.0f leaves are mended", n)
+			return fmt.Errorf("%.0f leaves were repaired, want 1", n)
 		}
 		return nil
 	})
 	if got := mustAnswer(t, http.StatusOK)(c.client(2, 1).GetEventual(t.Context(), "key-7")); string(got.Body) != "value" {
-		t.Errorf("the key reads %q", got.Body)
+		t.Errorf("the restored key reads %q, want \"value\"", got.Body)
 	}
 	eventually(t, mendedWithin, func() error { // writeback creates the file later
 		_, err := os.Stat(files[0])

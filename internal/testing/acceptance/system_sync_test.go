@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	failPatience = 20 * time.Second // from the failed sync to everything that must say so
-	afterFailure = 2 * time.Second  // how long clients then try in vain to have a write acknowledged
+	failPatience = 20 * time.Second // time allowed for the node to report a failed sync
+	afterFailure = 2 * time.Second  // how long clients keep attempting writes after the failure
 )
 
 func TestSystemFailedSyncStopsAllLaterWrites(t *testing.T) {

@@ -41,7 +41,8 @@ func mountTmpfs(t *testing.T, options string) string {
 	return dir
 }
 
-// unmount unmounts a file system. A process that was killed may still hold it for a moment; then unmount detaches it.
+// unmount unmounts a file system. It falls back to a lazy unmount, because a killed process may briefly keep the file
+// system busy.
 func unmount(t testing.TB, dir string) {
 	t.Helper()
 	if err := unix.Unmount(dir, 0); err != nil && !errors.Is(err, unix.EINVAL) { // EINVAL: it is no longer mounted

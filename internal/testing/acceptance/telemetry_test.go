@@ -26,7 +26,7 @@ func TestTraceOfARequestReachesTheSync(t *testing.T) {
 	}
 	id := got.TraceID()
 	if len(id) != 32 {
-		t.Fatalf("the response carries the trace id %q", id)
+		t.Fatalf("the response carries the trace id %q, want 32 characters", id)
 	}
 	var spans spanTree
 	eventually(t, exportPatience, func() error {
@@ -42,8 +42,8 @@ func TestTraceOfARequestReachesTheSync(t *testing.T) {
 	}
 }
 
-// complete returns what the trace of a put lacks. It needs one root, which is a server span. All other spans must be
-// below the root, and one of them must be the journal's sync.
+// complete returns an error if the trace of a put is incomplete. The trace needs one root, which is a server span. All
+// other spans must be below the root, and one of them must be the journal's sync.
 func complete(spans spanTree) error {
 	roots, synced := 0, false
 	for _, span := range spans {
@@ -61,7 +61,7 @@ func complete(spans spanTree) error {
 		synced = synced || strings.Contains(strings.Join(path, " "), "sync")
 	}
 	if roots != 1 || !synced {
-		return fmt.Errorf("%d spans with %d roots; a sync is among them: %v\n%s", len(spans), roots, synced, spans)
+		return fmt.Errorf("%d spans with %d roots, want one root and a sync span (sync found: %v)\n%s", len(spans), roots, synced, spans)
 	}
 	return nil
 }
@@ -106,14 +106,14 @@ func TestCountersMatchTheRequests(t *testing.T) {
 			t.Errorf("%s%v rose by %v, want %v", tc.name, tc.labels, got, tc.want)
 		}
 	}
-	// The writes of a single client share no sync. A further sync now and then makes a new ceiling for promises
-	// durable.
+	// A single client's writes are sequential, so each needs its own sync. The replica also syncs whenever it raises
+	// its ceiling, the durable upper bound on the ballots that it may promise.
 	eventually(t, exportPatience, func() error { // a sync is counted after the writes that waited for it were answered
 		now := s.scrape()
 		syncs := now.value(t, "estorajed_journal_syncs_total", "result", "ok") - before.value(t, "estorajed_journal_syncs_total", "result", "ok")
 		raises := now.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok") - before.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok")
 		if syncs != puts+deletes+raises {
-			return fmt.Errorf("%v syncs for %d writes of one client and %v raises of the ceiling", syncs, puts+deletes, raises)
+			return fmt.Errorf("%v syncs for %d writes of one client and %v raises of the ceiling, want one sync for each", syncs, puts+deletes, raises)
 		}
 		return nil
 	})
@@ -124,7 +124,7 @@ func TestCountersMatchTheRequests(t *testing.T) {
 	}
 }
 
-// mustAnswer fails the test unless the answer has that status.
+// mustAnswer returns a function that fails the test unless a response has the given status.
 func mustAnswer(t *testing.T, want int) func(harness.Answer, error) harness.Answer {
 	return func(got harness.Answer, err error) harness.Answer {
 		t.Helper()

@@ -20,7 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// execute runs the program and returns what it says.
+// execute runs estorajed and returns its combined output.
 func execute(args ...string) (string, error) {
 	out, err := exec.Command(binary, args...).CombinedOutput()
 	return string(out), err
@@ -36,8 +36,9 @@ func certify(t testing.TB, folder string, args ...string) string {
 	return out
 }
 
-// trusting returns a client that trusts the CA in a folder. With own, it shows the certificate there.
-func trusting(t testing.TB, folder string, own bool) *http.Client {
+// trusting returns a client that trusts the CA in a folder. If withCert is set, the client also presents the
+// certificate in that folder.
+func trusting(t testing.TB, folder string, withCert bool) *http.Client {
 	t.Helper()
 	pem, err := os.ReadFile(filepath.Join(folder, "ca.crt"))
 	if err != nil {
@@ -45,7 +46,7 @@ func trusting(t testing.TB, folder string, own bool) *http.Client {
 	}
 	config := &tls.Config{RootCAs: x509.NewCertPool()}
 	config.RootCAs.AppendCertsFromPEM(pem)
-	if own {
+	if withCert {
 		pair, err := tls.LoadX509KeyPair(filepath.Join(folder, "tls.crt"), filepath.Join(folder, "tls.key"))
 		if err != nil {
 			t.Fatal(err)
@@ -84,11 +85,11 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 		t.Fatalf("PUT = %v %s, %v", got, text, err)
 	}
 	if got, _, err := answer(http.DefaultClient, "GET", "http://"+s.Address()+"/k", ""); err != nil || got.StatusCode != 400 {
-		t.Errorf("plain text = %v, %v", got, err)
+		t.Errorf("GET without TLS = %v, %v; want 400", got, err)
 	}
 	for _, args := range [][]string{{"health"}, {"status"}, {"explain", "k"}, {"pause"}} {
 		args = append(args, "-certs", own, "-host", s.Host, "-port", fmt.Sprint(s.Ports.API), "-admin-port", "8999")
-		if args[0] == "pause" { // only the question about the cluster goes to the API, and nobody listens on this port
+		if args[0] == "pause" { // pause queries the API over TLS, then fails because admin port 1 is closed
 			args[len(args)-1] = "1"
 		}
 		if out, err := execute(args...); (err != nil) != (args[0] == "pause") || strings.Contains(out, "certificate") {
@@ -117,7 +118,7 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 		return nil
 	})
 	if second := expiry(); first == "" || second == first {
-		t.Errorf("the metric says %q, and before %q", second, first)
+		t.Errorf("the expiry metric is %q after renewal and was %q before, want a change", second, first)
 	}
 	if _, text, err := answer(trusting(t, certs, false), "GET", s.URL("k"), ""); err != nil || text != "v" {
 		t.Errorf("GET with the new certificate = %s, %v", text, err)
@@ -145,7 +146,7 @@ func (c testCluster) secure(i int, certs string, flags ...string) {
 	d.Flags = append(d.Flags, flags...)
 }
 
-// refusesStrangers checks that each port between nodes takes only the certificate of a node, and that the log says so.
+// refusesStrangers checks that each node-to-node port accepts only node certificates, and that rejections are logged.
 func (c testCluster) refusesStrangers(certs string) {
 	c.t.Helper()
 	certify(c.t, certs, "-client", "alice")
@@ -158,7 +159,7 @@ func (c testCluster) refusesStrangers(certs string) {
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(cas)
 	for i, d := range c.Nodes {
-		for _, port := range []int{d.Ports.Peer, d.Ports.EtcdPeer, d.Ports.EtcdClient}[i : i+1] { // the log takes a line a second, so each node has its port
+		for _, port := range []int{d.Ports.Peer, d.Ports.EtcdPeer, d.Ports.EtcdClient}[i : i+1] { // one port per node, as logging is rate-limited
 			address := net.JoinHostPort(d.Host, fmt.Sprint(port))
 			for _, tc := range []struct {
 				folder, reason string
@@ -177,10 +178,10 @@ func (c testCluster) refusesStrangers(certs string) {
 					}
 					config.Certificates = []tls.Certificate{own}
 				}
-				eventually(c.t, 10*time.Second, func() error { // the log has a line a second at most
+				eventually(c.t, 10*time.Second, func() error { // at most one rejection per second is logged
 					before := len(d.Log())
 					if accepted := speaks(address, config); accepted != tc.accepted {
-						c.t.Errorf("%s: a certificate from %q is accepted: %v", address, tc.folder, accepted)
+						c.t.Errorf("%s: a certificate from %q was accepted: %v, want %v", address, tc.folder, accepted, tc.accepted)
 					}
 					if !strings.Contains(d.Log()[before:], tc.reason) {
 						return fmt.Errorf("the log does not say %s", tc.reason)
@@ -195,7 +196,8 @@ func (c testCluster) refusesStrangers(certs string) {
 	}
 }
 
-// speaks tells whether a server answers a request, or waits for more of it. Without config, the request is plain text.
+// speaks reports whether a server accepts a connection, that is, it either responds or waits for more input. If config
+// is nil, the connection does not use TLS.
 func speaks(address string, config *tls.Config) bool {
 	c, err := net.DialTimeout("tcp", address, time.Second)
 	if err != nil {
@@ -214,7 +216,7 @@ func speaks(address string, config *tls.Config) bool {
 	return err == nil || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// agrees waits until the etcds of all nodes have a leader, as each node sees it.
+// agrees waits until every node reports that all nodes are etcd voters and have a leader.
 func (c testCluster) agrees(client *http.Client) {
 	c.t.Helper()
 	for _, d := range c.Nodes {
@@ -233,7 +235,7 @@ func (c testCluster) agrees(client *http.Client) {
 				}
 			}
 			if len(s.Etcd.Voters) != len(c.Nodes) {
-				return fmt.Errorf("%d voters", len(s.Etcd.Voters))
+				return fmt.Errorf("%d voters, want %d", len(s.Etcd.Voters), len(c.Nodes))
 			}
 			return nil
 		})
@@ -255,7 +257,8 @@ func TestClusterOverTLS(t *testing.T) {
 	c.refusesStrangers(certs)
 }
 
-// testClusterChangesToTLS restarts each node twice under load, as the manual says: first it accepts both, then only TLS.
+// testClusterChangesToTLS restarts each node twice under load, as the manual describes. After the first restart a node
+// accepts both plain text and TLS, and after the second only TLS.
 func testClusterChangesToTLS(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-drain-delay="+rollingDrain.String())
@@ -288,7 +291,7 @@ func testClusterChangesToTLS(t *testing.T) {
 	c.refusesStrangers(certs)
 }
 
-// TestNodesJoinOverTLS lets two nodes join one, and then loses the disks of both.
+// TestNodesJoinOverTLS adds two nodes to a single-node cluster. It then wipes both new nodes and rescues the cluster.
 func TestNodesJoinOverTLS(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, "-partitions=16")
@@ -336,8 +339,8 @@ func TestNodesJoinOverTLS(t *testing.T) {
 	}
 }
 
-// TestClusterChangesItsCA follows the manual: the nodes trust both CAs, get certificates of the new one, and then trust only
-// that.
+// TestClusterChangesItsCA rotates the CA as the manual describes. The nodes first trust both CAs, then get certificates
+// from the new CA, and finally trust only the new CA.
 func TestClusterChangesItsCA(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
@@ -425,7 +428,7 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 		t.Errorf("with a certificate: %q, %v", text, err)
 	}
 	if _, _, err := answer(trusting(t, client, false), "GET", url, ""); err == nil {
-		t.Error("a client without a certificate is served")
+		t.Error("a client without a certificate was served; want it rejected")
 	}
 	eventually(t, 10*time.Second, func() error {
 		if !strings.Contains(s.Log(), "a client's TLS handshake failed") {

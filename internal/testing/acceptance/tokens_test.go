@@ -26,7 +26,7 @@ func makeToken(t testing.TB, file string, words ...string) string {
 	return strings.TrimSuffix(string(out), "\n")
 }
 
-// answers returns nil if a request with this token gets this status.
+// answers returns nil if a request with the given token gets the expected status.
 func answers(t testing.TB, c harness.Client, token, method, path string, want int) error {
 	t.Helper()
 	got, err := c.Do(t.Context(), method, path, strings.NewReader(""), "Authorization", "Bearer "+token)
@@ -48,7 +48,7 @@ func TestTokensGuardACluster(t *testing.T) {
 			t.Error(err)
 		}
 	}
-	for i := range 20 { // most go to another node than the one that was asked
+	for i := range 20 { // most requests involve a node other than the one that received them
 		expect(lb, shop, http.MethodPut, fmt.Sprintf("orders/%d", i), http.StatusCreated)
 		expect(lb, shop, http.MethodGet, fmt.Sprintf("orders/%d", i), http.StatusOK)
 	}
@@ -56,10 +56,10 @@ func TestTokensGuardACluster(t *testing.T) {
 	expect(lb, shop, http.MethodGet, "carts/1", http.StatusNotFound)
 	expect(lb, shop+"0", http.MethodGet, "orders/1", http.StatusUnauthorized)
 	if got, err := lb.Get(t.Context(), "orders/1"); err != nil || got.Status != http.StatusUnauthorized || got.Header.Get("WWW-Authenticate") != "Bearer" {
-		t.Errorf("without a token: %v, %v", got, err)
+		t.Errorf("GET without a token: %v, %v; want 401 with WWW-Authenticate: Bearer", got, err)
 	}
 
-	// A token that is made while nodes run is taken over, and so is its end.
+	// Running nodes accept a newly created token, and reject it once it is removed from the file.
 	before, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -83,7 +83,7 @@ func TestTokensGuardACluster(t *testing.T) {
 		eventually(t, rereadPatience, func() error { return answers(t, node, ops, http.MethodGet, "metrics", http.StatusUnauthorized) })
 	}
 
-	// A broken file changes nothing, and the nodes say so.
+	// If the token file is invalid, the nodes keep the previous tokens and report the problem.
 	if err := os.WriteFile(file, []byte("shop:\n  reed: x\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -96,7 +96,7 @@ func TestTokensGuardACluster(t *testing.T) {
 			return err
 		})
 		if n := strings.Count(c.Nodes[i].Log(), "line 2: reed is unknown"); n != 1 {
-			t.Errorf("%s says %d times why the file is refused", harness.NodeName(i), n)
+			t.Errorf("%s logged the error in the token file %d times, want once", harness.NodeName(i), n)
 		}
 		expect(node, shop, http.MethodGet, "orders/1", http.StatusOK)
 	}
@@ -112,7 +112,7 @@ func TestStartSaysWhatOthersMayDo(t *testing.T) {
 		s := newTestNode(t, t.TempDir(), tc.flag)
 		s.start()
 		if got := strings.Contains(s.Log(), line); got != tc.want {
-			t.Errorf("%s: the log has %q: %v", tc.flag, line, got)
+			t.Errorf("%s: the log contains %q: %v, want %v", tc.flag, line, got, tc.want)
 		}
 		s.stop()
 	}

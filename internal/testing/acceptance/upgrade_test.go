@@ -22,13 +22,13 @@ import (
 
 const (
 	mixedFor      = 3 * time.Second // how long each mix of versions stays under load
-	mixedKeys     = 300             // of each client that owns its keys
+	mixedKeys     = 300             // keys per ledger client, which is the only writer of its keys
 	mixedFaults   = 4               // nodes that are killed or stopped while both versions run
 	mixedMissed   = 200             // writes that a node misses
 	mixedPatience = time.Minute
 )
 
-// eachRelease calls do for the daemon of each released version. The file's name is the version.
+// eachRelease runs a subtest for each released binary listed in $RELEASED. A binary's file name is its version.
 func eachRelease(t *testing.T, do func(t *testing.T, released string)) {
 	binaries := strings.Fields(os.Getenv("RELEASED"))
 	if len(binaries) == 0 {
@@ -39,8 +39,8 @@ func eachRelease(t *testing.T, do func(t *testing.T, released string)) {
 	}
 }
 
-// TestUpgradeNodeByNode replaces each of three released nodes with today's daemon, under load through the balancer.
-// Then one node goes back to the released daemon, and forward again. No request fails, and no key is lost.
+// TestUpgradeNodeByNode upgrades three nodes from a released version to the current build, under load through the
+// balancer. One node is then downgraded and upgraded again. No request may fail, and no key may be lost.
 func TestUpgradeNodeByNode(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released string) {
 		seed := newSeed(t)
@@ -75,7 +75,7 @@ type upgrade struct {
 	requests, failed atomic.Int64
 }
 
-// told counts requests. All of them must succeed.
+// told counts a finished request, and fails the test if the request failed or its outcome is unknown.
 func (u *upgrade) told(r harness.Request) {
 	u.requests.Add(1)
 	if r.Result == harness.Failed || r.Result == harness.Unknown {
@@ -84,7 +84,7 @@ func (u *upgrade) told(r harness.Request) {
 	}
 }
 
-// replace stops a node and starts it with another daemon, on the same data directory.
+// replace stops a node and restarts it with the given binary, on the same data directory.
 func (u *upgrade) replace(i int, binary string) {
 	u.t.Helper()
 	u.node(i).stop()
@@ -123,8 +123,8 @@ func (u *upgrade) stage(name string, change func()) {
 	u.t.Logf("%s: %d requests at nodes of the versions %q", name, u.requests.Load()-before, u.versions())
 }
 
-// versions returns each node's version as the first node reports it. It fails the test if a node does not run what the
-// test has started.
+// versions returns each node's version as the first node reports it. It fails the test if a version does not match the
+// binary that the test started.
 func (c testCluster) versions() (all []string) {
 	c.t.Helper()
 	var s struct {
@@ -136,19 +136,19 @@ func (c testCluster) versions() (all []string) {
 	for i, d := range c.Nodes {
 		at := slices.IndexFunc(s.Members, func(m struct{ Name, Version string }) bool { return m.Name == harness.NodeName(i) })
 		if at < 0 {
-			c.t.Fatalf("%s is no member: %+v", harness.NodeName(i), s)
+			c.t.Fatalf("%s is not a member: %+v", harness.NodeName(i), s)
 		}
 		version := s.Members[at].Version
 		if (version == filepath.Base(d.Binary)) != (d.Binary != binary) {
-			c.t.Errorf("%s runs %s and says that it is %q", harness.NodeName(i), d.Binary, version)
+			c.t.Errorf("%s runs %s but reports version %q", harness.NodeName(i), d.Binary, version)
 		}
 		all = append(all, version)
 	}
 	return all
 }
 
-// TestUpgradeMixedFromTheStart forms clusters of both versions. Nodes are killed and stopped under load, miss writes,
-// and are all stopped and started again.
+// TestUpgradeMixedFromTheStart forms clusters that mix a released version with the current build. Nodes are killed and
+// stopped under load, miss writes, and are all stopped and started again.
 func TestUpgradeMixedFromTheStart(t *testing.T) {
 	eachRelease(t, func(t *testing.T, released string) {
 		for upgraded := 1; upgraded < 3; upgraded++ {
@@ -174,7 +174,8 @@ func TestUpgradeMixedFromTheStart(t *testing.T) {
 	})
 }
 
-// missesWrites kills a node while others write and delete, and waits until it has caught up.
+// missesWrites kills a node and writes and deletes keys through the others. It then restarts the node and waits until
+// it has caught up.
 func (c testCluster) missesWrites(away int) {
 	c.t.Helper()
 	key := func(i int) string { return fmt.Sprintf("missed/%d/%d", away, i) }
@@ -192,7 +193,7 @@ func (c testCluster) missesWrites(away int) {
 	for i, want := range []int{http.StatusNotFound, http.StatusOK} {
 		got, err := c.client(away, 1).GetEventual(c.t.Context(), key(i))
 		if err != nil || got.Status != want {
-			c.t.Errorf("%s has of %s: %v %v, want %d", harness.NodeName(away), key(i), got, err, want)
+			c.t.Errorf("%s: local copy of %s: %v %v, want %d", harness.NodeName(away), key(i), got, err, want)
 		}
 	}
 }

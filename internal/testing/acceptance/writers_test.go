@@ -18,14 +18,16 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// writers are clients that write to a daemon at the same time. Each is the only writer of its own keys.
+// writers are clients that write to a daemon at the same time. Each is the only writer of its own keys, and tracks each
+// key's expected state in a harness.Account. A response that contradicts that state is a violation.
 type writers struct {
 	writers       []*writer
 	acks          [harness.OpCount]atomic.Int64 // acknowledged operations by kind
-	ignoreAnswers atomic.Bool                   // while it is set, no answer counts, and writes stay open
+	ignoreAnswers atomic.Bool                   // if set, responses are ignored and write outcomes stay unknown
 }
 
-// newWriters returns that many clients with that many keys each. Their choices follow from the seed.
+// newWriters creates the given number of clients, each with the given number of keys. The seed determines their random
+// choices.
 func newWriters(c harness.Client, clients, keys int, seed uint64) *writers {
 	load := &writers{}
 	for i := range clients {
@@ -60,12 +62,12 @@ func (c *writers) total() int64 {
 	return sum
 }
 
-// run lets all clients write until ctx ends or the daemon is gone. It returns the promises that were broken.
+// run lets all clients write until ctx ends or the daemon is gone. It returns any violations.
 func (c *writers) run(ctx context.Context) error {
 	return c.each(func(w *writer) error { return w.work(ctx) })
 }
 
-// keepRunning lets all clients try until ctx ends, whatever the answers are. It returns the promises that were broken.
+// keepRunning lets all clients try until ctx ends, whatever the answers are. It returns any violations.
 func (c *writers) keepRunning(ctx context.Context) error {
 	return c.each(func(w *writer) error {
 		for ctx.Err() == nil {
@@ -77,12 +79,12 @@ func (c *writers) keepRunning(ctx context.Context) error {
 	})
 }
 
-// writesAcknowledged is total without the operations that changed nothing.
+// writesAcknowledged is like total, but excludes operations that changed nothing.
 func (c *writers) writesAcknowledged() int64 {
 	return c.total() - c.acks[harness.OpGet].Load() - c.acks[harness.OpNothing].Load()
 }
 
-// audit reads every key after a restart and compares it with the ledger. No write may be under way.
+// audit reads every key after a restart and compares it with its expected state. No write may be under way.
 func (c *writers) audit(ctx context.Context) error {
 	return c.each(func(w *writer) error {
 		var broken []error
@@ -98,7 +100,7 @@ func (c *writers) audit(ctx context.Context) error {
 	})
 }
 
-// check is audit without a restart: open writes stay open.
+// check is like audit, for a daemon that has not restarted: writes with an unknown outcome may still take effect.
 func (c *writers) check(ctx context.Context) error {
 	return c.each(func(w *writer) error {
 		var broken []error
@@ -109,7 +111,7 @@ func (c *writers) check(ctx context.Context) error {
 	})
 }
 
-// stopped returns why the clients ended their last run. They must have stopped.
+// stopped returns why the clients ended their last run. Call it only after they have stopped.
 func (c *writers) stopped() error {
 	var errs []error
 	for _, w := range c.writers {
@@ -128,18 +130,18 @@ func (c *writers) each(do func(*writer) error) error {
 	return errors.Join(results...)
 }
 
-// A writer is one of these clients. Its methods are for one goroutine.
+// A writer is a single client in a set of writers. It is not safe for concurrent use.
 type writer struct {
 	client        harness.Client
 	rng           *rand.Rand
 	accounts      []*harness.Account
 	acks          *[harness.OpCount]atomic.Int64
 	ignoreAnswers *atomic.Bool
-	stopped       error // why work ended, if no promise was broken
+	stopped       error // why the work method returned, unless the cause was a violation
 }
 
-// work does one operation after the other. It ends without error when a request gets no answer (the daemon is dead) or
-// ctx ends, and with an error when an answer breaks a promise.
+// work runs operations in a loop. It returns nil when a request fails (usually because the daemon is dead) or ctx is
+// done. It returns an error only for a violation.
 func (w *writer) work(ctx context.Context) error {
 	for {
 		err := w.step(ctx)
@@ -197,18 +199,18 @@ func (w *writer) read(ctx context.Context, a *harness.Account) error {
 		return err
 	}
 	unsettled := !a.Certain() && got.Status == http.StatusServiceUnavailable && strings.Contains(string(got.Body), "once the node was started again")
-	if w.ignoreAnswers.Load() || unsettled { // unsettled is a correct answer if a failing disk has cut a write short
+	if w.ignoreAnswers.Load() || unsettled { // this 503 is correct if a disk failure interrupted a write
 		return nil
 	}
 	w.acks[harness.OpGet].Add(1)
 	return a.Check(got)
 }
 
-// write puts a new value; holds tells whether the condition in header holds.
-func (w *writer) write(ctx context.Context, op int, a *harness.Account, size int, holds bool, header ...string) error {
+// write puts a new value. conditionMet says whether the precondition in header is expected to hold.
+func (w *writer) write(ctx context.Context, op int, a *harness.Account, size int, conditionMet bool, header ...string) error {
 	want := []int{http.StatusCreated, http.StatusOK}
 	switch {
-	case !holds:
+	case !conditionMet:
 		want = []int{http.StatusPreconditionFailed}
 	case a.Certain() && a.Acked.Present:
 		want = want[1:]
@@ -233,7 +235,7 @@ func (w *writer) delete(ctx context.Context, a *harness.Account) error {
 	return w.conclude(harness.OpDelete, a, got, http.StatusNoContent)
 }
 
-// conclude enters the answer to a write into the ledger.
+// conclude checks the response to a write and records it in the key's account.
 func (w *writer) conclude(op int, a *harness.Account, got harness.Answer, want ...int) error {
 	a.Note("answer %d", got.Status)
 	if w.ignoreAnswers.Load() {
@@ -255,13 +257,13 @@ func (w *writer) conclude(op int, a *harness.Account, got harness.Answer, want .
 	case got.Status >= http.StatusInternalServerError: // outcome unknown
 		return fmt.Errorf("write %.60q: %s", a.Key, got)
 	default:
-		return harness.Violation(fmt.Sprintf("write %d of key %.60q upon %s: %s, want %v", a.Tried, a.Key, a.Acked, got, want))
+		return harness.Violation(fmt.Sprintf("write %d of key %.60q with previous state %s: %s, want %v", a.Tried, a.Key, a.Acked, got, want))
 	}
 	w.acks[op].Add(1)
 	return nil
 }
 
-// newSeed draws the seed of a test, or takes it from ACCEPTANCE_SEED, and logs it.
+// newSeed logs and returns the test's random seed. Set ACCEPTANCE_SEED to use a fixed seed.
 func newSeed(t testing.TB) uint64 {
 	t.Helper()
 	seed := rand.Uint64N(1 << 32)

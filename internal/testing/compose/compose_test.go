@@ -44,7 +44,7 @@ func TestStackLifecycle(t *testing.T) {
 	s.script("start", "alone")
 	s.script("acceptance")
 	if value, err := s.read("greeting"); err == nil {
-		t.Errorf("the single node has the data of the cluster: %q", value)
+		t.Errorf("the single node returned the cluster's value %q; want it to have separate data", value)
 	}
 	s.script("clear")
 	if left := s.run("sh", "-c", "docker volume ls -q -f name=$COMPOSE_PROJECT_NAME"); left != "" {
@@ -59,7 +59,7 @@ func (s *stack) checkFourthNode() {
 	s.eventually(func() error {
 		held, err := s.query(`sum by (instance) (estorajed_ring_partitions) > 0`)
 		if err == nil && held["node4"] == "" {
-			err = fmt.Errorf("partitions are on %v", held)
+			err = fmt.Errorf("partitions are on %v, want some on node4", held)
 		}
 		return err
 	})
@@ -89,7 +89,7 @@ func (s *stack) checkMetrics() {
 	s.eventually(func() error {
 		rates, err := s.query(`sum by (instance) (rate(caddy_http_requests_total[30s])) > 1`)
 		if err == nil && len(rates) != 1 {
-			err = fmt.Errorf("Caddy's requests per second: %v", rates)
+			err = fmt.Errorf("Caddy's requests per second: %v, want one instance with a rate above 1", rates)
 		}
 		return err
 	})
@@ -204,7 +204,7 @@ func (s *stack) checkNodeFailure() {
 			default:
 			}
 			if value, err := s.read("greeting"); err != nil || value != "hello" {
-				s.t.Errorf("a read while a node is killed: %q, %v", value, err)
+				s.t.Errorf("read while a node is down = %q, %v; want hello", value, err)
 			}
 			reads++
 		}
@@ -251,7 +251,7 @@ func (s *stack) checkBalancerFailure() {
 	s.eventually(func() error {
 		value, err := s.read("greeting")
 		if err == nil && value != "hello" {
-			err = fmt.Errorf("after the restart of Caddy the greeting is %q", value)
+			err = fmt.Errorf("after the restart of Caddy the greeting is %q, want hello", value)
 		}
 		return err
 	})

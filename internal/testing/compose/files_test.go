@@ -55,11 +55,11 @@ func (s service) mounts() map[string]string {
 func TestServicesAreConfined(t *testing.T) {
 	for name, s := range services(t) {
 		if !s.ReadOnly || !slices.Equal(s.CapDrop, []string{"ALL"}) || s.Restart != "unless-stopped" {
-			t.Errorf("%s: read-only %v, without capabilities %v, restart %s", name, s.ReadOnly, s.CapDrop, s.Restart)
+			t.Errorf("%s: read-only %v, cap_drop %v, restart %s; want true, [ALL], unless-stopped", name, s.ReadOnly, s.CapDrop, s.Restart)
 		}
 		for _, port := range s.Ports {
 			if !strings.HasPrefix(port, "127.0.0.1:") {
-				t.Errorf("%s publishes %s to the network", name, port)
+				t.Errorf("%s publishes %s to the network, want 127.0.0.1 only", name, port)
 			}
 		}
 		for _, source := range s.mounts() {
@@ -74,7 +74,7 @@ func TestGrafanaProvisioningIsComplete(t *testing.T) {
 	all := services(t)
 	grafana := all["grafana"]
 	if got := grafana.mounts()["/etc/grafana/provisioning"]; got != "./dashboards/grafana/provisioning" {
-		t.Errorf("Grafana reads its provisioning from %q", got)
+		t.Errorf("Grafana reads its provisioning from %q, want ./dashboards/grafana/provisioning", got)
 	}
 	var provisioned struct {
 		Datasources []struct {
@@ -116,7 +116,7 @@ func TestGrafanaProvisioningIsComplete(t *testing.T) {
 			}
 		case "jaeger":
 			if to := source.JSONData.TracesToMetrics.DatasourceUID; to != "prometheus" {
-				t.Errorf("traces lead to the metrics of %q", to)
+				t.Errorf("traces link to the metrics of %q, want prometheus", to)
 			}
 		}
 	}
@@ -130,7 +130,7 @@ func TestGrafanaProvisioningIsComplete(t *testing.T) {
 	readYAML(t, "dashboards/grafana/provisioning/dashboards/dashboards.yml", &folders)
 	for _, provider := range folders.Providers {
 		if got := grafana.mounts()[provider.Options.Path]; got != "./dashboards/grafana" {
-			t.Errorf("Grafana loads dashboards from %s, where %q is mounted", provider.Options.Path, got)
+			t.Errorf("Grafana loads dashboards from %s, where %q is mounted; want ./dashboards/grafana", provider.Options.Path, got)
 		}
 	}
 }
@@ -157,6 +157,6 @@ func TestPrometheusAndCaddyListTheSameNodes(t *testing.T) {
 		balanced[strings.TrimSuffix(address, ":8000")] = true
 	}
 	if !maps.Equal(scraped, balanced) {
-		t.Errorf("Prometheus scrapes %v, Caddy uses %v", scraped, balanced)
+		t.Errorf("Prometheus scrapes %v, Caddy uses %v; want the same nodes", scraped, balanced)
 	}
 }

@@ -25,9 +25,9 @@ func imageOf(service string) string { return project() + "/" + service }
 // A standIn replaces an official image. It has only what docker-compose.yml needs.
 type standIn struct {
 	service      string
-	programs     map[string]string // path in the image: file in the repository
-	links        []string          // commands of busybox
-	folders      map[string]int    // path in the image: owner
+	programs     map[string]string // maps a path in the image to its source file in the repository
+	links        []string          // commands to create as symlinks to busybox
+	folders      map[string]int    // maps a directory in the image to its owner's UID
 	files        map[string]string
 	instructions []string // lines of a Dockerfile
 }
@@ -138,9 +138,9 @@ func addProgram(archive *tar.Writer, name, file string) error {
 	return addFile(archive, name, info.Size(), program)
 }
 
-// netBindService is the file capability of caddy in the official image, encoded as in capability.h (version 2,
-// effective and permitted). In a container without that capability the kernel refuses to start the program, so the test
-// needs it.
+// netBindService is the file capability that caddy has in the official image, encoded as in capability.h (version 2,
+// effective and permitted). The kernel refuses to run such a binary in a container that lacks the capability. The
+// stand-in sets it too, so that the test catches that failure.
 const netBindService = "\x01\x00\x00\x02\x00\x04\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00\x00"
 
 func addFile(archive *tar.Writer, name string, size int64, content io.Reader) error {

@@ -22,7 +22,7 @@ import (
 
 const timeout = time.Minute
 
-// A stack runs docker-compose.yml under a project name and ports of its own.
+// A stack runs docker-compose.yml with its own project name and ports.
 type stack struct {
 	t                         *testing.T
 	environment               []string
@@ -101,7 +101,7 @@ func (s *stack) eventually(try func() error) {
 	}
 }
 
-// get decodes the JSON at an address.
+// get fetches a URL and decodes the JSON response.
 func get(address string, into any) error {
 	resp, err := http.Get(address)
 	if err != nil {
@@ -132,7 +132,7 @@ func (s *stack) read(key string) (string, error) {
 	return string(body), err
 }
 
-// query asks Prometheus for a vector, and returns its values by the label instance.
+// query asks Prometheus for a vector, and returns its values keyed by the "instance" label.
 func (s *stack) query(expression string) (map[string]string, error) {
 	var answer struct {
 		Data struct {

@@ -17,7 +17,7 @@ import (
 const (
 	module   = "github.com/estorajed/estorajed"
 	host     = "127.0.32.1"
-	patience = time.Minute // for a start or a stop
+	patience = time.Minute // timeout for starting or stopping the daemon
 )
 
 func TestInstalledProgramServesKeys(t *testing.T) {
@@ -62,8 +62,8 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 	within(t, d.Stop)
 }
 
-// 'go install' refuses a go.mod that has another meaning for the main module than for others. 'go build' does not
-// notice.
+// 'go install' rejects a go.mod with directives that apply only to the main module, such as replace and exclude. 'go
+// build' accepts them, so it would not reveal the problem.
 func TestUninstallableModuleIsDetected(t *testing.T) {
 	for _, directive := range []string{"replace golang.org/x/sys => ../sys", "exclude golang.org/x/sys v0.1.0"} {
 		origin := clone(t)
@@ -78,7 +78,7 @@ func TestUninstallableModuleIsDetected(t *testing.T) {
 		run(t, "git", "-C", origin, "-c", "user.name=test", "-c", "user.email=test@localhost", "-c", "commit.gpgsign=false", "commit", "-qam", directive)
 		out, err := install(origin, run(t, "git", "-C", origin, "rev-parse", "HEAD"), t.TempDir())
 		if err == nil || !strings.Contains(out, "must not contain directives") {
-			t.Errorf("with %s in go.mod, go install says: %v\n%s", directive, err, out)
+			t.Errorf("with %s in go.mod, go install returned %v; want it to reject the directive\n%s", directive, err, out)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func install(origin, revision, bin string) (string, error) {
 	return string(out), err
 }
 
-// run returns what a program prints.
+// run runs a program that must succeed, and returns its trimmed standard output.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	var complaints strings.Builder

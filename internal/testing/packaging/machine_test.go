@@ -20,16 +20,16 @@ import (
 
 const timeout = time.Minute
 
-// A machine is a Debian tree with systemd as PID 1.
+// A machine is a systemd-nspawn container that runs Debian with systemd as PID 1.
 type machine struct {
 	t         *testing.T
-	number    int    // from 1
+	number    int    // counted from 1
 	tree      string // root directory, on a tmpfs
 	cgroups   []string
 	container *exec.Cmd
 	initPID   int // PID in the test's namespace
 
-	background sync.WaitGroup // commands that run beside the test; cutPower waits for them
+	background sync.WaitGroup // commands running in the background; cutPower waits for them
 }
 
 func (m *machine) name() string          { return fmt.Sprintf("node_%d", m.number) }
@@ -54,7 +54,7 @@ func mustRunAll(t *testing.T, lines string) {
 	}
 }
 
-// newMachines boots that many machines, all on one bridge.
+// newMachines boots the given number of machines, all on one network bridge.
 func newMachines(t *testing.T, count int) (list []*machine) {
 	t.Helper()
 	if os.Getpid() != 1 {
@@ -100,7 +100,7 @@ func (m *machine) prepare() {
 	if _, err := os.Stat(hierarchies[0]); err != nil {
 		hierarchies = []string{"/sys/fs/cgroup"}
 	}
-	name := fmt.Sprintf("estorajed-test-%d", time.Now().UnixNano()) // the same name in both, because systemd-nspawn creates it in both
+	name := fmt.Sprintf("estorajed-test-%d", time.Now().UnixNano()) // systemd-nspawn uses one name in both hierarchies
 	for _, h := range hierarchies {
 		m.cgroups = append(m.cgroups, h+"/"+name)
 		if err := os.Mkdir(h+"/"+name, 0o755); err != nil {
@@ -159,7 +159,7 @@ func (m *machine) cutPower() {
 	if err := syscall.Kill(m.initPID, syscall.SIGKILL); err != nil {
 		m.t.Error(err)
 	}
-	_ = m.container.Wait() // it was killed
+	_ = m.container.Wait() // an error is expected after the kill
 	m.background.Wait()
 	m.initPID = 0
 }
@@ -212,7 +212,7 @@ func (m *machine) write(path, text string) {
 
 const configuration = "/etc/estorajed/estorajed.yaml"
 
-// configure changes one setting. The configuration file has one line for each.
+// configure changes one setting. The configuration file has one line per setting.
 func (m *machine) configure(name, value string) {
 	m.t.Helper()
 	before := m.read(configuration)
@@ -223,10 +223,10 @@ func (m *machine) configure(name, value string) {
 	m.write(configuration, line.ReplaceAllLiteralString(before, name+": "+value))
 }
 
-// eventually repeats try until it succeeds. After the timeout the test fails.
+// eventually polls a condition until it returns nil, and fails the test if the timeout expires first.
 func (m *machine) eventually(try func() error) {
 	m.t.Helper()
-	tick := time.NewTicker(time.Second / 5) // most tries start a process
+	tick := time.NewTicker(time.Second / 5) // poll slowly, because most attempts start a process
 	defer tick.Stop()
 	for began := time.Now(); ; <-tick.C {
 		err := try()
@@ -239,7 +239,7 @@ func (m *machine) eventually(try func() error) {
 	}
 }
 
-// waitForState waits until systemd reports that state for the unit.
+// waitForState waits until systemd reports the given state for the unit.
 func (m *machine) waitForState(state string) {
 	m.t.Helper()
 	m.eventually(func() error {
@@ -278,7 +278,7 @@ func (m *machine) put(key, value string) error {
 	return err
 }
 
-// expect reads a key through the machine's node, and returns an error unless it has that value.
+// expect reads a key through the machine's node, and returns an error unless it has the given value.
 func (m *machine) expect(key, value string) error {
 	response, answer, err := m.request(http.MethodGet, key, nil)
 	if err == nil && (response.StatusCode != http.StatusOK || answer != value) {

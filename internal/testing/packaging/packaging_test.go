@@ -40,7 +40,7 @@ func TestLintianReportsNothing(t *testing.T) {
 func TestPackageIsReproducible(t *testing.T) {
 	t.Parallel()
 	again := t.TempDir()
-	mustRun(t, repository+"packaging/deb/build.sh", runtime.GOARCH, "v0-"+newer, again) // from the binary of the newer version, which was built last
+	mustRun(t, repository+"packaging/deb/build.sh", runtime.GOARCH, "v0-"+newer, again) // reuses the last binary built, the newer one
 	mustRun(t, "cmp", packageFile(newer), filepath.Join(again, filepath.Base(packageFile(newer))))
 }
 
@@ -59,7 +59,7 @@ func TestPackageLifecycle(t *testing.T) {
 		{"the cluster survives a power failure of one machine", c.testPowerFailure},
 		{"an upgrade fails no request", c.testUpgrade},
 		{"apt waits at most a minute for a node without a majority", c.testUpgradeWithoutMajority},
-		{"certificates and tokens can be systemd's credentials", c.testCredentials},
+		{"certificates and tokens can be passed as systemd credentials", c.testCredentials},
 		{"only a purge removes data and configuration", c.testPurge},
 	} {
 		began := time.Now()
@@ -99,12 +99,12 @@ func (c cluster) testInstall() {
 		}
 	}
 	if modes := c.machines[0].run("stat", "-c", "%U %a", "/var/lib/estorajed", configuration); modes != "estorajed 750\nroot 644" {
-		c.t.Errorf("owner and mode of data and configuration: %q", modes)
+		c.t.Errorf("owner and mode of data and configuration: %q, want estorajed 750 and root 644", modes)
 	}
 }
 
-// enable starts a node with the command that the package prints. It runs in the background, because it returns only
-// when the node is ready.
+// enable starts a node with the command that the package prints. The command runs in the background because it returns
+// only when the node is ready.
 func (m *machine) enable() {
 	m.background.Go(func() {
 		if out, err := m.try("systemctl", "enable", "--now", "estorajed"); err != nil {
@@ -127,7 +127,7 @@ func (c cluster) testFormation() {
 	first.enable()
 	second.testFailedStart(func() { second.configure("port", "none") }, func() { second.configure("port", "8000") })
 	first.waitForStatusNaming(last.name())
-	if said := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(said, "not ready yet: ") { // dpkg returns before the minute is over
+	if said := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(said, "not ready yet: ") { // returns before the one-minute readiness timeout
 		c.t.Errorf("dpkg does not report that the node is not ready:\n%s", said)
 	}
 	first.waitForStatusNaming(last.name())
@@ -158,7 +158,7 @@ func (m *machine) testFailedStart(breakIt, repair func()) {
 	m.t.Helper()
 	breakIt()
 	if _, err := m.try("systemctl", "enable", "--now", "estorajed"); err == nil {
-		m.t.Errorf("%s starts although it cannot work", m.name())
+		m.t.Errorf("%s started despite a broken setup; want the start to fail", m.name())
 	}
 	repair()
 }
@@ -214,7 +214,7 @@ func (c cluster) testReload() {
 	}
 	m.configure("log-level", "loud")
 	if out, err := m.try("systemctl", "reload", "estorajed"); err == nil {
-		c.t.Errorf("a reload with an invalid configuration succeeds: %s", out)
+		c.t.Errorf("a reload with an invalid configuration succeeded, want an error: %s", out)
 	}
 	m.configure("log-level", "debug")
 	m.run("systemctl", "reload", "estorajed")
@@ -241,7 +241,7 @@ func (c cluster) testReload() {
 
 func (c cluster) testAutomaticRestart() {
 	m := c.machines[1]
-	// The unit's own limits would take 40 s.
+	// Shorten the watchdog and abort timeouts. With the unit's own values, restarting a hung node would take 40 s.
 	m.run("sh", "-c", "mkdir -p /run/systemd/system/estorajed.service.d && printf '[Service]\\nWatchdogSec=3s\\nTimeoutAbortSec=1s\\n' >/run/systemd/system/estorajed.service.d/short.conf")
 	m.run("systemctl", "daemon-reload")
 	m.run("systemctl", "restart", "estorajed")
@@ -305,10 +305,10 @@ func (c cluster) testUpgrade() {
 	close(done)
 	clients.Wait()
 	if state != "active" || strings.Contains(output, "not ready") {
-		c.t.Errorf("after the upgrade the node is %s:\n%s", state, output)
+		c.t.Errorf("after the upgrade the node is %s, want active and ready:\n%s", state, output)
 	}
 	if version := m.run("estorajed", "-version"); !strings.Contains(version, newer) {
-		c.t.Errorf("the upgraded program is %s", version)
+		c.t.Errorf("the upgraded program reports %s, want version %s", version, newer)
 	}
 	if after := m.read(configuration); after != before {
 		c.t.Errorf("the upgrade has changed the configuration to:\n%s", after)
@@ -341,7 +341,7 @@ func (c cluster) testUpgradeWithoutMajority() {
 	})
 	upgraded.background.Wait()
 	if took := time.Since(began); err != nil || took > 90*time.Second || !regexp.MustCompile(`not ready yet: .*node_[23]`).MatchString(said) {
-		c.t.Errorf("after %v apt does not name the missing nodes: %v\n%s", took, err, said)
+		c.t.Errorf("apt returned after %v with error %v; want it to succeed within 90s and name the missing nodes\n%s", took, err, said)
 	}
 	mustRun(c.t, "ip", "link", "set", hanging.interfaceName(), "up")
 	removed.enable()
@@ -358,7 +358,7 @@ func (m *machine) testTraceOfFailedRequest() {
 	m.t.Helper()
 	response, answer, err := m.request(http.MethodPut, "greeting", strings.NewReader("lost"))
 	if err != nil || response.StatusCode < 500 {
-		m.t.Fatalf("a write without a majority: %v, %v, %s", err, response, answer)
+		m.t.Fatalf("a write without a majority: %v, %v, %s; want a 5xx status", err, response, answer)
 	}
 	trace := regexp.MustCompile(`[0-9a-f]{32}`).FindString(answer)
 	m.eventually(func() error {

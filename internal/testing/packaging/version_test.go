@@ -20,7 +20,7 @@ func TestPackageVersionsAreValidInDebian(t *testing.T) {
 	} {
 		got, err := exec.Command("../../../packaging/deb/version.sh", tc.described, tc.time).CombinedOutput()
 		if err != nil || strings.TrimSpace(string(got)) != tc.want {
-			t.Errorf("%s of %s: %s, %v; want %s", tc.described, tc.time, got, err, tc.want)
+			t.Errorf("version.sh %s %s = %s, %v; want %s", tc.described, tc.time, got, err, tc.want)
 		}
 	}
 }
