@@ -37,7 +37,7 @@ type cluster struct {
 	*testing.T
 	table *ring.Table
 	nodes []*node
-	end   func() // ends all repairers
+	end   func() // stops all repairers
 }
 
 // A node is a replica, a coordinator and a repairer.
@@ -50,10 +50,10 @@ type node struct {
 	cluster  *cluster
 	down     atomic.Bool
 	busy     atomic.Bool
-	noHints  atomic.Bool  // hints do not reach this node's repairer
+	noHints  atomic.Bool  // this node's repairer gets no hints (notices of missed writes)
 	noPurges atomic.Bool  // purges do not reach this node
-	hangs    atomic.Int32 // messages of that phase get neither an answer nor an error
-	refuses  atomic.Int32 // number of updates that this node still refuses
+	hangs    atomic.Int32 // a register.Phase whose messages this node never answers
+	refuses  atomic.Int32 // number of upcoming Learn messages that this node will refuse
 	events   repair.Events
 
 	mu     sync.Mutex // guards the fields below
@@ -129,16 +129,16 @@ func (n *node) counted(what string) int {
 	return n.seen[what]
 }
 
-// Mend takes the place of the coordinator's Mend. The test sets what it does.
+// Mend is a stub for the coordinator's Mend. It calls n.mended, or fails if the test has not set that function.
 func (n *node) Mend(_ context.Context, k key.Key) error {
 	n.count("mend", 1)
 	if n.mended == nil {
-		return errors.New("others are away")
+		return errors.New("the other replicas are unreachable")
 	}
 	return n.mended(k)
 }
 
-// run starts all repairers. They run until end is called.
+// run starts all repairers. They run until c.end is called.
 func (c *cluster) run() {
 	ctx, cancel := context.WithCancel(c.Context())
 	var all sync.WaitGroup
@@ -158,7 +158,7 @@ func (c *cluster) run() {
 	})
 }
 
-// equal tells whether all nodes return the same digest.
+// equal reports whether all nodes return the same digest.
 func (c *cluster) equal() bool {
 	for _, n := range c.nodes {
 		if n.Repairer.Digest() != c.nodes[0].Repairer.Digest() {
@@ -168,10 +168,10 @@ func (c *cluster) equal() bool {
 	return true
 }
 
-// pass waits for d, in the bubble's time.
+// pass sleeps for d of virtual time.
 func (c *cluster) pass(d time.Duration) { time.Sleep(d) }
 
-// within waits until ok, for d at most, in the bubble's time.
+// within polls ok until it returns true, and returns how long that took. It fails the test after d of virtual time.
 func (c *cluster) within(d time.Duration, what string, ok func() bool) time.Duration {
 	c.Helper()
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
@@ -179,7 +179,7 @@ func (c *cluster) within(d time.Duration, what string, ok func() bool) time.Dura
 			return time.Since(began)
 		}
 		if time.Since(began) > d {
-			c.Fatalf("not within %v: %s", d, what)
+			c.Fatalf("timed out after %v waiting until %s", d, what)
 		}
 	}
 }
@@ -229,7 +229,7 @@ func (c *cluster) tombstones() (n int) {
 	return n
 }
 
-// force puts a record on a node's disk without any operation.
+// force writes a record directly to a node's disk, bypassing Paxos.
 func (n *node) force(t testing.TB, k key.Key, rec register.Record) {
 	t.Helper()
 	if err := n.disk.Put(t.Context(), k, 1, rec); err != nil {
@@ -266,11 +266,12 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 		return register.Answer{Reply: register.Refused}, nil
 	}
 	if m.Phase == register.Learn && !l.cluster.chosen(k, m.Record.Ballot) {
-		l.cluster.Errorf("%v is sent %v of %q, which is not chosen", l.id, m.Record.Ballot, k)
+		l.cluster.Errorf("%v was told to learn ballot %v of %q, which no majority holds", l.id, m.Record.Ballot, k)
 	}
 	a, err := l.Replica.Ask(ctx, k, m)
 	if m.Phase == register.Look && a.Clock == 0 {
-		a.Record = register.Record{Ballot: a.Record.Ballot, Version: a.Record.Version, Kind: a.Record.Kind} // as on the wire
+		// Keep only the fields sent on the wire.
+		a.Record = register.Record{Ballot: a.Record.Ballot, Version: a.Record.Version, Kind: a.Record.Kind}
 	}
 	a.Record.Value.Inline = nil
 	return a, err
@@ -325,7 +326,7 @@ func (l link) List(ctx context.Context, listing inventory.Listing) (inventory.En
 	return l.Repairer.List(ctx, listing)
 }
 
-// chosen tells whether a majority holds that ballot.
+// chosen reports whether a majority of the nodes holds k at the given ballot.
 func (c *cluster) chosen(k key.Key, ballot register.Stamp) bool {
 	n := 0
 	for _, other := range c.nodes {
@@ -337,16 +338,16 @@ func (c *cluster) chosen(k key.Key, ballot register.Stamp) bool {
 	return n > len(c.nodes)/2
 }
 
-// inBubble runs a test on a cluster that repairs itself from the start.
+// inBubble runs a test in a synctest bubble, on a cluster of n nodes whose repairers are already running.
 func inBubble(t *testing.T, n int, test func(t *testing.T, c *cluster)) {
 	inBubbleOf(t, n, func(*cluster) {}, test)
 }
 
-// inBubbleOf is inBubble for a cluster that is changed before it starts.
-func inBubbleOf(t *testing.T, n int, change func(c *cluster), test func(t *testing.T, c *cluster)) {
+// inBubbleOf is like inBubble, but calls setup on the cluster before starting it.
+func inBubbleOf(t *testing.T, n int, setup func(c *cluster), test func(t *testing.T, c *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, n)
-		change(c)
+		setup(c)
 		c.run()
 		defer c.end()
 		test(t, c)

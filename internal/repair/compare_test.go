@@ -9,7 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A lagging node answers by the ring table of its epoch. It has no copies.
+// lagging is a peer whose ring table may be out of date. It returns no digests for epochs later than its own, and holds
+// no copies.
 type lagging struct {
 	Peer
 	epoch uint64
@@ -34,7 +35,7 @@ func TestPartitionsThatChangedLatelyDoNotHinderTheOthers(t *testing.T) {
 		rd := NewComparison([]int{0, 1, 2, 3}, nil)
 		err := r.runRound(t.Context(), 2, rd)
 		if (err == nil) != (want != nil) || !slices.Equal(rd.parts, want) {
-			t.Errorf("with a node of epoch %d, partitions %v were compared, want %v: %v", epoch, rd.parts, want, err)
+			t.Errorf("with a peer at epoch %d, partitions %v were compared, want %v: %v", epoch, rd.parts, want, err)
 		}
 	}
 }

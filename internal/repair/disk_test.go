@@ -25,7 +25,7 @@ type disk struct {
 	lists    int
 }
 
-// after keeps the keys that were put.
+// after records the key of each Put. It is installed as the store's After hook.
 func (d *disk) after(c replicatest.Call) error {
 	if c.Method == "Put" {
 		d.mu.Lock()

@@ -10,32 +10,33 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+// newHints returns an empty set of hints. A hint records that a replica missed a write of a key.
 func newHints() hints { return hints{queues: map[ring.NodeID]*queue{}} }
 
 func TestHintsAreUniqueAndOrdered(t *testing.T) {
 	h := newHints()
 	for _, k := range []key.Key{"a", "b", "a", "c", "b"} {
 		if !h.note(2, k) {
-			t.Fatalf("no room for %q", k)
+			t.Fatalf("the hint for %q was refused", k)
 		}
 	}
 	if n := h.owed(2); n != 3 {
-		t.Errorf("%d are owed, want 3", n)
+		t.Errorf("%d hints are pending, want 3", n)
 	}
 	first := h.take(2, 2)
 	if !slices.Equal(first, []key.Key{"a", "b"}) {
-		t.Errorf("%q are taken first", first)
+		t.Errorf("the first take returned %q, want a and b", first)
 	}
 	if !h.note(2, "a") { // the replica misses the key again while it is being replayed
-		t.Error("no room for a")
+		t.Error("the second hint for key a was refused")
 	}
 	h.done(2, "a", 1)
 	h.back(2, "b")
 	if rest := h.take(2, 9); !slices.Equal(rest, []key.Key{"c", "a", "b"}) {
-		t.Errorf("%q are taken then", rest)
+		t.Errorf("the second take returned %q, want c, a and b", rest)
 	}
 	if n := h.owed(2); n != 3 {
-		t.Errorf("%d are owed while they are replayed, want 3", n)
+		t.Errorf("%d hints are pending while they are replayed, want 3", n)
 	}
 	h.giveUp(2, "c")
 	h.done(2, "a", 20)
@@ -44,10 +45,10 @@ func TestHintsAreUniqueAndOrdered(t *testing.T) {
 	}
 	h.done(2, "b", 300)
 	if q := h.drained(2); q == nil || q.drain != (Drain{Keys: 3, Left: 1, Bytes: 321}) {
-		t.Errorf("drained: %+v", q)
+		t.Errorf("drained returned %+v, want 3 keys replayed, 1 left and 321 bytes", q)
 	}
 	if h.owed(2) != 0 || len(h.queues) != 0 || h.take(2, 1) != nil {
-		t.Errorf("something is left: %+v", h.queues)
+		t.Errorf("hints remain after the queue was drained: %+v", h.queues)
 	}
 }
 
@@ -55,20 +56,20 @@ func TestHintsAreBounded(t *testing.T) {
 	h := newHints()
 	for i := range hintsMax {
 		if !h.note(2, key.Key(fmt.Sprint(i))) {
-			t.Fatalf("no room for the hint %d", i)
+			t.Fatalf("hint %d was refused below the limit", i)
 		}
 	}
 	if h.note(2, "one more") {
-		t.Error("there is room for one more")
+		t.Error("a hint beyond hintsMax was accepted; want it refused")
 	}
 	if !h.note(2, "7") || !h.note(3, "one more") {
-		t.Error("a hint that is there, or one for another node, is refused")
+		t.Error("a duplicate hint or a hint for another node was refused; want both accepted")
 	}
 	for _, k := range h.take(2, 1) {
 		h.done(2, k, 0)
 	}
 	if !h.note(2, "one more") {
-		t.Error("there is no room although one was taken")
+		t.Error("a hint was refused although a replayed hint had freed a slot")
 	}
 	h = newHints()
 	long := strings.Repeat("x", key.Max-8)
@@ -87,19 +88,19 @@ func TestRefusedHintIsRetriedAFewTimes(t *testing.T) {
 	h.note(2, "other")
 	for try := 1; try <= hintTries; try++ {
 		if keys := h.take(2, 2); !slices.Contains(keys, "k") {
-			t.Fatalf("try %d is not made: %q", try, keys)
+			t.Fatalf("attempt %d: take returned %q, want it to include k", try, keys)
 		}
 		h.back(2, "other") // an unreachable replica does not count as an attempt
 		if kept := h.again(2, "k"); kept != (try < hintTries) {
-			t.Errorf("after the refusal %d of %d: kept is %v", try, hintTries, kept)
+			t.Errorf("after refusal %d of %d: kept is %v; want the hint dropped only at the last refusal", try, hintTries, kept)
 		}
 	}
 	if n := h.owed(2); n != 1 {
-		t.Errorf("%d are owed, want the other one", n)
+		t.Errorf("%d hints are pending, want only the hint for the other key", n)
 	}
 	h.note(2, "k")
 	h.take(2, 2)
 	if !h.again(2, "k") {
-		t.Error("a renewed hint is dropped at its first refusal")
+		t.Error("a renewed hint was dropped at its first refusal; want its count of attempts reset")
 	}
 }

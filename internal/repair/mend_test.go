@@ -33,7 +33,8 @@ func (own) List(_ context.Context, _ int, _ func(int) bool, yield func(inventory
 	return yield(inventory.Entry{Key: "own"})
 }
 
-// A node returns nothing for a listing of another epoch. That must not count as having no keys.
+// A node returns no entries when it is asked for a listing in the wrong epoch. Leaf repair must not conclude that the
+// node has no keys.
 func TestLeafRepairIgnoresListingOfOtherEpoch(t *testing.T) {
 	set := ring.Set{Epoch: 3, Current: []ring.NodeID{1, 2, 3}}
 	table := &ring.Table{Epoch: 4, Sets: []ring.Set{set}}
@@ -45,12 +46,13 @@ func TestLeafRepairIgnoresListingOfOtherEpoch(t *testing.T) {
 		set.Epoch = epoch
 		l := NewLeafRepair(inventory.Suspect{}, 1, set, time.Time{})
 		if err := r.listKeys(t.Context(), set, l); !errors.Is(err, want) || l.Enough() != (want == nil) || want == nil && len(l.union.known) != 2 {
-			t.Errorf("epoch %d: %+v, %v", epoch, l.union, err)
+			t.Errorf("epoch %d: got keys %+v, error %v; want errStale in epoch 2, and both keys in epoch 3", epoch, l.union, err)
 		}
 	}
 }
 
-// floors is a clock that only keeps a floor.
+// floors is a fake Clock that stores only a floor: the time at or below which a node refuses ballots and may have
+// purged tombstones.
 type floors struct {
 	Clock
 	stands register.Time
@@ -63,7 +65,7 @@ func (f *floors) Rise(_ context.Context, floor register.Time) error {
 	return nil
 }
 
-// emptied is a node whose leaf is empty, because it has purged all keys there, below its floor.
+// emptied is a peer with an empty leaf. It acts as if all keys of the leaf were deleted and purged below its floor.
 type emptied struct {
 	Peer
 	floor register.Time
@@ -75,14 +77,14 @@ func (e emptied) List(_ context.Context, l inventory.Listing) (inventory.Entries
 	return inventory.Entries{Epoch: l.Epoch, Floor: e.floor}, nil
 }
 
-// A listing comes with the node's floor, read after the entries.
+// A listing includes the node's floor, which the node reads after it has collected the entries.
 func TestListingCarriesTheFloor(t *testing.T) {
 	table := &ring.Table{Epoch: 4, Sets: []ring.Set{{Epoch: 3, Current: []ring.NodeID{1, 2, 3}}}}
 	r := New(Config{
 		Node: 1, Store: own{}, Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 }, Clock: &floors{stands: 7},
 	})
 	if e, err := r.List(t.Context(), inventory.Listing{Epoch: 4, Leaves: []int{0}}); err != nil || e.Floor != 7 || len(e.List) != 1 {
-		t.Errorf("%+v, %v", e, err)
+		t.Errorf("List = %+v, %v; want one entry and floor 7", e, err)
 	}
 }
 
@@ -104,8 +106,8 @@ func (a *cleared) ClearSuspect(context.Context, inventory.Suspect, time.Time) er
 	return nil
 }
 
-// The other nodes have purged keys below their floors. A node that says from now on that it has no record must refuse
-// the same old ballots. So its floor must be as high as theirs.
+// The other nodes have purged keys below their floors. Once its leaf is repaired, this node also answers 'no record'
+// for those keys, so it must refuse the same old ballots. Its floor must therefore be as high as theirs.
 func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 	set := ring.Set{Epoch: 3, Current: []ring.NodeID{1, 2, 3}}
 	table := &ring.Table{Epoch: 4, Sets: []ring.Set{set}}
@@ -116,12 +118,13 @@ func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 		Peer: func(id ring.NodeID) Peer { return emptied{floor: register.Time(10 * id)} },
 	})
 	if err := r.mendLeaf(t.Context(), &sweep{}, inventory.Suspect{}); err != nil || disk.at != 30 {
-		t.Errorf("cleared at the floor %v: %v", disk.at, err)
+		t.Errorf("the leaf was cleared at floor %v, error %v; want floor 30", disk.at, err)
 	}
 }
 
-// Two nodes of five have lost the same key, so the listing of one must not count for the leaf of the other. If it did,
-// two more listings would be enough, and those two nodes may never have held the key.
+// A listing from a node whose own leaf is suspect must not count towards the majority. Suppose that two of five nodes
+// have lost the same key. If one could count the other's listing, it would need only two more. Those could come from
+// the two nodes that never held the key.
 func TestKeyUnionIgnoresReplicasThatDoubtTheLeafToo(t *testing.T) {
 	set := ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}
 	for _, tc := range []struct {
@@ -130,10 +133,10 @@ func TestKeyUnionIgnoresReplicasThatDoubtTheLeafToo(t *testing.T) {
 		doubted []ring.NodeID
 		enough  bool
 	}{
-		{"three sound ones", []ring.NodeID{3, 4, 5}, nil, true},
-		{"two sound ones and a doubted one", []ring.NodeID{4, 5}, []ring.NodeID{2}, false},
-		{"all others", []ring.NodeID{3, 5}, []ring.NodeID{2, 4}, true},
-		{"three sound ones beside a doubted one", []ring.NodeID{3, 4, 5}, []ring.NodeID{2}, true},
+		{"three trusted listings", []ring.NodeID{3, 4, 5}, nil, true},
+		{"two trusted listings and a suspect one", []ring.NodeID{4, 5}, []ring.NodeID{2}, false},
+		{"listings from all other nodes", []ring.NodeID{3, 5}, []ring.NodeID{2, 4}, true},
+		{"three trusted listings and a suspect one", []ring.NodeID{3, 4, 5}, []ring.NodeID{2}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := NewKeyUnion(set, 1)

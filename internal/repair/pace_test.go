@@ -17,15 +17,15 @@ var (
 func TestPaceLimitsKeysAndBytes(t *testing.T) {
 	for _, tc := range []struct {
 		name        string
-		keys, bytes float64 // taken in each step
+		keys, bytes float64 // amounts consumed in each step
 		limits      limits
-		perSecond   float64 // steps
+		perSecond   float64 // expected steps per second
 	}{
-		{"keys at rest", 1, 10, atRest, keysPerSecond},
+		{"keys while idle", 1, 10, atRest, keysPerSecond},
 		{"keys while busy", 1, 10, whileBusy, keysPerSecondBusy},
-		{"bytes at rest", 1, 1 << 20, atRest, bytesPerSecond / (1 << 20)},
+		{"bytes while idle", 1, 1 << 20, atRest, bytesPerSecond / (1 << 20)},
 		{"bytes while busy", 1, 1 << 20, whileBusy, bytesPerSecondBusy / (1 << 20)},
-		{"one value that is larger than a second's worth", 1, 2 * bytesPerSecond, atRest, 0.5},
+		{"one value that is larger than the budget for one second", 1, 2 * bytesPerSecond, atRest, 0.5},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var p pace
@@ -56,24 +56,24 @@ func TestPaceAllowsOnlyAShortBurstAfterAPause(t *testing.T) {
 	}
 }
 
-// Keys that need no bytes do not wait for the bytes of others. Bytes do not wait for keys either: the key of a value is
-// paid for before its bytes.
+// Keys and bytes have separate rate limits. A repair that transfers no bytes does not wait for the byte budget. A
+// transfer does not wait for the key budget, because its key was charged earlier.
 func TestKeysAndBytesAreLimitedSeparately(t *testing.T) {
 	const own = time.Second/keysPerSecondBusy + time.Millisecond
 	var p pace
 	now := time.Unix(1, 0)
 	p.take(now, keysPerSecondBusy, 0, whileBusy)
 	if wait := p.take(now, 0, 1, whileBusy); wait > own {
-		t.Errorf("a byte waits %v for keys", wait)
+		t.Errorf("with the key budget used up, one byte waits %v; want no extra wait", wait)
 	}
 	p = pace{}
 	p.take(now, 0, bytesPerSecondBusy, whileBusy)
 	if wait := p.take(now, 1, 0, whileBusy); wait > own {
-		t.Errorf("a key waits %v for bytes", wait)
+		t.Errorf("with the byte budget used up, one key waits %v; want no extra wait", wait)
 	}
 }
 
-// A caller that gives up waiting gets its reservation back, so that those behind it do not wait for it.
+// A caller that stops waiting releases its reserved budget, so that later callers are not delayed.
 func TestCancelledWaitReturnsItsReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Busy: func() bool { return true }})
@@ -82,25 +82,25 @@ func TestCancelledWaitReturnsItsReservation(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
 				if r.pay(ctx, 1, 64<<20) {
-					t.Error("a wait of many seconds is over after one")
+					t.Error("pay for 64 MiB succeeded within a second; want it to time out")
 				}
 			}()
 		}
 		time.Sleep(2 * time.Second)
 		began := time.Now()
 		if !r.pay(t.Context(), 1, bytesPerSecondBusy) || time.Since(began) > time.Second {
-			t.Errorf("a second's worth takes %v", time.Since(began))
+			t.Errorf("pay for one second's byte budget took %v, want success within 1s", time.Since(began))
 		}
 	})
 }
 
-// Each caller waits for its own bytes only, at the rate of that moment.
+// Callers take turns. In its turn, each caller waits only for its own bytes, at the rate limit that applies then.
 func TestCallersWaitOnlyForTheirOwnBytes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var busy atomic.Bool
 		busy.Store(true)
 		r := New(Config{Busy: busy.Load})
-		time.Sleep(pauseFor) // virtual time begins with a pause
+		time.Sleep(pauseFor) // skip the governor's pause at the start of virtual time
 		began := time.Now()
 		over := make(chan time.Duration, 3)
 		for range cap(over) {
@@ -113,7 +113,7 @@ func TestCallersWaitOnlyForTheirOwnBytes(t *testing.T) {
 		busy.Store(false)
 		for i, want := range []time.Duration{8 * time.Second, 9 * time.Second, 10 * time.Second} {
 			if got := <-over; got < want-time.Second || got > want+time.Second/2 {
-				t.Errorf("the wait %d is over after %v, want %v", i, got, want)
+				t.Errorf("wait %d ended after %v, want %v", i, got, want)
 			}
 		}
 	})
@@ -127,17 +127,17 @@ func TestPurgesYieldToRepairs(t *testing.T) {
 		name           string
 		busy           bool
 		menders        int
-		mended, purged float64 // least share of the rate limit
+		mended, purged float64 // minimum shares of the rate limit that repairs and purges must get
 	}{
-		{"both, at rest", false, keysAtOnce, 0.9, 0.03},
-		{"both, while busy", true, keysAtOnce, 0.9, 0.03},
-		{"purges alone, at rest", false, 0, 0, 0.95},
+		{"repairs and purges, while idle", false, keysAtOnce, 0.9, 0.03},
+		{"repairs and purges, while busy", true, keysAtOnce, 0.9, 0.03},
+		{"purges alone, while idle", false, 0, 0, 0.95},
 		{"purges alone, while busy", true, 0, 0, 0.95},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				r := New(Config{Busy: func() bool { return tc.busy }})
-				time.Sleep(pauseFor) // virtual time begins with a pause
+				time.Sleep(pauseFor) // skip the governor's pause at the start of virtual time
 				ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
 				defer cancel()
 				var all sync.WaitGroup
@@ -161,7 +161,7 @@ func TestPurgesYieldToRepairs(t *testing.T) {
 				}
 				m, p := float64(mended.Load())/pace, float64(purged.Load())/pace
 				if m < tc.mended || p < tc.purged || m+p > 1.01 {
-					t.Errorf("mending has %.2f of the pace, purging %.2f; want at least %.2f and %.2f, and not more than the pace", m, p, tc.mended, tc.purged)
+					t.Errorf("repairs got %.2f of the rate limit and purges %.2f; want at least %.2f and %.2f, and at most 1 in total", m, p, tc.mended, tc.purged)
 				}
 			})
 		})
@@ -172,7 +172,7 @@ func TestBusyNodeRepairsKeysInGroups(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const seconds = 10
 		r := New(Config{Busy: func() bool { return true }})
-		time.Sleep(pauseFor) // virtual time begins with a pause
+		time.Sleep(pauseFor) // skip the governor's pause at the start of virtual time
 		ctx, cancel := context.WithTimeout(t.Context(), seconds*time.Second)
 		defer cancel()
 		var mu sync.Mutex
@@ -195,7 +195,7 @@ func TestBusyNodeRepairsKeysInGroups(t *testing.T) {
 			t.Errorf("%d keys in %d s, want nearly %d", keys, seconds, pace)
 		}
 		if len(groups) > int(seconds*time.Second/groupInterval)+1 {
-			t.Errorf("%d keys in %d groups", keys, len(groups))
+			t.Errorf("%d keys were repaired in %d groups, want at most one group per groupInterval", keys, len(groups))
 		}
 	})
 }
@@ -203,14 +203,14 @@ func TestBusyNodeRepairsKeysInGroups(t *testing.T) {
 func TestKeyCancelledBeforeItsGroupReturnsItsReservation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		r := New(Config{Busy: func() bool { return true }})
-		// By then the key has been paid for, and the next group has not begun.
+		// The timeout fires after the key was charged to the rate limit, but before the next group of keys starts.
 		ctx, cancel := context.WithTimeout(t.Context(), groupInterval*3/5)
 		defer cancel()
 		if err := r.work(ctx, "k", CauseHint, nil); err == nil {
-			t.Error("the key was repaired")
+			t.Error("work succeeded; want it to time out")
 		}
 		if r.pace.keys.level < 0 {
-			t.Errorf("%v keys are owed", -r.pace.keys.level)
+			t.Errorf("the key budget is overdrawn by %v; want the reservation released", -r.pace.keys.level)
 		}
 	})
 }

@@ -21,21 +21,21 @@ func TestPurgeRetriesBackOffAndEnd(t *testing.T) {
 			pauses = append(pauses, now.Sub(last))
 			last = now
 			u.Tried(now, told, false)
-			u.Keep(now, "k", purge) // the same tombstone is proven once more
+			u.Keep(now, "k", purge) // queuing the same purge again must not reset the backoff
 			if len(pauses) >= tellTries {
 				u.Tried(now, told, true)
 			}
 		}
 	}
 	if len(pauses) != tellTries || pauses[0] != tellFirst || pauses[1] != 2*tellFirst || pauses[tellTries-1] != tellLast {
-		t.Errorf("the pauses are %v", pauses)
+		t.Errorf("the pauses are %v; want tellTries pauses that double from tellFirst up to tellLast", pauses)
 	}
 	u.Keep(now, "k", purge)
 	for range tellTries {
 		u.Tried(now, PurgeRetry{Key: "k", Message: purge}, false)
 	}
 	if u.Tried(now, PurgeRetry{Key: "k", Message: purge}, false); len(u) > 0 {
-		t.Errorf("after %d tries there is %+v", tellTries, u)
+		t.Errorf("after %d tries %+v is still queued; want nothing", tellTries, u)
 	}
 }
 
@@ -46,12 +46,12 @@ func TestPurgeRetriesAreBoundedAndKeepTheNewestProof(t *testing.T) {
 		u.Keep(now, key.Key(fmt.Sprint(i)), purge)
 	}
 	if len(u) != purgeMax {
-		t.Errorf("%d are kept", len(u))
+		t.Errorf("%d retries are queued, want purgeMax", len(u))
 	}
 	u.Tried(now, PurgeRetry{Key: "7", Message: purge}, false)
 	purge.Ballot = register.Stamp{Time: 9, Node: 1}
 	u.Keep(now, "7", purge)
 	if got := u[purgeTarget{"7", 2}]; got.Message.Ballot != purge.Ballot || got.tries != 0 {
-		t.Errorf("a newer proof is kept as %+v", got)
+		t.Errorf("the purge of a newer tombstone is queued as %+v; want the new ballot and 0 tries", got)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// purgedWithin is the longest time until a tombstone that all nodes hold is purged: its age, the pause between visits,
-// and the time until the floor has passed it.
+// purgedWithin bounds how long it takes to purge a tombstone that all nodes hold. It covers the minimum tombstone age,
+// the pause between scans for tombstones, and the wait until the replicas refuse all older ballots.
 const purgedWithin = 4 * time.Minute
 
 func TestTombstoneIsPurgedOnceAllReplicasHoldIt(t *testing.T) {
@@ -38,7 +38,7 @@ func TestTombstoneIsPurgedOnceAllReplicasHoldIt(t *testing.T) {
 			k := name(i)
 			rec, body, err := c.nodes[i%3].Coordinator.Read(t.Context(), k, false)
 			if err != nil || rec.Present() != (i >= 10) {
-				t.Errorf("%q is read as %+v, %v", k, rec, err)
+				t.Errorf("%q is read as %+v, %v; want only the first 10 keys to be absent", k, rec, err)
 			}
 			if body != nil {
 				body.Close()
@@ -47,7 +47,7 @@ func TestTombstoneIsPurgedOnceAllReplicasHoldIt(t *testing.T) {
 		before := c.traffic()
 		c.pass(time.Hour)
 		if !c.equal() || c.traffic() != before {
-			t.Errorf("purged keys are repaired: %d looks, lists and rounds, then %d", before, c.traffic())
+			t.Errorf("the request count went from %d to %d after the purge; want equal copies and no further requests", before, c.traffic())
 		}
 	})
 }
@@ -75,8 +75,8 @@ func TestYoungTombstonesAreKept(t *testing.T) {
 	})
 }
 
-// A replica that does not hear of a purge is told again. So no round has to settle a tombstone that the
-// others have purged.
+// A purge message that does not reach a replica is sent again. Without the retry, a repair round would find the
+// leftover tombstone and have to run Paxos on its key.
 func TestUnansweredPurgeIsRetried(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		for i := range 10 {
@@ -90,14 +90,14 @@ func TestUnansweredPurgeIsRetried(t *testing.T) {
 		c.within(time.Minute, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		for _, m := range c.nodes {
 			if n := m.counted("round settled"); n > 0 {
-				t.Errorf("%v has settled %d keys", m.id, n)
+				t.Errorf("%v ran Paxos on %d keys, want none", m.id, n)
 			}
 		}
 	})
 }
 
-// A replica's copy is damaged after the tombstone was proven, so the replica cannot purge. It is told less and less
-// often, and finally not any more.
+// After all replicas have confirmed a tombstone, one replica's copy is damaged, so that replica cannot purge it. The
+// purge message is retried with growing pauses, and finally dropped.
 func TestPurgeRetriesEndForDamagedReplica(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
@@ -109,12 +109,12 @@ func TestPurgeRetriesEndForDamagedReplica(t *testing.T) {
 		last.noPurges.Store(false)
 		c.pass(time.Hour)
 		if n := last.counted("purge"); n < 2 || n > 10 {
-			t.Errorf("it is told %d times", n)
+			t.Errorf("the damaged replica got %d purge messages, want 2 to 10", n)
 		}
 	})
 }
 
-// Replicas that do not answer delay no other purges.
+// Retries to an unresponsive replica must not delay the purging of other tombstones.
 func TestPurgeRetriesDelayNoOtherPurges(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		last := c.nodes[2]
@@ -123,23 +123,23 @@ func TestPurgeRetriesDelayNoOtherPurges(t *testing.T) {
 			c.nodes[0].remove(t, name(i))
 		}
 		last.noPurges.Store(true)
-		c.within(purgedWithin, "all is proven", func() bool { return c.tombstones() <= 200 })
+		c.within(purgedWithin, "two nodes have purged all tombstones", func() bool { return c.tombstones() <= 200 })
 		last.hangs.Store(int32(register.Purge))
 		last.noPurges.Store(false)
 		c.pass(30 * time.Second)
 		c.nodes[0].put(t, "k", []byte("value"))
 		c.nodes[0].remove(t, "k")
 		c.pass(time.Second) // until all nodes have the tombstone
-		took := c.within(5*time.Minute, "the next tombstone is purged where it can be", func() bool {
+		took := c.within(5*time.Minute, "a responsive node has purged the new tombstone", func() bool {
 			rec, err := c.nodes[1].disk.Head(t.Context(), "k")
 			return err == nil && rec.Kind == register.None
 		})
-		t.Logf("it took %v", took)
+		t.Logf("the purge took %v", took)
 	})
 }
 
-// The purger may forget that a replica has not heard of a purge. Then a round settles the tombstone that is left, and
-// it is purged again.
+// Dropping a purge retry is safe. A repair round finds the leftover tombstone and makes the replicas agree on the key,
+// after which the tombstone is purged again.
 func TestRemainingTombstoneIsPurgedByARound(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
@@ -167,14 +167,14 @@ func TestMovingPartitionPurgesNothing(t *testing.T) {
 		c.pass(time.Hour)
 		for _, m := range c.nodes {
 			if n := m.counted("purge"); n > 0 {
-				t.Errorf("%v is told to purge", m.id)
+				t.Errorf("%v was told to purge while the partition is moving", m.id)
 			}
 		}
 	})
 }
 
-// While the nodes are busy, a backlog of tombstones does not delay repairs, whether hints or rounds have found them.
-// The tombstones are purged nevertheless.
+// On busy nodes, a backlog of tombstones must not delay repairs. This holds whether the keys to repair come from hints
+// (notices of missed writes) or from rounds. Purging continues meanwhile.
 func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 	const missed, tombstones = 1200, 2400
 	for _, tc := range []struct {
@@ -182,8 +182,8 @@ func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 		away    int  // index of the node that misses the writes; the first node purges
 		noHints bool // there are no hints for the missed writes
 	}{
-		{"hints of the node that purges", 2, false},
-		{"rounds of the node that purges", 0, true},
+		{"the purging node replays hints", 2, false},
+		{"the purging node catches up by rounds", 0, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			took := map[bool]time.Duration{}
@@ -207,7 +207,7 @@ func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 						m.busy.Store(true)
 					}
 					c.nodes[tc.away].down.Store(false)
-					took[due] = c.within(2*time.Minute, "all is mended", func() bool {
+					took[due] = c.within(2*time.Minute, "all keys are repaired", func() bool {
 						for i := range missed {
 							if c.nodes[tc.away].holds(t, name(i)) == nil {
 								return false
@@ -216,13 +216,13 @@ func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 						return true
 					})
 					if due && c.tombstones() < tombstones {
-						t.Errorf("only %d tombstones are left when all is mended: there were too few to prove anything", c.tombstones())
+						t.Errorf("only %d tombstones are left after the repairs; the backlog was too small for this test", c.tombstones())
 					}
 				})
 			}
-			t.Logf("%d keys are mended in %v, with %d tombstones due in %v", missed, took[false], tombstones, took[true])
+			t.Logf("repairing %d keys took %v; with a backlog of %d tombstones it took %v", missed, took[false], tombstones, took[true])
 			if took[true] > took[false]*5/4 {
-				t.Errorf("%d keys are mended in %v, but with %d tombstones due in %v", missed, took[false], tombstones, took[true])
+				t.Errorf("repairing %d keys took %v; with a backlog of %d tombstones it took %v, want at most a quarter longer", missed, took[false], tombstones, took[true])
 			}
 		})
 	}

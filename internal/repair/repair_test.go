@@ -19,7 +19,8 @@ import (
 
 func name(i int) key.Key { return key.Key(fmt.Sprint("key/", i)) }
 
-// outage makes the last node miss some writes: new keys, overwrites, deletes and long values. It returns how many.
+// outage takes the last node down and makes it miss writes: new keys, overwrites, deletes and long values. It returns
+// the number of missed writes.
 func (c *cluster) outage(writes int) int {
 	first, last := c.nodes[0], c.nodes[len(c.nodes)-1]
 	for i := range writes {
@@ -59,6 +60,8 @@ func (c *cluster) caughtUp(writes int) {
 	}
 }
 
+// A hint records that a replica missed a write of a key. Replaying the hints must be enough for the replica to catch
+// up.
 func TestReplicaCatchesUpByHints(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		n := c.outage(40)
@@ -80,7 +83,7 @@ func TestReplicaCatchesUpByHints(t *testing.T) {
 		c.pass(5 * time.Minute)
 		for _, m := range c.nodes {
 			if m.counted("list") > 0 {
-				t.Errorf("%v had to list entries", m.id)
+				t.Errorf("%v was asked to list entries; want the hints to suffice", m.id)
 			}
 		}
 	})
@@ -101,7 +104,7 @@ func TestReplicaCatchesUpByDigestsWithoutHints(t *testing.T) {
 			t.Errorf("%d keys were pulled, want %d", got, n)
 		}
 		if first.counted("round taught")+first.counted("hint taught") > 0 {
-			t.Error("the others lacked nothing")
+			t.Error("the first node repaired keys; want only the returning node to do so")
 		}
 	})
 }
@@ -126,12 +129,12 @@ func TestEqualCopiesCauseNoTransfer(t *testing.T) {
 				after[what] += m.counted(what)
 			}
 			if s := m.Repairer.Status(); s.Catching || s.Peers[0].Agreed.IsZero() || time.Since(s.Peers[0].Agreed) > 2*time.Minute {
-				t.Errorf("%v: %+v", m.id, s)
+				t.Errorf("%v has status %+v; want it caught up, with a recent round that found no difference", m.id, s)
 			}
 		}
 		for _, what := range traffic {
 			if after[what] != before[what] {
-				t.Errorf("%d times %s", after[what]-before[what], what)
+				t.Errorf("%d %s requests were sent although the copies are equal; want none", after[what]-before[what], what)
 			}
 		}
 		if n := after["digests"] - before["digests"]; n < 100 || n > 3*2*3*60 {
@@ -140,10 +143,10 @@ func TestEqualCopiesCauseNoTransfer(t *testing.T) {
 	})
 }
 
-// An interrupted write may have reached any replica. The others may hold an older state, or nothing, or each
-// a different state.
+// An interrupted write may have reached only one replica. The others may hold an older record, no record, or different
+// records. Repair must settle the key: run Paxos so that all replicas agree on one state.
 func TestInterruptedWriteIsSettled(t *testing.T) {
-	bubble := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // when a bubble's time begins
+	bubble := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // the start of synctest's virtual time
 	at := func(n int) register.Stamp {
 		return register.Stamp{Time: register.TimeOf(bubble.Add(-time.Hour)) + register.Time(n), Node: 9}
 	}
@@ -159,11 +162,11 @@ func TestInterruptedWriteIsSettled(t *testing.T) {
 		name   string
 		copies [3]register.Record
 	}{
-		{"one has it, the others nothing", [3]register.Record{{}, {}, rec(1, register.Data)}},
-		{"one has it, the others what was before", [3]register.Record{rec(1, register.Data), rec(2, register.Data), rec(1, register.Data)}},
-		{"one has a tombstone that the others have purged", [3]register.Record{rec(1, register.Tombstone), {}, {}}},
-		{"each has another one", [3]register.Record{rec(1, register.Data), rec(2, register.Data), rec(3, register.Tombstone)}},
-		{"one has another one, one none", [3]register.Record{rec(1, register.Data), {}, rec(3, register.Data)}},
+		{"one replica has the write, the others no record", [3]register.Record{{}, {}, rec(1, register.Data)}},
+		{"one replica has the write, the others an older record", [3]register.Record{rec(1, register.Data), rec(2, register.Data), rec(1, register.Data)}},
+		{"one replica has a tombstone that the others have purged", [3]register.Record{rec(1, register.Tombstone), {}, {}}},
+		{"all three records differ", [3]register.Record{rec(1, register.Data), rec(2, register.Data), rec(3, register.Tombstone)}},
+		{"two records differ, the third is missing", [3]register.Record{rec(1, register.Data), {}, rec(3, register.Data)}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inBubble(t, 3, func(t *testing.T, c *cluster) {
@@ -178,7 +181,7 @@ func TestInterruptedWriteIsSettled(t *testing.T) {
 					settled += m.counted("round settled") + m.counted("hint settled")
 				}
 				if settled == 0 {
-					t.Error("the state was not settled")
+					t.Error("no node ran Paxos to settle the key")
 				}
 				held := c.nodes[0].holds(t, "k")
 				for _, m := range c.nodes {
@@ -189,7 +192,7 @@ func TestInterruptedWriteIsSettled(t *testing.T) {
 				lists := c.nodes[0].counted("list")
 				c.pass(time.Hour)
 				if now := c.nodes[0].counted("list"); now != lists {
-					t.Errorf("the nodes go on to list entries: %d, then %d times", lists, now)
+					t.Errorf("the nodes keep listing entries although the copies are equal: the count rose from %d to %d", lists, now)
 				}
 			})
 		})
@@ -206,7 +209,7 @@ func TestDamagedCopiesAreMendedWithBackoff(t *testing.T) {
 		m.disk.mu.Unlock()
 		c.pass(10 * time.Minute)
 		if n := m.counted("mend"); n < 3*8 || n > 3*20 {
-			t.Errorf("%d attempts in ten minutes", n)
+			t.Errorf("%d repair attempts in ten minutes, want 8 to 20 for each of the 3 keys", n)
 		}
 		m.mu.Lock()
 		m.mended = func(k key.Key) error {
@@ -216,17 +219,17 @@ func TestDamagedCopiesAreMendedWithBackoff(t *testing.T) {
 			return nil
 		}
 		m.mu.Unlock()
-		c.within(2*time.Minute, "all is mended", func() bool { return m.counted("damage mended") == 3 })
+		c.within(2*time.Minute, "all copies are repaired", func() bool { return m.counted("damage mended") == 3 })
 		before := m.counted("mend")
 		c.pass(time.Hour)
 		if n := m.counted("mend"); n != before {
-			t.Errorf("%d attempts upon sound copies", n-before)
+			t.Errorf("%d attempts to repair intact copies, want none", n-before)
 		}
 	})
 }
 
-// Some copies wait for each other, and an operator has to act. Others only wait for a node to come back. The two are
-// counted separately.
+// A repair can be blocked because another copy is damaged too, which needs an operator. It can also be blocked until an
+// unreachable node returns. The status counts the two cases separately.
 func TestUnmendableKeysAreCounted(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
@@ -238,7 +241,7 @@ func TestUnmendableKeysAreCounted(t *testing.T) {
 			case name(1):
 				return &register.QuorumError{Answered: 1, Replicas: 2, Cause: register.ErrUnreachable}
 			}
-			return &register.QuorumError{Answered: 2, Replicas: 2} // other rounds were in the way
+			return &register.QuorumError{Answered: 2, Replicas: 2} // lost to competing Paxos rounds
 		}
 		m.mu.Unlock()
 		m.disk.mu.Lock()
@@ -252,16 +255,16 @@ func TestUnmendableKeysAreCounted(t *testing.T) {
 		c.pass(3 * time.Second)
 		got := m.Repairer.Status().Blocked
 		if got[repair.ObstacleDamaged] != 1 || got[repair.ObstacleSilent] != 1 {
-			t.Errorf("%v cannot be mended, want one of each kind", got)
+			t.Errorf("the blocked repairs are %v, want one of each kind", got)
 		}
 		if m.counted("damage blocked") < 2 || m.counted("suspect blocked") < 1 || m.counted("damage error") < 1 {
-			t.Errorf("seen: %v", m.seen)
+			t.Errorf("got events %v; want at least 2 'damage blocked', 1 'suspect blocked' and 1 'damage error'", m.seen)
 		}
 		m.disk.mu.Lock()
 		clear(m.damaged)
 		clear(m.suspects)
 		m.disk.mu.Unlock()
-		c.within(2*time.Minute, "none is counted", func() bool {
+		c.within(2*time.Minute, "no repair counts as blocked", func() bool {
 			s := m.Repairer.Status()
 			return s.Blocked[repair.ObstacleDamaged]+s.Blocked[repair.ObstacleSilent] == 0
 		})
@@ -301,23 +304,23 @@ func TestSuspectLeafIsMendedFromAMajority(t *testing.T) {
 		c.pass(10 * time.Minute)
 		m.mu.Lock()
 		if len(mended) > 0 {
-			t.Errorf("%q are mended although only one other node tells what there should be", mended)
+			t.Errorf("%q were repaired although only one other node could list the leaf's keys", mended)
 		}
 		m.mu.Unlock()
 		c.nodes[2].down.Store(false)
 		c.within(5*time.Minute, "the leaf is cleared", func() bool { return len(m.Suspects()) == 0 })
 		for _, k := range leaf {
 			if !slices.Contains(mended, k) {
-				t.Errorf("%q is not mended; %q are", k, mended)
+				t.Errorf("%q was not repaired; the repaired keys are %q", k, mended)
 			}
 		}
 		if len(mended) < 2*len(leaf) {
-			t.Errorf("the leaf is cleared although a key was not mended: %q", mended)
+			t.Errorf("the leaf was cleared without retrying after a failed repair; attempts: %q", mended)
 		}
 	})
 }
 
-// The only copy of a key cannot be mended, and there are no vain attempts.
+// A key's only copy cannot be repaired, so the repairer must not try.
 func TestOnlyCopyIsNotMended(t *testing.T) {
 	inBubble(t, 1, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
@@ -330,12 +333,12 @@ func TestOnlyCopyIsNotMended(t *testing.T) {
 		c.within(purgedWithin, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		c.pass(time.Hour)
 		if n := m.counted("mend") + m.counted("damage error") + m.counted("suspect error"); n > 0 {
-			t.Errorf("%d attempts to mend it", n)
+			t.Errorf("%d attempts to repair the only copy, want none", n)
 		}
 	})
 }
 
-// While requests are under way, repair goes on slowly.
+// Repair slows down, but continues, while the nodes serve client requests.
 func TestRepairYieldsToRequests(t *testing.T) {
 	const n = 600
 	times := map[bool]time.Duration{}
@@ -353,7 +356,7 @@ func TestRepairYieldsToRequests(t *testing.T) {
 		})
 	}
 	if times[false] > 2*time.Second || times[true] < 5*times[false] {
-		t.Errorf("%d keys take %v at rest, %v while the nodes are busy", n, times[false], times[true])
+		t.Errorf("%d keys took %v on idle nodes and %v on busy nodes; want at most 2s when idle, and at least 5 times as long when busy", n, times[false], times[true])
 	}
 }
 
@@ -369,17 +372,18 @@ func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
 		last.keys["damaged"] = true
 		last.disk.mu.Unlock()
 		last.down.Store(false)
-		c.within(5*time.Second, "the sound key is replayed", func() bool { return string(last.holds(t, "sound")) == "value" })
+		c.within(5*time.Second, "the undamaged key is replayed", func() bool { return string(last.holds(t, "sound")) == "value" })
 		c.within(5*time.Second, "no hint is left", func() bool { return c.nodes[0].Repairer.Status().Peers[1].Owed == 0 })
 	})
 }
 
-// The ring table is of epoch 3, and all sets are of epoch 2. So the sets are the same in both epochs. In an earlier epoch
-// they were others, and of a later one this node knows nothing yet.
+// A node answers only for epochs in which it knows that a partition had its current holders. Here the ring table is at
+// epoch 3 and the holders last changed in epoch 2, so the node answers for both. Epoch 1 had different holders, and the
+// node does not know epoch 4 yet.
 func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
-		c.within(5*time.Second, "its own copy is there, too", func() bool { return string(c.nodes[0].holds(t, "k")) == "value" })
+		c.within(5*time.Second, "the first node has stored its own copy", func() bool { return string(c.nodes[0].holds(t, "k")) == "value" })
 		p := partition("k")
 		for _, tc := range []struct {
 			epoch  uint64
@@ -405,7 +409,7 @@ func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 			}
 		}
 		if e, err := c.nodes[0].Repairer.List(t.Context(), inventory.Listing{Epoch: 3, Partition: 1 << 40}); err != nil || len(e.List) > 0 {
-			t.Errorf("a partition that is none: %+v, %v", e, err)
+			t.Errorf("List of a nonexistent partition = %+v, %v; want an empty list", e, err)
 		}
 	})
 }
@@ -421,10 +425,10 @@ func TestOnlyCommonPartitionsAreCompared(t *testing.T) {
 	}, func(t *testing.T, c *cluster) {
 		c.pass(5 * time.Minute)
 		if s := c.nodes[0].Repairer.Status(); len(s.Peers) != 1 || s.Peers[0].Node != 2 || s.Peers[0].Agreed.IsZero() {
-			t.Errorf("%+v", s)
+			t.Errorf("unexpected status %+v; want finished rounds with exactly the peers that share a partition", s)
 		}
 		if s := c.nodes[1].Repairer.Status(); len(s.Peers) != 2 || s.Catching {
-			t.Errorf("%+v", s)
+			t.Errorf("unexpected status %+v; want finished rounds with exactly the peers that share a partition", s)
 		}
 	})
 }

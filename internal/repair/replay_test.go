@@ -13,15 +13,16 @@ import (
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 )
 
-// drained records an event of the node's repairer.
+// drained records a Drained event. The repairer sends it when no hints (notices of missed writes) are left for a
+// replica.
 func (n *node) drained(d repair.Drain) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.drains = append(n.drains, d)
 }
 
-// When no hints are left for a replica, there is one event with the totals. This holds even if the replica was down in
-// between, or did not take a key. The event tells whether the replica was down or only slow.
+// When no hints are left for a replica, the repairer sends exactly one event with the totals. This holds even if the
+// replica went down during the replay, or refused a key. The event reports whether the replica was down or only slow.
 func TestEndOfHintsIsReportedOnce(t *testing.T) {
 	inBubble(t, 3, func(t *testing.T, c *cluster) {
 		first, last := c.nodes[0], c.nodes[2]
@@ -35,7 +36,7 @@ func TestEndOfHintsIsReportedOnce(t *testing.T) {
 				want.Took = first.drains[0].Took
 			}
 			if !slices.Equal(first.drains, []repair.Drain{want}) {
-				t.Errorf("told: %+v, want %+v", first.drains, want)
+				t.Errorf("got events %+v, want %+v", first.drains, want)
 			}
 			first.drains = nil
 		}
@@ -67,8 +68,8 @@ func TestEndOfHintsIsReportedOnce(t *testing.T) {
 	})
 }
 
-// While no majority can store a state, each attempt to settle it costs the working replicas a sync. So
-// attempts must be rare.
+// Repair settles a key by running Paxos on it. While no majority can store the record, each attempt fails but still
+// costs the working replicas a sync. So attempts must be rare.
 func TestFailedSettlingIsRetriedRarely(t *testing.T) {
 	var full atomic.Bool
 	inBubbleOf(t, 3, func(c *cluster) {
@@ -86,12 +87,12 @@ func TestFailedSettlingIsRetriedRarely(t *testing.T) {
 		c.within(time.Minute, "the copies are equal at first", c.equal)
 		full.Store(true)
 		if _, err := first.Write(t.Context(), name(1), register.Change{Kind: register.Data}, bytes.NewReader([]byte("after")), -1); err == nil {
-			t.Fatal("a write succeeds that one of three has taken")
+			t.Fatal("a write succeeded although only one of three replicas could store it; want an error")
 		}
 		before := first.Calls("Put")
 		c.pass(10 * time.Second)
 		if tries := first.Calls("Put") - before; tries > 150 {
-			t.Errorf("within ten seconds the first node wrote the state anew %d times", tries)
+			t.Errorf("within ten seconds the first node rewrote the record %d times, want at most 150", tries)
 		}
 		full.Store(false)
 		c.within(time.Minute, "the copies are equal once there is room", c.equal)

@@ -12,8 +12,8 @@ import (
 
 const leavesOf = 2 * inventory.Fan
 
-// A side is one node's copies in a test of rounds: a ballot for each key. A key is a number, from which its leaf
-// and partition follow.
+// A side holds one node's copies in a comparison, as a map from key to ballot. Keys are numbers; partOf and leafAt
+// derive their partition and leaf.
 type side map[int]uint64
 
 func partOf(n int) int { return n % 3 }
@@ -65,7 +65,7 @@ func play(t *testing.T, r *Comparison, own, theirs side, most int) (examined []k
 	}
 	for n := 0; ; n++ {
 		if n > 100_000 {
-			t.Fatal("the round has no end")
+			t.Fatal("the round did not finish within 100,000 steps")
 		}
 		s := r.Step()
 		asked[s]++
@@ -96,17 +96,17 @@ func TestRoundFindsExactlyTheLackingKeys(t *testing.T) {
 		want     []int // the keys to examine
 		bothWays map[int]bool
 	}{
-		{"nothing", func(_, _ side) {}, nil, nil},
+		{"no difference", func(_, _ side) {}, nil, nil},
 		{"an older copy", func(own, _ side) { own[5] = 1 }, []int{5}, nil},
 		{"no copy", func(own, _ side) { delete(own, 6); delete(own, 7) }, []int{6, 7}, nil},
 		{"older copies of the other node are not examined", func(_, theirs side) { theirs[5] = 1; delete(theirs, 9) }, nil, nil},
 		{"older copies of the other node are examined where this node had nothing to pull", func(_, theirs side) { theirs[5] = 1; delete(theirs, 9) }, []int{5, 9}, map[int]bool{0: true, 2: true}},
-		{"many", func(own, _ side) {
+		{"many copies missing", func(own, _ side) {
 			for n := range 500 {
 				delete(own, n)
 			}
 		}, upTo(500), nil},
-		{"all", func(own, _ side) { clear(own) }, upTo(2000), nil},
+		{"all copies missing", func(own, _ side) { clear(own) }, upTo(2000), nil},
 	} {
 		for _, most := range []int{5, 50, 5000} {
 			t.Run(fmt.Sprint(tc.name, " in lists of ", most), func(t *testing.T) {
@@ -125,10 +125,10 @@ func TestRoundFindsExactlyTheLackingKeys(t *testing.T) {
 					t.Errorf("%d keys are examined, %.5q..., want %d", len(examined), examined, len(want))
 				}
 				if len(tc.want) == 0 && r.result.Divergent == 0 && (asked[AskDigests] > 1 || asked[AskEntries] > 0 || asked[AwaitWrites] > 0) {
-					t.Errorf("copies that agree are asked for more than their digests: %v", asked)
+					t.Errorf("the round took steps %v although the copies agree; want only one request for digests", asked)
 				}
 				if r.result.Partitions != 3 {
-					t.Errorf("result %+v", r.result)
+					t.Errorf("got result %+v, want 3 partitions", r.result)
 				}
 			})
 		}
@@ -147,25 +147,26 @@ func TestRoundReportsPartitionsWithNothingToPull(t *testing.T) {
 	r := NewComparison([]int{0, 1, 2}, nil)
 	play(t, r, own, theirs, 10)
 	if got := r.nothingToPull(); len(got) != 1 || !got[2] {
-		t.Errorf("got partitions %v, want 2", got)
+		t.Errorf("got partitions %v, want only partition 2", got)
 	}
 	if r.result.Divergent != 2 || r.result.Lacking != 1 {
-		t.Errorf("result %+v", r.result)
+		t.Errorf("got result %+v, want 2 divergent partitions and 1 lacking key", r.result)
 	}
 }
 
-// A write may be under way at the first look at the digests. If it is over at the second look, there is no difference.
+// A write in progress can make the digests differ briefly. If they match at the second comparison, the round must
+// report no difference.
 func TestRoundIgnoresWritesInProgress(t *testing.T) {
 	own, theirs := side{0: 10}, side{0: 20}
 	r := NewComparison([]int{0}, nil)
 	r.Compare([]uint64{fold(own.leaves(0))}, []uint64{fold(theirs.leaves(0))}, 0)
 	if r.Step() != AwaitWrites {
-		t.Fatalf("step %v, want a pause", r.Step())
+		t.Fatalf("step %v, want AwaitWrites", r.Step())
 	}
 	r.Awaited()
 	own[0] = 20
 	if examined, asked := play(t, r, own, theirs, 10); len(examined) > 0 || asked[AskEntries] > 0 || r.result.Divergent != 0 {
-		t.Errorf("%q are examined, after %v", examined, asked)
+		t.Errorf("the round examined %q and took steps %v; want no listing and no difference", examined, asked)
 	}
 }
 

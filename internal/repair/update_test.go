@@ -9,7 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// behind makes the last node miss those values. Then it makes all nodes busy, and brings the last one back.
+// behind writes the given values while the last node is down. It then makes all nodes busy, brings the last node back
+// up, and returns it.
 func (c *cluster) behind(values map[key.Key][]byte) *node {
 	last := c.nodes[len(c.nodes)-1]
 	c.pass(time.Minute)
@@ -24,17 +25,18 @@ func (c *cluster) behind(values map[key.Key][]byte) *node {
 	return last
 }
 
-// A value may wait for the rate limit for longer than evidence lasts. It is still sent, at the first attempt.
+// Before repair sends a value, it surveys the replicas, and the survey's result expires after a while. A long value may
+// wait for the rate limit beyond that expiry. It must still be delivered at the first attempt.
 func TestBusyNodeStillSendsLongValues(t *testing.T) {
 	for _, tc := range []struct {
 		name       string
 		keys, size int
-		noHints    bool // no hints: rounds find the keys
+		noHints    bool // missed writes are not recorded, so comparison rounds must find the keys
 	}{
-		{"one that takes longer than evidence lasts", 1, 56 << 20, false},
-		{"some at once", 14, 4 << 20, false},
-		{"some at once, found by digests", 14, 4 << 20, true},
-		{"some at once that take longer than one key may", 9, 16 << 20, false},
+		{"one value that waits until the survey expires", 1, 56 << 20, false},
+		{"several values", 14, 4 << 20, false},
+		{"several values, found by digests", 14, 4 << 20, true},
+		{"several values that together exceed the timeout for one key", 9, 16 << 20, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inBubble(t, 3, func(t *testing.T, c *cluster) {
@@ -46,8 +48,10 @@ func TestBusyNodeStillSendsLongValues(t *testing.T) {
 					values[name(i)] = bytes.Repeat([]byte{byte(i)}, tc.size)
 				}
 				last := c.behind(values)
-				c.within(2*time.Minute, "the last node has them", func() bool {
-					c.nodes[0].put(t, "other", nil) // so that floors rise: without requests they stand still
+				c.within(2*time.Minute, "the last node has all values", func() bool {
+					// Keep writing, so that surveys expire. A replica's floor (the time up to which it refuses
+					// ballots) rises only while there are requests.
+					c.nodes[0].put(t, "other", nil)
 					for k := range values {
 						if rec, _ := last.disk.Head(t.Context(), k); !rec.Present() {
 							return false
@@ -57,16 +61,16 @@ func TestBusyNodeStillSendsLongValues(t *testing.T) {
 				})
 				for k, v := range values {
 					if !bytes.Equal(last.holds(t, k), v) {
-						t.Errorf("%q is another one", k)
+						t.Errorf("the last node holds the wrong value for %q", k)
 					}
 				}
 				for _, m := range c.nodes {
 					if n := m.counted("hint error") + m.counted("round error"); n > 0 {
-						t.Errorf("%v failed with %d keys", m.id, n)
+						t.Errorf("%v failed to repair %d keys, want no failures", m.id, n)
 					}
 				}
 				if n := last.counted("learn"); n != tc.keys && !tc.noHints {
-					t.Errorf("%d updates for %d keys", n, tc.keys)
+					t.Errorf("%d updates for %d keys, want one per key", n, tc.keys)
 				}
 			})
 		})
@@ -83,13 +87,13 @@ func TestRefusedUpdateIsRetriedAFewTimes(t *testing.T) {
 			first := c.nodes[0]
 			c.within(5*time.Second, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
 			if e, n := first.counted("hint error"), first.counted("hint taught"); e != tc.errors || n != tc.taught {
-				t.Errorf("%d refusals: %d errors, %d times updated; want %d and %d", tc.refusals, e, n, tc.errors, tc.taught)
+				t.Errorf("%d refusals: %d errors, %d successful updates; want %d and %d", tc.refusals, e, n, tc.errors, tc.taught)
 			}
 		})
 	}
 }
 
-// One replica does not answer a look. The answers of the others must not become too old to be used because of that.
+// One replica never answers Look messages. Repair must not wait for it so long that the other replicas' answers expire.
 func TestHangingReplicaDelaysNoOtherRepair(t *testing.T) {
 	inBubble(t, 5, func(t *testing.T, c *cluster) {
 		for _, m := range c.nodes {
@@ -97,9 +101,9 @@ func TestHangingReplicaDelaysNoOtherRepair(t *testing.T) {
 		}
 		last := c.behind(map[key.Key][]byte{"k": make([]byte, 8<<20)})
 		c.nodes[1].hangs.Store(int32(register.Look))
-		c.within(time.Minute, "the last node has it", func() bool { return len(last.holds(t, "k")) > 0 })
+		c.within(time.Minute, "the last node has the value", func() bool { return len(last.holds(t, "k")) > 0 })
 		if n := last.counted("round error"); n > 0 {
-			t.Errorf("it failed %d times", n)
+			t.Errorf("the repair failed %d times, want no failures", n)
 		}
 	})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+// moving returns a ring table in which partition 1 is moving between the given holders, and partition 0 is not moving.
 func moving(epoch uint64, current, next []ring.NodeID) *ring.Table {
 	return &ring.Table{Epoch: epoch, Sets: []ring.Set{{Epoch: 1, Current: current}, {Epoch: epoch, Current: current, Next: next}}}
 }
@@ -20,19 +21,19 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 	up := func(ring.NodeID) bool { return true }
 	for _, tc := range []struct {
 		node ring.NodeID
-		with int // other nodes to compare with
+		with int // number of other nodes that the node must compare its copies with
 	}{{4, 2}, {2, 1}} {
 		v := NewVerification(tc.node)
 		v.See(moving(7, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
 		for range tc.with {
 			if epoch, complete := v.Complete(1); epoch != 7 || complete {
-				t.Errorf("%v: complete %v in epoch %d, before it has compared with %d nodes", tc.node, complete, epoch, tc.with)
+				t.Errorf("%v: complete is %v in epoch %d; want false in epoch 7 until it has compared with %d nodes", tc.node, complete, epoch, tc.with)
 			}
 			with, parts := v.Next(up)
 			if with == 0 || with == tc.node || !slices.Equal(parts, []int{1}) {
-				t.Fatalf("%v compares %v with %v", tc.node, parts, with)
+				t.Fatalf("%v compares partitions %v with %v; want partition 1 with another node", tc.node, parts, with)
 			}
-			v.Compared(with, 1, 6) // in an earlier epoch
+			v.Compared(with, 1, 6) // a comparison in an earlier epoch must not count
 			v.Compared(with, 1, 7)
 			v.Compared(with, 1, 7)
 		}
@@ -44,16 +45,17 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 		}
 		v.See(moving(9, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
 		if epoch, complete := v.Complete(1); epoch != 9 || complete {
-			t.Errorf("%v: complete %v in epoch %d, with what it compared in an earlier one", tc.node, complete, epoch)
+			t.Errorf("%v: complete is %v in epoch %d; want false in epoch 9, where earlier comparisons do not count", tc.node, complete, epoch)
 		}
 		v.See(&ring.Table{Epoch: 10, Sets: []ring.Set{{Epoch: 1, Current: []ring.NodeID{1}}, {Epoch: 10, Current: []ring.NodeID{1}}}})
 		if epoch, _ := v.Complete(1); epoch != 0 {
-			t.Errorf("%v still moves in epoch %d", tc.node, epoch)
+			t.Errorf("%v still tracks a move in epoch %d; want none", tc.node, epoch)
 		}
 	}
 }
 
-// A floorClock only raises floors.
+// A floorClock is a fake Clock that implements only Rise. A node's floor is the time at or below which it refuses
+// ballots.
 type floorClock struct {
 	Clock
 	floor register.Time
@@ -67,7 +69,8 @@ func (c *floorClock) Rise(_ context.Context, floor register.Time) error {
 	return c.err
 }
 
-// The other nodes may have purged tombstones. A node that joins must refuse the deleted values as they do.
+// The other nodes may have purged tombstones below their floors. A joining node must adopt their floor, so that it also
+// refuses late writes of the deleted values.
 func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 	table := moving(7, []ring.NodeID{1}, []ring.NodeID{2})
 	for _, tc := range []struct {
@@ -82,24 +85,24 @@ func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 		c.Compare([]uint64{3}, []uint64{3}, tc.floor)
 		r.compared(t.Context(), 1, table, c)
 		if _, complete := r.Complete(1); complete != tc.complete || complete && clock.floor != tc.floor {
-			t.Errorf("floor %d, raised %v: complete %v, with floor %d", tc.floor, tc.err, complete, clock.floor)
+			t.Errorf("peer's floor %d, Rise error %v: got complete %v and floor %d; want complete exactly if the floor was adopted", tc.floor, tc.err, complete, clock.floor)
 		}
 	}
 }
 
-// What a node may still lack must keep its copies from counting as complete.
+// A partition must not count as complete while the node may still lack some of its keys.
 func TestPartitionWithMissingKeysIsNotComplete(t *testing.T) {
 	for name, lose := range map[string]func(c *Comparison){
-		"a repair failed":      func(c *Comparison) { c.examine(0, []key.Key{"k"}); c.Examined([]Result{Failed}) },
-		"the leaf is in doubt": func(c *Comparison) { c.differ(0, 1); c.Listed(entriesOf(1), doubted(entriesOf(1))) },
-		"a copy is damaged":    func(c *Comparison) { c.differ(0, 1); c.Listed(entriesOf(1), damaged(entriesOf(2))) },
+		"a repair failed":     func(c *Comparison) { c.examine(0, []key.Key{"k"}); c.Examined([]Result{Failed}) },
+		"the leaf is suspect": func(c *Comparison) { c.differ(0, 1); c.Listed(entriesOf(1), doubted(entriesOf(1))) },
+		"a copy is damaged":   func(c *Comparison) { c.differ(0, 1); c.Listed(entriesOf(1), damaged(entriesOf(2))) },
 	} {
 		c := NewComparison([]int{0, 1}, nil)
 		c.Compare([]uint64{1, 1}, []uint64{2, 1}, 3)
 		c.Awaited()
 		lose(c)
 		if parts, _ := c.Complete(); !slices.Equal(parts, []int{1}) {
-			t.Errorf("%s: complete are %v, want only partition 1", name, parts)
+			t.Errorf("%s: the complete partitions are %v, want only partition 1", name, parts)
 		}
 	}
 }

@@ -12,13 +12,16 @@ import (
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 )
 
+// These tests cover a replica's two bounds on ballot times. The ceiling is a durable upper bound on every ballot that
+// the replica has promised, accepted or issued. The floor is the time at or below which it refuses all ballots.
+
 func TestStampsLieBelowDurableCeiling(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}
 		d := driver{t, newReplica(store, replica.Events{})}
 		for range 20 {
 			if s := d.stamp(); s.Time >= store.Ceiling() {
-				t.Fatalf("stamp %v, ceiling %v", s, store.Ceiling())
+				t.Fatalf("stamp %v is not below the ceiling %v", s, store.Ceiling())
 			}
 			time.Sleep(time.Second)
 		}
@@ -34,14 +37,14 @@ func TestRestartKeepsPromisesAndOrderOfStamps(t *testing.T) {
 		last := d.stamp()
 		again := driver{t, newReplica(store.Crash(), replica.Events{})}
 		if a := again.accept("k", promised); a.Reply != register.Refused {
-			t.Errorf("an accept that might break a forgotten promise: %+v", a)
+			t.Errorf("an accept that might break a promise made before the restart: got %+v, want Refused", a)
 		}
 		s := again.stamp()
 		if !last.Less(s) {
-			t.Errorf("stamp %v after a restart, %v before", s, last)
+			t.Errorf("stamp %v after a restart, want one above %v", s, last)
 		}
 		if a := again.prepare("k", s); a.Reply != register.Promised {
-			t.Errorf("prepare: %+v", a)
+			t.Errorf("prepare: got %+v, want Promised", a)
 		}
 	})
 }
@@ -77,7 +80,7 @@ func TestCeilingIsRaisedAheadOnlyWhileBusy(t *testing.T) {
 		n := store.Calls("RaiseCeiling")
 		time.Sleep(time.Hour)
 		if more := store.Calls("RaiseCeiling") - n; more > 2 {
-			t.Errorf("the ceiling was raised %d times in an hour in which nothing happened", more)
+			t.Errorf("the ceiling was raised %d times in an idle hour, want at most 2", more)
 		}
 		if s := d.Status(); s.Floor > s.Ceiling || s.Clock.Wall().Sub(s.Floor.Wall()) > time.Hour+time.Minute {
 			t.Errorf("status %+v", s)
@@ -98,7 +101,7 @@ func TestPromisesBelowFloorAreForgotten(t *testing.T) {
 		b := d.stamp()
 		d.prepare("k", b)
 		if s := d.Status(); s.Promises != 1 {
-			t.Fatalf("status %+v", s)
+			t.Fatalf("status %+v, want 1 promise", s)
 		}
 		for range 2 * int(register.Window/time.Second) {
 			d.stamp()
@@ -108,7 +111,7 @@ func TestPromisesBelowFloorAreForgotten(t *testing.T) {
 			t.Errorf("status %+v, want the floor above %v", s, b)
 		}
 		if a := d.accept("k", b); a.Reply != register.Refused {
-			t.Errorf("an accept below the floor: %+v", a)
+			t.Errorf("an accept below the floor: got %+v, want Refused", a)
 		}
 	})
 }
@@ -124,17 +127,17 @@ func TestRaisedFloorSurvivesRestart(t *testing.T) {
 			t.Errorf("the floor is %v, want %v: %v", d.Floor(), floor, err)
 		}
 		if a := d.prepare("k", old); a.Reply != register.Refused {
-			t.Errorf("a prepare below the floor: %+v", a)
+			t.Errorf("a prepare below the floor: got %+v, want Refused", a)
 		}
 		if again := newReplica(store.Crash(), replica.Events{}); again.Floor() < floor {
-			t.Errorf("after a restart the floor is %v, it was %v", again.Floor(), floor)
+			t.Errorf("after a restart the floor is %v, want at least %v", again.Floor(), floor)
 		}
 		if err := d.Rise(t.Context(), floor.Add(-time.Second)); err != nil || d.Floor() != floor {
 			t.Errorf("the floor fell to %v: %v", d.Floor(), err)
 		}
 		skew := &register.SkewError{}
 		if err := d.Rise(t.Context(), floor.Add(30*24*time.Hour)); !errors.As(err, &skew) || d.Floor() != floor {
-			t.Errorf("a floor a month ahead: %v", err)
+			t.Errorf("Rise to a month ahead returned %v; want a SkewError and an unchanged floor", err)
 		}
 	})
 }
@@ -149,10 +152,10 @@ func TestReplicaWorksAfterWallClockIsSetBack(t *testing.T) {
 		d := driver{t, newReplica(store, replica.Events{})}
 		b := d.stamp()
 		if a := d.prepare("k", b); a.Reply != register.Promised {
-			t.Errorf("prepare: %+v", a)
+			t.Errorf("prepare: got %+v, want Promised", a)
 		}
 		if a := d.accept("k", b); a.Reply != register.Accepted {
-			t.Errorf("accept: %+v", a)
+			t.Errorf("accept: got %+v, want Accepted", a)
 		}
 	})
 }
@@ -167,11 +170,11 @@ func TestFailedCeilingPreventsPromises(t *testing.T) {
 	}}
 	d := driver{t, newReplica(store, replica.Events{})}
 	if _, err := d.Stamp(t.Context(), 0); !errors.Is(err, broken) {
-		t.Errorf("Stamp: %v", err)
+		t.Errorf("Stamp returned %v, want the store's error", err)
 	}
 	b := register.Stamp{Time: register.TimeOf(time.Now()), Node: 2}
 	if _, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Prepare, Ballot: b, Epoch: 1}); !errors.Is(err, broken) {
-		t.Errorf("prepare: %v", err)
+		t.Errorf("prepare returned %v, want the store's error", err)
 	}
 	if s := d.Status(); s.Promises != 0 {
 		t.Errorf("status %+v", s)

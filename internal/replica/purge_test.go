@@ -17,7 +17,8 @@ import (
 
 var oneSet = ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 
-// deleted stores a tombstone of k and has it proven.
+// deleted stores a tombstone for k and returns its ballot. It also sends the replica the proof: the message that all
+// replicas hold the tombstone. Only such a proven tombstone may be purged.
 func (d driver) deleted(k key.Key) register.Stamp {
 	d.Helper()
 	b := d.stamp()
@@ -29,14 +30,16 @@ func (d driver) deleted(k key.Key) register.Stamp {
 	}
 	proof := survey.Proof()
 	if len(proof) != 1 {
-		d.Fatalf("%d messages of proof", len(proof))
+		d.Fatalf("got %d proof messages, want 1", len(proof))
 	}
 	if a := d.ask(k, proof[0]); a.Reply != register.Accepted {
-		d.Fatalf("purge: %+v", a)
+		d.Fatalf("purge: got %+v, want Accepted", a)
 	}
 	return b
 }
 
+// A proven tombstone is purged once the floor has passed it. The floor is the time at or below which the replica
+// refuses all ballots.
 func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}
@@ -47,7 +50,7 @@ func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 		first := d.deleted("k")
 		d.deleted("again")
 		if a := d.look("k"); a.Record.Ballot != first || !a.Proven {
-			t.Errorf("before its time: %+v", a)
+			t.Errorf("before the purge is due: got %+v, want the proven tombstone", a)
 		}
 		again := d.stamp()
 		d.prepare("again", again)
@@ -57,13 +60,13 @@ func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if s := d.Status(); s.Proven != 0 || store.Calls("Purge") != 1 {
-			t.Errorf("%d purged, status %+v", store.Calls("Purge"), s)
+			t.Errorf("%d purges, status %+v; want 1 purge and no proven tombstones left", store.Calls("Purge"), s)
 		}
 		if a := d.look("k"); !a.Record.Ballot.IsZero() {
-			t.Errorf("after its time: %+v", a)
+			t.Errorf("after the purge is due: got %+v, want no record", a)
 		}
 		if a := d.look("again"); a.Record.Ballot != again {
-			t.Errorf("what was put again: %+v", a)
+			t.Errorf("key rewritten after its delete: got %+v, want the new record", a)
 		}
 		cancel()
 		if err := <-done; err != nil {
@@ -72,8 +75,9 @@ func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 	})
 }
 
-// The wall clock was wrong by hours and has been corrected. If a replica kept a tombstone for those hours, it would
-// differ from a restarted replica, which purges it.
+// A wall clock was hours fast and has been corrected, so the hybrid clock is still hours ahead. The replica must not
+// keep tombstones until the wall clock catches up. If it did, it would differ from a restarted replica, which purges
+// them.
 func TestProvenTombstonesArePurgedWhileHybridTimeIsAhead(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}
@@ -87,12 +91,12 @@ func TestProvenTombstonesArePurgedWhileHybridTimeIsAhead(t *testing.T) {
 		d.deleted("k")
 		time.Sleep(3 * register.Window)
 		if s := d.Status(); s.Proven != 0 || store.Calls("Purge") != 1 {
-			t.Errorf("%d purged, status %+v", store.Calls("Purge"), s)
+			t.Errorf("%d purges, status %+v; want 1 purge and no proven tombstones left", store.Calls("Purge"), s)
 		}
 	})
 }
 
-// In another epoch, other nodes would have to hold the tombstone, too.
+// A proof is valid only in its own epoch. In a later epoch, the key may have new replicas that lack the tombstone.
 func TestProofEndsWithItsEpoch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}
@@ -109,7 +113,7 @@ func TestProofEndsWithItsEpoch(t *testing.T) {
 			time.Sleep(time.Second)
 		}
 		if head, _ := store.Head(ctx, "k"); head.Ballot != b || d.Status().Proven != 0 {
-			t.Errorf("the store holds %v, %d are proven", head.Ballot, d.Status().Proven)
+			t.Errorf("the store holds %v and %d tombstones are proven; want the tombstone kept, but no longer proven", head.Ballot, d.Status().Proven)
 		}
 	})
 }
@@ -121,10 +125,10 @@ func TestDamagedCopyIsMended(t *testing.T) {
 		reply  error
 		mended bool
 	}{
-		"with a record":    {found: func(b register.Stamp) register.Found { return register.Found{Epoch: 1, Record: *value(b)} }, mended: true},
-		"with no record":   {found: func(register.Stamp) register.Found { return found }, mended: true},
-		"the round failed": {found: func(register.Stamp) register.Found { return found }, reply: errors.New("no quorum")},
-		"of another epoch": {found: func(register.Stamp) register.Found { return register.Found{Epoch: 2} }},
+		"with a record":             {found: func(b register.Stamp) register.Found { return register.Found{Epoch: 1, Record: *value(b)} }, mended: true},
+		"with no record":            {found: func(register.Stamp) register.Found { return found }, mended: true},
+		"the round failed":          {found: func(register.Stamp) register.Found { return found }, reply: errors.New("no quorum")},
+		"result from another epoch": {found: func(register.Stamp) register.Found { return register.Found{Epoch: 2} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := &replicatest.Store{}
@@ -136,11 +140,11 @@ func TestDamagedCopyIsMended(t *testing.T) {
 			want := tc.found(d.stamp())
 			err := d.Mend(t.Context(), "k", func(context.Context) (register.Found, error) { return want, tc.reply })
 			if (err == nil) != tc.mended {
-				t.Fatalf("mend: %v", err)
+				t.Fatalf("Mend returned %v; want an error exactly if the round failed or used another epoch", err)
 			}
 			head, err := store.Head(t.Context(), "k")
 			if tc.mended && (err != nil || head.Ballot != want.Record.Ballot) || !tc.mended && err == nil {
-				t.Errorf("the store holds %v, %v", head.Ballot, err)
+				t.Errorf("Head returned %v, %v; want the round's result after a repair, and an error otherwise", head.Ballot, err)
 			}
 		})
 	}
@@ -148,12 +152,12 @@ func TestDamagedCopyIsMended(t *testing.T) {
 
 func TestMendOfSoundCopyNeedsNoRound(t *testing.T) {
 	d := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}
-	if err := d.Mend(t.Context(), "k", func(context.Context) (register.Found, error) { panic("a round") }); err != nil {
+	if err := d.Mend(t.Context(), "k", func(context.Context) (register.Found, error) { panic("unexpected round for an intact copy") }); err != nil {
 		t.Error(err)
 	}
 }
 
-// The key's replicas may change while the purge waits or reads. A new one may not hold the tombstone.
+// A purge must stop if the key's replicas change while it waits or reads, because a new replica may lack the tombstone.
 func TestPurgeStopsIfReplicasChangeMeanwhile(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}
@@ -172,7 +176,7 @@ func TestPurgeStopsIfReplicasChangeMeanwhile(t *testing.T) {
 		go d.Run(ctx)
 		time.Sleep(3 * register.Window)
 		if n := store.Calls("Purge"); n != 0 || epoch.Load() != 2 {
-			t.Errorf("%d purges of %v in epoch %d", n, b, epoch.Load())
+			t.Errorf("%d purges of %v in epoch %d; want no purge, and epoch 2", n, b, epoch.Load())
 		}
 	})
 }

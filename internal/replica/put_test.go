@@ -28,18 +28,18 @@ func TestMissingValueIsFetchedFromOtherReplicas(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name    string
-		sources map[ring.NodeID]source // all but this node, which is 1
+		sources map[ring.NodeID]source // what each other node returns; the node under test is 1
 		asked   []ring.NodeID
 		fails   bool
 	}{
-		{"from the first", map[ring.NodeID]source{2: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"from the second", map[ring.NodeID]source{2: {err: gone}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"not of another version", map[ring.NodeID]source{2: {"right", register.Stamp{Time: 8}, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"not other bytes", map[ring.NodeID]source{2: {"wrong", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"not too few", map[ring.NodeID]source{2: {"r", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"not too many", map[ring.NodeID]source{2: {"rightright", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"but nobody has them", map[ring.NodeID]source{2: {"wrong", version, nil}, 3: {err: gone}}, []ring.NodeID{2, 3}, true},
-		{"but nobody is named", nil, []ring.NodeID{1}, true},
+		{"first source has the value", map[ring.NodeID]source{2: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
+		{"first source is unreachable", map[ring.NodeID]source{2: {err: gone}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
+		{"first source has another version", map[ring.NodeID]source{2: {"right", register.Stamp{Time: 8}, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
+		{"first source sends wrong bytes", map[ring.NodeID]source{2: {"wrong", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
+		{"first source sends too few bytes", map[ring.NodeID]source{2: {"r", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
+		{"first source sends too many bytes", map[ring.NodeID]source{2: {"rightright", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
+		{"no source has the value", map[ring.NodeID]source{2: {"wrong", version, nil}, 3: {err: gone}}, []ring.NodeID{2, 3}, true},
+		{"no other node is listed as a source", nil, []ring.NodeID{1}, true},
 	} {
 		for _, times := range []int{1, register.InlineMax} {
 			t.Run(tc.name, func(t *testing.T) {
@@ -50,7 +50,7 @@ func TestMissingValueIsFetchedFromOtherReplicas(t *testing.T) {
 					Fetch: func(_ context.Context, from ring.NodeID, _ key.Key, wanted register.Stamp) (register.Record, io.ReadCloser, error) {
 						s, ok := tc.sources[from]
 						if !ok || wanted != version {
-							t.Errorf("version %v is fetched from %v", wanted, from)
+							t.Errorf("unexpected fetch of version %v from %v", wanted, from)
 						}
 						if s.err != nil {
 							return register.Record{}, nil, s.err
@@ -77,22 +77,22 @@ func TestMissingValueIsFetchedFromOtherReplicas(t *testing.T) {
 				if tc.fails {
 					var nothing *register.NothingError
 					if !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &nothing) {
-						t.Errorf("%+v, %v", a, err)
+						t.Errorf("Ask = %+v, %v; want a NothingError that wraps ErrNoBytes", a, err)
 					}
 					if a := d.look("k"); !a.Record.Ballot.IsZero() {
-						t.Errorf("record %+v", a.Record)
+						t.Errorf("the failed accept left the record %+v, want none", a.Record)
 					}
 					return
 				}
 				if err != nil || a.Reply != register.Accepted || fetched != 1 {
-					t.Fatalf("%+v, %v; %d were fetched", a, err, fetched)
+					t.Fatalf("Ask = %+v, %v after %d successful fetches; want Accepted after 1", a, err, fetched)
 				}
 				got, body, err := d.Read(t.Context(), "k")
 				if err != nil || got.Ballot != b || got.Version != version {
-					t.Fatalf("%+v, %v", got, err)
+					t.Fatalf("Read = %+v, %v; want the accepted record", got, err)
 				}
 				if value, err := io.ReadAll(body); err != nil || !bytes.Equal(value, want) {
-					t.Errorf("%d bytes, %v", len(value), err)
+					t.Errorf("read %d bytes, error %v; want the fetched value", len(value), err)
 				}
 			})
 		}
@@ -107,7 +107,7 @@ func TestOpenReturnsRecordAndValue(t *testing.T) {
 	})}
 	look := register.Message{Phase: register.Look, Epoch: 2}
 	if a, body, err := d.Open(t.Context(), "k", look); err != nil || body != nil || a.Reply != register.Shown || !a.Record.Ballot.IsZero() {
-		t.Errorf("of nothing: %+v, %v", a, err)
+		t.Errorf("Open of a missing key = %+v, %v; want no record", a, err)
 	}
 	b := d.stamp()
 	if _, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Epoch: 2, Record: value(b)}); err != nil {
@@ -115,21 +115,21 @@ func TestOpenReturnsRecordAndValue(t *testing.T) {
 	}
 	a, body, err := d.Open(t.Context(), "k", look)
 	if err != nil || a.Reply != register.Shown || a.Record.Ballot != b {
-		t.Fatalf("%+v, %v", a, err)
+		t.Fatalf("Open = %+v, %v; want the accepted record", a, err)
 	}
 	if got, _ := io.ReadAll(body); string(got) != "v" {
-		t.Errorf("bytes %q", got)
+		t.Errorf("the value is %q, want v", got)
 	}
 	for epoch, told := range map[uint64]uint64{1: 0, 3: 3} {
 		behind, look.Epoch = 0, epoch
 		if a, body, err := d.Open(t.Context(), "k", look); err != nil || body != nil || a.Reply != register.Stale || behind != told {
-			t.Errorf("of epoch %d: %+v, %v; told %d", epoch, a, err, behind)
+			t.Errorf("Open in epoch %d = %+v, %v, and Behind got %d; want Stale, with Behind called only for a newer epoch", epoch, a, err, behind)
 		}
 	}
 	store.Damage("k")
 	look.Epoch = 2
 	var damage *register.DamageError
 	if _, body, err := d.Open(t.Context(), "k", look); !errors.As(err, &damage) || body != nil {
-		t.Errorf("of a damaged copy: %v", err)
+		t.Errorf("Open of a damaged copy returned %v, want a DamageError", err)
 	}
 }

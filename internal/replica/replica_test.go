@@ -25,7 +25,7 @@ func newReplica(store replica.Store, events replica.Events) *replica.Replica {
 	return replica.New(replica.Config{Node: 1, Store: store, Epoch: func(key.Key) uint64 { return 1 }, Events: events})
 }
 
-// driver asks a replica as a coordinator would.
+// A driver sends messages to a replica as a coordinator would.
 type driver struct {
 	testing.TB
 	*replica.Replica
@@ -64,6 +64,7 @@ func (d driver) accept(k key.Key, b register.Stamp) register.Answer {
 	return d.ask(k, register.Message{Phase: register.Accept, Record: value(b)})
 }
 
+// look asks for the record of k without requesting a promise.
 func (d driver) look(k key.Key) register.Answer {
 	d.Helper()
 	return d.ask(k, register.Message{Phase: register.Look})
@@ -74,10 +75,10 @@ func TestRoundMakesRecordDurable(t *testing.T) {
 	d := driver{t, newReplica(store, replica.Events{})}
 	b := d.stamp()
 	if a := d.prepare("k", b); a.Reply != register.Promised || !a.Record.Ballot.IsZero() {
-		t.Fatalf("prepare: %+v", a)
+		t.Fatalf("prepare: got %+v, want Promised with no record", a)
 	}
 	if a := d.accept("k", b); a.Reply != register.Accepted {
-		t.Fatalf("accept: %+v", a)
+		t.Fatalf("accept: got %+v, want Accepted", a)
 	}
 	if head, _ := store.Head(t.Context(), "k"); head.Ballot != b {
 		t.Errorf("the store holds %v, want %v", head.Ballot, b)
@@ -86,10 +87,10 @@ func TestRoundMakesRecordDurable(t *testing.T) {
 		t.Errorf("look: %+v", a)
 	}
 	if a := d.prepare("k", b); a.Reply != register.Refused || a.Rests != b {
-		t.Errorf("prepare at the accepted ballot: %+v", a)
+		t.Errorf("prepare at the accepted ballot: got %+v, want Refused", a)
 	}
 	if n := store.Calls("Head"); n != 4 {
-		t.Errorf("%d reads of the head, want one for each of prepare, look, prepare and this test", n)
+		t.Errorf("%d calls of Head, want 4: two prepares, one look, and the test's own call", n)
 	}
 	if s := d.Status(); s.Promises != 0 || s.Waiting != 0 || s.Ceiling != store.Ceiling() || s.Clock < b.Time {
 		t.Errorf("status %+v", s)
@@ -103,22 +104,23 @@ func TestNewerEpochIsRefused(t *testing.T) {
 	})}
 	a, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Look, Epoch: 2})
 	if err != nil || a.Reply != register.Stale || a.Epoch != 1 || seen != [2]uint64{1, 2} {
-		t.Errorf("%+v, %v, event %v", a, err, seen)
+		t.Errorf("Ask = %+v, %v, with event %v; want Stale with epoch 1, and event [1 2]", a, err, seen)
 	}
 }
 
-// In an older epoch, an operation may use other replicas than in the current one.
+// A message from an older epoch is refused, because the key may have had different replicas in that epoch.
 func TestOlderEpochIsRefused(t *testing.T) {
 	r := replica.New(replica.Config{Node: 1, Store: &replicatest.Store{}, Epoch: func(key.Key) uint64 { return 3 }})
 	for _, m := range []register.Message{{Phase: register.Look}, {Phase: register.Prepare, Ballot: register.Stamp{Time: 1, Node: 2}}, {Phase: register.Accept, Record: value(register.Stamp{Time: 1, Node: 2})}} {
 		m.Epoch = 2
 		if a, err := r.Ask(t.Context(), "k", m); err != nil || a.Reply != register.Stale || a.Epoch != 3 {
-			t.Errorf("%v of epoch 2: %+v, %v", m.Phase, a, err)
+			t.Errorf("%v in epoch 2: got %+v, %v; want Stale with epoch 3", m.Phase, a, err)
 		}
 	}
 }
 
-// While a request waits, the ring may give the key to other replicas, which were filled without its record.
+// While a request waits, the key may move to new replicas, whose copies lack the request's record. The reply must then
+// be Stale.
 func TestRequestIsStaleIfEpochChangesMeanwhile(t *testing.T) {
 	store := &replicatest.Store{}
 	epoch := uint64(1)
@@ -136,7 +138,7 @@ func TestRequestIsStaleIfEpochChangesMeanwhile(t *testing.T) {
 	}
 	changes("Put")
 	if a := d.accept("k", second); a.Reply != register.Stale || a.Epoch != 2 {
-		t.Errorf("accept: %+v", a)
+		t.Errorf("accept: got %+v, want Stale with epoch 2", a)
 	}
 	changes("Head")
 	if a := d.look("k"); a.Reply != register.Stale {
@@ -145,7 +147,7 @@ func TestRequestIsStaleIfEpochChangesMeanwhile(t *testing.T) {
 	changes("Read")
 	a, body, err := d.Open(t.Context(), "k", register.Message{Phase: register.Look, Epoch: 1})
 	if a.Reply != register.Stale || body != nil || err != nil {
-		t.Errorf("look with the value: %+v, %v, %v", a, body, err)
+		t.Errorf("look with the value: got %+v, %v, %v; want Stale and no body", a, body, err)
 	}
 }
 
@@ -174,24 +176,24 @@ func TestOnlyDurableStateIsShown(t *testing.T) {
 			t.Errorf("%v is shown before it is durable", a.Record.Ballot)
 		}
 		if a := d.prepare("k", low); a.Reply != register.Refused {
-			t.Errorf("a lower prepare is %v", a.Reply)
+			t.Errorf("a prepare with a lower ballot got %v, want Refused", a.Reply)
 		}
 		if a := d.prepare("another", low); a.Reply != register.Promised {
-			t.Errorf("another key's prepare is %v", a.Reply)
+			t.Errorf("another key's prepare got %v, want Promised", a.Reply)
 		}
 		synctest.Wait() // each answer about the key wakes the waiting requests, which then queue again
 		if w := d.Status().Waiting; w != 2 {
-			t.Errorf("%d wait, want the prepare and the second accept", w)
+			t.Errorf("%d requests are waiting, want the prepare and the second accept", w)
 		}
 		select {
 		case a := <-answers:
-			t.Fatalf("%q before anything is durable", a)
+			t.Fatalf("got the answer %q before anything was durable", a)
 		default:
 		}
 		close(sync)
 		got := map[string]bool{<-answers: true, <-answers: true, <-answers: true}
 		if !got["accept accepted"] || !got["prepare promised "+mid.String()] || !got["accept again accepted"] && !got["accept again refused"] {
-			t.Errorf("answers %v", got)
+			t.Errorf("got answers %v; want the first accept to succeed, the promise to show it, and the second accept answered", got)
 		}
 		if w := store.Wrong(); len(w) > 0 {
 			t.Error(w)
@@ -223,7 +225,7 @@ func TestCancelledRequestStopsWaiting(t *testing.T) {
 		cancel()
 		var nothing *register.NothingError
 		if err := <-ended; !errors.Is(err, context.Canceled) || !errors.As(err, &nothing) {
-			t.Errorf("%v, want it to be cancelled and to say that nothing was written", err)
+			t.Errorf("Ask returned %v, want a NothingError that wraps context.Canceled", err)
 		}
 		close(sync)
 		synctest.Wait()
@@ -231,7 +233,7 @@ func TestCancelledRequestStopsWaiting(t *testing.T) {
 			t.Errorf("status %+v", s)
 		}
 		if a := d.look("k"); a.Record.Ballot != first {
-			t.Errorf("shown: %v, want %v", a.Record.Ballot, first)
+			t.Errorf("look returned %v, want %v", a.Record.Ballot, first)
 		}
 	})
 }
@@ -247,7 +249,7 @@ func TestFailedAcceptReportsWhetherItWrote(t *testing.T) {
 		{"a store that is shutting down", register.ErrStopped, register.ErrStopped, true},
 		{"a store that has failed before", register.ErrFailed, register.ErrFailed, true},
 		{"cancelled before it was queued", context.Canceled, context.Canceled, true},
-		{"its own sync failed", &register.UnknownError{Cause: register.ErrFailed}, register.ErrFailed, false},
+		{"the sync of this write failed", &register.UnknownError{Cause: register.ErrFailed}, register.ErrFailed, false},
 		{"anything else", io.ErrShortWrite, io.ErrShortWrite, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
@@ -262,14 +264,14 @@ func TestFailedAcceptReportsWhetherItWrote(t *testing.T) {
 			_, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: value(d.stamp()), Epoch: 1})
 			var nothing *register.NothingError
 			if !errors.Is(err, tc.is) || errors.As(err, &nothing) != tc.nothing {
-				t.Errorf("error %v, says that nothing was written: %v, want %v", err, nothing != nil, tc.nothing)
+				t.Errorf("got error %v; is a NothingError: %v, want %v", err, nothing != nil, tc.nothing)
 			}
 			if n := strings.Count(err.Error(), "outcome unknown"); n > 0 {
-				t.Errorf("the replica speaks for the operation: %v", err)
+				t.Errorf("the replica's error claims an unknown outcome, which only the coordinator can judge: %v", err)
 			}
 			fault = nil
 			if a := d.accept("k", d.stamp()); a.Reply != register.Accepted {
-				t.Errorf("once the fault is over: %+v", a)
+				t.Errorf("accept after the fault ended: got %+v, want Accepted", a)
 			}
 		})
 	}
@@ -287,19 +289,19 @@ func TestDamagedCopyAnswersOnlyBlindWrites(t *testing.T) {
 		{Phase: register.Accept, Record: value(d.stamp()), Epoch: 1},
 	} {
 		if a, err := d.Ask(t.Context(), "k", m); !errors.As(err, &damage) {
-			t.Errorf("%v: %+v, %v", m.Phase, a, err)
+			t.Errorf("%v: got %+v, %v; want a DamageError", m.Phase, a, err)
 		}
 	}
 	b := d.stamp()
 	a := d.ask("k", register.Message{Phase: register.Prepare, Ballot: b, Anew: true})
 	if a.Reply != register.Promised || !a.Damaged || a.Rests.IsZero() {
-		t.Fatalf("prepare to write it anew: %+v", a)
+		t.Fatalf("prepare to overwrite the damaged copy: got %+v, want a promise that reports the damage", a)
 	}
 	if a := d.accept("k", b); a.Reply != register.Accepted {
-		t.Fatalf("accept: %+v", a)
+		t.Fatalf("accept: got %+v, want Accepted", a)
 	}
 	if a := d.look("k"); a.Record.Ballot != b {
-		t.Errorf("shown: %v, want %v", a.Record.Ballot, b)
+		t.Errorf("look returned %v, want %v", a.Record.Ballot, b)
 	}
 	store.Damage("k")
 	found := register.Found{Epoch: 1, Record: *value(d.stamp())}
@@ -307,7 +309,7 @@ func TestDamagedCopyAnswersOnlyBlindWrites(t *testing.T) {
 		t.Fatal(err)
 	}
 	if a := d.look("k"); a.Record.Ballot != found.Record.Ballot {
-		t.Errorf("shown after a mend: %v, want %v", a.Record.Ballot, found.Record.Ballot)
+		t.Errorf("after the repair, look returned %v, want %v", a.Record.Ballot, found.Record.Ballot)
 	}
 }
 
@@ -329,7 +331,7 @@ func TestDamagedCopiesAreHandledConcurrently(t *testing.T) {
 				for _, k := range keys {
 					var damage *register.DamageError
 					if a, err := d.Ask(t.Context(), k, register.Message{Phase: register.Prepare, Ballot: d.stamp(), Epoch: 1}); !errors.As(err, &damage) {
-						t.Errorf("%v: %+v, %v", k, a, err)
+						t.Errorf("%v: got %+v, %v; want a DamageError", k, a, err)
 					}
 				}
 			}
@@ -344,13 +346,13 @@ func TestTimeTooFarAheadIsRefused(t *testing.T) {
 	ahead.Time = ahead.Time.Add(2 * register.MaxAhead)
 	var skew *register.SkewError
 	if _, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Prepare, Ballot: ahead, Epoch: 1}); !errors.As(err, &skew) {
-		t.Errorf("prepare: %v", err)
+		t.Errorf("prepare returned %v, want a SkewError", err)
 	}
 	if _, err := d.Stamp(t.Context(), ahead.Time); !errors.As(err, &skew) {
-		t.Errorf("stamp: %v", err)
+		t.Errorf("Stamp returned %v, want a SkewError", err)
 	}
 	if s := d.stamp(); !s.Less(ahead) {
-		t.Errorf("the clock was carried away to %v", s)
+		t.Errorf("the clock jumped to %v; want it to ignore the refused time", s)
 	}
 }
 
@@ -362,7 +364,7 @@ func TestConcurrentRoundsKeepTheOrderOfBallots(t *testing.T) {
 	var run, work sync.WaitGroup
 	run.Go(func() { _ = d.Run(ctx) })
 	var mu sync.Mutex
-	newest := map[key.Key]register.Stamp{} // acknowledged
+	newest := map[key.Key]register.Stamp{} // the highest acknowledged ballot of each key
 	drawn := map[register.Stamp]bool{}
 	for w := range workers {
 		work.Go(func() {
@@ -371,7 +373,7 @@ func TestConcurrentRoundsKeepTheOrderOfBallots(t *testing.T) {
 				b := d.stamp()
 				mu.Lock()
 				if drawn[b] {
-					t.Errorf("stamp %v was drawn twice", b)
+					t.Errorf("stamp %v was issued twice", b)
 				}
 				drawn[b] = true
 				before := newest[k]
@@ -421,16 +423,16 @@ func TestRequestsAnsweredFromMemoryArePrompt(t *testing.T) {
 		m    register.Message
 		want bool
 	}{
-		{"a look at what is in memory", near, register.Message{Phase: register.Look}, true},
-		{"a promise of what is in memory", near, register.Message{Phase: register.Prepare, Ballot: b}, true},
+		{"look with the record in memory", near, register.Message{Phase: register.Look}, true},
+		{"prepare with the record in memory", near, register.Message{Phase: register.Prepare, Ballot: b}, true},
 		{"an accept waits for a sync", near, register.Message{Phase: register.Accept, Record: value(b)}, false},
-		{"a promise above the ceiling too", near, register.Message{Phase: register.Prepare, Ballot: above}, false},
-		{"a look for evidence may raise the ceiling first", near, register.Message{Phase: register.Look, Evidence: above.Time}, false},
-		{"a look at the disk waits", far, register.Message{Phase: register.Look}, false},
-		{"and a promise that looks there", far, register.Message{Phase: register.Prepare, Ballot: far.stamp()}, false},
+		{"prepare above the ceiling (the durable bound on ballots) waits for a sync", near, register.Message{Phase: register.Prepare, Ballot: above}, false},
+		{"look with an Evidence time may have to raise the ceiling first", near, register.Message{Phase: register.Look, Evidence: above.Time}, false},
+		{"look that must read the disk", far, register.Message{Phase: register.Look}, false},
+		{"prepare that must read the disk", far, register.Message{Phase: register.Prepare, Ballot: far.stamp()}, false},
 	} {
 		if got := tc.d.Prompt("k", tc.m, false); got != tc.want {
-			t.Errorf("%s: prompt is %v", tc.name, got)
+			t.Errorf("%s: Prompt = %v, want the opposite", tc.name, got)
 		}
 	}
 }

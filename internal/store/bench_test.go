@@ -40,7 +40,7 @@ func benchmarkStore(b *testing.B) *Store {
 	return s
 }
 
-// BenchmarkPut measures writes of 1 KiB by 64 writers, on the disk of the temporary folder.
+// BenchmarkPut measures writes of 1 KiB with 32 writers per CPU. It uses the disk that holds the temporary directory.
 func BenchmarkPut(b *testing.B) {
 	s := benchmarkStore(b)
 	value := pattern(1024)

@@ -46,7 +46,7 @@ func TestOneSyncCommitsAllQueuedWrites(t *testing.T) {
 	close(gate)
 	wg.Wait()
 	if n := syncs.Load(); n > 2 {
-		t.Errorf("%d writers took %d syncs, want 2: the first one's, and one for all who came meanwhile", writers, n)
+		t.Errorf("%d writers took %d syncs, want 2: one for the first writer, and one for all that queued behind it", writers, n)
 	}
 }
 
@@ -76,7 +76,8 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 			var first sync.Once
 			d.Inject(func(op, name string) (err error) {
 				if (op == "sync" || op == "syncall") && strings.HasPrefix(name, failing) {
-					first.Do(func() { err = syscall.EIO }) // only once: a second sync would succeed although data was lost
+					// Fail only once: a real retry succeeds despite the lost data.
+					first.Do(func() { err = syscall.EIO })
 				}
 				return err
 			})
@@ -84,7 +85,7 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 				err := s.put("during", 2, []byte("lost"))
 				var unknown *register.UnknownError
 				if !errors.As(err, &unknown) || !errors.Is(err, register.ErrFailed) {
-					t.Errorf("the write whose sync failed got %v, want an unknown outcome by ErrFailed", err)
+					t.Errorf("the write whose sync failed got %v, want an UnknownError that wraps ErrFailed", err)
 				}
 			} else {
 				s.mu.Lock()
@@ -99,11 +100,11 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 			}
 			s.mustGet("before", []byte("kept"))
 			if rec, _, err := s.get("during"); rec.Kind != register.None || errors.Is(err, register.ErrFailed) != (failing == journal.Dir) {
-				t.Errorf("what may not be durable is shown, or what may be is said not to be there: %v, %v", rec.Kind, err)
+				t.Errorf("the read returned kind %v, error %v; want no record, with ErrFailed exactly if the key's own sync failed", rec.Kind, err)
 			}
-			until(t, "it is reported", func() bool { return reported.Load() > 0 })
+			until(t, "the failure is reported", func() bool { return reported.Load() > 0 })
 			if reported.Load() != 1 {
-				t.Errorf("the failure was reported %d times", reported.Load())
+				t.Errorf("the failure was reported %d times, want once", reported.Load())
 			}
 		})
 	}
@@ -122,7 +123,7 @@ func TestFailureAnswersAllQueuedWrites(t *testing.T) {
 	results := make(chan error, 10)
 	for i := range 10 {
 		go func() { results <- s.put(key.Key("k"+string(rune('0'+i))), 1, []byte("v")) }()
-		until(t, "it waits: the first in a batch, the others behind it", func() bool {
+		until(t, "the first write is in a batch and the others are queued behind it", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
 			return s.m.flight != nil && len(s.m.slots) == i+1
@@ -146,17 +147,17 @@ func TestFailureAnswersAllQueuedWrites(t *testing.T) {
 		case errors.As(err, &n) && errors.Is(err, register.ErrFailed):
 			nothing++
 		default:
-			t.Errorf("a writer got %v", err)
+			t.Errorf("a writer got %v, want an UnknownError or a NothingError that wraps ErrFailed", err)
 		}
 	}
 	if unknown != 1 || nothing != 9 {
-		t.Errorf("%d writers were told that nothing is known, %d that nothing was written; want 1 and 9", unknown, nothing)
+		t.Errorf("%d writers got an UnknownError and %d got a NothingError; want 1 and 9", unknown, nothing)
 	}
 }
 
-// Queued entries count with the most space that they may take. Writers that were turned away because of this must be
-// woken when the entries turn out smaller. Whether writers are turned away depends on timing, so the test tries it
-// several times.
+// Each queued entry reserves its maximum size in the journal, so later writers may have to wait for space. They must be
+// woken when the entries turn out to be smaller. Whether any writer has to wait depends on timing, so the test repeats
+// the scenario.
 func TestRefusedWritersAreWokenWhenThereIsRoom(t *testing.T) {
 	for range 20 {
 		turnWritersAway(t)
@@ -206,6 +207,6 @@ func TestDurableRecordKeepsNothingOfItsRequest(t *testing.T) {
 	r := newRig(t)
 	r.journal("k", 1)
 	if it := r.s.m.slots["k"].durable; it == nil || it.ctx != nil {
-		t.Errorf("%+v waits for its file, and should have no context", it)
+		t.Errorf("the pending item is %+v, want an item without a context", it)
 	}
 }

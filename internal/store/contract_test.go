@@ -16,7 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// The tests of what a replica needs from any store, run with this store over both file systems.
+// TestStoreMeetsReplicaContract checks that this store provides what a replica needs. It runs the shared contract tests
+// on both the simulated and the real file system.
 func TestStoreMeetsReplicaContract(t *testing.T) {
 	for name, fs := range map[string]func(t *testing.T) (vfs.FS, bool){
 		"simulated disk": func(*testing.T) (vfs.FS, bool) { return disktest.New(rand.New(rand.NewPCG(1, 2))), false },

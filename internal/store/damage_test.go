@@ -65,7 +65,7 @@ func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
 				}
 			}
 			if found.Load() != 1 || s.Status().Damaged != 1 {
-				t.Errorf("reported %d times, %d known, want 1 and 1", found.Load(), s.Status().Damaged)
+				t.Errorf("the damage was reported %d times and Status counts %d damaged files, want 1 and 1", found.Load(), s.Status().Damaged)
 			}
 			s.mustPut("k", 2, []byte("anew"))
 			s.mustGet("k", []byte("anew"))
@@ -81,14 +81,14 @@ func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
 	}
 }
 
-// The file of a large value vanishes after it was put into its place, while the journal still has the entry. This must
-// not make the store fail.
+// The file of a large value vanishes after it was renamed to its final path, while its entry is still in the journal.
+// The store must report the copy as damaged, and keep working.
 func TestVanishedLargeValueIsReportedAsDamage(t *testing.T) {
 	dir, after := t.TempDir(), t.TempDir()
 	s := start(t, Config{FS: onDisk(t, dir), CacheBytes: -1})
 	s.mustPut("k", 1, pattern(300_000))
 	var placed []string
-	until(t, "the file is in its place", func() bool {
+	until(t, "the file is at its final path", func() bool {
 		placed, _ = filepath.Glob(filepath.Join(dir, keysDir, "*", key.FileName("k")))
 		return len(placed) == 1 && s.Status().Pending == 0
 	})
@@ -113,6 +113,7 @@ func TestVanishedLargeValueIsReportedAsDamage(t *testing.T) {
 	s.mustGet("k", []byte("anew"))
 }
 
+// flip returns a function that flips one bit at the given offset of a file. A negative offset counts from the end.
 func flip(at int64) func(string, int64) error {
 	return func(path string, size int64) error {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
@@ -130,7 +131,8 @@ func flip(at int64) func(string, int64) error {
 	}
 }
 
-// If a damaged copy could not be marked, the next read causes another try.
+// The store marks a damaged copy by recording the damage in the journal. If marking fails, the next read must trigger
+// another attempt.
 func TestMarkingOfDamageIsRetried(t *testing.T) {
 	d := simulated(t)
 	// Run is not active, so only this test marks copies.
@@ -149,17 +151,17 @@ func TestMarkingOfDamageIsRetried(t *testing.T) {
 	s.markTurn(context.Background(), s.write)
 	d.Inject(nil)
 	if len(s.found) > 0 {
-		t.Error("what could not be marked is taken for known")
+		t.Error("the damage still counts as known after marking failed; want it forgotten, so that it is retried")
 	}
 	var damage error = &register.DamageError{Where: "f"}
 	_ = s.damage(t.Context(), "k", damage)
 	if len(s.toMark) != 1 {
-		t.Error("the next read does not have it marked")
+		t.Error("the next read did not queue the copy for marking")
 	}
 }
 
-// A damaged file is written again after the scrub has looked at it and before the copy is marked. The new file must not
-// be marked.
+// A damaged file is rewritten after the scrub has read it, but before the scrub marks it as damaged. The new file must
+// not be marked.
 func TestCopyRewrittenDuringScrubIsNotMarked(t *testing.T) {
 	d := simulated(t)
 	h := &hooked{FS: d}
@@ -168,14 +170,14 @@ func TestCopyRewrittenDuringScrubIsNotMarked(t *testing.T) {
 	s.settle()
 	_, part := simLocate("k")
 	if !d.Rot(folderName(part, 1)+"/k-k", 10) {
-		t.Fatal("nothing rots")
+		t.Fatal("there is no key file to damage")
 	}
 	h.once("close", "/k-k", func() {
 		s.mustPut("k", 2, []byte("anew"))
 		s.settle()
 	})
 	if at := s.pass(); at.Suspects+at.Damaged > 0 {
-		t.Errorf("a scrub found %+v", at)
+		t.Errorf("the scrub found %+v, want no damage", at)
 	}
 	s.mustGet("k", []byte("anew"))
 }
@@ -186,10 +188,10 @@ func TestCopyRewrittenBeforeMarkingIsNotMarked(t *testing.T) {
 	s, name := filedTwice(t, d)
 	clear(s.s.stripes[:])
 	if !d.Rot(name, -1) {
-		t.Fatal("nothing rots")
+		t.Fatal("there is no key file to damage")
 	}
 	if _, err := s.Head("k"); !isDamage(err) {
-		t.Fatalf("a rotten copy gives %v", err)
+		t.Fatalf("Head of a corrupt copy returned %v, want a DamageError", err)
 	}
 	s.Put("k", 1, data(3, []byte("anew")), func(err error) {
 		if err != nil {
@@ -199,18 +201,18 @@ func TestCopyRewrittenBeforeMarkingIsNotMarked(t *testing.T) {
 	work(s)
 	mark, ok := s.MarkDamage()
 	if !ok {
-		t.Fatal("no mark is pending for the copy")
+		t.Fatal("the damaged copy was not queued for marking")
 	}
 	for mark.Step() {
 		work(s)
 	}
 	if rec, err := s.Head("k"); err != nil || rec.Ballot != data(3, nil).Ballot {
-		t.Errorf("it gives ballot %v, %v", rec.Ballot, err)
+		t.Errorf("Head returned ballot %v, error %v; want ballot 3", rec.Ballot, err)
 	}
 }
 
-// An entry says that the copy which it replaces is damaged. So the damaged file is kept in quarantine and not
-// overwritten, even after a crash.
+// A journal entry records whether the copy that it replaces is damaged. So even after a crash, the damaged file is
+// moved to quarantine instead of being overwritten.
 func TestDamagedFileIsQuarantinedAfterCrash(t *testing.T) {
 	r := newRig(t)
 	b := register.Stamp{Time: 1, Node: 1}
@@ -220,7 +222,7 @@ func TestDamagedFileIsQuarantinedAfterCrash(t *testing.T) {
 	}
 	_, part := simLocate("k")
 	if !r.disk.Rot(keyPath(folderName(part, 1), "k", register.Data), -20) {
-		t.Fatal("there is no file")
+		t.Fatal("there is no key file to damage")
 	}
 	next := register.Stamp{Time: 2, Node: 1}
 	r.Put("k", 1, register.Record{Ballot: next, Version: next, Operation: next, Kind: register.Data, Value: register.Value{Length: 3, Inline: []byte("new")}}, func(error) {})
@@ -229,12 +231,13 @@ func TestDamagedFileIsQuarantinedAfterCrash(t *testing.T) {
 	r.kill()
 	r.file()
 	if kept := r.disk.Names(quarantineDir); len(kept) != 1 || !strings.HasSuffix(kept[0], ".value.k-k") {
-		t.Errorf("in quarantine: %v", kept)
+		t.Errorf("in quarantine: %v, want the damaged file", kept)
 	}
 }
 
-// A write replaces a copy whose file cannot be read once. Then the share that the digest must remove is unknown. So the leaf
-// must be suspect until it is recounted, also after a restart. The write itself is readable.
+// A write replaces a copy whose file is temporarily unreadable. The store therefore cannot remove the old record's
+// contribution from the digest. The leaf must stay suspect, even across a restart, until its digest is recomputed. The
+// new record must be readable throughout.
 func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 	r := newRig(t)
 	b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
@@ -259,14 +262,14 @@ func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 			t.Errorf("%s: suspects %v, want %v", when, got, suspects)
 		}
 		if rec, err := r.Head("k"); rec.Ballot != next || err != nil {
-			t.Errorf("%s: ballot %v, %v", when, rec.Ballot, err)
+			t.Errorf("%s: Head returned ballot %v, error %v; want ballot 2", when, rec.Ballot, err)
 		}
 	}
 	check("at once", at)
 	r.kill()
 	check("after a restart", at)
 	r.file()
-	check("with its file", at)
+	check("after the file was written", at)
 	r.checkpoint()
 	if err := r.s.clearSuspect(t.Context(), at, time.Now().Add(clearAfter), r.now); err != nil {
 		t.Fatal(err)
@@ -297,10 +300,10 @@ func TestExamineFindsAllDamage(t *testing.T) {
 		content []byte
 		sound   bool
 	}{
-		{"whole", key.FileName(k), whole, true},
-		{"a bit of the value", key.FileName(k), flipped(keyfile.BlockSize + 1), false},
-		{"a bit of the trailer", key.FileName(k), flipped(len(value) + 3), false},
-		{"cut short", key.FileName(k), whole[:len(whole)-1], false},
+		{"intact", key.FileName(k), whole, true},
+		{"flipped bit in the value", key.FileName(k), flipped(keyfile.BlockSize + 1), false},
+		{"flipped bit in the trailer", key.FileName(k), flipped(len(value) + 3), false},
+		{"truncated", key.FileName(k), whole[:len(whole)-1], false},
 		{"empty", key.FileName(k), nil, false},
 		{"another key's name", key.FileName("another"), whole, false},
 	} {
@@ -316,10 +319,10 @@ func TestExamineFindsAllDamage(t *testing.T) {
 			}
 			gotKey, got, err := Examine(files, tc.file)
 			if damage := (*register.DamageError)(nil); err != nil && !errors.As(err, &damage) || (err == nil) != tc.sound {
-				t.Fatalf("error %v, want a sound file: %v", err, tc.sound)
+				t.Fatalf("Examine returned error %v; the file is intact: %v", err, tc.sound)
 			}
 			if tc.sound && (gotKey != k || got.Ballot != rec.Ballot) {
-				t.Errorf("holds %q at %v, want %q at %v", gotKey, got.Ballot, k, rec.Ballot)
+				t.Errorf("the file holds %q at %v, want %q at %v", gotKey, got.Ballot, k, rec.Ballot)
 			}
 		})
 	}

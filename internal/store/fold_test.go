@@ -15,14 +15,14 @@ func keyPath(folder string, k key.Key, kind register.Kind) string {
 	return new(Store).keyPath(folder, k, kind)
 }
 
-// folding is a file system that ignores case in names and keeps the first spelling.
+// folding is a case-insensitive, case-preserving file system: each name keeps the spelling of its first use.
 type folding struct {
 	vfs.FS
 	mu    sync.Mutex
-	names map[string]string // the first spelling of each name, by its lower case
+	names map[string]string // the first spelling of each name, keyed by its lower-case path
 }
 
-// spelled returns a name with each of its parts as it was first spelled.
+// spelled returns the path with each element in the spelling of its first use.
 func (f *folding) spelled(name string) string {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -74,20 +74,20 @@ func TestKeysDifferingInCaseHaveSeparateFiles(t *testing.T) {
 	s.mustGet("Foo", []byte("upper"))
 	s.mustGet("foo", []byte("lower"))
 	if rec, _, err := s.get("FOO"); err != nil || rec.Kind != register.Tombstone {
-		t.Errorf("FOO is %v, %v", rec.Kind, err)
+		t.Errorf("FOO has kind %v, error %v; want a tombstone", rec.Kind, err)
 	}
 }
 
 func TestOldFilesAreRenamedOnCaseInsensitiveFileSystem(t *testing.T) {
 	disk := simulated(t)
-	s := start(t, Config{FS: disk}) // like earlier versions, which did not check the file system
+	s := start(t, Config{FS: disk}) // name the files as releases without a case-sensitivity check did
 	s.mustPut("Foo", 1, []byte("upper"))
 	if err := s.remove("Bar", 2); err != nil {
 		t.Fatal(err)
 	}
 	s.stop()
 	fs := &folding{FS: disk, names: make(map[string]string)}
-	for _, k := range []key.Key{"Foo", "Bar"} { // the file system has these spellings
+	for _, k := range []key.Key{"Foo", "Bar"} { // register the spellings of the existing files
 		_, part := simLocate(k)
 		kind := register.Data
 		if k == "Bar" {
@@ -98,7 +98,7 @@ func TestOldFilesAreRenamedOnCaseInsensitiveFileSystem(t *testing.T) {
 	s = start(t, Config{FS: fs})
 	s.mustGet("Foo", []byte("upper"))
 	if rec, _, err := s.get("Bar"); err != nil || rec.Kind != register.Tombstone {
-		t.Errorf("Bar is %v, %v", rec.Kind, err)
+		t.Errorf("Bar has kind %v, error %v; want a tombstone", rec.Kind, err)
 	}
 }
 
@@ -116,7 +116,7 @@ func TestDirectoryCopiedToCaseSensitiveFileSystemKeepsItsKeys(t *testing.T) {
 		s.mustGet("Foo", []byte("upper"))
 		s.mustGet("foo", []byte("lower"))
 		if rec, _, err := s.get("Bar"); err != nil || rec.Kind != register.Tombstone {
-			t.Errorf("Bar is %v, %v", rec.Kind, err)
+			t.Errorf("Bar has kind %v, error %v; want a tombstone", rec.Kind, err)
 		}
 		s.stop()
 	}

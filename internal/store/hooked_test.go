@@ -7,8 +7,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// hooked runs a function between two calls to the disk within one operation. Another operation may do all its work
-// there.
+// hooked is a file system that calls a hook between two disk accesses of one store operation. A test can run a second
+// operation inside the hook, to force a particular interleaving.
 type hooked struct {
 	vfs.FS
 	before atomic.Pointer[func(op, name string)]
@@ -51,27 +51,27 @@ func (h *hooked) Rename(from, to string) error {
 	return h.FS.Rename(from, to)
 }
 
-// once runs do at the first call of op on a name with that ending.
-func (h *hooked) once(op, ending string, do func()) { h.nth(1, op, ending, do) }
+// once arranges for hook to run at the first call of op on a file whose name ends in suffix.
+func (h *hooked) once(op, suffix string, hook func()) { h.nth(1, op, suffix, hook) }
 
-// nth runs do at the n-th such call.
-func (h *hooked) nth(n int64, op, ending string, do func()) {
+// nth is like hooked.once, but runs hook at the n-th matching call.
+func (h *hooked) nth(n int64, op, suffix string, hook func()) {
 	var calls atomic.Int64
 	f := func(o, name string) {
-		if o == op && strings.HasSuffix(name, ending) && calls.Add(1) == n {
+		if o == op && strings.HasSuffix(name, suffix) && calls.Add(1) == n {
 			h.before.Store(nil)
-			do()
+			hook()
 		}
 	}
 	h.before.Store(&f)
 }
 
-// updates runs functions at certain steps of an audit, or of the overwriting of a file.
+// updates is a file system with extra hooks, which run when a folder is listed or a file is overwritten in place.
 type updates struct {
 	*hooked
 	walks   func()                  // called once, before the first folder is listed
 	written func(name string) error // called after the contents of a file were overwritten
-	opened  func(name string) error
+	opened  func(name string) error // called before a file is opened for overwriting
 }
 
 func (u *updates) Walk(dir string, yield func(string) error) error {

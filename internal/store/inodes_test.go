@@ -16,7 +16,7 @@ import (
 // inodes is a file system with few inodes. Removing a file or a folder frees its inode.
 type inodes struct {
 	vfs.FS
-	left chan struct{}
+	left chan struct{} // holds one token for each free inode
 }
 
 func newInodes(fs vfs.FS, n int) *inodes {
@@ -87,7 +87,7 @@ func TestDeletesFreeInodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	until(t, "all that was accepted has its file", func() bool { return s.Status().Pending == 0 })
+	until(t, "every accepted record is written to its file", func() bool { return s.Status().Pending == 0 })
 	ballot := uint64(n + 2)
 	for i := range n / 2 {
 		k := key.Key(fmt.Sprint(i))
@@ -104,7 +104,7 @@ func TestDeletesFreeInodes(t *testing.T) {
 		return s.put("new", ballot, []byte("v")) == nil
 	})
 	if free := len(few.left); free < n/2-n/8 {
-		t.Errorf("%d of %d keys were deleted, and %d inodes are free", n/2, n, free)
+		t.Errorf("%d of %d keys were deleted, but only %d inodes are free", n/2, n, free)
 	}
 	folders, err := d.List(keysDir)
 	if err != nil {
@@ -113,7 +113,7 @@ func TestDeletesFreeInodes(t *testing.T) {
 	for _, folder := range folders {
 		names, _ := d.List(keysDir + "/" + folder)
 		if strings.Contains(strings.Join(names, " "), deletedDir) {
-			t.Errorf("%s keeps an empty folder %s", folder, deletedDir)
+			t.Errorf("%s still has the empty folder %s; want it removed", folder, deletedDir)
 		}
 	}
 }

@@ -34,14 +34,14 @@ func TestListingHasEveryKey(t *testing.T) {
 		return all
 	}
 	if all := list(longPart); all[long] != register.Data {
-		t.Errorf("a key whose name does not tell it is missing: %v", all)
+		t.Errorf("the listing lacks the long key, whose file name is hashed: %v", all)
 	}
 	h.once("open", "/deleted/k-k", func() { // the record moves to a folder that was already listed
 		s.mustPut("k", 2, []byte("v"))
 		s.settle()
 	})
 	if all := list(part); all["k"] == register.None {
-		t.Errorf("a key that moves is missed: %v", all)
+		t.Errorf("the listing lacks the key whose file moved: %v", all)
 	}
 	graves := 0
 	if err := s.remove("k", 3); err != nil {
@@ -55,23 +55,23 @@ func TestListingHasEveryKey(t *testing.T) {
 		return nil
 	})
 	if err != nil || graves != 1 {
-		t.Errorf("%d graves, %v", graves, err)
+		t.Errorf("the tombstone was listed %d times, error %v; want once", graves, err)
 	}
 }
 
-// A key is written all the time. When a listing begins, its record is in memory; before its folder is listed, the file
-// is written; and while that file is read, it is being overwritten. The listing must not miss the key. If it did,
-// the key would be taken for absent, and its leaf might be cleared.
+// A listing must not miss a key that is written constantly. A missed key would count as absent, and its leaf might
+// wrongly stop being suspect. In this test, the key's newest record is only in memory when the listing starts. Its file
+// is written before the folder is listed, and is overwritten again while the listing reads it.
 func TestListingHasKeyUnderConstantWrites(t *testing.T) {
 	fs := &updates{hooked: &hooked{FS: simulated(t)}}
 	s := start(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})
 	filed := func() bool { return s.Status().Pending == 0 }
 	s.mustPut("k", 1, pattern(10))
-	until(t, "the first value is filed", filed)
+	until(t, "the first value is written to its file", filed)
 	s.mustPut("k", 2, pattern(10))
 	halfway, goOn := make(chan bool), make(chan bool)
 	fs.walks = func() {
-		until(t, "the second value is filed", filed)
+		until(t, "the second value is written to its file", filed)
 		var first sync.Once
 		fs.written = func(name string) error {
 			if strings.HasSuffix(name, "/k-k") {
@@ -95,6 +95,6 @@ func TestListingHasKeyUnderConstantWrites(t *testing.T) {
 	})
 	close(goOn)
 	if listed == 0 || err != nil {
-		t.Errorf("listed %d times: %v", listed, err)
+		t.Errorf("the key was listed %d times, error %v; want at least once", listed, err)
 	}
 }

@@ -11,32 +11,32 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/mutation"
 )
 
-// A mutant is a deliberate bug: a test binary is built in which old is replaced by new in the file. The simulation must
-// catch it. If only a certain interleaving of goroutines shows the bug, the tests whose names begin with by must catch
-// it.
+// A mutant is a deliberate bug, made by replacing mutant.old with mutant.new in one source file. By default,
+// TestSimulation must catch the bug. Some bugs need a dedicated test, for example because they show only in a certain
+// interleaving of goroutines.
 type mutant struct {
 	name, file, old, new string
-	by                   string
+	by                   string // name prefix of the tests that must catch the bug; empty for TestSimulation
 }
 
 var mutants = []mutant{
-	{name: "recovery believes what the system shows after a failed sync", file: "recover.go", old: "	f.Forget()\n", new: ""},
-	{name: "a read that does not look twice", file: "read.go", old: "sound := rec.Kind != register.None && ", new: "sound := ", by: "TestReadFindsRecordWhoseFileMoves"},
-	{name: "a head half written is damage", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", by: "TestReadDuringOverwriteReportsNoDamage"},
-	{name: "a value half written is damage", file: "read.go", old: "err != nil && !isDamage(err) {", new: "err != nil {", by: "TestReadDuringOverwriteReportsNoDamage"},
-	{name: "a file half written is damage to an audit", file: "audit.go", old: "case !isDamage(err), before.seq == after.seq && before.unfiled == nil && after.unfiled == nil:", new: "case true, before.seq == after.seq:", by: "TestReadDuringOverwriteReportsNoDamage"},
-	{name: "a listing that forgets what was in memory", file: "audit.go", old: "		if !a.newer[it.hash] {", new: "		if !a.shares[it.hash].fixed {", by: "TestListingHasKeyUnderConstantWrites"},
-	{name: "a large file written over", file: "place.go", old: "size <= register.InlineMax\n", new: "size <= 100*register.InlineMax\n", by: "TestReadOfReplacedLargeValueFinishes"},
-	{name: "a file written over that keeps its end", file: "place.go", old: "err == nil && size > int64(len(b)) {", new: "err != nil {", by: "TestSmallRecordOverwritesExistingFile"},
+	{name: "recovery trusts the page cache after a failed sync", file: "recover.go", old: "	f.Forget()\n", new: ""},
+	{name: "read does not retry when it finds no file", file: "read.go", old: "sound := rec.Kind != register.None && ", new: "sound := ", by: "TestReadFindsRecordWhoseFileMoves"},
+	{name: "Head reports a half-written file as damaged", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", by: "TestReadDuringOverwriteReportsNoDamage"},
+	{name: "Read reports a half-written value as damaged", file: "read.go", old: "err != nil && !isDamage(err) {", new: "err != nil {", by: "TestReadDuringOverwriteReportsNoDamage"},
+	{name: "audit reports a half-written file as damaged", file: "audit.go", old: "case !isDamage(err), before.seq == after.seq && before.unfiled == nil && after.unfiled == nil:", new: "case true, before.seq == after.seq:", by: "TestReadDuringOverwriteReportsNoDamage"},
+	{name: "listing omits records that were in memory", file: "audit.go", old: "		if !a.newer[it.hash] {", new: "		if !a.shares[it.hash].fixed {", by: "TestListingHasKeyUnderConstantWrites"},
+	{name: "large file overwritten in place", file: "place.go", old: "size <= register.InlineMax\n", new: "size <= 100*register.InlineMax\n", by: "TestReadOfReplacedLargeValueFinishes"},
+	{name: "overwritten file not truncated", file: "place.go", old: "err == nil && size > int64(len(b)) {", new: "err != nil {", by: "TestSmallRecordOverwritesExistingFile"},
 	{name: "a stale record kept in the cache", file: "read.go", old: "if s.stripe(v.hash).seq == v.seq {", new: "if true {", by: "TestStaleRecordIsNotCached"},
-	{name: "a stale head kept", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", by: "TestStaleRecordIsNotCached"},
+	{name: "stale result of Head kept in memory", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", by: "TestStaleRecordIsNotCached"},
 	{name: "a small value left in the cache", file: "commit.go", old: "			s.cache.Invalidate(it.Key)", new: "			_ = 0", by: "TestLargeValueEvictsCachedSmallOne"},
-	{name: "a failed sync tried again", file: "commit.go", old: "err = f.Sync()\n", new: "if err = f.Sync(); err != nil {\n			err = f.Sync()\n		}\n", by: "TestFailedSyncStopsAllLaterWrites"},
+	{name: "failed sync retried", file: "commit.go", old: "err = f.Sync()\n", new: "if err = f.Sync(); err != nil {\n			err = f.Sync()\n		}\n", by: "TestFailedSyncStopsAllLaterWrites"},
 	{name: "a failure that leaves writers waiting", file: "run.go", old: "	s.refuseQueue(err)\n", new: "", by: "TestFailureAnswersAllQueuedWrites"},
-	{name: "writers turned away and not called", file: "commit.go", old: "if s.m.room() { // entries", new: "if false { // entries", by: "TestRefusedWritersAreWokenWhenThereIsRoom"},
+	{name: "writers waiting for journal space not woken", file: "commit.go", old: "if s.m.room() { // entries", new: "if false { // entries", by: "TestRefusedWritersAreWokenWhenThereIsRoom"},
 	{name: "a segment that outgrows its space", file: "machine.go", old: "cur.end+m.queued < m.limits.segmentBytes", new: "cur.end+m.queued < 1000*m.limits.segmentBytes", by: "TestFullJournalRefusesWritesAtOnce"},
-	{name: "a file believed that the disk did not take", file: "sync.go", old: "	if f, ok := r.since[hash]; ok {", new: "	if true {\n\t\treturn journal.Prior{}\n\t}\n\tif f, ok := r.since[hash]; ok {", by: "TestRevertedFileIsNotTakenForNewest"},
-	{name: "a key whose sync failed answers", file: "machine.go", old: "	if m.failed == nil {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", new: "	if true {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", by: "TestKeyWithFailedSyncCannotBeRead"},
+	{name: "file trusted although the disk lost its last write", file: "sync.go", old: "	if f, ok := r.since[hash]; ok {", new: "	if true {\n\t\treturn journal.Prior{}\n\t}\n\tif f, ok := r.since[hash]; ok {", by: "TestRevertedFileIsNotTakenForNewest"},
+	{name: "key readable after its sync failed", file: "machine.go", old: "	if m.failed == nil {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", new: "	if true {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", by: "TestKeyWithFailedSyncCannotBeRead"},
 	{"no sync before the acknowledgement", "commit.go", "err = f.Sync()\n", "err = nil\n", ""},
 	{"rename before the journal is durable", "commit.go", "_, err := f.WriteAt(buf, b.header.At.Offset)", `for _, it := range b.items {
 		if it.Kind == journal.Put || it.Kind == journal.Staged {
@@ -53,33 +53,33 @@ var mutants = []mutant{
 	{"staged value not synced", "stage.go", "if err := s.syncFile(st.file, name); err != nil {\n\t\treturn err\n\t}", "", ""},
 	{"staging folder not synced", "stage.go", "if err := s.syncDir(stagingDir); err != nil {\n\t\treturn err\n\t}", "", ""},
 	{"recovery shows what is not durable", "recover.go", "if err := f.Sync(); err != nil {", "if err := error(nil); err != nil {", ""},
-	{"torn batch taken as whole", "journal/batch.go", "le.Uint32(b[4:]) != crc32.Update(salt, castagnoli, b[8:whole])", "false", ""},
+	{"torn batch treated as complete", "journal/batch.go", "le.Uint32(b[4:]) != crc32.Update(salt, castagnoli, b[8:whole])", "false", ""},
 	{"segment used before its name is durable", "checkpoint.go", "err = s.syncDir(journal.Dir)", "err = nil", ""},
-	{name: "a damaged checkpoint whose copy does not count", file: "snapshot.go", old: "	state, err := decodeSnapshot(b)\n	if err != nil {\n		return snapshot{}, damage", new: "	state, err := decodeSnapshot(b)\n	if true {\n		return snapshot{}, damage", by: "TestDamagedCheckpointIsReadFromItsCopy"},
+	{name: "backup copy of a damaged checkpoint ignored", file: "snapshot.go", old: "	state, err := decodeSnapshot(b)\n	if err != nil {\n		return snapshot{}, damage", new: "	state, err := decodeSnapshot(b)\n	if true {\n		return snapshot{}, damage", by: "TestDamagedCheckpointIsReadFromItsCopy"},
 	{"checkpoint not synced before its rename", "snapshot.go", "err = s.syncFile(f, temp)", "err = nil", ""},
-	{"tombstone of a replaced state left", "machine.go", "it.mayHaveOtherFile = it.recovered || it.Damaged ||", "it.mayHaveOtherFile = it.Damaged ||", ""},
+	{"file of a replaced tombstone left behind", "machine.go", "it.mayHaveOtherFile = it.recovered || it.Damaged ||", "it.mayHaveOtherFile = it.Damaged ||", ""},
 	{"staged value renamed into a folder that is not durable", "place.go", "if err := s.syncDir(keysDir); err != nil {\n\t\treturn err\n\t}", "", ""},
 	{"a purge that is not journalled", "journal/entry.go", "	b = append(b, byte(e.Kind))\n	if e.Kind == Ceiling {", "	if e.Kind == Purge {\n		return binary.LittleEndian.AppendUint64(append(b, byte(Ceiling)), 0)\n	}\n	b = append(b, byte(e.Kind))\n	if e.Kind == Ceiling {", ""},
-	{"a purge that takes a newer record away", "write.go", "if it.Damaged || !s.m.holds(k, ballot, it.Prior) {", "if false {", ""},
+	{"purge removes a newer record", "write.go", "if it.Damaged || !s.m.holds(k, ballot, it.Prior) {", "if false {", ""},
 	{"a purge that leaves the value which the tombstone replaced", "write.go", "[]register.Kind{register.Data, register.Tombstone}", "[]register.Kind{register.Tombstone}", ""},
-	{"a replay that does not know of a purge", "recover.go", "	if e.OfKey() {", "	if e.Kind == journal.Purge {\n		return\n	}\n	if e.OfKey() {", ""},
+	{"replay ignores purges", "recover.go", "	if e.OfKey() {", "	if e.Kind == journal.Purge {\n		return\n	}\n	if e.OfKey() {", ""},
 	{"a file put back by a replay after its purge", "write.go", "	case it.recovered:\n", "	case it.recovered:\n		return nil\n	case it.recovered:\n", ""},
-	{"mark forgotten at restart", "snapshot.go", "		d.marks[k] = m\n	}\n	for range", "		_, _ = k, m\n	}\n	for range", "TestScrubDetectsChangedFiles"},
+	{"damage mark forgotten at restart", "snapshot.go", "		d.marks[k] = m\n	}\n	for range", "		_, _ = k, m\n	}\n	for range", "TestScrubDetectsChangedFiles"},
 	{"suspect leaf forgotten at restart", "snapshot.go", "		d.suspects[at] = &suspicion{trusted: t}\n		d.trustedKeys += n\n	}\n	if len(b)", "	}\n	if len(b)", ""},
-	{"quarantine without a mark", "machine.go", "		m.state.doubts.mark(it)\n", "", "TestScrubDetectsChangedFiles"},
+	{"file quarantined without a damage mark", "machine.go", "		m.state.doubts.mark(it)\n", "", "TestScrubDetectsChangedFiles"},
 	{"vanished files not noticed", "scrub.go", "		if off[leaf] == 0 {", "		if true {", "TestScrubDetectsChangedFiles"},
 	{"vanished files of a suspect leaf not noticed", "audit.go", "sh.mixed != want", "false && sh.mixed != want", "TestVanishedFileOfSuspectLeafIsDetected"},
-	{"trust taken back, but not for long", "machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.inMemory(it.Part, it.Leaf), it.segment)\n", "", "TestVanishedFileOfSuspectLeafIsDetected"},
-	{"a leaf that is cleared with whatever is found", "doubts.go", "	case len(stale) > 0:", "	case false:", ""},
+	{"Recheck entry does not revoke trust in its keys", "machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.inMemory(it.Part, it.Leaf), it.segment)\n", "", "TestVanishedFileOfSuspectLeafIsDetected"},
+	{"suspect leaf cleared despite stale files", "doubts.go", "	case len(stale) > 0:", "	case false:", ""},
 	{"a cleared leaf that leaves the tally wrong", "machine.go", "			m.state.parts[it.Part].Subtract(it.Surplus)\n", "", ""},
 	{"a scrub that relies on writes which are not durable", "scrub.go", "	if !provisional {", "	if true || !provisional {", "TestScrubDoesNotCountPendingWrites"},
-	{"what is written during an audit not counted", "commit.go", "		a.touch(it)\n", "		_ = a\n", ""},
-	{"sound copy marked without a second look", "damage.go", "		if isDamage(err) {\n			return seq, nil", "		if true {\n			return seq, nil", "TestCopyRewritten"},
-	{"digest forgets what was replaced", "digest.go", "mix(hash, old.Ballot)^mix(hash, rec.Ballot)", "mix(hash, rec.Ballot)", ""},
-	{"a staged value that is ended and still known", "stage.go", "	delete(s.staged, id)\n", "", ""},
-	{"a staged value that never ends", "stage.go", "now.Sub(st.since) >= register.StageLife", "now.Sub(st.since) < 0", ""},
-	{"a staged value that ends before its time", "stage.go", "now.Sub(st.since) >= register.StageLife", "now.Sub(st.since) >= 0", "TestStagedValueExpiresWithoutAccept"},
-	{"a staged value whose file stays", "stage.go", "		_ = s.fs.Remove(uploadPath(id)) // recovery", "		_ = 0 // recovery", ""},
+	{"writes during an audit not counted", "commit.go", "		a.touch(it)\n", "		_ = a\n", ""},
+	{"intact copy marked as damaged without a recheck", "damage.go", "		if isDamage(err) {\n			return seq, nil", "		if true {\n			return seq, nil", "TestCopyRewritten"},
+	{"replaced record not removed from the digest", "digest.go", "mix(hash, old.Ballot)^mix(hash, rec.Ballot)", "mix(hash, rec.Ballot)", ""},
+	{"dropped staged value still tracked", "stage.go", "	delete(s.staged, id)\n", "", ""},
+	{"staged value never expires", "stage.go", "now.Sub(st.since) >= register.StageLife", "now.Sub(st.since) < 0", ""},
+	{"staged value expires too early", "stage.go", "now.Sub(st.since) >= register.StageLife", "now.Sub(st.since) >= 0", "TestStagedValueExpiresWithoutAccept"},
+	{"file of a dropped staged value left behind", "stage.go", "		_ = s.fs.Remove(uploadPath(id)) // recovery", "		_ = 0 // recovery", ""},
 	{"records shown before they are durable", "machine.go", "m.queued += it.Size()", "m.queued += it.Size()\n\tif it.Key != \"\" {\n\t\tm.slots[it.Key].durable, it.segment = it, m.current().id\n\t\tm.current().unfiled++\n\t}", ""},
 }
 
@@ -108,7 +108,7 @@ func TestMutants(t *testing.T) {
 func runMutant(t *testing.T, m mutant) (string, bool) {
 	limit := 75 * time.Second
 	if m.by != "" {
-		limit = 30 * time.Second // a mutant may show itself by hanging
+		limit = 30 * time.Second // a mutant may make the test hang
 	}
 	binary := mutation.Build(t, "store", m.change())
 	return mutation.Run(t, "store", binary, "^"+cmp.Or(m.by, "TestSimulation$"), limit, "-base=1", "-seconds=60")

@@ -21,9 +21,9 @@ func TestFileThatCannotBeOverwrittenIsReplaced(t *testing.T) {
 		}
 	}
 	for name, fs := range map[string]*updates{
-		"a bad block":          {written: failing(syscall.EIO)},
-		"another's file":       {opened: failing(syscall.EACCES)},
-		"a file of bad blocks": {opened: failing(syscall.EIO)},
+		"I/O error on write": {written: failing(syscall.EIO)},
+		"permission denied":  {opened: failing(syscall.EACCES)},
+		"I/O error on open":  {opened: failing(syscall.EIO)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -31,9 +31,9 @@ func TestFileThatCannotBeOverwrittenIsReplaced(t *testing.T) {
 			s := start(t, Config{FS: fs, CacheBytes: -1})
 			filed := func() bool { return s.Status().Pending == 0 }
 			s.mustPut("k", 1, pattern(10))
-			until(t, "the value is filed", filed)
+			until(t, "the value is written to its file", filed)
 			s.mustPut("k", 2, pattern(3000))
-			until(t, "the next one is filed", filed)
+			until(t, "the second value is written to its file", filed)
 			s.mustGet("k", pattern(3000))
 			if err := s.Status().Failed; err != nil {
 				t.Error(err)
@@ -59,7 +59,8 @@ func TestSmallRecordOverwritesExistingFile(t *testing.T) {
 			s.mustPut(k, uint64(b+1), pattern(size))
 			until(t, "the file is written", func() bool { return s.Status().Pending == 0 })
 			d.Inject(nil)
-			// A hashed name does not tell the key, so a torn file could not be assigned to its key.
+			// A long key always gets a new file. Its file name is a hash, so after a torn overwrite the store could
+			// not tell which key the file belongs to.
 			if want := b == 0 || k == long; created != want {
 				t.Errorf("%.10q, %d bytes: created a file: %v, want %v", k, size, created, want)
 			}
@@ -81,14 +82,14 @@ func TestDiscardWaitsForFileBeingWritten(t *testing.T) {
 			t.Error(err)
 		}
 		s.notifyAll()
-		until(t, "the sweep has met the file", func() bool {
+		until(t, "the removal of the folder overlaps the file write", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
 			return s.m.failed != nil || len(s.m.sweeps) == 0 || s.m.filing == 1
 		})
 	})
 	s.mustPut(k, 1, []byte("v"))
-	until(t, "all is swept", func() bool {
+	until(t, "the discarded folder is removed", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return len(s.m.slots) == 0 && len(s.m.sweeps) == 0
@@ -97,12 +98,12 @@ func TestDiscardWaitsForFileBeingWritten(t *testing.T) {
 		t.Errorf("the store failed: %v", err)
 	}
 	if rec, _, err := s.get(k); err != nil || rec.Kind != register.None {
-		t.Errorf("after the discard: %v, %v", rec.Kind, err)
+		t.Errorf("after the discard: got kind %v, error %v; want no record", rec.Kind, err)
 	}
 }
 
-// A staged value has vanished, and an older file is in its final place. The older file must go to quarantine, and the
-// store must not fail. If the older file cannot be read at the moment, it is left alone.
+// A staged value vanishes before it can replace the key's older file. The older file must go to quarantine, and the
+// store must not fail. While the older file is temporarily unreadable, it must be left alone.
 func TestVanishedStagedValueDoesNotFailTheStore(t *testing.T) {
 	r := newRig(t)
 	b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
@@ -114,7 +115,7 @@ func TestVanishedStagedValueDoesNotFailTheStore(t *testing.T) {
 		r.disk.Vanish(name)
 	}
 	if rec, _, err := r.Read("k"); !isDamage(err) {
-		t.Errorf("the older file answers: %v, %v", rec.Ballot, err)
+		t.Errorf("Read returned ballot %v, error %v; want a DamageError, because the file is outdated", rec.Ballot, err)
 	}
 	_, part := simLocate("k")
 	name := keyPath(folderName(part, 1), "k", register.Data)
@@ -128,31 +129,31 @@ func TestVanishedStagedValueDoesNotFailTheStore(t *testing.T) {
 		file()
 	}
 	if r.disk.Inject(nil); len(r.disk.Names(quarantineDir)) > 0 {
-		t.Error("a file that could not be opened now went to quarantine")
+		t.Error("a temporarily unreadable file was quarantined; want it left alone")
 	}
 	r.file()
 	if _, err := r.Head("k"); !isDamage(err) || r.Failed() != nil {
-		t.Errorf("%v; the store failed: %v", err, r.Failed())
+		t.Errorf("Head returned %v and Failed returned %v; want a DamageError and nil", err, r.Failed())
 	}
 	if kept := r.disk.Names(quarantineDir); len(kept) != 1 {
-		t.Errorf("in quarantine: %v", kept)
+		t.Errorf("in quarantine: %v, want one file", kept)
 	}
 }
 
-// A staged value is renamed to its final place, damaged there, and replayed after a restart. The copy is damaged then,
-// but the store must not fail.
+// A staged value is renamed to its final path and damaged there. After a restart, its journal entry is replayed. The
+// store must report the copy as damaged, and keep working.
 func TestReplayOfDamagedCopyDoesNotFailTheStore(t *testing.T) {
 	r := newRig(t)
 	b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
 	r.put(b, r.stage(b, "value"))
 	_, part := simLocate("k")
 	if !r.disk.Rot(keyPath(folderName(part, 1), "k", register.Data), -1) {
-		t.Fatal("there is no file")
+		t.Fatal("there is no key file to damage")
 	}
 	r.kill()
 	r.file()
 	if _, err := r.Head("k"); !isDamage(err) || r.Failed() != nil {
-		t.Fatalf("head: %v; the store failed: %v", err, r.Failed())
+		t.Fatalf("Head returned %v and Failed returned %v; want a DamageError and nil", err, r.Failed())
 	}
 	r.put(next, register.Value{Length: 3, Inline: []byte("new")})
 	if rec, err := r.Head("k"); err != nil || rec.Ballot != next {
@@ -160,7 +161,7 @@ func TestReplayOfDamagedCopyDoesNotFailTheStore(t *testing.T) {
 	}
 }
 
-// A value is staged again after it was accepted and put into its place. The second file must not replace the accepted
+// A value is staged again after it was accepted and renamed into place. The second file must not replace the accepted
 // one, not even after a restart.
 func TestValueStagedAgainDoesNotReplaceAcceptedOne(t *testing.T) {
 	r := newRig(t)
@@ -201,7 +202,7 @@ func TestUnwritableFileDelaysNoOtherFile(t *testing.T) {
 	r.journal("b", 1)
 	for _, want := range []key.Key{"a", "b"} {
 		if job, ok := m.nextFile(false); !ok || job.key != want {
-			t.Errorf("the next file is that of %q, want %q", job.key, want)
+			t.Errorf("the next file job is for key %q, want %q", job.key, want)
 		}
 	}
 }
@@ -213,17 +214,17 @@ func TestCheckpointWritesOnlyTheFilesItNeeds(t *testing.T) {
 	r.segment()
 	r.journal("a", 2)
 	if _, ok := r.Checkpoint(); ok {
-		t.Error("the checkpoint goes on without the file of b")
+		t.Error("the checkpoint continued before the file of key b was written")
 	}
 	r.file()
 	if _, ok := r.File(); ok {
-		t.Error("a needs another file, although the new journal holds it")
+		t.Error("the file of key a is due during the checkpoint, although its record is in the new segment")
 	}
 	for do, ok := r.Checkpoint(); ok; do, ok = r.Checkpoint() {
 		do()
 	}
 	if n := len(r.s.m.segments); n != 1 {
-		t.Errorf("%d segments are left", n)
+		t.Errorf("%d segments are left, want 1", n)
 	}
 	r.file()
 	r.kill()

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// stepped is a store over a simulated disk in which nothing happens by itself.
+// stepped is a store on a simulated disk. It does no background work: the test triggers every step.
 type stepped struct {
 	*testing.T
 	*Stepped
@@ -27,7 +27,8 @@ func openOn(t *testing.T, disk *disktest.Disk) *stepped {
 	return &stepped{t, d, disk}
 }
 
-// wait makes a call and writes all queued batches. The call must have succeeded by then.
+// wait starts an asynchronous store call and writes all queued journal batches. It fails the test unless the call has
+// then succeeded.
 func (s *stepped) wait(call func(done func(error))) {
 	s.Helper()
 	told := false
@@ -41,7 +42,7 @@ func (s *stepped) wait(call func(done func(error))) {
 		do()
 	}
 	if !told {
-		s.Fatal("no damage event was sent")
+		s.Fatal("the call did not complete after all batches were written")
 	}
 }
 
@@ -56,18 +57,19 @@ func (s *stepped) put(kind register.Kind, at int) register.Stamp {
 	return b
 }
 
+// files writes all pending key files.
 func (s *stepped) files() {
 	for do, ok := s.File(); ok; do, ok = s.File() {
 		do()
 	}
 }
 
-// expect checks the kind of k's record, and that the digest agrees.
+// expect checks that the record of key "k" has the given kind, and that the digest matches the record.
 func (s *stepped) expect(kind register.Kind) {
 	s.Helper()
 	rec, err := s.Head("k")
 	if err != nil || rec.Kind != kind {
-		s.Fatalf("there is a %v (%v), want a %v", rec.Kind, err, kind)
+		s.Fatalf("Head returned kind %v, error %v; want kind %v", rec.Kind, err, kind)
 	}
 	hash, part := simLocate("k")
 	want := partition{gen: 1}
@@ -77,11 +79,11 @@ func (s *stepped) expect(kind register.Kind) {
 	}
 }
 
-// A purged tombstone stays away over restarts, no matter which files of the tombstone and of the earlier value were
-// written.
+// A purged tombstone must not reappear after a restart. This holds whether or not the value, the tombstone and the
+// purge had reached the key files.
 func TestPurgedTombstoneDoesNotReturn(t *testing.T) {
 	for name, filed := range map[string][3]bool{
-		"no file was written": {}, "the value's was": {true}, "the tombstone's was": {true, true}, "all were": {true, true, true},
+		"no file was written": {}, "value file written": {true}, "value and tombstone files written": {true, true}, "both files written and purged": {true, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := openOn(t, disktest.New(rand.New(rand.NewPCG(1, 2))))
@@ -110,7 +112,7 @@ func TestPurgedTombstoneDoesNotReturn(t *testing.T) {
 	}
 }
 
-// A damaged copy that is given up goes to quarantine, and nothing of it comes back.
+// Clear moves a damaged copy to quarantine. The copy must not reappear, even after a power cut.
 func TestClearedDamagedCopyDoesNotReturn(t *testing.T) {
 	s := openOn(t, disktest.New(rand.New(rand.NewPCG(1, 2))))
 	s.put(register.Data, 1)
@@ -121,17 +123,17 @@ func TestClearedDamagedCopyDoesNotReturn(t *testing.T) {
 	}
 	_, part := simLocate("k")
 	if !s.disk.Rot(folderName(part, 1)+"/k-k", -1) {
-		t.Fatal("there is no file")
+		t.Fatal("there is no key file to damage")
 	}
 	damage := (*register.DamageError)(nil)
 	if _, err := s.Head("k"); !errors.As(err, &damage) {
-		t.Fatalf("head: %v", err)
+		t.Fatalf("Head returned %v, want a DamageError", err)
 	}
 	s.wait(func(done func(error)) { s.Clear("k", done) })
 	gone := func() {
 		t.Helper()
 		if rec, err := s.Head("k"); err != nil || rec.Kind != register.None {
-			t.Errorf("there is a %v (%v)", rec.Kind, err)
+			t.Errorf("Head returned kind %v, error %v; want no record", rec.Kind, err)
 		}
 	}
 	gone()
@@ -140,6 +142,6 @@ func TestClearedDamagedCopyDoesNotReturn(t *testing.T) {
 	s.files()
 	gone()
 	if aside := s.disk.Names("quarantine"); len(aside) != 1 || !strings.Contains(aside[0], "k-k") {
-		t.Errorf("quarantine holds %v", aside)
+		t.Errorf("quarantine holds %v, want only the damaged file", aside)
 	}
 }

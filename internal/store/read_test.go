@@ -13,7 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A read must not miss a record whose file moves from one path to the other between the lookups of the two.
+// Values and tombstones have different paths, which a read tries in turn. The read must not miss a record that moves
+// from one path to the other between the two lookups.
 func TestReadFindsRecordWhoseFileMoves(t *testing.T) {
 	fs := &hooked{FS: simulated(t)}
 	s := start(t, Config{FS: fs, CacheBytes: -1})
@@ -21,19 +22,19 @@ func TestReadFindsRecordWhoseFileMoves(t *testing.T) {
 		t.Fatal(err)
 	}
 	filed := func() bool { return s.Status().Pending == 0 }
-	until(t, "the tombstone is filed", filed)
+	until(t, "the tombstone is written to its file", filed)
 	if err := s.syncAll(); err != nil { // so that the store forgets which record the file must hold
 		t.Fatal(err)
 	}
 	fs.once("open", deletedDir+"/k-k", func() {
 		s.mustPut("k", 2, []byte("v"))
-		until(t, "the value is filed", filed)
+		until(t, "the value is written to its file", filed)
 	})
 	s.mustGet("k", []byte("v"))
 }
 
-// If a record is removed while it is being read, the read must not return it. Nor must the next write take it for the
-// record that it replaces.
+// If a record is removed while it is being read, the read must not return it. The next write must not treat the removed
+// record as its predecessor either.
 func TestReadDoesNotReturnRecordRemovedMeanwhile(t *testing.T) {
 	h := &hooked{FS: simulated(t)}
 	s := start(t, Config{FS: h, CacheBytes: -1})
@@ -46,12 +47,12 @@ func TestReadDoesNotReturnRecordRemovedMeanwhile(t *testing.T) {
 		}
 	})
 	if rec, err := s.Head(t.Context(), "k"); err != nil || !rec.Ballot.IsZero() {
-		t.Errorf("the head is of ballot %v, %v", rec.Ballot, err)
+		t.Errorf("Head returned ballot %v, %v; want no record", rec.Ballot, err)
 	}
 	s.mustPut("k", 2, []byte("new"))
 	s.settle()
 	if got, want := s.Digest(part), s.recounted(part); !equal(got, want) {
-		t.Error("the digest is not as the records are")
+		t.Error("the digest does not match the records")
 	}
 }
 
@@ -64,7 +65,7 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 			_, part := simLocate("k")
 			return s.List(t.Context(), part, func(int) bool { return true }, func(e inventory.Entry) error {
 				if e.Damaged {
-					return errors.New("it is listed as damaged")
+					return errors.New("the key is listed as damaged")
 				}
 				return nil
 			})
@@ -78,7 +79,7 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 				}
 			}
 			if c.status.Damaged+c.status.Suspects > 0 {
-				return fmt.Errorf("it found %+v", c.status)
+				return fmt.Errorf("the scrub found %+v, want no damage", c.status)
 			}
 			return nil
 		},
@@ -95,13 +96,13 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 					}})
 					filed := func() bool { return s.Status().Pending == 0 }
 					s.mustPut("k", 1, pattern(sizes[0]))
-					until(t, "the old value is filed", filed)
+					until(t, "the old value is written to its file", filed)
 					s.mu.Lock()
 					clear(s.stripes[:])
 					s.mu.Unlock()
 					fs.nth(nth+1, "read", "/k-k", func() {
 						s.mustPut("k", 2, pattern(sizes[1]))
-						until(t, "the new value is filed", filed)
+						until(t, "the new value is written to its file", filed)
 					})
 					if err := look(t, s); err != nil {
 						t.Error(err)
@@ -112,22 +113,22 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 	}
 }
 
-// A large value is read block by block. What replaces it goes to another file, so that a reader of the old value can
-// read it to its end.
+// A large value is read block by block. Its replacement is written to a new file, so a reader of the old value can
+// finish.
 func TestReadOfReplacedLargeValueFinishes(t *testing.T) {
 	s := start(t, Config{FS: simulated(t)})
 	filed := func() bool { return s.Status().Pending == 0 }
 	s.mustPut("k", 1, pattern(200_000))
-	until(t, "the large value is in its place", filed)
+	until(t, "the large value is at its final path", filed)
 	_, body, err := s.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.Close()
 	s.mustPut("k", 2, []byte("small"))
-	until(t, "the small value is filed", filed)
+	until(t, "the small value is written to its file", filed)
 	if got, err := io.ReadAll(body); err != nil || !bytes.Equal(got, pattern(200_000)) {
-		t.Errorf("%d bytes: %v", len(got), err)
+		t.Errorf("read %d bytes, error %v; want the whole old value", len(got), err)
 	}
 	s.mustGet("k", []byte("small"))
 }
@@ -150,7 +151,7 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 	if !cached() {
 		t.Error("the cache lacks a record whose file was just written")
 	}
-	open := func(op, name string) { t.Errorf("a read of a pending record did %s %s", op, name) }
+	open := func(op, name string) { t.Errorf("a read of a pending record accessed the disk: %s %s", op, name) }
 	fs.before.Store(&open)
 	for n := uint64(2); n < 5; n++ {
 		r.journal("k", n)
@@ -172,8 +173,8 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 	}
 }
 
-// A slow reader may hold an old record when a newer one becomes durable. The old record must not get into the cache or
-// the memo.
+// A slow reader may still hold an old record when a newer one becomes durable. The old record must get neither into the
+// cache nor into the memo, where Head keeps the last record that it read from a file.
 func TestStaleRecordIsNotCached(t *testing.T) {
 	fs := &hooked{FS: simulated(t)}
 	s := start(t, Config{FS: fs})
@@ -184,19 +185,19 @@ func TestStaleRecordIsNotCached(t *testing.T) {
 	} {
 		b := uint64(10 * (i + 1))
 		s.mustPut("k", b, []byte("old"))
-		until(t, "the old value is filed", filed)
+		until(t, "the old value is written to its file", filed)
 		s.cache.InvalidateAll()
 		s.mu.Lock()
 		clear(s.stripes[:])
 		s.mu.Unlock()
 		fs.once("close", "/k-k", func() { // the reader has read everything that it needs
 			s.mustPut("k", b+1, []byte("new"))
-			until(t, "the new value is filed", filed)
+			until(t, "the new value is written to its file", filed)
 		})
 		look()
 		s.mustGet("k", []byte("new"))
 		if rec, err := s.Head(t.Context(), "k"); err != nil || rec.Ballot.Time != register.Time(b+1) {
-			t.Errorf("the head is of ballot %v, %v; want %d", rec.Ballot, err, b+1)
+			t.Errorf("Head returned ballot %v, %v; want %d", rec.Ballot, err, b+1)
 		}
 	}
 }
@@ -213,7 +214,7 @@ func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
 		t.Fatal(err)
 	}
 	if rec, _, err := s.get("k"); err != nil || rec.Kind != register.Tombstone {
-		t.Errorf("after the removal: %v, %v", rec.Kind, err)
+		t.Errorf("after the delete: got kind %v, error %v; want a tombstone", rec.Kind, err)
 	}
 }
 
@@ -224,7 +225,7 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 		t.Helper()
 		b, h := s.Glance(k, false)
 		if _, full := s.Glance(k, true); h != head || full != bytes || b.Time != register.Time(ballot) {
-			t.Errorf("%s: the head of %q, %v, is near: %v, its bytes: %v; want ballot %d, %v, %v", when, k, b, h, full, ballot, head, bytes)
+			t.Errorf("%s: Glance(%q) returned ballot %v, record in memory %v, value in memory %v; want ballot %d, %v, %v", when, k, b, h, full, ballot, head, bytes)
 		}
 	}
 	near("never asked for", "none", 0, false, false)
@@ -234,17 +235,17 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 	near("known to be absent", "none", 0, true, true)
 	s.mustPut("small", 1, []byte("small"))
 	s.mustPut("large", 1, pattern(200_000))
-	near("durable, its file is to come", "small", 1, true, true)
+	near("durable, file not written yet", "small", 1, true, true)
 	until(t, "the files are written", func() bool { return s.Status().Pending == 0 })
 	near("kept by the cache", "small", 1, true, true)
 	near("in its file", "large", 0, false, false)
 	if _, err := s.Head(t.Context(), "large"); err != nil {
 		t.Fatal(err)
 	}
-	near("its head was read", "large", 1, true, false)
+	near("after a call of Head", "large", 1, true, false)
 	s.stop()
 	again := start(t, Config{FS: d})
 	if b, near := again.Glance("small", false); near || !b.IsZero() {
-		t.Error("after a restart nothing is near")
+		t.Error("Glance found the key in memory after a restart; want a miss")
 	}
 }

@@ -52,10 +52,10 @@ func TestOpenDetectsMissingFiles(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			d := filled(t)
 			vanish(t, d)
-			for range 2 { // the first try must not hide the error from the second
+			for range 2 { // a failed Open must not change the disk so that the next Open succeeds
 				_, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate, Existing: true})
 				if !errors.Is(err, errMissing) {
-					t.Errorf("opened: %v", err)
+					t.Errorf("Open returned %v, want errMissing", err)
 				}
 			}
 		})
@@ -63,13 +63,13 @@ func TestOpenDetectsMissingFiles(t *testing.T) {
 	t.Run("a segment in the middle", func(t *testing.T) {
 		var damage *journal.Error
 		if err := consecutive([]uint64{3, 5}, 3); !errors.As(err, &damage) || damage.File != journal.FileName(4) {
-			t.Errorf("segments 3 and 5: %v", err)
+			t.Errorf("segments 3 and 5: got %v, want a journal error for segment 4", err)
 		}
 		if err := consecutive(nil, 3); !errors.As(err, &damage) {
-			t.Errorf("no segments: %v", err)
+			t.Errorf("no segments: got %v, want a journal error", err)
 		}
 		if err := consecutive([]uint64{3, 4}, 3); err != nil {
-			t.Errorf("segments 3 and 4: %v", err)
+			t.Errorf("segments 3 and 4: got %v, want no error", err)
 		}
 	})
 }
@@ -79,7 +79,7 @@ func TestOpenRefusesOtherPartitionCount(t *testing.T) {
 	start(t, Config{FS: d}).stop()
 	_, err := Open(Config{FS: d, Partitions: 8, Locate: simLocate})
 	if err == nil || !strings.Contains(err.Error(), "4 partitions, not 8") {
-		t.Errorf("opened with another number of partitions: %v", err)
+		t.Errorf("Open with a different partition count returned %v, want an error that names both counts", err)
 	}
 	if err := d.Remove(checkpointName); err != nil {
 		t.Fatal(err)
@@ -91,7 +91,7 @@ func TestOpenRefusesOtherPartitionCount(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate}); !errors.Is(err, errMissing) {
-		t.Errorf("opened keys without a checkpoint: %v", err)
+		t.Errorf("Open with keys but no checkpoint returned %v, want errMissing", err)
 	}
 }
 
@@ -114,7 +114,7 @@ func TestRepeatedOpenUsesNoMoreSpace(t *testing.T) {
 		}
 	}
 	if now := d.Names(journal.Dir); !slices.Equal(now, before) {
-		t.Errorf("the journal was %v, and is %v", before, now)
+		t.Errorf("the journal files changed from %v to %v; want no change", before, now)
 	}
 	again := start(t, c)
 	if rec, err := again.Head(t.Context(), "k"); err != nil || rec.Ballot != stampOf(1) {
@@ -122,13 +122,14 @@ func TestRepeatedOpenUsesNoMoreSpace(t *testing.T) {
 	}
 }
 
+// The LSN (log sequence number) is the durable position in the journal.
 func TestLSNGrowsWithWritesNotWithRestarts(t *testing.T) {
 	r := newRig(t)
 	last := r.s.LSN()
 	grown := func(when string) {
 		t.Helper()
 		if now := r.s.LSN(); now <= last {
-			t.Errorf("%s the LSN is %x, before it was %x", when, now, last)
+			t.Errorf("%s the LSN is %x, want more than %x", when, now, last)
 		}
 		last = r.s.LSN()
 	}
@@ -140,11 +141,11 @@ func TestLSNGrowsWithWritesNotWithRestarts(t *testing.T) {
 	for range 5 {
 		r.kill()
 		if now := r.s.LSN(); now != last {
-			t.Errorf("after a start the LSN is %x, before it was %x", now, last)
+			t.Errorf("after a restart the LSN is %x, want %x", now, last)
 		}
 	}
 	r.put(stampOf(3), value("c"))
-	grown("after a write of the next life")
+	grown("after a restart and a write")
 	r.AskCheckpoint()
 	for do, due := r.Checkpoint(); due; do, due = r.Checkpoint() {
 		do()
@@ -152,15 +153,15 @@ func TestLSNGrowsWithWritesNotWithRestarts(t *testing.T) {
 	for i := range 5 {
 		r.kill()
 		if now := r.s.LSN(); now < last {
-			t.Errorf("after a checkpoint and a start the LSN is %x, before it was %x", now, last)
+			t.Errorf("after a checkpoint and a restart the LSN is %x, want at least %x", now, last)
 		}
 		if i > 0 && r.s.LSN() != last {
-			t.Errorf("a start moved the LSN of an empty journal from %x to %x", last, r.s.LSN())
+			t.Errorf("a restart moved the LSN of an empty journal from %x to %x", last, r.s.LSN())
 		}
 		last = r.s.LSN()
 	}
 	r.put(stampOf(4), value("d"))
-	grown("after a write upon an empty journal")
+	grown("after a write to an empty journal")
 }
 
 func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
@@ -172,18 +173,18 @@ func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
 	older := bytes.Replace(sound[:len(sound)-4], []byte("checkpoint 3"), []byte("checkpoint 2"), 1)
 	older = binary.LittleEndian.AppendUint32(older, checksum(older))
 	if _, err := decodeSnapshot(older); !errors.Is(err, errFormat) {
-		t.Errorf("of an older version: %v", err)
+		t.Errorf("checkpoint of an older version: got %v, want errFormat", err)
 	}
 	rotten := bytes.Clone(sound)
 	rotten[len(rotten)/2] ^= 1
 	for _, b := range [][]byte{nil, sound[:40], rotten, bytes.Replace(sound, []byte("estorajed"), []byte("something"), 1)} {
 		if _, err := decodeSnapshot(b); !errors.Is(err, errCheckpoint) {
-			t.Errorf("%d bytes that are damaged: %v", len(b), err)
+			t.Errorf("damaged checkpoint of %d bytes: got %v, want errCheckpoint", len(b), err)
 		}
 	}
 }
 
-// A checkpoint of a very large ring has no leaves of partitions without keys.
+// With very many partitions, a checkpoint omits the digest leaves of the empty partitions.
 func TestCheckpointOfLargeRingIsSmall(t *testing.T) {
 	s := snapshot{parts: make([]partition, 2*denseMost), doubts: newDoubts()}
 	s.parts[5] = partition{gen: 3, Tally: journal.Tally{Keys: 1, Bytes: 9}}
@@ -191,11 +192,11 @@ func TestCheckpointOfLargeRingIsSmall(t *testing.T) {
 	b := s.encode()
 	got, err := decodeSnapshot(b)
 	if err != nil || !reflect.DeepEqual(got, s) || len(b) > 40*len(s.parts) {
-		t.Errorf("of %d bytes, partition 5 is %+v, %v", len(b), got.parts[5], err)
+		t.Errorf("the checkpoint has %d bytes, and partition 5 decodes to %+v, error %v; want an exact round trip in at most 40 bytes per partition", len(b), got.parts[5], err)
 	}
 	for end := range 100 {
 		if _, err := decodeSnapshot(b[:len(b)-end*len(b)/100-1]); err == nil {
-			t.Fatal("a checkpoint that was cut off is accepted")
+			t.Fatal("a truncated checkpoint was accepted; want an error")
 		}
 	}
 }
@@ -220,7 +221,7 @@ func TestCheckpointRoundTripAndDamage(t *testing.T) {
 		c := bytes.Clone(b)
 		c[i] ^= 4
 		if _, err := decodeSnapshot(c); err == nil {
-			t.Fatalf("byte %d changed unnoticed", i)
+			t.Fatalf("a change to byte %d was not detected", i)
 		}
 	}
 }
@@ -239,7 +240,7 @@ func TestDamagedCheckpointIsReadFromItsCopy(t *testing.T) {
 		s.mustGet("k", []byte("v"))
 		s.stop() // the last checkpoint rewrites both files
 		if spare != (name == checkpointName) {
-			t.Errorf("with %s damaged, the copy was used: %v", name, spare)
+			t.Errorf("with %s damaged, Recovered.Spare is %v; want the copy used only if the main checkpoint is damaged", name, spare)
 		}
 	}
 }
@@ -269,7 +270,7 @@ func TestMissingCheckpointIsToldFromMissingDirectory(t *testing.T) {
 	}
 	_, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate, Existing: true})
 	if err == nil || !strings.Contains(err.Error(), "copy checkpoint.copy there to checkpoint") {
-		t.Errorf("got %v", err)
+		t.Errorf("Open returned %v, want advice to restore the checkpoint from its copy", err)
 	}
 	if err := d.Rename(checkpointCopy, checkpointName); err != nil {
 		t.Fatal(err)

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 
-// A rig is a Stepped over a simulated disk, for tests that mostly write one key.
+// A rig is a store on a simulated disk that the test advances step by step. Most tests use it with the single key "k".
 type rig struct {
 	*testing.T
 	*Stepped
@@ -34,7 +34,7 @@ func (r *rig) open() {
 	r.Stepped = d
 }
 
-// kill kills the process and starts it again.
+// kill simulates killing the process, and then reopens the store.
 func (r *rig) kill() {
 	r.disk = r.disk.Kill()
 	r.open()
@@ -53,11 +53,12 @@ func (r *rig) put(b register.Stamp, v register.Value) {
 	r.file()
 }
 
+// file writes the next pending key file.
 func (r *rig) file() {
 	r.Helper()
 	do, ok := r.File()
 	if !ok {
-		r.Fatal("there is no file to write")
+		r.Fatal("no key file is waiting to be written; want one")
 	}
 	do()
 }
@@ -69,7 +70,7 @@ func (r *rig) checkpoint() {
 	}
 }
 
-// run runs a task to its end.
+// run runs a task to completion, and writes the journal batches that the task queues.
 func (r *rig) run(t *Task) {
 	for t.Step() {
 		if do, ok := r.Batch(); ok {
@@ -87,7 +88,7 @@ func (r *rig) stage(id register.Stamp, content string) register.Value {
 	return v
 }
 
-// now makes an item durable at once.
+// now queues an item and immediately writes it to the journal.
 func (r *rig) now(ctx context.Context, it *item) error {
 	it.done = make(chan error, 1)
 	if _, err := r.s.enqueue(ctx, it); err != nil {
@@ -98,7 +99,7 @@ func (r *rig) now(ctx context.Context, it *item) error {
 	return <-it.done
 }
 
-// journal makes a record durable and writes no file.
+// journal makes a record durable in the journal, but does not write its key file.
 func (r *rig) journal(k key.Key, n uint64) {
 	b := register.Stamp{Time: register.Time(n), Node: 1}
 	r.Put(k, 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: register.Value{Inline: []byte("v"), Length: 1}}, func(error) {})

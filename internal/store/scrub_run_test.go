@@ -39,15 +39,15 @@ func TestScrubResumesAfterRestart(t *testing.T) {
 	again := &scrubber{s: s.Store, write: s.write}
 	again.load()
 	if again.part != 2 || again.leaf != 0 || again.status.Files != c.status.Files || !again.status.Started.Equal(c.status.Started) {
-		t.Errorf("it goes on at partition %d, leaf %d, with %+v; want partition 2 with %+v", again.part, again.leaf, again.status, c.status)
+		t.Errorf("the scrub resumes at partition %d, leaf %d, with %+v; want partition 2 with %+v", again.part, again.leaf, again.status, c.status)
 	}
 	if !d.Rot(progressName, 20) {
-		t.Fatal("there is no progress")
+		t.Fatal("there is no progress file to damage")
 	}
 	anew := &scrubber{s: s.Store, write: s.write}
 	anew.load()
 	if anew.part != 0 || anew.status.Files != 0 {
-		t.Errorf("damaged progress is believed: partition %d, %+v", anew.part, anew.status)
+		t.Errorf("a damaged progress file was used: partition %d, %+v; want a fresh start", anew.part, anew.status)
 	}
 }
 
@@ -78,7 +78,7 @@ func TestScrubKeepsItsPace(t *testing.T) {
 		defer mu.Unlock()
 		least := time.Duration(n*(20_000+fileCost)) * time.Second / scrubRateMin
 		if len(ends) != 4 || ends[0].Sub(begin) < least*9/10 || ends[0].Sub(begin) > 2*least || ends[1].Sub(ends[0]) < 23*time.Hour {
-			t.Errorf("passes ended %v after the beginning at %v; one takes at least %v", ends, begin, least)
+			t.Errorf("passes ended at %v, and the scrub started at %v; want 4 daily passes, the first taking about %v", ends, begin, least)
 		}
 	})
 }
@@ -123,7 +123,7 @@ func TestScrubPaceFollowsFromPeriodAndData(t *testing.T) {
 	}
 }
 
-// manyFiles is a file system with one folder that has too many names to keep all in memory.
+// manyFiles is a file system that simulates one huge folder by generating its file names on demand.
 type manyFiles struct {
 	vfs.FS
 	dir   string
@@ -137,6 +137,7 @@ func (m manyFiles) Walk(dir string, yield func(name string) error) error {
 	return m.names(yield)
 }
 
+// The scrub works through a partition in slices (ranges of leaves), to limit how many file names it holds in memory.
 func TestScrubSliceOfLargeFolderIsSmall(t *testing.T) {
 	const n = 100_000
 	dir := folderName(0, 1)
@@ -159,7 +160,7 @@ func TestScrubSliceOfLargeFolderIsSmall(t *testing.T) {
 			t.Fatal(err)
 		}
 		if names := len(c.slice.files); names > 2*sliceFiles {
-			t.Errorf("a slice of %d leaves holds %d names", c.end-c.leaf, names)
+			t.Errorf("a slice of %d leaves holds %d names, want at most 2*sliceFiles", c.end-c.leaf, names)
 		}
 		looked += len(c.slice.files)
 		c.slice.close()

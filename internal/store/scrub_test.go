@@ -34,7 +34,7 @@ func (r *running) pass() ScrubStatus {
 	}
 }
 
-// suspects returns all suspect leaves, no matter how recent.
+// suspects returns all suspect leaves, including those that are too recent for Store.Suspects to return.
 func (r *running) suspects() []inventory.Suspect {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -59,12 +59,13 @@ func (r *running) recounted(part int) []uint64 {
 	return leaves
 }
 
+// settle waits until all pending key files are written.
 func (r *running) settle() {
 	r.t.Helper()
 	until(r.t, "all files are written", func() bool { r.notifyAll(); return r.Status().Pending == 0 })
 }
 
-// checkpoint makes a checkpoint drop the journal.
+// checkpoint requests a checkpoint, and waits until it has dropped the current journal entries.
 func (r *running) checkpoint() {
 	r.t.Helper()
 	r.mu.Lock()
@@ -79,8 +80,8 @@ func (r *running) checkpoint() {
 	})
 }
 
-// One pass notices what an operator or the disk did to a key's file. The finding survives a restart and ends when the
-// key is repaired.
+// One scrub pass detects that an operator or the disk has changed a key's file. The key then counts as damaged, even
+// after a restart, until it is repaired.
 func TestScrubDetectsChangedFiles(t *testing.T) {
 	const k, other = key.Key("k"), key.Key("other")
 	hash, part := simLocate(k)
@@ -97,14 +98,14 @@ func TestScrubDetectsChangedFiles(t *testing.T) {
 		tamper  func(dir, older string) error
 		suspect bool
 	}{
-		{"a bit of the value", false, func(dir, _ string) error { return flip(10)(filepath.Join(dir, value), 0) }, false},
-		{"a bit of the trailer", false, flipAt(value, 1010), true},
-		{"a bit of the footer", false, flipAt(value, -40), true},
-		{"a bit of a tombstone", true, flipAt(tombstone, -40), true},
+		{"flipped bit in the value", false, func(dir, _ string) error { return flip(10)(filepath.Join(dir, value), 0) }, false},
+		{"flipped bit in the trailer", false, flipAt(value, 1010), true},
+		{"flipped bit in the footer", false, flipAt(value, -40), true},
+		{"flipped bit in a tombstone", true, flipAt(tombstone, -40), true},
 		{"truncated", false, func(dir, _ string) error { return os.Truncate(filepath.Join(dir, value), 500) }, true},
 		{"emptied", false, func(dir, _ string) error { return os.Truncate(filepath.Join(dir, value), 0) }, true},
-		{"a value taken away", false, func(dir, _ string) error { return os.Remove(filepath.Join(dir, value)) }, true},
-		{"a tombstone taken away", true, func(dir, _ string) error { return os.Remove(filepath.Join(dir, tombstone)) }, true},
+		{"a value removed", false, func(dir, _ string) error { return os.Remove(filepath.Join(dir, value)) }, true},
+		{"a tombstone removed", true, func(dir, _ string) error { return os.Remove(filepath.Join(dir, tombstone)) }, true},
 		{"an older version put back", false, func(dir, older string) error { return os.WriteFile(filepath.Join(dir, value), []byte(older), 0o600) }, true},
 		{"a deleted value put back", true, func(dir, older string) error { return os.WriteFile(filepath.Join(dir, value), []byte(older), 0o600) }, true},
 		{"another key's file", false, func(dir, _ string) error { return foreign(dir) }, true},
@@ -128,13 +129,13 @@ func TestScrubDetectsChangedFiles(t *testing.T) {
 				}
 				s.settle()
 				if at := s.pass(); at.Damaged+at.Suspects+at.Strays > 0 {
-					t.Fatalf("all is sound, but a scrub found %+v", at)
+					t.Fatalf("no file is damaged yet, but the scrub found %+v", at)
 				}
 				if err := tc.tamper(dir, string(older)); err != nil {
 					t.Fatal(err)
 				}
 				if at := s.pass(); at.Damaged+at.Suspects == 0 {
-					t.Fatalf("a scrub noticed nothing: %+v", at)
+					t.Fatalf("the scrub missed the changed file: %+v", at)
 				}
 				for _, when := range []string{"after the scrub", "after a restart"} {
 					_, err := s.Head(t.Context(), k)
@@ -163,17 +164,17 @@ func TestScrubDetectsChangedFiles(t *testing.T) {
 				s.settle()
 				for _, at := range s.suspects() {
 					if at != (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) {
-						t.Errorf("suspect: %v", at)
+						t.Errorf("leaf %v is suspect; want only the leaf of the changed key", at)
 					}
 					if err := s.ClearSuspect(t.Context(), at, time.Now().Add(clearAfter)); err != nil {
 						t.Fatal(err)
 					}
 				}
 				if at := s.pass(); at.Damaged+at.Suspects > 0 || len(s.suspects()) > 0 || s.Status().Damaged > 0 {
-					t.Errorf("repaired, but a scrub found %+v; suspects %v", at, s.suspects())
+					t.Errorf("after the repair, the scrub still found %+v; suspects %v", at, s.suspects())
 				}
 				if got, want := s.Digest(part), s.recounted(part); !equal(got, want) {
-					t.Errorf("the digest is not as the records are")
+					t.Errorf("the digest does not match the records")
 				}
 			})
 		}
@@ -211,14 +212,14 @@ func TestScrubReportsStrayFileAndKeepsIt(t *testing.T) {
 		t.Fatal(err)
 	}
 	if at := s.pass(); at.Strays != 1 || at.Damaged+at.Suspects > 0 || len(strays) != 1 || strays[0] != name {
-		t.Errorf("%+v, reported %q", at, strays)
+		t.Errorf("the scrub found %+v and reported %q; want one stray file and no damage", at, strays)
 	}
 	if b, err := os.ReadFile(filepath.Join(dir, name)); string(b) != "mine" {
-		t.Errorf("it holds %q, %v", b, err)
+		t.Errorf("the stray file holds %q, error %v; want it unchanged", b, err)
 	}
 }
 
-// A scrub reads a file from the disk even if the system has it in its cache.
+// A scrub reads a file from the disk even if the file is in the page cache.
 func TestScrubBypassesPageCache(t *testing.T) {
 	d := simulated(t)
 	s := start(t, Config{FS: d, CacheBytes: -1})
@@ -229,11 +230,11 @@ func TestScrubBypassesPageCache(t *testing.T) {
 	}
 	_, part := simLocate("k")
 	if !d.Decay(folderName(part, 1)+"/k-k", 10) {
-		t.Fatal("nothing decayed")
+		t.Fatal("there is no key file to damage")
 	}
 	s.mustGet("k", pattern(1000))
 	if at := s.pass(); at.Damaged != 1 {
-		t.Errorf("a scrub found %+v", at)
+		t.Errorf("the scrub found %+v, want one damaged file", at)
 	}
 }
 
@@ -265,9 +266,9 @@ func TestScrubDuringWritesReportsNoDamage(t *testing.T) {
 	}
 	for range 25 {
 		before := ops.Load()
-		until(t, "the writers go on", func() bool { return ops.Load() >= before+100 })
+		until(t, "the writers make progress", func() bool { return ops.Load() >= before+100 })
 		if at := s.pass(); at.Damaged+at.Suspects+at.Strays > 0 {
-			t.Errorf("a scrub found %+v", at)
+			t.Errorf("the scrub found %+v, want no findings", at)
 		}
 	}
 	stop()
@@ -275,7 +276,7 @@ func TestScrubDuringWritesReportsNoDamage(t *testing.T) {
 	s.settle()
 	for p := range simPartitions {
 		if got, want := s.Digest(p), s.recounted(p); !equal(got, want) {
-			t.Errorf("the digest of partition %d is not as the records are", p)
+			t.Errorf("the digest of partition %d does not match the records", p)
 		}
 	}
 }
@@ -295,22 +296,22 @@ func TestShortageOfResourcesIsNotReportedAsDamage(t *testing.T) {
 		_, err := s.Head(t.Context(), "k")
 		if short == syscall.EIO {
 			if !isDamage(err) {
-				t.Errorf("%v: %v", short, err)
+				t.Errorf("%v: Head returned %v, want a DamageError", short, err)
 			}
 			continue
 		}
 		if !errors.Is(err, register.ErrOverload) || isDamage(err) {
-			t.Errorf("%v: %v", short, err)
+			t.Errorf("%v: Head returned %v, want ErrOverload", short, err)
 		}
 		d.Inject(nil)
 		if at := s.pass(); at.Damaged > 0 {
-			t.Errorf("%v: %+v", short, at)
+			t.Errorf("%v: the scrub found %+v, want no damage", short, at)
 		}
 	}
 }
 
-// A scrub cannot notice that a file has vanished if a write of its key is pending. If that write is lost, the slice
-// must not count as done.
+// A pending write of a key hides from the scrub that the key's file has vanished. If that write is then lost, the scrub
+// must not count the key's range of leaves as checked.
 func TestScrubDoesNotCountPendingWrites(t *testing.T) {
 	for _, seen := range []string{"the write knows what it replaces", "the write finds nothing to replace"} {
 		t.Run(seen, func(t *testing.T) {
@@ -320,7 +321,8 @@ func TestScrubDoesNotCountPendingWrites(t *testing.T) {
 			hash, part := simLocate("k")
 			vanish := func() { r.disk.Vanish(keyPath(folderName(part, 1), "k", register.Data)) }
 			if seen == "the write finds nothing to replace" {
-				r.s.m.state.doubts.suspect(inventory.Suspect{Partition: part, Leaf: leafOf(hash)}, trusted{hash: mix(hash, b)}, 0) // repaired just now
+				// Act as if the key had just been repaired.
+				r.s.m.state.doubts.suspect(inventory.Suspect{Partition: part, Leaf: leafOf(hash)}, trusted{hash: mix(hash, b)}, 0)
 				r.s.stripe(hash).memo = nil
 				vanish()
 			}
@@ -339,10 +341,10 @@ func TestScrubDoesNotCountPendingWrites(t *testing.T) {
 				_, over, err = c.step(t.Context(), nil)
 			}
 			if err == nil {
-				t.Error("the pass is over, but its result was not saved")
+				t.Error("the pass finished although journal writes fail; want an error")
 			}
 			if c.part != part {
-				t.Errorf("it ended in partition %d, not %d", c.part, part)
+				t.Errorf("the scrub stopped in partition %d, want %d", c.part, part)
 			}
 		})
 	}

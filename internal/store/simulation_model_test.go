@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// written is what the model knows of a submitted record.
+// A written is the model's description of a submitted record.
 type written struct {
 	gen     uint32
 	kind    register.Kind
@@ -19,15 +19,16 @@ type written struct {
 	staged  bool
 }
 
-// modelKey is what the store may answer for one key: a submitted record that is not older than least.
+// A modelKey describes what a read of one key may return: any submitted record whose ballot is not below
+// modelKey.least.
 type modelKey struct {
-	allowed map[register.Stamp]written // by ballot
-	least   register.Stamp             // the highest ballot acknowledged or shown in leastGen; zero: none
-	leastG  uint32
-	purged  register.Stamp // the highest ballot whose purge was submitted; the purge may or may not have happened
-	touched bool           // its file was damaged, replaced or removed in this run
-	unseen  bool           // no scrub can have noticed this yet
-	clears  int            // clears that were submitted and not answered
+	allowed map[register.Stamp]written // the submitted records that may still exist, by ballot
+	least   register.Stamp             // the highest ballot acknowledged or read in generation leastG; zero if none
+	leastG  uint32                     // a generation of the key's partition; each discard starts a new one
+	purged  register.Stamp             // the highest ballot whose purge was submitted; the purge may not have happened
+	touched bool                       // the key's file was damaged, replaced or removed in this run
+	unseen  bool                       // the file was replaced or removed, and the store need not have noticed yet
+	clears  int                        // number of unanswered requests to drop the damaged copy
 }
 
 // answers updates the model with the calls that were answered.
@@ -62,7 +63,7 @@ func (w *simWorld) answers() {
 	})
 }
 
-// shown notes that reads must not return an older record from here on.
+// shown records that ballot b of k was acknowledged or read. Later reads must not return an older record.
 func (w *simWorld) shown(k key.Key, b register.Stamp, gen uint32) {
 	m := w.model[k]
 	if gen > m.leastG || gen == m.leastG && m.least.Less(b) {
@@ -70,7 +71,7 @@ func (w *simWorld) shown(k key.Key, b register.Stamp, gen uint32) {
 	}
 }
 
-// gone notes that reads must not return what was purged from here on.
+// gone records a completed purge. Later reads must not return the purged record or an older one.
 func (w *simWorld) gone(k key.Key, gen uint32, purged register.Stamp) {
 	m := w.model[k]
 	for b, x := range m.allowed {
@@ -118,17 +119,17 @@ func (w *simWorld) read(k key.Key) {
 			return
 		}
 		if m.leastG == gen && !m.least.IsZero() {
-			w.failf("%q: nothing there, but ballot %v was acknowledged", k, m.least)
+			w.failf("%q: the read found no record, but ballot %v was acknowledged", k, m.least)
 		}
 		return
 	}
 	want, ok := m.allowed[rec.Ballot]
 	switch {
 	case !ok:
-		w.failf("%q: ballot %v was never submitted, or cut off earlier", k, rec.Ballot)
+		w.failf("%q: ballot %v was never submitted, or was already dropped by a purge or a recovery", k, rec.Ballot)
 		return
 	case want.gen != gen:
-		w.failf("%q: ballot %v is of generation %d, which was discarded (now %d)", k, rec.Ballot, want.gen, gen)
+		w.failf("%q: ballot %v belongs to generation %d, which was discarded (now %d)", k, rec.Ballot, want.gen, gen)
 	case want.gen == m.leastG && rec.Ballot.Less(m.least):
 		w.failf("%q: ballot %v is older than the acknowledged %v", k, rec.Ballot, m.least)
 	case want.kind != rec.Kind:
@@ -150,12 +151,12 @@ func (w *simWorld) read(k key.Key) {
 	w.shown(k, rec.Ballot, gen)
 }
 
-// checkRecovered checks everything after a recovery. From here on only the records that are there now are allowed, and
-// later ones.
+// checkRecovered checks the store's whole state after a recovery. It then narrows the model: reads may return only the
+// recovered records, or records written later.
 func (w *simWorld) checkRecovered() {
 	for p, gen := range w.gens {
 		if got := w.s.m.state.parts[p].gen; got < gen {
-			w.failf("partition %d is of generation %d, but %d was acknowledged", p, got, gen)
+			w.failf("partition %d has generation %d, but %d was acknowledged", p, got, gen)
 		} else {
 			w.gens[p] = got
 		}
@@ -192,9 +193,10 @@ func (w *simWorld) checkRecovered() {
 	w.checkDigests(false)
 }
 
-// checkDigests compares the digests that the store updates step by step with those that a read of every key gives. With
-// exact it also compares the tallies.
-func (w *simWorld) checkDigests(exact bool) {
+// checkDigests compares the store's incrementally updated digests with digests recomputed by reading every key. It also
+// compares the tallies (counts of keys, tombstones and bytes). In runs that tamper with files, it compares the tallies
+// only if exactTallies is set.
+func (w *simWorld) checkDigests(exactTallies bool) {
 	var want [simPartitions]partition
 	var off [simPartitions][leafCount]bool
 	for _, k := range w.keys {
@@ -212,23 +214,23 @@ func (w *simWorld) checkDigests(exact bool) {
 	for p := range want {
 		want[p].gen = w.s.m.state.parts[p].gen
 		got := w.s.m.state.parts[p]
-		if w.tampers && !exact {
+		if w.tampers && !exactTallies {
 			got.Tally = want[p].Tally // lost files leave the tally wrong until their leaves are cleared
 		}
 		kept, seen := got.leaves(), want[p].leaves()
 		for leaf := range kept {
 			if !off[p][leaf] && kept[leaf] != seen[leaf] {
-				w.failf("partition %d: leaf %d of the digest kept is %x, a look at the keys gives %x", p, leaf, kept[leaf], seen[leaf])
+				w.failf("partition %d: leaf %d of the store's digest is %x, reading the keys gives %x", p, leaf, kept[leaf], seen[leaf])
 			}
 		}
 		if got.Tally != want[p].Tally || got.gen != want[p].gen {
-			w.failf("partition %d: kept are %d keys, %d tombstones, %d bytes of generation %d; a look at the keys gives %d, %d, %d of %d", p,
+			w.failf("partition %d: the store counts %d keys, %d tombstones, %d bytes of generation %d; reading the keys gives %d, %d, %d of %d", p,
 				got.Keys, got.Tombstones, got.Bytes, got.gen, want[p].Keys, want[p].Tombstones, want[p].Bytes, want[p].gen)
 		}
 	}
 }
 
-// rest finishes all work, then looks at the disk as an operator would.
+// rest finishes all pending work. It then checks that the files on disk match the records, with none left over.
 func (w *simWorld) rest() {
 	w.disk.CrashAfter(-1)
 	w.disk.Inject(nil)
@@ -245,7 +247,7 @@ func (w *simWorld) rest() {
 	w.s.stopped = true
 	for i := 0; !w.s.m.atRest(); i++ {
 		if i > 10_000 {
-			w.failf("the store does not come to rest: %d slots, %d entries, checkpoint %v", len(w.s.m.slots), w.s.m.entries, w.s.m.check.phase)
+			w.failf("the store does not become idle: %d slots, %d entries, checkpoint %v", len(w.s.m.slots), w.s.m.entries, w.s.m.check.phase)
 			return
 		}
 		if w.s.m.idle() {
@@ -277,16 +279,16 @@ func (w *simWorld) rest() {
 			continue // the file may have been tampered with since
 		}
 		if err != nil || !bytes.HasPrefix(b, []byte(w.model[k].allowed[rec.Ballot].content)) {
-			w.failf("at rest, %s does not begin with the value of %q: %v", name, k, err)
+			w.failf("after all work is done, %s does not begin with the value of %q: %v", name, k, err)
 		}
 	}
 	for _, name := range w.list(keysDir) {
 		if !found[name] && !w.isTouched(name) {
-			w.failf("at rest there is a file that is no key's: %s", name)
+			w.failf("after all work is done, a file remains that belongs to no key: %s", name)
 		}
 	}
 	if left := w.list(stagingDir); len(left) > 0 && w.s.m.batches > 0 {
-		w.failf("at rest there are staged files: %v", left)
+		w.failf("after all work is done, staged files remain: %v", left)
 	}
 }
 

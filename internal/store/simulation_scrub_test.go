@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// busyDisk is the disk of a simulation. While a scrub runs, it lets other operations work before the scrub opens a
-// file.
+// busyDisk is the simulation's disk. When a scrub opens a file, busyDisk may first run other operations, so that they
+// interleave with the scrub.
 type busyDisk struct {
 	*disktest.Disk
 	w *simWorld
@@ -41,12 +41,12 @@ func (m busyDisk) Open(name string) (vfs.File, error) {
 	return m.Disk.Open(name)
 }
 
-// scrubTurn does one step of a scrub, damages files for it to find, or repairs what it found.
+// scrubTurn does one of three things at random: it advances the scrub, damages files, or repairs detected damage.
 func (w *simWorld) scrubTurn() {
 	switch n := w.rng.IntN(20); {
 	case n < 2:
 		if w.tampers {
-			for range 4 { // several tries, because many keys have no file or a pending write
+			for range 4 { // several tries, because many keys either lack a file or have a pending write
 				w.tamper()
 			}
 		}
@@ -81,7 +81,7 @@ func (w *simWorld) remember(k key.Key) {
 	w.oldFiles[k] = oldFile{rec.Kind, gen, rec.Ballot, w.disk.Bytes(keyPath(folderName(part, gen), k, rec.Kind))}
 }
 
-// isTrusted tells whether a key was written since its leaf became suspect.
+// isTrusted reports whether a key was written since its leaf became suspect.
 func (w *simWorld) isTrusted(k key.Key) bool {
 	hash, part := w.locate(k)
 	u := w.s.m.state.doubts.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
@@ -92,7 +92,7 @@ func (w *simWorld) isTrusted(k key.Key) bool {
 	return ok
 }
 
-// isTouched tells whether a file belongs to a key whose files were tampered with.
+// isTouched reports whether a file belongs to a key whose files were tampered with.
 func (w *simWorld) isTouched(name string) bool {
 	k, known, err := key.FromFileName(name[strings.LastIndexByte(name, '/')+1:])
 	return err == nil && known && w.model[k] != nil && w.model[k].touched
@@ -148,14 +148,16 @@ func (w *simWorld) tamperWith(k key.Key) {
 	}
 }
 
-// hide notes that no read or scrub has noticed the change yet, so the store may still trust the copy.
+// hide records in the model that the file of k was removed or replaced without the store noticing. Until the store
+// notices, it may still trust the copy.
 func (w *simWorld) hide(k key.Key, hash uint64) {
 	w.s.stripe(hash).memo = nil
 	w.model[k].unseen = true
 	delete(w.ahead, k)
 }
 
-// mayDoubt tells whether the store may doubt the copy of a key, because a file of the same leaf was tampered with.
+// mayDoubt reports whether the store is allowed to report k as damaged. That is the case if a file in the same leaf was
+// tampered with, or if the disk has crashed.
 func (w *simWorld) mayDoubt(k key.Key) bool {
 	if w.disk.Crashed() {
 		return true
@@ -170,8 +172,8 @@ func (w *simWorld) mayDoubt(k key.Key) bool {
 	return false
 }
 
-// offBy tells whether the digest may differ from what a read of the key gives, because the difference was not noticed
-// or not corrected yet.
+// offBy reports whether the digest is allowed to disagree with a read of k. That is the case while tampering is still
+// unnoticed, or while the key's leaf is suspect.
 func (w *simWorld) offBy(k key.Key) bool {
 	hash, part := w.locate(k)
 	_, suspect := w.s.m.state.doubts.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
@@ -238,10 +240,10 @@ func (w *simWorld) writeNow(_ context.Context, it *item) error {
 		default:
 		}
 	}
-	return errors.New("the journal is at rest, but an entry waits")
+	return errors.New("the entry is still not durable after 10 journal steps")
 }
 
-// clear gives up a copy that is not trusted.
+// clear picks a random key, and drops its copy if the store reports it as damaged.
 func (w *simWorld) clear() {
 	k := w.keys[w.rng.IntN(len(w.keys))]
 	if _, err := w.s.Head(w.ctx, k); !isDamage(err) {
@@ -254,7 +256,8 @@ func (w *simWorld) clear() {
 	}
 }
 
-// cleared notes that the key has no record, unless one was submitted later.
+// cleared records in the model that the damaged copy of k was dropped. The key now has no record, unless a write was
+// submitted later.
 func (w *simWorld) cleared(k key.Key) {
 	w.counts.cleared++
 	m := w.model[k]
@@ -263,16 +266,16 @@ func (w *simWorld) cleared(k key.Key) {
 	m.unseen = false
 }
 
-// clearSuspect clears a suspect leaf whose keys have all been repaired. With tampers, it may tamper with one of the
-// keys just before.
-func (w *simWorld) clearSuspect(tampers bool) {
+// clearSuspect asks the store to trust a suspect leaf again, once all keys of the leaf have been repaired. If mayTamper
+// is set, it may tamper with some of those keys first.
+func (w *simWorld) clearSuspect(mayTamper bool) {
 	for _, at := range w.s.Suspects() {
 		if !w.repaired(at) {
 			w.repairOne(at)
 			continue
 		}
 		for _, k := range w.keys {
-			if hash, part := w.locate(k); tampers && at == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && w.rng.IntN(3) == 0 {
+			if hash, part := w.locate(k); mayTamper && at == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && w.rng.IntN(3) == 0 {
 				w.tamperWith(k)
 			}
 		}
@@ -289,7 +292,7 @@ func (w *simWorld) clearSuspect(tampers bool) {
 		if errors.Is(err, errChanged) {
 			w.counts.refused++
 		}
-		if err == nil && w.s.m.state.doubts.suspects[at] == nil { // otherwise a discard is pending
+		if err == nil && w.s.m.state.doubts.suspects[at] == nil { // a pending discard keeps the leaf suspect
 			w.counts.believed++
 			for _, k := range unseen {
 				w.model[k].unseen = false // the store trusts this copy from here on, so it must be right
@@ -321,7 +324,7 @@ func (w *simWorld) repaired(at inventory.Suspect) bool {
 	return true
 }
 
-// scrubAll makes a whole pass of the scrub without disturbance.
+// scrubAll runs a full scrub pass with no new writes or tampering in between.
 func (w *simWorld) scrubAll() {
 	w.scrub = nil
 	for range 10_000 { // first write all files, because the scrub looks at files
@@ -347,7 +350,7 @@ func (w *simWorld) scrubAll() {
 		}
 	}
 	if c.part < simPartitions {
-		w.failf("a scrub in peace does not end: partition %d, leaf %d", c.part, c.leaf)
+		w.failf("an undisturbed scrub did not finish; it stopped at partition %d, leaf %d", c.part, c.leaf)
 	}
 	for _, m := range w.model {
 		m.unseen = false
@@ -355,9 +358,9 @@ func (w *simWorld) scrubAll() {
 	w.answers()
 }
 
-// repairAll repairs everything that is not trusted, as package repair does. With tampers, it tampers with repaired keys
-// during the first rounds.
-func (w *simWorld) repairAll(tampers bool) {
+// repairAll repairs all untrusted copies, as package repair would. If mayTamper is set, it tampers with repaired keys
+// during the first 10 iterations.
+func (w *simWorld) repairAll(mayTamper bool) {
 	for i := range 1000 {
 		bad := false
 		for _, k := range w.keys {
@@ -367,7 +370,7 @@ func (w *simWorld) repairAll(tampers bool) {
 			}
 		}
 		w.now = w.now.Add(clearAfter)
-		w.clearSuspect(tampers && i < 10)
+		w.clearSuspect(mayTamper && i < 10)
 		for range 20 {
 			w.journal()
 			w.file()
@@ -378,5 +381,5 @@ func (w *simWorld) repairAll(tampers bool) {
 			return
 		}
 	}
-	w.failf("not everything can be repaired: %v", w.s.m.state.doubts.leaves())
+	w.failf("the repair did not finish; leaves still suspect: %v", w.s.m.state.doubts.leaves())
 }

@@ -20,19 +20,19 @@ import (
 )
 
 // The simulation runs the store's own code over a simulated disk, one step at a time. Random numbers from a seed choose
-// the order of the steps, where a runner would use goroutines. The host may crash at any call to the disk, also during
-// recovery.
+// the order of the steps, which in production run on separate goroutines. The host may crash at any disk access, even
+// during recovery.
 
 var (
-	simSeed    = flag.Uint64("seed", 0, "replay one run of TestSimulation")
-	simBase    = flag.Uint64("base", 0, "the first seed of TestSimulation; 0: of the clock")
+	simSeed    = flag.Uint64("seed", 0, "replay the run of TestSimulation that has this seed")
+	simBase    = flag.Uint64("base", 0, "the first seed of TestSimulation; 0 derives it from the current time")
 	simSeconds = flag.Int("seconds", 10, "how long TestSimulation looks for a failure")
 )
 
 const (
 	simPartitions = 4
 	simKeys       = 10
-	simSteps      = 400 // of one run
+	simSteps      = 400 // steps in one run
 )
 
 // TestSimulation checks that no acknowledged record is lost or torn, that reads never return an older record than the
@@ -57,7 +57,7 @@ func TestSimulation(t *testing.T) {
 	}
 	t.Logf("%d runs from seed %d: %+v", runs, base, total)
 	if !total.enough() {
-		t.Errorf("the runs did not do enough to prove anything: %+v", total)
+		t.Errorf("some kinds of event never occurred, so the runs prove too little: %+v", total)
 	}
 }
 
@@ -76,7 +76,7 @@ type simCounts struct {
 	passes, slices, tampered, doubted, believed, refused, cleared, older, again, ended, unsettled int
 }
 
-// enough tells whether everything that the test is about has happened.
+// enough reports whether every kind of event that the simulation must cover has occurred at least once.
 func (c *simCounts) enough() bool {
 	return min(c.recoveries, c.broken, c.acknowledged, c.checkpoints, c.discards, c.staged, c.purges, c.passes, c.tampered, c.doubted, c.believed, c.refused, c.cleared, c.older, c.again, c.ended, c.unsettled) > 0
 }
@@ -105,34 +105,35 @@ func (c *simCounts) add(o simCounts) {
 	c.ended += o.ended
 }
 
+// A simWorld is the state of one run: the store, its disk, and a model of what reads may return.
 type simWorld struct {
 	t    *testing.T
 	rng  *rand.Rand
 	disk *disktest.Disk
 	d    *Stepped
-	s    *Store // of d
+	s    *Store // the store inside d
 
 	keys         []key.Key
 	model        map[key.Key]*modelKey
-	gens         [simPartitions]uint32 // acknowledged
-	ceiling      register.Time         // acknowledged
-	lsn          uint64                // the highest LSN seen
+	gens         [simPartitions]uint32 // acknowledged generation of each partition; a discard raises it
+	ceiling      register.Time         // acknowledged upper bound on ballot times
+	lsn          uint64                // the highest log sequence number seen
 	ballot       uint64
 	waiting      []waiting
 	ctx          context.Context
-	batch        func() // taken from the store and not yet carried out, like files and step
-	files        []func()
-	step         func() bool
-	early        *early // nil: none
+	batch        func()      // journal write that the store has handed out, but that has not run yet
+	files        []func()    // key file writes that have not run yet
+	step         func() bool // checkpoint step that has not run yet
+	early        *early      // staged value that awaits its write, or nil
 	syncEach     bool
 	tampers      bool                        // the run damages files, removes some and puts older ones back
-	sharedLeaves bool                        // keys share leaves
-	now          time.Time                   // the clock
+	sharedLeaves bool                        // several keys map to the same digest leaf
+	now          time.Time                   // the simulated time
 	oldFiles     map[key.Key]oldFile         // files that were replaced
-	scrub        *scrubber                   // nil until one begins, or after a crash
-	ahead        map[key.Key]bool            // keys of files that vanished before the slice under way began
+	scrub        *scrubber                   // the scrub in progress, or nil
+	ahead        map[key.Key]bool            // keys with unnoticed tampering when the scrub started its current slice
 	busy         bool                        // other operations may interrupt the scrub
-	fault        func(op, name string) error // errors of a full or failing disk; nil for a sound one
+	fault        func(op, name string) error // injects the errors of a full or failing disk; nil for a healthy disk
 
 	trace  []string
 	counts simCounts
@@ -149,7 +150,7 @@ func simLocate(k key.Key) (uint64, int) {
 	return h, int(h >> 62)
 }
 
-// locate is Config.Locate. With sharedLeaves several keys share a leaf.
+// locate implements Config.Locate. If w.sharedLeaves is set, it maps several keys to the same leaf.
 func (w *simWorld) locate(k key.Key) (uint64, int) {
 	h, part := simLocate(k)
 	if w.sharedLeaves {
@@ -213,7 +214,8 @@ func (w *simWorld) config() Config {
 	}
 }
 
-// open recovers the store, with crashes on the way, until a recovery succeeds. Then it checks the store's whole state.
+// open recovers the store, injecting random crashes and retrying until a recovery succeeds. Then it checks the store's
+// whole state.
 func (w *simWorld) open() {
 	w.disk.Inject(nil)
 	for {
@@ -251,7 +253,7 @@ func (w *simWorld) checkLSN() {
 	w.lsn = now
 }
 
-// faults chooses what is wrong with the disk of one run; most often nothing.
+// faults chooses the disk errors to inject during one run. For most runs it returns nil, which means no errors.
 func faults(rng *rand.Rand) func(op, name string) error {
 	once := func(ops string, errs ...error) func(op, name string) error {
 		return func(op, _ string) error {

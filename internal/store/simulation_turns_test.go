@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// An early is a value that was staged, and whose write may come later: in time, too late, or never.
+// An early is a value that was staged ahead of its write. The write may come before the value expires, after it
+// expires, or never.
 type early struct {
 	k       key.Key
 	value   register.Value
@@ -22,7 +23,7 @@ type early struct {
 	since   time.Time
 }
 
-// turn does one random thing.
+// turn advances the clock and performs one randomly chosen action.
 func (w *simWorld) turn() {
 	w.now = w.now.Add(time.Duration(w.rng.IntN(2000)) * time.Millisecond)
 	w.s.expireStaged()
@@ -117,13 +118,13 @@ func (w *simWorld) upload() {
 	}
 	over := w.now.Sub(e.since) >= register.StageLife
 	if there := w.s.staged[e.value.Stage] != nil; there == over {
-		w.failf("a value that was staged %v ago is there: %v", w.now.Sub(e.since), there)
+		w.failf("value staged %v ago: present is %v, want the opposite", w.now.Sub(e.since), there)
 	}
 	w.remember(e.k)
 	it, err := w.s.entryFor(w.ctx, e.k, newest, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: e.value})
 	switch {
 	case err == nil && over:
-		w.failf("a write is taken whose value was staged %v ago", w.now.Sub(e.since))
+		w.failf("a write was accepted although its value, staged %v ago, had expired", w.now.Sub(e.since))
 	case errors.Is(err, register.ErrNoBytes) && over:
 		w.counts.ended++
 	}
@@ -197,7 +198,8 @@ func (w *simWorld) raise() {
 	w.submit(&item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: register.Time(w.ballot)}})
 }
 
-// journal takes a batch from the store, or writes the batch that was taken.
+// journal writes the batch that its previous call fetched from the store. If there is none, it fetches the next batch.
+// Using two calls lets other actions happen in between.
 func (w *simWorld) journal() {
 	if w.batch == nil {
 		w.batch, _ = w.d.Batch()
@@ -209,7 +211,7 @@ func (w *simWorld) journal() {
 	w.logf("batch %d of segment %d ends at %d", w.s.m.batches, w.s.m.durable.Segment, w.s.m.durable.Offset)
 }
 
-// file takes a file job from the store, or carries out one that was taken.
+// file either fetches a key file write from the store, or runs a write that was fetched earlier.
 func (w *simWorld) file() {
 	if w.rng.IntN(2) == 0 {
 		if do, ok := w.d.File(); ok {
@@ -224,10 +226,11 @@ func (w *simWorld) file() {
 	do := w.files[i]
 	w.files = slices.Delete(w.files, i, i+1)
 	do()
-	w.logf("a file; %d slots are left", len(w.s.m.slots))
+	w.logf("ran a file job; %d slots are left", len(w.s.m.slots))
 }
 
-// checkpoint takes a step of a checkpoint from the store, or carries out the one that was taken.
+// checkpoint runs the checkpoint step that its previous call fetched from the store. If there is none, it fetches the
+// next step.
 func (w *simWorld) checkpoint() {
 	if w.step == nil {
 		w.step, _ = w.d.Checkpoint()
@@ -236,7 +239,7 @@ func (w *simWorld) checkpoint() {
 	do, phase := w.step, w.s.m.check.phase
 	w.step = nil
 	over := do()
-	w.logf("checkpoint %v, then %v", phase, w.s.m.check.phase)
+	w.logf("checkpoint went from phase %v to %v", phase, w.s.m.check.phase)
 	if over {
 		w.counts.checkpoints++
 	}

@@ -20,8 +20,8 @@ func TestFullDiskRefusesValuesAndAcceptsDeletes(t *testing.T) {
 		name  string
 		usage vfs.Usage
 	}{
-		{"no bytes", vfs.Usage{Size: 1 << 30, Free: 1 << 20, Inodes: 1 << 20, FreeInodes: 1 << 19}},
-		{"no inodes", vfs.Usage{Size: 1 << 30, Free: 1 << 29, Inodes: 1 << 20, FreeInodes: 100}},
+		{"out of space", vfs.Usage{Size: 1 << 30, Free: 1 << 20, Inodes: 1 << 20, FreeInodes: 1 << 19}},
+		{"out of inodes", vfs.Usage{Size: 1 << 30, Free: 1 << 29, Inodes: 1 << 20, FreeInodes: 100}},
 	} {
 		d.SetUsage(tc.usage)
 		if err := s.space.look(); err != nil {
@@ -38,7 +38,7 @@ func TestFullDiskRefusesValuesAndAcceptsDeletes(t *testing.T) {
 		}
 		s.mustGet("a", []byte("v"))
 		if err := s.remove("gone", 3); err != nil {
-			t.Errorf("%s: a removal got %v", tc.name, err)
+			t.Errorf("%s: a delete failed: %v", tc.name, err)
 		}
 	}
 	d.SetUsage(vfs.Usage{Size: 1 << 30, Free: 1 << 29})
@@ -58,7 +58,7 @@ func TestWritebackIsRetriedAfterFullDisk(t *testing.T) {
 	})
 	s.mustPut("a", 1, []byte("v"))
 	s.mustGet("a", []byte("v"))
-	until(t, "the file is refused", func() bool { return refused.Load() > 0 })
+	until(t, "creating the file fails", func() bool { return refused.Load() > 0 })
 	d.Inject(nil)
 	until(t, "the file is written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("a", []byte("v"))
@@ -85,7 +85,7 @@ func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
 	s.m.askCheckpoint()
 	s.mu.Unlock()
 	s.notifyAll()
-	until(t, "the checkpoint meets the shortage", func() bool {
+	until(t, "the checkpoint runs out of file descriptors", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return s.stalled != nil
@@ -95,7 +95,7 @@ func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
 	until(t, "all files are written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("a", []byte("v"))
 	if err := s.Status().Failed; err != nil {
-		t.Errorf("the store failed for good: %v", err)
+		t.Errorf("the store failed permanently: %v", err)
 	}
 }
 
@@ -115,11 +115,11 @@ func TestFullJournalRefusesWritesAtOnce(t *testing.T) {
 	})
 	s.mu.RLock()
 	if end := s.m.current().end; end > s.cfg.segmentSize() || b > 200 {
-		t.Errorf("%d removals made a segment of %d bytes, where %d bytes of disk were taken for it", b, end, s.cfg.segmentSize())
+		t.Errorf("%d removals grew the segment to %d bytes; want at most 200 removals and the %d bytes allocated", b, end, s.cfg.segmentSize())
 	}
 	s.mu.RUnlock()
 	d.Inject(nil)
-	until(t, "removals are taken again", func() bool {
+	until(t, "removals are accepted again", func() bool {
 		b++
 		return s.remove("k", b) == nil
 	})
@@ -145,7 +145,7 @@ func TestStoreOpensOnFullDisk(t *testing.T) {
 		t.Errorf("a removal got %v, want ErrFull", err)
 	}
 	d.Inject(nil)
-	until(t, "writes are taken again", func() bool { return s.put("k", 4, []byte("w")) == nil })
+	until(t, "writes are accepted again", func() bool { return s.put("k", 4, []byte("w")) == nil })
 	s.mustGet("k", []byte("w"))
 	s.stop()
 	s = start(t, Config{FS: d})
@@ -164,7 +164,7 @@ func TestImpossibleFileNameStopsAllLaterWrites(t *testing.T) {
 	})
 	s.mustPut("k", 1, []byte("v"))
 	if err := <-failed; !errors.Is(err, syscall.ENOENT) {
-		t.Errorf("it failed for %v", err)
+		t.Errorf("the store failed with %v, want ENOENT", err)
 	}
 	s.mustGet("k", []byte("v"))
 }
@@ -173,10 +173,10 @@ func TestSmallValueCanBeReplacedOnFullDisk(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		usage vfs.Usage
-		grow  bool // whether a value may grow by some blocks
+		grow  bool // whether a value may grow by a few disk blocks
 	}{
-		{"no bytes", vfs.Usage{Size: 1 << 30, Free: 1000, Inodes: 1 << 20, FreeInodes: 1 << 19}, false},
-		{"no inodes", vfs.Usage{Size: 1 << 40, Free: 1 << 39, Inodes: 1000, FreeInodes: 1}, true},
+		{"out of space", vfs.Usage{Size: 1 << 30, Free: 1000, Inodes: 1 << 20, FreeInodes: 1 << 19}, false},
+		{"out of inodes", vfs.Usage{Size: 1 << 40, Free: 1 << 39, Inodes: 1000, FreeInodes: 1}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			d := simulated(t)
@@ -195,7 +195,7 @@ func TestSmallValueCanBeReplacedOnFullDisk(t *testing.T) {
 				yes  bool
 			}{{"another", 3, true}, {"large", 3, true}, {"k", register.InlineMax + 1, true}, {"k", 20_000, !tc.grow}} {
 				if err := s.put(refused.key, 4, pattern(refused.size)); errors.Is(err, register.ErrFull) != refused.yes {
-					t.Errorf("%d bytes for %q: %v", refused.size, refused.key, err)
+					t.Errorf("writing %d bytes to %q returned %v; want ErrFull exactly if the write needs the exhausted resource", refused.size, refused.key, err)
 				}
 			}
 		})

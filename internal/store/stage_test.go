@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A value is staged here, and then its coordinator dies. The value must be removed after a time that no write takes,
-// and not earlier. If the accept comes after all, it is refused, and the older record stays.
+// A value is staged, and then its coordinator dies. The store must remove the value after register.StageLife, which is
+// longer than any write takes, and no earlier. An accept that arrives later is refused, and the older record stays.
 func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		d := simulated(t)
@@ -35,28 +35,28 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 		late, prompt := stage(2, bytes.NewReader(value)), stage(3, bytes.NewReader(value))
 		time.Sleep(register.StageLife - 2*housekeep)
 		if err := s.Put(t.Context(), "prompt", 1, prompt); err != nil {
-			t.Errorf("a write within the time: %v", err)
+			t.Errorf("a write before the expiry failed: %v", err)
 		}
 		if n := s.Status().Staged; n != 1 {
-			t.Errorf("%d values are staged within the time, want 1", n)
+			t.Errorf("%d values are staged before the expiry, want 1", n)
 		}
 		time.Sleep(4 * housekeep)
 		if at, left := s.Status(), d.Names(stagingDir); at.Staged != 0 || at.StagedBytes != 0 || len(left) > 0 {
-			t.Errorf("%d values, %d bytes, are still staged after the time, in %q", at.Staged, at.StagedBytes, left)
+			t.Errorf("%d values (%d bytes) are still staged after the expiry, in files %q; want none", at.Staged, at.StagedBytes, left)
 		}
 		if files.Load() != 1 || size.Load() != int64(len(value)) {
-			t.Errorf("%d files of %d bytes are said to be removed, want 1 of %d", files.Load(), size.Load(), len(value))
+			t.Errorf("%d files of %d bytes were reported as removed, want 1 of %d", files.Load(), size.Load(), len(value))
 		}
 		var nothing *register.NothingError
 		if err := s.Put(t.Context(), "late", 1, late); !errors.As(err, &nothing) || !errors.Is(err, register.ErrNoBytes) {
-			t.Errorf("an accept after the time: %v, want that there are no bytes, and that nothing was written", err)
+			t.Errorf("an accept after the expiry: got %v, want a NothingError that wraps ErrNoBytes", err)
 		}
 		s.mustGet("late", []byte("before"))
 		s.mustGet("prompt", value)
 
 		slow := &pausing{bytes.NewReader(value), 2 * register.StageLife}
 		if err := s.Put(t.Context(), "slow", 1, stage(4, slow)); err != nil {
-			t.Errorf("an upload that takes longer: %v", err)
+			t.Errorf("a write whose upload took longer than StageLife failed: %v", err)
 		}
 		s.mustGet("slow", value)
 	})
@@ -82,7 +82,7 @@ func TestRefusedLargeValueLeavesNoFile(t *testing.T) {
 		t.Fatal(err)
 	}
 	s.mu.Lock()
-	s.m.sealed = true // the journal has no room, and the store knows why
+	s.m.sealed = true // simulate a journal that cannot grow because the disk is full
 	s.stalled = register.ErrFull
 	s.mu.Unlock()
 	err = s.Put(t.Context(), "k", 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: v})
@@ -91,7 +91,7 @@ func TestRefusedLargeValueLeavesNoFile(t *testing.T) {
 		t.Errorf("got %v, want a NothingError", err)
 	}
 	if names, _ := d.List(stagingDir); len(names) != 0 {
-		t.Errorf("left behind: %v", names)
+		t.Errorf("staged files left behind: %v; want none", names)
 	}
 	s.mu.Lock()
 	s.m.sealed, s.stalled = false, nil
@@ -103,7 +103,7 @@ func TestStagingUnknownLengthAllocatesOnlyForItsBytes(t *testing.T) {
 	for _, n := range []int{0, 10, 5000, register.InlineMax} {
 		v, err := s.Stage(t.Context(), register.Stamp{Time: 1, Node: 1}, bytes.NewReader(pattern(n)), -1)
 		if err != nil || len(v.Inline) != n || cap(v.Inline) > n+n/4+64 {
-			t.Errorf("%d bytes hold room for %d, %v", n, cap(v.Inline), err)
+			t.Errorf("a value of %d bytes has capacity %d, error %v; want little spare capacity", n, cap(v.Inline), err)
 		}
 	}
 }
@@ -116,10 +116,10 @@ func TestStageIgnoresWrongAnnouncedLength(t *testing.T) {
 		id := register.Stamp{Time: register.Time(tc.announced + 2), Node: 9}
 		v, err := s.Stage(t.Context(), id, bytes.NewReader(pattern(tc.actual)), int64(tc.announced))
 		if err != nil || v.Length != int64(tc.actual) || v.Sum != xxhash.Sum64(pattern(tc.actual)) {
-			t.Errorf("announced %d, came %d: staged %d bytes, %v", tc.announced, tc.actual, v.Length, err)
+			t.Errorf("%d bytes announced, %d sent: staged %d bytes, %v", tc.announced, tc.actual, v.Length, err)
 		}
 		if (v.Inline != nil) != (tc.actual <= register.InlineMax) {
-			t.Errorf("announced %d, came %d: inline is %v", tc.announced, tc.actual, v.Inline != nil)
+			t.Errorf("%d bytes announced, %d sent: stored inline is %v, want the opposite", tc.announced, tc.actual, v.Inline != nil)
 		}
 		s.Unstage(v)
 	}
@@ -139,7 +139,7 @@ func TestInterruptedUploadLeavesNoFile(t *testing.T) {
 		}
 	}
 	if names, _ := d.List(stagingDir); len(names) != 0 || s.Status().Staged != 0 {
-		t.Errorf("left behind: %v", names)
+		t.Errorf("staged files left behind: %v; want none", names)
 	}
 }
 

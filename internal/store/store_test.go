@@ -32,7 +32,8 @@ type running struct {
 	stop func()
 }
 
-// newest is the epoch of records that no discard refuses.
+// newest is the highest possible epoch. A discarded partition refuses writes from earlier epochs, so tests write with
+// this epoch to avoid being refused.
 const newest = 1<<64 - 1
 
 func start(t *testing.T, c Config) *running {
@@ -114,14 +115,14 @@ func (r *running) mustGet(k key.Key, want []byte) {
 	}
 }
 
-// until waits for a condition.
+// until polls ok until it returns true. It fails the test after 20 seconds.
 func until(t *testing.T, what string, ok func() bool) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
 	for deadline := time.Now().Add(20 * time.Second); !ok(); <-tick.C {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within 20s: %s", what)
+			t.Fatalf("timed out after 20s waiting until %s", what)
 		}
 	}
 }
@@ -153,7 +154,8 @@ func TestValuesOfAllSizesSurviveARestart(t *testing.T) {
 	}
 }
 
-// Each key has one writer and several readers. Cache, memory and files must show the readers one history.
+// Each key has one writer and several readers. A read must never return a record older than the last acknowledged one,
+// whether it is served from the cache, from pending writes or from a file.
 func TestReadersNeverSeeOlderRecords(t *testing.T) {
 	s := start(t, Config{FS: onDisk(t, t.TempDir()), SegmentBytes: 256 << 10, SegmentEntries: 500, CacheBytes: 64 << 10})
 	const keys, writes = 24, 150
@@ -193,7 +195,7 @@ func TestReadersNeverSeeOlderRecords(t *testing.T) {
 				case uint64(rec.Ballot.Time) < least:
 					t.Errorf("k%d shows ballot %d after %d was acknowledged", i, rec.Ballot.Time, least)
 				case rec.Present() && !bytes.HasPrefix(value, fmt.Appendf(nil, "%d|", rec.Ballot.Time)):
-					t.Errorf("k%d shows another value with ballot %d", i, rec.Ballot.Time)
+					t.Errorf("k%d returned a value that does not belong to ballot %d", i, rec.Ballot.Time)
 				}
 			}
 		})
@@ -223,7 +225,7 @@ func TestRecordWithHigherBallotKeepsItsBytes(t *testing.T) {
 		}
 		rec.Version.Time = 99
 		if err := s.Put(t.Context(), k, 1, rec); !errors.Is(err, register.ErrNoBytes) {
-			t.Errorf("%d bytes: a put of a version whose bytes are not here: %v", n, err)
+			t.Errorf("%d bytes: Put of a version whose value is not stored returned %v, want ErrNoBytes", n, err)
 		}
 	}
 }
@@ -244,7 +246,7 @@ func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
 		_, part := simLocate(k)
 		rec, _, err := s.get(k)
 		if err != nil || (rec.Kind == register.None) != (part == 2) {
-			t.Errorf("%s of partition %d: %v, %v", k, part, rec.Kind, err)
+			t.Errorf("%s in partition %d: got kind %v, error %v; want only partition 2 to be empty", k, part, rec.Kind, err)
 		}
 	}
 	until(t, "the old folder is gone", func() bool {
@@ -253,8 +255,9 @@ func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
 	})
 }
 
-// A node that joins a partition again discards its earlier copies. A record that it accepted before, and that was slow,
-// must not come back. The same record may be sent anew, and its staged value must not be removed with the earlier one.
+// A node that rejoins a partition discards its earlier copies. A delayed write from an earlier epoch must not bring a
+// record back. The same record may be sent again in the new epoch. Removing the discarded copy must not remove that
+// newly staged value.
 func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	d := simulated(t)
 	s := start(t, Config{FS: d, CacheBytes: 1 << 20})
@@ -275,11 +278,11 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 		t.Fatalf("generation %d: %v", s.Generation(part), err)
 	}
 	if rec, _, err := s.get("k"); err != nil || rec.Kind != register.None || !s.Empty(part) {
-		t.Errorf("after the discard there is %v, %v", rec.Kind, err)
+		t.Errorf("after the discard: got kind %v, error %v; want an empty partition", rec.Kind, err)
 	}
 	nothing := (*register.NothingError)(nil)
 	if err := put(11, 4); !errors.As(err, &nothing) {
-		t.Errorf("a record of an earlier epoch: %v", err)
+		t.Errorf("Put with an earlier epoch returned %v, want a NothingError", err)
 	}
 	if err := put(12, 5); err != nil {
 		t.Fatal(err)
@@ -297,10 +300,11 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	s = start(t, Config{FS: d})
 	s.mustGet("k", large)
 	if s.Generation(part) != 5 {
-		t.Errorf("generation %d after a restart", s.Generation(part))
+		t.Errorf("generation %d after a restart, want 5", s.Generation(part))
 	}
 }
 
+// The ceiling is a durable upper bound on the time of every ballot that the node has promised, accepted or issued.
 func TestCeilingSurvivesRestart(t *testing.T) {
 	d := simulated(t)
 	s := start(t, Config{FS: d})

@@ -14,8 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A trusted copy may be replaced by an older one, or come back after it was cleared. Then it must not count as
-// repaired. The other keys of the leaf stay trusted.
+// A key in a suspect leaf is trusted again once it has been repaired, by a new write or by dropping its copy. If an
+// older file of the key then reappears, the key must no longer count as repaired. The other keys of the leaf stay
+// trusted.
 func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 	oneLeaf := func(k key.Key) (uint64, int) {
 		h, part := simLocate(k)
@@ -24,7 +25,7 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 	for _, end := range []string{"put", "clear"} {
 		t.Run(end, func(t *testing.T) {
 			dir := t.TempDir()
-			var names []key.Key // of one partition
+			var names []key.Key // keys that share one partition
 			for i := 0; len(names) < 3; i++ {
 				k := key.Key(string(rune('a' + i)))
 				if _, part := simLocate(k); part == 0 {
@@ -43,7 +44,7 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 				t.Fatal(err)
 			}
 			if at := s.pass(); at.Suspects != 1 {
-				t.Fatalf("a scrub found %+v", at)
+				t.Fatalf("the scrub found %+v, want one suspect leaf", at)
 			}
 			repair := func(k key.Key, ballot uint64) {
 				if end == "clear" {
@@ -63,28 +64,29 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 			}
 			at, later := inventory.Suspect{Partition: 0, Leaf: 0}, time.Now().Add(clearAfter+time.Second)
 			if err := s.ClearSuspect(t.Context(), at, later); !errors.Is(err, errChanged) {
-				t.Errorf("cleared: %v", err)
+				t.Errorf("ClearSuspect returned %v, want errChanged", err)
 			}
 			if rec, err := s.Head(t.Context(), k); !isDamage(err) {
-				t.Errorf("an older copy answers %v, %v", rec.Ballot, err)
+				t.Errorf("Head of an outdated copy returned %v, %v; want a DamageError", rec.Ballot, err)
 			}
 			s.mustGet(other, []byte("other"))
 			repair(k, 20)
 			s.checkpoint()
 			if err := s.ClearSuspect(t.Context(), at, later.Add(time.Minute)); err != nil || len(s.suspects()) > 0 {
-				t.Errorf("repaired, but not cleared: %v", err)
+				t.Errorf("the leaf was not cleared although all its keys are repaired: %v", err)
 			}
 			if got, want := s.Digest(0), s.recounted(0); !equal(got, want) {
-				t.Error("the digest is not as the records are")
+				t.Error("the digest does not match the records")
 			}
 		})
 	}
 }
 
-// Clearing the last suspect leaf of a partition corrects the partition's tally. This must wait until all damaged files
-// there are marked, because it is unknown what an unreadable file was counted as.
+// Clearing a suspect leaf makes the store trust it again. Clearing the last one in a partition also corrects the
+// partition's tally of keys and bytes. That correction must wait until all unreadable files in the partition are marked
+// as damaged, because their contribution to the tally is unknown.
 func TestClearingLastSuspectCorrectsTally(t *testing.T) {
-	r := newRig(t) // it marks a damaged copy only when it is told to
+	r := newRig(t) // a rig marks a copy as damaged only when the test asks it to
 	write := func(k key.Key, n uint64) {
 		t.Helper()
 		r.journal(k, n)
@@ -112,24 +114,25 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 	at := r.AllSuspects()[0]
 	write(lost, 10)
 	if got := r.Status(); got.Keys != 3 {
-		t.Fatalf("%d keys are counted; the test wants one too many", got.Keys)
+		t.Fatalf("%d keys are counted; want 3, with the lost key counted twice", got.Keys)
 	}
 	r.disk.Rot(keyPath(folderName(0, 1), rotten, register.Data), -1)
 	if err := clearSuspect(at); !errors.Is(err, errUncounted) {
-		t.Errorf("cleared beside a file that cannot be read: %v", err)
+		t.Errorf("ClearSuspect with an unreadable file in the partition returned %v, want errUncounted", err)
 	}
 	mark, ok := r.MarkDamage()
 	if !ok {
-		t.Fatal("the file that cannot be read was not found")
+		t.Fatal("the unreadable file was not queued for marking")
 	}
 	r.run(mark)
 	if got := slices.Collect(r.Damaged); !slices.Equal(got, []key.Key{rotten}) {
 		t.Errorf("damaged: %v, want %v", got, rotten)
 	}
 	write(rotten, 11)
-	for _, leaf := range r.AllSuspects() { // the share of the unreadable copy was unknown, so its leaf became suspect, too
+	// The unreadable copy's contribution to the digest was unknown, so its leaf became suspect too.
+	for _, leaf := range r.AllSuspects() {
 		if err := clearSuspect(leaf); err != nil {
-			t.Errorf("not cleared: %v", err)
+			t.Errorf("ClearSuspect failed: %v", err)
 		}
 	}
 	if got := r.Status(); got.Suspects > 0 || got.Keys != 2 || got.Bytes != 2 {
@@ -137,8 +140,9 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 	}
 }
 
-// Other nodes may still be about to receive a write that was acknowledged here. What they listed before that does not
-// clear a leaf, so the store does not offer the leaf for repair earlier.
+// A write that this node acknowledged and then lost may still be on its way to other nodes. Their listings would miss
+// it, so listings taken too early must not be used to clear a leaf. The store therefore waits for clearAfter before it
+// offers the leaf for repair.
 func TestSuspectIsNotClearedTooSoon(t *testing.T) {
 	now := time.Unix(1e9, 0)
 	d := simulated(t)
@@ -153,14 +157,14 @@ func TestSuspectIsNotClearedTooSoon(t *testing.T) {
 	now = now.Add(time.Hour)
 	s = start(t, Config{FS: d, CacheBytes: -1, Clock: func() time.Time { return now }})
 	if err := s.ClearSuspect(t.Context(), at, now.Add(clearAfter-1)); !errors.Is(err, errTooSoon) || len(s.Suspects()) > 0 {
-		t.Errorf("too soon: %v; to be repaired: %v", err, s.Suspects())
+		t.Errorf("before clearAfter: ClearSuspect = %v, Suspects = %v; want errTooSoon and no leaves", err, s.Suspects())
 	}
 	now = now.Add(clearAfter)
 	if got := s.Suspects(); len(got) != 1 || got[0] != at {
-		t.Errorf("to be repaired: %v", got)
+		t.Errorf("after clearAfter: Suspects = %v, want the key's leaf", got)
 	}
 	if err := s.ClearSuspect(t.Context(), at, now); err != nil || len(s.suspects()) > 0 {
-		t.Errorf("in time: %v", err)
+		t.Errorf("after clearAfter: ClearSuspect = %v, want the leaf cleared", err)
 	}
 }
 
@@ -177,20 +181,20 @@ func TestReplayDoesNotRestoreRecordsOfClearedLeaf(t *testing.T) {
 	r.disk.Vanish(keyPath(folderName(part, 1), "k", register.Data))
 	r.run(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
 	if len(r.AllSuspects()) != 1 {
-		t.Fatalf("a scrub doubts %v", r.AllSuspects())
+		t.Fatalf("after the scrub the suspect leaves are %v, want exactly one", r.AllSuspects())
 	}
 	clear := func() (result error) {
-		result = errors.New("not over")
+		result = errors.New("ClearSuspect did not finish")
 		r.run(r.ClearSuspect(r.Leaf("k"), now, func() {}, func(err error) { result = err }))
 		return result
 	}
 	now = now.Add(clearAfter)
 	if err := clear(); err == nil || len(r.Suspects()) > 0 {
-		t.Errorf("cleared while the journal holds the record: %v", err)
+		t.Errorf("the leaf was cleared or offered for repair while the journal holds the record: %v", err)
 	}
 	r.checkpoint()
 	if got := r.Suspects(); len(got) != 1 {
-		t.Errorf("after a checkpoint it is time to repair %v", got)
+		t.Errorf("after a checkpoint Suspects = %v, want one leaf", got)
 	}
 	if err := clear(); err != nil {
 		t.Error(err)
@@ -198,14 +202,15 @@ func TestReplayDoesNotRestoreRecordsOfClearedLeaf(t *testing.T) {
 	for _, when := range []string{"cleared", "after a restart"} {
 		rec, err := r.Head("k")
 		if got := r.Digest(part)[leafOf(hash)]; rec.Kind != register.None || err != nil || got != 0 {
-			t.Errorf("%s: the copy answers %v, %v, and the digest holds %x", when, rec.Ballot, err, got)
+			t.Errorf("%s: Head returned %v, %v, and the digest holds %x; want no record and 0", when, rec.Ballot, err, got)
 		}
 		r.kill()
 	}
 }
 
-// While a leaf is being cleared, one of its files is written and becomes unreadable. The digest holds the file's share,
-// but the mark does not name it. Either the leaf stays suspect, or the digest is right after the next write of the key.
+// While a leaf is being cleared, one of its files is written and then becomes unreadable. The digest includes the
+// file's record, but the damage mark does not say which record that is. Either the leaf must stay suspect, or the
+// digest must be correct after the next write of the key.
 func TestClearSuspectKeepsDigestRightAfterLateDamage(t *testing.T) {
 	r := newRig(t)
 	now := time.Unix(1e9, 0)
@@ -230,7 +235,7 @@ func TestClearSuspectKeepsDigestRightAfterLateDamage(t *testing.T) {
 	r.disk.Rot(name, -1)
 	r.s.stripe(hash).memo = nil
 	if _, err := r.Head("k"); !isDamage(err) {
-		t.Fatalf("the file can be read: %v", err)
+		t.Fatalf("Head of the corrupt file returned %v, want a DamageError", err)
 	}
 	mark, _ := r.MarkDamage()
 	r.run(mark)
@@ -241,8 +246,8 @@ func TestClearSuspectKeepsDigestRightAfterLateDamage(t *testing.T) {
 	}
 }
 
-// A file returns to a suspect leaf after the search for keys to repair has ended. It may be older than what was
-// acknowledged, so the leaf must not be cleared.
+// A file reappears in a suspect leaf after repair has finished listing the leaf's keys. The file may be older than the
+// acknowledged record, so the leaf must not be cleared.
 func TestClearSuspectRefusesUnrepairedFile(t *testing.T) {
 	r := newRig(t)
 	now := time.Unix(1e9, 0)
@@ -259,12 +264,12 @@ func TestClearSuspectRefusesUnrepairedFile(t *testing.T) {
 	var err error
 	r.run(r.ClearSuspect(r.Leaf("k"), now, func() {}, func(e error) { err = e }))
 	if _, head := r.Head("k"); !errors.Is(err, errChanged) || !isDamage(head) {
-		t.Errorf("cleared: %v; the copy answers: %v", err, head)
+		t.Errorf("ClearSuspect returned %v and Head returned %v; want errChanged and a DamageError", err, head)
 	}
 }
 
 // A key of a suspect leaf is written again, and then its new file vanishes, too. Neither a scrub nor the clearing of
-// the leaf may take the key for absent.
+// the leaf may treat the key as absent.
 func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
 	for _, how := range []string{"scrub", "clear"} {
 		r := newRig(t)
@@ -286,7 +291,7 @@ func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
 				do()
 			}
 			if !r.disk.Vanish(name) {
-				t.Fatal("there is no file")
+				t.Fatal("there is no key file to remove")
 			}
 			r.kill()
 		}
@@ -298,7 +303,7 @@ func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
 		r.put(next, register.Value{Length: 3, Inline: []byte("new")})
 		scrub()
 		if rec, err := r.Head("k"); rec.Ballot != next || err != nil {
-			t.Errorf("%s: once it is written anew: %v, %v", how, rec.Ballot, err)
+			t.Errorf("%s: after the rewrite, Head returned %v, %v; want ballot 2", how, rec.Ballot, err)
 		}
 		r.AskCheckpoint()
 		vanish()
@@ -309,10 +314,10 @@ func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
 		}
 		for range 2 {
 			if rec, err := r.Head("k"); !isDamage(err) {
-				t.Errorf("%s: a copy that vanished answers %v, %v", how, rec.Ballot, err)
+				t.Errorf("%s: Head of a vanished copy returned %v, %v; want a DamageError", how, rec.Ballot, err)
 			}
 			if got := r.s.m.state.doubts.leaves(); !slices.Equal(got, []inventory.Suspect{at}) {
-				t.Errorf("%s: suspects %v", how, got)
+				t.Errorf("%s: the suspect leaves are %v, want only the key's leaf", how, got)
 			}
 			r.kill()
 		}

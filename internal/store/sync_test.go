@@ -54,7 +54,7 @@ func work(s *Stepped) {
 	}
 }
 
-// forget makes the system drop a file from its cache.
+// forget evicts a file from the simulated page cache.
 func forget(t *testing.T, d *disktest.Disk, name string) {
 	f, err := d.Open(name)
 	if err != nil {
@@ -64,8 +64,8 @@ func forget(t *testing.T, d *disktest.Disk, name string) {
 	f.Close()
 }
 
-// If the disk did not take an overwritten value, it will one day show the old value again, with a valid checksum. The
-// old value must not be taken for the newest.
+// If the disk silently loses an overwrite, the old value reappears once the file leaves the page cache. Its checksum is
+// valid, but the store must not mistake it for the newest value.
 func TestRevertedFileIsNotTakenForNewest(t *testing.T) {
 	d := simulated(t)
 	s, name := filedTwice(t, d)
@@ -74,10 +74,10 @@ func TestRevertedFileIsNotTakenForNewest(t *testing.T) {
 	forget(t, d, name)
 	for range 2 { // before and after the failed sync
 		if rec, err := s.Head("k"); !isDamage(err) {
-			t.Errorf("head gives ballot %v, %v; the newest was 2", rec.Ballot, err)
+			t.Errorf("Head returned ballot %v, %v; want a DamageError, because the file lost ballot 2", rec.Ballot, err)
 		}
 		if rec, body, err := s.Read("k"); !isDamage(err) {
-			t.Errorf("read gives ballot %v, %v, %v; the newest was 2", rec.Ballot, body, err)
+			t.Errorf("Read returned ballot %v, %v, %v; want a DamageError, because the file lost ballot 2", rec.Ballot, body, err)
 		}
 		d.Inject(func(op, _ string) error {
 			if op == "syncall" {
@@ -87,30 +87,30 @@ func TestRevertedFileIsNotTakenForNewest(t *testing.T) {
 		})
 		work(s)
 		if s.Failed() == nil {
-			t.Error("the file was not checked on the disk")
+			t.Error("the store did not fail; want it to sync the file and hit the injected error")
 		}
 	}
-	d.Inject(nil) // the system reports its error only once: from here on, syncs succeed
+	d.Inject(nil) // the kernel reports a sync error only once: from here on, syncs succeed
 	scrub := s.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {})
 	for scrub.Step() {
 		work(s)
 	}
 	if rec, err := s.Head("k"); !isDamage(err) {
-		t.Errorf("after a scrub head gives ballot %v, %v", rec.Ballot, err)
+		t.Errorf("after a scrub, Head returned ballot %v, %v; want a DamageError", rec.Ballot, err)
 	}
 	again, err := OpenStepped(Config{FS: d.Kill(), CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})
 	if err != nil {
 		t.Fatal(err)
 	}
 	if rec, body, err := again.Read("k"); err != nil || rec.Ballot != data(2, nil).Ballot {
-		t.Errorf("after the next start the journal should have the newest: %v, %v", rec.Ballot, err)
+		t.Errorf("after a restart, Read returned ballot %v, %v; want ballot 2 from the journal", rec.Ballot, err)
 	} else if b, _ := io.ReadAll(body); string(b) != "new" {
-		t.Errorf("after the next start it holds %q", b)
+		t.Errorf("after a restart the value is %q, want the new value", b)
 	}
 }
 
-// A record whose sync failed may be on the disk nevertheless and count from the next start on. Until then reads of its
-// key must fail: a result that is based on the older record could be overtaken.
+// A record whose sync failed may still have reached the disk, and would then take effect at the next start. Until that
+// start, reads of its key must fail, because the recovered record could contradict an answer based on the older one.
 func TestKeyWithFailedSyncCannotBeRead(t *testing.T) {
 	d := simulated(t)
 	s, _ := filedTwice(t, d)
@@ -124,22 +124,22 @@ func TestKeyWithFailedSyncCannotBeRead(t *testing.T) {
 	})
 	s.Put("k", 1, data(3, []byte("newest")), func(err error) {
 		if _, unknown := errors.AsType[*register.UnknownError](err); !unknown {
-			t.Errorf("the write got %v", err)
+			t.Errorf("Put returned %v, want an UnknownError", err)
 		}
 	})
 	work(s)
 	if rec, err := s.Head("k"); !errors.Is(err, register.ErrFailed) {
-		t.Errorf("head gives ballot %v, %v", rec.Ballot, err)
+		t.Errorf("Head returned ballot %v, %v; want ErrFailed", rec.Ballot, err)
 	}
 	if rec, _, err := s.Read("k"); !errors.Is(err, register.ErrFailed) {
-		t.Errorf("read gives ballot %v, %v", rec.Ballot, err)
+		t.Errorf("Read returned ballot %v, %v; want ErrFailed", rec.Ballot, err)
 	}
 	if _, err := s.Head("other"); err != nil {
-		t.Errorf("another key gives %v", err)
+		t.Errorf("Head of an unaffected key failed: %v", err)
 	}
 }
 
-// Writeback closes every file, whatever happens to the existing one.
+// Writing a record to its key file must leave no file open, whether the existing file is overwritten or replaced.
 func TestWritebackClosesAllFiles(t *testing.T) {
 	d := simulated(t)
 	s, _ := filedTwice(t, d)
@@ -153,7 +153,7 @@ func TestWritebackClosesAllFiles(t *testing.T) {
 		s.Put("k", 1, rec, func(e error) { err = e })
 		work(s)
 		if now := d.Handles(); now != before || err != nil {
-			t.Errorf("after %d bytes %d files are open, %d before; %v", size, now, before, err)
+			t.Errorf("after writing %d bytes, %d files are open, want %d (error %v)", size, now, before, err)
 		}
 	}
 }

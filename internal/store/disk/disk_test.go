@@ -44,11 +44,11 @@ func TestFileRoundTrip(t *testing.T) {
 	b := make([]byte, 10)
 	n, rerr := f.ReadAt(b, 996)
 	if size != 1003 || err != nil || string(b[:n]) != "\x00\x00hello" || rerr != io.EOF {
-		t.Errorf("%d bytes, %v; at 996 %q, %v", size, err, b[:n], rerr)
+		t.Errorf("Size = %d, %v; ReadAt(996) = %q, %v; want size 1003, then two zeros, hello and EOF", size, err, b[:n], rerr)
 	}
 	f.Forget()
 	if n, err := f.ReadAt(b[:5], 998); n != 5 || err != nil {
-		t.Errorf("after Forget %d bytes, %v", n, err)
+		t.Errorf("after Forget, ReadAt = %d, %v; want 5 bytes", n, err)
 	}
 	again, err := d.Update("b")
 	if err != nil {
@@ -59,7 +59,7 @@ func TestFileRoundTrip(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n, err := f.ReadAt(b, 998); string(b[:n]) != "HEl" || err != io.EOF {
-		t.Errorf("after an update %q, %v", b[:n], err)
+		t.Errorf("after an update, ReadAt = %q, %v; want HEl and EOF", b[:n], err)
 	}
 }
 
@@ -100,15 +100,15 @@ func TestErrorsWrapErrno(t *testing.T) {
 		do   func() error
 		want error
 	}{
-		{"open what is not there", func() error { _, err := d.Open("no"); return err }, fs.ErrNotExist},
-		{"create in a folder that is not there", func() error { _, err := d.Create("no/a"); return err }, fs.ErrNotExist},
-		{"create what is there", func() error { _, err := d.Create("full/there"); return err }, fs.ErrExist},
-		{"make what is there", func() error { return d.Mkdir("full") }, fs.ErrExist},
-		{"remove what is not there", func() error { return d.Remove("no") }, fs.ErrNotExist},
+		{"open a missing file", func() error { _, err := d.Open("no"); return err }, fs.ErrNotExist},
+		{"create in a missing folder", func() error { _, err := d.Create("no/a"); return err }, fs.ErrNotExist},
+		{"create an existing file", func() error { _, err := d.Create("full/there"); return err }, fs.ErrExist},
+		{"create an existing folder", func() error { return d.Mkdir("full") }, fs.ErrExist},
+		{"remove a missing file", func() error { return d.Remove("no") }, fs.ErrNotExist},
 		{"remove a folder that is not empty", func() error { return d.Remove("full") }, syscall.ENOTEMPTY},
-		{"rename what is not there", func() error { return d.Rename("no", "a") }, fs.ErrNotExist},
-		{"list what is not there", func() error { _, err := d.List("no"); return err }, fs.ErrNotExist},
-		{"sync a folder that is not there", func() error { return d.SyncDir("no") }, fs.ErrNotExist},
+		{"rename a missing file", func() error { return d.Rename("no", "a") }, fs.ErrNotExist},
+		{"list a missing folder", func() error { _, err := d.List("no"); return err }, fs.ErrNotExist},
+		{"sync a missing folder", func() error { return d.SyncDir("no") }, fs.ErrNotExist},
 	} {
 		if err := tc.do(); !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v, want %v", tc.name, err, tc.want)
@@ -123,7 +123,7 @@ func TestSyncfsIsTrustedWhereItReportsAllErrors(t *testing.T) {
 		"": false, "six": false, "6": false,
 	} {
 		if got := reportsErrors(release); got != want {
-			t.Errorf("Linux %q: %v", release, got)
+			t.Errorf("reportsErrors(%q) = %v, want the opposite", release, got)
 		}
 	}
 }

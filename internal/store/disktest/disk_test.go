@@ -13,13 +13,13 @@ func TestCrashedHostWritesNothing(t *testing.T) {
 		how   string
 		crash func(d *Disk)
 	}{
-		{"in a call before", func(d *Disk) {
+		{"crash in an earlier call", func(d *Disk) {
 			d.CrashAfter(1)
 			if _, err := d.Open("f"); !errors.Is(err, ErrCrashed) {
-				t.Errorf("open gave %v", err)
+				t.Errorf("Open returned %v, want ErrCrashed", err)
 			}
 		}},
-		{"since its process was killed", func(d *Disk) {
+		{"process killed", func(d *Disk) {
 			d.CrashAfter(1)
 			d.Kill()
 		}},
@@ -32,14 +32,14 @@ func TestCrashedHostWritesNothing(t *testing.T) {
 			}
 			tc.crash(d)
 			if n, err := f.WriteAt(make([]byte, 10*sectorSize), 0); n != 0 || !errors.Is(err, ErrCrashed) {
-				t.Errorf("a write gave %d, %v", n, err)
+				t.Errorf("WriteAt = %d, %v; want 0, ErrCrashed", n, err)
 			}
 			after, err := d.Kill().Open("f")
 			if err != nil {
 				t.Fatal(err)
 			}
 			if size, err := after.Size(); size != 0 || err != nil {
-				t.Errorf("afterwards the file has %d bytes, %v", size, err)
+				t.Errorf("after the crash the file has %d bytes, error %v; want an empty file", size, err)
 			}
 		})
 	}
@@ -55,7 +55,7 @@ func TestCrashDuringWriteLeavesAnyPartOfIt(t *testing.T) {
 		}
 		d.CrashAfter(1)
 		if _, err := f.WriteAt(make([]byte, 3), 0); !errors.Is(err, ErrCrashed) {
-			t.Fatalf("a write gave %v", err)
+			t.Fatalf("WriteAt returned %v, want ErrCrashed", err)
 		}
 		d = d.Kill()
 		after, err := d.Open("f")
@@ -73,12 +73,12 @@ func TestCrashDuringWriteLeavesAnyPartOfIt(t *testing.T) {
 	}
 	for size := range int64(4) {
 		if !parts[size] {
-			t.Errorf("of 100 writes none left %d bytes", size)
+			t.Errorf("none of 100 interrupted writes left %d bytes; want every length to occur", size)
 		}
 	}
 }
 
-// After a file was truncated and has grown again, the part behind the cut must be zero.
+// If a file is truncated and then grows again, the bytes beyond the truncation point must be zero.
 func TestRegrownFileHasZerosAfterTruncation(t *testing.T) {
 	d := New(rand.New(rand.NewPCG(1, 2)))
 	f, err := d.Create("file")
@@ -93,13 +93,13 @@ func TestRegrownFileHasZerosAfterTruncation(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got, want := d.Bytes("file"), bytes.Repeat([]byte{7}, int(size)); !bytes.Equal(got, want) {
-			t.Errorf("cut off to %d bytes it holds %v", size, got)
+			t.Errorf("after truncation to %d bytes the file holds %v, want that prefix of the old contents", size, got)
 		}
 	}
 	if err := f.Allocate(2 * sectorSize); err != nil {
 		t.Fatal(err)
 	}
 	if got := d.Bytes("file"); !bytes.Equal(got, make([]byte, 2*sectorSize)) {
-		t.Errorf("grown again it holds %v, want zeros", got)
+		t.Errorf("after growing again the file holds %v, want zeros", got)
 	}
 }

@@ -48,7 +48,7 @@ func TestBatchRoundTrip(t *testing.T) {
 	h := Header{At: Place{4, 512}, Durable: Place{4, 512}, Before: Place{3, 1024}, Number: 6}
 	b := EncodeBatch(nil, 5, h, each(want...))
 	if len(b)%sectorSize != 0 {
-		t.Errorf("a batch of %d bytes does not end on a sector", len(b))
+		t.Errorf("a batch of %d bytes does not end on a sector boundary", len(b))
 	}
 	got, size, ok := decodeBatch(b, Place{4, 512}, 5)
 	if !ok || size != int64(len(b)) || got.Header != h {
@@ -59,21 +59,21 @@ func TestBatchRoundTrip(t *testing.T) {
 		w := want[read]
 		read++
 		if n := int64(len(w.append(nil))); n > w.Size() {
-			t.Errorf("an entry of kind %d takes %d bytes, more than the %d that there is room for", w.Kind, n, w.Size())
+			t.Errorf("an entry of kind %d takes %d bytes, more than the %d reserved for it", w.Kind, n, w.Size())
 		}
 		if err != nil || !reflect.DeepEqual(e, w) {
 			t.Errorf("entry of kind %d: %v\n got %+v\nwant %+v", w.Kind, err, e, w)
 		}
 	}
 	if read != len(want) {
-		t.Errorf("%d entries were read back, not %d", read, len(want))
+		t.Errorf("%d entries were read back, want %d", read, len(want))
 	}
 	for _, tc := range []struct {
 		at   Place
 		salt uint32
 	}{{Place{5, 512}, 5}, {Place{4, 1024}, 5}, {Place{4, 512}, 6}} {
 		if _, _, ok := decodeBatch(b, tc.at, tc.salt); ok {
-			t.Errorf("a batch counts at %v under salt %d, where it was not written", tc.at, tc.salt)
+			t.Errorf("a batch was accepted at %v with salt %d; want it rejected, as it was written with another position or salt", tc.at, tc.salt)
 		}
 	}
 }
@@ -86,12 +86,13 @@ func TestEveryFlippedBitOfBatchIsDetected(t *testing.T) {
 		c := bytes.Clone(b)
 		c[i/8] ^= 1 << (i % 8)
 		if _, _, ok := decodeBatch(c, Place{4, 0}, 5); ok {
-			t.Fatalf("bit %d of byte %d changed unnoticed", i%8, i/8)
+			t.Fatalf("flipping bit %d of byte %d was not detected", i%8, i/8)
 		}
 	}
 }
 
-// segmentOfBatches writes batches one after the other and damages some of them.
+// segmentOfBatches builds and parses a segment with one batch for each given durable position. It corrupts batch i if
+// broken[i] is set.
 func segmentOfBatches(t *testing.T, id uint64, before Place, broken map[int]bool, durable ...Place) Segment {
 	t.Helper()
 	var b []byte
@@ -118,25 +119,25 @@ func TestBadBatchIsTornEndOrDamage(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		segs segs
-		ends []int64 // nil: damage
+		ends []int64 // expected end offset of each segment; nil if Trim must report damage
 	}{
-		{"all is whole", segs{first(nil)}, []int64{1536}},
+		{"all batches are intact", segs{first(nil)}, []int64{1536}},
 		{"the last batch is torn", segs{first(map[int]bool{2: true})}, []int64{1024}},
-		{"the first of two unsynced ones is torn", segs{segmentOfBatches(t, 1, Place{}, map[int]bool{1: true}, Place{1, 0}, Place{1, 0}, Place{1, 512})}, []int64{512}},
-		{"one in the middle was durable", segs{first(map[int]bool{1: true})}, nil},
-		{"the first was durable", segs{first(map[int]bool{0: true})}, nil},
-		{"the next segment goes on where this one ends", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1536})}, []int64{1536, 512}},
-		{"the next segment knew more of this one", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1024})}, nil},
-		{"the next segment claims more of this one", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Place{1, 1024}, nil, Place{1, 1536})}, nil},
-		{"what an earlier recovery cut off stays cut off", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1024}, nil, Place{1, 1024})}, []int64{1024, 512}},
-		{"a segment between that an earlier recovery did not count", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1536}), segmentOfBatches(t, 3, Place{1, 1536}, nil, Place{1, 1536})}, []int64{1536, 0, 512}},
+		{"the first of two unsynced batches is torn", segs{segmentOfBatches(t, 1, Place{}, map[int]bool{1: true}, Place{1, 0}, Place{1, 0}, Place{1, 512})}, []int64{512}},
+		{"a durable batch in the middle is corrupt", segs{first(map[int]bool{1: true})}, nil},
+		{"the durable first batch is corrupt", segs{first(map[int]bool{0: true})}, nil},
+		{"the next segment continues where the first ends", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1536})}, []int64{1536, 512}},
+		{"the next segment continues after the corrupt batch", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1024})}, nil},
+		{"the next segment records the corrupt batch as durable", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Place{1, 1024}, nil, Place{1, 1536})}, nil},
+		{"a batch dropped by an earlier recovery stays dropped", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1024}, nil, Place{1, 1024})}, []int64{1024, 512}},
+		{"a middle segment was skipped by an earlier recovery", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1536}), segmentOfBatches(t, 3, Place{1, 1536}, nil, Place{1, 1536})}, []int64{1536, 0, 512}},
 		{"an empty segment in between", segs{first(nil), segmentOfBatches(t, 2, Place{}, nil), segmentOfBatches(t, 3, Place{2, 0}, nil, Place{2, 0})}, []int64{1536, 0, 512}},
 	} {
 		err := Trim(tc.segs)
 		if tc.ends == nil {
 			var damage *Error
 			if !errors.As(err, &damage) {
-				t.Errorf("%s: %v, want a JournalError", tc.name, err)
+				t.Errorf("%s: %v, want a *journal.Error", tc.name, err)
 			}
 			continue
 		}
@@ -164,7 +165,7 @@ func FuzzEntry(f *testing.F) {
 		}
 		again, rest2, err := decode(append(e.append(nil), rest...))
 		if err != nil || !bytes.Equal(rest, rest2) || !reflect.DeepEqual(e, again) {
-			t.Errorf("written and read again it is %+v, was %+v: %v", again, e, err)
+			t.Errorf("after a round trip the entry is %+v, want %+v (error %v)", again, e, err)
 		}
 	})
 }

@@ -22,7 +22,7 @@ func TestFooterIsReadableText(t *testing.T) {
 
 func TestUpperCaseChecksumIsRefused(t *testing.T) {
 	rec := register.Record{Ballot: stampOf(9), Version: stampOf(8), Kind: register.Data}
-	for i := range 100 { // until a checksum has a letter in it
+	for i := range 100 { // try values until the hexadecimal checksum contains a letter
 		value := []byte{byte(i)}
 		rec.Value.Length = int64(len(value))
 		b := AppendTrailer(nil, "a/b", &rec, Checksums(value))
@@ -35,11 +35,11 @@ func TestUpperCaseChecksumIsRefused(t *testing.T) {
 		}
 		copy(crc, bytes.ToUpper(crc))
 		if _, err := parseTrailer(b, int64(len(value)+len(b))); err == nil {
-			t.Errorf("a trailer with the checksum %s is taken", crc)
+			t.Errorf("a trailer with the upper-case checksum %s was accepted; want an error", crc)
 		}
 		return
 	}
-	t.Fatal("no checksum has a letter")
+	t.Fatal("none of the 100 checksums contains a letter; the test needs one that does")
 }
 
 func FuzzKeyFile(f *testing.F) {
@@ -66,7 +66,7 @@ func FuzzKeyFile(f *testing.F) {
 			return
 		}
 		if again := AppendTrailer(nil, got.Key, &got.Rec, got.Blocks); !bytes.HasSuffix(b, again) {
-			t.Errorf("a file that reads as %+v would not be written so", got)
+			t.Errorf("the trailer decodes to %+v, which encodes to different bytes", got)
 		}
 	})
 }
