@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 )
 
-// Until the key is written anew, only eventual reads of it are answered.
+// If the undamaged, reachable copies are not a majority, consistent reads and conditional writes fail. Eventual reads
+// still work if one such copy is left. An unconditional (blind) write makes the key usable again.
 func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 	for _, tc := range []struct {
 		nodes, damaged, down int
@@ -46,11 +47,11 @@ func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 			quorum := (*register.QuorumError)(nil)
 			_, _, err := m.Coordinator.Read(t.Context(), "k", false)
 			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "a PUT or POST without a condition, or a DELETE, makes the key good again") {
-				t.Errorf("a read: %v", err)
+				t.Errorf("read: got %v, want a QuorumError that explains how to recover", err)
 			}
 			_, err = m.Write(t.Context(), "k", putAbsent, strings.NewReader("new"), 3)
 			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "makes the key good again") {
-				t.Errorf("a write with a condition: %v", err)
+				t.Errorf("conditional write: got %v, want a QuorumError that explains how to recover", err)
 			}
 			if tc.damaged+tc.down < tc.nodes {
 				rec, body, err := m.Coordinator.Read(t.Context(), "k", true)
@@ -58,7 +59,7 @@ func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 					t.Fatalf("an eventual read: %+v, %v", rec, err)
 				}
 				if got, err := io.ReadAll(body); err != nil || string(got) != "old" {
-					t.Errorf("an eventual read gives %q, %v", got, err)
+					t.Errorf("eventual read: got %q, %v; want the old value", got, err)
 				}
 				body.Close()
 			}
@@ -70,7 +71,7 @@ func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 				t.Fatalf("a write without a condition: %+v, %v", o, err)
 			}
 			if overwritten != 1 {
-				t.Errorf("%d writes are reported to have replaced what nobody can read, want 1", overwritten)
+				t.Errorf("got %d Overwrote events, want 1", overwritten)
 			}
 			for _, m := range c.nodes[:tc.nodes-tc.down] {
 				m.expect(t, "k", tc.value)
@@ -79,10 +80,13 @@ func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 	}
 }
 
-// The other two copies are a sound majority, so this is an ordinary write, and nothing was lost.
+// With one of three copies damaged, the other two still form a majority. So an ordinary write replaces the damaged
+// copy, and no data is lost.
 func TestWriteReplacesDamagedCopy(t *testing.T) {
 	c := newCluster(t, 3, func(_ int, c *coordinator.Config, _ *replicatest.Store) {
-		c.Events.Overwrote = func(context.Context, key.Key, register.Stamp) { t.Error("a sound majority was overlooked") }
+		c.Events.Overwrote = func(context.Context, key.Key, register.Stamp) {
+			t.Error("got an Overwrote event although a majority of the copies is undamaged")
+		}
 	})
 	c.nodes[1].mustPut(t, "k", "old")
 	c.settle()
@@ -90,6 +94,6 @@ func TestWriteReplacesDamagedCopy(t *testing.T) {
 	o := c.nodes[0].mustPut(t, "k", "new")
 	c.settle()
 	if r, err := c.nodes[0].store.Head(t.Context(), "k"); err != nil || r.Version != o.Version {
-		t.Errorf("the damaged copy is now of version %v (%v), want %v", r.Version, err, o.Version)
+		t.Errorf("the damaged copy now has version %v (%v), want %v", r.Version, err, o.Version)
 	}
 }

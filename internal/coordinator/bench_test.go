@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 )
 
-// The numbers include the in-memory store: it needs 3 allocations to stage a body, and 1 to read one.
+// The reported allocations include those of the in-memory store: 3 to stage a body, and 1 to read a body.
 func BenchmarkWrite(b *testing.B) {
 	for _, nodes := range []int{1, 3} {
 		b.Run(fmt.Sprint(nodes), func(b *testing.B) {
@@ -69,7 +69,7 @@ func TestWriteToOneReplicaAllocatesLittle(t *testing.T) {
 			t.Fatal(err)
 		}
 	})
-	if got > 8 { // operation, proposer, history; the rest is the in-memory store's
-		t.Errorf("%v allocations", got)
+	if got > 8 { // one each for the operation, proposer and history; the in-memory store makes the rest
+		t.Errorf("%v allocations, want at most 8", got)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// breaking cuts the bodies that a node returns after so many bytes.
+// breaking wraps a Peer so that every body it returns fails with err after a fixed number of bytes.
 type breaking struct {
 	coordinator.Peer
 	after int64
@@ -52,20 +52,20 @@ func TestInterruptedBodyContinuesFromAnotherReplica(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name   string
-		after  [3]int64 // bytes that n1, n2 and n3 return; -1: all
+		after  [3]int64 // number of bytes that n1, n2 and n3 each return before failing; -1 means no failure
 		err    error
 		entry  int
 		seek   int64
 		broken bool
 	}{
-		{"none fails", [3]int64{-1, -1, -1}, lost, 3, 0, false},
-		{"at the start", [3]int64{0, -1, -1}, lost, 3, 0, false},
-		{"in the middle", [3]int64{100_000, -1, -1}, lost, 3, 0, false},
-		{"twice", [3]int64{100_000, 50_000, -1}, lost, 3, 0, false},
-		{"after a seek", [3]int64{1000, -1, -1}, lost, 3, 70_000, false},
-		{"by an early end", [3]int64{100_000, -1, -1}, io.EOF, 3, 0, false},
-		{"at all", [3]int64{100_000, 50_000, 20}, lost, 3, 0, true},
-		{"read from another's copy at a replica", [3]int64{100_000, -1, -1}, lost, 1, 0, false},
+		{"no replica fails", [3]int64{-1, -1, -1}, lost, 3, 0, false},
+		{"failure at the start", [3]int64{0, -1, -1}, lost, 3, 0, false},
+		{"failure in the middle", [3]int64{100_000, -1, -1}, lost, 3, 0, false},
+		{"two replicas fail", [3]int64{100_000, 50_000, -1}, lost, 3, 0, false},
+		{"failure after a seek", [3]int64{1000, -1, -1}, lost, 3, 70_000, false},
+		{"premature EOF", [3]int64{100_000, -1, -1}, io.EOF, 3, 0, false},
+		{"all replicas fail", [3]int64{100_000, 50_000, 20}, lost, 3, 0, true},
+		{"the entry node's own copy is damaged", [3]int64{100_000, -1, -1}, lost, 1, 0, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newWideCluster(t, 4, 3, func(i int, config *coordinator.Config, _ *replicatest.Store) {
@@ -95,21 +95,21 @@ func TestInterruptedBodyContinuesFromAnotherReplica(t *testing.T) {
 			got, err := io.ReadAll(body)
 			if tc.broken {
 				if !errors.Is(err, tc.err) {
-					t.Errorf("error %v", err)
+					t.Errorf("got error %v, want %v", err, tc.err)
 				}
 				return
 			}
 			if err != nil || !bytes.Equal(got, value[tc.seek:]) {
-				t.Errorf("%d bytes of %d, %v", len(got), int64(len(value))-tc.seek, err)
+				t.Errorf("read %d of %d bytes, error %v; want the original bytes", len(got), int64(len(value))-tc.seek, err)
 			}
 			if end, err := body.Seek(-10, io.SeekEnd); err != nil || end != int64(len(value))-10 {
 				t.Errorf("seek from the end: %d, %v", end, err)
 			}
 			if _, err := body.Seek(-1, io.SeekStart); err == nil {
-				t.Error("a seek before the start went well")
+				t.Error("a seek before the start succeeded; want an error")
 			}
 			if got, err := io.ReadAll(body); err != nil || !bytes.Equal(got, value[len(value)-10:]) {
-				t.Errorf("the last bytes: %d, %v", len(got), err)
+				t.Errorf("read %d bytes, error %v; want the value's last 10 bytes", len(got), err)
 			}
 		})
 	}

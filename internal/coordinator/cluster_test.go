@@ -39,22 +39,22 @@ type member struct {
 	store     *replicatest.Store
 	down      atomic.Bool // messages to this node fail with an error
 	known     atomic.Bool // the others know that this node is down
-	deaf      atomic.Bool // messages to this node get no answer if lost says so
+	deaf      atomic.Bool // messages to this node get no answer if lost(m) returns true
 	lost      func(m register.Message) bool
-	hot       bool                          // this node's Fresh is always true, as if other nodes wrote every key
-	hasty     bool                          // this node's Prompt is true for every look and prepare
-	mute      time.Duration                 // delay of this node's reports on writes
-	fatal     func(m register.Message) bool // this node dies when it sends such a message; nil: never
+	hot       bool                          // Fresh always returns true, as if every key were contended
+	hasty     bool                          // Prompt predicts an immediate answer to every Look and Prepare
+	mute      time.Duration                 // how long this node delays its report on a delegated write
+	fatal     func(m register.Message) bool // if set, this node dies on sending a message that matches
 	dead      chan struct{}                 // closed when this node has died
 	dying     sync.Once
 	delegated sync.WaitGroup // operations that other nodes have delegated to this one
-	rng       *rng           // draws faults of accepts, delegated writes and their reports; nil: none
+	rng       *rng           // if set, injects random faults into accepts, delegated writes and reports
 
 	delay        time.Duration // mean time that a message to or from this node takes
-	firstRelease bool          // this node says that it keeps no lineage
+	firstRelease bool          // KeepsLineage returns false, as for a node that runs the first release
 }
 
-// An rng draws faults.
+// An rng decides at random when to inject a fault.
 type rng struct {
 	over atomic.Bool
 
@@ -62,7 +62,8 @@ type rng struct {
 	*rand.Rand
 }
 
-// strikes is true in that percentage of all calls.
+// strikes reports whether to inject a fault, which happens with the given probability in percent. It returns false if l
+// is nil or l.over is set.
 func (l *rng) strikes(percent int) bool {
 	if l == nil || l.over.Load() {
 		return false
@@ -81,12 +82,12 @@ func newCluster(t testing.TB, n int, change func(i int, c *coordinator.Config, s
 	return newWideCluster(t, n, n, change)
 }
 
-// newWideCluster makes n nodes, of which only the first few hold keys: these hold every key.
-func newWideCluster(t testing.TB, n, replicas int, change func(i int, c *coordinator.Config, s *replicatest.Store)) *cluster {
+// newWideCluster makes n nodes. Nodes 1 to numReplicas hold every key, and the rest hold none.
+func newWideCluster(t testing.TB, n, numReplicas int, change func(i int, c *coordinator.Config, s *replicatest.Store)) *cluster {
 	c := &cluster{TB: t}
 	c.table.Store(&ring.Table{Epoch: 1, Sets: make([]ring.Set, 4)})
 	var all []ring.NodeID
-	for i := range replicas {
+	for i := range numReplicas {
 		all = append(all, ring.NodeID(i+1))
 	}
 	for p := range c.table.Load().Sets {
@@ -126,7 +127,8 @@ func newWideCluster(t testing.TB, n, replicas int, change func(i int, c *coordin
 	return c
 }
 
-// settle waits until all messages have arrived. A late accept would replace a copy that the test has damaged meanwhile.
+// settle waits until all messages have arrived. Call it before damaging a copy, or a late accept may overwrite the
+// damage.
 func (c *cluster) settle() {
 	for _, m := range c.nodes {
 		m.delegated.Wait()
@@ -157,7 +159,7 @@ func (r remote) Ready() bool { return true }
 
 func (r remote) KeepsLineage() bool { return !r.firstRelease }
 
-// travel waits while a message is on its way between the two nodes.
+// travel simulates the network delay between the two nodes.
 func (r remote) travel() {
 	if d := max(r.delay, r.from.delay); d > 0 && r.from != r.member {
 		<-time.After(d/2 + rand.N(d))
@@ -206,7 +208,8 @@ func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (registe
 	return r.Replica.Ask(ctx, k, m)
 }
 
-// Prompt is never true at a node that may die: that node's own answer would not come.
+// Prompt reports whether m will probably be answered at once. Unless hasty is set, it returns false on a node that may
+// die, because a dead node's call to its own replica blocks.
 func (r remote) Prompt(k key.Key, m register.Message, opens bool) bool {
 	return r.from.hasty && m.Phase <= register.Prepare || r.from.fatal == nil && !r.from.isDead() && r.Replica.Prompt(k, m, opens)
 }
@@ -297,7 +300,7 @@ func (m *member) mustPut(t testing.TB, k key.Key, value string) register.Outcome
 	return o
 }
 
-// expect checks that the node reads this value of k, or none if value is "".
+// expect checks that reading k through m returns the given value. An empty value also matches a missing key.
 func (m *member) expect(t testing.TB, k key.Key, value string) register.Record {
 	t.Helper()
 	rec, body, err := m.Coordinator.Read(t.Context(), k, false)
@@ -319,7 +322,7 @@ func (m *member) expect(t testing.TB, k key.Key, value string) register.Record {
 	return rec
 }
 
-// within polls until ok, and fails after 5 seconds.
+// within polls until ok returns true. It fails the test after 5 seconds.
 func within(t testing.TB, what string, ok func() bool) {
 	t.Helper()
 	end, beat := time.After(5*time.Second), time.NewTicker(time.Millisecond)
@@ -328,7 +331,7 @@ func within(t testing.TB, what string, ok func() bool) {
 		select {
 		case <-beat.C:
 		case <-end:
-			t.Fatal("waited in vain: " + what)
+			t.Fatal("timed out waiting for " + what)
 		}
 	}
 }

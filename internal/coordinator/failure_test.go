@@ -52,7 +52,7 @@ func TestWriteReturnsErrorOfOnlyStore(t *testing.T) {
 				t.Errorf("the error repeats itself: %v", err)
 			}
 			if staged := m.store.Staged(); (staged > 0) != tc.unknown {
-				t.Errorf("%d values staged; they are kept only while the outcome is unknown", staged)
+				t.Errorf("%d values are staged; want the value kept exactly if the outcome is unknown", staged)
 			}
 			fault = nil
 			m.expect(t, "k", "old")
@@ -79,7 +79,7 @@ func TestWriteCancelledBeforeAcceptHasNoEffect(t *testing.T) {
 			}
 			for _, m := range c.nodes {
 				if puts := m.store.Calls("Put"); puts != 0 {
-					t.Errorf("%d nodes, cancelled in %s: %d records were put", n, method, puts)
+					t.Errorf("%d nodes, cancelled in %s: %d records were stored, want 0", n, method, puts)
 				}
 			}
 			if s := c.nodes[0].Coordinator.Status(); s.Operations != 0 || s.Turns != 0 {
@@ -124,16 +124,16 @@ func TestLostAcceptsEndInUnknownOutcomeWithinPatience(t *testing.T) {
 		_, err := c.nodes[0].put(ctx, "k", "value")
 		var outcome *register.UnknownError
 		if !errors.As(err, &outcome) || unknown != 1 {
-			t.Errorf("error %v, %d events", err, unknown)
+			t.Errorf("got error %v and %d Unknown events; want an UnknownError and 1 event", err, unknown)
 		}
 		if took := time.Since(began); took > coordinator.Patience+time.Second {
-			t.Errorf("it took %v", took)
+			t.Errorf("the write took %v, want at most Patience plus 1s", took)
 		}
 		for _, m := range c.nodes {
 			m.deaf.Store(false)
 		}
 		c.nodes[2].down.Store(true)
-		c.nodes[1].expect(t, "k", "value") // one replica had accepted the write, and the read settles it
+		c.nodes[1].expect(t, "k", "value") // one replica had accepted the write, so the read completes it
 	})
 }
 
@@ -147,16 +147,16 @@ func TestSilentQuorumIsGivenUpWithinPatience(t *testing.T) {
 		_, err := c.nodes[0].put(t.Context(), "k", "value")
 		var quorum *register.QuorumError
 		if !errors.As(err, &quorum) || quorum.Answered != 1 {
-			t.Errorf("write: %v", err)
+			t.Errorf("write: got %v, want a QuorumError with 1 answer", err)
 		}
 		if _, _, err = c.nodes[0].Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorum) {
 			t.Errorf("read: %v", err)
 		}
 		if took := time.Since(began); took > 2*coordinator.Patience+time.Second {
-			t.Errorf("they took %v", took)
+			t.Errorf("the write and the read took too long: %v", took)
 		}
 		if puts := c.nodes[0].store.Calls("Put"); puts != 0 {
-			t.Errorf("%d records were put", puts)
+			t.Errorf("%d records were stored, want 0", puts)
 		}
 	})
 }
@@ -169,7 +169,7 @@ func TestSilentReplicaDelaysNoRequest(t *testing.T) {
 		c.nodes[0].mustPut(t, "k", "value")
 		c.nodes[1].expect(t, "k", "value")
 		if took := time.Since(began); took > 0 {
-			t.Errorf("they took %v", took)
+			t.Errorf("the write and the read took too long: %v", took)
 		}
 	})
 }
@@ -184,11 +184,11 @@ func TestDamagedOnlyCopyIsServedOnceRewritten(t *testing.T) {
 		t.Errorf("read: %v", err)
 	}
 	if _, err := m.Write(t.Context(), "k", putAbsent, strings.NewReader("new"), 3); !errors.As(err, &damage) {
-		t.Errorf("write with a condition: %v", err)
+		t.Errorf("conditional write: got %v, want a DamageError", err)
 	}
 	o := m.mustPut(t, "k", "new")
 	if !o.Replaced || !first.Version.Less(o.Version) {
-		t.Errorf("outcome %+v after %+v", o, first)
+		t.Errorf("got outcome %+v, want it to replace %+v with a higher version", o, first)
 	}
 	m.expect(t, "k", "new")
 	m.store.Damage("k")

@@ -16,7 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// hops lists the nodes to which one entry node has delegated operations.
+// hops lists the nodes to which an entry node (the node that a client called) has delegated operations.
 type hops struct {
 	mu    sync.Mutex
 	steps []string
@@ -34,7 +34,7 @@ func (h *hops) String() string {
 	return strings.Join(h.steps, ", ")
 }
 
-// watched records the hops of the operations that enter at node i.
+// watched returns a configuration hook that records in h where node i delegates its operations.
 func (h *hops) watched(i int) func(int, *coordinator.Config, *replicatest.Store) {
 	return func(n int, config *coordinator.Config, _ *replicatest.Store) {
 		if n != i {
@@ -47,8 +47,8 @@ func (h *hops) watched(i int) func(int, *coordinator.Config, *replicatest.Store)
 	}
 }
 
-// Wherever writes of one key enter, nearly all are coordinated by the same node. So they do not compete
-// with their ballots.
+// One node coordinates nearly all concurrent writes to a key, no matter which nodes receive them. This keeps their
+// ballots from competing.
 func TestBurstOnOneKeyIsCoordinatedByOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const writers, each = 8, 20
@@ -80,7 +80,7 @@ func TestBurstOnOneKeyIsCoordinatedByOneNode(t *testing.T) {
 		}
 		all.Wait()
 		if r, e := retries.Load(), elsewhere.Load(); r > writers || e > writers {
-			t.Errorf("of %d writes %d were tried again, and %d were coordinated by others than the first replica", writers*each, r, e)
+			t.Errorf("%d writes: %d retries, %d not coordinated by the first replica; want at most one of each per writer", writers*each, r, e)
 		}
 	})
 }
@@ -90,17 +90,17 @@ func TestAWriteGoesToTheFirstLiveReplica(t *testing.T) {
 		name           string
 		nodes, entry   int
 		down           []int // indexes of nodes that are known to be down
-		refusing       []int // indexes of nodes that are down, which is not known
+		refusing       []int // indexes of nodes that are down without the others knowing
 		want           string
 		wantRead       string
 		coordinatesPut int // index of the node that coordinates the put
 	}{
-		{"which is this node", 3, 0, nil, nil, "", "", 0},
-		{"which is another one", 3, 2, nil, nil, "preferred n1", "", 0},
-		{"from a node without a copy", 5, 4, nil, nil, "no_copy n1", "no_copy n1", 0},
-		{"past one that is known as down", 5, 3, []int{0}, nil, "no_copy n2", "no_copy n2", 1},
-		{"past one that is down", 5, 3, nil, []int{0}, "no_copy n1, n1 to n2", "no_copy n1, n1 to n2", 1},
-		{"to itself before the next one", 3, 2, nil, []int{0}, "preferred n1, n1 to n3", "", 2},
+		{"the entry node is the first replica", 3, 0, nil, nil, "", "", 0},
+		{"another node is the first replica", 3, 2, nil, nil, "preferred n1", "", 0},
+		{"the entry node has no copy", 5, 4, nil, nil, "no_copy n1", "no_copy n1", 0},
+		{"the first replica is known to be down", 5, 3, []int{0}, nil, "no_copy n2", "no_copy n2", 1},
+		{"the first replica turns out to be down", 5, 3, nil, []int{0}, "no_copy n1, n1 to n2", "no_copy n1, n1 to n2", 1},
+		{"the entry node prefers itself to the second replica", 3, 2, nil, []int{0}, "preferred n1, n1 to n3", "", 2},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -125,7 +125,7 @@ func TestAWriteGoesToTheFirstLiveReplica(t *testing.T) {
 					t.Errorf("read: %q, want %q", h.String(), tc.wantRead)
 				}
 				if took := time.Since(began); took > 0 {
-					t.Errorf("they took %v", took)
+					t.Errorf("the write and the read took %v, want no delay", took)
 				}
 				if c.nodes[4%tc.nodes].store.Calls("Put") > 0 && tc.nodes > 3 {
 					t.Error("a node that holds no copy was written to")
@@ -135,8 +135,8 @@ func TestAWriteGoesToTheFirstLiveReplica(t *testing.T) {
 	}
 }
 
-// TestOutdatedNodeLeavesRequestsToOthers: one node has an older ring table and cannot write the newer one. It learns that
-// only from the answers to its first round.
+// One node has an outdated ring table and cannot save the newer one, so it must forward requests. It only learns that
+// its table is outdated from the answers to its first round.
 func TestOutdatedNodeLeavesRequestsToOthers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var outdated atomic.Bool
@@ -154,19 +154,20 @@ func TestOutdatedNodeLeavesRequestsToOthers(t *testing.T) {
 		entry.expect(t, "written", "value")
 		entry.expect(t, "written", "value")
 		if took := time.Since(began); took > time.Second {
-			t.Errorf("it took %v to leave three requests to others", took)
+			t.Errorf("forwarding three requests took %v, want at most 1s", took)
 		}
 		c.nodes[1].down.Store(true)
 		c.nodes[1].known.Store(true)
 		c.nodes[2].down.Store(true)
 		c.nodes[2].known.Store(true)
 		if _, err := entry.put(t.Context(), "written", "another"); err == nil {
-			t.Error("a write was acknowledged that no other node took")
+			t.Error("a write succeeded while all other nodes were down; want an error")
 		}
 	})
 }
 
-// A node may get the newest ring table just when it leaves a read to others. Its own copy must not answer alone.
+// An outdated node may receive the newest ring table just after it decides to forward a read. It must not then answer
+// from its own copy alone.
 func TestForwardedReadIsNotAnsweredByOwnCopyAlone(t *testing.T) {
 	var outdated atomic.Bool
 	c := newCluster(t, 3, func(i int, config *coordinator.Config, _ *replicatest.Store) {

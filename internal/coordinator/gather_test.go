@@ -17,7 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// asked counts the messages of that phase that each node's replica gets.
+// asked returns one counter per node, which counts the messages of the given phase that the node receives.
 func asked(c *cluster, phase register.Phase) []*atomic.Int32 {
 	counts := make([]*atomic.Int32, len(c.nodes))
 	for i, m := range c.nodes {
@@ -46,17 +46,17 @@ func TestQuestionsGoToTheNearestMajority(t *testing.T) {
 		name           string
 		current, next  []ring.NodeID
 		entry          int
-		down           int // index of the node, or -1
+		down           int // index of the node that is known to be down, or -1 for none
 		looks, accepts string
 	}{
-		{"of three", []ring.NodeID{1, 2, 3}, nil, 0, -1, "1 1 0 0 0", "1 1 1 0 0"},
-		{"of three, from the last", []ring.NodeID{2, 3, 1}, nil, 0, -1, "1 1 0 0 0", "1 1 1 0 0"},
-		{"of three with one known as down", []ring.NodeID{1, 2, 3}, nil, 0, 1, "1 0 1 0 0", "1 0 1 0 0"},
-		{"of five", []ring.NodeID{1, 2, 3, 4, 5}, nil, 0, -1, "1 1 1 0 0", "1 1 1 1 1"},
-		{"of five with one known as down", []ring.NodeID{1, 2, 3, 4, 5}, nil, 0, 2, "1 1 0 1 0", "1 1 0 1 1"},
-		{"of both sets while moving", []ring.NodeID{1, 2, 3}, []ring.NodeID{1, 2, 4}, 0, -1, "1 1 0 0 0", "1 1 1 1 0"},
-		{"of both, from a joiner", []ring.NodeID{2, 3, 4}, []ring.NodeID{1, 3, 4}, 0, -1, "1 1 1 0 0", "1 1 1 1 0"},
-		{"of one elsewhere", []ring.NodeID{2}, nil, 1, -1, "0 0 0 0 0", "0 1 0 0 0"},
+		{"three replicas", []ring.NodeID{1, 2, 3}, nil, 0, -1, "1 1 0 0 0", "1 1 1 0 0"},
+		{"three replicas, the last one coordinates", []ring.NodeID{2, 3, 1}, nil, 0, -1, "1 1 0 0 0", "1 1 1 0 0"},
+		{"three replicas, one known to be down", []ring.NodeID{1, 2, 3}, nil, 0, 1, "1 0 1 0 0", "1 0 1 0 0"},
+		{"five replicas", []ring.NodeID{1, 2, 3, 4, 5}, nil, 0, -1, "1 1 1 0 0", "1 1 1 1 1"},
+		{"five replicas, one known to be down", []ring.NodeID{1, 2, 3, 4, 5}, nil, 0, 2, "1 1 0 1 0", "1 1 0 1 1"},
+		{"moving partition", []ring.NodeID{1, 2, 3}, []ring.NodeID{1, 2, 4}, 0, -1, "1 1 0 0 0", "1 1 1 1 0"},
+		{"moving partition, a joining node coordinates", []ring.NodeID{2, 3, 4}, []ring.NodeID{1, 3, 4}, 0, -1, "1 1 1 0 0", "1 1 1 1 0"},
+		{"a single replica on node 2", []ring.NodeID{2}, nil, 1, -1, "0 0 0 0 0", "0 1 0 0 0"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -83,20 +83,20 @@ func TestQuestionsGoToTheNearestMajority(t *testing.T) {
 				synctest.Wait()
 				got := numbers(looks)
 				if i := strings.Index(tc.looks, "1"); i >= 0 && tc.entry == 0 {
-					got = "1" + got[1:] // a node looks at its own copy by Open, which is not counted
+					got = "1" + got[1:] // the coordinator reads its own copy with Open, which bypasses the counter
 				}
 				if got != tc.looks {
 					t.Errorf("looks went to %s, want %s", got, tc.looks)
 				}
 				if n := m.store.Calls("Read"); n != 1 && tc.entry == 0 {
-					t.Errorf("%d reads of the own copy", n)
+					t.Errorf("the local copy was read %d times, want 1", n)
 				}
 			})
 		})
 	}
 }
 
-// order returns the order for a put whose entry node and coordinator are both m.
+// order stages value at m and returns a register.Order for a put that m both receives and coordinates.
 func order(t *testing.T, m *member, value string) register.Order {
 	id, err := m.Stamp(t.Context(), 0)
 	if err != nil {
@@ -128,22 +128,22 @@ func TestSlowReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 			return time.Since(began)
 		}
 		if d := took(); d != 20*time.Millisecond || len(hedged) != 1 || hedged[0] != 3 {
-			t.Errorf("it took %v, hedged to %v", d, hedged)
+			t.Errorf("the read took %v and hedged to %v; want 20ms and node 3", d, hedged)
 		}
 		if !slices.Equal(late, []ring.NodeID{2}) {
-			t.Errorf("%v are told to be late, want node 2 once", late)
+			t.Errorf("%v were reported as late, want node 2 once", late)
 		}
 		if d := took(); d != 0 || len(hedged) != 1 {
-			t.Errorf("once it is known to be slow it took %v, hedged to %v", d, hedged)
+			t.Errorf("with node 2 known to be slow, the read took %v, hedges %v; want no delay and no new hedge", d, hedged)
 		}
 		began := time.Now()
 		m.mustPut(t, "k", "value")
 		if d := time.Since(began); d != 0 {
-			t.Errorf("a write took %v", d)
+			t.Errorf("a write took %v, want no delay", d)
 		}
 		time.Sleep(2 * time.Second)
 		if d := took(); d != 20*time.Millisecond {
-			t.Errorf("when it was tried again it took %v", d)
+			t.Errorf("the read that tried the slow node again took %v, want 20ms", d)
 		}
 	})
 }
@@ -158,7 +158,7 @@ func TestFailedReplicaIsReplacedAtOnce(t *testing.T) {
 		c.nodes[0].expect(t, "k", "value")
 		c.nodes[0].mustPut(t, "k", "another")
 		if took := time.Since(began); took > 0 {
-			t.Errorf("they took %v", took)
+			t.Errorf("the read and the write took %v, want no delay", took)
 		}
 	})
 }
@@ -182,13 +182,13 @@ func TestReadFollowsTheMajority(t *testing.T) {
 			m.expect(t, "k", "new")
 		}
 		if took := time.Since(began); took > 0 || settles > 0 {
-			t.Errorf("they took %v and %d rounds", took, settles)
+			t.Errorf("the reads took %v and %d extra rounds; want no delay and no extra round", took, settles)
 		}
 	})
 }
 
-// A dead coordinator's accept has reached one replica only. A read at any node settles that state, and its bytes reach
-// the other replicas.
+// A coordinator died after its accept had reached only one replica. A read at any node completes (settles) that write,
+// and the value reaches the other replicas.
 func TestReadThatSettlesReturnsTheValue(t *testing.T) {
 	for _, value := range []string{"", "short", strings.Repeat("long", register.InlineMax)} {
 		for reader := range 3 {
@@ -249,7 +249,7 @@ func TestNewerEpochIsReported(t *testing.T) {
 		})
 		c.nodes[0].mustPut(t, "k", "value")
 		if told.Load() != 1 {
-			t.Errorf("told %d", told.Load())
+			t.Errorf("Behind was called with epoch %d, want 1", told.Load())
 		}
 	})
 }
@@ -264,23 +264,23 @@ func TestDamagedCopyIsReadFromAnotherReplica(t *testing.T) {
 		m.store.Damage("k")
 		m.expect(t, "k", value)
 		if rec, body, err := m.Coordinator.Read(t.Context(), "k", true); err != nil || body == nil {
-			t.Errorf("eventual: %+v, %v", rec, err)
+			t.Errorf("eventual read: got %+v, %v; want the value", rec, err)
 		}
 		for _, m := range c.nodes {
 			m.store.Damage("k")
 		}
 		var quorum *register.QuorumError
 		if _, _, err := m.Coordinator.Read(t.Context(), "k", true); !errors.As(err, &quorum) || !strings.Contains(err.Error(), "n3 has a damaged copy: made so by the test") {
-			t.Errorf("eventual, with all copies damaged: %v", err)
+			t.Errorf("eventual read with all copies damaged: got %v, want a QuorumError that names the damage", err)
 		}
 		if _, _, err := m.Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorum) {
-			t.Errorf("with all copies damaged: %v", err)
+			t.Errorf("read with all copies damaged: got %v, want a QuorumError", err)
 		}
 	}
 }
 
-// A node expects its own answer at once, but the answer has to wait. Then the node asks itself again, and waits as for
-// any other replica.
+// A coordinator expects its local replica to answer at once, but the replica is busy. The coordinator must then ask
+// again and wait, as it would for a remote replica.
 func TestSlowOwnReplicaIsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const sync = 300 * time.Millisecond
@@ -299,7 +299,7 @@ func TestSlowOwnReplicaIsAwaited(t *testing.T) {
 		began := time.Now()
 		c.nodes[0].mustPut(t, "k", "second")
 		if took := time.Since(began); took > 3*sync {
-			t.Errorf("it took %v, and two syncs of %v", took, sync)
+			t.Errorf("the write took %v, want at most three times the sync time of %v", took, sync)
 		}
 	})
 }

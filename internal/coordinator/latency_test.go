@@ -12,7 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// While all nodes are slow, no question is asked twice for that reason. A node that stops answering is still noticed soon.
+// A coordinator hedges a late request by also asking another replica. If all nodes are equally slow, it stops hedging.
+// It still notices quickly when a node stops answering.
 func TestLatenessIsRelativeToUsualLatency(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hedges := 0
@@ -38,20 +39,20 @@ func TestLatenessIsRelativeToUsualLatency(t *testing.T) {
 			read()
 		}
 		if hedges == 0 {
-			t.Error("nobody was asked in place of the first late ones")
+			t.Error("no request was hedged when the replicas first became slow")
 		}
 		hedges = 0
 		for range 100 {
 			read()
 		}
 		if hedges > 0 {
-			t.Errorf("%d hedges although all answer as they usually do", hedges)
+			t.Errorf("%d requests were hedged at the usual latency, want 0", hedges)
 		}
 		for _, other := range c.nodes[1:] {
 			other.lost = func(register.Message) bool { return other == c.nodes[1] }
 		}
 		if took := max(read(), read()); took < 100*time.Millisecond || took > 250*time.Millisecond {
-			t.Errorf("a node that stands still was waited for for %v", took)
+			t.Errorf("a read with one unresponsive node took %v, want 100 to 250 ms", took)
 		}
 		time.Sleep(2 * time.Second)
 		for range 200 {
@@ -59,7 +60,7 @@ func TestLatenessIsRelativeToUsualLatency(t *testing.T) {
 		}
 		time.Sleep(2 * time.Second)
 		if took := max(read(), read()); took > 50*time.Millisecond {
-			t.Errorf("once the others are quick again it is waited for for %v", took)
+			t.Errorf("after latency recovered, a read with one unresponsive node took %v, want at most 50 ms", took)
 		}
 	})
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
+// A Lineage remembers more past states of a frequently written key than fit into a record's history.
 func TestLineageKeepsRecentStatesOfHotKeys(t *testing.T) {
 	const writes = 3 * lineageMax
 	for _, tc := range []struct {
@@ -33,7 +34,7 @@ func TestLineageKeepsRecentStatesOfHotKeys(t *testing.T) {
 			reach := 0
 			for at, known := l.Predecessor(state(writes - 1)); known; at, known = l.Predecessor(at) {
 				if reach++; at != state(writes-1-reach) {
-					t.Fatalf("%d states back is %v", reach, at)
+					t.Fatalf("predecessor %d is %v, want %v", reach, at, state(writes-1-reach))
 				}
 			}
 			if reach < tc.least || reach > tc.most {

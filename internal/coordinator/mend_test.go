@@ -10,7 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// mendCluster makes nodes that all hold the same state of "k", and then damages the first one's copy.
+// mendCluster makes n nodes and writes the values to "k" in order; an empty value deletes the key. It then damages the
+// first node's copy.
 func mendCluster(t *testing.T, n int, values ...string) *cluster {
 	c := newCluster(t, n, nil)
 	for _, v := range values {
@@ -27,7 +28,7 @@ func mendCluster(t *testing.T, n int, values ...string) *cluster {
 	return c
 }
 
-// Afterwards the mended copy has the same record as the others, and the value's bytes.
+// After Mend has repaired a copy, the copy has the same record and value as the other replicas.
 func TestDamagedCopyIsMendedFromOtherReplicas(t *testing.T) {
 	for name, values := range map[string][]string{
 		"a value": {"first", "short"}, "a long value": {strings.Repeat("long", register.InlineMax)}, "a tombstone": {"first", ""}, "no record": nil,
@@ -44,7 +45,7 @@ func TestDamagedCopyIsMendedFromOtherReplicas(t *testing.T) {
 			}
 			for _, other := range c.nodes[1:] {
 				if there, _ := other.store.Head(t.Context(), "k"); there.Ballot != here.Ballot || there.Version != here.Version {
-					t.Errorf("%v holds %v, version %v, and the mended copy is %v, version %v", other.id, there.Ballot, there.Version, here.Ballot, here.Version)
+					t.Errorf("%v holds %v, version %v, but the repaired copy holds %v, version %v", other.id, there.Ballot, there.Version, here.Ballot, here.Version)
 				}
 			}
 			if len(values) == 0 || values[len(values)-1] == "" {
@@ -56,28 +57,29 @@ func TestDamagedCopyIsMendedFromOtherReplicas(t *testing.T) {
 			}
 			defer body.Close()
 			if got, err := io.ReadAll(body); err != nil || string(got) != values[len(values)-1] {
-				t.Errorf("the mended copy has %d bytes (%v)", len(got), err)
+				t.Errorf("the repaired copy has %d bytes (%v), want the last value written", len(got), err)
 			}
 		})
 	}
 }
 
-// Fewer replicas might not know of a write that the damaged copy had acknowledged.
+// A repair needs a majority of the other replicas. A smaller group might miss a write that the damaged copy had
+// acknowledged.
 func TestMendNeedsMajorityOfOtherReplicas(t *testing.T) {
 	c := mendCluster(t, 3, "value")
 	c.nodes[2].down.Store(true)
 	c.nodes[2].known.Store(true)
 	quorum := (*register.QuorumError)(nil)
 	if err := c.nodes[0].Coordinator.Mend(t.Context(), "k"); !errors.As(err, &quorum) {
-		t.Errorf("with one of two others: %v, want a QuorumError", err)
+		t.Errorf("Mend with one of the two other replicas down: got %v, want a QuorumError", err)
 	}
 	damage := (*register.DamageError)(nil)
 	if _, err := c.nodes[0].store.Head(t.Context(), "k"); !errors.As(err, &damage) {
-		t.Errorf("the copy gives %v, want that it is still damaged", err)
+		t.Errorf("reading the copy returned %v, want a DamageError", err)
 	}
 }
 
-// The error tells which other copy is damaged.
+// If a second damaged copy prevents the repair, the error names the node that holds it.
 func TestDamagedCopiesDoNotMendEachOther(t *testing.T) {
 	for n, want := range map[int]string{
 		2: "0 of 1 replicas answered (n2 has a damaged copy: ",
@@ -93,14 +95,14 @@ func TestDamagedCopiesDoNotMendEachOther(t *testing.T) {
 	}
 }
 
-// There is no other copy to mend it from.
+// A key's only copy cannot be repaired, because there is no other copy to restore it from.
 func TestOnlyCopyIsNotMended(t *testing.T) {
 	c := mendCluster(t, 2, "value")
 	c.table.Load().Sets[0], c.table.Load().Sets[1] = ring.Set{Epoch: 1, Current: []ring.NodeID{1}}, ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 	if err := c.nodes[0].Coordinator.Mend(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), "no other copy") {
-		t.Errorf("an only copy: %v", err)
+		t.Errorf("Mend of the only copy: got %v, want a 'no other copy' error", err)
 	}
 	if err := c.nodes[1].Coordinator.Mend(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), "no copy of the key") {
-		t.Errorf("no copy: %v", err)
+		t.Errorf("Mend on a node without a copy: got %v, want a 'no copy of the key' error", err)
 	}
 }

@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// notes are the replicas and keys that coordinators have reported as missed.
+// notes records the calls of Config.Missed. Each call names a replica and a key whose write the replica missed.
 type notes struct {
 	mu   sync.Mutex // guards list
 	list []string
@@ -49,14 +49,14 @@ func TestReplicaThatMissedWriteIsReported(t *testing.T) {
 				c.nodes[0].mustPut(t, "all", "have it")
 				c.nodes[0].Wait() // until the last replica has the write, too
 				if got := n.noted(); len(got) > 0 {
-					t.Errorf("%q missed a write that all have", got)
+					t.Errorf("%q reported as missed, although every replica has the write", got)
 				}
 				tc.away(c.nodes[2])
 				c.nodes[0].mustPut(t, "k", "v")
 				c.nodes[1].expect(t, "k", "v")
-				time.Sleep(2 * coordinator.Patience) // before that, an answer may still come
+				time.Sleep(2 * coordinator.Patience) // wait until the coordinator has given up on the answer
 				if got := n.noted(); !slices.Equal(got, []string{"n3 k"}) {
-					t.Errorf("%q are noted, want n3 k", got)
+					t.Errorf("%q reported as missed, want n3 k", got)
 				}
 				c.nodes[2].deaf.Store(false)
 			})
@@ -64,6 +64,7 @@ func TestReplicaThatMissedWriteIsReported(t *testing.T) {
 	}
 }
 
+// Settle proposes a key's newest state again at a new ballot. Afterwards every replica must hold that state.
 func TestSettleReachesAllReplicas(t *testing.T) {
 	old := register.Record{Ballot: register.Stamp{Time: 5, Node: 9}, Version: register.Stamp{Time: 5, Node: 9}, Operation: register.Stamp{Time: 4, Node: 9}, Kind: register.Tombstone}
 	newer := old
@@ -71,10 +72,10 @@ func TestSettleReachesAllReplicas(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
 		copies  [3]register.Record
-		version register.Stamp // zero: there is no record
+		version register.Stamp // expected version, or zero for no record
 	}{
-		{"nothing", [3]register.Record{}, register.Stamp{}},
-		{"what is chosen is proposed anew all the same", [3]register.Record{old, old, old}, old.Version},
+		{"no record", [3]register.Record{}, register.Stamp{}},
+		{"even a chosen state is proposed again", [3]register.Record{old, old, old}, old.Version},
 		{"a state that one replica has", [3]register.Record{old}, old.Version},
 		{"the newest of two", [3]register.Record{newer, old, old}, newer.Version},
 	} {
@@ -108,12 +109,12 @@ func TestSettleReachesAllReplicas(t *testing.T) {
 	c.nodes[1].down.Store(true)
 	c.nodes[2].down.Store(true)
 	if err := c.nodes[0].Settle(t.Context(), "k"); err == nil {
-		t.Error("settled without a majority")
+		t.Error("Settle succeeded without a majority; want an error")
 	}
 }
 
-// An example is a tombstone that the other replicas purged while this one was away. The holder may be any of the
-// replicas, even the slowest.
+// Settle must find a state that only one replica holds, even if that replica is the slowest. An example is a tombstone
+// that the other replicas purged while its holder was down.
 func TestSettleChoosesStateOfSingleReplica(t *testing.T) {
 	for holder := range 3 {
 		synctest.Test(t, func(t *testing.T) {
@@ -139,7 +140,7 @@ func TestSettleChoosesStateOfSingleReplica(t *testing.T) {
 				}
 			}
 			if states[0].Kind != register.Tombstone || states[0].Ballot != states[1].Ballot || states[1].Ballot != states[2].Ballot {
-				t.Errorf("node %d held the tombstone; the copies are %+v", holder+1, states)
+				t.Errorf("node %d held the tombstone; the copies are %+v, want the same tombstone everywhere", holder+1, states)
 			}
 		})
 	}
@@ -152,7 +153,7 @@ func TestSettleOfNothingEndsWithoutTheLastReplica(t *testing.T) {
 			t.Helper()
 			began := time.Now()
 			if err := c.nodes[0].Settle(t.Context(), "k"); err != nil || time.Since(began) > limit {
-				t.Errorf("error %v after %v", err, time.Since(began))
+				t.Errorf("Settle returned %v after %v, want nil within %v", err, time.Since(began), limit)
 			}
 		}
 		c.nodes[2].deaf.Store(true)

@@ -53,8 +53,8 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 	}
 }
 
-// TestReadUsesReplicasOfItsEpoch: a read begins while one node holds the only copy, and another node joins
-// meanwhile. What the read shows must then be on both nodes, or a later read might not find it.
+// A read starts while one node holds the only copy, and a second node becomes a replica during the read. The returned
+// value must then be on both nodes, or a later read might miss it.
 func TestReadUsesReplicasOfItsEpoch(t *testing.T) {
 	for entry, name := range []string{"at the replica", "at another node"} {
 		t.Run(name, func(t *testing.T) {
@@ -68,7 +68,7 @@ func TestReadUsesReplicasOfItsEpoch(t *testing.T) {
 			}
 			c.nodes[entry].expect(t, "k", "one")
 			if head, err := c.nodes[1].store.Head(t.Context(), "k"); err != nil || !head.Present() {
-				t.Errorf("the joined node holds %+v, %v", head, err)
+				t.Errorf("the new replica holds %+v, %v; want the value", head, err)
 			}
 		})
 	}
@@ -77,10 +77,10 @@ func TestReadUsesReplicasOfItsEpoch(t *testing.T) {
 func TestDeleteOfMissingKeyWritesNothing(t *testing.T) {
 	c := newCluster(t, 1, nil)
 	if o, err := c.nodes[0].Write(t.Context(), "k", del, nil, -1); err != nil || o.Replaced {
-		t.Errorf("%+v, %v", o, err)
+		t.Errorf("delete returned %+v, %v; want success with nothing replaced", o, err)
 	}
 	if n := c.nodes[0].store.Calls("Put"); n != 0 {
-		t.Errorf("%d records were put", n)
+		t.Errorf("%d records were stored, want 0", n)
 	}
 }
 
@@ -96,20 +96,20 @@ func TestConditionsAreEvaluatedAtomically(t *testing.T) {
 			t.Fatalf("%d nodes: put if absent: %v", n, err)
 		}
 		if o, err := write(putAbsent, "two"); !errors.Is(err, register.ErrPrecondition) || o.Version != first.Version {
-			t.Errorf("%d nodes: put if absent upon a value: %+v, %v", n, o, err)
+			t.Errorf("%d nodes: put-if-absent on an existing key: got %+v, %v; want ErrPrecondition", n, o, err)
 		}
 		match := put
 		match.Condition.IfMatch = register.Tags{Sent: true, Versions: []register.Stamp{first.Version}}
 		second, err := write(match, "three")
 		if err != nil {
-			t.Errorf("%d nodes: put if it matches: %v", n, err)
+			t.Errorf("%d nodes: put with If-Match of the current version: %v", n, err)
 		}
 		if _, err := write(match, "four"); !errors.Is(err, register.ErrPrecondition) {
-			t.Errorf("%d nodes: put if an old version matches: %v", n, err)
+			t.Errorf("%d nodes: put with an outdated If-Match: got %v, want ErrPrecondition", n, err)
 		}
 		match.Kind = register.Tombstone
 		if _, err := m.Write(t.Context(), "k", match, nil, -1); !errors.Is(err, register.ErrPrecondition) {
-			t.Errorf("%d nodes: delete if an old version matches: %v", n, err)
+			t.Errorf("%d nodes: delete with an outdated If-Match: got %v, want ErrPrecondition", n, err)
 		}
 		if rec := m.expect(t, "k", "three"); rec.Version != second.Version {
 			t.Errorf("%d nodes: version %v, want %v", n, rec.Version, second.Version)
@@ -135,7 +135,7 @@ func TestWriteReturnsErrorOfBody(t *testing.T) {
 	broken := errors.New("the digest does not match")
 	body := io.MultiReader(strings.NewReader("begun"), errReader{broken})
 	if _, err := c.nodes[0].Write(t.Context(), "k", put, body, -1); !errors.Is(err, broken) {
-		t.Errorf("error %v", err)
+		t.Errorf("got error %v, want the error from reading the body", err)
 	}
 	c.nodes[0].expect(t, "k", "")
 }
@@ -153,7 +153,7 @@ func TestRequestsSucceedWithMinorityDown(t *testing.T) {
 	c.settle()
 	c.nodes[2].down.Store(false)
 	if rec, _, err := c.nodes[2].Coordinator.Read(t.Context(), "k", true); err != nil || len(rec.History) != 1 {
-		t.Errorf("an eventual read asks more than the own copy: %+v, %v", rec, err)
+		t.Errorf("eventual read: got %+v, %v; want the outdated local copy", rec, err)
 	}
 	c.nodes[2].expect(t, "k", "two")
 	c.nodes[1].down.Store(true)
@@ -161,17 +161,17 @@ func TestRequestsSucceedWithMinorityDown(t *testing.T) {
 	_, err := c.nodes[0].put(t.Context(), "k", "three")
 	var quorum *register.QuorumError
 	if !errors.As(err, &quorum) || quorum.Answered > 1 || quorum.Replicas != 3 || quorum.RetryAfter == 0 || !errors.Is(err, errDown) {
-		t.Errorf("a write without a majority: %v", err)
+		t.Errorf("a write without a majority: %v, want a QuorumError", err)
 	}
 	if _, _, err := c.nodes[0].Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorum) {
-		t.Errorf("a read without a majority: %v", err)
+		t.Errorf("a read without a majority: %v, want a QuorumError", err)
 	}
 	if rec, body, err := c.nodes[0].Coordinator.Read(t.Context(), "k", true); err != nil || body == nil || len(rec.History) != 2 {
 		t.Errorf("an eventual read without a majority: %+v, %v", rec, err)
 	}
 }
 
-// A node that joins a partition lacks most of its keys at first. An eventual read must not say that they do not exist.
+// A node that joins a partition lacks most of its keys at first. An eventual read must not report them as missing.
 func TestEventualReadSkipsJoiningNode(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	use := func(epoch uint64, s ring.Set) {
@@ -183,7 +183,7 @@ func TestEventualReadSkipsJoiningNode(t *testing.T) {
 	use(3, ring.Set{Current: []ring.NodeID{1}, Next: []ring.NodeID{2, 3}})
 	for _, n := range c.nodes {
 		if rec, body, err := n.Coordinator.Read(t.Context(), "k", true); err != nil || body == nil {
-			t.Errorf("at %v: %+v, %v", n.id, rec, err)
+			t.Errorf("eventual read at %v: got %+v, %v; want the value", n.id, rec, err)
 		}
 	}
 }

@@ -39,9 +39,9 @@ func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
 		{"a key that was just written", written, 0, "preferred n1"},
 		{"a key with a slow round under way", func(c *cluster) { promise(c, 2) }, time.Second, "preferred n1"},
 		{"a round that only the others know of", func(c *cluster) { promise(c, 0, 1) }, 0, "preferred n1"},
-		{"the first replica is of the first release", func(c *cluster) { c.nodes[0].firstRelease = true }, 0, "preferred n1"},
+		{"the first replica runs the first release", func(c *cluster) { c.nodes[0].firstRelease = true }, 0, "preferred n1"},
 		{"the first replica has just died", func(c *cluster) { c.nodes[0].down.Store(true) }, 0, ""},
-		{"it has died, and the round fails", func(c *cluster) { promise(c, 1); c.nodes[0].down.Store(true) }, 0, "preferred n1, n1 to n3"},
+		{"the first replica has died, and the local round fails", func(c *cluster) { promise(c, 1); c.nodes[0].down.Store(true) }, 0, "preferred n1, n1 to n3"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -61,13 +61,14 @@ func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
 	}
 }
 
-// Many clients begin to write a new key at all nodes at once, so optimistic rounds collide. Nothing fails, so each write
-// must succeed or be refused for overload. Exactly one must have created the key.
+// Many clients write a new key through all nodes at once. Each node optimistically tries one round of its own before
+// forwarding, so the rounds collide. No faults are injected, so each write must succeed or be refused for overload.
+// Exactly one write must report that it created the key.
 func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tc := range []struct {
 		name            string
-		near, far, sync time.Duration // delay of messages; the same for the third node; time of a put
+		near, far, sync time.Duration // message delay of nodes 1 and 2, message delay of node 3, duration of a Put
 		writers, size   int
 		mayOverload     bool
 	}{
@@ -76,7 +77,7 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 		{"one node far away", ms / 10, 20 * ms, ms, 48, 5, false},
 		{"slow disks", ms, ms, 60 * ms, 12, 5, false},
 		{"long values", ms, ms, ms, 12, register.InlineMax + 1, false},
-		{"more than the queue takes", ms, ms, 60 * ms, 90, 5, true},
+		{"more writes than the queue can handle", ms, ms, 60 * ms, 90, 5, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -115,7 +116,7 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 					}
 					all.Wait()
 					if n := created.Load(); n != 1 {
-						t.Errorf("burst %d: %d writes have created the key", burst, n)
+						t.Errorf("burst %d: %d writes reported creating the key, want 1", burst, n)
 					}
 				}
 			})
@@ -123,7 +124,8 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 	}
 }
 
-// The loser of a collision has one vote and one refusal. It must not wait long for the third replica.
+// When two writes collide, the loser gets one positive answer and one refusal. It must not wait long for the third
+// replica, which never answers.
 func TestCollidingWritesDoNotWaitForASilentReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
@@ -142,7 +144,7 @@ func TestCollidingWritesDoNotWaitForASilentReplica(t *testing.T) {
 			}
 			all.Wait()
 			if took := time.Since(began); took > 200*time.Millisecond {
-				t.Fatalf("two writes took %v", took)
+				t.Fatalf("two writes took %v, want at most 200ms", took)
 			}
 		}
 	})

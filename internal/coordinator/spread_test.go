@@ -56,7 +56,7 @@ func TestBodyOfUnknownLengthIsStored(t *testing.T) {
 		value := strings.Repeat("x", n)
 		for _, size := range []int64{-1, int64(n)} {
 			if _, err := c.nodes[3].Write(t.Context(), "k", put, strings.NewReader(value), size); err != nil {
-				t.Fatalf("%d bytes, said to be %d: %v", n, size, err)
+				t.Fatalf("%d bytes with declared size %d: %v", n, size, err)
 			}
 			c.nodes[1].expect(t, "k", value)
 		}
@@ -73,10 +73,10 @@ func TestUnusedStagedValuesAreRemovedEverywhere(t *testing.T) {
 		is   error
 	}{
 		{"the condition does not hold", bytes.NewReader(long), int64(len(long)), register.ErrPrecondition},
-		{"the body breaks off", io.MultiReader(bytes.NewReader(long), errReader{broken}), -1, broken},
-		{"the body is shorter than was said", bytes.NewReader(long), int64(len(long)) + 1, io.ErrUnexpectedEOF},
-		{"the body is longer than was said", bytes.NewReader(long), int64(len(long)) - 1, io.ErrUnexpectedEOF},
-		{"the body says that its end came too early", io.MultiReader(bytes.NewReader(long), errReader{io.ErrUnexpectedEOF}), -1, io.ErrUnexpectedEOF},
+		{"reading the body fails", io.MultiReader(bytes.NewReader(long), errReader{broken}), -1, broken},
+		{"the body is shorter than declared", bytes.NewReader(long), int64(len(long)) + 1, io.ErrUnexpectedEOF},
+		{"the body is longer than declared", bytes.NewReader(long), int64(len(long)) - 1, io.ErrUnexpectedEOF},
+		{"the body returns ErrUnexpectedEOF", io.MultiReader(bytes.NewReader(long), errReader{io.ErrUnexpectedEOF}), -1, io.ErrUnexpectedEOF},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -84,7 +84,7 @@ func TestUnusedStagedValuesAreRemovedEverywhere(t *testing.T) {
 				m := c.nodes[4]
 				m.mustPut(t, "k", "there")
 				if _, err := m.Write(t.Context(), "k", putAbsent, tc.body, tc.size); !errors.Is(err, tc.is) {
-					t.Errorf("error %v", err)
+					t.Errorf("the write did not fail with the expected error: got %v", err)
 				}
 				synctest.Wait()
 				if n := staged(c); n > 0 {
@@ -96,8 +96,8 @@ func TestUnusedStagedValuesAreRemovedEverywhere(t *testing.T) {
 	}
 }
 
-// An entry node may be delayed for so long that the replicas have dropped the staged value. Then no replica takes the
-// accept, each says why, and the write is not acknowledged.
+// The node that received a write may stall for so long that the replicas drop the staged value. Each replica then fails
+// the accept with ErrNoBytes, and the write is not acknowledged.
 func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 	long := strings.Repeat("a long value ", 100_000)
 	for _, entry := range []int{3, 0} { // a node without a copy, and the coordinator itself
@@ -121,13 +121,13 @@ func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 			began := time.Now()
 			_, err := m.put(t.Context(), "k", long)
 			if _, unknown := errors.AsType[*register.UnknownError](err); !unknown {
-				t.Errorf("from n%d: %v, want that the outcome is unknown", entry+1, err)
+				t.Errorf("from n%d: %v, want an UnknownError", entry+1, err)
 			}
 			if took := time.Since(began); took > coordinator.Patience+time.Second {
-				t.Errorf("from n%d: it took %v", entry+1, took)
+				t.Errorf("from n%d: the write took %v, want at most Patience plus 1s", entry+1, took)
 			}
 			if lacking.Load() == 0 {
-				t.Errorf("from n%d: no replica is known to have said that it has no bytes", entry+1)
+				t.Errorf("from n%d: no replica reported ErrNoBytes", entry+1)
 			}
 			for _, m := range c.nodes {
 				m.expect(t, "k", "before")
@@ -137,12 +137,12 @@ func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-// stagingAs makes each Stage at node i, and at all nodes after it, call do first.
-func stagingAs(i int, do func(ctx context.Context) error) func(int, *coordinator.Config, *replicatest.Store) {
+// stagingAs configures the nodes with index i or higher to call hook before each Stage.
+func stagingAs(i int, hook func(ctx context.Context) error) func(int, *coordinator.Config, *replicatest.Store) {
 	return func(n int, _ *coordinator.Config, s *replicatest.Store) {
 		s.Before = func(ctx context.Context, c replicatest.Call) error {
 			if c.Method == "Stage" && n >= i {
-				return do(ctx)
+				return hook(ctx)
 			}
 			return nil
 		}
@@ -162,11 +162,11 @@ func TestUploadSucceedsIfMajorityStages(t *testing.T) {
 		value  string
 		most   time.Duration
 	}{
-		{"that is full", stagingAs(2, full), nil, long, 0},
-		{"that is known as down", nil, func(c *cluster) { c.nodes[2].known.Store(true) }, long, 0},
-		{"that refuses", nil, func(c *cluster) { c.nodes[2].down.Store(true) }, long, 0},
-		{"that stalls while the body is read", stagingAs(2, stall(time.Minute)), nil, long, 2 * time.Second},
-		{"that stalls at the end of the body", stagingAs(2, stall(time.Minute)), nil, long[:3*register.InlineMax], 250 * time.Millisecond},
+		{"one replica is full", stagingAs(2, full), nil, long, 0},
+		{"one replica is known to be down", nil, func(c *cluster) { c.nodes[2].known.Store(true) }, long, 0},
+		{"one replica refuses", nil, func(c *cluster) { c.nodes[2].down.Store(true) }, long, 0},
+		{"one replica stalls while the body is read", stagingAs(2, stall(time.Minute)), nil, long, 2 * time.Second},
+		{"one replica stalls at the end of the body", stagingAs(2, stall(time.Minute)), nil, long[:3*register.InlineMax], 250 * time.Millisecond},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -177,7 +177,7 @@ func TestUploadSucceedsIfMajorityStages(t *testing.T) {
 				began := time.Now()
 				c.nodes[3].mustPut(t, "k", tc.value)
 				if took := time.Since(began); took > tc.most {
-					t.Errorf("it took %v", took)
+					t.Errorf("the write took %v, want at most %v", took, tc.most)
 				}
 				c.nodes[1].expect(t, "k", tc.value)
 				time.Sleep(2 * time.Minute)
@@ -207,7 +207,7 @@ func TestUploadFailsUnlessMajorityStages(t *testing.T) {
 				_, err := c.nodes[3].put(t.Context(), "k", long)
 				var quorum *register.QuorumError
 				if !errors.As(err, &quorum) || !errors.Is(err, tc.is) || !strings.Contains(err.Error(), tc.text) {
-					t.Errorf("error %v", err)
+					t.Errorf("the write did not fail with the expected error: got %v", err)
 				}
 				synctest.Wait()
 				if n := staged(c); n > 0 {
@@ -216,14 +216,14 @@ func TestUploadFailsUnlessMajorityStages(t *testing.T) {
 			})
 		})
 	}
-	t.Run("two are known as down, and the body is not even read", func(t *testing.T) {
+	t.Run("two are known to be down, and the body is not even read", func(t *testing.T) {
 		c := newWideCluster(t, 4, 3, nil)
 		c.nodes[0].known.Store(true)
 		c.nodes[1].known.Store(true)
 		var quorum *register.QuorumError
 		_, err := c.nodes[3].Write(t.Context(), "k", put, errReader{failed}, int64(len(long)))
 		if !errors.As(err, &quorum) {
-			t.Errorf("error %v", err)
+			t.Errorf("the write did not fail with the expected error: got %v", err)
 		}
 	})
 }
@@ -234,7 +234,7 @@ func TestInterruptedUploadLeavesNothing(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := c.nodes[3].put(ctx, "k", strings.Repeat("a long value ", 100_000)); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("error %v", err)
+			t.Errorf("the write did not fail with the expected error: got %v", err)
 		}
 		synctest.Wait()
 		if n := staged(c); n > 0 {
@@ -261,7 +261,8 @@ func TestTakeoverOfLargeWriteUsesStagedValues(t *testing.T) {
 	})
 }
 
-// One replica fails while the upload still looks at the others. The race detector judges this test.
+// One replica fails while the upload is still checking which other replicas are up. This test relies on the race
+// detector to find bugs.
 func TestUploadCountsFailuresWhileItBegins(t *testing.T) {
 	c := newCluster(t, 5, func(_ int, config *coordinator.Config, _ *replicatest.Store) {
 		peer := config.Peer

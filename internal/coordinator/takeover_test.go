@@ -19,7 +19,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A coordinator dies before or during its accepts. The entry node finishes the write, and it is applied once.
+// A coordinator dies before or while it sends its accepts. The entry node, which received the client's request, gets
+// the write finished. The write is applied only once.
 func TestWriteOfDyingCoordinatorIsTakenOver(t *testing.T) {
 	phase := func(p register.Phase, to ring.NodeID) func(register.Message) bool {
 		return func(m register.Message) bool { return m.Phase == p && (to == 0 || m.To == to) }
@@ -59,11 +60,11 @@ func TestWriteOfDyingCoordinatorIsTakenOver(t *testing.T) {
 						t.Fatalf("%+v, %v", outcome, err)
 					}
 					if took := time.Since(began); took > 100*time.Millisecond {
-						t.Errorf("it took %v although the connection was lost at once", took)
+						t.Errorf("the write took %v, want at most 100ms because the connection broke immediately", took)
 					}
 					c.nodes[entry].expect(t, "k", tc.after)
 					if tc.is == nil && outcome.Version.IsZero() {
-						t.Errorf("outcome %+v", outcome)
+						t.Errorf("outcome %+v, want a non-zero version", outcome)
 					}
 				})
 			})
@@ -91,14 +92,14 @@ func TestWriteOfSlowCoordinatorIsAppliedOnce(t *testing.T) {
 				t.Fatal(err)
 			}
 			if took := time.Since(began); took < 2*time.Second || took > 3*time.Second {
-				t.Errorf("it took %v", took)
+				t.Errorf("unexpected request duration %v", took)
 			}
 			if h.String() != "preferred n1, n1 to n2" {
-				t.Errorf("hops %q", h.String())
+				t.Errorf("hops %q, want forwarding to n1 and then a takeover by n2", h.String())
 			}
 			rec := c.nodes[2].expect(t, "k", "new")
 			if rec.Version != outcome.Version || rec.History[0].Operation == rec.Operation {
-				t.Errorf("record %+v after %+v", rec, outcome)
+				t.Errorf("got record %+v for outcome %+v; want the same version, applied once", rec, outcome)
 			}
 		})
 	}
@@ -142,7 +143,7 @@ func TestLateSuccessOfEarlierCoordinatorCounts(t *testing.T) {
 		began := time.Now()
 		outcome, err := local.put(t.Context(), "k", "new")
 		if err != nil || time.Since(began) != 3*time.Second {
-			t.Errorf("after %v: %+v, %v", time.Since(began), outcome, err)
+			t.Errorf("after %v the write returned %+v, %v; want success after 3s", time.Since(began), outcome, err)
 		}
 	})
 }
@@ -153,21 +154,21 @@ func TestOutcomeIsReportedUnknownOnlyIfItIs(t *testing.T) {
 		prepare func(c *cluster)
 		unknown bool
 	}{
-		{"nobody was reached", func(c *cluster) {
+		{"no replica is reachable", func(c *cluster) {
 			for _, m := range c.nodes[:3] {
 				m.down.Store(true)
 			}
 		}, false},
-		{"all are known as down", func(c *cluster) {
+		{"all replicas are known to be down", func(c *cluster) {
 			for _, m := range c.nodes[:3] {
 				m.known.Store(true)
 			}
 		}, false},
-		{"the coordinator says that it was not made", func(c *cluster) {
+		{"the coordinator reports that nothing was written", func(c *cluster) {
 			c.nodes[1].down.Store(true)
 			c.nodes[2].down.Store(true)
 		}, false},
-		{"the coordinator died, and nobody else is there to look", func(c *cluster) {
+		{"the coordinator dies, and no other replica can determine the outcome", func(c *cluster) {
 			c.nodes[0].fatal = func(m register.Message) bool { return m.Phase == register.Accept && m.To == 2 }
 			c.nodes[1].fatal = func(m register.Message) bool { return true }
 			c.nodes[2].known.Store(true)
@@ -183,13 +184,13 @@ func TestOutcomeIsReportedUnknownOnlyIfItIs(t *testing.T) {
 				var unknown *register.UnknownError
 				var quorum *register.QuorumError
 				if errors.As(err, &unknown) != tc.unknown || !tc.unknown && !errors.As(err, &quorum) {
-					t.Errorf("error %v", err)
+					t.Errorf("the write did not fail with the expected error: got %v", err)
 				}
 				if tc.unknown && strings.Contains(err.Error(), "nothing was written") {
-					t.Errorf("it says two things: %v", err)
+					t.Errorf("the error reports both an unknown outcome and that nothing was written: %v", err)
 				}
 				if took := time.Since(began); took > coordinator.Patience || !tc.unknown && took > 0 {
-					t.Errorf("it took %v", took)
+					t.Errorf("unexpected request duration %v", took)
 				}
 			})
 		})
@@ -220,7 +221,7 @@ func TestMissingMajorityIsExplained(t *testing.T) {
 				}
 			}
 			if took := time.Since(began); took > 100*time.Millisecond {
-				t.Errorf("it took %v", took)
+				t.Errorf("unexpected request duration %v", took)
 			}
 			rec, body, err := m.Coordinator.Read(t.Context(), "k", true)
 			if err != nil || body == nil || !rec.Present() {
@@ -237,10 +238,10 @@ func TestOverloadedCoordinatorIsNotTakenOver(t *testing.T) {
 		}
 	})
 	if _, err := c.nodes[1].put(t.Context(), "k", "value"); !errors.Is(err, register.ErrOverload) {
-		t.Errorf("error %v", err)
+		t.Errorf("the write did not fail with the expected error: got %v", err)
 	}
 	if n := c.nodes[1].store.Calls("Head"); n > 0 {
-		t.Errorf("%d replicas were asked", n)
+		t.Errorf("the entry node's store got %d Head calls, want 0", n)
 	}
 }
 
@@ -251,20 +252,21 @@ func TestWriteOutlivesItsClient(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if _, err := c.nodes[1].put(ctx, "k", "value"); err != nil {
-			t.Errorf("a write that was handed over and made: %v", err)
+			t.Errorf("write cancelled after it was forwarded: got %v, want success", err)
 		}
 		c.nodes[0].down.Store(true)
 		ctx, cancel = context.WithCancel(t.Context())
 		cancel()
 		if _, err := c.nodes[1].put(ctx, "k", "another"); !errors.Is(err, context.Canceled) {
-			t.Errorf("a write that was not begun: %v", err)
+			t.Errorf("write cancelled before it started: got %v, want context.Canceled", err)
 		}
 		c.nodes[2].expect(t, "k", "value")
 	})
 }
 
-// Several clients count up with If-Match, at different nodes. Meanwhile delegated writes, reports and accepts are lost,
-// and coordinators stall. No count is lost or made twice, and none that was made is refused.
+// Several clients increment a counter with If-Match through different nodes. Meanwhile, delegated writes, reports and
+// accepts get lost, and coordinators stall. No increment may be lost, applied twice, or applied but reported as
+// refused.
 func TestIncrementsUnderFaultsAreAppliedAtMostOnce(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
@@ -293,14 +295,14 @@ func TestIncrementsUnderFaultsAreAppliedAtMostOnce(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			time.Sleep(time.Minute) // by then, all slow operations have ended
+			time.Sleep(time.Minute) // let all slow operations finish
 			for _, m := range c.nodes {
 				m.rng.over.Store(true)
 			}
 			n := c.nodes[0].number(t, "n")
 			t.Logf("seed %d: %d after %d done, %d refused, %d unknown", seed, n, done.Load(), refused.Load(), unknown.Load())
 			if n < done.Load() || n > done.Load()+unknown.Load() || done.Load() == 0 {
-				t.Errorf("seed %d: the number is %d after %d successes and %d unknown outcomes", seed, n, done.Load(), unknown.Load())
+				t.Errorf("seed %d: the counter is %d after %d successes and %d unknown outcomes", seed, n, done.Load(), unknown.Load())
 			}
 		})
 	}
@@ -348,7 +350,7 @@ func TestRefusalWithClockTooFarAheadIsIgnored(t *testing.T) {
 		c.nodes[1].down.Store(true)
 		_, err := c.nodes[0].put(t.Context(), "k", "another")
 		if _, quorum := errors.AsType[*register.QuorumError](err); !quorum {
-			t.Errorf("with the only other one too far ahead: %v", err)
+			t.Errorf("write while the only other live replica's clock is too far ahead: got %v, want a QuorumError", err)
 		}
 	})
 }

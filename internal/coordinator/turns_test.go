@@ -20,7 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// slowly makes each Put take d.
+// slowly returns a configuration hook that delays each Put of the store by d.
 func slowly(d time.Duration) func(int, *coordinator.Config, *replicatest.Store) {
 	return func(_ int, _ *coordinator.Config, s *replicatest.Store) {
 		s.Before = func(_ context.Context, c replicatest.Call) error {
@@ -51,7 +51,7 @@ func TestOnlyWritesOfSameKeyTakeTurns(t *testing.T) {
 		}
 		wg.Wait()
 		if took := time.Since(began); took != 50*time.Millisecond {
-			t.Errorf("it took %v, want the time of the 5 writes of the hot key", took)
+			t.Errorf("the writes took %v, want the time of the 5 writes of the hot key", took)
 		}
 	})
 }
@@ -94,11 +94,11 @@ func TestWaitForTurnIsBounded(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := m.put(ctx, "k", "cancelled"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("cancelled: %v", err)
+			t.Errorf("write that timed out in the queue: got %v, want DeadlineExceeded", err)
 		}
 		began := time.Now()
 		if _, err := m.put(t.Context(), "k", "impatient"); !errors.Is(err, register.ErrOverload) || time.Since(began) != coordinator.Patience {
-			t.Errorf("after %v: %v", time.Since(began), err)
+			t.Errorf("after %v the queued write returned %v; want ErrOverload after Patience", time.Since(began), err)
 		}
 		var turnedAway int32
 		for range 1100 {
@@ -110,14 +110,14 @@ func TestWaitForTurnIsBounded(t *testing.T) {
 		}
 		synctest.Wait()
 		if n := atomic.LoadInt32(&turnedAway); n != 1100-1024 {
-			t.Errorf("%d of 1100 were turned away at once", n)
+			t.Errorf("%d of 1100 writes were refused at once, want all but 1024", n)
 		}
 		wg.Wait()
 		if s := m.Coordinator.Status(); s.Waiting != 0 || s.Turns != 0 || s.Operations != 0 {
 			t.Errorf("status %+v", s)
 		}
 		if n := overloaded.Load(); n != 1101 {
-			t.Errorf("%d events", n)
+			t.Errorf("got %d Overloaded events, want 1101", n)
 		}
 		m.expect(t, "k", "first")
 	})
@@ -167,7 +167,7 @@ func TestTooManyOperationsAreRefused(t *testing.T) {
 	})
 }
 
-// Many clients count up with If-Match, at different nodes. No count is lost, and none is made twice.
+// Many clients increment a counter with If-Match through different nodes. No increment may be lost or applied twice.
 func TestConcurrentConditionalWritesLoseNothing(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
@@ -199,13 +199,13 @@ func TestConcurrentConditionalWritesLoseNothing(t *testing.T) {
 			wg.Wait()
 			n := c.nodes[0].number(t, "n")
 			if n < done.Load() || n > done.Load()+unknown.Load() || nodes == 1 && unknown.Load() > 0 {
-				t.Errorf("the number is %d after %d successes and %d unknown outcomes", n, done.Load(), unknown.Load())
+				t.Errorf("the counter is %d after %d successes and %d unknown outcomes", n, done.Load(), unknown.Load())
 			}
 			if nodes == 1 && conflicts.Load()+retries.Load()+settles.Load() > 0 {
-				t.Errorf("the writes of one node got in each other's way: %d conflicts", conflicts.Load())
+				t.Errorf("writes on a single node needed extra rounds (%d conflicts), want none", conflicts.Load())
 			}
 			if quorums.Load() < 2*done.Load() {
-				t.Errorf("%d quorums for %d writes", quorums.Load(), done.Load())
+				t.Errorf("%d quorums for %d writes, want at least two per write", quorums.Load(), done.Load())
 			}
 			t.Logf("%d done, %d unknown; %d conflicts, %d retries, %d settles, %d quorums",
 				done.Load(), unknown.Load(), conflicts.Load(), retries.Load(), settles.Load(), quorums.Load())
@@ -272,7 +272,7 @@ func TestOneOfManyConditionalPutsWins(t *testing.T) {
 			}
 			wg.Wait()
 			if won.Load() != 1 {
-				t.Fatalf("%d nodes, %q: %d have won", nodes, k, won.Load())
+				t.Fatalf("%d nodes, %q: %d puts succeeded, want 1", nodes, k, won.Load())
 			}
 			c.nodes[0].expect(t, k, winner.Load().(string))
 		}

@@ -86,7 +86,7 @@ func FuzzFileName(f *testing.F) {
 				t.Fatalf("FromFileName(FileName(%q)) = %q, %v, %v; the name is %q", k, got, known, err, name)
 			}
 			if len(name) > 255 || strings.ContainsAny(name, "/\x00") || !known && len(k) < 85 {
-				t.Fatalf("FileName(%q) = %q, %d bytes", k, name, len(name))
+				t.Fatalf("FileName(%q) = %q, %d bytes; want a valid file name, hashed only for a long key", k, name, len(name))
 			}
 		}
 		if (key.FileName(key.Key(one)) == key.FileName(key.Key(other))) != (one == other) {
@@ -105,7 +105,7 @@ func FuzzFromFileName(f *testing.F) {
 			return
 		}
 		if key.FileName(k) != name || k == "" || len(k) > key.Max {
-			t.Fatalf("FromFileName(%q) = %q, whose name is %q", name, k, key.FileName(k))
+			t.Fatalf("FromFileName(%q) = %q, which encodes as %q; want a valid key that round-trips", name, k, key.FileName(k))
 		}
 	})
 }

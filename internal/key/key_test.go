@@ -121,7 +121,7 @@ func TestErrorNamesTheFaultOfAPath(t *testing.T) {
 func TestErrorStaysShortForALongReservedName(t *testing.T) {
 	_, err := key.FromPath("/_" + strings.Repeat("%FF", 1000))
 	if err == nil || len(err.Error()) > 300 {
-		t.Errorf("the error is %d bytes: %v", len(err.Error()), err)
+		t.Errorf("the error text is %d bytes, want at most 300: %v", len(err.Error()), err)
 	}
 }
 
@@ -151,7 +151,7 @@ func FuzzFromPath(f *testing.F) {
 		want, escape := url.PathUnescape(raw)
 		ok := slash && escape == nil && want != "" && len(want) <= key.Max && want[0] != '_' && want != "metrics"
 		if (err == nil) != ok {
-			t.Fatalf("FromPath(%q) fails with %v; decoded by net/url it is %q, %v", path, err, want, escape)
+			t.Fatalf("FromPath(%q) returned error %v, which is inconsistent with url.PathUnescape: %q, %v", path, err, want, escape)
 		}
 		if ok && string(got) != want {
 			t.Fatalf("FromPath(%q) = %q, net/url says %q", path, got, want)

@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// benchmark calls do from several goroutines and reports the processor time of one call, at both ends together.
-func benchmark(b *testing.B, callers int, do func() error) {
+// benchmark calls op from several goroutines. It reports the CPU time per call, for client and server combined.
+func benchmark(b *testing.B, callers int, op func() error) {
 	b.ReportAllocs()
 	b.ResetTimer()
 	before := processor(b)
@@ -25,7 +25,7 @@ func benchmark(b *testing.B, callers int, do func() error) {
 	for range callers {
 		all.Go(func() {
 			for left.Add(-1) >= 0 {
-				if err := do(); err != nil {
+				if err := op(); err != nil {
 					b.Error(err)
 					return
 				}
@@ -37,7 +37,7 @@ func benchmark(b *testing.B, callers int, do func() error) {
 	b.ReportMetric(float64((processor(b)-before).Nanoseconds())/float64(b.N)/1000, "cpu-µs/op")
 }
 
-// processor returns the processor time that this process has used so far.
+// processor returns the CPU time that this process has used so far.
 func processor(b *testing.B) time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {

@@ -44,15 +44,15 @@ func TestWaitingRequestsShareFrames(t *testing.T) {
 	}
 	all.Wait()
 	if n := messages.Load(); n != callers*each {
-		t.Errorf("%d operations came, not %d", n, callers*each)
+		t.Errorf("the server received %d operations, want %d", n, callers*each)
 	}
 	if n := frames.Load(); n > callers*each/4 {
-		t.Errorf("%d frames for %d operations", n, callers*each)
+		t.Errorf("%d frames for %d operations, want at least 4 operations per frame", n, callers*each)
 	}
 }
 
-// blocked makes a node's replica wait until each request's ctx ends. It returns the contexts of the requests that have
-// begun, and of those that have ended.
+// blocked makes every Ask at the server block until its context ends, except for the key "free". Each request's context
+// is sent on the first channel when the request starts, and on the second when it ends.
 func blocked(server *node) (began, ended chan context.Context) {
 	began, ended = make(chan context.Context, 2*handlersMax), make(chan context.Context, 2*handlersMax)
 	server.local.ask = func(ctx context.Context, k key.Key, _ register.Message) (register.Answer, error) {
@@ -88,7 +88,7 @@ func TestUnsuitableAnswerIsAnError(t *testing.T) {
 	} {
 		reply = tc.reply
 		if _, err := to.Ask(t.Context(), "k", register.Message{Phase: tc.phase}); errors.Is(err, errBroken) == tc.fits {
-			t.Errorf("%v to %v: %v", tc.reply, tc.phase, err)
+			t.Errorf("reply %v to %v: got %v; want errBroken exactly if the reply does not fit the phase", tc.reply, tc.phase, err)
 		}
 	}
 }
@@ -105,13 +105,13 @@ func TestCancelledRequestEndsWorkAtPeer(t *testing.T) {
 	<-began
 	cancel()
 	if err := <-done; !errors.Is(err, context.Canceled) || errors.Is(err, register.ErrUnreachable) {
-		t.Errorf("the caller hears %v", err)
+		t.Errorf("Ask returned %v, want the context's error", err)
 	}
 	if cause := (<-ended).Err(); cause != context.Canceled {
-		t.Errorf("the work ends with %v", cause)
+		t.Errorf("the handler's context ended with %v, want context.Canceled", cause)
 	}
 	if _, err := to.Ask(t.Context(), "free", register.Message{Phase: register.Look}); err != nil {
-		t.Errorf("afterwards: %v", err)
+		t.Errorf("Ask after the cancelled request failed: %v", err)
 	}
 }
 
@@ -129,13 +129,13 @@ func TestDeadlinesArePassedToPeer(t *testing.T) {
 	select {
 	case there = <-began:
 	case err := <-heard:
-		t.Fatalf("it was not begun: %v", err)
+		t.Fatalf("Ask returned before the handler started: %v", err)
 	}
 	if _, has := there.Deadline(); !has {
-		t.Error("the work has no deadline")
+		t.Error("the handler's context has no deadline, want one")
 	}
 	if err := <-heard; !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("the caller hears %v", err)
+		t.Errorf("Ask returned %v, want the context's error", err)
 	}
 	<-there.Done()
 }
@@ -144,7 +144,7 @@ func TestRequestWithoutDeadlineHasNoneAtPeer(t *testing.T) {
 	server, to := pair(t, nil)
 	server.local.ask = func(ctx context.Context, _ key.Key, _ register.Message) (register.Answer, error) {
 		if _, has := ctx.Deadline(); has {
-			t.Error("there is a deadline")
+			t.Error("the handler's context has a deadline, want none")
 		}
 		return register.Answer{Reply: register.Shown}, nil
 	}
@@ -200,7 +200,7 @@ func TestTracesArePassedToPeer(t *testing.T) {
 		}
 		body.Close()
 		if asked != want || staged != want || fetched != want {
-			t.Errorf("%v, %v and %v arrive, not %v", asked, staged, fetched, want)
+			t.Errorf("Ask, Stage and Get received the trace parents %v, %v and %v, want %v", asked, staged, fetched, want)
 		}
 	}
 }
@@ -223,21 +223,21 @@ func TestExcessRequestsAreRefused(t *testing.T) {
 	}
 	eventually(t, func() error {
 		if n := len(began); n < handlersMax {
-			return fmt.Errorf("%d have begun", n)
+			return fmt.Errorf("only %d handlers have started", n)
 		}
 		return nil
 	})
 	for range 10 {
 		err := ask(soon)
 		if _, nothing := errors.AsType[*register.NothingError](err); !nothing || !errors.Is(err, register.ErrOverload) {
-			t.Errorf("one too many hears %v", err)
+			t.Errorf("a request over the limit returned %v, want a NothingError with ErrOverload", err)
 		}
 	}
 	if n := overloads.Load(); n != 10 {
-		t.Errorf("%d are counted as turned away, want 10", n)
+		t.Errorf("got %d Overloaded events, want 10", n)
 	}
 	if r, err := to.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrOverload) {
-		t.Errorf("a write that is handed over: %v, %v", r, err)
+		t.Errorf("Execute = %v, %v; want a report with ErrOverload and nothing sent", r, err)
 	}
 	if !to.Up() {
 		t.Error("a busy peer counts as down")

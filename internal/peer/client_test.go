@@ -24,7 +24,7 @@ func TestOperationsRoundTrip(t *testing.T) {
 	const k = key.Key("any\xffkey/\x00")
 	check := func(got key.Key) {
 		if got != k {
-			t.Errorf("key %q", got)
+			t.Errorf("the server received key %q, want %q", got, k)
 		}
 	}
 	unstaged := make(chan register.Value, 1)
@@ -80,12 +80,12 @@ func TestOperationsRoundTrip(t *testing.T) {
 	staged := register.Value{Length: 1 << 20, Sum: 9, Stage: at(6, 1)}
 	to.Unstage(staged)
 	if got := <-unstaged; got.Stage != staged.Stage || got.Length != staged.Length {
-		t.Errorf("%v is unstaged", got)
+		t.Errorf("Unstage received %v, want %v", got, staged)
 	}
 }
 
-// A request that need not wait is answered without a goroutine of its own. One that waits must not delay later
-// requests.
+// The server answers a request inline if Prompt predicts that it will not block. A request that blocks must not delay
+// later requests.
 func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 	server, to := pair(t, nil)
 	held := make(chan struct{})
@@ -117,10 +117,10 @@ func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 			t.Errorf("prompt %v: %+v, %v", prompt, a, err)
 		}
 		if _, err = to.Ask(t.Context(), "damaged", register.Message{To: 2, Phase: register.Look}); !isDamage(err) {
-			t.Errorf("prompt %v: %v", prompt, err)
+			t.Errorf("prompt %v: %v, want a DamageError", prompt, err)
 		}
 	}
-	// A request that Prompt took for quick, but that has to wait, does not delay the next one.
+	// Even if Prompt is wrong and the request blocks, the next request is not delayed.
 	go func() {
 		_, err := to.Ask(t.Context(), "busy", register.Message{To: 2, Phase: register.Look})
 		slow <- err
@@ -141,7 +141,7 @@ func isDamage(err error) bool {
 	return is
 }
 
-// Unstage has no answer, but two calls of it may be carried out at once.
+// Unstage requests get no reply. The server must still be able to run two of them concurrently.
 func TestValuesAreUnstagedConcurrently(t *testing.T) {
 	server, to := pair(t, nil)
 	begun, end := make(chan bool, 2), make(chan bool)
@@ -157,7 +157,7 @@ func TestValuesAreUnstagedConcurrently(t *testing.T) {
 		select {
 		case <-begun:
 		case <-time.After(patience):
-			t.Fatal("they are not worked on at the same time")
+			t.Fatal("the two Unstage calls did not run concurrently")
 		}
 	}
 	if _, err := to.Table(t.Context()); err != nil {
@@ -187,13 +187,13 @@ func TestShortValuesComeWithTheirRecord(t *testing.T) {
 				}
 				got, err := io.ReadAll(body)
 				if err != nil || !bytes.Equal(got, content) || !bytes.Equal(rec.Value.Inline, content) {
-					t.Errorf("%s of %d bytes: %d, inline %d: %v", name, length, len(got), len(rec.Value.Inline), err)
+					t.Errorf("%s of %d bytes: got %d bytes in the body and %d inline, error %v", name, length, len(got), len(rec.Value.Inline), err)
 				}
 				if at, err := body.Seek(-1, io.SeekEnd); length > 0 && (err != nil || at != int64(length-1)) {
-					t.Errorf("%s: at %d, %v", name, at, err)
+					t.Errorf("%s: Seek = %d, %v; want the offset of the last byte", name, at, err)
 				}
 				if !given.closed.Load() {
-					t.Errorf("%s of %d bytes: what the replica gave is not closed", name, length)
+					t.Errorf("%s of %d bytes: the server did not close the replica's body", name, length)
 				}
 				body.Close()
 			}
@@ -226,14 +226,14 @@ func TestErrorsOfPeerAreReturned(t *testing.T) {
 	}
 	_, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look})
 	if _, nothing := errors.AsType[*register.NothingError](err); !nothing || !errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrUnreachable) {
-		t.Errorf("ask: %v", err)
+		t.Errorf("Ask returned %v, want a NothingError with ErrFull", err)
 	}
 	_, _, err = to.Read(t.Context(), "k")
 	if got, is := errors.AsType[*register.DamageError](err); !is || *got != *damage {
-		t.Errorf("read: %v", err)
+		t.Errorf("Read returned %v, want the server's DamageError", err)
 	}
 	r, err := to.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
 	if _, unknown := errors.AsType[*register.UnknownError](r.Err); err != nil || !r.Sent || !r.Lost || !unknown {
-		t.Errorf("carry: %v, %v", r, err)
+		t.Errorf("Execute = %v, %v; want a report with Sent, Lost and an UnknownError", r, err)
 	}
 }

@@ -17,7 +17,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// acrossFault returns err as the other end decodes it.
+// acrossFault encodes and decodes err, as if it had been sent to another node.
 func acrossFault(t *testing.T, err error) error {
 	t.Helper()
 	b, failed := proto.Marshal(&wire.Envelope{Fault: encodeFault(err)})
@@ -48,7 +48,7 @@ func TestErrorsKeepTheirTypesAcrossNodes(t *testing.T) {
 		{"precondition", register.ErrPrecondition, []error{register.ErrPrecondition}},
 		{"no bytes", &register.NothingError{Cause: register.ErrNoBytes}, []error{register.ErrNoBytes}},
 		{"nothing was written", fmt.Errorf("accept at n3: %w", &register.NothingError{Cause: fmt.Errorf("x: %w", register.ErrFull)}), []error{register.ErrFull}},
-		{"nothing, for a cause without a type", &register.NothingError{Cause: errOther}, nil},
+		{"nothing was written, with a plain cause", &register.NothingError{Cause: errOther}, nil},
 		{"unknown", &register.UnknownError{Cause: context.DeadlineExceeded}, []error{context.DeadlineExceeded}},
 		{"quorum", &register.QuorumError{Partition: 311, Answered: 1, Replicas: 3, RetryAfter: 2 * time.Second, Cause: register.ErrFailed}, []error{register.ErrFailed}},
 		{"quorum without a cause", &register.QuorumError{Partition: 3, Replicas: 3}, nil},
@@ -58,23 +58,23 @@ func TestErrorsKeepTheirTypesAcrossNodes(t *testing.T) {
 		{"skew", &register.SkewError{Ahead: 25 * time.Hour}, nil},
 		{"canceled", context.Canceled, []error{context.Canceled}},
 		{"deadline", fmt.Errorf("wait: %w", context.DeadlineExceeded), []error{context.DeadlineExceeded}},
-		{"two in one", errors.Join(register.ErrFull, register.ErrStopped), []error{register.ErrFull, register.ErrStopped}},
-		{"another", errOther, nil},
-		{"another, wrapped", fmt.Errorf("read: %w", errOther), nil},
+		{"two joined errors", errors.Join(register.ErrFull, register.ErrStopped), []error{register.ErrFull, register.ErrStopped}},
+		{"plain error", errOther, nil},
+		{"wrapped plain error", fmt.Errorf("read: %w", errOther), nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := acrossFault(t, tc.err)
 			if got.Error() != tc.err.Error() {
-				t.Errorf("it says %q, not %q", got, tc.err)
+				t.Errorf("the decoded error is %q, want %q", got, tc.err)
 			}
 			for _, sentinel := range sentinels {
 				if was, is := errors.Is(tc.err, sentinel), errors.Is(got, sentinel); was != is {
-					t.Errorf("it is %q: %v before, %v after", sentinel, was, is)
+					t.Errorf("errors.Is(err, %q) was %v before encoding, but is %v after decoding", sentinel, was, is)
 				}
 			}
 			for _, want := range tc.is {
 				if !errors.Is(got, want) {
-					t.Errorf("it is not %q any more", want)
+					t.Errorf("the decoded error no longer matches %q", want)
 				}
 			}
 			same[*register.NothingError](t, got, tc.err)
@@ -93,7 +93,7 @@ func same[E error](t *testing.T, got, want error) {
 	a, isA := errors.AsType[E](got)
 	b, isB := errors.AsType[E](want)
 	if isA != isB {
-		t.Errorf("%T is in it: %v, before: %v", b, isA, isB)
+		t.Errorf("the decoded error contains a %T: %v, want %v", b, isA, isB)
 		return
 	}
 	if !isA {
@@ -106,7 +106,7 @@ func same[E error](t *testing.T, got, want error) {
 			continue
 		}
 		if !reflect.DeepEqual(x.Field(i).Interface(), y.Field(i).Interface()) {
-			t.Errorf("%s is %v, not %v", x.Type().Field(i).Name, x.Field(i), y.Field(i))
+			t.Errorf("field %s is %v, want %v", x.Type().Field(i).Name, x.Field(i), y.Field(i))
 		}
 	}
 }
@@ -132,10 +132,10 @@ func TestEncodedErrorsAreBounded(t *testing.T) {
 	} {
 		b, failed := proto.Marshal(encodeFault(err))
 		if failed != nil || len(b) > 64<<10 {
-			t.Errorf("%s: %d bytes, %v", name, len(b), failed)
+			t.Errorf("%s: encoded as %d bytes, error %v; want at most 64 KiB", name, len(b), failed)
 		}
 		if text := acrossFault(t, err).Error(); !utf8.ValidString(text) || text == "" {
-			t.Errorf("%s: it says %q", name, text)
+			t.Errorf("%s: the decoded text is %q, want non-empty valid UTF-8", name, text)
 		}
 	}
 }
@@ -147,15 +147,15 @@ func TestMalformedErrorsAreDecoded(t *testing.T) {
 	}
 	for name, f := range map[string]*wire.Fault{
 		"nothing without a cause": {Code: wire.Fault_NOTHING}, "unknown without a cause": {Code: wire.Fault_UNKNOWN},
-		"a code to come": {Code: 99, Text: "x"}, "empty": {}, "deeper than any of ours": endless,
+		"a future code": {Code: 99, Text: "x"}, "empty": {}, "nested too deeply": endless,
 	} {
 		if err := decodeFault(f); err == nil {
-			t.Errorf("%s: no error", name)
+			t.Errorf("%s: decodeFault returned nil, want an error", name)
 		} else {
 			_ = err.Error()
 		}
 	}
 	if decodeFault(nil) != nil || encodeFault(nil) != nil {
-		t.Error("no error becomes one")
+		t.Error("encoding or decoding a nil error returned non-nil")
 	}
 }

@@ -26,17 +26,17 @@ func TestLongValuesAreFetched(t *testing.T) {
 			}
 			got, err := io.ReadAll(body)
 			if err != nil || !bytes.Equal(got, bytesOf(0, length)) {
-				t.Errorf("%s of %d bytes: %d came, %v", name, length, len(got), err)
+				t.Errorf("%s of %d bytes: received %d bytes, error %v", name, length, len(got), err)
 			}
 			if n, err := body.Read(make([]byte, 1)); n != 0 || err != io.EOF {
-				t.Errorf("after the end: %d, %v", n, err)
+				t.Errorf("Read after the end = %d, %v; want 0, EOF", n, err)
 			}
 			body.Close()
 			body.Close()
 		}
 	}
 	if n := to.status().Streams; n != 0 {
-		t.Errorf("%d streams are left", n)
+		t.Errorf("%d streams are still open, want 0", n)
 	}
 }
 
@@ -51,7 +51,7 @@ func TestRangeReadTransfersLittleMore(t *testing.T) {
 	}
 	defer body.Close()
 	if source.at.Load() != 0 {
-		t.Error("bytes flow that nobody reads yet")
+		t.Error("the server started reading the value before the client's first Read")
 	}
 	for _, from := range []int64{60 * mebibyte, 5, 30*mebibyte + 1, length - 10, 0, length} {
 		if got, err := body.Seek(from, io.SeekStart); err != nil || got != from {
@@ -63,7 +63,7 @@ func TestRangeReadTransfersLittleMore(t *testing.T) {
 			t.Errorf("from %d: %v", from, err)
 		}
 		if read := source.at.Load() - from; from < length && (read < 0 || read > 8*streamWindow) {
-			t.Errorf("from %d: %d bytes were read for 1000", from, read)
+			t.Errorf("offset %d: the server read %d bytes to serve 1000, want at most 8 stream windows", from, read)
 		}
 	}
 	if got, err := body.Seek(-3, io.SeekCurrent); err != nil || got != length-3 {
@@ -73,17 +73,17 @@ func TestRangeReadTransfersLittleMore(t *testing.T) {
 		t.Error(got, err)
 	}
 	if _, err := body.Seek(-1, io.SeekStart); err == nil {
-		t.Error("there is something before the first byte")
+		t.Error("a seek before the start succeeded; want an error")
 	}
 	body.Close()
 	eventually(t, func() error {
 		if !source.closed.Load() {
-			return errors.New("the node still holds the value open")
+			return errors.New("the server has not closed the value")
 		}
 		return nil
 	})
 	if _, err := body.Read(make([]byte, 1)); err == nil {
-		t.Error("a closed body is read")
+		t.Error("Read after Close succeeded; want an error")
 	}
 }
 
@@ -101,14 +101,14 @@ func TestFetchWaitsForReader(t *testing.T) {
 	}
 	eventually(t, func() error {
 		if source.at.Load() < streamWindow {
-			return errors.New("nothing flows ahead")
+			return errors.New("the server has not read a full stream window ahead")
 		}
 		return nil
 	})
 	for range 100 {
 		runtime.Gosched()
 		if taken := source.at.Load(); taken > 4*streamWindow {
-			t.Fatalf("%d bytes were read ahead", taken)
+			t.Fatalf("%d bytes were read ahead, want at most 4 stream windows", taken)
 		}
 	}
 	if n, err := io.Copy(io.Discard, body); err != nil || n != source.length-100 {
@@ -130,7 +130,7 @@ func TestDamageDuringFetchIsReported(t *testing.T) {
 	defer body.Close()
 	n, err := io.Copy(io.Discard, body)
 	if got, is := errors.AsType[*register.DamageError](err); n != mebibyte || !is || *got != *damage {
-		t.Errorf("%d bytes, then %v", n, err)
+		t.Errorf("read %d bytes, then got %v; want 1 MiB, then an error that names the fault", n, err)
 	}
 }
 
@@ -145,7 +145,7 @@ func TestTruncatedValueIsAnError(t *testing.T) {
 	}
 	defer body.Close()
 	if n, err := io.Copy(io.Discard, body); n != mebibyte || !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("%d bytes, then %v", n, err)
+		t.Errorf("read %d bytes, then got %v; want 1 MiB, then an error that names the fault", n, err)
 	}
 }
 
@@ -164,20 +164,20 @@ func TestFetchReturnsStateThatChangedMeanwhile(t *testing.T) {
 		return register.Record{}, nil, register.ErrFailed
 	}
 	if rec, body, err := to.Read(t.Context(), "k"); err != nil || body != nil || rec.Present() {
-		t.Errorf("it is gone: %v, %v, %v", rec, body, err)
+		t.Errorf("key removed before the fetch: got %v, %v, %v; want no record", rec, body, err)
 	}
 	rec, body, err := to.Read(t.Context(), "k")
 	if err != nil || rec.Value.Length != 3 {
-		t.Fatalf("it is short: %v, %v", rec, err)
+		t.Fatalf("value replaced before the fetch: got %v, %v; want length 3", rec, err)
 	}
 	if got, err := io.ReadAll(body); err != nil || string(got) != "abc" {
-		t.Errorf("it is short: %q, %v", got, err)
+		t.Errorf("value replaced before the fetch: got %q, %v; want abc", got, err)
 	}
 	body.Close()
 	if _, _, err := to.Read(t.Context(), "k"); !errors.Is(err, register.ErrFailed) {
-		t.Errorf("it cannot be read: %v", err)
+		t.Errorf("store failed before the fetch: got %v, want ErrFailed", err)
 	}
 	if n := to.status().Streams; n != 0 {
-		t.Errorf("%d streams are left", n)
+		t.Errorf("%d streams are still open, want 0", n)
 	}
 }

@@ -47,15 +47,15 @@ func TestForeignNodesAreRefused(t *testing.T) {
 			if c.Node == 2 {
 				to = stranger.To(3)
 			}
-			eventually(t, func() error { // a slow machine may miss the first answer
+			eventually(t, func() error { // on a slow machine, the first attempt may time out before the refusal
 				if err := <-failed; !strings.Contains(err.Error(), "refused: ") {
-					return fmt.Errorf("it hears %w", err)
+					return fmt.Errorf("connecting failed with %w, want a refusal", err)
 				}
 				return nil
 			})
 			checkUnreachable(t, to)
 			if seen.of(tc.reason) == 0 {
-				t.Errorf("refused as %v", seen)
+				t.Errorf("wrong number of refusals with reason %q: got %v", tc.reason, seen)
 			}
 			_ = server
 		})
@@ -97,13 +97,13 @@ func TestLaterLifeDisconnectsEarlierOne(t *testing.T) {
 	server := network.start(network.config(2, 1))
 	early := network.start(network.config(1, 1))
 	errs := pending(t, server, up(t, early.To(2)), 10)
-	late := New(network.config(1, 2)) // the earlier life still runs
+	late := New(network.config(1, 2)) // a second instance of node 1, while the first is still running
 	defer late.Close()
 	up(t, late.To(2))
 	checkLost(t, errs)
 	eventually(t, func() error {
 		if cause := early.To(2).link.Load().cause; cause == nil || !strings.Contains(cause.Error(), "start number 1") {
-			return fmt.Errorf("the earlier one hears %v", cause)
+			return fmt.Errorf("the earlier instance got %v, want a refusal that names its start number", cause)
 		}
 		return nil
 	})
@@ -114,11 +114,11 @@ func TestStreamsWithInvalidHelloAreRefused(t *testing.T) {
 		name, reason string
 		change       func(h *wire.Hello) *wire.Hello
 	}{
-		{"none", ReasonMalformed, func(*wire.Hello) *wire.Hello { return nil }},
-		{"of nobody", ReasonMalformed, func(*wire.Hello) *wire.Hello { return &wire.Hello{} }},
-		{"of another version", ReasonVersion, func(h *wire.Hello) *wire.Hello { h.Version++; return h }},
-		{"to another node", ReasonAddressee, func(h *wire.Hello) *wire.Hello { h.To = 3; return h }},
-		{"to another life", ReasonLife, func(h *wire.Hello) *wire.Hello { h.ToStart = 9; return h }},
+		{"no Hello", ReasonMalformed, func(*wire.Hello) *wire.Hello { return nil }},
+		{"empty Hello", ReasonMalformed, func(*wire.Hello) *wire.Hello { return &wire.Hello{} }},
+		{"wrong protocol version", ReasonVersion, func(h *wire.Hello) *wire.Hello { h.Version++; return h }},
+		{"addressed to another node", ReasonAddressee, func(h *wire.Hello) *wire.Hello { h.To = 3; return h }},
+		{"addressed to another start number", ReasonLife, func(h *wire.Hello) *wire.Hello { h.ToStart = 9; return h }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			network, seen, handshake := watched(t)
@@ -154,11 +154,11 @@ func TestStreamsWithInvalidHelloAreRefused(t *testing.T) {
 				},
 			} {
 				if err := open(); status.Code(err) != codes.FailedPrecondition || !strings.Contains(err.Error(), "refused: ") {
-					t.Errorf("%s: %v", name, err)
+					t.Errorf("%s: got %v, want a refusal with code FailedPrecondition", name, err)
 				}
 			}
 			if seen.of(tc.reason) != 4 {
-				t.Errorf("refused as %v", seen)
+				t.Errorf("wrong number of refusals with reason %q: got %v", tc.reason, seen)
 			}
 		})
 	}

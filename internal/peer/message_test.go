@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// across returns an envelope as the other end decodes it.
+// across encodes and decodes e, as if it had been sent to another node.
 func across(t *testing.T, e *wire.Envelope) *wire.Envelope {
 	t.Helper()
 	b, err := proto.Marshal(e)
@@ -33,7 +33,7 @@ func at(time register.Time, node ring.NodeID) register.Stamp {
 	return register.Stamp{Time: time, Node: node}
 }
 
-// fullRecord has something in every field.
+// fullRecord returns a record with value v and all other fields set.
 func fullRecord(v register.Value) *register.Record {
 	return &register.Record{
 		Ballot: at(9, 1), Version: at(8, 2), Operation: at(7, 3), Kind: register.Data, Value: v,
@@ -45,16 +45,16 @@ func fullRecord(v register.Value) *register.Record {
 func TestMessagesAreEncodedExactly(t *testing.T) {
 	inline := register.Value{Length: 3, Sum: 42, Inline: []byte{0, 1, 255}}
 	for name, m := range map[string]register.Message{
-		"look":                  {To: 2, Epoch: 7, Round: 3, Phase: register.Look},
-		"prepare":               {To: 2, Epoch: 7, Round: 3, Phase: register.Prepare, Ballot: at(math.MaxUint64, 4), Anew: true},
-		"accept of an own":      {To: 2, Epoch: 1, Phase: register.Accept, Record: fullRecord(inline)},
-		"accept of a staged":    {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Length: 1 << 20, Sum: 1, Stage: at(3, 4)})},
-		"accept of a settled":   {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Length: 9, Sum: 1}), Sources: []ring.NodeID{3, 1}},
-		"accept of an empty":    {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Sum: 1, Inline: []byte{}})},
-		"accept of a tombstone": {To: 2, Phase: register.Accept, Record: &register.Record{Kind: register.Tombstone, Ballot: at(1, 1)}},
-		"learn":                 {To: 2, Phase: register.Learn, Record: fullRecord(inline), Evidence: 99},
-		"look for evidence":     {To: 2, Epoch: 7, Phase: register.Look, Evidence: 98},
-		"purge":                 {To: 2, Epoch: 7, Phase: register.Purge, Ballot: at(5, 4), Evidence: 97},
+		"look":                 {To: 2, Epoch: 7, Round: 3, Phase: register.Look},
+		"prepare":              {To: 2, Epoch: 7, Round: 3, Phase: register.Prepare, Ballot: at(math.MaxUint64, 4), Anew: true},
+		"accept, inline value": {To: 2, Epoch: 1, Phase: register.Accept, Record: fullRecord(inline)},
+		"accept, staged value": {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Length: 1 << 20, Sum: 1, Stage: at(3, 4)})},
+		"accept, remote value": {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Length: 9, Sum: 1}), Sources: []ring.NodeID{3, 1}},
+		"accept, empty value":  {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Sum: 1, Inline: []byte{}})},
+		"accept, tombstone":    {To: 2, Phase: register.Accept, Record: &register.Record{Kind: register.Tombstone, Ballot: at(1, 1)}},
+		"learn":                {To: 2, Phase: register.Learn, Record: fullRecord(inline), Evidence: 99},
+		"look with Evidence":   {To: 2, Epoch: 7, Phase: register.Look, Evidence: 98},
+		"purge":                {To: 2, Epoch: 7, Phase: register.Purge, Ballot: at(5, 4), Evidence: 97},
 	} {
 		t.Run(name, func(t *testing.T) {
 			got, err := decodeAsk(across(t, &wire.Envelope{Ask: encodeAsk(&m)}).GetAsk(), 2)
@@ -119,7 +119,7 @@ func TestOrdersAreEncodedExactly(t *testing.T) {
 			Change: register.Change{Kind: register.Data, Metadata: fullRecord(register.Value{}).Metadata},
 			Value:  register.Value{Length: 2, Sum: 3, Inline: []byte("ab")},
 		},
-		"put with a promise": {
+		"put of an empty value": {
 			Entry: register.Entry{Operation: at(7, 1)}, Change: register.Change{Kind: register.Data},
 		},
 		"put of a staged value": {
@@ -140,7 +140,7 @@ func TestOrdersAreEncodedExactly(t *testing.T) {
 			w := across(t, &wire.Envelope{Order: encodeOrder(&o, 5)}).GetOrder()
 			got, err := decodeOrder(w)
 			if diff := cmp.Diff(o, got); err != nil || diff != "" || w.GetStart() != 5 {
-				t.Errorf("%v, for life %d\n%s", err, w.GetStart(), diff)
+				t.Errorf("error %v, start number %d (want 5)\n%s", err, w.GetStart(), diff)
 			}
 		})
 	}
@@ -167,42 +167,42 @@ func TestMalformedMessagesAreRefused(t *testing.T) {
 	none := encodeRecord(&register.Record{})
 	for name, err := range map[string]error{
 		"no message":               second(decodeAsk(nil, 1)),
-		"no phase":                 second(decodeAsk(&wire.Ask{Phase: 9}, 1)),
-		"a node's own phase":       second(decodeAsk(&wire.Ask{Phase: uint32(register.Unlink)}, 1)),
-		"accept of nothing":        second(decodeAsk(&wire.Ask{Phase: uint32(register.Accept)}, 1)),
+		"an unknown phase":         second(decodeAsk(&wire.Ask{Phase: 9}, 1)),
+		"a local-only phase":       second(decodeAsk(&wire.Ask{Phase: uint32(register.Unlink)}, 1)),
+		"accept without a record":  second(decodeAsk(&wire.Ask{Phase: uint32(register.Accept)}, 1)),
 		"look with a record":       second(decodeAsk(&wire.Ask{Phase: uint32(register.Look), Record: record}, 1)),
 		"half a record":            second(decodeAsk(&wire.Ask{Phase: uint32(register.Learn), Record: &wire.Record{Fields: record.GetFields()[:20]}}, 1)),
-		"more than a record":       second(decodeAsk(&wire.Ask{Phase: uint32(register.Learn), Record: &wire.Record{Fields: append(none.GetFields(), 0)}}, 1)),
+		"bytes after the record":   second(decodeAsk(&wire.Ask{Phase: uint32(register.Learn), Record: &wire.Record{Fields: append(none.GetFields(), 0)}}, 1)),
 		"a value too short":        second(decodeAsk(&wire.Ask{Phase: uint32(register.Learn), Record: &wire.Record{Fields: record.GetFields(), Inline: []byte("a")}}, 1)),
-		"sources without end":      second(decodeAsk(&wire.Ask{Phase: uint32(register.Look), Sources: make([]uint32, ring.NodesMax+1)}, 1)),
+		"too many sources":         second(decodeAsk(&wire.Ask{Phase: uint32(register.Look), Sources: make([]uint32, ring.NodesMax+1)}, 1)),
 		"no answer":                second(decodeAnswer(nil)),
 		"an unknown answer":        second(decodeAnswer(&wire.Answer{Reply: 77})),
-		"an answer's broken state": second(decodeAnswer(&wire.Answer{Reply: uint32(register.Shown), Record: []byte{1}})),
+		"answer with a bad record": second(decodeAnswer(&wire.Answer{Reply: uint32(register.Shown), Record: []byte{1}})),
 		"no order":                 second(decodeOrder(nil)),
-		"an order of nothing":      second(decodeOrder(&wire.Order{Change: none})),
-		"half a version":           second(decodeOrder(&wire.Order{Change: record, IfMatch: &wire.Tags{Times: []uint64{1}}})),
-		"a value below nothing":    second(decodeValue(&wire.Value{Length: -1})),
+		"order without a change":   second(decodeOrder(&wire.Order{Change: none})),
+		"a version without a node": second(decodeOrder(&wire.Order{Change: record, IfMatch: &wire.Tags{Times: []uint64{1}}})),
+		"a negative value length":  second(decodeValue(&wire.Value{Length: -1})),
 		"an empty key":             second(decodeKey(nil)),
-		"an endless key":           second(decodeKey(make([]byte, key.Max+1))),
-		"an inquiry without end":   second(decodeInquiry(&wire.Inquiry{Places: make([]uint32, digestsMax+1)})),
+		"an oversized key":         second(decodeKey(make([]byte, key.Max+1))),
+		"an oversized inquiry":     second(decodeInquiry(&wire.Inquiry{Places: make([]uint32, digestsMax+1)})),
 		"no digests":               second(decodeDigests(nil)),
-		"digests without end":      second(decodeDigests(&wire.Digests{Values: make([]uint64, digestsMax+1)})),
-		"leaves without end":       second(decodeListing(&wire.Listing{Leaves: make([]uint32, leavesMax+1)})),
+		"too many digests":         second(decodeDigests(&wire.Digests{Values: make([]uint64, digestsMax+1)})),
+		"too many leaves":          second(decodeListing(&wire.Listing{Leaves: make([]uint32, leavesMax+1)})),
 		"no entries":               second(decodeEntries(nil)),
-		"entries without end":      second(decodeEntries(&wire.Entries{Entries: make([]*wire.Entry, entriesMax+1)})),
+		"too many entries":         second(decodeEntries(&wire.Entries{Entries: make([]*wire.Entry, entriesMax+1)})),
 		"an entry without a key":   second(decodeEntries(&wire.Entries{Entries: []*wire.Entry{{}}})),
-		"an entry of no kind":      second(decodeEntries(&wire.Entries{Entries: []*wire.Entry{{Key: []byte("k"), Kind: 3}}})),
+		"an entry of unknown kind": second(decodeEntries(&wire.Entries{Entries: []*wire.Entry{{Key: []byte("k"), Kind: 3}}})),
 	} {
 		if !errors.Is(err, errBroken) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: got %v, want errBroken", name, err)
 		}
 	}
 }
 
 func second[T any](_ T, err error) error { return err }
 
-// FuzzEnvelope decodes arbitrary bytes as an envelope. Nothing may panic, and what can be decoded must stay the same
-// when it is encoded and decoded again.
+// FuzzEnvelope decodes arbitrary bytes as an envelope. No decoder may panic. An Ask or Order that decodes successfully
+// must survive another round trip unchanged.
 func FuzzEnvelope(f *testing.F) {
 	record := fullRecord(register.Value{Length: 3, Inline: []byte("abc")})
 	order := register.Order{Change: register.Change{Kind: register.Data}, Value: record.Value}

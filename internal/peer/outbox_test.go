@@ -9,12 +9,12 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// posted returns an outbox with n envelopes of about so many bytes each.
-func posted(t *testing.T, n, bytes int) (*outbox, []*item) {
+// posted returns an outbox that holds n envelopes, and their items. Each envelope has a key of keyLen bytes.
+func posted(t *testing.T, n, keyLen int) (*outbox, []*item) {
 	t.Helper()
 	box, items := newOutbox(), make([]*item, n)
 	for i := range items {
-		items[i] = &item{envelope: &wire.Envelope{Id: uint64(i + 1), Key: make([]byte, bytes)}}
+		items[i] = &item{envelope: &wire.Envelope{Id: uint64(i + 1), Key: make([]byte, keyLen)}}
 		if err := box.push(items[i]); err != nil {
 			t.Fatalf("%d of %d: %v", i, n, err)
 		}
@@ -23,10 +23,10 @@ func posted(t *testing.T, n, bytes int) (*outbox, []*item) {
 }
 
 func TestFullOutboxRefusesMessages(t *testing.T) {
-	for name, n := range map[string][2]int{"in envelopes": {waitingMax, 0}, "in bytes": {waitingBytes / mebibyte, mebibyte - 100}} {
+	for name, n := range map[string][2]int{"envelope limit": {waitingMax, 0}, "byte limit": {waitingBytes / mebibyte, mebibyte - 100}} {
 		box, _ := posted(t, n[0], n[1])
 		if err := box.push(&item{envelope: &wire.Envelope{Key: make([]byte, n[1]+2000)}}); !errors.Is(err, register.ErrOverload) {
-			t.Errorf("%s: %v", name, err)
+			t.Errorf("%s: push to a full outbox returned %v, want ErrOverload", name, err)
 		}
 		for sent := 0; sent < n[0]; {
 			batch, open := box.take()
@@ -36,29 +36,29 @@ func TestFullOutboxRefusesMessages(t *testing.T) {
 			sent += len(batch.GetEnvelopes())
 		}
 		if err := box.push(&item{envelope: &wire.Envelope{}}); err != nil {
-			t.Errorf("%s, once there is room: %v", name, err)
+			t.Errorf("%s: push to the emptied outbox failed: %v", name, err)
 		}
 	}
 	if err := newOutbox().push(&item{envelope: &wire.Envelope{Key: make([]byte, envelopeMax)}}); !errors.Is(err, errTooLong) {
-		t.Errorf("an endless envelope: %v", err)
+		t.Errorf("push of an oversized envelope returned %v, want errTooLong", err)
 	}
 }
 
 func TestBatchesAreBoundedAndInOrder(t *testing.T) {
 	for name, tc := range map[string]struct{ n, bytes, each int }{
-		"in envelopes": {3*batchEnvelopes + 7, 0, batchEnvelopes},
-		"in bytes":     {50, 60 << 10, 8},
-		"but for one":  {3, batchBytes + 1, 1},
+		"envelope limit":                      {3*batchEnvelopes + 7, 0, batchEnvelopes},
+		"byte limit":                          {50, 60 << 10, 8},
+		"one envelope exceeds the byte limit": {3, batchBytes + 1, 1},
 	} {
 		box, _ := posted(t, tc.n, tc.bytes)
 		for next := uint64(1); next <= uint64(tc.n); {
 			batch, _ := box.take()
 			if n := len(batch.GetEnvelopes()); n > tc.each || n == 0 {
-				t.Fatalf("%s: %d envelopes in a batch, at most %d may be", name, n, tc.each)
+				t.Fatalf("%s: %d envelopes in a batch, want 1 to %d", name, n, tc.each)
 			}
 			for _, e := range batch.GetEnvelopes() {
 				if e.GetId() != next {
-					t.Fatalf("%s: %d comes instead of %d", name, e.GetId(), next)
+					t.Fatalf("%s: got envelope %d, want %d", name, e.GetId(), next)
 				}
 				next++
 			}
@@ -72,14 +72,14 @@ func TestBatchesAreBoundedAndInOrder(t *testing.T) {
 func TestWithdrawnMessageIsNotSent(t *testing.T) {
 	box, items := posted(t, 3, 10)
 	if !box.withdraw(items[1]) {
-		t.Error("it counts as sent")
+		t.Error("withdraw of a queued message returned false, want true")
 	}
 	batch, _ := box.take()
 	if got := batch.GetEnvelopes(); len(got) != 2 || got[0].GetId() != 1 || got[1].GetId() != 3 {
-		t.Errorf("%v are sent", got)
+		t.Errorf("the batch holds %v, want envelopes 1 and 3", got)
 	}
 	if box.withdraw(items[0]) {
-		t.Error("what was sent counts as withdrawn")
+		t.Error("withdraw of a sent message returned true, want false")
 	}
 }
 
@@ -96,10 +96,10 @@ func TestTimeoutIncludesTimeInQueue(t *testing.T) {
 	batch, _ := box.take()
 	got := batch.GetEnvelopes()
 	if micros := got[0].GetTimeoutMicros(); micros == 0 || micros > uint64(time.Hour.Microseconds()) {
-		t.Errorf("an hour is told as %d us", micros)
+		t.Errorf("a deadline in one hour was encoded as %d us, want a positive timeout of at most an hour", micros)
 	}
 	if got[1].GetTimeoutMicros() != 1 || got[2].GetTimeoutMicros() != 0 {
-		t.Errorf("a deadline that is over is told as %d us, none as %d", got[1].GetTimeoutMicros(), got[2].GetTimeoutMicros())
+		t.Errorf("an expired deadline was encoded as %d us and a missing one as %d; want 1 and 0", got[1].GetTimeoutMicros(), got[2].GetTimeoutMicros())
 	}
 }
 
@@ -120,7 +120,7 @@ func TestSealedOutboxStillSendsItsMessages(t *testing.T) {
 			t.Error(err)
 		}
 		if want := map[bool]int{true: 3, false: 0}[sealed]; sent != want {
-			t.Errorf("sealed %v: %d were sent, not %d", sealed, sent, want)
+			t.Errorf("sealed %v: %d messages were sent, want %d", sealed, sent, want)
 		}
 	}
 }
@@ -136,13 +136,13 @@ func TestValuesAreFetchedSeparatelyWhileAnswersQueue(t *testing.T) {
 		return e.GetCopy()
 	}
 	if give().GetLong() {
-		t.Error("a short value is to be fetched")
+		t.Error("a short value was marked for a separate fetch although the outbox is empty")
 	}
 	for range answersBytes/mebibyte + 1 {
 		box.force(&item{envelope: &wire.Envelope{Table: make([]byte, mebibyte)}})
 	}
 	if !give().GetLong() {
-		t.Error("a value is added to what nobody takes")
+		t.Error("a value was sent inline although the outbox is backed up; want a separate fetch")
 	}
 	box.force(&item{envelope: &wire.Envelope{Id: 9, Table: make([]byte, envelopeMax)}})
 	var last *wire.Envelope
@@ -150,6 +150,6 @@ func TestValuesAreFetchedSeparatelyWhileAnswersQueue(t *testing.T) {
 		last = batch.GetEnvelopes()[len(batch.GetEnvelopes())-1]
 	}
 	if last.GetId() != 9 || last.GetFault() == nil || last.GetTable() != nil {
-		t.Errorf("an answer that is too long becomes %v", last.GetFault())
+		t.Errorf("an oversized answer has fault %v; want a fault with the same ID and no payload", last.GetFault())
 	}
 }

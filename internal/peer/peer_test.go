@@ -27,7 +27,8 @@ const (
 	patience = 20 * time.Second
 )
 
-// A double is a Local with prepared answers. Where a func is nil, it answers with zeros.
+// A double is a fake Local whose methods call its func fields. If a field is nil, the method succeeds with a default
+// result.
 type double struct {
 	ask     func(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	read    func(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
@@ -105,12 +106,12 @@ func (d *double) State() State {
 	return State{Ready: d.ready.Load(), Epoch: d.epoch.Load(), Clock: clockShown}
 }
 
-// clockShown is what a double's clock shows.
+// clockShown is the clock reading that every double reports.
 const clockShown = 4711
 
 func (d *double) Table() []byte { return d.table }
 
-// A node is one life of a node, on a loopback port.
+// A node is one running instance of a node, listening on a loopback port.
 type node struct {
 	*Peers
 	local *double
@@ -118,7 +119,7 @@ type node struct {
 	done  chan error
 }
 
-// A network connects nodes that know each other by number.
+// A network maps the IDs of a test's nodes to their addresses.
 type network struct {
 	t testing.TB
 
@@ -151,7 +152,7 @@ func (n *network) config(id ring.NodeID, start uint64) Config {
 	return Config{Cluster: cluster, Node: id, Name: id.String(), Version: "test", Start: start, Past: Progress{Start: start - 1, Epoch: 1}, Address: n.address, Local: d}
 }
 
-// start runs a node until the test ends. A later life of the node listens at the same address.
+// start runs a node until the test ends. A restarted node listens at its previous address.
 func (n *network) start(c Config) *node {
 	n.t.Helper()
 	at := "127.0.0.1:0"
@@ -187,7 +188,7 @@ func (n *node) stop(t testing.TB) {
 		}
 		n.done <- nil
 	case <-time.After(patience):
-		t.Error("the server does not end")
+		t.Error("timed out waiting for the server to stop")
 	}
 }
 
@@ -199,7 +200,7 @@ func (n *node) kill(t testing.TB) {
 	n.stop(t)
 }
 
-// pair starts the nodes 1 and 2. It returns node 2, and node 1's client for it.
+// pair starts nodes 1 and 2. It returns node 2 and the Peer through which node 1 calls node 2.
 func pair(t testing.TB, change func(c *Config)) (*node, *Peer) {
 	t.Helper()
 	network := newNetwork(t)
@@ -240,7 +241,7 @@ func eventually(t testing.TB, check func() error) {
 	}
 }
 
-// A value is a body as Local returns it.
+// A value is an in-memory body that records whether it was closed.
 type value struct {
 	bytes.Reader
 	closed atomic.Bool

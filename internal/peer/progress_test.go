@@ -19,16 +19,16 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		past Progress
-		want string // "": nothing
+		want string // substring of the expected result, or "" if the directory is up to date
 	}{
-		{"it is as it was", Progress{5, "e", 100, 7}, ""},
-		{"it has come further", Progress{6, "f", 200, 8}, ""},
-		{"it is of a release without names of lives", Progress{5, "", 100, 7}, ""},
-		{"its last life is an earlier one", Progress{4, "d", 100, 7}, "start 5 was heard of"},
-		{"its last life is another of that number", Progress{5, "x", 200, 7}, "another copy"},
-		{"its journal is shorter", Progress{5, "e", 99, 7}, "its journal ends at 0x63"},
-		{"its journal is shorter after a later life", Progress{6, "f", 99, 7}, "its journal ends at"},
-		{"its ring table is older", Progress{5, "e", 100, 6}, "epoch 6"},
+		{"the directory is unchanged", Progress{5, "e", 100, 7}, ""},
+		{"the directory is ahead", Progress{6, "f", 200, 8}, ""},
+		{"the directory is from a release that does not record Life", Progress{5, "", 100, 7}, ""},
+		{"the start number is lower", Progress{4, "d", 100, 7}, "start 5 was heard of"},
+		{"the start number is the same, but Life differs", Progress{5, "x", 200, 7}, "another copy"},
+		{"the journal is shorter", Progress{5, "e", 99, 7}, "its journal ends at 0x63"},
+		{"the journal is shorter despite a higher start number", Progress{6, "f", 99, 7}, "its journal ends at"},
+		{"the ring table is older", Progress{5, "e", 100, 6}, "epoch 6"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := heard.Beyond(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
@@ -46,24 +46,25 @@ func TestKnownProgressIsMerged(t *testing.T) {
 		name       string
 		a, b, want KnownProgress
 	}{
-		{"one has heard more of the same life", life(5, 10, 50), life(5, 10, 60), life(5, 10, 60)},
-		{"one has heard of a later life", life(5, 10, 50), life(6, 50, 55), life(6, 50, 55)},
-		{"the later life runs from an older copy", life(5, 10, 50), life(6, 49, 90), life(5, 10, 50)},
+		{"one side knows of more progress in the same run", life(5, 10, 50), life(5, 10, 60), life(5, 10, 60)},
+		{"one side knows of a restart", life(5, 10, 50), life(6, 50, 55), life(6, 50, 55)},
+		{"the node restarted from an older copy of its directory", life(5, 10, 50), life(6, 49, 90), life(5, 10, 50)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			for _, got := range []KnownProgress{tc.a.and(tc.b), tc.b.and(tc.a)} {
 				if got != tc.want {
-					t.Errorf("together %+v, want %+v", got, tc.want)
+					t.Errorf("merged progress is %+v, want %+v", got, tc.want)
 				}
 			}
 		})
 	}
 }
 
-// remembering returns the configuration of a node whose directory has this progress.
-func (n *network) remembering(id ring.NodeID, start, past, lsn uint64) Config {
+// remembering returns the configuration of a node whose data directory records start number prevStart and journal
+// position lsn.
+func (n *network) remembering(id ring.NodeID, start, prevStart, lsn uint64) Config {
 	c := n.config(id, start)
-	c.Life, c.Past = "life", Progress{Start: past, Life: "life", LSN: lsn, Epoch: 1}
+	c.Life, c.Past = "life", Progress{Start: prevStart, Life: "life", LSN: lsn, Epoch: 1}
 	c.LSN = func() uint64 { return lsn }
 	return c
 }
@@ -83,7 +84,7 @@ func TestAnswersCarryProgress(t *testing.T) {
 		got[0].At = 0
 	}
 	if !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v is remembered, want %+v", got, want)
+		t.Errorf("Known() = %+v, want %+v", got, want)
 	}
 }
 
@@ -98,7 +99,7 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	address, _ := network.address(2)
 	got, err := client.Recall(t.Context(), 2, address)
 	if err != nil || !reflect.DeepEqual(got, waits.config.Known) {
-		t.Errorf("it answers %+v, %v", got, err)
+		t.Errorf("Recall = %+v, %v; want the waiting node's Config.Known", got, err)
 	}
 	to := client.To(2)
 	eventually(t, func() error {
@@ -108,7 +109,7 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 		return nil
 	})
 	if got := waits.Known(); !reflect.DeepEqual(got, waits.config.Known) {
-		t.Errorf("it takes note of who asks: %+v", got)
+		t.Errorf("the waiting node's Known() changed to %+v; want it to ignore its callers' progress", got)
 	}
 	waits.Begin()
 	up(t, to)
@@ -118,10 +119,10 @@ func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	other := New(stranger)
 	defer other.Close()
 	if _, err := other.Recall(t.Context(), 2, address); !errors.Is(err, ErrForeign) {
-		t.Errorf("another cluster's node hears %v", err)
+		t.Errorf("Recall from another cluster returned %v, want ErrForeign", err)
 	}
 	if _, err := client.Recall(t.Context(), 3, address); err == nil || errors.Is(err, ErrForeign) {
-		t.Errorf("whoever means another node hears %v", err)
+		t.Errorf("Recall addressed to the wrong node returned %v, want an error other than ErrForeign", err)
 	}
 }
 
@@ -147,7 +148,7 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 			told := make(chan error, 100)
 			c.Outdated = func(by ring.NodeID, why error) {
 				if by != 2 {
-					t.Errorf("%v told it", by)
+					t.Errorf("%v reported the outdated directory, want n2", by)
 				}
 				select {
 				case told <- why:
@@ -157,26 +158,27 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 			client := network.start(c)
 			checkUnreachable(t, client.To(2))
 			if why := <-told; !strings.Contains(why.Error(), tc.want) {
-				t.Errorf("it is told %v", why)
+				t.Errorf("Outdated was called with %v, want an error containing %q", why, tc.want)
 			}
 			seen.await(t, ReasonStale)
 		})
 	}
 }
 
-// An earlier life may still answer after a later life has connected from another address. Its answers must not count.
+// An old instance of a node may still answer after a new instance has connected from another address. The old
+// instance's answers must not count.
 func TestLaterLifeEndsSessionWithEarlierOne(t *testing.T) {
 	network := newNetwork(t)
 	client := network.start(network.remembering(1, 1, 0, 0))
 	network.start(network.remembering(2, 1, 0, 10))
 	to := up(t, client.To(2))
 	first := to.link.Load().session
-	later := New(network.remembering(2, 2, 1, 10)) // it does not listen at the node's known address
+	later := New(network.remembering(2, 2, 1, 10)) // the new instance does not listen at the known address
 	defer later.Close()
 	up(t, later.To(1))
 	eventually(t, func() error {
 		if !first.ended() {
-			return errors.New("the session with the earlier life goes on")
+			return errors.New("the session with the old instance is still open")
 		}
 		return nil
 	})
@@ -187,7 +189,7 @@ func TestPeerWithoutRecallCountsAsAnswered(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	old := grpc.NewServer() // it has none of this package's methods
+	old := grpc.NewServer() // a server that implements none of this package's RPCs
 	served := make(chan error, 1)
 	go func() { served <- old.Serve(l) }()
 	defer func() {
@@ -201,6 +203,6 @@ func TestPeerWithoutRecallCountsAsAnswered(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), patience)
 	defer cancel()
 	if got, err := client.Recall(ctx, 2, l.Addr().String()); err != nil || got != nil {
-		t.Errorf("it answers %v, %v", got, err)
+		t.Errorf("Recall = %v, %v; want nil, nil", got, err)
 	}
 }

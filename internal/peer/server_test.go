@@ -56,13 +56,14 @@ func (r *refusals) await(t *testing.T, reason string) {
 	t.Helper()
 	eventually(t, func() error {
 		if r.of(reason) == 0 {
-			return fmt.Errorf("nothing was refused as %q; so far %v", reason, r)
+			return fmt.Errorf("no refusal with reason %q; got %v", reason, r)
 		}
 		return nil
 	})
 }
 
-// stranger returns a client that can break the protocol.
+// stranger returns a raw gRPC client for node 2, which lets a test violate the protocol. The returned context carries
+// the handshake, if there is one.
 func stranger(t *testing.T, network *network, handshake *wire.Hello) (wire.PeerClient, context.Context) {
 	t.Helper()
 	address, _ := network.address(2)
@@ -80,7 +81,7 @@ func stranger(t *testing.T, network *network, handshake *wire.Hello) (wire.PeerC
 	return wire.NewPeerClient(conn), ctx
 }
 
-// watched starts a node 2 and records its refusals. It also returns a valid Hello of a node 1.
+// watched starts node 2 and records its refusals. It also returns a valid Hello from node 1.
 func watched(t *testing.T) (*network, *refusals, *wire.Hello) {
 	t.Helper()
 	seen := &refusals{}
@@ -116,7 +117,7 @@ func TestGarbageOnPortIsRefused(t *testing.T) {
 		c.Close()
 		eventually(t, func() error {
 			if n := seen.of(ReasonGarbage); n != i+1 {
-				return fmt.Errorf("%d were refused after %d", n, i+1)
+				return fmt.Errorf("%d connections were refused, want %d", n, i+1)
 			}
 			return nil
 		})
@@ -129,13 +130,13 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 		name, reason string
 		batch        *wire.Batch
 	}{
-		{"a message of no phase", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_ASK, Key: []byte("k"), Ask: &wire.Ask{}})},
+		{"a message without a phase", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_ASK, Key: []byte("k"), Ask: &wire.Ask{}})},
 		{"no key", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_READ})},
 		{"no order", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_CARRY, Key: []byte("k")})},
-		{"a value below nothing", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_UNSTAGE, Unstage: &wire.Value{Length: -1}})},
-		{"envelopes without end", ReasonMalformed, &wire.Batch{Envelopes: make([]*wire.Envelope, batchEnvelopes+1)}},
-		{"a frame without end", ReasonOversized, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_READ, Key: make([]byte, frameMax+1)})},
-		{"an id that is taken", ReasonMalformed, &wire.Batch{Envelopes: []*wire.Envelope{
+		{"a negative value length", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_UNSTAGE, Unstage: &wire.Value{Length: -1}})},
+		{"too many envelopes", ReasonMalformed, &wire.Batch{Envelopes: make([]*wire.Envelope, batchEnvelopes+1)}},
+		{"an oversized frame", ReasonOversized, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_READ, Key: make([]byte, frameMax+1)})},
+		{"a duplicate request ID", ReasonMalformed, &wire.Batch{Envelopes: []*wire.Envelope{
 			{Id: 1, Kind: wire.Kind_READ, Key: []byte("block")}, {Id: 1, Kind: wire.Kind_READ, Key: []byte("k")},
 		}}},
 	} {
@@ -162,11 +163,11 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 				t.Fatal(err)
 			}
 			if got, err := requests.Recv(); err == nil || status.Code(err) == codes.DeadlineExceeded {
-				t.Errorf("it is answered with %v, %v", got, err)
+				t.Errorf("Recv = %v, %v; want the server to end the stream", got, err)
 			}
 			seen.await(t, tc.reason)
 			if _, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil || !to.Up() {
-				t.Errorf("another peer: %v", err)
+				t.Errorf("the malformed frame affected another peer's session: %v", err)
 			}
 		})
 	}
@@ -193,14 +194,14 @@ func TestUnknownKindsAreAnsweredWithError(t *testing.T) {
 		}
 	}
 	if err := decodeFault(answers[5].GetFault()); err == nil || !strings.Contains(err.Error(), "kind 77") || answers[7].GetFault() != nil {
-		t.Errorf("%v; refused %v", answers, seen)
+		t.Errorf("got answers %v and refusals %v; want an error for the unknown kind only", answers, seen)
 	}
 }
 
 func TestOrderForAnotherLifeIsNotExecuted(t *testing.T) {
 	server, to := pair(t, nil)
 	server.local.carry = func(context.Context, key.Key, register.Order) register.Report {
-		t.Error("it was begun")
+		t.Error("the server executed an order addressed to another start number")
 		return register.Report{}
 	}
 	was := *to.link.Load()
@@ -208,7 +209,7 @@ func TestOrderForAnotherLifeIsNotExecuted(t *testing.T) {
 	to.link.Store(&was)
 	r, err := to.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
 	if err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) {
-		t.Errorf("%v, %v", r, err)
+		t.Errorf("Execute = %v, %v; want a report with ErrUnreachable and nothing sent", r, err)
 	}
 }
 
@@ -226,7 +227,7 @@ func TestShutdownWaitsForOperations(t *testing.T) {
 		go func() {
 			r, err := to.Execute(t.Context(), "k", order)
 			if err == nil && !r.Changed {
-				err = fmt.Errorf("the report is %v", r)
+				err = fmt.Errorf("the report is %v, want Changed set", r)
 			}
 			reports <- err
 		}()
@@ -237,7 +238,7 @@ func TestShutdownWaitsForOperations(t *testing.T) {
 	server.end()
 	eventually(t, func() error {
 		if to.Up() {
-			return errors.New("it still counts as up")
+			return errors.New("the stopping peer still counts as up")
 		}
 		return nil
 	})
@@ -270,19 +271,19 @@ func TestShutdownWaitsForTransfers(t *testing.T) {
 	}()
 	eventually(t, func() error {
 		if source.at.Load() < mebibyte {
-			return errors.New("the other value does not flow")
+			return errors.New("the upload has not reached 1 MiB")
 		}
 		return nil
 	})
 	server.end()
 	eventually(t, func() error {
 		if to.Up() {
-			return errors.New("it still counts as up")
+			return errors.New("the stopping peer still counts as up")
 		}
 		return nil
 	})
 	if n, err := io.Copy(io.Discard, body); err != nil || n != 8*mebibyte {
-		t.Errorf("%d bytes, then %v", n, err)
+		t.Errorf("read %d bytes, error %v; want all 8 MiB", n, err)
 	}
 	body.Close()
 	close(release)
@@ -297,7 +298,7 @@ func TestShutdownIsBounded(t *testing.T) {
 	server := network.start(network.config(2, 1))
 	server.Peers.drain = 50 * time.Millisecond
 	to := up(t, network.start(network.config(1, 1)).To(2))
-	errs := pending(t, server, to, 10) // these operations end only with the stream
+	errs := pending(t, server, to, 10) // these requests block until their stream is closed
 	server.stop(t)
 	checkLost(t, errs)
 }

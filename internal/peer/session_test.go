@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// proxied is like pair, with a proxy between node 1 and node 2. It also records the ends of node 1's sessions.
+// proxied is like pair, with a proxy between node 1 and node 2. It also records why node 1's sessions end.
 func proxied(t *testing.T) (*node, *Peer, *proxy, *downs) {
 	t.Helper()
 	network := newNetwork(t)
@@ -76,13 +76,13 @@ func checkLost(t *testing.T, errs <-chan error) {
 		case err := <-errs:
 			down, is := errors.AsType[*DownError](err)
 			if !is || down.Node != 2 || down.Cause == nil || down.Since.IsZero() {
-				t.Errorf("the error is %v", err)
+				t.Errorf("got error %v, want a DownError for node 2 with a cause and a time", err)
 			}
 			if _, nothing := errors.AsType[*register.NothingError](err); nothing || errors.Is(err, register.ErrUnreachable) {
-				t.Errorf("what was sent counts as not begun: %v", err)
+				t.Errorf("a request was sent, but its error says that it was not: %v", err)
 			}
 		case <-time.After(patience):
-			t.Fatal("a question still waits for a peer that is down")
+			t.Fatal("a request is still waiting for a peer that is down")
 		}
 	}
 }
@@ -92,26 +92,26 @@ func checkUnreachable(t *testing.T, to *Peer) {
 	t.Helper()
 	_, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
 	if _, nothing := errors.AsType[*register.NothingError](err); !nothing || !errors.Is(err, register.ErrUnreachable) {
-		t.Errorf("ask: %v", err)
+		t.Errorf("Ask returned %v, want a DownError for an unsent request", err)
 	}
 	if down, is := errors.AsType[*DownError](err); !is || down.Node != to.Node() || down.Cause == nil {
-		t.Errorf("ask: %v", err)
+		t.Errorf("Ask returned %v, want a DownError for an unsent request", err)
 	}
 	if _, _, err := to.Read(t.Context(), "k"); !errors.Is(err, register.ErrUnreachable) {
-		t.Errorf("read: %v", err)
+		t.Errorf("Read returned %v, want ErrUnreachable", err)
 	}
 	if _, err := to.Stage(t.Context(), at(1, 1), nil, 0); !errors.Is(err, register.ErrUnreachable) {
-		t.Errorf("stage: %v", err)
+		t.Errorf("Stage returned %v, want ErrUnreachable", err)
 	}
 	if r, err := to.Execute(t.Context(), "k", register.Order{}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) {
-		t.Errorf("carry: %v, %v", r, err)
+		t.Errorf("Execute = %v, %v; want a report with ErrUnreachable and nothing sent", r, err)
 	}
 	if _, err := to.Table(t.Context()); !errors.Is(err, register.ErrUnreachable) {
-		t.Errorf("table: %v", err)
+		t.Errorf("Table returned %v, want ErrUnreachable", err)
 	}
 	to.Unstage(register.Value{Stage: at(1, 1)})
 	if to.Up() || to.Ready() {
-		t.Error("it counts as up")
+		t.Error("the peer counts as up or ready, want down")
 	}
 }
 
@@ -122,11 +122,11 @@ func TestSilentPeerGoesDownWithinASecond(t *testing.T) {
 	began := time.Now()
 	checkLost(t, errs)
 	if took := time.Since(began); took < DownAfter/2 || took > 2*DownAfter {
-		t.Errorf("it took %v", took)
+		t.Errorf("detecting the failure took %v, which is outside the expected range", took)
 	}
 	checkUnreachable(t, to)
 	if got := seen.String(); got != "[silent]" {
-		t.Errorf("it went down as %v", got)
+		t.Errorf("sessions ended for unexpected reasons: %v", got)
 	}
 	between.setSilent(false)
 	up(t, to)
@@ -139,11 +139,11 @@ func TestBrokenConnectionIsNoticedAtOnce(t *testing.T) {
 	between.cut()
 	checkLost(t, errs)
 	if took := time.Since(began); took > DownAfter/2 {
-		t.Errorf("it took %v", took)
+		t.Errorf("detecting the failure took %v, which is outside the expected range", took)
 	}
 	up(t, to)
 	if got := seen.String(); got != "[broken]" {
-		t.Errorf("it went down as %v", got)
+		t.Errorf("sessions ended for unexpected reasons: %v", got)
 	}
 }
 
@@ -165,7 +165,7 @@ func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
 		server.kill(t)
 		eventually(t, func() error {
 			if to.Up() {
-				return errors.New("it still counts as up")
+				return errors.New("the peer still counts as up")
 			}
 			return nil
 		})
@@ -174,10 +174,10 @@ func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
 		began := time.Now()
 		up(t, to)
 		if took := time.Since(began); took > 2*time.Second {
-			t.Errorf("after %v", took)
+			t.Errorf("reconnecting took %v, want at most 2s", took)
 		}
 		if got := to.status().Start; got != start+2 {
-			t.Errorf("the life that is talked to is %d, not %d", got, start+2)
+			t.Errorf("the connected peer has start number %d, want %d", got, start+2)
 		}
 	}
 }
@@ -193,19 +193,19 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 	server.local.ready.Store(false)
 	eventually(t, func() error {
 		if s := to.status(); !s.Up || s.Ready || s.Epoch != 7 || s.RTT == 0 || !to.Up() || to.Ready() {
-			return fmt.Errorf("%+v", s)
+			return fmt.Errorf("unexpected peer status %+v", s)
 		}
 		return nil
 	})
 	server.local.ready.Store(true)
 	eventually(t, func() error {
 		if !to.Ready() {
-			return errors.New("it still counts as not ready")
+			return errors.New("the peer still counts as not ready")
 		}
 		return nil
 	})
 	if s := to.status(); s.Node != 2 || s.Start != 1 || s.Release != "test" || s.Cause != nil || time.Since(s.Since) > patience {
-		t.Errorf("%+v", s)
+		t.Errorf("unexpected peer status %+v", s)
 	}
 }
 
@@ -215,7 +215,7 @@ func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var all sync.WaitGroup
 	long := fullRecord(register.Value{Length: register.InlineMax, Inline: make([]byte, register.InlineMax)})
-	for range 2000 { // more bytes than fit into all windows and queues
+	for range 2000 { // more bytes than fit into all flow-control windows and queues
 		all.Go(func() {
 			_, _ = to.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: long})
 		})
@@ -228,7 +228,7 @@ func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {
 		return nil
 	})
 	if got := seen.String(); got != "[]" {
-		t.Errorf("it went down: %v", got)
+		t.Errorf("the peer went down (%v), want it to stay up", got)
 	}
 	cancel()
 	all.Wait()
@@ -244,14 +244,14 @@ func TestSlowPeerDoesNotDelayOthers(t *testing.T) {
 	for range 100 {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		if _, err := toQuick.Ask(ctx, "k", register.Message{Phase: register.Look}); err != nil {
-			t.Errorf("the other peer: %v", err)
+			t.Errorf("Ask to the fast peer failed: %v", err)
 		}
 		cancel()
 	}
 	client.Close()
 	for range cap(errs) {
 		if err := <-errs; err == nil {
-			t.Error("a question that nobody answered has an answer")
+			t.Error("an unanswered request succeeded; want an error")
 		}
 	}
 }
@@ -263,7 +263,7 @@ func TestClosedPeersAreUnreachable(t *testing.T) {
 	checkLost(t, errs)
 	checkUnreachable(t, to)
 	if late := to.peers.To(2); late.Up() {
-		t.Error("it comes up again")
+		t.Error("the peer is up again after Close")
 	}
 }
 
@@ -271,22 +271,22 @@ func TestOnlyOtherKnownNodesArePeers(t *testing.T) {
 	network := newNetwork(t)
 	n := network.start(network.config(1, 1))
 	if n.To(1) != nil || n.To(9) != nil {
-		t.Error("this node, or a node that nobody knows, is a peer")
+		t.Error("To returned a peer for the local node or an unknown node, want nil")
 	}
 	network.set(9, "127.0.0.1:1")
 	if to := n.To(9); to == nil || n.To(9) != to {
-		t.Error("a known node is no peer, or each time another")
+		t.Error("To did not return the same non-nil peer on each call for a known node")
 	}
 	checkUnreachable(t, n.To(9))
 	if list := n.Status(); len(list) != 1 || list[0].Node != 9 || list[0].Up || list[0].Cause == nil {
-		t.Errorf("%+v", list)
+		t.Errorf("unexpected peer status %+v", list)
 	}
 }
 
 func TestCancelledContextSendsNoRequest(t *testing.T) {
 	server, to := pair(t, nil)
 	server.local.ask = func(context.Context, key.Key, register.Message) (register.Answer, error) {
-		t.Error("it was asked")
+		t.Error("the server received a request whose context was already cancelled")
 		return register.Answer{}, nil
 	}
 	ctx, cancel := context.WithCancel(t.Context())
@@ -305,10 +305,10 @@ func TestBusyNodeAllowsLongerSilence(t *testing.T) {
 		name             string
 		line, trip, want time.Duration
 	}{
-		{"at rest", 0, 0, DownAfter},
+		{"idle", 0, 0, DownAfter},
 		{"under load, within a second", 10 * time.Millisecond, 50 * time.Millisecond, 850 * time.Millisecond},
 		{"thousands of clients at once", 100 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second},
-		{"never for long", time.Minute, time.Minute, downAtLast},
+		{"capped at the maximum", time.Minute, time.Minute, downAtLast},
 	} {
 		if got := downAfter(tc.line, tc.trip); got != tc.want {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)

@@ -16,14 +16,14 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A pattern is a body of length bytes. Each byte depends on its offset. The pattern records how far it was read.
+// A pattern is a generated body in which each byte is computed from its offset. It records how far it has been read.
 type pattern struct {
 	length int64
 	at     atomic.Int64
 	closed atomic.Bool
 	fail   error // returned at the end instead of io.EOF
 	wait   chan struct{}
-	stop   int64 // offset where Read waits for wait, if that is set
+	stop   int64 // from this offset on, Read blocks until the wait channel (if any) is closed
 }
 
 func (p *pattern) Read(b []byte) (int, error) {
@@ -78,7 +78,7 @@ func TestValuesAreStagedCompletely(t *testing.T) {
 	server.local.stage = func(_ context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 		b, err := io.ReadAll(body)
 		if size >= 0 && size != int64(len(b)) {
-			t.Errorf("%d bytes, %d were announced", len(b), size)
+			t.Errorf("received %d bytes, want the announced %d", len(b), size)
 		}
 		v := register.Value{Length: int64(len(b)), Sum: xxhash.Sum64(b), Stage: id}
 		if len(b) <= register.InlineMax {
@@ -93,7 +93,7 @@ func TestValuesAreStagedCompletely(t *testing.T) {
 				t.Fatalf("%d bytes: %v, %v", length, v, err)
 			}
 			if long := length > register.InlineMax; long != (v.Stage == at(5, 1)) || long == (v.Inline != nil) {
-				t.Errorf("%d bytes: %v", length, v)
+				t.Errorf("%d bytes: got %v; want long values staged and short values inline", length, v)
 			}
 		}
 	}
@@ -112,24 +112,24 @@ func TestStagingWaitsForDisk(t *testing.T) {
 	go func() {
 		v, err := to.Stage(t.Context(), at(1, 1), body, body.length)
 		if err == nil && v.Length != body.length {
-			err = fmt.Errorf("%d bytes came", v.Length)
+			err = fmt.Errorf("the server received %d bytes, want the whole body", v.Length)
 		}
 		done <- err
 	}()
 	eventually(t, func() error {
 		if body.at.Load() < streamWindow {
-			return errors.New("nothing flows")
+			return errors.New("the client has not read a full stream window of the body")
 		}
 		return nil
 	})
 	for range 100 {
 		runtime.Gosched()
 		if taken := body.at.Load(); taken > 4*streamWindow {
-			t.Fatalf("%d bytes were taken off the body while the disk took none", taken)
+			t.Fatalf("%d bytes of the body were read while the disk was blocked, want at most 4 stream windows", taken)
 		}
 	}
 	if n := to.status().Streams; n != 1 {
-		t.Errorf("%d streams", n)
+		t.Errorf("%d streams are open, want 1", n)
 	}
 	close(release)
 	if err := <-done; err != nil {
@@ -161,7 +161,7 @@ func TestManyLongValuesUseLittleMemory(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapSys) - int64(before.HeapSys); grown > 128*mebibyte {
-		t.Errorf("%d MiB for %d values at once, %d MiB together", grown/mebibyte, streams, streams*each/mebibyte)
+		t.Errorf("the heap grew by %d MiB for %d concurrent values (%d MiB in total), want at most 128 MiB", grown/mebibyte, streams, streams*each/mebibyte)
 	}
 }
 
@@ -174,13 +174,13 @@ func TestFailedBodyEndsStaging(t *testing.T) {
 		return register.Value{}, err
 	}
 	for _, fault := range []error{errOther, io.ErrUnexpectedEOF} {
-		// The body is longer than what can be in transfer before the node reads.
+		// The body exceeds what can be in flight, so the server starts reading before the body fails.
 		_, err := to.Stage(t.Context(), at(1, 1), &pattern{length: 4 * mebibyte, fail: fault}, -1)
 		if !errors.Is(err, fault) {
-			t.Errorf("the caller hears %v", err)
+			t.Errorf("Stage returned %v, want the injected error", err)
 		}
 		if err := <-heard; err == nil {
-			t.Error("the node takes the half of a value for a whole")
+			t.Error("the server read a truncated value without an error")
 		}
 	}
 }
@@ -193,10 +193,10 @@ func TestRefusedStagingStopsReadingBody(t *testing.T) {
 	}
 	body := &pattern{length: 64 * mebibyte}
 	if _, err := to.Stage(t.Context(), at(1, 1), body, body.length); !errors.Is(err, register.ErrFull) {
-		t.Errorf("the caller hears %v", err)
+		t.Errorf("Stage returned %v, want the injected error", err)
 	}
 	if taken := body.at.Load(); taken > 8*mebibyte {
-		t.Errorf("%d bytes were read of a value that nobody wanted", taken)
+		t.Errorf("%d bytes of a refused value were read, want at most 8 MiB", taken)
 	}
 }
 
@@ -222,11 +222,11 @@ func TestStalledStreamIsCutOff(t *testing.T) {
 	}
 	defer body.Close()
 	if n, err := io.Copy(io.Discard, body); n > 2*mebibyte || !errors.Is(err, errStalled) {
-		t.Errorf("fetch: %d bytes, then %v", n, err)
+		t.Errorf("fetch: read %d bytes, then got %v; want errStalled within 2 MiB", n, err)
 	}
 }
 
-// Clients may pause for minutes, and then their values also pause between the nodes.
+// A client may pause an upload or download for minutes. The stream between the nodes is then idle, but must stay open.
 func TestPausingClientKeepsItsStream(t *testing.T) {
 	network := newNetwork(t)
 	server, client := network.start(network.config(2, 1)), network.start(network.config(1, 1))
@@ -259,7 +259,8 @@ func TestPausingClientKeepsItsStream(t *testing.T) {
 	}
 }
 
-// The peer refuses a value while its client pauses. So a keep-alive is the first message to fail.
+// The peer refuses a value while the client has paused its upload. So the first send that fails is a keep-alive, not
+// data.
 func TestUploadThatFailedDuringAPauseStopsReading(t *testing.T) {
 	server, to := pair(t, nil)
 	to.peers.stall = time.Second
@@ -291,7 +292,7 @@ func TestAbandonedValueIsClosed(t *testing.T) {
 	body.Close()
 	eventually(t, func() error {
 		if !source.closed.Load() {
-			return errors.New("the node still holds the value open")
+			return errors.New("the server has not closed the value")
 		}
 		return nil
 	})
@@ -315,11 +316,11 @@ func TestSilentUploadIsCutOff(t *testing.T) {
 		staged <- err
 	}()
 	if err := <-ended; err == nil {
-		t.Error("half a value was taken for a whole")
+		t.Error("the server read a truncated value without an error")
 	}
 	close(release)
 	if err := <-staged; err == nil {
-		t.Error("half a value was staged")
+		t.Error("Stage of a truncated value succeeded; want an error")
 	}
 }
 
@@ -349,7 +350,7 @@ func TestStreamsEndWithTheirSession(t *testing.T) {
 		t.Errorf("stage: %v", err)
 	}
 	if _, err := io.Copy(io.Discard, body); !isDown(err) {
-		t.Errorf("fetch: %v", err)
+		t.Errorf("fetch: %v, want a DownError", err)
 	}
 }
 
@@ -398,6 +399,6 @@ func TestHeartbeatsContinueDuringLongTransfers(t *testing.T) {
 		}
 	}
 	if got := seen.String(); got != "[]" {
-		t.Errorf("it went down: %v", got)
+		t.Errorf("the peer went down (%v), want it to stay up", got)
 	}
 }

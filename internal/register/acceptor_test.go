@@ -8,23 +8,27 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// bal makes a ballot, version or operation that is easy to read.
+// bal is shorthand for a Stamp, which serves as a ballot, a version or an operation ID.
 func bal(t int, node ring.NodeID) Stamp { return Stamp{Time(t), node} }
 
 func prepare(b Stamp) Message { return Message{Phase: Prepare, Ballot: b} }
 func accept(b Stamp) Message  { return Message{Phase: Accept, Record: &Record{Ballot: b, Kind: Data}} }
 
+// learn returns a Learn message, which tells a replica that the record at ballot b is chosen. The evidence time is the
+// start of the survey of replicas that found the record.
 func learn(b Stamp, evidence int) Message {
 	return Message{Phase: Learn, Record: &Record{Ballot: b, Kind: Data}, Evidence: Time(evidence)}
 }
 
-// A copied is one key at one acceptor. Its disk carries out every step at once.
+// A copied is one acceptor's copy of the key "k". Its fake disk completes every step immediately.
 type copied struct {
 	a     *Acceptor
 	disk  Record
 	loads int
 }
 
+// newCopy returns a copy whose stored record has the given ballot. An acceptor only promises and accepts ballots
+// between a lower limit (its floor) and a durable upper limit (its ceiling).
 func newCopy(ceiling int, accepted Stamp) *copied {
 	c := &copied{a: NewAcceptor(0), disk: Record{Ballot: accepted}}
 	c.a.Raised(Time(ceiling))
@@ -36,6 +40,7 @@ func (c *copied) ask(m Message) Answer {
 	return c.carry(&q)
 }
 
+// carry runs q until it finishes or has to wait for a higher ceiling or for the key's lock (its turn).
 func (c *copied) carry(q *Request) Answer {
 	for {
 		switch q.Step() {
@@ -51,23 +56,23 @@ func (c *copied) carry(q *Request) Answer {
 			c.disk = Record{}
 			q.Stored()
 		case RaiseCeiling:
-			return Answer{Reply: Stale} // stands for a request that needs a higher ceiling
+			return Answer{Reply: Stale} // in these tests, Stale means that the request needs a higher ceiling
 		case AwaitTurn:
 			return Answer{}
 		}
 	}
 }
 
-// Everything that a node has stored must lie below the ceiling with which it restarts. Then the promise of a damaged
-// copy is high enough.
+// Every ballot that a node stores must be below its ceiling. After a restart, a damaged copy relies on the ceiling as
+// an upper bound of the ballots that it may have held.
 func TestLearnWaitsForCeiling(t *testing.T) {
 	c := newCopy(100, bal(10, 1))
 	if a := c.ask(learn(bal(150, 1), 90)); a.Reply != Stale || c.disk.Ballot != bal(10, 1) {
-		t.Errorf("a lesson above the ceiling: %+v, and %v is stored", a, c.disk.Ballot)
+		t.Errorf("Learn above the ceiling: got %+v with %v on disk; want it to wait and store nothing", a, c.disk.Ballot)
 	}
 	c.a.Raised(200)
 	if a := c.ask(learn(bal(150, 1), 90)); a.Reply != Accepted || c.disk.Ballot != bal(150, 1) {
-		t.Errorf("once that is raised: %+v, and %v is stored", a, c.disk.Ballot)
+		t.Errorf("Learn after the ceiling was raised: got %+v with %v on disk; want the new record stored", a, c.disk.Ballot)
 	}
 }
 
@@ -75,31 +80,31 @@ func TestAcceptorFollowsPaxos(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		asked []Message
-		want  string // the last reply, and the ballot that a refusal names
+		want  string // the last reply, followed by the ballot of the refusal or of the returned record
 	}{
 		{"a first prepare is granted", []Message{prepare(bal(10, 1))}, "promised"},
 		{"a lower prepare is refused", []Message{prepare(bal(10, 2)), prepare(bal(10, 1))}, "refused a-2"},
 		{"a promise is given once", []Message{prepare(bal(10, 1)), prepare(bal(10, 1))}, "refused a-1"},
 		{"a higher prepare is granted", []Message{prepare(bal(10, 1)), prepare(bal(10, 2))}, "promised"},
-		{"an accept at its promise is taken", []Message{prepare(bal(10, 1)), accept(bal(10, 1))}, "accepted"},
+		{"an accept at the promised ballot succeeds", []Message{prepare(bal(10, 1)), accept(bal(10, 1))}, "accepted"},
 		{"an accept below the promise is refused", []Message{prepare(bal(10, 2)), accept(bal(10, 1))}, "refused a-2"},
-		{"an accept above all promises is taken", []Message{prepare(bal(10, 2)), accept(bal(11, 1))}, "accepted"},
+		{"an accept above all promises succeeds", []Message{prepare(bal(10, 2)), accept(bal(11, 1))}, "accepted"},
 		{"an accept counts as a promise", []Message{accept(bal(10, 2)), prepare(bal(10, 1))}, "refused a-2"},
 		{"no prepare at the accepted ballot", []Message{accept(bal(10, 2)), prepare(bal(10, 2))}, "refused a-2"},
 		{"no accept below the accepted ballot", []Message{accept(bal(10, 2)), accept(bal(10, 1))}, "refused a-2"},
 		{"an accept that comes twice is acknowledged twice", []Message{accept(bal(10, 2)), accept(bal(10, 2))}, "accepted"},
-		{"what is at or below the floor is not promised", []Message{prepare(bal(4, 9))}, "refused 5-0"},
-		{"what is at or below the floor is not accepted", []Message{accept(bal(4, 9))}, "refused 5-0"},
-		{"what is just above the floor is", []Message{prepare(bal(5, 1))}, "promised"},
-		{"a promise lies below the ceiling", []Message{prepare(bal(100, 1))}, "stale"},
-		{"an accept lies below the ceiling", []Message{accept(bal(100, 1))}, "stale"},
+		{"a prepare at or below the floor is refused", []Message{prepare(bal(4, 9))}, "refused 5-0"},
+		{"an accept at or below the floor is refused", []Message{accept(bal(4, 9))}, "refused 5-0"},
+		{"a prepare just above the floor is granted", []Message{prepare(bal(5, 1))}, "promised"},
+		{"a prepare at the ceiling must wait", []Message{prepare(bal(100, 1))}, "stale"},
+		{"an accept at the ceiling must wait", []Message{accept(bal(100, 1))}, "stale"},
 		{"a chosen state is learned whatever was promised", []Message{prepare(bal(20, 1)), learn(bal(10, 1), 5)}, "accepted"},
-		{"a learned state stands in an accept's way", []Message{prepare(bal(20, 1)), learn(bal(30, 1), 5), accept(bal(20, 1))}, "refused 1e-1"},
+		{"a learned state blocks a lower accept", []Message{prepare(bal(20, 1)), learn(bal(30, 1), 5), accept(bal(20, 1))}, "refused 1e-1"},
 		{"a learned state is shown", []Message{learn(bal(30, 1), 5), {Phase: Look}}, "shown 1e-1"},
 		{"an older state is not learned", []Message{accept(bal(30, 1)), learn(bal(10, 1), 5), {Phase: Look}}, "shown 1e-1"},
-		{"nothing is learned on evidence from below the floor", []Message{learn(bal(30, 1), 4)}, "refused 5-0"},
-		{"a promise shows what is accepted", []Message{accept(bal(30, 1)), prepare(bal(31, 1))}, "promised 1e-1"},
-		{"looking promises nothing", []Message{{Phase: Look}, prepare(bal(6, 1))}, "promised"},
+		{"a Learn with an evidence time below the floor is refused", []Message{learn(bal(30, 1), 4)}, "refused 5-0"},
+		{"a promise returns the accepted record", []Message{accept(bal(30, 1)), prepare(bal(31, 1))}, "promised 1e-1"},
+		{"a Look makes no promise", []Message{{Phase: Look}, prepare(bal(6, 1))}, "promised"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCopy(100, Stamp{})
@@ -125,34 +130,34 @@ func TestRequestsWaitForPendingAccept(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		asked Message
-		first Step   // while ballot 10-1 is being made durable
-		then  string // afterwards
+		first Step   // the request's step while an accept at bal(10, 1) is being stored
+		then  string // the request's answer once that accept is durable
 	}{
-		{"a higher prepare waits and shows it", prepare(bal(11, 1)), AwaitTurn, "promised a-1"},
+		{"a higher prepare waits and returns the new record", prepare(bal(11, 1)), AwaitTurn, "promised a-1"},
 		{"a lower prepare is refused at once", prepare(bal(9, 1)), Done, "refused"},
 		{"a higher accept waits", accept(bal(11, 1)), AwaitTurn, "accepted"},
 		{"the same accept waits, and is acknowledged when it is durable", accept(bal(10, 1)), AwaitTurn, "accepted"},
 		{"a lower accept is refused at once", accept(bal(9, 1)), Done, "refused"},
-		{"looking shows what is durable", Message{Phase: Look}, LoadRecord, "shown a-1"},
+		{"a Look returns the durable record", Message{Phase: Look}, LoadRecord, "shown a-1"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCopy(100, Stamp{})
 			writer := c.a.Begin("k", accept(bal(10, 1)))
 			if s := writer.Step(); s != LoadRecord {
-				t.Fatalf("the accept's first step is %d", s)
+				t.Fatalf("the accept's first step is %d, want LoadRecord", s)
 			}
 			writer.Loaded(Record{})
 			if s := writer.Step(); s != StoreRecord {
-				t.Fatalf("the accept's second step is %d", s)
+				t.Fatalf("the accept's second step is %d, want StoreRecord", s)
 			}
 			if c.a.Free("k", 11) || !c.a.Free("another key", 11) || c.a.Free("another key", 100) {
-				t.Error("free is what need not wait for a turn or a ceiling")
+				t.Error("Free is wrong; want true only if the key is unlocked and the time is below the ceiling")
 			}
 			now := tc.asked
 			now.Now = true
 			impatient := c.a.Begin("k", now)
 			if s := impatient.Step(); tc.first == AwaitTurn && (s != Done || impatient.Answer().Reply != 0) {
-				t.Fatalf("one that must not wait: step %d, answer %+v", s, impatient.Answer())
+				t.Fatalf("non-blocking request: step %d, answer %+v; want Done and no answer", s, impatient.Answer())
 			}
 			q := c.a.Begin("k", tc.asked)
 			if s := q.Step(); s != tc.first {
@@ -165,7 +170,7 @@ func TestRequestsWaitForPendingAccept(t *testing.T) {
 			c.disk = *writer.Message.Record
 			writer.Stored()
 			if writer.Step() != Done || writer.Answer().Reply != Accepted {
-				t.Fatalf("the accept ends as %+v", writer.Answer())
+				t.Fatalf("the accept returned %+v, want Accepted", writer.Answer())
 			}
 			for q.Step() != Done {
 				switch q.Step() {
@@ -174,7 +179,7 @@ func TestRequestsWaitForPendingAccept(t *testing.T) {
 				case StoreRecord:
 					q.Stored()
 				default:
-					t.Fatalf("it still waits: step %d", q.Step())
+					t.Fatalf("the request is still waiting after the accept finished: step %d", q.Step())
 				}
 			}
 			got := q.Answer().Reply.String()
@@ -198,20 +203,20 @@ func TestFailedAcceptIsHiddenButRemembered(t *testing.T) {
 	}
 	q.Fail()
 	if q.Step() != Done || q.Answer().Reply != 0 {
-		t.Errorf("a failed request answers %+v", q.Answer())
+		t.Errorf("a failed request returned %+v, want no answer", q.Answer())
 	}
 	if a := c.ask(Message{Phase: Look}); a.Record.Ballot != bal(3, 1) {
-		t.Errorf("shown is %v, which is not on disk", a.Record.Ballot)
+		t.Errorf("Look returned ballot %v, want the ballot on disk", a.Record.Ballot)
 	}
 	if a := c.ask(prepare(bal(9, 1))); a.Reply != Refused {
-		t.Errorf("a ballot below the one that may be on disk is %v", a.Reply)
+		t.Errorf("a prepare below the failed accept's ballot got %v, want Refused", a.Reply)
 	}
 	c.disk.Ballot = bal(10, 1) // the record was written after all
 	if a := c.ask(accept(bal(10, 1))); a.Reply != Accepted {
-		t.Errorf("the same accept again is %v", a.Reply)
+		t.Errorf("the repeated accept got %v, want Accepted", a.Reply)
 	}
 	if c.disk.Kind != None {
-		t.Error("the same accept again was stored again")
+		t.Error("the repeated accept rewrote a record that was already on disk")
 	}
 }
 
@@ -226,7 +231,7 @@ func TestPromisesSurviveRestart(t *testing.T) {
 	}
 	c.a.Raised(200)
 	if a := c.ask(prepare(bal(100, 1))); a.Reply != Promised {
-		t.Errorf("a prepare above the floor is %v", a.Reply)
+		t.Errorf("a prepare above the floor got %v, want Promised", a.Reply)
 	}
 }
 
@@ -235,7 +240,7 @@ func TestFloorNeverExceedsCeiling(t *testing.T) {
 	a.Raised(100)
 	a.Raise(200)
 	if a.Floor() != 100 {
-		t.Errorf("floor %v, ceiling %v", a.Floor(), a.Ceiling())
+		t.Errorf("floor %v, ceiling %v; want them equal", a.Floor(), a.Ceiling())
 	}
 	a.Raised(50)
 	if a.Ceiling() != 100 {
@@ -251,7 +256,7 @@ func TestFloorRisesWithTime(t *testing.T) {
 	if want := now.Add(-Window); a.Floor() != want {
 		t.Errorf("floor %v, want %v", a.Floor(), want)
 	}
-	a.Tick(Time(5)) // from a clock that has just begun
+	a.Tick(Time(5)) // a time close to zero
 	if want := now.Add(-Window); a.Floor() != want {
 		t.Errorf("floor %v after an early time, want %v", a.Floor(), want)
 	}
@@ -265,7 +270,7 @@ func TestRedundantPromisesAreForgotten(t *testing.T) {
 	}
 	c.ask(accept(bal(10, 1)))
 	if n := c.a.Promises(); n != 0 {
-		t.Errorf("%d promises are remembered though the accepted record tells", n)
+		t.Errorf("%d promises are remembered, want 0: the accepted record makes the promise redundant", n)
 	}
 	if c.loads != 1 {
 		t.Errorf("a write cost %d reads of the record, want 1", c.loads)
@@ -273,7 +278,7 @@ func TestRedundantPromisesAreForgotten(t *testing.T) {
 	c.ask(prepare(bal(20, 1)))
 	c.a.Raise(21)
 	if n := c.a.Promises(); n != 0 {
-		t.Errorf("%d promises are remembered though the floor tells", n)
+		t.Errorf("%d promises are remembered, want 0: the floor makes the promise redundant", n)
 	}
 	c.ask(learn(bal(30, 1), 25))
 	c.ask(prepare(bal(5, 1)))
@@ -297,7 +302,7 @@ func TestTooManyPromisesRaiseTheFloor(t *testing.T) {
 			t.Fatalf("%d promises are remembered, limit %d", a.Promises(), a.limit)
 		}
 	}
-	for i := range 1000 { // every promise is still kept, by the table or by the floor
+	for i := range 1000 { // every promise still holds: it is either remembered or covered by the floor
 		q := a.Begin(fmt.Sprint(i), accept(bal(999+i, 2)))
 		if q.Step() != Done || q.Answer().Reply != Refused {
 			t.Fatalf("an accept below promise %d is not refused: %+v", i, q.Answer())
@@ -317,7 +322,7 @@ func TestDamagedCopyGivesNoAnswer(t *testing.T) {
 		{"look", Message{Phase: Look}, false},
 		{"accept", accept(bal(10, 1)), false},
 		{"learn", learn(bal(10, 1), 5), false},
-		{"prepare of a write that replaces it unseen, where there is no other", anew, true},
+		{"prepare of an unconditional write", anew, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			a := NewAcceptor(0)
@@ -327,23 +332,24 @@ func TestDamagedCopyGivesNoAnswer(t *testing.T) {
 				t.Fatalf("step %d", s)
 			}
 			if got := q.Unreadable(); got != tc.answer {
-				t.Fatalf("it goes on: %v", got)
+				t.Fatalf("Unreadable() = %v, want the opposite", got)
 			}
 			if q.Step() != Done {
-				t.Fatal("it is not over")
+				t.Fatal("the request has not finished; want step Done")
 			}
 			if got := q.Answer(); (got.Reply != 0) != tc.answer || got.Damaged != tc.answer {
 				t.Errorf("answer %+v", got)
 			}
 			next := a.Begin("k", prepare(bal(20, 1)))
 			if s := next.Step(); s != LoadRecord {
-				t.Errorf("the key's turn was not given back: step %d", s)
+				t.Errorf("the key's lock was not released: step %d, want LoadRecord", s)
 			}
 		})
 	}
 }
 
-// The bytes of a lesson may arrive slowly. Its evidence stays valid as long as the lesson has the key's turn.
+// Fetching the value for a Learn may be slow. While the Learn holds the key's lock, it stays valid even if the floor
+// passes its evidence time.
 func TestLearnIsCheckedBeforeItsValueIsFetched(t *testing.T) {
 	a := NewAcceptor(0)
 	a.Raised(100)
@@ -351,26 +357,26 @@ func TestLearnIsCheckedBeforeItsValueIsFetched(t *testing.T) {
 	q.Step()
 	q.Loaded(Record{Ballot: bal(3, 1), Kind: Data})
 	if step := q.Step(); step != StoreRecord {
-		t.Fatalf("a lesson above the floor: step %v", step)
+		t.Fatalf("Learn above the floor: step %v, want StoreRecord", step)
 	}
 	a.Raise(50)
 	late := a.Begin("k", accept(bal(60, 1)))
 	if step := late.Step(); step != AwaitTurn {
-		t.Errorf("while a lesson's bytes are fetched an accept has step %v, want that it waits", step)
+		t.Errorf("accept during the Learn's fetch: step %v, want AwaitTurn", step)
 	}
 	look := a.Begin("k", Message{Phase: Look})
 	look.Step()
 	look.Loaded(Record{Ballot: bal(3, 1), Kind: Data})
 	if look.Step(); look.Answer().Record.Ballot != bal(3, 1) {
-		t.Errorf("meanwhile a look is answered with %+v", look.Answer())
+		t.Errorf("Look during the Learn's fetch: got %+v, want the old record", look.Answer())
 	}
 	q.Stored()
 	if q.Step(); q.Answer().Reply != Accepted {
-		t.Errorf("the lesson ends as %+v", q.Answer())
+		t.Errorf("the Learn returned %+v, want Accepted", q.Answer())
 	}
 }
 
-// A node that joins a partition again discards its copies. The acceptor must not take them for stored any more, but must
+// A node that rejoins a partition discards its old copies. The acceptor must forget that they were stored, but must
 // keep its promises.
 func TestForgetKeepsOnlyPromises(t *testing.T) {
 	for _, during := range []bool{false, true} {
@@ -379,7 +385,7 @@ func TestForgetKeepsOnlyPromises(t *testing.T) {
 		q := c.a.Begin("k", learn(bal(5, 1), 50))
 		if during {
 			q.Step()
-			q.Loaded(c.disk) // the request has the key's turn, and has seen the record
+			q.Loaded(c.disk) // the request now holds the key's lock and has read the record
 		}
 		c.a.Forget(func(k string) bool { return k == "k" })
 		if during {
@@ -387,10 +393,10 @@ func TestForgetKeepsOnlyPromises(t *testing.T) {
 		}
 		c.disk = Record{}
 		if a := c.ask(learn(bal(5, 1), 50)); a.Reply != Accepted || c.disk.Ballot != bal(5, 1) {
-			t.Errorf("during a request %v: %+v, but %v is stored", during, a, c.disk.Ballot)
+			t.Errorf("Learn after Forget (mid-request: %v): got %+v with %v on disk; want the record stored", during, a, c.disk.Ballot)
 		}
 		if a := c.ask(prepare(bal(7, 1))); a.Reply != Refused {
-			t.Errorf("during a request %v: %+v, against the promise", during, a)
+			t.Errorf("prepare below the promise after Forget (mid-request: %v): got %+v, want Refused", during, a)
 		}
 	}
 }

@@ -19,7 +19,7 @@ func TestWriteToOneReplicaAllocatesTwice(t *testing.T) {
 		m = o.Outbox()[0]
 		o.Deliver(1, m.Round, Answer{Reply: Accepted})
 		if !o.Decided() {
-			t.Fatal("undecided")
+			t.Fatal("the write is still undecided after the only replica accepted it")
 		}
 	})
 	if got > 2 {

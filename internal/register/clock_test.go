@@ -11,13 +11,13 @@ func TestStampsRiseDespiteWallClockChanges(t *testing.T) {
 	c := NewClock(3, 0)
 	last := c.Now(wall)
 	if last.Node != 3 || last.Time.Wall() != wall {
-		t.Errorf("first stamp %v is not of node 3 at %v", last, wall)
+		t.Errorf("first stamp is %v, want node 3 and time %v", last, wall)
 	}
 	for _, step := range []time.Duration{0, time.Millisecond, -time.Hour, -time.Hour, 2 * time.Hour, 0} {
 		wall = wall.Add(step)
 		s := c.Now(wall)
 		if !last.Less(s) {
-			t.Errorf("stamp %v follows %v after the wall clock moved by %v", s, last, step)
+			t.Errorf("stamp %v follows %v after the wall clock moved by %v; want a higher stamp", s, last, step)
 		}
 		last = s
 	}
@@ -33,14 +33,14 @@ func TestClockGoesOnSlowlyWhileTheWallClockIsBehind(t *testing.T) {
 		c.Time(wall)
 	}
 	if passed := c.Time(wall).Wall().Sub(first.Wall()); passed < 4*time.Second || passed > 5*time.Second {
-		t.Errorf("hybrid time moved by %v while 10 s passed", passed)
+		t.Errorf("hybrid time advanced by %v in 10 s, want 4 to 5 s", passed)
 	}
 	before := c.Time(wall)
 	if passed := c.Time(wall.Add(30 * time.Minute)).Wall().Sub(before.Wall()); passed > time.Second {
-		t.Errorf("a correction of the wall clock by half an hour moved hybrid time by %v", passed)
+		t.Errorf("a correction of the wall clock by half an hour moved hybrid time by %v, want at most 1 s", passed)
 	}
 	if now := c.Time(wall.Add(2 * time.Hour)); now != TimeOf(wall.Add(2*time.Hour)) {
-		t.Errorf("hybrid time is %v, not that of the wall clock, which has caught up", now.Wall())
+		t.Errorf("hybrid time is %v; want it to match the wall clock, which has caught up", now.Wall())
 	}
 }
 
@@ -58,7 +58,7 @@ func TestClocksDoNotDriveEachOtherAhead(t *testing.T) {
 			heard = c.Time(wall)
 		}
 		if still := heard.Wall().Sub(wall); still > max(0, ahead-5*time.Second) {
-			t.Errorf("hybrid time, which was ahead by %v, is ahead by %v after 10 s", ahead, still)
+			t.Errorf("hybrid time started %v ahead and is %v ahead after 10 s; want no lead, or at least 5 s less", ahead, still)
 		}
 	}
 }
@@ -68,7 +68,7 @@ func TestClockBeginsAtTheCeiling(t *testing.T) {
 	ceiling := TimeOf(wall).Add(5 * time.Second)
 	c := NewClock(1, ceiling)
 	if s := c.Now(wall); s.Time <= ceiling {
-		t.Errorf("first stamp %v after a restart does not lie above the ceiling %v", s.Time, ceiling)
+		t.Errorf("first stamp after a restart is %v, want it above the saved upper limit %v", s.Time, ceiling)
 	}
 }
 
@@ -90,11 +90,11 @@ func TestClockPassesMergedTime(t *testing.T) {
 			heard := TimeOf(wall.Add(tc.ahead))
 			err := c.Merge(heard, wall)
 			if skew := (*SkewError)(nil); (err == nil) != tc.taken || err != nil && !errors.As(err, &skew) {
-				t.Fatalf("Merge = %v, want it to be taken: %v", err, tc.taken)
+				t.Fatalf("Merge = %v, want success: %v", err, tc.taken)
 			}
 			s := c.Now(wall)
 			if tc.taken && s.Time <= heard {
-				t.Errorf("stamp %v does not lie above %v, which was merged", s, heard)
+				t.Errorf("got stamp %v, want it above the merged time %v", s, heard)
 			}
 			if !tc.taken && s.Time != before.Time+1 {
 				t.Errorf("a refused time moved the clock from %v to %v", before, s)
@@ -108,6 +108,6 @@ func TestOwnTimeIsNotRefusedWhenTheWallClockIsPutBack(t *testing.T) {
 	c := NewClock(1, 0)
 	own := c.Now(wall)
 	if err := c.Merge(own.Time, wall.Add(-90*24*time.Hour)); err != nil {
-		t.Errorf("Merge of the clock's own time = %v", err)
+		t.Errorf("Merge of the clock's own time = %v, want nil", err)
 	}
 }

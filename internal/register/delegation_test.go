@@ -35,8 +35,9 @@ func told(r Report) string {
 	return "nothing there"
 }
 
-// The steps of a delegation are: BeginTurn for a remote coordinator (elsewhere) or for the entry node itself (here),
-// Answer with the report of any turn, Overdue, and GiveUp.
+// A turn is one coordinator's attempt at the write. Each case starts turns with elsewhere (a remote coordinator) or
+// here (the node that received the write), and then calls Answer, Overdue or GiveUp. A "taker" is a coordinator that is
+// told that an earlier coordinator may have sent an accept.
 func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 	elsewhere := func(p *Delegation, last Time) string {
 		turn, e := p.BeginTurn(LastBallot(last))
@@ -58,17 +59,17 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1", "done",
 		},
 		{
-			"a refusal of who has the turn counts",
+			"a refusal from the current coordinator counts",
 			func(p *Delegation) []string { s := elsewhere(p, 100); p.Answer(1, refusal); return []string{s} },
 			"turn 1", "refused",
 		},
 		{
-			"so does that there is nothing to delete",
+			"'nothing to delete' from the current coordinator counts",
 			func(p *Delegation) []string { s := here(p); p.Answer(1, nothingTo); return []string{s} },
 			"turn 1", "nothing there",
 		},
 		{
-			"who gave up before it sent anything leaves no trace: the next one is a first one",
+			"no takeover is needed if the coordinator gave up before sending an accept",
 			func(p *Delegation) []string {
 				a := elsewhere(p, 100)
 				p.Answer(1, tooLate)
@@ -77,7 +78,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1, turn 2", "",
 		},
 		{
-			"after one that had sent an accept comes a taker",
+			"a takeover follows a coordinator that sent an accept",
 			func(p *Delegation) []string {
 				a := here(p)
 				p.Answer(1, cutShort)
@@ -86,12 +87,12 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1, turn 2 as taker", "",
 		},
 		{
-			"after one that says nothing too",
+			"a takeover follows a coordinator that does not answer",
 			func(p *Delegation) []string { a := elsewhere(p, 100); p.Overdue(); return []string{a, here(p)} },
 			"turn 1, turn 2 as taker", "",
 		},
 		{
-			"once somebody may have sent an accept, all later ones are takers, whatever came of those between",
+			"once an accept may have been sent, every later turn is a takeover",
 			func(p *Delegation) []string {
 				a := elsewhere(p, 100)
 				p.Overdue()
@@ -113,7 +114,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1, turn 2 as taker", "done",
 		},
 		{
-			"a refusal of an earlier coordinator does not: it may have come before the write was applied by a later one",
+			"an earlier coordinator's refusal is ignored, since a later coordinator may have applied the write",
 			func(p *Delegation) []string {
 				s := []string{elsewhere(p, 100)}
 				p.Overdue()
@@ -125,7 +126,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1, turn 2 as taker", "",
 		},
 		{
-			"nor does that an earlier one knows no more",
+			"an earlier coordinator's unknown outcome is ignored",
 			func(p *Delegation) []string {
 				s := []string{elsewhere(p, 100)}
 				p.Overdue()
@@ -136,12 +137,12 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1, turn 2 as taker", "",
 		},
 		{
-			"where no history tells any more nobody else is asked",
+			"no other coordinator is tried if the history cannot reveal the outcome",
 			func(p *Delegation) []string { s := here(p); p.Answer(1, hopeless); return []string{s} },
 			"turn 1", "unknown",
 		},
 		{
-			"what was decided stays",
+			"a decision is final",
 			func(p *Delegation) []string {
 				s := []string{elsewhere(p, 100)}
 				p.Answer(1, success)
@@ -152,7 +153,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1", "done",
 		},
 		{
-			"giving up what nobody sent says that nothing happened",
+			"giving up before any accept reports that nothing happened",
 			func(p *Delegation) []string {
 				s := []string{elsewhere(p, 100)}
 				p.Answer(1, notBegun)
@@ -162,7 +163,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1", "nothing happened",
 		},
 		{
-			"giving up what somebody may have sent says that it is unknown",
+			"giving up after a possible accept reports an unknown outcome",
 			func(p *Delegation) []string {
 				s := []string{elsewhere(p, 100)}
 				p.Overdue()
@@ -172,7 +173,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 			"turn 1", "unknown",
 		},
 		{
-			"even if the last one was not begun",
+			"the outcome stays unknown even if the last coordinator never started",
 			func(p *Delegation) []string {
 				s := []string{here(p)}
 				p.Answer(1, cutShort)
@@ -192,7 +193,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				got = told(p.Report())
 			}
 			if turns != tc.turns || got != tc.want {
-				t.Errorf("%s: told %q, want %s: %q", turns, got, tc.turns, tc.want)
+				t.Errorf("got %s with result %q, want %s with result %q", turns, got, tc.turns, tc.want)
 			}
 		})
 	}
@@ -212,17 +213,17 @@ func TestLaterTurnsUseHigherBallots(t *testing.T) {
 	}
 	p.Overdue()
 	if p.Passed() != 100 {
-		t.Errorf("the clock must have passed %v, want the last ballot of turn 1", p.Passed())
+		t.Errorf("Passed() = %v, want the ballot limit of turn 1", p.Passed())
 	}
 	p.BeginTurn(LastBallot(300))
 	p.Answer(2, cutShort)
 	if p.Passed() != 300 {
-		t.Errorf("one that has reported may have accepts on their way up to its last ballot, yet the clock must have passed only %v", p.Passed())
+		t.Errorf("Passed() = %v, want 300: accepts may still be in flight after their coordinator has reported", p.Passed())
 	}
 	p.BeginTurn(LastBallot(200))
 	p.Overdue()
 	if p.Passed() != 300 {
-		t.Errorf("the clock must have passed %v, want the highest last ballot of all", p.Passed())
+		t.Errorf("Passed() = %v, want the highest ballot limit of all turns", p.Passed())
 	}
 	highest := Stamp{Time: 200, Node: ^ring.NodeID(0)}
 	if LastBallot(200) != highest || !LastBallot(200).Less(Stamp{Time: 201}) {
@@ -230,8 +231,8 @@ func TestLaterTurnsUseHigherBallots(t *testing.T) {
 	}
 }
 
-// A slow coordinator prepares nothing above its last ballot, and the next coordinator learns that an accept may have
-// been sent.
+// A slow coordinator stops at the highest ballot that it may use (its last ballot). The next coordinator is told that
+// an accept may have been sent.
 func TestSlowCoordinatorStopsAtItsLastBallot(t *testing.T) {
 	p := NewDelegation(bal(0x40, 9))
 	turn, e := p.BeginTurn(LastBallot(0x60))
@@ -246,10 +247,10 @@ func TestSlowCoordinatorStopsAtItsLastBallot(t *testing.T) {
 	o.Timeout()
 	o.Begin(three, bal(0x61, 9))
 	if !o.Decided() || !o.Report().Sent {
-		t.Fatalf("it goes on above its last ballot: %+v", o.Report())
+		t.Fatalf("report above the last ballot: %+v; want the write to end with Sent set", o.Report())
 	}
 	p.Answer(turn, o.Report())
 	if _, e := p.BeginTurn(Stamp{}); !e.SentBefore || p.Decided() {
-		t.Errorf("the next coordinator is told %+v", e)
+		t.Errorf("the next coordinator is told %+v; want SentBefore and an undecided write", e)
 	}
 }

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// The next coordinator must know whether an earlier one may have sent an accept. It must use ballots above all of the
-// earlier one's.
+// A turn is one coordinator's attempt at a write. The next coordinator must know whether an accept may have been sent
+// in an earlier turn. If so, it must use higher ballots than that turn could.
 func TestNextCoordinatorKnowsOfEarlierTurn(t *testing.T) {
 	failed := errors.New("no way to the others")
 	unknown := &UnknownError{Cause: failed}
@@ -14,19 +14,19 @@ func TestNextCoordinatorKnowsOfEarlierTurn(t *testing.T) {
 	last := LastBallot(100)
 	for _, tc := range []struct {
 		name   string
-		last   Stamp // of the first turn
+		last   Stamp // highest ballot allowed in the first turn
 		step   func(p *Delegation)
 		taker  bool
 		passed Time
 		over   bool
 	}{
-		{"not begun", last, func(p *Delegation) { p.Answer(1, Report{Err: failed}) }, false, 0, false},
+		{"not started", last, func(p *Delegation) { p.Answer(1, Report{Err: failed}) }, false, 0, false},
 		{"overdue", last, func(p *Delegation) { p.Overdue() }, true, 100, false},
-		{"begun elsewhere, and given up", last, func(p *Delegation) { p.Answer(1, Report{Sent: true, Err: unknown}) }, true, 100, false},
-		{"begun here, and given up", Stamp{}, func(p *Delegation) { p.Answer(1, Report{Sent: true, Err: unknown}) }, true, 0, false},
+		{"a remote coordinator gives up after an accept", last, func(p *Delegation) { p.Answer(1, Report{Sent: true, Err: unknown}) }, true, 100, false},
+		{"the local coordinator gives up after an accept", Stamp{}, func(p *Delegation) { p.Answer(1, Report{Sent: true, Err: unknown}) }, true, 0, false},
 		{"applied", last, func(p *Delegation) { p.Answer(1, Report{Sent: true, Changed: true}) }, false, 0, true},
 		{"refused", last, func(p *Delegation) { p.Answer(1, Report{Err: ErrPrecondition}) }, false, 0, true},
-		{"lost", last, func(p *Delegation) { p.Answer(1, Report{Sent: true, Lost: true, Err: unknown}) }, false, 0, true},
+		{"outcome cannot be determined", last, func(p *Delegation) { p.Answer(1, Report{Sent: true, Lost: true, Err: unknown}) }, false, 0, true},
 	} {
 		p := NewDelegation(operation)
 		if turn, e := p.BeginTurn(tc.last); turn != 1 || e.SentBefore || e.Operation != operation || e.Last != tc.last {
@@ -40,7 +40,7 @@ func TestNextCoordinatorKnowsOfEarlierTurn(t *testing.T) {
 			continue
 		}
 		if turn, e := p.BeginTurn(Stamp{}); turn != 2 || e.SentBefore != tc.taker {
-			t.Errorf("%s: turn %d, %+v; want taker %v", tc.name, turn, e, tc.taker)
+			t.Errorf("%s: turn %d, %+v; want SentBefore = %v", tc.name, turn, e, tc.taker)
 		}
 	}
 }
@@ -54,7 +54,7 @@ func TestOnlySuccessOfEarlierCoordinatorCounts(t *testing.T) {
 		{"success", Report{Sent: true, Changed: true}, true},
 		{"nothing to delete", Report{}, false},
 		{"refusal", Report{Err: ErrPrecondition}, false},
-		{"lost", Report{Sent: true, Lost: true, Err: &UnknownError{}}, false},
+		{"outcome cannot be determined", Report{Sent: true, Lost: true, Err: &UnknownError{}}, false},
 	} {
 		p := NewDelegation(Stamp{Time: 5, Node: 1})
 		p.BeginTurn(LastBallot(100))
@@ -78,7 +78,7 @@ func TestGiveUpReportsPossibleWrite(t *testing.T) {
 		p.GiveUp(failed)
 		var unknown *UnknownError
 		if r := p.Report(); !errors.Is(r.Err, failed) || errors.As(r.Err, &unknown) != sent || r.Sent != sent {
-			t.Errorf("sent %v: %+v", sent, r)
+			t.Errorf("accept possibly sent: %v; got %+v, want the cause, and an unknown outcome only if sent", sent, r)
 		}
 	}
 }

@@ -6,7 +6,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// mending begins to mend a damaged copy, up to the step that requests the round.
+// mending starts a Mend request, which repairs a damaged copy. It runs the request until it asks for a Paxos round
+// among the other replicas.
 func mending(t *testing.T, a *Acceptor) *Request {
 	t.Helper()
 	q := a.Begin("k", Message{Phase: Mend})
@@ -14,12 +15,12 @@ func mending(t *testing.T, a *Acceptor) *Request {
 		t.Fatalf("step %d", s)
 	}
 	if s := q.Step(); s != GatherRecord {
-		t.Fatalf("step %d, want that the others are asked", s)
+		t.Fatalf("step %d, want GatherRecord", s)
 	}
 	return &q
 }
 
-// again steps the request after the round, and reports the copy as still damaged.
+// again resumes q after the Paxos round, reports that the copy is still damaged, and returns the next step.
 func again(t *testing.T, q *Request) Step {
 	t.Helper()
 	if s := q.Step(); s != LoadRecord || !q.Unreadable() {
@@ -38,34 +39,36 @@ func TestMendedCopyTakesRecordOfTheOthers(t *testing.T) {
 	}
 	q.Stored()
 	if q.Step() != Done || q.Answer().Reply != Accepted {
-		t.Errorf("answer %+v", q.Answer())
+		t.Errorf("answer %+v, want Accepted", q.Answer())
 	}
 	c := copied{a: a, disk: *q.Message.Record}
 	if late := c.ask(accept(bal(19, 2))); late.Reply != Refused {
-		t.Errorf("an accept below it: %+v", late)
+		t.Errorf("accept below the repaired record's ballot: got %+v, want Refused", late)
 	}
 }
 
-// Everything that the others have purged lies below their floors. The mended copy must refuse it, too.
+// A replica refuses ballots at or below its floor, and purges only records below it. The repaired replica must adopt
+// the highest floor of the other replicas, so that purged records cannot come back.
 func TestMendWithoutRecordRaisesFloor(t *testing.T) {
 	a := NewAcceptor(0)
 	a.Raised(100)
 	q := mending(t, a)
 	q.Gathered(Found{Epoch: 1, Floor: 150})
 	if s := q.Step(); s != RaiseCeiling || q.Message.Time() != 150 {
-		t.Fatalf("step %d up to %d, want a ceiling above the others' floor", s, q.Message.Time())
+		t.Fatalf("step %d with time %d, want RaiseCeiling with the other replicas' floor, 150", s, q.Message.Time())
 	}
 	a.Raised(200)
 	if s := again(t, q); s != ClearRecord || a.Floor() != 150 {
-		t.Fatalf("step %d with floor %d", s, a.Floor())
+		t.Fatalf("step %d with floor %d, want ClearRecord with floor 150", s, a.Floor())
 	}
 	q.Stored()
 	if q.Step() != Done || q.Answer().Reply != Accepted {
-		t.Errorf("answer %+v", q.Answer())
+		t.Errorf("answer %+v, want Accepted", q.Answer())
 	}
 }
 
-// After the mend's round, the copy may have held a newer record.
+// If the copy is rewritten and damaged again during a repair, the repair must fail. Its result may be older than the
+// record that was lost the second time.
 func TestMendDoesNotCoverLaterDamage(t *testing.T) {
 	a := NewAcceptor(0)
 	a.Raised(100)
@@ -74,26 +77,27 @@ func TestMendDoesNotCoverLaterDamage(t *testing.T) {
 	c.ask(accept(bal(30, 2))) // a record is stored during the round, and is damaged later
 	q.Gathered(Found{Epoch: 1, Record: Record{Ballot: bal(20, 1), Kind: Data}})
 	if s := again(t, q); s != Done || q.Answer().Reply != Refused {
-		t.Errorf("step %d, answer %+v", s, q.Answer())
+		t.Errorf("step %d, answer %+v; want Done and Refused", s, q.Answer())
 	}
 	if len(a.mends) > 0 {
-		t.Error("it is still remembered")
+		t.Error("the acceptor still tracks the refused repair")
 	}
 }
 
 func TestSoundCopyIsNotMended(t *testing.T) {
 	c := newCopy(100, bal(10, 1))
 	if a := c.ask(Message{Phase: Mend}); a.Reply != Accepted || c.disk.Ballot != bal(10, 1) {
-		t.Errorf("a sound copy: %+v, the disk holds %v", a, c.disk.Ballot)
+		t.Errorf("repair of an undamaged copy: got %+v with %v on disk; want Accepted and no change", a, c.disk.Ballot)
 	}
 	q := mending(t, c.a)
 	q.Fail()
 	if len(c.a.mends) > 0 || c.a.Promises() > 0 {
-		t.Error("a mend that was given up is remembered")
+		t.Error("the acceptor still tracks the abandoned repair")
 	}
 }
 
-// While a partition moves, a mend needs a majority of the others in both sets.
+// A repair needs a majority of the other replicas. While a partition moves, it needs such a majority in both the
+// current and the next set.
 func TestMendNeedsMajorityOfTheOthers(t *testing.T) {
 	shown := func(b Stamp, floor int) Answer {
 		return Answer{Reply: Promised, Record: Record{Ballot: b, Version: b, Kind: Data}, Floor: Time(floor)}
@@ -109,9 +113,9 @@ func TestMendNeedsMajorityOfTheOthers(t *testing.T) {
 		{"two of four others", ring.Set{Current: []ring.NodeID{1, 2, 3, 4, 5}}, []ring.NodeID{2, 3}, false},
 		{"three of four others", ring.Set{Current: []ring.NodeID{1, 2, 3, 4, 5}}, []ring.NodeID{2, 3, 4}, true},
 		{"two of three others", ring.Set{Current: []ring.NodeID{1, 2, 3, 4}}, []ring.NodeID{2, 3}, true},
-		{"the one other", ring.Set{Current: []ring.NodeID{1, 2}}, []ring.NodeID{2}, true},
-		{"one set's others only", ring.Set{Current: []ring.NodeID{1, 2, 3}, Next: []ring.NodeID{1, 4, 5}}, []ring.NodeID{2, 3}, false},
-		{"both sets' others", ring.Set{Current: []ring.NodeID{1, 2, 3}, Next: []ring.NodeID{1, 2, 4}}, []ring.NodeID{2, 3, 4}, true},
+		{"the only other replica", ring.Set{Current: []ring.NodeID{1, 2}}, []ring.NodeID{2}, true},
+		{"a majority in the current set only", ring.Set{Current: []ring.NodeID{1, 2, 3}, Next: []ring.NodeID{1, 4, 5}}, []ring.NodeID{2, 3}, false},
+		{"a majority in both sets", ring.Set{Current: []ring.NodeID{1, 2, 3}, Next: []ring.NodeID{1, 2, 4}}, []ring.NodeID{2, 3, 4}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewMend(1)
@@ -119,7 +123,7 @@ func TestMendNeedsMajorityOfTheOthers(t *testing.T) {
 			round := uint32(0)
 			for _, m := range o.Outbox() {
 				if m.To == 1 || m.Phase != Prepare {
-					t.Fatalf("it asks %v of %v", m.Phase, m.To)
+					t.Fatalf("the repair sent %v to %v, want only prepares to other replicas", m.Phase, m.To)
 				}
 				round = m.Round
 			}
@@ -128,19 +132,19 @@ func TestMendNeedsMajorityOfTheOthers(t *testing.T) {
 			}
 			out := o.Outbox()
 			if enough := len(out) > 0; enough != tc.enough {
-				t.Fatalf("it goes on with %d messages", len(out))
+				t.Fatalf("the repair sent %d messages; want accepts exactly if a majority has promised", len(out))
 			}
 			if !tc.enough {
 				return
 			}
 			for _, m := range out {
 				if m.Phase != Accept || m.Record.Ballot != bal(50, 1) || m.Record.Version != bal(9+len(tc.promises), 2) {
-					t.Errorf("it proposes %+v", m.Record)
+					t.Errorf("the repair proposed %+v, want the newest version at the repair's ballot", m.Record)
 				}
 				o.Deliver(m.To, m.Round, Answer{Reply: Accepted})
 			}
 			if rec, err := o.State(); !o.Decided() || err != nil || rec.Ballot != bal(50, 1) {
-				t.Errorf("it gives %v, %v", rec.Ballot, err)
+				t.Errorf("State() returned ballot %v, %v; want the repair's ballot and no error", rec.Ballot, err)
 			}
 		})
 	}
@@ -153,6 +157,6 @@ func TestMendWithoutRecordReturnsHighestFloor(t *testing.T) {
 		o.Deliver(m.To, m.Round, Answer{Reply: Promised, Floor: Time(10 * m.To)})
 	}
 	if rec, err := o.State(); !o.Decided() || err != nil || rec.Kind != None || o.Floor() != 30 {
-		t.Errorf("%v, %v, floor %d", rec, err, o.Floor())
+		t.Errorf("got %v, %v, floor %d; want no record, no error, floor 30", rec, err, o.Floor())
 	}
 }

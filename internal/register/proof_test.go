@@ -6,8 +6,10 @@ import (
 
 func grave(b Stamp) Record { return Record{Ballot: b, Version: b, Kind: Tombstone} }
 
-func purge(b Stamp, epoch uint64, after int) Message {
-	return Message{Phase: Purge, Epoch: epoch, Ballot: b, Evidence: Time(after)}
+// purge returns a message with a proof: the statement that every replica holds the tombstone at ballot b. A replica may
+// remove the proven tombstone once its floor (its lower limit for ballots) has passed proofTime.
+func purge(b Stamp, epoch uint64, proofTime int) Message {
+	return Message{Phase: Purge, Epoch: epoch, Ballot: b, Evidence: Time(proofTime)}
 }
 
 // graveyard makes a copy that holds a tombstone of ballot 10.
@@ -17,7 +19,8 @@ func graveyard() *copied {
 	return c
 }
 
-// due removes the tombstones that are due. It returns the number of requests, and the reply to the last one.
+// due runs the purge requests that are due, and fails those from another epoch. It returns the number of requests and
+// the reply to the last one.
 func (c *copied) due(epoch uint64) (n int, last Reply) {
 	for _, q := range c.a.Due(10) {
 		n++
@@ -36,14 +39,14 @@ func TestTombstoneIsPurgedOnceProvenAndBelowFloor(t *testing.T) {
 		floor int
 		gone  bool
 	}{
-		{"it is not proven", nil, 60, false},
+		{"there is no proof", nil, 60, false},
 		{"the floor is at the proof's time", []Message{purge(bal(10, 1), 1, 50)}, 50, false},
-		{"the floor has passed it", []Message{purge(bal(10, 1), 1, 50)}, 51, true},
-		{"the proof is of another ballot", []Message{purge(bal(9, 1), 1, 50)}, 60, false},
-		{"the proof is of another epoch", []Message{purge(bal(10, 1), 2, 50)}, 60, false},
+		{"the floor has passed the proof's time", []Message{purge(bal(10, 1), 1, 50)}, 51, true},
+		{"the proof is for another ballot", []Message{purge(bal(9, 1), 1, 50)}, 60, false},
+		{"the proof is from another epoch", []Message{purge(bal(10, 1), 2, 50)}, 60, false},
 		{"a newer record was accepted since", []Message{purge(bal(10, 1), 1, 50), accept(bal(20, 2))}, 60, false},
-		{"a newer record was taught since", []Message{purge(bal(10, 1), 1, 50), learn(bal(20, 2), 30)}, 60, false},
-		{"a later proof does not put it off", []Message{purge(bal(10, 1), 1, 50), purge(bal(10, 1), 1, 70)}, 60, true},
+		{"a newer record was learned since", []Message{purge(bal(10, 1), 1, 50), learn(bal(20, 2), 30)}, 60, false},
+		{"a later proof does not delay the purge", []Message{purge(bal(10, 1), 1, 50), purge(bal(10, 1), 1, 70)}, 60, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := graveyard()
@@ -53,10 +56,10 @@ func TestTombstoneIsPurgedOnceProvenAndBelowFloor(t *testing.T) {
 			c.a.Raise(Time(tc.floor))
 			c.due(1)
 			if gone := c.disk.Ballot.IsZero(); gone != tc.gone {
-				t.Errorf("the disk holds %v, gone: %v", c.disk.Ballot, tc.gone)
+				t.Errorf("the disk holds %v; want purged = %v", c.disk.Ballot, tc.gone)
 			}
 			if n, _ := c.due(1); n > 0 {
-				t.Errorf("it is due once more")
+				t.Errorf("a purge is still due, want none")
 			}
 		})
 	}
@@ -65,44 +68,44 @@ func TestTombstoneIsPurgedOnceProvenAndBelowFloor(t *testing.T) {
 func TestProofMustNameHeldTombstone(t *testing.T) {
 	c := graveyard()
 	if a := c.ask(purge(bal(9, 1), 1, 50)); a.Reply != Refused || a.Rests != bal(10, 1) {
-		t.Errorf("another ballot: %+v", a)
+		t.Errorf("proof for another ballot: got %+v, want a refusal that names the stored ballot", a)
 	}
 	if a := c.ask(purge(bal(10, 1), 1, 50)); a.Reply != Accepted {
-		t.Errorf("its ballot: %+v", a)
+		t.Errorf("proof for the stored tombstone: got %+v, want Accepted", a)
 	}
 	c.disk = Record{Ballot: bal(11, 1), Kind: Data}
 	if a := c.ask(purge(bal(11, 1), 1, 50)); a.Reply != Refused {
-		t.Errorf("a value: %+v", a)
+		t.Errorf("proof for a record with a value: got %+v, want Refused", a)
 	}
 }
 
-// In another epoch, other nodes may be replicas and hold something else.
+// A proof is valid only in its own epoch. In another epoch, the key may have other replicas that lack the tombstone.
 func TestProofCountsOnlyInItsEpoch(t *testing.T) {
 	c := graveyard()
 	look := Message{Phase: Look, Epoch: 1}
 	if c.ask(look).Proven {
-		t.Error("it is proven before anybody has said so")
+		t.Error("the tombstone is marked as proven before any proof has arrived")
 	}
 	c.ask(purge(bal(10, 1), 1, 50))
 	if !c.ask(look).Proven {
-		t.Error("a look does not show that it is proven")
+		t.Error("a look does not report the tombstone as proven")
 	}
 	if a := c.ask(Message{Phase: Prepare, Epoch: 1, Ballot: bal(20, 2)}); a.Reply != Promised || !a.Proven {
-		t.Errorf("a promise does not show that it is proven: %+v", a)
+		t.Errorf("a promise does not report the tombstone as proven: %+v", a)
 	}
 	if c.ask(Message{Phase: Look, Epoch: 2}).Proven {
-		t.Error("it is proven in another epoch")
+		t.Error("the tombstone counts as proven in another epoch")
 	}
 	c.a.Raise(100)
 	if n, _ := c.due(2); n != 1 {
-		t.Errorf("%d are due", n)
+		t.Errorf("%d purges are due, want 1", n)
 	}
 	if c.disk.Ballot.IsZero() || c.a.Proven() != 0 {
-		t.Error("in another epoch it is purged, or still proven")
+		t.Error("the tombstone was purged or is still proven in the new epoch; want it kept and unproven")
 	}
 }
 
-// Neither an accept, nor a prepare, nor a lesson brings back an older record.
+// After a purge, no Accept, Prepare or Learn can bring back an older record.
 func TestPurgeKeepsOlderRecordsOut(t *testing.T) {
 	c := graveyard()
 	c.ask(purge(bal(10, 1), 1, 50))
@@ -111,14 +114,14 @@ func TestPurgeKeepsOlderRecordsOut(t *testing.T) {
 		t.Fatalf("%d purged, reply %v", n, reply)
 	}
 	for name, m := range map[string]Message{
-		"a late accept": accept(bal(9, 2)), "a prepare of that time": prepare(bal(50, 2)), "a lesson on old evidence": learn(bal(9, 2), 50),
+		"a late accept": accept(bal(9, 2)), "a prepare at the proof's time": prepare(bal(50, 2)), "a Learn from an old survey": learn(bal(9, 2), 50),
 	} {
 		if a := c.ask(m); a.Reply != Refused {
-			t.Errorf("%s: %+v", name, a)
+			t.Errorf("%s: got %+v, want Refused", name, a)
 		}
 	}
 	if a := c.ask(prepare(bal(60, 2))); a.Reply != Promised || !a.Record.Ballot.IsZero() || a.Floor != 51 {
-		t.Errorf("a later prepare: %+v", a)
+		t.Errorf("a later prepare: %+v; want a promise with no record and floor 51", a)
 	}
 }
 
@@ -129,30 +132,31 @@ func TestPurgeWaitsForPendingWrite(t *testing.T) {
 	c.a.Raise(55)
 	writing := c.a.Begin("k", accept(bal(60, 2)))
 	if s := writing.Step(); s != LoadRecord {
-		t.Fatalf("step %d of a write", s)
+		t.Fatalf("the write's first step is %d, want LoadRecord", s)
 	}
 	due := c.a.Due(10)
 	if len(due) != 1 {
-		t.Fatalf("%d are due", len(due))
+		t.Fatalf("%d purges are due, want 1", len(due))
 	}
 	if s := due[0].Step(); s != AwaitTurn {
-		t.Errorf("step %d while a write has the turn", s)
+		t.Errorf("the purge's step is %d while a write holds the key's lock, want AwaitTurn", s)
 	}
 	writing.Loaded(c.disk)
 	c.carry(&writing)
 	if c.carry(&due[0]); c.disk.Kind != Data {
-		t.Errorf("after the write the disk holds a %v", c.disk.Kind)
+		t.Errorf("after the write the disk holds a %v, want a value", c.disk.Kind)
 	}
 }
 
-// The replica's clock must not restart below the time of its evidence. Otherwise, a later proof could be dated before
-// the evidence, and would not keep old lessons out.
+// A survey's Look carries the survey's start time (Evidence). A replica answers only if that time is below its ceiling,
+// the time from which its clock resumes after a restart. Without this rule, a later proof could be dated before the
+// survey, and would not block the survey's outdated Learn messages.
 func TestEvidenceMustLieBelowCeiling(t *testing.T) {
 	c := newCopy(100, bal(10, 1))
 	if a := c.ask(Message{Phase: Look, Evidence: 100}); a.Reply != Stale {
-		t.Errorf("evidence for a time that the ceiling does not cover: %+v", a)
+		t.Errorf("Look with Evidence at the ceiling: got %+v, want it to wait for a higher ceiling", a)
 	}
 	if a := c.ask(Message{Phase: Look, Evidence: 99}); a.Reply != Shown {
-		t.Errorf("evidence for a time below the ceiling: %+v", a)
+		t.Errorf("Look with Evidence below the ceiling: got %+v, want Shown", a)
 	}
 }

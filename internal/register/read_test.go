@@ -7,7 +7,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// show begins a look and delivers these states, beginning with the first member.
+// show starts a read-only round (a Look) and delivers the given answers, one per replica in order.
 func show(o *Operation, set ring.Set, seen ...Answer) {
 	o.Begin(set, Stamp{})
 	for i, m := range o.Outbox() {
@@ -33,14 +33,14 @@ func TestReadNeedsMajorityWithOneBallot(t *testing.T) {
 		want string // the version that was read, or what the operation does next
 	}{
 		{"two of three agree", three, []Answer{old, old}, "20-1"},
-		{"the only one", one, []Answer{recent}, "30-1"},
+		{"a single replica", one, []Answer{recent}, "30-1"},
 		{"one of three proves nothing", three, []Answer{old}, "waits"},
 		{"two that differ prove nothing", three, []Answer{old, recent}, "again"},
-		{"the same version at another ballot is not the same", three, []Answer{old, raised}, "again"},
+		{"the same version at different ballots does not agree", three, []Answer{old, raised}, "again"},
 		{"two agree, whatever the third holds", three, []Answer{old, recent, old}, "20-1"},
-		{"a majority of 'no record' is absent", three, []Answer{none, none}, "0-0"},
+		{"the key is absent if a majority has no record", three, []Answer{none, none}, "0-0"},
 		{"no record and a tombstone are different answers", three, []Answer{none, grave}, "again"},
-		{"no record and a proven tombstone are the same", three, []Answer{none, proven}, "0-0"},
+		{"no record equals a tombstone that all replicas are known to have held", three, []Answer{none, proven}, "0-0"},
 		{"two tombstones agree", three, []Answer{grave, grave}, "30-1"},
 		{"three of five", five, []Answer{old, recent, old, recent, old}, "20-1"},
 		{"a majority of the old set alone", moving, []Answer{old, old, recent}, "waits"},
@@ -50,7 +50,7 @@ func TestReadNeedsMajorityWithOneBallot(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewRead()
 			if o.NeedsBallot() {
-				t.Error("a look needs a ballot")
+				t.Error("NeedsBallot() = true for a new read, want false")
 			}
 			show(o, tc.set, tc.seen...)
 			got := "waits"
@@ -71,40 +71,42 @@ func TestReadNeedsMajorityWithOneBallot(t *testing.T) {
 	}
 }
 
+// If replicas disagree, a read first asks them again. If they still disagree, it settles the newest state: it proposes
+// that state again at a new ballot.
 func TestReadDuringWriteRetriesThenSettles(t *testing.T) {
 	old, recent := Answer{Record: state(Data, 0x20, 0x20)}, Answer{Record: state(Data, 0x30, 0x30)}
 	o := NewRead()
 	for range looksMax + 1 {
 		if o.NeedsBallot() {
-			t.Fatal("it settles without having looked again")
+			t.Fatal("the read started to settle before it had used up its retries")
 		}
 		show(o, three, old, recent)
 	}
 	if !o.Idle() || !o.NeedsBallot() {
-		t.Fatal("it does not settle")
+		t.Fatal("the read did not start to settle after its last retry")
 	}
 	o.Begin(three, bal(0x50, 9))
 	promise(o, 0, old.Record, recent.Record)
 	if !o.Settles() {
-		t.Fatal("it proposes nothing")
+		t.Fatal("the read proposed nothing, want it to settle the newest state")
 	}
 	r := o.Outbox()[0].Record
 	if r.Version != recent.Record.Version || r.Ballot != bal(0x50, 9) || r.Operation != recent.Record.Operation {
-		t.Errorf("it proposes %+v, want the newest state at its own ballot", r)
+		t.Errorf("the read proposed %+v, want the newest state at its own ballot", r)
 	}
 	o.Deliver(1, o.round, Answer{Reply: Refused, Rests: bal(0x60, 8)})
 	if o.Idle() {
-		t.Error("one refusal of three ends the round")
+		t.Error("the round ended after only one of three replicas refused")
 	}
 	o.Deliver(2, o.round, Answer{Reply: Refused, Rests: bal(0x58, 8)})
 	if !o.Idle() || o.NeedsBallot() {
-		t.Error("after a refused settle it does not look again")
+		t.Error("the read did not return to a Look after its proposal was refused")
 	}
 	if o.Rests() != bal(0x60, 8) {
-		t.Errorf("rests on %v, want the highest that was named", o.Rests())
+		t.Errorf("Rests() = %v, want the highest ballot among the refusals", o.Rests())
 	}
 	if o.Sent() {
-		t.Error("a read has nothing of its own to send")
+		t.Error("Sent() = true, want false: a read has no record of its own")
 	}
 }
 
@@ -113,12 +115,12 @@ func TestLateAnswerCompletesRead(t *testing.T) {
 	o := NewRead()
 	show(o, three, old, recent)
 	if !o.Idle() {
-		t.Fatal("it does not pause")
+		t.Fatal("the read is not idle after two different answers")
 	}
 	recent.Reply = Shown
 	o.Deliver(3, o.round, recent)
 	if r, err := o.State(); !o.Decided() || err != nil || r.Version != bal(0x30, 1) {
-		t.Errorf("state %v, %v", r.Version, err)
+		t.Errorf("got version %v, %v; want 30-1 and no error", r.Version, err)
 	}
 }
 
@@ -128,7 +130,7 @@ func TestAnswersToEarlierRoundsAreIgnored(t *testing.T) {
 	early := o.Outbox()[0].Round
 	o.Timeout()
 	if !o.Idle() {
-		t.Fatal("it does not go on after a timeout")
+		t.Fatal("the write is not ready for a new round after a timeout")
 	}
 	o.Deliver(1, early, Answer{Reply: Promised})
 	o.Begin(three, bal(0x51, 9))
@@ -160,23 +162,23 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 		answers int
 	}{
 		{"before any answer", func() *Operation { return begun(put) }, false, 0},
-		{"a promise short of a majority", func() *Operation {
+		{"one promise short of a majority", func() *Operation {
 			o := begun(put)
 			promise(o, 0, Record{})
 			return o
 		}, false, 1},
-		{"with accepts out", func() *Operation {
+		{"after the accepts were sent", func() *Operation {
 			o := begun(put)
 			promise(o, 0, Record{}, Record{})
 			o.Outbox()
 			return o
 		}, true, 0},
-		{"with the accepts still in its hands", func() *Operation {
+		{"with the accepts still in the outbox", func() *Operation {
 			o := begun(put)
 			promise(o, 0, Record{}, Record{})
 			return o
 		}, false, 2},
-		{"settling what it was refused by", func() *Operation {
+		{"while settling the state that failed the condition", func() *Operation {
 			o := begun(putAbsent)
 			promise(o, 0, state(Data, 0x20, 0x20), Record{})
 			o.Outbox()
@@ -208,24 +210,25 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 	}
 }
 
-// After a refusal the operation retries, because a higher ballot may get a quorum. The number of rounds is bounded.
+// An operation fails at once if a majority is down. After a refusal it retries instead, because a higher ballot may get
+// a quorum. The number of rounds is bounded.
 func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	o.Begin(three, bal(0x50, 9))
 	o.Fail(1, o.round, errors.New("down"))
 	if o.Decided() {
-		t.Fatal("a majority could still answer")
+		t.Fatal("the write gave up although a majority could still answer")
 	}
 	o.Fail(2, o.round, errors.New("down"))
 	if !o.Decided() {
-		t.Error("it goes on, though nobody could promise")
+		t.Error("the write continues although a majority is down")
 	}
 	o = NewRead()
 	o.Begin(three, Stamp{})
 	o.Fail(1, o.round, errors.New("down"))
 	o.Fail(3, o.round, errors.New("down"))
 	if !o.Decided() {
-		t.Error("it goes on, though nobody could answer")
+		t.Error("the read continues although a majority is down")
 	}
 	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	for range roundsMax {
@@ -233,12 +236,12 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 		o.Deliver(1, o.round, Answer{Reply: Refused, Rests: bal(0x60, 1)})
 		o.Fail(2, o.round, errors.New("down"))
 		if !o.Idle() {
-			t.Fatal("it does not try again at a higher ballot")
+			t.Fatal("the write does not retry at a higher ballot")
 		}
 	}
 	o.Begin(three, bal(0x50, 9))
 	if !o.Decided() {
-		t.Errorf("it goes on after %d rounds", roundsMax)
+		t.Errorf("the write continues after %d rounds, want it to give up", roundsMax)
 	}
 }
 
@@ -247,7 +250,7 @@ func TestOutdatedEpochEndsTheRound(t *testing.T) {
 	o.Begin(three, bal(0x50, 9))
 	o.Deliver(1, o.round, Answer{Reply: Stale, Epoch: 2})
 	if !o.Idle() {
-		t.Fatal("it goes on with the old set")
+		t.Fatal("the round continues with the outdated replica set")
 	}
 	o.Begin(ring.Set{Epoch: 2, Current: []ring.NodeID{4}}, bal(0x51, 9))
 	if out := o.Outbox(); len(out) != 1 || out[0].To != 4 || out[0].Epoch != 2 {
@@ -276,7 +279,7 @@ func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 	o.Deliver(1, o.round, outdated)
 	o.Deliver(2, o.round, outdated)
 	if !o.Idle() {
-		t.Error("it does not try again, though two of three replicas may soon have the new table")
+		t.Error("the write does not retry, though two of three replicas may soon have the new table")
 	}
 	for o.Rounds() < roundsForTable {
 		o.Begin(newer, bal(0x51, 9))
@@ -294,7 +297,7 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 		o.Begin(one, bal(0x50, 9))
 		if !o.Outbox()[0].Anew {
-			t.Error("an unconditional write to the only copy does not offer to write it anew")
+			t.Error("the Prepare of an unconditional write does not have Anew set")
 		}
 		return o
 	}
@@ -323,7 +326,7 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 				t.Errorf("error %v", err)
 			}
 			if o.Sent() != tc.unknown {
-				t.Errorf("sent: %v", o.Sent())
+				t.Errorf("Sent() = %v, want the opposite", o.Sent())
 			}
 		})
 	}
@@ -345,19 +348,19 @@ func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
 	}{
 		{"put", put, true, "propose value 50-9 then replaced 50-9"},
 		{"delete", del, true, "propose tombstone 50-9 then replaced 50-9"},
-		{"a condition needs to see what it replaces", putOver20, false, "undecided"},
+		{"a conditional put needs the old record", putOver20, false, "undecided"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(40, 9)})
 			o.Begin(one, bal(0x50, 9))
 			m := o.Outbox()[0]
 			if m.Anew != tc.anew {
-				t.Errorf("anew: %v", m.Anew)
+				t.Errorf("Anew = %v, want the opposite", m.Anew)
 			}
 			if m.Anew {
 				o.Deliver(1, m.Round, Answer{Reply: Promised, Damaged: true, Rests: bal(0x30, 1), Floor: 5})
 				if h := o.proposal.History; len(h) != 1 || h[0] != (Past{Version: bal(0x30, 1)}) {
-					t.Errorf("history %v, want that anything that the copy may have held may be in the past", h)
+					t.Errorf("history %v, want only the upper bound that the damaged copy reported", h)
 				}
 			}
 			if got := verdict(o); got != tc.want {

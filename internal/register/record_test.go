@@ -18,7 +18,7 @@ func TestRecordFieldsRoundTrip(t *testing.T) {
 		b := append(r.AppendFields([]byte("before")), "after"...)
 		got, rest, err := DecodeFields(b[len("before"):])
 		if err != nil || string(rest) != "after" || !bytes.Equal(got.AppendFields(nil), r.AppendFields(nil)) {
-			t.Errorf("%+v comes back as %+v before %q, %v", r, got, rest, err)
+			t.Errorf("round trip of %+v returned %+v, remaining bytes %q, error %v", r, got, rest, err)
 		}
 	}
 }
@@ -28,7 +28,7 @@ func TestTruncatedFieldsAreRefused(t *testing.T) {
 	b := r.AppendFields(nil)
 	for n := range b {
 		if got, _, err := DecodeFields(b[:n]); err == nil {
-			t.Fatalf("%d of %d bytes are taken for %+v", n, len(b), got)
+			t.Fatalf("the first %d of %d bytes were decoded as %+v; want an error", n, len(b), got)
 		}
 	}
 }
@@ -44,7 +44,7 @@ func FuzzDecodeFields(f *testing.F) {
 		}
 		again, _, err := DecodeFields(r.AppendFields(nil))
 		if err != nil || !bytes.Equal(again.AppendFields(nil), r.AppendFields(nil)) || len(rest) > len(b) {
-			t.Errorf("%x decodes to %+v, which does not come back: %v", b, r, err)
+			t.Errorf("%x decodes to %+v, which does not survive a round trip: %v", b, r, err)
 		}
 	})
 }
@@ -52,12 +52,12 @@ func FuzzDecodeFields(f *testing.F) {
 func TestStampRoundTrip(t *testing.T) {
 	for _, s := range []Stamp{{}, bal(1, 2), {1<<64 - 1, 1<<32 - 1}} {
 		if got, err := ParseStamp(s.String()); err != nil || got != s {
-			t.Errorf("%v is read as %v, %v", s, got, err)
+			t.Errorf("ParseStamp(%v) = %v, %v; want the original stamp", s, got, err)
 		}
 	}
 	for _, text := range []string{"", "1", "1-", "-1", "1-2-3", "x-1", "1-x", "1-100000000", "10000000000000000-1", " 1-1"} {
 		if got, err := ParseStamp(text); err == nil {
-			t.Errorf("%q is read as %v", text, got)
+			t.Errorf("ParseStamp(%q) = %v, want an error", text, got)
 		}
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
+// A survey compares all copies of a key. If every replica holds the same tombstone, the survey produces a proof: Purge
+// messages that allow the replicas to remove the tombstone.
 func TestSurveyProvesTombstoneHeldByAll(t *testing.T) {
 	three := ring.Set{Epoch: 4, Current: []ring.NodeID{1, 2, 3}}
 	held := Answer{Reply: Shown, Record: grave(bal(10, 1))}
@@ -15,24 +17,24 @@ func TestSurveyProvesTombstoneHeldByAll(t *testing.T) {
 		name    string
 		set     ring.Set
 		answers []Answer
-		after   Time // 0: not proven
+		after   Time // expected time in the Purge messages, or 0 if there must be none
 	}{
-		{"all hold it", three, []Answer{at(30), at(50), at(40)}, 50},
-		{"clocks behind its ballot", three, []Answer{at(7), at(9), at(8)}, 10},
-		{"one does not tell its clock", three, []Answer{at(30), at(50), at(0)}, 0},
-		{"one has not heard when it began", three, []Answer{at(30), at(50), at(6)}, 0},
-		{"one has not answered", three, []Answer{at(30), at(50)}, 0},
-		{"one is of another epoch", three, []Answer{at(30), at(50), {Reply: Stale}}, 0},
-		{"one holds another ballot", three, []Answer{at(30), at(50), {Reply: Shown, Clock: 40, Record: grave(bal(9, 1))}}, 0},
-		{"one holds a value", three, []Answer{at(30), at(50), {Reply: Shown, Clock: 40, Record: Record{Ballot: bal(10, 1), Kind: Data}}}, 0},
-		{"one holds nothing", three, []Answer{at(30), at(50), {Reply: Shown, Clock: 40}}, 0},
+		{"all replicas hold the tombstone", three, []Answer{at(30), at(50), at(40)}, 50},
+		{"all clocks are behind the tombstone's ballot", three, []Answer{at(7), at(9), at(8)}, 10},
+		{"one replica does not report its clock", three, []Answer{at(30), at(50), at(0)}, 0},
+		{"one clock is behind the start of the survey", three, []Answer{at(30), at(50), at(6)}, 0},
+		{"one replica has not answered", three, []Answer{at(30), at(50)}, 0},
+		{"one replica is in another epoch", three, []Answer{at(30), at(50), {Reply: Stale}}, 0},
+		{"one replica holds another ballot", three, []Answer{at(30), at(50), {Reply: Shown, Clock: 40, Record: grave(bal(9, 1))}}, 0},
+		{"one replica holds a value", three, []Answer{at(30), at(50), {Reply: Shown, Clock: 40, Record: Record{Ballot: bal(10, 1), Kind: Data}}}, 0},
+		{"one replica holds nothing", three, []Answer{at(30), at(50), {Reply: Shown, Clock: 40}}, 0},
 		{"the partition moves", ring.Set{Epoch: 4, Current: three.Current, Next: []ring.NodeID{1, 2}}, []Answer{at(30), at(50), at(40)}, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := NewSurvey(tc.set, 7)
 			for _, m := range s.Outbox() {
 				if m.Phase != Look || m.Epoch != 4 || m.Evidence != 7 {
-					t.Errorf("it asks %+v", m)
+					t.Errorf("the survey sent %+v, want a Look with epoch 4 and Evidence 7", m)
 				}
 			}
 			for i, a := range tc.answers {
@@ -40,11 +42,11 @@ func TestSurveyProvesTombstoneHeldByAll(t *testing.T) {
 			}
 			proof := s.Proof()
 			if (len(proof) > 0) != (tc.after > 0) {
-				t.Fatalf("%d messages", len(proof))
+				t.Fatalf("Proof returned %d messages; want messages exactly if the tombstone is proven", len(proof))
 			}
 			for _, m := range proof {
 				if m.Phase != Purge || m.Epoch != 4 || m.Ballot != bal(10, 1) || m.Evidence != tc.after {
-					t.Errorf("it tells %+v", m)
+					t.Errorf("Proof returned %+v, want a Purge with the expected epoch, ballot and time", m)
 				}
 			}
 		})
@@ -66,15 +68,15 @@ func TestSurveySendsOnlyChosenRecords(t *testing.T) {
 		behind  []ring.NodeID
 	}{
 		{"one answer", []Answer{value(10)}, ring.Open, nil},
-		{"one answer, and one that does not tell its clock", []Answer{value(10), {Reply: Shown, Record: value(10).Record}}, ring.Open, nil},
+		{"two answers, one without a clock reading", []Answer{value(10), {Reply: Shown, Record: value(10).Record}}, ring.Open, nil},
 		{"two agree, one lags", []Answer{value(10), value(8), value(10)}, ring.Won, []ring.NodeID{2}},
 		{"two agree, one has nothing", []Answer{value(10), value(10), nothing}, ring.Won, []ring.NodeID{3}},
-		{"two agree on what is not the newest", []Answer{value(10), value(10), value(11)}, ring.Lost, nil},
+		{"two agree, but the third is newer", []Answer{value(10), value(10), value(11)}, ring.Lost, nil},
 		{"all differ", []Answer{value(10), value(11), value(12)}, ring.Lost, nil},
 		{"nothing anywhere", []Answer{nothing, nothing}, ring.Won, nil},
-		{"a proven tombstone is as nothing", []Answer{nothing, tomb(true)}, ring.Won, nil},
-		{"one that is not proven is not", []Answer{nothing, tomb(false)}, ring.Lost, nil},
-		{"nothing at two, a value at one", []Answer{nothing, nothing, value(10)}, ring.Lost, nil},
+		{"a proven tombstone equals no record", []Answer{nothing, tomb(true)}, ring.Won, nil},
+		{"an unproven tombstone differs from no record", []Answer{nothing, tomb(false)}, ring.Lost, nil},
+		{"two have no record, one has a value", []Answer{nothing, nothing, value(10)}, ring.Lost, nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := NewSurvey(ring.Set{Epoch: 4, Current: []ring.NodeID{1, 2, 3}}, 7)
@@ -88,10 +90,10 @@ func TestSurveySendsOnlyChosenRecords(t *testing.T) {
 				node := ring.NodeID(i + 1)
 				m, behind := s.CatchUp(node)
 				if behind != slices.Contains(tc.behind, node) {
-					t.Errorf("%v is behind: %v", node, behind)
+					t.Errorf("CatchUp(%v) reports behind = %v, want the opposite", node, behind)
 				}
 				if behind && (m.To != node || m.Phase != Learn || m.Epoch != 4 || m.Evidence != 7 || m.Record.Ballot != bal(10, 1) || len(m.Sources) != 2) {
-					t.Errorf("%v is sent %+v", node, m)
+					t.Errorf("CatchUp(%v) = %+v, want a Learn of the chosen record with two sources", node, m)
 				}
 			}
 		})

@@ -7,50 +7,51 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The first attempt, at ballot 50, replaces the state with version 20. It may have reached any replicas. The second
-// attempt finds other states.
+// A write's first attempt, at ballot 0x50, times out, so any of the replicas may have accepted it. The cases differ in
+// what the second attempt finds. The base is the state that the first attempt tried to replace. To settle a state is to
+// propose it again at a new ballot. Records at or below a replica's floor may have been purged.
 func TestRetryLooksForEarlierAttempt(t *testing.T) {
 	base := state(Data, 0x21, 0x20, 0x10)
 	for _, tc := range []struct {
 		name   string
 		change Change
 		first  Record // the state that the first attempt replaces
-		floor  int    // at the second attempt
+		floor  int    // the replicas' floor during the second attempt
 		seen   []Record
 		want   string
 	}{
 		{
-			"the newest record is its own: complete it", put, base, 5,
+			"the first attempt is the newest record: complete it", put, base, 5,
 			[]Record{mine(Data, 0x50, 0x50, 0x20), base},
 			"propose value 50-9 then replaced 50-9",
 		},
 		{
-			"its record was replaced: success, once the newer one is settled", put, base, 5,
+			"the first attempt was replaced: success, once the newer one is settled", put, base, 5,
 			[]Record{withMine(state(Data, 0x58, 0x58, 0x50, 0x20), 0), base},
 			"propose value 58-1 then replaced 50-9",
 		},
 		{
-			"its record was replaced by a chosen one: success", put, base, 5,
+			"the first attempt was replaced by a chosen one: success", put, base, 5,
 			[]Record{withMine(state(Data, 0x58, 0x58, 0x57, 0x50), 1), withMine(state(Data, 0x58, 0x58, 0x57, 0x50), 1)},
 			"replaced 50-9",
 		},
 		{
-			"its base is still the newest: propose the same version again", put, base, 5,
+			"the base is still the newest: propose the same version again", put, base, 5,
 			[]Record{base, base},
 			"propose value 50-9 then replaced 50-9",
 		},
 		{
-			"the same if the base has a higher ballot", put, base, 5,
+			"the base has a higher ballot now: propose the same version again", put, base, 5,
 			[]Record{state(Data, 0x55, 0x20, 0x10), base},
 			"propose value 50-9 then replaced 50-9",
 		},
 		{
-			"the newest version is older than the first attempt: evaluate afresh", put, base, 5,
+			"the newest version is older than the first attempt: propose a new version", put, base, 5,
 			[]Record{state(Data, 0x55, 0x48, 0x20), base},
 			"propose value 60-9 then replaced 60-9",
 		},
 		{
-			"the history reaches back before the first attempt: evaluate afresh", put, base, 5,
+			"the history reaches back before the first attempt: propose a new version", put, base, 5,
 			[]Record{state(Data, 0x58, 0x58, 0x57, 0x48), base},
 			"propose value 60-9 then replaced 60-9",
 		},
@@ -60,7 +61,7 @@ func TestRetryLooksForEarlierAttempt(t *testing.T) {
 			"unknown",
 		},
 		{
-			"no record then and now: propose the same version again", put,
+			"no record in either attempt: propose the same version again", put,
 			Record{},
 			0x4f,
 			[]Record{{}, {}},
@@ -74,24 +75,24 @@ func TestRetryLooksForEarlierAttempt(t *testing.T) {
 			"unknown",
 		},
 		{
-			"its base was purged, and the floor has not passed the first attempt", put, base, 0x4f,
+			"the base was purged, and the floor has not passed the first attempt", put, base, 0x4f,
 			[]Record{{}, {}},
 			"propose value 60-9 then done 60-9",
 		},
 		{
-			"a refusal is settled at its own ballot, although the state is chosen", putAbsent,
+			"the condition fails: settle the state although it is already chosen", putAbsent,
 			Record{},
 			5,
 			[]Record{base, base},
 			"propose value 20-1 then refused 20-1",
 		},
 		{
-			"nothing left to delete: settled too", del, base, 5,
+			"nothing is left to delete: settle the tombstone", del, base, 5,
 			[]Record{state(Tombstone, 0x48, 0x48, 0x20), state(Tombstone, 0x48, 0x48, 0x20)},
 			"propose tombstone 48-1 then done 48-1",
 		},
 		{
-			"a refusal that rests on no record cannot be settled", putOver20, base, 5,
+			"the condition fails, but there is no record to settle", putOver20, base, 5,
 			[]Record{{}, {}},
 			"unknown",
 		},
@@ -126,11 +127,11 @@ func TestThirdAttemptLooksForTheFirst(t *testing.T) {
 	attempt(0x60, state(Data, 0x55, 0x48, 0x20)) // a new proposal: the first was not applied
 	attempt(0x70, state(Data, 0x65, 0x58, 0x57))
 	if got := verdict(o); got != "unknown" {
-		t.Errorf("%s, want unknown: the attempt at 50 may be in the past of 57", got)
+		t.Errorf("%s, want unknown: the attempt at 50 may be an ancestor of version 57", got)
 	}
 }
 
-// withMine makes the i-th state of r's history one of the operation's own.
+// withMine replaces entry i of r's history with the first attempt of the write under test.
 func withMine(r Record, i int) Record {
 	r.History[i] = Past{Version: bal(0x50, 9), Operation: bal(40, 9)}
 	return r
@@ -145,16 +146,16 @@ func TestTakeoverAssumesAnEarlierAccept(t *testing.T) {
 		seen   []Record
 		want   string
 	}{
-		{"its own record: complete it", put, 5, []Record{mine(Data, 0x30, 0x30, 0x20), base}, "propose value 30-9 then replaced 30-9"},
-		{"a state from before the operation: evaluate", put, 5, []Record{base, base}, "propose value 50-9 then replaced 50-9"},
+		{"an earlier attempt is found: complete it", put, 5, []Record{mine(Data, 0x30, 0x30, 0x20), base}, "propose value 30-9 then replaced 30-9"},
+		{"a state from before the operation: propose a new version", put, 5, []Record{base, base}, "propose value 50-9 then replaced 50-9"},
 		{
-			"the history reaches back before the operation: evaluate", put, 5,
+			"the history reaches back before the operation: propose a new version", put, 5,
 			[]Record{state(Data, 0x49, 0x49, 0x20), base},
 			"propose value 50-9 then replaced 50-9",
 		},
 		{"the history does not reach back to the operation", put, 5, []Record{state(Data, 0x49, 0x49, 0x48), base}, "unknown"},
-		{"a refusal is settled", putAbsent, 5, []Record{base, base}, "propose value 20-1 then refused 20-1"},
-		{"no record from before the operation: evaluate", put, 0x1f, []Record{{}, {}}, "propose value 50-9 then done 50-9"},
+		{"the condition fails: settle the state", putAbsent, 5, []Record{base, base}, "propose value 20-1 then refused 20-1"},
+		{"no record, and the floor is below the operation: propose a new version", put, 0x1f, []Record{{}, {}}, "propose value 50-9 then done 50-9"},
 		{"no record, but the floor has passed the operation", put, 0x2f, []Record{{}, {}}, "unknown"},
 		{"'no record' cannot be settled: the delete writes a tombstone", del, 0x1f, []Record{{}, {}}, "propose tombstone 50-9 then done 50-9"},
 	} {
@@ -208,21 +209,21 @@ func TestTakeoverProposesTheValueItWasGiven(t *testing.T) {
 		promise(o, 0, Record{}, found)
 		m := o.Outbox()[0]
 		if v := m.Record.Value; string(v.Inline) != string(tc.value.Inline) || v.Stage != tc.value.Stage || v.Length != tc.value.Length {
-			t.Errorf("%s: the proposal holds %+v", tc.name, v)
+			t.Errorf("%s: the proposal holds %+v, want the value passed to NewWrite", tc.name, v)
 		}
 		if staged := tc.value.Inline == nil; len(m.Sources) > 0 != staged {
-			t.Errorf("%s: sources %v", tc.name, m.Sources)
+			t.Errorf("%s: sources %v; want sources only for a staged value", tc.name, m.Sources)
 		}
 		if m.Record.Version != found.Version || m.Record.Ballot != bal(100, 9) || !o.Settles() {
-			t.Errorf("%s: %+v", tc.name, m.Record)
+			t.Errorf("%s: proposed %+v, want the earlier attempt's version at the new ballot", tc.name, m.Record)
 		}
 	}
 }
 
-// A put-if-absent builds on a delete that is not chosen, and its accept reaches one replica only. Its second attempt
-// finds the chosen value at the other two replicas. It must not answer 412 right away: a round that includes the first
-// replica could still complete the write. So it first settles the value at its own ballot, after which no round can
-// complete the write.
+// A put-if-absent sees a tombstone that is not chosen, and its accept reaches only replica 3. Its second attempt finds
+// the chosen value at replicas 1 and 2, so the condition fails. The write must not answer 412 yet, because a round that
+// includes replica 3 could still complete the first attempt. To rule that out, the write first settles the chosen value
+// at a higher ballot.
 func TestRefusedWriteHasNoLaterEffect(t *testing.T) {
 	replicas := map[ring.NodeID]*copied{1: newCopy(1<<20, Stamp{}), 2: newCopy(1<<20, Stamp{}), 3: newCopy(1<<20, Stamp{})}
 	value, tombstone := state(Data, 0x20, 0x20, 0x10), state(Tombstone, 0x25, 0x25, 0x20)
@@ -256,6 +257,6 @@ func TestRefusedWriteHasNoLaterEffect(t *testing.T) {
 		exchange(read, 1, 3)
 	}
 	if got, err := read.State(); err != nil || got.Version != value.Version {
-		t.Errorf("afterwards %v is read (%v), want %v", got.Version, err, value.Version)
+		t.Errorf("a later read returned version %v (%v), want %v", got.Version, err, value.Version)
 	}
 }

@@ -9,7 +9,8 @@ import (
 
 var three = ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3}}
 
-// state makes a record that was accepted at ballot time b. Node 1 drew its version, and its operation one tick before.
+// state returns a record written by node 1 and accepted at ballot time b. Its operation ID is one tick before its
+// version. Any further arguments are the versions in its history.
 func state(kind Kind, b, version int, past ...int) Record {
 	r := Record{Ballot: bal(b, 1), Version: bal(version, 1), Operation: bal(version-1, 1), Kind: kind}
 	for _, v := range past {
@@ -25,7 +26,8 @@ func mine(kind Kind, b, version int, past ...int) Record {
 	return r
 }
 
-// promise delivers promises that show these states, beginning with node 1. All have the given floor.
+// promise delivers one promise for each given record, starting with node 1. Each promise reports the given floor, which
+// is the replica's lower limit for ballots.
 func promise(o *Operation, floor int, seen ...Record) {
 	out := o.Outbox()
 	for i, r := range seen {
@@ -68,6 +70,7 @@ var (
 	putOver20 = Change{Kind: Data, Condition: Condition{IfMatch: Tags{Sent: true, Versions: []Stamp{bal(0x20, 1)}}}}
 )
 
+// In the names of these cases, to settle a state is to propose it again unchanged, so that it is known to be chosen.
 func TestFirstAttemptEvaluatesNewestState(t *testing.T) {
 	none, value, tombstone := Record{}, state(Data, 0x21, 0x20, 0x10), state(Tombstone, 0x21, 0x20, 0x10)
 	older := state(Data, 0x15, 0x15, 0x10)
@@ -77,23 +80,23 @@ func TestFirstAttemptEvaluatesNewestState(t *testing.T) {
 		seen   []Record
 		want   string
 	}{
-		{"no record at a majority is absent", put, []Record{none, none}, "propose value 50-9 then done 50-9"},
+		{"the key is absent if a majority has no record", put, []Record{none, none}, "propose value 50-9 then done 50-9"},
 		{"a put replaces the newest state", put, []Record{older, value}, "propose value 50-9 then replaced 50-9"},
-		{"a put upon a tombstone replaces nothing", put, []Record{tombstone, tombstone}, "propose value 50-9 then done 50-9"},
+		{"a put over a tombstone replaces nothing", put, []Record{tombstone, tombstone}, "propose value 50-9 then done 50-9"},
 		{"a delete leaves a tombstone", del, []Record{value, value}, "propose tombstone 50-9 then replaced 50-9"},
-		{"deleting nothing is success without a write", del, []Record{none, none}, "done 0-0"},
-		{"deleting a tombstone is success without a write", del, []Record{tombstone, tombstone}, "done 20-1"},
+		{"deleting a missing key succeeds without a write", del, []Record{none, none}, "done 0-0"},
+		{"deleting a tombstone succeeds without a write", del, []Record{tombstone, tombstone}, "done 20-1"},
 		{"a tombstone at one replica is settled first", del, []Record{tombstone, older}, "propose tombstone 20-1 then done 20-1"},
-		{"a tombstone beside no record is settled first", del, []Record{tombstone, none}, "propose tombstone 20-1 then done 20-1"},
+		{"a tombstone that another replica lacks is settled first", del, []Record{tombstone, none}, "propose tombstone 20-1 then done 20-1"},
 		{"If-None-Match: * on a value is refused", putAbsent, []Record{value, value}, "refused 20-1"},
-		{"a refusal rests on the newest state, settled first", putAbsent, []Record{value, older}, "propose value 20-1 then refused 20-1"},
+		{"the newest state is settled before the write is refused", putAbsent, []Record{value, older}, "propose value 20-1 then refused 20-1"},
 		{"If-None-Match: * on a tombstone holds", putAbsent, []Record{tombstone, older}, "propose value 50-9 then done 50-9"},
 		{"If-None-Match: * on no record holds", putAbsent, []Record{none, none}, "propose value 50-9 then done 50-9"},
-		{"If-Match on its version holds", putOver20, []Record{value, older}, "propose value 50-9 then replaced 50-9"},
+		{"If-Match on the current version holds", putOver20, []Record{value, older}, "propose value 50-9 then replaced 50-9"},
 		{"If-Match on another version is refused", putOver20, []Record{older, older}, "refused 15-1"},
-		{"If-Match on nothing is refused", putOver20, []Record{none, none}, "refused 0-0"},
-		{"a condition comes before 'nothing to delete'", Change{Kind: Tombstone, Condition: putOver20.Condition}, []Record{none, none}, "refused 0-0"},
-		{"one promise is no majority", put, []Record{value}, "undecided"},
+		{"If-Match on a missing key is refused", putOver20, []Record{none, none}, "refused 0-0"},
+		{"a failed condition takes precedence over 'nothing to delete'", Change{Kind: Tombstone, Condition: putOver20.Condition}, []Record{none, none}, "refused 0-0"},
+		{"one promise is not a majority", put, []Record{value}, "undecided"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(0x40, 9)})
@@ -151,7 +154,7 @@ func TestWriteStopsAtItsLastBallot(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), Last: bal(0x50, 9)})
 	o.Begin(three, bal(0x50, 9))
 	if o.Decided() {
-		t.Fatal("the last ballot itself is not used")
+		t.Fatal("the write gave up at Entry.Last; want that ballot to be allowed")
 	}
 	promise(o, 5, Record{}, Record{})
 	if o.Sent() {
@@ -178,17 +181,17 @@ func TestConditionsAreEvaluatedByTheRFC(t *testing.T) {
 	for _, tc := range []struct {
 		name               string
 		match, noneMatch   Tags
-		value, grave, none bool // whether the condition holds
+		value, grave, none bool // whether the condition holds for a value, a tombstone and no record
 	}{
 		{"no condition", Tags{}, Tags{}, true, true, true},
 		{"If-Match: *", any, Tags{}, true, false, false},
-		{"If-Match with its version", this, Tags{}, true, false, false},
-		{"If-Match with another", other, Tags{}, false, false, false},
-		{"If-Match with nothing of ours", empty, Tags{}, false, false, false},
+		{"If-Match with the current version", this, Tags{}, true, false, false},
+		{"If-Match with another version", other, Tags{}, false, false, false},
+		{"If-Match with no valid version", empty, Tags{}, false, false, false},
 		{"If-None-Match: *", Tags{}, any, false, true, true},
-		{"If-None-Match with its version", Tags{}, this, false, true, true},
-		{"If-None-Match with another", Tags{}, other, true, true, true},
-		{"If-None-Match with nothing of ours", Tags{}, empty, true, true, true},
+		{"If-None-Match with the current version", Tags{}, this, false, true, true},
+		{"If-None-Match with another version", Tags{}, other, true, true, true},
+		{"If-None-Match with no valid version", Tags{}, empty, true, true, true},
 		{"both, one of which does not hold", this, any, false, false, false},
 		{"both hold", this, other, true, false, false},
 	} {
@@ -198,7 +201,7 @@ func TestConditionsAreEvaluatedByTheRFC(t *testing.T) {
 			want bool
 		}{{&value, tc.value}, {&grave, tc.grave}, {&none, tc.none}} {
 			if got := c.Holds(s.r); got != s.want {
-				t.Errorf("%s on %v holds: %v", tc.name, s.r.Kind, got)
+				t.Errorf("%s on %v: Holds = %v, want the opposite", tc.name, s.r.Kind, got)
 			}
 		}
 	}

@@ -5,7 +5,8 @@ import (
 	"unsafe"
 )
 
-// After Grow, the stack does not move while calls need less than room. Without Grow, it moves.
+// After Grow, calls that fit into the reserved space do not make the runtime move the stack. Without Grow, the same
+// calls do move it.
 func TestGrow(t *testing.T) {
 	for _, grows := range []bool{true, false} {
 		moved := make(chan bool)
@@ -19,12 +20,12 @@ func TestGrow(t *testing.T) {
 			moved <- uintptr(unsafe.Pointer(&here)) != before
 		}()
 		if <-moved == grows {
-			t.Errorf("grown %v: the stack moved: %v", grows, !grows)
+			t.Errorf("Grow called: %v, stack moved: %v; want it to move only without Grow", grows, !grows)
 		}
 	}
 }
 
-const frame = 256 // at least this many bytes for each call of dig
+const frame = 256 // minimum stack usage of one call of dig, in bytes
 
 //go:noinline
 func dig(depth int) byte {
@@ -37,7 +38,7 @@ func dig(depth int) byte {
 
 func BenchmarkDeepCallsInNewGoroutine(b *testing.B) {
 	for _, grows := range []bool{false, true} {
-		name := "as it comes"
+		name := "default"
 		if grows {
 			name = "grown"
 		}

@@ -21,7 +21,7 @@ func TestOnlyEOFEndsAValue(t *testing.T) {
 	} {
 		r := iotest.OneByteReader(io.MultiReader(strings.NewReader(tc.text), iotest.ErrReader(tc.then)))
 		if n, last, err := Fill(r, make([]byte, 4)); n != tc.n || last != tc.last || err != tc.err {
-			t.Errorf("%s: %d, %v, %v", tc.name, n, last, err)
+			t.Errorf("%s: Fill = %d, %v, %v; want %d, %v, %v", tc.name, n, last, err, tc.n, tc.last, tc.err)
 		}
 	}
 }
@@ -33,7 +33,7 @@ func TestPositionAgreesWithTheStandardLibrary(t *testing.T) {
 			_, _ = r.ReadByte()
 			want, refused := r.Seek(offset, whence)
 			if got, err := Position(1, 4, offset, whence); (err == nil) != (refused == nil) || err == nil && got != want {
-				t.Errorf("%d from %d: %d, %v; want %d, %v", offset, whence, got, err, want, refused)
+				t.Errorf("offset %d, whence %d: Position = %d, %v; want %d, %v", offset, whence, got, err, want, refused)
 			}
 		}
 	}
