@@ -15,11 +15,12 @@ import (
 
 // A ban is something that some files must not contain.
 type ban struct {
-	where func(file string) bool // file is slash-separated, from the module's root
+	where func(file string) bool // selects the files, by slash-separated path from the module root
 	found func(n ast.Node, imports map[string]string) string
 }
 
-// bans are the rules that import lists alone cannot express.
+// bans returns the rules that import lists alone cannot express. The pure packages (key, ring and register) must not
+// use I/O, the clock, global randomness or goroutines.
 func bans() []ban {
 	pure := func(file string) bool {
 		dir := path.Dir(file)
@@ -43,14 +44,14 @@ func bans() []ban {
 	}
 }
 
-// program tells whether the file belongs to a program, which may end its own process.
+// program reports whether the file belongs to an executable. Unlike a library, an executable may exit the process.
 func program(file string) bool {
 	return strings.HasPrefix(file, "cmd/") || strings.HasPrefix(file, "internal/tools/bench/") || strings.HasPrefix(file, "internal/tools/devcluster/") || strings.HasPrefix(file, "internal/tools/chaos/")
 }
 
-// imported finds imports of a standard package and the packages below it, or of everything below a prefix that ends in
-// a slash. It ignores this module's packages, which TestImportsPointDownwards checks, and xxhash, which the pure
-// packages need.
+// imported returns a check that finds imports of the given paths or of any package below them. The check ignores this
+// module's packages, because TestImportsPointDownwards covers them. It also allows xxhash, which the pure packages
+// need.
 func imported(paths ...string) func(ast.Node, map[string]string) string {
 	return func(n ast.Node, _ map[string]string) string {
 		spec, is := n.(*ast.ImportSpec)
@@ -70,7 +71,7 @@ func imported(paths ...string) func(ast.Node, map[string]string) string {
 	}
 }
 
-// called finds uses of the given functions of a package.
+// called returns a check that finds uses of the given functions of a package.
 func called(pkg string, functions ...string) func(ast.Node, map[string]string) string {
 	return func(n ast.Node, imports map[string]string) string {
 		if from, name := selected(n, imports); from == pkg && slices.Contains(functions, name) {
@@ -141,7 +142,7 @@ func TestCodeContainsNothingBanned(t *testing.T) {
 	}
 }
 
-// banned lists what the file contains but must not.
+// banned returns one message for each violation of a ban in the file.
 func banned(fset *token.FileSet, tree *ast.File, file string) (list []string) {
 	imports := map[string]string{}
 	for _, spec := range tree.Imports {
@@ -158,7 +159,7 @@ func banned(fset *token.FileSet, tree *ast.File, file string) (list []string) {
 		}
 		ast.Inspect(tree, func(n ast.Node) bool {
 			if what := b.found(n, imports); what != "" {
-				list = append(list, file+":"+strconv.Itoa(fset.Position(n.Pos()).Line)+": "+what+" has no place here")
+				list = append(list, file+":"+strconv.Itoa(fset.Position(n.Pos()).Line)+": "+what+" is not allowed in this file")
 			}
 			return true
 		})
@@ -195,7 +196,7 @@ func TestBansCatchViolations(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := banned(fset, tree, tc.file); len(got) != tc.faults {
-			t.Errorf("%s in %s: %q, want %d faults", tc.source, tc.file, got, tc.faults)
+			t.Errorf("%s in %s: %q, want %d violations", tc.source, tc.file, got, tc.faults)
 		}
 	}
 }

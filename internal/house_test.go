@@ -10,22 +10,23 @@ import (
 
 const module = "github.com/estorajed/estorajed"
 
-// anyPackage, as an entry of layers, allows every package.
+// anyPackage is a wildcard in the lists that layers returns: it allows any import from internal/.
 const anyPackage = "*"
 
-// layers lists which packages under internal/ a package may import. Imports point downwards. The pure packages at the
-// bottom import only each other. Mechanisms and services import pure packages and not each other; the edge puts them
-// together.
+// layers maps each package under internal/ to the internal packages that it may import. Imports point downwards. The
+// bottom layer has the pure packages, which import only each other. Above them are the mechanisms and the services.
+// These two groups import pure packages, but neither group imports the other. The top layer, called the edge, wires
+// them together.
 func layers() map[string][]string {
 	return map[string][]string{
-		// pure
+		// pure: no network or disk access
 		"key":       {},
 		"ring":      {"key"},
 		"register":  {"ring"},
 		"stack":     {},
 		"valueio":   {},
 		"inventory": {"key", "register"},
-		// mechanisms: one outside thing each
+		// mechanisms: each wraps one external resource, such as the disk, the network or etcd
 		"store":         {"key", "register", "inventory", "valueio", "store/journal", "store/keyfile", "store/vfs"},
 		"store/journal": {"key", "register"},
 		"store/keyfile": {"key", "register"},
@@ -37,12 +38,12 @@ func layers() map[string][]string {
 		"datadir":       {"exclusive", "ring"},
 		"exclusive":     {},
 		"security":      {},
-		// services: they act through interfaces that they declare
+		// services: the logic, which reaches the mechanisms only through interfaces that it declares
 		"replica":     {"key", "ring", "register"},
 		"coordinator": {"key", "ring", "register", "stack", "valueio"},
 		"repair":      {"key", "ring", "register", "inventory"},
 		"rebalance":   {"ring", "inventory"},
-		// edge
+		// edge: the HTTP interfaces, telemetry and wiring
 		"admin":     {},
 		"api":       {"key", "ring", "register", "security"},
 		"telemetry": {},
@@ -65,7 +66,7 @@ func layers() map[string][]string {
 		// tools
 		"tools/promql":     {"telemetry", "observe"},
 		"tools/dashboards": {"telemetry", "observe"},
-		// rigs
+		// end-to-end test suites
 		"testing/observability": {anyPackage},
 		"testing/compose":       {anyPackage},
 		"testing/install":       {anyPackage},
@@ -78,8 +79,8 @@ func testPackages() []string {
 	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
 }
 
-// keptTo lists external code, by the beginning of its import path, and the packages that may import it. The packages of
-// testPackages may import it as well.
+// keptTo restricts third-party dependencies. It maps an import path prefix to the only packages that may import it. The
+// packages listed by testPackages are exempt.
 func keptTo() map[string][]string {
 	telemetry := []string{"telemetry", "observe", "node"}
 	return map[string][]string{
@@ -96,7 +97,7 @@ func keptTo() map[string][]string {
 	}
 }
 
-// A pkg is a package under internal/ with its imports, without those of its tests.
+// A pkg is a package under internal/ and its imports. Imports of its test files are not included.
 type pkg struct {
 	name    string
 	imports []string
@@ -115,7 +116,7 @@ func TestImportsPointDownwards(t *testing.T) {
 			continue
 		}
 		if _, known := allowed[name]; !known {
-			t.Errorf("package %s is not on the map: give it a line in layers()", name)
+			t.Errorf("package %s has no import rules: add it to layers()", name)
 			continue
 		}
 		for _, fault := range (pkg{name, words[1:]}).faults(allowed[name]) {
@@ -124,20 +125,20 @@ func TestImportsPointDownwards(t *testing.T) {
 	}
 }
 
-// faults returns the package's imports that house and keptTo do not allow.
-func (r pkg) faults(rooms []string) (list []string) {
-	inTestHouse := slices.Contains(testPackages(), r.name)
+// faults returns one message for each import that violates the rules of layers, testPackages or keptTo.
+func (r pkg) faults(allowed []string) (list []string) {
+	isTestPackage := slices.Contains(testPackages(), r.name)
 	for _, imported := range r.imports {
 		other, inside := strings.CutPrefix(imported, module+"/internal/")
 		switch {
-		case inside && slices.Contains(testPackages(), other) && !inTestHouse:
+		case inside && slices.Contains(testPackages(), other) && !isTestPackage:
 			list = append(list, r.name+" imports "+other+", which is for tests only")
-		case inside && !slices.Contains(rooms, other) && !slices.Contains(rooms, anyPackage):
-			list = append(list, r.name+" imports "+other+"; it may import "+strings.Join(rooms, ", "))
+		case inside && !slices.Contains(allowed, other) && !slices.Contains(allowed, anyPackage):
+			list = append(list, r.name+" imports "+other+"; it may import "+strings.Join(allowed, ", "))
 		}
-		for thing, rooms := range keptTo() {
-			if strings.HasPrefix(imported, thing) && !inTestHouse && !slices.Contains(rooms, r.name) {
-				list = append(list, r.name+" imports "+imported+", which belongs to "+strings.Join(rooms, ", "))
+		for prefix, importers := range keptTo() {
+			if strings.HasPrefix(imported, prefix) && !isTestPackage && !slices.Contains(importers, r.name) {
+				list = append(list, r.name+" imports "+imported+", which may only be imported by "+strings.Join(importers, ", "))
 			}
 		}
 	}
@@ -159,13 +160,13 @@ func TestImportMapCatchesWrongImport(t *testing.T) {
 		{"store", "os", 0},
 	} {
 		if got := (pkg{tc.name, []string{tc.imported}}).faults(layers()[tc.name]); len(got) != tc.faults {
-			t.Errorf("%s importing %s: %q, want %d faults", tc.name, tc.imported, got, tc.faults)
+			t.Errorf("%s importing %s: %q, want %d violations", tc.name, tc.imported, got, tc.faults)
 		}
 	}
 }
 
-// topLevel lists what may lie at the repository's top level. make creates the last three, which are not part of the
-// project.
+// topLevel lists the files and folders allowed at the top of the repository. The last three are created by the Makefile
+// and are not checked in.
 func topLevel() []string {
 	return []string{
 		"cmd", "internal", "dashboards", "packaging", "estorajed.service", "go.mod", "go.sum", "Makefile", "docker-compose.yml", "README.md",

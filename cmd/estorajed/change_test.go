@@ -47,7 +47,7 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		asked = ""
 		var out strings.Builder
 		if code := run(t.Context(), strings.Fields(tc.args), nil, &out, &out); code != tc.code || asked != tc.asked || !strings.Contains(out.String(), tc.said) {
-			t.Errorf("%s: code %d, asked for %q, said %q; want %d, %q, %q", tc.args, code, asked, out.String(), tc.code, tc.asked, tc.said)
+			t.Errorf("%s: exit code %d, request %q, output %q; want %d, %q, %q", tc.args, code, asked, out.String(), tc.code, tc.asked, tc.said)
 		}
 	}
 }

@@ -9,7 +9,8 @@ import (
 	"testing"
 )
 
-// choices returns the words that a flag accepts, if there are only some. The error for any other word lists them.
+// choices returns the allowed values of a flag that accepts only a fixed set, and nil for any other flag. It sets an
+// invalid value and extracts the list from the error message.
 func (f flag) choices() []string {
 	err := f.set(&Config{}, "?")
 	if err == nil {
@@ -22,12 +23,13 @@ func (f flag) choices() []string {
 	return append(strings.Split(list[1], ", "), list[2])
 }
 
-// switches returns the flags without a value that only this command has.
+// switches returns the command's own flags, as listed in its usage line. Completion treats them as taking no value.
 func (c command) switches() []string {
 	return regexp.MustCompile(`-[a-z]+`).FindAllString(c.usage, -1)
 }
 
-// bashCompletion needs the package bash-completion only to load the file.
+// bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
+// calls none of that package's functions.
 func bashCompletion(groups []group) string {
 	var names, free []string
 	flags := []string{"-help", "-version"}
@@ -51,7 +53,7 @@ func bashCompletion(groups []group) string {
 				then = "compopt -o dirnames; return"
 			case choices != "":
 				then = "words='" + choices + "'"
-			default: // only the user knows
+			default: // the value is free-form, so there is nothing to suggest
 				free = append(free, "-"+f.name)
 				continue
 			}
@@ -64,7 +66,7 @@ _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='%s'
 	COMPREPLY=()
-	# Of -name=value readline makes three words.
+	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
 		word= joined=yes
 	elif [[ $before == = ]]; then
@@ -89,7 +91,7 @@ _estorajed() {
 `, strings.Join(flags, " "), values.String(), strings.Join(free, " | "), own.String(), strings.Join(names, " "))
 }
 
-// zshCompletion is the body of the function _estorajed, as zsh loads it.
+// zshCompletion returns the completion script for zsh, which zsh loads as the body of the function _estorajed.
 func zshCompletion(groups []group) string {
 	var names, own, flags strings.Builder
 	for _, c := range commands() {
@@ -133,12 +135,12 @@ _arguments $flags
 `, names.String(), flags.String(), own.String())
 }
 
-// zshSpec returns the flag in the form that _arguments of zsh needs.
+// zshSpec describes the flag in the syntax of zsh's _arguments function.
 func (f flag) zshSpec() string {
 	joint, hint, action := "=", ":"+f.hint, " " // the value follows after a space or '='
 	switch choices := strings.Join(f.choices(), " "); {
 	case f.hint == "":
-		joint, hint, action = "=-", "::VALUE", "("+choices+")" // only after '=', if at all
+		joint, hint, action = "=-", "::VALUE", "("+choices+")" // the value is optional and must follow '='
 	case f.hint == "FILE":
 		action = "_files"
 	case f.hint == "FOLDER":
@@ -150,7 +152,7 @@ func (f flag) zshSpec() string {
 	return fmt.Sprintf("'(-%[1]s --%[1]s)'{-,--}%[1]s%[2]s", f.name, quoted(spec))
 }
 
-// quoted returns text as one word of a shell.
+// quoted quotes its argument so that a shell reads it as a single word.
 func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func TestFlagsListTheirChoices(t *testing.T) {
@@ -169,7 +171,7 @@ func TestFlagsListTheirChoices(t *testing.T) {
 }
 
 func TestCompletionInBash(t *testing.T) {
-	for _, tc := range []struct{ line, want string }{ // the words up to the cursor, as readline parts them
+	for _, tc := range []struct{ line, want string }{ // each line ends at the cursor, split as readline would
 		{"", "check-config health status explain drain undrain remove plan forget certs rescue weight pause cancel resume token load"},
 		{"he", "health"},
 		{"-log", "-log-level -log-format"},
@@ -191,7 +193,7 @@ func TestCompletionInBash(t *testing.T) {
 	} {
 		args := append([]string{"-c", `
 			source "$1"
-			compopt() { echo compopt "$@"; } # the real one works only while readline completes
+			compopt() { echo compopt "$@"; } # the builtin works only during a real completion
 			COMP_WORDS=(estorajed "${@:2}") COMP_CWORD=$(($# - 1))
 			_estorajed
 			echo "${COMPREPLY[@]}"`, "bash", packagedPath + "completion.bash"}, strings.Split(tc.line, " ")...)
@@ -205,7 +207,7 @@ func TestCompletionInBash(t *testing.T) {
 	}
 }
 
-// bash and zsh read these words in the same way.
+// Testing with bash is enough, because zsh parses single-quoted words in the same way.
 func TestShellQuotingRoundTrip(t *testing.T) {
 	var command, want strings.Builder
 	command.WriteString(`printf '%s\n'`)

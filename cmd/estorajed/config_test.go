@@ -15,7 +15,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// files is a file system of configuration files for Parse.
+// files is a fake file system for Parse. It maps the paths of configuration files to their contents.
 type files map[string]string
 
 func (f files) read(path string) ([]byte, error) {
@@ -42,7 +42,7 @@ func TestDefaultsAreAValidConfiguration(t *testing.T) {
 		ReplaceAfter: 15 * time.Minute, ScrubPeriod: 7 * 24 * time.Hour,
 	}
 	if diff := cmp.Diff(want, got, ignoreSettings()...); diff != "" {
-		t.Errorf("Parse of nothing (-want +got):\n%s", diff)
+		t.Errorf("Parse without any settings (-want +got):\n%s", diff)
 	}
 }
 
@@ -187,7 +187,7 @@ func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 		}
 		_, err := Parse(args, environ, files{"c.yml": tc.file}.read)
 		if err == nil || err.Error() != tc.want {
-			t.Errorf("Parse(%s; %s; %q)\n says  %v\n want  %s", tc.line, tc.variable, tc.file, err, tc.want)
+			t.Errorf("Parse(%s; %s; %q)\n got   %v\n want  %s", tc.line, tc.variable, tc.file, err, tc.want)
 		}
 	}
 }
@@ -214,7 +214,7 @@ func TestKubernetesServiceLinksAreIgnored(t *testing.T) {
 func TestNodeNamePrecedence(t *testing.T) {
 	long := strings.Repeat("h", 64)
 	for _, tc := range []struct{ line, stored, hostname, want, err string }{
-		{"-name n1", "n2", "box", "n1", ""}, // node.Open then refuses the directory, which belongs to another node
+		{"-name n1", "n2", "box", "n1", ""}, // node.Open later refuses the directory, because it belongs to n2
 		{"", "n2", "box", "n2", ""},
 		{"", "", "box", "box", ""},
 		{"", "n2", long, "n2", ""},
@@ -247,7 +247,7 @@ func TestCheckConfigOutputIsAnEquivalentConfigFile(t *testing.T) {
 		t.Fatalf("%v in\n%s", err, printed.String())
 	}
 	if diff := cmp.Diff(want, got, ignoreSettings()...); diff != "" {
-		t.Errorf("read back (-want +got):\n%s\nof\n%s", diff, printed.String())
+		t.Errorf("the configuration changed when parsed again (-want +got):\n%s\nprinted configuration:\n%s", diff, printed.String())
 	}
 }
 
@@ -266,7 +266,7 @@ func TestConfigFileSizeIsLimited(t *testing.T) {
 		}
 	}
 	if _, err := readConfigFile(filepath.Join(path, "x")); err == nil || errors.Is(err, fs.ErrNotExist) {
-		t.Errorf("a file as a folder: %v", err)
+		t.Errorf("reading a path below a regular file: got %v, want an error other than ErrNotExist", err)
 	}
 }
 
@@ -281,7 +281,7 @@ func FuzzParse(f *testing.F) {
 	f.Fuzz(func(t *testing.T, line, variable, file string) {
 		_, err := Parse(append(words(line), "-config", "c.yml"), []string{variable}, files{"c.yml": file}.read)
 		if err != nil && strings.ContainsAny(err.Error(), "\n\r") {
-			t.Errorf("an error of more than one line: %q", err)
+			t.Errorf("error %q has several lines, want one", err)
 		}
 	})
 }

@@ -19,17 +19,17 @@ func TestHealthReportsWhetherTheNodeServes(t *testing.T) {
 		stdout string
 		stderr string
 	}{
-		{"it serves", 200, `{"status":"ready"}`, succeeded, "ready\n", ""},
-		{"it serves, but something is wrong", 200, `{"status":"ready","trouble":"etcd has no quorum"}`, succeeded, "ready; etcd has no quorum\n", ""},
-		{"it waits", 503, `{"error":"not ready: waiting for node_2","trace_id":"1"}`, failed, "", "estorajed: not ready: waiting for node_2\n"},
-		{"a text stays a line", 503, `{"error":"a\n\u001b[2Jb"}`, failed, "", "estorajed: a  [2Jb\n"},
+		{"ready", 200, `{"status":"ready"}`, succeeded, "ready\n", ""},
+		{"ready with a warning", 200, `{"status":"ready","trouble":"etcd has no quorum"}`, succeeded, "ready; etcd has no quorum\n", ""},
+		{"not ready", 503, `{"error":"not ready: waiting for node_2","trace_id":"1"}`, failed, "", "estorajed: not ready: waiting for node_2\n"},
+		{"control characters are replaced", 503, `{"error":"a\n\u001b[2Jb"}`, failed, "", "estorajed: a  [2Jb\n"},
 		{"another service answers", 200, `<html>`, failed, "", "is not estorajed (200 OK)\n"},
-		{"another service leads elsewhere", 302, ``, failed, "", "is not estorajed (302 Found)\n"},
+		{"another service redirects", 302, ``, failed, "", "is not estorajed (302 Found)\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				if r.URL.Path != "/_ready" {
-					t.Errorf("asked for %s", r.URL.Path)
+					t.Errorf("request for %s, want /_ready", r.URL.Path)
 				}
 				w.Header().Set("Location", "/elsewhere")
 				w.WriteHeader(tc.status)
@@ -66,7 +66,7 @@ func TestHealthUsesTheAddressOfTheNode(t *testing.T) {
 		{"", "127.0.0.1:8000"},
 		{"-port 9", "127.0.0.1:9"},
 		{"-host 10.0.0.1", "10.0.0.1:8000"},
-		{"-host node1", "127.0.0.1:8000"}, // such a node listens on all interfaces
+		{"-host node1", "127.0.0.1:8000"}, // a node whose -host is a name listens on all interfaces
 		{"-host 10.0.0.1 -bind *", "127.0.0.1:8000"},
 		{"-bind 0.0.0.0", "127.0.0.1:8000"},
 		{"-bind ::", "[::1]:8000"},
@@ -77,7 +77,7 @@ func TestHealthUsesTheAddressOfTheNode(t *testing.T) {
 			t.Fatal(err)
 		}
 		if got := c.localAddress(); got != tc.want {
-			t.Errorf("%q: asks %s, want %s", tc.line, got, tc.want)
+			t.Errorf("%q: address %s, want %s", tc.line, got, tc.want)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func TestClientCommandsReadTheInstalledConfiguration(t *testing.T) {
 	installed := files{installedConfig: "host: 10.0.0.7\nport: 8001\n", "other": "host: 10.0.0.8\n"}
 	for _, tc := range []struct{ line, want string }{
 		{"health", "10.0.0.7:8001"},
-		{"health -port 9", "127.0.0.1:9"}, // the flag says that some other node is meant
+		{"health -port 9", "127.0.0.1:9"}, // -port selects another node, so the installed file is ignored
 		{"health -config other", "10.0.0.8:8000"},
 		{"check-config", "127.0.0.1:8000"},
 		{"", "127.0.0.1:8000"}, // a node that is started by hand does not use the package's file

@@ -74,7 +74,7 @@ func TestHostAndPeerPortFollowInitialCluster(t *testing.T) {
 			got = err.Error()
 		}
 		if got != want {
-			t.Errorf("Parse(%s)\n says  %s\n want  %s", line, got, want)
+			t.Errorf("Parse(%s)\n got   %s\n want  %s", line, got, want)
 		}
 	}
 }
@@ -86,7 +86,7 @@ func FuzzMembers(f *testing.F) {
 		list, err := members(text)
 		if err != nil {
 			if strings.Contains(err.Error(), "\n") {
-				t.Errorf("an error of more than one line: %q", err)
+				t.Errorf("error %q has several lines, want one", err)
 			}
 			return
 		}
@@ -95,7 +95,7 @@ func FuzzMembers(f *testing.F) {
 			again = append(again, fmt.Sprintf("%s=http://%s", m.Name, net.JoinHostPort(m.Host, strconv.Itoa(m.Port))))
 		}
 		if same, err := members(strings.Join(again, ",")); err != nil || !slices.Equal(same, list) {
-			t.Errorf("%q gives %v, which read again gives %v, %v", text, list, same, err)
+			t.Errorf("members(%q) = %v, but formatting and parsing that list gives %v, %v", text, list, same, err)
 		}
 	})
 }

@@ -31,7 +31,7 @@ func TestLoadUsesAllMethodsBelowItsPrefix(t *testing.T) {
 	defer store.Close()
 	port := store.Listener.Addr().(*net.TCPAddr).Port
 	if code := run(ctx, []string{"load"}, []string{fmt.Sprintf("ESTORAJED_PORT=%d", port)}, io.Discard, io.Discard); code != succeeded {
-		t.Errorf("exit code %d", code)
+		t.Errorf("exit code %d, want 0", code)
 	}
 	mu.Lock()
 	defer mu.Unlock()
@@ -47,7 +47,7 @@ func TestLoadCountsFailedRequests(t *testing.T) {
 		store := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(status) }))
 		g := &generator{address: store.URL}
 		if got := g.send(t.Context()); got != want {
-			t.Errorf("%d counts as served: %v, want %v", status, got, want)
+			t.Errorf("with status %d, send() = %v, want %v", status, got, want)
 		}
 		store.Close()
 	}

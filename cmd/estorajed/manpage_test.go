@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// manPage is estorajed(8), in the macros of man(7).
+// manPage returns the manual page estorajed(8), written with the man(7) macros.
 func manPage(groups []group) string {
 	var synopsis, meanings, options strings.Builder
 	for _, c := range commands() {
@@ -26,12 +26,12 @@ func manPage(groups []group) string {
 	return fmt.Sprintf(manText, synopsis.String(), meanings.String(), options.String())
 }
 
-// described is the flag's meaning with its default, on one line.
+// described returns the flag's help text and default, on one line.
 func (f flag) described() string {
 	return fmt.Sprintf("%s (default: %s)", f.meaning, cmp.Or(f.unset, f.fallback))
 }
 
-// roff formats text so that it is printed unchanged, on lines of the length that mandoc advises.
+// roff escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc recommends.
 func roff(text string) string {
 	const width = 80
 	var b strings.Builder
@@ -54,7 +54,7 @@ func roff(text string) string {
 func escaped(word string) string {
 	var b strings.Builder
 	if strings.HasPrefix(word, ".") {
-		b.WriteString(`\&`) // otherwise it would be a macro, at the beginning of a line
+		b.WriteString(`\&`) // an unescaped dot at the start of a line would invoke a macro
 	}
 	for _, r := range word {
 		switch escape := map[rune]string{'\\': `\(rs`, '-': `\-`, '\'': `\(aq`, '`': `\(ga`, '^': `\(ha`, '~': `\(ti`, '"': `\(dq`}[r]; {
@@ -69,8 +69,8 @@ func escaped(word string) string {
 	return b.String()
 }
 
-// manText is the manual page with places for the synopsis of the commands, their meanings, and the options. The date is
-// that of the last change.
+// manText is the format string of the manual page. Its three verbs take the synopsis of the commands, their
+// descriptions, and the options. The date in the .TH line is the date of the page's last change.
 const manText = `.\" Written by 'make rewrite'.
 .TH ESTORAJED 8 2026-12-18 estorajed "System Manager's Manual"
 .SH NAME
@@ -95,8 +95,10 @@ at a majority of the key\(aqs replicas.
 .PP
 Without
 .BR \-token\-file ,
-whoever reaches the API may read and write all keys.
-There is no TLS.
+anyone who can reach the API may read and write all keys.
+Without
+.BR \-certs ,
+there is no TLS.
 Keep the ports of peers and etcd on a private network,
 and the API behind a proxy.
 .SH COMMANDS
@@ -105,7 +107,7 @@ Without a command,
 runs a node in the foreground.
 The other commands take the same flags.
 .BR health ", " status " and " explain
-find the node by them.
+use these flags to find the node.
 Without
 .BR \-config ", " \-host ", " \-port ", " \-bind " and " \-initialCluster ,
 they read
@@ -125,7 +127,7 @@ Each flag is also a variable:
 .B \-dataPath
 is
 .BR ESTORAJED_DATA_PATH .
-An empty one counts as not set.
+An empty variable counts as not set.
 The command line wins over the environment,
 which wins over the configuration file.
 .TP
@@ -141,7 +143,7 @@ Limits of the Go runtime.
 .SH FILES
 .TP
 .I /etc/estorajed/estorajed.yaml
-Configuration of the service: one flag a line, without dashes, as in
+Configuration of the service: one flag per line, without dashes, as in
 .BR "port: 8000" .
 .TP
 .I /var/lib/estorajed
@@ -152,7 +154,7 @@ Data directory of the service.
 Success; a node was stopped by a signal.
 .TP
 .B 1
-A node failed while it ran, or the node that was asked does not serve.
+A node failed while running, or the queried node is not serving.
 .TP
 .B 2
 Nothing was started: a flag, the configuration or the data directory is wrong.
@@ -162,15 +164,15 @@ The node was removed from its cluster, or replaced.
 .SH SIGNALS
 .TP
 .BR SIGTERM ", " SIGINT
-Drain and end:
+Shut down gracefully:
 .I /_ready
-says 503 for
+returns 503 for
 .BR \-drain\-delay ,
-then the listener closes, and requests under way end.
+then the listener closes, and requests in progress finish.
 A second signal ends the process at once; no acknowledged write is lost.
 .TP
 .B SIGHUP
-Read the configuration again, and take over what can change at run time,
+Reload the configuration, and apply the settings that can change at run time,
 such as the log level.
 .SH EXAMPLES
 Write, read and delete a key:

@@ -28,19 +28,19 @@ func TestPackagedFilesMatchTheCode(t *testing.T) {
 			continue
 		}
 		if got, err := os.ReadFile(packagedPath + name); err != nil || string(got) != want {
-			t.Errorf("packaging/deb/%s is not what the code says (%v); make rewrite", name, err)
+			t.Errorf("packaging/deb/%s is out of date (read error: %v); run 'make rewrite'", name, err)
 		}
 	}
 }
 
-// A command is a word that may come before the flags.
+// A command is a subcommand of estorajed, such as status.
 type command struct {
 	name    string
-	usage   string // what may follow the command
+	usage   string // synopsis of the command's arguments
 	meaning string
 }
 
-// commands reads the commands from the help, which has the only list of them.
+// commands extracts the subcommands from the help text, the only place that lists them all.
 func commands() (list []command) {
 	var help strings.Builder
 	writeHelp(&help)
@@ -50,15 +50,17 @@ func commands() (list []command) {
 	return list
 }
 
-// exampleConfig is what the package installs as /etc/estorajed/estorajed.yaml. A '#' without a space after it turns a
-// setting off.
+// exampleConfig returns the file that the Debian package installs as /etc/estorajed/estorajed.yaml. Explanations start
+// with "# ". Commented-out settings start with "#" and no space.
 func exampleConfig(groups []group) string {
 	var b strings.Builder
-	b.WriteString(`# Configuration of estorajed, see estorajed(8). A setting without '#' holds; the others show their defaults.
+	b.WriteString(`# Configuration of estorajed, see estorajed(8). Commented-out settings show their defaults; remove the '#' to set one.
 #
-# For a cluster, set 'name', 'host' and 'initialCluster', keep the rest of this file the same on each machine, and run on each
+# For a cluster, set 'name', 'host' and 'initialCluster', and keep the rest of this file the same on all machines.
+# Then run on each machine:
 #     systemctl enable --now --no-block estorajed
-# 'systemctl reload estorajed' takes over what can change at run time, such as the log level. All else needs 'systemctl restart estorajed'.
+# 'systemctl reload estorajed' applies the settings that can change at run time, such as the log level.
+# All other settings need 'systemctl restart estorajed'.
 `)
 	for _, g := range groups {
 		fmt.Fprintf(&b, "\n## %s\n", g.title)
@@ -68,7 +70,8 @@ func exampleConfig(groups []group) string {
 			case "dataPath":
 				fmt.Fprintf(&b, `
 # %s
-# The service may write to no other folder. To use one, give it to the user estorajed, and add these lines with 'systemctl edit estorajed':
+# The service may write only to this folder. To use another folder, make the user estorajed its owner,
+# and add these lines with 'systemctl edit estorajed':
 #     [Service]
 #     ReadWritePaths=/srv/estorajed
 dataPath: /var/lib/estorajed
@@ -81,7 +84,7 @@ dataPath: /var/lib/estorajed
 	return b.String()
 }
 
-// allOn is the example with every setting turned on.
+// allOn returns the example configuration with every setting uncommented.
 func allOn(example string) string {
 	return regexp.MustCompile(`(?m)^#([A-Za-z])`).ReplaceAllString(example, "$1")
 }
@@ -92,7 +95,7 @@ func TestTheExampleConfigurationShowsTheDefaults(t *testing.T) {
 		t.Fatal(err)
 	}
 	example := exampleConfig(table())
-	for what, text := range map[string]string{"as it is": example, "all turned on": allOn(example)} {
+	for what, text := range map[string]string{"unchanged": example, "all settings uncommented": allOn(example)} {
 		got, err := Parse(words("-config c.yml"), nil, files{"c.yml": text}.read)
 		if err != nil {
 			t.Errorf("%s: %v", what, err)
@@ -102,17 +105,18 @@ func TestTheExampleConfigurationShowsTheDefaults(t *testing.T) {
 			t.Errorf("%s (-want +got):\n%s", what, diff)
 		}
 		if notes := got.notes(lookup(nil)); len(notes) > 0 {
-			t.Errorf("%s: %v", what, notes)
+			t.Errorf("%s: got warnings %v, want none", what, notes)
 		}
 	}
 	for _, f := range allFlags() {
 		if f.name != configFlag && !strings.Contains("\n"+allOn(example), "\n"+f.name+": ") {
-			t.Errorf("%s is missing", f.name)
+			t.Errorf("setting %s is missing from the example", f.name)
 		}
 	}
 }
 
-// awkward is a table whose texts are full of characters that have a meaning in roff, YAML and shells.
+// awkward returns a flag table whose defaults and help texts are full of characters that are special in roff, YAML and
+// shells.
 func awkward() []group {
 	random := rand.New(rand.NewPCG(1, 2))
 	text := func() string {
@@ -142,7 +146,7 @@ func TestExampleConfigEscapesYAML(t *testing.T) {
 			t.Errorf("default %q became %q", f.fallback, got[f.name])
 		}
 		if !strings.Contains(example, "\n# "+f.described()+"\n") {
-			t.Errorf("meaning %q is missing", f.meaning)
+			t.Errorf("help text %q is missing from the example", f.meaning)
 		}
 	}
 }

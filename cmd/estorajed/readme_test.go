@@ -20,7 +20,7 @@ const (
 	codePage   = root + "internal/README.md"
 )
 
-const firstPageMax = 12_000 // bytes: a first page only says what this is and how to use it
+const firstPageMax = 12_000 // in bytes; the top-level README only says what the project is and how to use it
 
 func page(t *testing.T, path string) string {
 	t.Helper()
@@ -33,7 +33,7 @@ func page(t *testing.T, path string) string {
 
 func TestReadmeIsShort(t *testing.T) {
 	if length := len(page(t, firstPage)); length > firstPageMax {
-		t.Errorf("README.md has %d bytes, want at most %d: move what is for look-up to the page beside what it describes", length, firstPageMax)
+		t.Errorf("README.md has %d bytes, want at most %d: move reference material to the README of the folder that it describes", length, firstPageMax)
 	}
 }
 
@@ -48,7 +48,7 @@ func TestFlagTableMatchesTheCode(t *testing.T) {
 		return
 	}
 	if !*rewrite {
-		t.Fatalf("the table of flags in %s is not what the code says; make rewrite", manualPage)
+		t.Fatalf("the table of flags in %s is out of date; run 'make rewrite'", manualPage)
 	}
 	if err := os.WriteFile(manualPage, []byte(before+begin+markdown()+end+after), 0o644); err != nil {
 		t.Fatal(err)
@@ -66,7 +66,7 @@ func TestPackageMapIsComplete(t *testing.T) {
 			return filepath.SkipDir
 		}
 		name, _ := filepath.Rel(root+"internal", path)
-		if files, _ := filepath.Glob(path + "/*.go"); len(files) > 0 { // otherwise it only holds other packages
+		if files, _ := filepath.Glob(path + "/*.go"); len(files) > 0 { // a folder without Go files is not a package
 			packages = append(packages, filepath.ToSlash(name))
 		}
 		return nil
@@ -81,7 +81,7 @@ func TestPackageMapIsComplete(t *testing.T) {
 	}
 	for _, row := range rows {
 		if !slices.Contains(packages, row) {
-			t.Errorf("%s speaks of internal/%s, which is not there", codePage, row)
+			t.Errorf("%s lists internal/%s, which does not exist", codePage, row)
 		}
 	}
 }
@@ -92,17 +92,17 @@ func TestEachDependencyHasAReason(t *testing.T) {
 	for _, require := range regexp.MustCompile(`(?m)^(?:require )?\t?(\S+\.\S+/\S+) v\S+( // indirect)?$`).FindAllStringSubmatch(page(t, root+"go.mod"), -1) {
 		modules = append(modules, require[1])
 		if direct := require[2] == ""; direct && !slices.Contains(rows, require[1]) {
-			t.Errorf("%s does not say why %s is there", codePage, require[1])
+			t.Errorf("%s gives no reason for the dependency %s", codePage, require[1])
 		}
 	}
 	for _, row := range rows {
 		if !slices.Contains(modules, row) {
-			t.Errorf("%s says why %s is there, but go.mod does not require it", codePage, row)
+			t.Errorf("%s lists the dependency %s, but go.mod does not require it", codePage, row)
 		}
 	}
 }
 
-// firstColumn returns the first cells of all tables with this header, without their quotes.
+// firstColumn returns the first cell of each row, without backquotes, from all tables that start with the given header.
 func firstColumn(text, header string) (cells []string) {
 	inside := false
 	for line := range strings.Lines(text) {
@@ -140,8 +140,7 @@ func TestLinksAndAnchorsAreParsed(t *testing.T) {
 	}
 }
 
-// pages returns all Markdown files of the repository. Files that make creates, and names that begin with a dot, do not
-// belong to it.
+// pages returns all Markdown files of the repository. It skips hidden folders and those created by the Makefile.
 func pages(t *testing.T) (list []string) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
@@ -162,7 +161,7 @@ func pages(t *testing.T) (list []string) {
 	return list
 }
 
-// broken says what is wrong with a relative link; "" if it leads to something.
+// broken returns the reason why a relative link is broken, or "" if its target exists.
 func broken(t *testing.T, from, link string) string {
 	t.Helper()
 	path, anchor, _ := strings.Cut(link, "#")
@@ -209,7 +208,7 @@ func anchorsOf(text string) (anchors []string) {
 	return anchors
 }
 
-// withoutCode removes fenced and indented lines.
+// withoutCode removes fenced and indented code blocks from Markdown text.
 func withoutCode(text string) string {
 	var b strings.Builder
 	fenced := false

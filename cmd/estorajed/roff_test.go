@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-// printed returns a page as a terminal shows it, but with lines so long that nothing has to be broken.
+// printed renders a manual page with groff, for a terminal so wide that no line wraps.
 func printed(t *testing.T, page string) string {
 	t.Helper()
 	groff := exec.Command("groff", "-man", "-Tutf8", "-ww", "-P-cbou", "-rLL=900n")
@@ -36,7 +36,7 @@ func TestRoffEscapingRoundTrip(t *testing.T) {
 	text := plain(printed(t, manPage(awkward())))
 	for _, f := range awkward()[0].flags {
 		if want := plain(fmt.Sprintf("-%s %s %s", f.name, f.hint, f.described())); !strings.Contains(text, want) {
-			t.Errorf("%q is missing", want)
+			t.Errorf("%q is missing from the rendered page", want)
 		}
 	}
 }

@@ -20,7 +20,7 @@ func TestGCPercentFollowsLiveHeap(t *testing.T) {
 		{1 << 30, 100},
 	} {
 		if got := gcPercent(tc.live); got != tc.want {
-			t.Errorf("with %d bytes alive: %d %%, want %d %%", tc.live, got, tc.want)
+			t.Errorf("GC target for a live heap of %d bytes: %d %%, want %d %%", tc.live, got, tc.want)
 		}
 	}
 }
@@ -65,6 +65,6 @@ func TestKilledDatabaseCheckReportsNoDamage(t *testing.T) {
 		}
 	}
 	if err := findDamage("db", exec.Command("/nowhere/reader")); err != nil {
-		t.Errorf("a reader that cannot be started: %v", err)
+		t.Errorf("child process that cannot start: got %v, want no damage reported", err)
 	}
 }

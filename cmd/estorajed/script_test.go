@@ -10,13 +10,13 @@ import (
 	"github.com/rogpeppe/go-internal/testscript"
 )
 
-var rewrite = goflag.Bool("rewrite", false, "write what the golden files should be, instead of comparing")
+var rewrite = goflag.Bool("rewrite", false, "update the golden files instead of comparing against them")
 
 func TestMain(m *testing.M) {
 	testscript.Main(m, map[string]func(){"estorajed": main})
 }
 
-// TestCommandLine runs testdata/script: what the daemon says before it serves.
+// TestCommandLine runs the scripts in testdata/script. They check what the daemon prints before it starts serving.
 func TestCommandLine(t *testing.T) {
 	testscript.Run(t, testscript.Params{
 		Dir:                "testdata/script",
@@ -26,7 +26,7 @@ func TestCommandLine(t *testing.T) {
 	})
 }
 
-// exits CODE PROGRAM ARGS... runs the program and expects that exit code.
+// exits implements the script command "exits CODE PROGRAM ARGS...". It runs PROGRAM and expects it to exit with CODE.
 func exits(ts *testscript.TestScript, neg bool, args []string) {
 	if neg || len(args) < 2 {
 		ts.Fatalf("usage: exits code program [args...]")

@@ -29,7 +29,7 @@ func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
 	} {
 		rest, g, err := parseGrant(strings.Fields(tc.args))
 		if err != nil || !slices.Equal(rest, strings.Fields(tc.rest)) {
-			t.Errorf("%q: %q, %v", tc.args, rest, err)
+			t.Errorf("%q: remaining arguments %q, error %v; want %q", tc.args, rest, err, tc.rest)
 		} else if diff := cmp.Diff(tc.want, g.token); diff != "" {
 			t.Errorf("%q: %s", tc.args, diff)
 		}
@@ -57,7 +57,7 @@ func TestTokenIsPrintedOnce(t *testing.T) {
 	}
 	tokens, err := security.OpenTokens(path)
 	if err != nil || tokens.Find(strings.TrimSuffix(out.String(), "\n")) == nil || strings.Contains(errs.String(), "esto_") {
-		t.Errorf("%v, %q, %q", err, out.String(), errs.String())
+		t.Errorf("error %v, stdout %q, stderr %q; want a valid token on stdout only", err, out.String(), errs.String())
 	}
 	for args, want := range map[string]string{
 		"token shop -read= -token-file " + path: "it has a token shop already",
@@ -66,7 +66,7 @@ func TestTokenIsPrintedOnce(t *testing.T) {
 	} {
 		errs.Reset()
 		if code := run(t.Context(), strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, io.Discard, &errs); code != misused || !strings.Contains(errs.String(), want) {
-			t.Errorf("%s: exit code %d, %s", args, code, errs.String())
+			t.Errorf("%s: exit code %d, stderr %q; want %d, %q", args, code, errs.String(), misused, want)
 		}
 	}
 }
@@ -80,7 +80,7 @@ func TestBrokenTokenFileEndsTheStart(t *testing.T) {
 		var errs strings.Builder
 		args := []string{command, "-port", "8000", "-dataPath", t.TempDir(), "-token-file", path}
 		if code := run(t.Context(), args, nil, io.Discard, &errs); code != misused || !strings.Contains(errs.String(), "line 2: reed is unknown") {
-			t.Errorf("%s: exit code %d, %s", command, code, errs.String())
+			t.Errorf("%s: exit code %d, stderr %q; want a usage error about line 2", command, code, errs.String())
 		}
 	}
 }
@@ -116,7 +116,7 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		t.Setenv("ESTORAJED_TOKEN", tc.token)
 		code, _, errs := viewed(t, port, strings.Fields(tc.command)...)
 		if code != tc.code || !strings.HasSuffix(errs, tc.want) && tc.command == "explain k" || !strings.Contains(errs, tc.want) || strings.Count(errs, "\n") > 1 {
-			t.Errorf("%s with %q: exit code %d, %s", tc.command, tc.token, code, errs)
+			t.Errorf("%s with token %q: exit code %d, stderr %q; want %d, %q", tc.command, tc.token, code, errs, tc.code, tc.want)
 		}
 	}
 }

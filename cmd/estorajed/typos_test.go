@@ -19,12 +19,12 @@ func TestQuotesAndSpacesAroundValuesAreTrimmed(t *testing.T) {
 		`"`: `"`, `"n1`: `"n1`, "“n1\"": "“n1\"", "": "", `""`: "", "a b": "a b",
 	} {
 		if got := trimmed(text); got != want {
-			t.Errorf("bare(%q) = %q, want %q", text, got, want)
+			t.Errorf("trimmed(%q) = %q, want %q", text, got, want)
 		}
 	}
 }
 
-// encodings are ways in which editors save a file.
+// encodings returns an encoder for each way that an editor may save a file: character encodings and line endings.
 func encodings() map[string]func(string) []byte {
 	wide := func(order binary.AppendByteOrder, mark string) func(string) []byte {
 		return func(text string) (b []byte) {
@@ -40,7 +40,7 @@ func encodings() map[string]func(string) []byte {
 	return map[string]func(string) []byte{
 		"UTF-8": ends("\n"), "CRLF": ends("\r\n"), "CR": ends("\r"), "BOM": func(text string) []byte { return []byte("\ufeff" + text) },
 		"UTF-16LE": wide(binary.LittleEndian, ""), "UTF-16BE": wide(binary.BigEndian, ""),
-		"UTF-16LE with a mark": wide(binary.LittleEndian, "\ufeff"), "UTF-16BE with a mark": wide(binary.BigEndian, "\ufeff"),
+		"UTF-16LE with BOM": wide(binary.LittleEndian, "\ufeff"), "UTF-16BE with BOM": wide(binary.BigEndian, "\ufeff"),
 	}
 }
 
@@ -66,7 +66,7 @@ func TestConfigFileEncodingDoesNotMatter(t *testing.T) {
 func TestConfigCommentsMayHaveAnyEncoding(t *testing.T) {
 	c, err := Parse(words("-config c.yml"), nil, files{"c.yml": "port: 9 # f\xfcr\n"}.read)
 	if err != nil || c.Port != 9 {
-		t.Errorf("port %d, %v", c.Port, err)
+		t.Errorf("port %d, error %v; want port 9", c.Port, err)
 	}
 }
 
@@ -97,16 +97,16 @@ func TestExistingLiteralDataPathIsNotExpanded(t *testing.T) {
 	}
 	home := lookup([]string{"HOME=/home/ann"})
 	if moved, err := c.withDataPath(home); err != nil || moved.DataPath != "/home/ann/data" || moved.setting("dataPath").Text != moved.DataPath {
-		t.Errorf("the data is in %s, %v", moved.DataPath, err)
+		t.Errorf("data path %s, error %v; want /home/ann/data", moved.DataPath, err)
 	}
-	if err := os.MkdirAll("~/data", 0o700); err != nil { // as earlier releases made it
+	if err := os.MkdirAll("~/data", 0o700); err != nil { // a folder literally named "~", as earlier releases created
 		t.Fatal(err)
 	}
 	if err := os.WriteFile(filepath.Join("~/data", "lock"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
 	if same, err := c.withDataPath(home); err != nil || same.DataPath != "~/data" || len(same.notes(home)) != 1 {
-		t.Errorf("the data is in %s, %v; it was left behind", same.DataPath, err)
+		t.Errorf("data path %s, error %v; want the existing folder ~/data and one warning", same.DataPath, err)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestSettingsWithoutEffectAreReported(t *testing.T) {
 			got = append(got, n.Setting)
 		}
 		if !slices.Equal(got, tc.want) {
-			t.Errorf("%s; %s: told of %q, want %q", tc.line, tc.variable, got, tc.want)
+			t.Errorf("%s; %s: warnings about %q, want %q", tc.line, tc.variable, got, tc.want)
 		}
 	}
 }

@@ -16,7 +16,7 @@ func TestValues(t *testing.T) {
 	name63, label64 := strings.Repeat("n", 63), strings.Repeat("l", 64)
 	for _, tc := range []struct {
 		flag, text string
-		want       string // the field's value, or "! " and the error
+		want       string // the resulting Config field, or "! " followed by the error
 	}{
 		{"max-value-size", "67108864", "67108864"},
 		{"max-value-size", "64MiB", "67108864"},
@@ -108,7 +108,7 @@ func TestValues(t *testing.T) {
 	}
 }
 
-// set sets the flag to text. It returns the field's value, or "! " and the error.
+// set parses text as the value of the named flag. It returns the resulting Config field, or "! " followed by the error.
 func set(t *testing.T, name, text string) string {
 	t.Helper()
 	f, err := flagNamed(name)

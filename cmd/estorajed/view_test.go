@@ -31,15 +31,16 @@ func TestViewCommandsAreSplitFromNodeFlags(t *testing.T) {
 	} {
 		rest, v, err := parseView(strings.Fields(tc.args))
 		if err != nil || !slices.Equal(rest, strings.Fields(tc.rest)) || (v == nil) != (tc.view == nil) || v != nil && *v != *tc.view {
-			t.Errorf("%q: %q, %+v, %v", tc.args, rest, v, err)
+			t.Errorf("parseView(%q) = %q, %+v, %v; want %q, %+v", tc.args, rest, v, err, tc.rest, tc.view)
 		}
 	}
 	if _, _, err := parseView([]string{"explain"}); err == nil {
-		t.Error("explain without a key is taken")
+		t.Error("'explain' without a key was accepted; want an error")
 	}
 }
 
-// ofNode answers for several nodes: each path of each Host has its own text.
+// ofNode starts a fake node and returns its port. The map gives the response body for each request URI. The word
+// ADDRESS in a body is replaced with the fake node's address.
 func ofNode(t *testing.T, answers map[string]string) (port int) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -54,6 +55,7 @@ func ofNode(t *testing.T, answers map[string]string) (port int) {
 	return s.Listener.Addr().(*net.TCPAddr).Port
 }
 
+// viewed runs a subcommand against the node on the given port, and returns its exit code and output.
 func viewed(t *testing.T, port int, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs strings.Builder
@@ -92,7 +94,7 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 		}
 	}
 	if err := json.Unmarshal([]byte(said), &parsed); err != nil || len(parsed.Members) != 2 || parsed.Members[1].Missed != 3 {
-		t.Errorf("%+v, %v", parsed, err)
+		t.Errorf("status -json gave %+v, %v; want two members, the second with 3 missed keys", parsed, err)
 	}
 }
 
@@ -114,7 +116,7 @@ func TestWatchShowsRatesBetweenSamples(t *testing.T) {
 		now := &overview{Members: []nodeRow{row(1000, 1, 2)}}
 		now.rate(&overview{Members: []nodeRow{tc.before}})
 		if got := now.Members[0].Rate; got != tc.want {
-			t.Errorf("%s: %v", tc.name, got)
+			t.Errorf("%s: rate %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }
@@ -138,7 +140,7 @@ func TestExplainInterpretsTheCopies(t *testing.T) {
 		}
 	}
 	if code, _, errs := viewed(t, ofNode(t, nil), "explain", "k"); code != failed || !strings.Contains(errs, "there is no /_nodes/k") {
-		t.Errorf("a refusal: exit code %d, %s", code, errs)
+		t.Errorf("after a 404: exit code %d, stderr %q; want a failure with the node's error text", code, errs)
 	}
 }
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// fake notes what it was asked for.
+// fake stands in for the node, and records the last command that it received.
 type fake struct{ asked string }
 
 func (f *fake) note(format string, args ...any) (string, error) {
@@ -82,7 +82,7 @@ func TestCommandsHaveRoutes(t *testing.T) {
 		w := httptest.NewRecorder()
 		Handler(f).ServeHTTP(w, r)
 		if w.Code != tc.status || f.asked != tc.asked || !strings.Contains(w.Body.String(), tc.said) {
-			t.Errorf("%s %s %s: %d %s, asked for %q; want %d %s for %q", tc.method, tc.target, tc.header, w.Code, w.Body, f.asked, tc.status, tc.said, tc.asked)
+			t.Errorf("%s %s %s: %d %s, command %q; want %d %s, command %q", tc.method, tc.target, tc.header, w.Code, w.Body, f.asked, tc.status, tc.said, tc.asked)
 		}
 	}
 }

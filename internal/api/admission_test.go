@@ -25,21 +25,21 @@ func TestExcessRequestsGet429(t *testing.T) {
 	began := time.Now()
 	r := call(s, "GET", "/k", nil, nil)
 	if r.Code != 429 || r.Header().Get("Retry-After") != "1" {
-		t.Errorf("one request too many = %d, Retry-After %q", r.Code, r.Header().Get("Retry-After"))
+		t.Errorf("request over the limit = %d, Retry-After %q; want 429 and 1", r.Code, r.Header().Get("Retry-After"))
 	}
 	if took := time.Since(began); took < c.Limits.AdmitTimeout {
-		t.Errorf("it was refused after %v: a place may have come free meanwhile", took)
+		t.Errorf("the request was refused after only %v; want it to wait AdmitTimeout for a free slot", took)
 	}
 	if r := call(s, "GET", "/_health", nil, nil); r.Code != 200 {
-		t.Errorf("/_health under overload = %d", r.Code)
+		t.Errorf("/_health under overload = %d, want 200", r.Code)
 	}
 	close(release)
 	if code := <-first; code != 404 {
-		t.Errorf("the request that was under way = %d", code)
+		t.Errorf("the admitted request = %d, want 404", code)
 	}
 	go func() { <-held }()
 	if r := call(s, "GET", "/k", nil, nil); r.Code != 404 {
-		t.Errorf("a request after that = %d", r.Code)
+		t.Errorf("request after the overload = %d, want 404", r.Code)
 	}
 }
 
@@ -59,7 +59,7 @@ func TestConcurrentRefusalsAreLimited(t *testing.T) {
 		time.Sleep(time.Minute)
 		for want := int64(c.Limits.Refusals); want <= 4; want++ {
 			if synctest.Wait(); refused.Load() != want {
-				t.Fatalf("%d are being refused, want %d", refused.Load(), want)
+				t.Fatalf("%d refusals have started, want %d", refused.Load(), want)
 			}
 			written <- true
 		}
@@ -71,12 +71,12 @@ func TestConcurrentRefusalsAreLimited(t *testing.T) {
 			got[<-codes]++
 		}
 		if got[404] < 1 || got[429] < 5 || got[404]+got[429] != cap(codes) {
-			t.Errorf("answers by code: %v", got)
+			t.Errorf("responses by status: %v; want at least one 404, at least five 429, and nothing else", got)
 		}
 	})
 }
 
-// A client that sends or fetches a long value over a slow line can only block others that do the same.
+// A client that sends or fetches a long value over a slow link can block only other transfers of long values.
 func TestLongValuesDoNotBlockShortRequests(t *testing.T) {
 	keys := &memory{}
 	c := testConfig(keys, nil)
@@ -96,28 +96,28 @@ func TestLongValuesDoNotBlockShortRequests(t *testing.T) {
 			t.Fatal(err)
 		}
 		if r := call(s, "GET", "/k", nil, nil); r.Code != 404 {
-			t.Errorf("a read beside a slow upload = %d", r.Code)
+			t.Errorf("a read during a slow upload = %d, want 404", r.Code)
 		}
 		if r := call(s, "PUT", "/k", nil, strings.NewReader(strings.Repeat("x", register.InlineMax+1))); r.Code != 429 {
-			t.Errorf("a second upload = %d", r.Code)
+			t.Errorf("a second upload = %d, want 429", r.Code)
 		}
 		if _, err := write.Write(make([]byte, register.InlineMax-9)); err != nil {
 			t.Fatal(err)
 		}
 		write.Close()
 		if code := <-uploaded; code > 201 {
-			t.Errorf("the slow upload = %d", code)
+			t.Errorf("the slow upload = %d, want 200 or 201", code)
 		}
 	}
 	if r := call(s, "GET", "/slow", nil, nil); r.Code != 200 || r.Body.Len() != register.InlineMax+1 {
-		t.Errorf("what was uploaded = %d, %d bytes", r.Code, r.Body.Len())
+		t.Errorf("GET of the uploaded value = %d, %d bytes; want 200 and the whole value", r.Code, r.Body.Len())
 	}
-	s.transfers <- struct{}{} // another client fetches a long value
+	s.transfers <- struct{}{} // take the only transfer slot, as another client's download would
 	if r := call(s, "GET", "/slow", nil, nil); r.Code != 429 || r.Header().Get("Etag") != "" {
-		t.Errorf("one download too many = %d, ETag %q", r.Code, r.Header().Get("Etag"))
+		t.Errorf("download over the limit = %d, ETag %q; want 429 and no ETag", r.Code, r.Header().Get("Etag"))
 	}
 	if r := call(s, "GET", "/k", nil, nil); r.Code != 404 {
-		t.Errorf("a read beside a download = %d", r.Code)
+		t.Errorf("a read during a download = %d, want 404", r.Code)
 	}
 }
 
@@ -137,7 +137,7 @@ func TestExcessRequestWaitsForAdmission(t *testing.T) {
 	}
 	for range 2 {
 		if code := <-codes; code != 404 {
-			t.Errorf("one of two = %d", code)
+			t.Errorf("one of two concurrent requests = %d, want 404", code)
 		}
 	}
 }

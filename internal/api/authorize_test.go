@@ -19,7 +19,8 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// guarded is a configuration with all endpoints and these tokens.
+// guarded returns a configuration that enables all endpoints and accepts the given tokens. It also returns the
+// Authorization header for each token, by token name.
 func guarded(t *testing.T, j *journal, tokens ...security.Token) (c Config, bearer map[string]http.Header) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
@@ -55,7 +56,7 @@ func TestTokenDecidesWhatARequestMayDo(t *testing.T) {
 	const none = ""
 	for _, tc := range []struct {
 		method, path string
-		want         map[string]int // by token
+		want         map[string]int // expected status, by token name
 	}{
 		{"GET", "/_health", map[string]int{none: 200, "shop": 200}},
 		{"GET", "/_ready", map[string]int{none: 200}},
@@ -93,7 +94,7 @@ func TestTokenDecidesWhatARequestMayDo(t *testing.T) {
 	}
 	c.OpenMetrics = true
 	if r := call(handler(t, c), "GET", "/metrics", nil, nil); r.Code != 200 {
-		t.Errorf("open metrics = %d %s", r.Code, r.Body)
+		t.Errorf("GET /metrics with OpenMetrics and no token = %d %s, want 200", r.Code, r.Body)
 	}
 }
 
@@ -121,7 +122,7 @@ func TestRefusalsNameWhatIsMissing(t *testing.T) {
 	}
 	j.last(t, 6)
 	if want := "unauthorized unauthorized forbidden forbidden forbidden forbidden"; strings.Join(j.rejected, " ") != want {
-		t.Errorf("reported: %v", j.rejected)
+		t.Errorf("rejection reasons %v, want %s", j.rejected, want)
 	}
 }
 
@@ -129,7 +130,7 @@ func TestRefusedUploadIsNotAskedFor(t *testing.T) {
 	c, _ := guarded(t, nil, security.Token{Name: "ops", Admin: true})
 	r := raw(t, start(t, c), "PUT", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
 	if r.StatusCode != 401 {
-		t.Errorf("%d %s", r.StatusCode, r.body)
+		t.Errorf("PUT without a token = %d %s, want 401", r.StatusCode, r.body)
 	}
 }
 
@@ -144,19 +145,19 @@ func TestWrongTokensWaitButOnlyAFew(t *testing.T) {
 		for range 3 {
 			waiting.Go(func() {
 				if r := call(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "" || time.Since(began) != guessDelay {
-					t.Errorf("after %v: %d %v", time.Since(began), r.Code, r.Header())
+					t.Errorf("wrong token answered after %v with %d %v; want 401 after guessDelay, with the connection kept open", time.Since(began), r.Code, r.Header())
 				}
 			})
 		}
 		synctest.Wait()
 		if r := call(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "close" {
-			t.Errorf("one too many: %d %v", r.Code, r.Header())
+			t.Errorf("wrong token over the Guesses limit: %d %v, want 401 and Connection: close", r.Code, r.Header())
 		}
 		if r := call(s, "GET", "/k", bearer["reader"], nil); r.Code != 404 {
-			t.Errorf("the right token: %d %s", r.Code, r.Body)
+			t.Errorf("valid token: %d %s, want 404", r.Code, r.Body)
 		}
 		if time.Since(began) != 0 {
-			t.Errorf("they took %v", time.Since(began))
+			t.Errorf("the last two requests took %v, want no delay", time.Since(began))
 		}
 		waiting.Wait()
 	})
@@ -177,7 +178,7 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 		go c.Tokens.Watch(t.Context(), func(_ int, err error) { changed <- err })
 		s := handler(t, c)
 		if r := call(s, "GET", "/k", headers("Authorization", "Bearer "+made), nil); r.Code != 404 {
-			t.Errorf("before: %d %s", r.Code, r.Body)
+			t.Errorf("before the token was revoked: %d %s, want 404", r.Code, r.Body)
 		}
 		if err := os.WriteFile(path, []byte("{}"), 0o600); err != nil {
 			t.Fatal(err)
@@ -186,12 +187,13 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 			t.Error(err)
 		}
 		if r := call(s, "GET", "/k", headers("Authorization", "Bearer "+made), nil); r.Code != 401 {
-			t.Errorf("after: %d %s", r.Code, r.Body)
+			t.Errorf("after the token was revoked: %d %s, want 401", r.Code, r.Body)
 		}
 	})
 }
 
-// Connections without a valid token give way to others once all places are taken. Those that have shown one stay.
+// At the connection limit, a new connection evicts a stranger: a connection that has not sent a valid token.
+// Authenticated connections stay open.
 func TestStrangersDoNotKeepOthersOut(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	made, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
@@ -226,21 +228,21 @@ func TestStrangersDoNotKeepOthersOut(t *testing.T) {
 	}
 	first := dial()
 	if got := ask(first, made); got != "404" {
-		t.Errorf("with a token: %s", got)
+		t.Errorf("with a token: %s, want 404", got)
 	}
 	if got := ask(dial(), "esto_a_0"); got != "401" {
-		t.Errorf("with a wrong token: %s", got)
+		t.Errorf("with a wrong token: %s, want 401", got)
 	}
-	dial() // and says nothing
+	dial() // this connection never sends a request
 	for range 3 {
 		another := dial()
 		if got := ask(another, made); got != "404" {
-			t.Errorf("with a token, while strangers have the other places: %s", got)
+			t.Errorf("with a token, while unauthenticated connections fill the other slots: %s, want 404", got)
 		}
 		another.Close()
 		dial()
 	}
 	if got := ask(first, made); got != "404" {
-		t.Errorf("on the first connection: %s", got)
+		t.Errorf("on the first connection: %s, want 404", got)
 	}
 }

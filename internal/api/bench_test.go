@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// instant is Keys that cost nothing, so that the benchmarks measure only this package.
+// instant implements Keys with almost no work, so that the benchmarks measure only this package.
 type instant struct {
 	record register.Record
 	value  value
@@ -46,7 +46,7 @@ func (i *instant) Read(context.Context, key.Key, bool) (register.Record, io.Read
 	return i.record, i.value, err
 }
 
-// discard is a ResponseWriter that keeps nothing but its header map, as net/http's does from request to request.
+// discard is a ResponseWriter that drops the response. Its header map is reused across requests.
 type discard struct{ header http.Header }
 
 func (d discard) Header() http.Header             { return d.header }

@@ -77,14 +77,14 @@ func TestTruncatedBodyIsNotStored(t *testing.T) {
 		}
 		r := receive(t, bufio.NewReader(c), "PUT")
 		if r.StatusCode != 400 {
-			t.Errorf("%q = %d", text, r.StatusCode)
+			t.Errorf("%q = %d, want 400", text, r.StatusCode)
 		}
 		expectProblem(t, r, "nothing was stored")
 		if s := j.last(t, 1); s.Status != 400 {
-			t.Errorf("%q is told as %+v", text, s)
+			t.Errorf("%q: request summary %+v, want status 400", text, s)
 		}
 		if v, there := keys.get("k"); there {
-			t.Errorf("%q stored %q", text, v)
+			t.Errorf("%q stored %q, want nothing stored", text, v)
 		}
 	}
 }
@@ -106,7 +106,7 @@ func TestClientDisconnectIsNotAFailure(t *testing.T) {
 	<-entered
 	c.Close()
 	if s := j.last(t, 1); s.Status != StatusClientGone || len(j.failed) > 0 {
-		t.Errorf("told as %+v, failures %v", s, j.failed)
+		t.Errorf("request summary %+v, failures %v; want StatusClientGone and no failures", s, j.failed)
 	}
 }
 
@@ -116,9 +116,9 @@ func Test100ContinueIsSentOnlyForAcceptableBodies(t *testing.T) {
 		name, path, header string
 		length             int
 		writable           func(int64) error
-		status             int // of the final response; 100 comes first only if it is a success
+		status             int // the final status; only a success is preceded by 100 Continue
 	}{
-		{"wanted", "/new", "", 5, nil, 201},
+		{"acceptable body", "/new", "", 5, nil, 201},
 		{"condition holds", "/new", "If-None-Match: *\r\n", 5, nil, 201},
 		{"condition does not hold", "/there", "If-None-Match: *\r\n", 5, nil, 412},
 		{"condition is malformed", "/new", "If-Match: x\r\n", 5, nil, 400},
@@ -128,7 +128,7 @@ func Test100ContinueIsSentOnlyForAcceptableBodies(t *testing.T) {
 		{"full disk", "/new", "", 5, full, 507},
 		{"failed disk", "/new", "", 5, func(int64) error { return register.ErrFailed }, 503},
 		{"bad digest header", "/new", "Content-Digest: x=1\r\n", 5, nil, 400},
-		{"a part", "/new", "Content-Range: bytes 0-4/10\r\n", 5, nil, 400},
+		{"partial upload", "/new", "Content-Range: bytes 0-4/10\r\n", 5, nil, 400},
 		{"bad query", "/new?consistency=no", "", 5, nil, 400},
 	} {
 		t.Run(tc.name, func(t *testing.T) {

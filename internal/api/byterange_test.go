@@ -11,7 +11,7 @@ func TestRangesAreParsedByTheRFC(t *testing.T) {
 	for _, tc := range []struct {
 		text   string
 		length int64
-		want   string // the bytes' numbers, "all" if the header is ignored, "none" for 416
+		want   string // the Content-Range, "all" if the header is ignored, "none" for 416
 	}{
 		{"bytes=0-0", 10, "bytes 0-0/10"},
 		{"bytes=2-5", 10, "bytes 2-5/10"},
@@ -64,7 +64,7 @@ func FuzzRange(f *testing.F) {
 			return
 		}
 		if part, ok := r.within(length); ok && (part.start < 0 || part.length <= 0 || part.start > length-part.length) {
-			t.Fatalf("%q of %d bytes is %+v", text, length, part)
+			t.Fatalf("%q of %d bytes is %+v, want a non-empty range within the value", text, length, part)
 		}
 	})
 }
@@ -86,14 +86,14 @@ func TestRangesAreServed(t *testing.T) {
 		{"outside", "GET", headers("Range", "bytes=9999999-"), 416, ""},
 		{"several", "GET", headers("Range", "bytes=0-1,4-5"), 200, value},
 		{"two headers", "GET", headers("Range", "bytes=0-1", "Range", "bytes=4-5"), 200, value},
-		{"HEAD knows no ranges", "HEAD", headers("Range", "bytes=3-5"), 200, ""},
+		{"HEAD ignores Range", "HEAD", headers("Range", "bytes=3-5"), 200, ""},
 		{"If-Range holds", "GET", headers("Range", "bytes=3-5", "If-Range", `"1-1"`), 206, "345"},
 		{"If-Range is another version", "GET", headers("Range", "bytes=3-5", "If-Range", `"2-1"`), 200, value},
 		{"If-Range is weak", "GET", headers("Range", "bytes=3-5", "If-Range", `W/"1-1"`), 200, value},
 		{"If-Range is a date", "GET", headers("Range", "bytes=3-5", "If-Range", "Sat, 29 Oct 1994 19:43:31 GMT"), 200, value},
-		{"If-None-Match comes first", "GET", headers("Range", "bytes=3-5", "If-None-Match", `"1-1"`), 304, ""},
-		{"If-Match comes first", "GET", headers("Range", "bytes=3-5", "If-Match", `"2-1"`), 412, ""},
-		{"If-Range is the very date", "GET", headers("Range", "bytes=3-5", "If-Range", "Thu, 01 Jan 1970 00:00:00 GMT"), 206, "345"},
+		{"If-None-Match takes precedence", "GET", headers("Range", "bytes=3-5", "If-None-Match", `"1-1"`), 304, ""},
+		{"If-Match takes precedence", "GET", headers("Range", "bytes=3-5", "If-Match", `"2-1"`), 412, ""},
+		{"If-Range is the exact date", "GET", headers("Range", "bytes=3-5", "If-Range", "Thu, 01 Jan 1970 00:00:00 GMT"), 206, "345"},
 		{"If-Range is a later date", "GET", headers("Range", "bytes=3-5", "If-Range", "Thu, 01 Jan 1970 00:00:01 GMT"), 200, value},
 	} {
 		r := call(s, tc.method, "/k", tc.header, nil)
@@ -107,10 +107,10 @@ func TestRangesAreServed(t *testing.T) {
 	call(s, "PUT", "/empty", nil, nil)
 	for _, all := range []string{"bytes=0-", "bytes=0-99", "bytes=-5", "bytes=5-"} {
 		if r := call(s, "GET", "/empty", headers("Range", all), nil); r.Code != 200 || r.Header().Get("Content-Range") != "" {
-			t.Errorf("%s of an empty value: %d %v, want all of it, which is nothing", all, r.Code, r.Header())
+			t.Errorf("%s of an empty value: %d %v, want 200 without Content-Range", all, r.Code, r.Header())
 		}
 	}
 	if r := call(s, "GET", "/k", headers("Range", "bytes=3-5"), nil); r.Header().Get("Content-Length") != "3" || r.Header().Get("ETag") != `"1-1"` {
-		t.Errorf("206 has the headers %v", r.Header())
+		t.Errorf("the 206 response has headers %v, want Content-Length 3 and the value's ETag", r.Header())
 	}
 }

@@ -16,7 +16,7 @@ func TestEntityTagsAreParsedByTheRFC(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		lines []string
-		match string // the tags that If-Match accepts; "bad" if it is malformed
+		match string // the tags that If-Match accepts; "bad" if the header is malformed
 		none  string // the same for If-None-Match
 	}{
 		{"one", []string{`"1f-1"`}, a, a},
@@ -24,17 +24,17 @@ func TestEntityTagsAreParsedByTheRFC(t *testing.T) {
 		{"two lines", []string{`"1f-1"`, `"ff00ff-2a"`}, a + " " + b, a + " " + b},
 		{"no spaces", []string{`"1f-1","ff00ff-2a"`}, a + " " + b, a + " " + b},
 		{"empty elements", []string{` , ,"1f-1" ,, `}, a, a},
-		{"any", []string{` * `}, "*", "*"},
-		{"weak ones match only weakly", []string{`W/"1f-1", "ff00ff-2a"`}, b, a + " " + b},
-		{"foreign ones match nothing", []string{`"abc", "", "d41d8cd98f00b204", "a,b"`}, "", ""},
+		{"wildcard", []string{` * `}, "*", "*"},
+		{"weak tags match only weakly", []string{`W/"1f-1", "ff00ff-2a"`}, b, a + " " + b},
+		{"tags in a foreign format match nothing", []string{`"abc", "", "d41d8cd98f00b204", "a,b"`}, "", ""},
 		{"another spelling is another tag", []string{`"1F-1", "01f-1", "+1f-1", "1f-01", "1f--1"`}, "", ""},
 		{"no quotes", []string{`1f-1`}, "bad", "bad"},
-		{"half a quote", []string{`"1f-1`}, "bad", "bad"},
-		{"small w", []string{`w/"1f-1"`}, "bad", "bad"},
+		{"no closing quote", []string{`"1f-1`}, "bad", "bad"},
+		{"lower-case w", []string{`w/"1f-1"`}, "bad", "bad"},
 		{"a space inside", []string{`"1f -1"`}, "bad", "bad"},
 		{"no comma", []string{`"1f-1" "ff00ff-2a"`}, "bad", "bad"},
-		{"any among others", []string{`*, "1f-1"`}, "bad", "bad"},
-		{"any twice", []string{`*`, `*`}, "bad", "bad"},
+		{"wildcard among others", []string{`*, "1f-1"`}, "bad", "bad"},
+		{"wildcard twice", []string{`*`, `*`}, "bad", "bad"},
 		{"nothing", []string{``}, "bad", "bad"},
 		{"only commas", []string{`, ,`}, "bad", "bad"},
 	} {
@@ -48,7 +48,7 @@ func TestEntityTagsAreParsedByTheRFC(t *testing.T) {
 		})
 	}
 	if tags, err := tagsOf(http.Header{}, "X", true); tags.Sent || err != nil {
-		t.Errorf("no header at all means %+v, %v", tags, err)
+		t.Errorf("without the header: got %+v, %v; want Sent false and no error", tags, err)
 	}
 }
 
@@ -75,19 +75,19 @@ func FuzzTags(f *testing.F) {
 		strong, err := tagsOf(header, "X", false)
 		weak, weakErr := tagsOf(header, "X", true)
 		if (err == nil) != (weakErr == nil) || len(strong.Versions) > len(weak.Versions) {
-			t.Fatalf("%q: strongly %+v, %v; weakly %+v, %v", text, strong, err, weak, weakErr)
+			t.Fatalf("%q: strong parsing (%+v, %v) is inconsistent with weak parsing (%+v, %v)", text, strong, err, weak, weakErr)
 		}
 		for _, v := range weak.Versions {
 			if !strings.Contains(text, entityTag(v)) {
-				t.Fatalf("%q is read as %v, which it does not say", text, v)
+				t.Fatalf("%q was parsed as %v, but does not contain that tag", text, v)
 			}
 		}
-		// If the header can be read, one more tag can be added to it, and is then among the tags. Only `*` cannot be
-		// extended.
+		// Append one more tag. If the header still parses, the result must include the new tag. The only valid header
+		// that cannot be extended is `*`.
 		more, err := tagsOf(http.Header{"X": {text, `"7-7"`}}, "X", false)
 		seven := register.Stamp{Time: 7, Node: ring.NodeID(7)}
 		if err == nil && !slices.Contains(more.Versions, seven) {
-			t.Fatalf("%q and a tag: %+v", text, more)
+			t.Fatalf("%q plus the tag 7-7 was parsed as %+v, which lacks that tag", text, more)
 		}
 	})
 }
@@ -96,7 +96,7 @@ func TestConditionsAreEvaluated(t *testing.T) {
 	const first, second = `"1-1"`, `"2-1"`
 	for _, tc := range []struct {
 		method      string
-		there       bool // the key has a value of version first
+		there       bool // whether the key exists before the request, with ETag "1-1"
 		name, value string
 		status      int
 	}{
@@ -136,7 +136,7 @@ func TestConditionsAreEvaluated(t *testing.T) {
 		}
 		r := call(s, tc.method, "/k", headers(tc.name, tc.value), strings.NewReader("new"))
 		if r.Code != tc.status {
-			t.Errorf("%s with %s: %s (there: %v) = %d %s, want %d", tc.method, tc.name, tc.value, tc.there, r.Code, r.Body, tc.status)
+			t.Errorf("%s with %s: %s (key exists: %v) = %d %s, want %d", tc.method, tc.name, tc.value, tc.there, r.Code, r.Body, tc.status)
 		}
 		if r.Code == 304 && (r.Header().Get("ETag") != first || r.Body.Len() > 0) {
 			t.Errorf("%s: 304 with ETag %s and %q", tc.method, r.Header().Get("ETag"), r.Body)
@@ -163,7 +163,7 @@ func TestUploadWithFailedConditionIsRefusedBeforeItsBody(t *testing.T) {
 	s := handler(t, testConfig(keys, nil))
 	call(s, "PUT", "/k", nil, strings.NewReader("old"))
 	keys.beforeWrite = func(context.Context) error {
-		t.Error("a write whose condition does not hold reached the keys")
+		t.Error("a write whose condition does not hold reached Keys.Write")
 		return nil
 	}
 	body := strings.NewReader(strings.Repeat("x", register.InlineMax+1))

@@ -33,14 +33,14 @@ func TestContentDigestIsChecked(t *testing.T) {
 		{"long", long, sha256Of(long), 201, ""},
 		{"empty", "", sha256Of(""), 201, ""},
 		{"both", "v", sha256Of("v") + ", " + sha512Of("v"), 201, ""},
-		{"with one unknown", "v", "md5=:AAAA:, " + sha256Of("v"), 201, ""},
-		{"another body's", "v", sha256Of("w"), 400, "does not match"},
-		{"another long body's", long, sha256Of("w"), 400, "does not match"},
-		{"not the empty body's", "", sha256Of("v"), 400, "does not match"},
+		{"known and unknown algorithm", "v", "md5=:AAAA:, " + sha256Of("v"), 201, ""},
+		{"wrong digest", "v", sha256Of("w"), 400, "does not match"},
+		{"wrong digest for a long body", long, sha256Of("w"), 400, "does not match"},
+		{"wrong digest for an empty body", "", sha256Of("v"), 400, "does not match"},
 		{"one of two wrong", "v", sha256Of("v") + ", " + sha512Of("w"), 400, "sha-512"},
 		{"unknown only", "v", "md5=:AAAA:", 400, "no algorithm that is known"},
-		{"no dictionary", "v", "sha-256=", 400, "malformed"},
-		{"no bytes", "v", `sha-256="abc"`, 400, "32 bytes"},
+		{"not a dictionary", "v", "sha-256=", 400, "malformed"},
+		{"not a byte sequence", "v", `sha-256="abc"`, 400, "32 bytes"},
 		{"a list", "v", `sha-256=(:AAAA: :AAAA:)`, 400, "32 bytes"},
 		{"too short", "v", "sha-256=:AAAA:", 400, "32 bytes"},
 		{"no header value", "v", "", 400, "no algorithm"},
@@ -54,7 +54,7 @@ func TestContentDigestIsChecked(t *testing.T) {
 					t.Errorf("PUT = %d %s, want %d", r.StatusCode, r.body, tc.status)
 				}
 				if v, there := keys.get("k"); there != (tc.status == 201) || there && v != tc.body {
-					t.Errorf("%d, and the key is there: %v, with %d bytes", r.StatusCode, there, len(v))
+					t.Errorf("status %d, key stored: %v, with %d bytes; want the body stored only on success", r.StatusCode, there, len(v))
 				}
 				if tc.status == 400 {
 					expectProblem(t, r, tc.part)
@@ -64,7 +64,7 @@ func TestContentDigestIsChecked(t *testing.T) {
 	}
 }
 
-// A client that announces a digest for the end of the body gets it checked, or learns that it was not.
+// A digest in a trailer is never silently ignored: the server either verifies it or refuses the request.
 func TestDigestInTrailerIsChecked(t *testing.T) {
 	const announced = "Trailer: Content-Digest\r\n"
 	for _, tc := range []struct {
@@ -73,13 +73,13 @@ func TestDigestInTrailerIsChecked(t *testing.T) {
 		part                  string
 	}{
 		{"right", announced, "Content-Digest: " + sha256Of("hello") + "\r\n", 201, ""},
-		{"right by the other algorithm", announced, "content-digest: " + sha512Of("hello") + "\r\n", 201, ""},
-		{"right for the representation", "Trailer: Repr-Digest\r\n", "Repr-Digest: " + sha256Of("hello") + "\r\n", 201, ""},
+		{"right with sha-512", announced, "content-digest: " + sha512Of("hello") + "\r\n", 201, ""},
+		{"right Repr-Digest", "Trailer: Repr-Digest\r\n", "Repr-Digest: " + sha256Of("hello") + "\r\n", 201, ""},
 		{"wrong", announced, "Content-Digest: " + sha256Of("other") + "\r\n", 400, "does not match Content-Digest"},
-		{"wrong for the representation", "Trailer: X, Repr-Digest\r\n", "Repr-Digest: " + sha256Of("other") + "\r\n", 400, "does not match Repr-Digest"},
-		{"wrong beside a right header", announced + "Repr-Digest: " + sha256Of("hello") + "\r\n", "Content-Digest: " + sha256Of("other") + "\r\n", 400, "does not match"},
+		{"wrong Repr-Digest", "Trailer: X, Repr-Digest\r\n", "Repr-Digest: " + sha256Of("other") + "\r\n", 400, "does not match Repr-Digest"},
+		{"wrong trailer with a right header", announced + "Repr-Digest: " + sha256Of("hello") + "\r\n", "Content-Digest: " + sha256Of("other") + "\r\n", 400, "does not match"},
 		{"malformed", announced, "Content-Digest: nonsense\r\n", 400, "no algorithm that is known"},
-		{"lost on its way", announced, "", 400, "did not come"},
+		{"announced but not sent", announced, "", 400, "did not come"},
 		{"not announced", "", "Content-Digest: " + sha256Of("hello") + "\r\n", 400, "not announced"},
 		{"another trailer", "Trailer: X\r\n", "X: y\r\nZ: 1\r\n", 201, ""},
 	} {
@@ -91,7 +91,7 @@ func TestDigestInTrailerIsChecked(t *testing.T) {
 				t.Errorf("PUT = %d %s, want %d", r.StatusCode, r.body, tc.status)
 			}
 			if _, there := keys.get("k"); there != (tc.status == 201) {
-				t.Errorf("%d, and the key is there: %v", r.StatusCode, there)
+				t.Errorf("status %d, key stored: %v; want it stored only on success", r.StatusCode, there)
 			}
 			if tc.status == 400 {
 				expectProblem(t, r, tc.part)
@@ -169,15 +169,15 @@ func FuzzDigests(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		if algorithm := algorithmWanted(headers("Want-Repr-Digest", text)); algorithm != "" && newSum(algorithm) == nil {
-			t.Fatalf("%q wants %q", text, algorithm)
+			t.Fatalf("%q selects the unsupported algorithm %q", text, algorithm)
 		}
 		d, err := digestsOf(&http.Request{Header: headers("Content-Digest", text)})
 		if err == nil && len(d.wanted) == 0 {
-			t.Fatalf("%q is taken for a digest, and nothing would be compared", text)
+			t.Fatalf("%q was accepted, but yields no digest to verify", text)
 		}
 		for _, w := range d.wanted {
 			if sum := d.sum(w.algorithm); sum == nil || sum.Size() != len(w.want) {
-				t.Fatalf("%q gives %+v", text, w)
+				t.Fatalf("%q gives %+v, want a known algorithm and a digest of its length", text, w)
 			}
 		}
 	})

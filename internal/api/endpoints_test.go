@@ -23,7 +23,7 @@ func TestEndpointsAnswer(t *testing.T) {
 	c.Trouble = func() string { return trouble }
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.Context().Value(journalKey{}) == nil {
-			t.Error("the metrics are asked without the request's trace")
+			t.Error("the metrics handler was called without the request's trace context")
 		}
 		io.WriteString(w, "up 1\n")
 	})
@@ -72,14 +72,14 @@ func TestEndpointsAnswer(t *testing.T) {
 	} {
 		r := do(t, addr, "GET", path, nil, "")
 		if r.StatusCode != 400 {
-			t.Errorf("GET %.40s = %d", path, r.StatusCode)
+			t.Errorf("GET %.40s = %d, want 400", path, r.StatusCode)
 		}
 		expectProblem(t, r, part)
 	}
 
 	trouble = "etcd has no quorum"
 	if r := do(t, addr, "GET", "/_ready", nil, ""); r.StatusCode != 200 || strings.TrimSuffix(r.body, "\n") != `{"status":"ready","trouble":"etcd has no quorum"}` {
-		t.Errorf("GET /_ready in trouble = %d %s", r.StatusCode, r.body)
+		t.Errorf("GET /_ready with Trouble set = %d %s, want 200 and the trouble text", r.StatusCode, r.body)
 	}
 	health = errors.New("no heartbeat for 40s")
 	ready = errors.Join(errors.New("the disk is full"), errors.New("n3 is missing"))
@@ -88,7 +88,7 @@ func TestEndpointsAnswer(t *testing.T) {
 	} {
 		r := do(t, addr, "GET", path, nil, "")
 		if r.StatusCode != 503 {
-			t.Errorf("GET %s = %d", path, r.StatusCode)
+			t.Errorf("GET %s = %d, want 503", path, r.StatusCode)
 		}
 		expectProblem(t, r, text)
 	}
@@ -100,7 +100,7 @@ func TestUnencodableStatusIsLogged(t *testing.T) {
 	c.Status = func() any { return func() {} }
 	call(handler(t, c), "GET", "/_cluster_status", nil, nil)
 	if _, ok := errors.AsType[*json.UnsupportedTypeError](j.failed[0]); !ok {
-		t.Errorf("failed: %v", j.failed)
+		t.Errorf("reported failures: %v, want an UnsupportedTypeError", j.failed)
 	}
 }
 
@@ -114,14 +114,14 @@ func TestErrorsOfHTTPLibraryBecomeEvents(t *testing.T) {
 	do(t, start(t, c), "GET", "/metrics", nil, "")
 	j.last(t, 1)
 	if len(j.failed) != 1 || !strings.Contains(j.failed[0].Error(), "superfluous") {
-		t.Errorf("failed: %v", j.failed)
+		t.Errorf("reported failures: %v, want one about the superfluous WriteHeader", j.failed)
 	}
 }
 
 func TestNewRefusesInvalidConfig(t *testing.T) {
 	for _, c := range []Config{{}, {MaxValueSize: 1}, {Keys: &memory{}}, {Keys: &memory{}, MaxValueSize: -1}} {
 		if s, err := New(c); err == nil || s != nil {
-			t.Errorf("New(%+v) = %v, %v", c, s, err)
+			t.Errorf("New(%+v) = %v, %v; want an error", c, s, err)
 		}
 	}
 }
@@ -144,12 +144,12 @@ func TestCopyReportShowsReplicaState(t *testing.T) {
 		{"a tombstone", shown(register.Tombstone), nil, Copy{State: "deleted", ETag: entityTag(version), Time: "2026-12-18T05:27:08Z"}},
 		{"nothing", shown(register.None), nil, Copy{State: "none"}},
 		{"damage", register.Answer{}, &register.DamageError{Where: "f", What: "rot"}, Copy{State: "damaged", Reason: (&register.DamageError{Where: "f", What: "rot"}).Error()}},
-		{"silence", register.Answer{}, errors.New("it is down"), Copy{State: "unknown", Reason: "it is down"}},
-		{"a move", register.Answer{Reply: register.Stale}, nil, Copy{State: "unknown", Reason: "the replica refused the request: stale"}},
+		{"no answer", register.Answer{}, errors.New("it is down"), Copy{State: "unknown", Reason: "it is down"}},
+		{"stale epoch", register.Answer{Reply: register.Stale}, nil, Copy{State: "unknown", Reason: "the replica refused the request: stale"}},
 	} {
 		var got Copy
 		if got.Take(tc.a, tc.err); got != tc.want {
-			t.Errorf("%s: %+v", tc.name, got)
+			t.Errorf("%s: got %+v, want %+v", tc.name, got, tc.want)
 		}
 	}
 }

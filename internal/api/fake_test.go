@@ -20,7 +20,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// memory is Keys in memory, without any replica. Each func field, if set, runs at its point of an operation.
+// memory implements Keys with a map, without replication. The func fields are optional hooks that Read and Write call.
 type memory struct {
 	beforeWrite func(ctx context.Context) error
 	afterBody   func() error
@@ -30,7 +30,7 @@ type memory struct {
 	mu     sync.Mutex
 	clock  register.Time
 	values map[key.Key]entry
-	reads  []bool // eventual, of each read
+	reads  []bool // for each Read, whether it asked for eventual consistency
 }
 
 type entry struct {
@@ -51,7 +51,7 @@ func (m *memory) Write(ctx context.Context, k key.Key, c register.Change, body i
 			return register.Outcome{}, fmt.Errorf("stage: %w", err)
 		}
 		if size >= 0 && int64(len(value)) != size {
-			panic(fmt.Sprintf("a body of %d bytes came as one of %d", len(value), size))
+			panic(fmt.Sprintf("the body has %d bytes, but its declared size is %d", len(value), size))
 		}
 	}
 	if m.afterBody != nil {
@@ -113,7 +113,7 @@ const (
 	testParent = "00-" + testTrace + "-00f067aa0ba902b7-01"
 )
 
-// journal records the calls of Events.
+// journal records the server's calls to the Events callbacks. It is unrelated to the store's journal.
 type journal struct {
 	mu       sync.Mutex
 	started  []string
@@ -121,7 +121,7 @@ type journal struct {
 	rejected []string
 	failed   []error
 	panicked []any
-	more     chan bool // gets a value when a request has finished
+	more     chan bool // is signalled when a request has finished
 }
 
 func newJournal() *journal { return &journal{more: make(chan bool, 1)} }
@@ -230,7 +230,7 @@ type response struct {
 	body string
 }
 
-// raw sends text unchanged, and reads one response to a request with this method.
+// raw sends text unchanged, and reads one response. The method is needed only to parse the response.
 func raw(t testing.TB, addr, method, text string) response {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
@@ -265,7 +265,8 @@ func call(h http.Handler, method, path string, header http.Header, body io.Reade
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
 	for name, lines := range maps.Clone(w.Header()) {
-		w.Header()[http.CanonicalHeaderKey(name)] = lines // where Get looks for it; a client does the same when it reads the response
+		// Canonicalize the name, as a real client does, so that Header.Get finds it.
+		w.Header()[http.CanonicalHeaderKey(name)] = lines
 	}
 	return w
 }

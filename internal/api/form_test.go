@@ -12,7 +12,7 @@ import (
 	"testing"
 )
 
-// A part is a field of a form. With the name "-" it has no filename, and is a field for text.
+// A part is a field of a multipart form. The file name "-" stands for a text field, which has no file name.
 type part struct{ file, mediaType, text string }
 
 func formOf(t testing.TB, parts ...part) (contentType, body string) {
@@ -44,14 +44,14 @@ func TestUploadFormStoresItsFile(t *testing.T) {
 		name   string
 		parts  []part
 		status int
-		want   string // the value, or a part of the answer
+		want   string // the stored value, or a substring of the error message
 	}{
 		{"one file", []part{file}, 201, "meow"},
-		{"a long one", []part{{"x", "image/png", long}}, 201, long},
-		{"an empty one", []part{{"x", "image/png", ""}}, 201, ""},
-		{"one from a pipe, without a name", []part{{"", "image/png", "meow"}}, 201, "meow"},
-		{"one of two that could be chosen", []part{unchosen, file, unchosen}, 201, "meow"},
-		{"a file that holds a form's end", []part{{"x", "image/png", "\r\n--x--\r\n"}}, 201, "\r\n--x--\r\n"},
+		{"a long file", []part{{"x", "image/png", long}}, 201, long},
+		{"an empty file", []part{{"x", "image/png", ""}}, 201, ""},
+		{"a file from a pipe, without a name", []part{{"", "image/png", "meow"}}, 201, "meow"},
+		{"one file among empty file inputs", []part{unchosen, file, unchosen}, 201, "meow"},
+		{"a file that contains a closing boundary", []part{{"x", "image/png", "\r\n--x--\r\n"}}, 201, "\r\n--x--\r\n"},
 		{"two files", []part{file, file}, 400, "more than one file"},
 		{"a file and text", []part{file, text}, 400, "field \"f1\" is not a file"},
 		{"text and a file", []part{text, file}, 400, "field \"f0\" is not a file"},
@@ -59,7 +59,7 @@ func TestUploadFormStoresItsFile(t *testing.T) {
 		{"nothing chosen", []part{unchosen}, 400, "holds no file"},
 		{"nothing at all", nil, 400, ""},
 		{"a file that is too long", []part{{"x", "", strings.Repeat("x", 1<<20+1)}}, 413, "1048576 bytes"},
-		{"one that just fits", []part{{"x", "image/png", strings.Repeat("x", 1<<20)}}, 201, strings.Repeat("x", 1<<20)},
+		{"a file at the size limit", []part{{"x", "image/png", strings.Repeat("x", 1<<20)}}, 201, strings.Repeat("x", 1<<20)},
 	} {
 		for _, chunked := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, chunked %v", tc.name, chunked), func(t *testing.T) {
@@ -83,7 +83,7 @@ func TestUploadFormStoresItsFile(t *testing.T) {
 				if !there {
 					expectProblem(t, r, tc.want)
 				} else if got := do(t, addr, "GET", "/k", nil, ""); v != tc.want || got.Header.Get("Content-Type") != "image/png" {
-					t.Errorf("stored are %d bytes as %q, want %d", len(v), got.Header.Get("Content-Type"), len(tc.want))
+					t.Errorf("stored %d bytes as %q, want %d as image/png", len(v), got.Header.Get("Content-Type"), len(tc.want))
 				}
 			})
 		}
@@ -101,14 +101,14 @@ func TestUnusualAndBrokenForms(t *testing.T) {
 		{"an unknown encoding", "POST", "multipart/form-data; boundary=b", head + "Content-Transfer-Encoding: rot13\r\n\r\nx\r\n--b--", "", 400, "rot13"},
 		{"a right digest of the form", "POST", "Multipart/Form-Data;boundary=b", head + "\r\nhello\r\n--b--\r\nafter", sha256Of(head + "\r\nhello\r\n--b--\r\nafter"), 201, "hello"},
 		{"a wrong digest", "POST", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b--\r\n", sha256Of("hello"), 400, "does not match"},
-		{"no end", "POST", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b", "", 400, "cannot be stored"},
+		{"no closing boundary", "POST", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b", "", 400, "cannot be stored"},
 		{"no boundary", "POST", "multipart/form-data", head + "\r\nhello\r\n--b--", "", 400, "no boundary"},
 		{"another boundary", "POST", "multipart/form-data; boundary=c", head + "\r\nhello\r\n--b--", "", 400, "cannot be stored"},
-		{"endless headers", "POST", "multipart/form-data; boundary=b", head + "X: " + strings.Repeat("x", 3*formBytes) + "\r\n\r\nhello\r\n--b--", "", 400, "around its file"},
-		{"endless rest", "POST", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b--\r\n" + strings.Repeat("x", 3*formBytes), "", 400, "around its file"},
-		{"no file name's header", "POST", "multipart/form-data; boundary=b", "--b\r\n\r\nhello\r\n--b--", "", 400, "Content-Disposition"},
+		{"oversized part headers", "POST", "multipart/form-data; boundary=b", head + "X: " + strings.Repeat("x", 3*formBytes) + "\r\n\r\nhello\r\n--b--", "", 400, "around its file"},
+		{"oversized epilogue", "POST", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b--\r\n" + strings.Repeat("x", 3*formBytes), "", 400, "around its file"},
+		{"no Content-Disposition", "POST", "multipart/form-data; boundary=b", "--b\r\n\r\nhello\r\n--b--", "", 400, "Content-Disposition"},
 		{"a PUT", "PUT", "multipart/form-data; boundary=b", head + "\r\nhello\r\n--b--", "", 400, "curl -T FILE"},
-		{"another kind of parts", "POST", "multipart/mixed; boundary=b", "--b\r\n\r\nhello\r\n--b--", "", 201, "--b\r\n\r\nhello\r\n--b--"},
+		{"another multipart type", "POST", "multipart/mixed; boundary=b", "--b\r\n\r\nhello\r\n--b--", "", 201, "--b\r\n\r\nhello\r\n--b--"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			keys := &memory{}
@@ -142,7 +142,7 @@ func TestFormRoundTrip(t *testing.T) {
 			t.Fatalf("form %d, of %d bytes: %d %s", i, len(value), r.Code, r.Body)
 		}
 		if r := call(s, "GET", path, nil, nil); r.Body.String() != string(value) {
-			t.Fatalf("form %d: %d bytes came back of %d", i, r.Body.Len(), len(value))
+			t.Fatalf("form %d: the %d bytes read back differ from the %d uploaded", i, r.Body.Len(), len(value))
 		}
 	}
 }
@@ -161,7 +161,7 @@ func FuzzForm(f *testing.F) {
 			t.Fatalf("%q = %d %s, stored %v", body, r.Code, r.Body, there)
 		}
 		if there && len(value) > 0 && !strings.Contains(strings.ToLower(body), "content-transfer-encoding") && !strings.Contains(body, value) {
-			t.Fatalf("%q holds no file %q", body, value)
+			t.Fatalf("form %q does not contain the stored value %q", body, value)
 		}
 	})
 }

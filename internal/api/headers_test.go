@@ -36,7 +36,7 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 	for _, tc := range []struct {
 		method, path, body string
 		status             int
-		told               bool
+		wantHeaders        bool
 	}{
 		{"PUT", "/k", "value", 201, true},
 		{"GET", "/k", "", 200, true},
@@ -50,8 +50,8 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 		r := httptest.NewRecorder()
 		s.ServeHTTP(r, httptest.NewRequest(tc.method, tc.path, strings.NewReader(tc.body)))
 		name, hops := r.Header().Get("Estorajed-Coordinator"), r.Header().Get("Estorajed-Hops")
-		if r.Code != tc.status || (name == "node_2" && hops == "1") != tc.told || (name == "") == tc.told {
-			t.Errorf("%s %s: %d, coordinator %q, hops %q", tc.method, tc.path, r.Code, name, hops)
+		if r.Code != tc.status || (name == "node_2" && hops == "1") != tc.wantHeaders || (name == "") == tc.wantHeaders {
+			t.Errorf("%s %s: %d, coordinator %q, hops %q; want %d, with these headers: %v", tc.method, tc.path, r.Code, name, hops, tc.status, tc.wantHeaders)
 		}
 	}
 	keys.beforeWrite = func(context.Context) error {
@@ -61,12 +61,12 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 	r := httptest.NewRecorder()
 	s.ServeHTTP(r, httptest.NewRequest("PUT", "/k", strings.NewReader("value")))
 	if r.Code != 504 || r.Header().Get("Estorajed-Coordinator") != "node_2" {
-		t.Errorf("an error: %d, %v", r.Code, r.Header())
+		t.Errorf("write with unknown outcome: %d, %v; want 504 and coordinator node_2", r.Code, r.Header())
 	}
 }
 
-// One connection carries values that look like responses, an interim response, and errors. None of them may get the
-// header lines of another.
+// Headers must not leak between the responses on one connection. The test mixes errors, a 100 Continue, and values that
+// themselves look like HTTP responses.
 func TestResponsesHaveTheirOwnTraceAndCoordinatorHeaders(t *testing.T) {
 	c := testConfig(&memory{}, newJournal())
 	c.Hop = func(context.Context) (string, int) { return "node\r\nX-Injected: 2", 1 }
@@ -97,7 +97,7 @@ func TestResponsesHaveTheirOwnTraceAndCoordinatorHeaders(t *testing.T) {
 		r := receive(t, reader, tc.method)
 		if r.StatusCode == 100 {
 			if len(r.Header) > 0 {
-				t.Errorf("an interim response has %v", r.Header)
+				t.Errorf("an interim response has headers %v, want none", r.Header)
 			}
 			r = receive(t, reader, tc.method)
 		}
@@ -106,11 +106,11 @@ func TestResponsesHaveTheirOwnTraceAndCoordinatorHeaders(t *testing.T) {
 		}
 		for _, name := range []string{"Traceresponse", "Server-Timing", "Estorajed-Coordinator", "Estorajed-Hops"} {
 			if values := r.Header[name]; len(values) != 1 {
-				t.Errorf("%s: %s is %q", tc.method, name, values)
+				t.Errorf("%s: header %s is %q, want exactly one value", tc.method, name, values)
 			}
 		}
 		if injected := r.Header.Get("X-Injected"); injected != "" {
-			t.Errorf("%s: a name added a header", tc.method)
+			t.Errorf("%s: a line break in the coordinator's name injected a header", tc.method)
 		}
 	}
 }

@@ -78,7 +78,7 @@ func TestMethodsOnKeys(t *testing.T) {
 		switch {
 		case r.Code == 201 || tc.method == "PUT":
 			if e := r.Header().Get("ETag"); e == etag || len(e) < 5 || e[0] != '"' {
-				t.Errorf("%s %s: ETag %s after %s", tc.method, tc.path, e, etag)
+				t.Errorf("%s %s: ETag %s, want a quoted tag that differs from the previous %s", tc.method, tc.path, e, etag)
 			}
 			etag = r.Header().Get("ETag")
 		case r.Code == 200:
@@ -112,26 +112,26 @@ func TestUnknownMethodGetsAllowHeader(t *testing.T) {
 	}
 }
 
-// expectProblem checks that an error has its JSON form, and that its message contains part.
-func expectProblem(t testing.TB, r response, part string) {
+// expectProblem checks that r is a JSON error response with the test's trace ID, and that its message contains substr.
+func expectProblem(t testing.TB, r response, substr string) {
 	t.Helper()
 	var p problem
 	if err := json.Unmarshal([]byte(r.body), &p); err != nil {
-		t.Errorf("%d %q is no JSON: %v", r.StatusCode, r.body, err)
+		t.Errorf("%d %q is not JSON: %v", r.StatusCode, r.body, err)
 	}
 	if r.Header.Get("Content-Type") != "application/json" || p.TraceID != testTrace || r.Header.Get("Traceresponse") != testParent ||
 		r.Header.Get("Server-Timing") != `traceparent;desc="`+testParent+`"` {
-		t.Errorf("%d %q with headers %v lacks its type or its trace", r.StatusCode, r.body, r.Header)
+		t.Errorf("%d %q with headers %v lacks the JSON content type or the trace ID", r.StatusCode, r.body, r.Header)
 	}
-	if !strings.Contains(p.Error, part) {
-		t.Errorf("%d says %q, nothing of %q", r.StatusCode, p.Error, part)
+	if !strings.Contains(p.Error, substr) {
+		t.Errorf("the %d response has message %q, want it to contain %q", r.StatusCode, p.Error, substr)
 	}
 }
 
 func TestInvalidKeysAreRefused(t *testing.T) {
 	j := newJournal()
 	keys := &memory{beforeWrite: func(context.Context) error {
-		t.Error("a write reached the keys")
+		t.Error("a write with an invalid key reached Keys.Write")
 		return nil
 	}}
 	c := testConfig(keys, j)
@@ -167,7 +167,7 @@ func TestInvalidKeysAreRefused(t *testing.T) {
 	}
 	for _, reason := range j.rejected {
 		if reason != ReasonBadKey {
-			t.Errorf("rejected for %q", reason)
+			t.Errorf("rejection reason %q, want ReasonBadKey", reason)
 		}
 	}
 	if r := do(t, addr, "HEAD", "/_new", nil, ""); r.StatusCode != 404 || r.body != "" {
@@ -202,12 +202,13 @@ func TestUnknownConsistencyIsRefused(t *testing.T) {
 			t.Errorf("GET /k%s = %d, want %d", tc.query, r.Code, tc.status)
 		}
 		if tc.status == 200 && keys.reads[0] != tc.eventual {
-			t.Errorf("GET /k%s is read with eventual %v", tc.query, keys.reads[0])
+			t.Errorf("GET /k%s called Read with eventual = %v, want %v", tc.query, keys.reads[0], tc.eventual)
 		}
 	}
 }
 
-// Two names that differ after a question mark are names of two keys, not parameters for one key.
+// A client that writes to /p?1.jpg and /p?2.jpg means two keys. If the server ignored the query, both writes would
+// overwrite the key "p", so it refuses them.
 func TestUnescapedQuestionMarkIsRefused(t *testing.T) {
 	keys := &memory{}
 	s := handler(t, testConfig(keys, newJournal()))
@@ -221,7 +222,7 @@ func TestUnescapedQuestionMarkIsRefused(t *testing.T) {
 		}
 	}
 	if v, _ := keys.get("p"); v != "old" {
-		t.Errorf("the key holds %q", v)
+		t.Errorf("the key holds %q, want the old value", v)
 	}
 	for _, query := range []string{"?consistency=eventual", "?consistency=linearizable"} {
 		if r := call(s, "PUT", "/p"+query, nil, strings.NewReader("new")); r.Code != 200 {
@@ -262,7 +263,7 @@ func TestOptionsListsAllowedMethods(t *testing.T) {
 	ready = errors.New("draining")
 	for target, status := range map[string]int{"/": 503, "*": 503, "/k": 200} {
 		if r := raw(t, addr, "OPTIONS", "OPTIONS "+target+" HTTP/1.0\r\n\r\n"); r.StatusCode != status {
-			t.Errorf("OPTIONS %s of a node that drains = %d, want %d", target, r.StatusCode, status)
+			t.Errorf("OPTIONS %s on a draining node = %d, want %d", target, r.StatusCode, status)
 		}
 	}
 }

@@ -18,7 +18,7 @@ func TestMalformedRequestsGetRegularErrors(t *testing.T) {
 		part       string
 	}{
 		{"bad escape", "GET /%zz" + host, 400, "a percent sign must be followed by two hexadecimal digits"},
-		{"cut escape", "GET /100%" + host, 400, "%25 stands for a percent sign itself"},
+		{"truncated escape", "GET /100%" + host, 400, "%25 stands for a percent sign itself"},
 		{"bad escape of an upload", "PUT /%zz HTTP/1.1\r\nHost: x\r\nContent-Length: 300000\r\n\r\n" + strings.Repeat("x", 300000), 400, "percent"},
 		{"a space in the path", "GET /a b" + host, 400, "%20 for a space"},
 		{"a control character", "GET /a\x01b" + host, 400, "malformed"},
@@ -50,10 +50,10 @@ func TestMalformedRequestsGetRegularErrors(t *testing.T) {
 			expectProblem(t, r, tc.part)
 			s := j.last(t, 1)
 			if s.Route != RouteMalformed || s.Status != tc.status || s.BytesOut != int64(len(r.body)) || j.started[0] != RouteMalformed {
-				t.Errorf("told as %+v", s)
+				t.Errorf("request summary %+v, want RouteMalformed, status %d and %d bytes out", s, tc.status, len(r.body))
 			}
 			if len(j.rejected) != 1 || j.rejected[0] != ReasonMalformed {
-				t.Errorf("rejected for %v", j.rejected)
+				t.Errorf("rejection reasons %v, want only ReasonMalformed", j.rejected)
 			}
 		})
 	}
@@ -61,7 +61,8 @@ func TestMalformedRequestsGetRegularErrors(t *testing.T) {
 
 func TestValueThatLooksLikeAnErrorResponseIsServedUnchanged(t *testing.T) {
 	canned := "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain; charset=utf-8\r\nConnection: close\r\n\r\n400 Bad Request"
-	// The value looks like a canned answer, whichever part of it a write to the connection begins with.
+	// The value repeats one of net/http's built-in error responses. The loop tries every offset, so some write to the
+	// connection starts exactly like that response.
 	value := strings.Repeat(canned, 3*chunkBytes/len(canned))
 	addr := start(t, testConfig(&memory{}, nil))
 	do(t, addr, "PUT", "/k", nil, value)
@@ -138,12 +139,12 @@ func TestEmptyLinesBeforeRequestAreIgnored(t *testing.T) {
 			t.Errorf("PUT after %q = %d %s", before, r.StatusCode, r.body)
 		}
 		if r := do(t, addr, "GET", "/k", nil, ""); r.body != "\r\nv\r\n\n" {
-			t.Errorf("the value is %q: its own empty lines are part of it", r.body)
+			t.Errorf("the value is %q, want its empty lines preserved", r.body)
 		}
 	}
 }
 
-// Scripts look for the name as packaging/HTTP.md and the RFC spell it.
+// Scripts search for "ETag", as packaging/HTTP.md and the RFC spell it. Go's canonical spelling would be "Etag".
 func TestETagHeaderSpelling(t *testing.T) {
 	addr := start(t, testConfig(&memory{}, nil))
 	for _, request := range []string{
@@ -157,7 +158,7 @@ func TestETagHeaderSpelling(t *testing.T) {
 		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 		fmt.Fprint(conn, request+"Host: x\r\nConnection: close\r\n\r\n")
 		if said, err := io.ReadAll(conn); err != nil || !strings.Contains(string(said), "\r\nETag: \"1-1\"\r\n") || strings.Contains(string(said), "Etag") {
-			t.Errorf("%q is answered by %q, %v", request, said, err)
+			t.Errorf("%q got the response %q, %v; want a header spelled ETag", request, said, err)
 		}
 	}
 }
@@ -203,6 +204,6 @@ func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
 		}
 	}
 	if _, err := reader.ReadByte(); err == nil {
-		t.Error("something was answered after a request that could not be read")
+		t.Error("the server kept responding after a malformed request; want the connection closed")
 	}
 }

@@ -73,11 +73,11 @@ func TestMissingContentTypeIsDerivedFromTheKey(t *testing.T) {
 		}
 	}
 	if e := keys.values["data.json"]; len(e.record.Metadata) != 0 {
-		t.Errorf("a guess was stored: %v", e.record.Metadata)
+		t.Errorf("the guessed content type was stored: %v; want no metadata", e.record.Metadata)
 	}
 	for ending, mediaType := range typesByEnding {
 		if _, _, err := mime.ParseMediaType(mediaType); err != nil || ending != strings.ToLower(ending) || len(ending) >= endingMax {
-			t.Errorf("the table has %q for %q: %v", mediaType, ending, err)
+			t.Errorf("typesByEnding has %q for %q (error %v); want a valid type and a short lower-case extension", mediaType, ending, err)
 		}
 	}
 }

@@ -36,7 +36,7 @@ func TestHTTPDatesAreParsedInAllThreeFormats(t *testing.T) {
 	}
 }
 
-// forms formats a date in each of the three forms.
+// forms formats a date in each of the three HTTP date formats.
 func forms(d time.Time) []string {
 	d = d.UTC()
 	return []string{d.Format(http.TimeFormat), d.Format(rfc850), d.Format(time.ANSIC)}
@@ -54,7 +54,7 @@ func FuzzDate(f *testing.F) {
 		}
 		for _, form := range forms(date) {
 			if again, ok := parseDate(form, date); !ok || !again.Equal(date) {
-				t.Fatalf("%q is read as %v, and that as %v, %v", text, date, again, ok)
+				t.Fatalf("%q parses as %v, but formatting and parsing that date gives %v, %v", text, date, again, ok)
 			}
 		}
 	})
@@ -74,7 +74,7 @@ func TestHTTPDateRoundTrip(t *testing.T) {
 }
 
 // A client may send the date of any version that it was given. It gets 'not modified' only if that version is the
-// newest, whatever the clocks do. They give the same second to many versions, stand still, and jump ahead.
+// newest, however the clocks behave. In this test, many versions share one second, and clocks jump back and ahead.
 func TestIfModifiedSinceNeverHidesALaterWrite(t *testing.T) {
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 2))
@@ -87,16 +87,16 @@ func TestIfModifiedSinceNeverHidesALaterWrite(t *testing.T) {
 			version := clock.Now(wall)
 			history := append([]register.Past{{Version: record.Version, Operation: record.Operation}}, record.History...)
 			record = register.Record{Version: version, Operation: version, Kind: register.Data, History: history[:min(len(history), register.HistoryDepth)]}
-			now := wall.Add(time.Duration(rng.IntN(4000)-2000) * time.Millisecond) // of the node that answers
+			now := wall.Add(time.Duration(rng.IntN(4000)-2000) * time.Millisecond) // the responding node's skewed clock
 			for text, old := range given {
 				date, _ := parseDate(text, now)
 				c := condition{modified: date}
 				if c.status(&record) == http.StatusNotModified && old != version {
-					t.Fatalf("seed %d: who was given %s with version %v hears that %v is not modified", seed, text, old, version)
+					t.Fatalf("seed %d: a client with date %s from version %v got 304 for the newer version %v", seed, text, old, version)
 				}
 				c = condition{unmodified: date}
 				if _, err := c.pin(&record); err == nil && old != version {
-					t.Fatalf("seed %d: who was given %s with version %v may write over %v", seed, text, old, version)
+					t.Fatalf("seed %d: a client with date %s from version %v was allowed to overwrite the newer version %v", seed, text, old, version)
 				}
 			}
 			given[momentOf(&record).text(now)] = version
@@ -109,7 +109,7 @@ func TestDateConditionsAreEvaluated(t *testing.T) {
 	const tag, other = `"1-1"`, `"9-9"`
 	for _, tc := range []struct {
 		method string
-		there  bool // written in the first second of 1970
+		there  bool // whether the key exists; if so, it was written in the first second of 1970
 		header http.Header
 		status int
 	}{
@@ -143,7 +143,7 @@ func TestDateConditionsAreEvaluated(t *testing.T) {
 			call(s, "PUT", "/k", nil, strings.NewReader("old"))
 		}
 		if r := call(s, tc.method, "/k", tc.header, strings.NewReader("new")); r.Code != tc.status {
-			t.Errorf("%s with %v (there: %v) = %d %s, want %d", tc.method, tc.header, tc.there, r.Code, r.Body, tc.status)
+			t.Errorf("%s with %v (key exists: %v) = %d %s, want %d", tc.method, tc.header, tc.there, r.Code, r.Body, tc.status)
 		}
 	}
 }
@@ -166,7 +166,7 @@ func TestIfUnmodifiedSinceIsAtomic(t *testing.T) {
 		}
 		r := call(s, "PUT", "/k", headers("If-Unmodified-Since", "Thu, 01 Jan 1970 00:00:00 GMT"), strings.NewReader("new"))
 		if v, _ := keys.get("k"); r.Code != 412 || v != "rival" {
-			t.Errorf("there %v: PUT = %d %s, and the key holds %q", there, r.Code, r.Body, v)
+			t.Errorf("key existed: %v; PUT = %d %s, and the key holds %q; want 412 and the rival's value", there, r.Code, r.Body, v)
 		}
 	}
 }
@@ -181,12 +181,12 @@ func TestLastModifiedIsTheTimeOfTheWrite(t *testing.T) {
 			t.Errorf("%s: Last-Modified %q", method, got)
 		}
 		if r.Header().Get("Cache-Control") != "no-cache" {
-			t.Errorf("%s: caches may answer without asking: %v", method, r.Header())
+			t.Errorf("%s: headers %v, want Cache-Control: no-cache", method, r.Header())
 		}
 	}
 	keys.clock = register.TimeOf(time.Now().Add(time.Hour))
 	call(s, "PUT", "/ahead", nil, strings.NewReader("v"))
 	if date, err := http.ParseTime(call(s, "GET", "/ahead", nil, nil).Header().Get("Last-Modified")); err != nil || date.After(time.Now()) {
-		t.Errorf("Last-Modified %v, %v: it lies in the future", date, err)
+		t.Errorf("Last-Modified %v, %v; want a date that is not in the future", date, err)
 	}
 }

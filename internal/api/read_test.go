@@ -49,7 +49,7 @@ func TestReadMemoryDoesNotGrowWithTheValue(t *testing.T) {
 	}
 }
 
-// allocated is how many bytes the process has allocated in total, freed or not.
+// allocated returns how many bytes the process has allocated in total, freed or not.
 func allocated() uint64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
@@ -78,25 +78,25 @@ func TestDamagedValueIsNeverServedAsComplete(t *testing.T) {
 				t.Errorf("GET = %d, want %d", r.StatusCode, tc.status)
 			}
 			if tc.status == 200 && (len(r.body) >= tc.total || r.ContentLength != int64(tc.total)) {
-				t.Errorf("%d bytes of %d came from a value that is damaged at byte %d", len(r.body), r.ContentLength, tc.at)
+				t.Errorf("received %d of %d bytes of a value damaged at byte %d; want a truncated body with the full Content-Length", len(r.body), r.ContentLength, tc.at)
 			}
 			if tc.status == 503 {
 				expectProblem(t, r, "damaged")
 				if strings.Contains(r.body, "/data/") {
-					t.Errorf("the client is told a file's name: %s", r.body)
+					t.Errorf("the response leaks a file path: %s", r.body)
 				}
 			}
 			if s := j.last(t, 2); s.Status != 503 || len(j.failed) != 1 {
-				t.Errorf("the events tell of %+v and failures %v, want one 503", s, j.failed)
+				t.Errorf("request summary %+v and failures %v, want one 503", s, j.failed)
 			}
 		})
 	}
 }
 
-// breaking returns err instead of byte number `left`.
+// breaking is a reader that fails with err after a given number of bytes.
 type breaking struct {
 	io.ReadSeeker
-	left int
+	left int // bytes remaining until the failure
 	err  error
 }
 

@@ -29,7 +29,7 @@ func TestRemovalIsForThisMachineOnly(t *testing.T) {
 		{"loopback", "node_1", "127.0.0.1:5000", "127.0.0.1:8000", "", 202, `{"status":"it begins"}`},
 		{"loopback, IPv6", "node_1", "[::1]:5000", "[::1]:8000", "", 202, ""},
 		{"the node's own address", "node_1", "10.0.0.1:5000", "10.0.0.1:8000", "", 202, ""},
-		{"the same on all interfaces", "node_1", "[::ffff:10.0.0.1]:5000", "10.0.0.1:8000", "", 202, ""},
+		{"the node's own address, IPv4-mapped", "node_1", "[::ffff:10.0.0.1]:5000", "10.0.0.1:8000", "", 202, ""},
 		{"another machine", "node_1", "10.0.0.2:5000", "10.0.0.1:8000", "", 403, "only a client on the node's own machine"},
 		{"a proxy on this machine", "node_1", "127.0.0.1:5000", "127.0.0.1:8000", "X-Forwarded-For", 403, ""},
 		{"a web page", "node_1", "127.0.0.1:5000", "127.0.0.1:8000", "Origin", 403, ""},
@@ -49,7 +49,7 @@ func TestRemovalIsForThisMachineOnly(t *testing.T) {
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, r)
 		if w.Code != tc.status || !strings.Contains(w.Body.String(), tc.said) || (asked != "") != (tc.status != 403) {
-			t.Errorf("%s: %d %s, asked for %q; want %d", tc.name, w.Code, w.Body, asked, tc.status)
+			t.Errorf("%s: %d %s, Remove called with %q; want %d", tc.name, w.Code, w.Body, asked, tc.status)
 		}
 	}
 }

@@ -13,12 +13,12 @@ import (
 	"time"
 )
 
-// pipes is a listener in memory. Its connections have no buffers, and their deadlines follow the clock of a synctest
+// pipes is an in-memory listener. Its connections have no buffers, and their deadlines follow the clock of a synctest
 // bubble.
 type pipes struct {
 	waiting chan net.Conn
 	closed  chan struct{}
-	clients sync.WaitGroup // goroutines whose writes are refused sooner or later
+	clients sync.WaitGroup // client goroutines; inBubble waits for them before it stops the server
 }
 
 func newPipes() *pipes { return &pipes{waiting: make(chan net.Conn), closed: make(chan struct{})} }
@@ -42,7 +42,7 @@ func (p *pipes) dial() net.Conn {
 	return ours
 }
 
-// inBubble runs f with a server of default limits in virtual time.
+// inBubble runs f in a synctest bubble (virtual time), against a server with configuration c.
 func inBubble(t *testing.T, c Config, f func(t *testing.T, p *pipes)) {
 	synctest.Test(t, func(t *testing.T) {
 		p := newPipes()
@@ -113,7 +113,7 @@ func TestShutdownLetsRequestsFinish(t *testing.T) {
 		<-time.After(stopTimeout / 2)
 		close(release)
 		if r := receive(t, bufio.NewReader(client), "GET"); r.StatusCode != 404 {
-			t.Errorf("the request that was under way = %d", r.StatusCode)
+			t.Errorf("the request in progress during shutdown = %d, want 404", r.StatusCode)
 		}
 		if err := <-served; err != nil {
 			t.Errorf("Serve: %v", err)
@@ -139,7 +139,7 @@ func TestRequestsCutOffByShutdownAreReportedAsSuch(t *testing.T) {
 		}
 		for i := range 2 {
 			if s := j.last(t, i+1); s.Status != 503 || j.rejected[i] != ReasonDraining || len(j.failed) != 2 || !strings.Contains(j.failed[i].Error(), "the node stopped before") {
-				t.Errorf("told as %+v, rejected for %v, failures %v", s, j.rejected, j.failed)
+				t.Errorf("request summary %+v, rejection reasons %v, failures %v; want 503, ReasonDraining and two failures", s, j.rejected, j.failed)
 			}
 		}
 		reader.Close()
@@ -153,7 +153,7 @@ func TestShutdownIsBounded(t *testing.T) {
 		c := testConfig(&memory{beforeRead: func(ctx context.Context) error {
 			close(entered)
 			<-ctx.Done()
-			<-time.After(time.Second / 2) // the work in the packages below takes time to end
+			<-time.After(time.Second / 2) // the lower layers take a while to react to the cancellation
 			ended = true
 			return ctx.Err()
 		}}, nil)
@@ -170,10 +170,10 @@ func TestShutdownIsBounded(t *testing.T) {
 			t.Errorf("Serve: %v", err)
 		}
 		if !ended {
-			t.Error("a request is still being served")
+			t.Error("Serve returned while a request was still in progress")
 		}
 		if d := time.Since(began); d < stopTimeout || d > stopTimeout+time.Second {
-			t.Errorf("it took %v, want %v", d, stopTimeout)
+			t.Errorf("shutdown took %v, want %v", d, stopTimeout)
 		}
 		client.Close()
 	})
@@ -186,6 +186,6 @@ func TestServeReturnsListenerError(t *testing.T) {
 	}
 	l.Close()
 	if err := handler(t, testConfig(&memory{}, nil)).Serve(t.Context(), l); err == nil {
-		t.Error("Serve on a closed listener: nil")
+		t.Error("Serve on a closed listener returned nil, want an error")
 	}
 }

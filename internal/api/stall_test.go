@@ -12,20 +12,21 @@ import (
 	"time"
 )
 
-// lasts checks that the server ends the connection between atLeast and atMost after began.
-func lasts(t *testing.T, c net.Conn, began time.Time, atLeast, atMost time.Duration) {
+// lasts checks that the server closes the connection. The time from startTime to the close must be between atLeast and
+// atMost.
+func lasts(t *testing.T, c net.Conn, startTime time.Time, atLeast, atMost time.Duration) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(time.Hour))
 	if _, err := io.Copy(io.Discard, c); err != nil {
 		t.Errorf("the connection is still open: %v", err)
 	}
-	if d := time.Since(began); d < atLeast || d > atMost {
+	if d := time.Since(startTime); d < atLeast || d > atMost {
 		t.Errorf("the connection lasted %v, want %v to %v", d, atLeast, atMost)
 	}
 	c.Close()
 }
 
-// drip writes one byte of text in each period, until a write is refused or all is written.
+// drip writes text slowly, one byte per period. It stops early if a write fails.
 func drip(c net.Conn, text string, period time.Duration) {
 	for i := range len(text) {
 		if _, err := io.WriteString(c, text[i:i+1]); err != nil {
@@ -60,9 +61,9 @@ func TestStalledUploadIsRefused(t *testing.T) {
 	const length = 4 * chunkBytes
 	for _, tc := range []struct {
 		name  string
-		first int // bytes that come at once
+		first int // body bytes sent before the client stalls
 	}{
-		{"at once", 0},
+		{"before the first byte", 0},
 		{"in the middle", 2*chunkBytes + 1},
 		{"before the last byte", length - 1},
 	} {
@@ -81,21 +82,21 @@ func TestStalledUploadIsRefused(t *testing.T) {
 				}
 				expectProblem(t, r, "nothing has moved for 10m0s (-stall-timeout); nothing was stored")
 				if d := time.Since(began); d < stallTimeout || d > stallTimeout+time.Second {
-					t.Errorf("it took %v to refuse, want %v", d, stallTimeout)
+					t.Errorf("the upload was refused after %v, want %v", d, stallTimeout)
 				}
 				lasts(t, c, began, stallTimeout, stallTimeout+time.Second)
 				if s := j.last(t, 1); s.Status != 408 || len(j.failed) != 1 || j.rejected[0] != ReasonSlow {
-					t.Errorf("told as %+v, failures %v, rejected for %v", s, j.failed, j.rejected)
+					t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, j.failed, j.rejected)
 				}
 				if _, there := keys.get("k"); there {
-					t.Error("it was stored")
+					t.Error("the incomplete upload was stored")
 				}
 			})
 		})
 	}
 }
 
-// Examples are a dump that waits for a lock, a slow line, and a pipe whose other end computes for a while.
+// Uploads can be slow for good reasons: a slow link, a database dump waiting for a lock, or a busy producer in a pipe.
 func TestSlowOrPausingUploadIsAccepted(t *testing.T) {
 	const pause = stallTimeout - time.Second
 	for _, tc := range []struct {
@@ -106,8 +107,8 @@ func TestSlowOrPausingUploadIsAccepted(t *testing.T) {
 	}{
 		{"before its first byte", "Content-Length: 5\r\n", []string{"hello"}, pause},
 		{"in the middle", "Content-Length: 5\r\n", []string{"he", "llo"}, pause},
-		{"in the middle of a long one", fmt.Sprintf("Content-Length: %d\r\n", 3*chunkBytes), []string{strings.Repeat("x", chunkBytes+1), strings.Repeat("x", 2*chunkBytes-1)}, pause},
-		{"by drips", "Content-Length: 1000\r\n", strings.Split(strings.Repeat("x", 1000), ""), 20 * time.Second},
+		{"in the middle of a long body", fmt.Sprintf("Content-Length: %d\r\n", 3*chunkBytes), []string{strings.Repeat("x", chunkBytes+1), strings.Repeat("x", 2*chunkBytes-1)}, pause},
+		{"one byte at a time", "Content-Length: 1000\r\n", strings.Split(strings.Repeat("x", 1000), ""), 20 * time.Second},
 		{"in the middle of its chunks", "Transfer-Encoding: chunked\r\n", []string{"5\r\nhel", "lo\r", "\n0\r\n", "\r\n"}, pause},
 		{"after 100 Continue", "Content-Length: 5\r\nExpect: 100-continue\r\n", []string{"hello"}, pause},
 	} {
@@ -140,7 +141,8 @@ func TestSlowOrPausingUploadIsAccepted(t *testing.T) {
 	}
 }
 
-// Clients without progress block neither short requests nor all long values. Their number is limited.
+// Stalled clients must not block short requests or use up all slots for long transfers. The server tolerates only a
+// limited number of stalled clients.
 func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 	keys, j := &memory{}, newJournal()
 	c := testConfig(keys, j)
@@ -157,22 +159,22 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 			other := p.dial()
 			fmt.Fprint(other, "GET /other HTTP/1.1\r\nHost: x\r\n\r\n")
 			if r := receive(t, bufio.NewReader(other), "GET"); r.StatusCode != 404 {
-				t.Errorf("GET beside them = %d %s", r.StatusCode, r.body)
+				t.Errorf("GET while other clients are stalled = %d %s, want 404", r.StatusCode, r.body)
 			}
 			other.Close()
 		}
 		r := receive(t, bufio.NewReader(crowded), "PUT")
 		if took := time.Since(began); r.StatusCode != 408 || took > stalledAfter+time.Second {
-			t.Errorf("one more that stands still = %d after %v", r.StatusCode, took)
+			t.Errorf("stalled upload over the limit = %d after %v, want 408 after stalledAfter", r.StatusCode, took)
 		}
 		expectProblem(t, r, "too many other clients stand still as well; nothing was stored")
 		crowded.Close()
 		fmt.Fprint(short, "llo")
 		if r := receive(t, bufio.NewReader(short), "PUT"); r.StatusCode != 201 {
-			t.Errorf("the short upload, when it goes on = %d %s", r.StatusCode, r.body)
+			t.Errorf("the resumed upload = %d %s, want 201", r.StatusCode, r.body)
 		}
 		if r := receive(t, bufio.NewReader(long), "GET"); len(r.body) != 10*chunkBytes {
-			t.Errorf("the long value, when its reader goes on: %d bytes", len(r.body))
+			t.Errorf("the resumed download has %d bytes, want the whole value", len(r.body))
 		}
 		short.Close()
 		long.Close()
@@ -218,14 +220,14 @@ func TestClientThatStopsReadingIsCutOff(t *testing.T) {
 		c := p.dial()
 		began := time.Now()
 		fmt.Fprint(c, "GET /k HTTP/1.1\r\nHost: x\r\n\r\n")
-		// The client takes two chunks, and then nothing.
+		// The client reads two chunks, and then stops reading.
 		if _, err := io.ReadFull(c, make([]byte, 2*chunkBytes)); err != nil {
 			t.Fatal(err)
 		}
-		<-time.After(stallTimeout + stalledAfter + time.Second) // the last progress was somewhere between two checks
+		<-time.After(stallTimeout + stalledAfter + time.Second) // the server may notice the stall one check late
 		lasts(t, c, began, stallTimeout, stallTimeout+stalledAfter+time.Second)
 		if s := j.last(t, 1); s.Status != 408 || len(j.failed) != 1 || j.rejected[0] != ReasonSlow {
-			t.Errorf("told as %+v, failures %v, rejected for %v", s, j.failed, j.rejected)
+			t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, j.failed, j.rejected)
 		}
 	})
 }
@@ -237,13 +239,13 @@ func TestSlowOrPausingReaderIsServed(t *testing.T) {
 	for _, tc := range []struct {
 		name, method, header string
 		piece, want          int
-		pause                time.Duration // after each piece
+		pause                time.Duration // before each read
 	}{
-		{"one that pauses", "GET", "", chunkBytes, len(value), stallTimeout - time.Second},
-		{"one that reads by drips", "GET", "", 500, len(value), 9 * time.Second},
-		{"one that pauses in a part", "GET", "Range: bytes=100-\r\n", chunkBytes, len(value) - 100, stallTimeout - time.Second},
-		{"one that pauses in the headers", "GET", "", 10, 0, stallTimeout / 20},
-		{"one that asks for the headers only", "HEAD", "", 10, 0, stallTimeout / 20},
+		{"pauses", "GET", "", chunkBytes, len(value), stallTimeout - time.Second},
+		{"reads in small pieces", "GET", "", 500, len(value), 9 * time.Second},
+		{"pauses in a range", "GET", "Range: bytes=100-\r\n", chunkBytes, len(value) - 100, stallTimeout - time.Second},
+		{"pauses in the headers", "GET", "", 10, 0, stallTimeout / 20},
+		{"asks for the headers only", "HEAD", "", 10, 0, stallTimeout / 20},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			inBubble(t, testConfig(keys, nil), func(t *testing.T, p *pipes) {
@@ -256,7 +258,7 @@ func TestSlowOrPausingReaderIsServed(t *testing.T) {
 				}
 				if tc.want > 0 {
 					if n, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{r.Body}, make([]byte, tc.piece)); n != int64(tc.want) || err != nil {
-						t.Errorf("%d bytes came of %d: %v", n, tc.want, err)
+						t.Errorf("received %d bytes of %d: %v", n, tc.want, err)
 					}
 				}
 				c.Close()
@@ -265,8 +267,8 @@ func TestSlowOrPausingReaderIsServed(t *testing.T) {
 	}
 }
 
-// After a socket is closed, the kernel drops its unsent data if the client pauses for a while. So the server closes no
-// connection that still has unsent data.
+// After a socket is closed, the kernel drops its unsent data if the client pauses for a while. So the server must not
+// close a connection that still has unsent data.
 func TestConnectionWithUnsentDataStaysOpen(t *testing.T) {
 	keys := &memory{}
 	s := handler(t, testConfig(keys, nil))
@@ -285,18 +287,18 @@ func TestConnectionWithUnsentDataStaysOpen(t *testing.T) {
 	_ = client.(*net.TCPConn).SetReadBuffer(16 << 10)
 	_ = client.SetDeadline(time.Now().Add(30 * time.Second))
 	fmt.Fprint(client, "GET /k HTTP/1.0\r\n\r\n")
-	const rest = 200 << 10 // less than may wait in the kernel, so the handler has returned
+	const rest = 200 << 10 // the unread rest fits in the kernel's buffers, so the handler can return
 	if _, err := io.CopyN(io.Discard, client, int64(len(value))-rest); err != nil {
 		t.Fatal(err)
 	}
 	until(t, "the server does not wait for the client to read the rest", func() bool { return len(s.stalled) > 0 })
 	if n, err := io.Copy(io.Discard, client); err != nil || n < rest {
-		t.Errorf("%d bytes came of the last %d: %v", n, rest, err)
+		t.Errorf("received %d bytes of the last %d: %v", n, rest, err)
 	}
-	until(t, "the connection is kept although all was taken", func() bool { return len(s.stalled) == 0 })
+	until(t, "the connection is still open although the client has read everything", func() bool { return len(s.stalled) == 0 })
 }
 
-// until polls until the condition is true. After 10 seconds the test fails with the complaint.
+// until polls until the condition is true. After 10 seconds the test fails with the given message.
 func until(t *testing.T, complaint string, is func() bool) {
 	t.Helper()
 	poll := time.NewTicker(time.Millisecond)
@@ -310,7 +312,7 @@ func until(t *testing.T, complaint string, is func() bool) {
 	}
 }
 
-// pausing pauses before each Read.
+// pausing is a reader that waits before each Read.
 type pausing struct {
 	io.Reader
 	pause time.Duration

@@ -17,7 +17,7 @@ import (
 )
 
 func TestOutcomesMapToStatusCodes(t *testing.T) {
-	told := &register.QuorumError{Partition: 311, Answered: 1, Replicas: 3, Detail: "n2 down for 40s, n3 not reached", RetryAfter: 2 * time.Second, Cause: register.ErrUnreachable}
+	detailed := &register.QuorumError{Partition: 311, Answered: 1, Replicas: 3, Detail: "n2 down for 40s, n3 not reached", RetryAfter: 2 * time.Second, Cause: register.ErrUnreachable}
 	quorum := &register.QuorumError{Partition: 311, Answered: 1, Replicas: 3, RetryAfter: 1500 * time.Millisecond}
 	damage := &register.DamageError{Where: "/secret/place", What: "bad block"}
 	for _, tc := range []struct {
@@ -37,29 +37,29 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		{"stopped", register.ErrStopped, 503, 1, ReasonDraining, false, "shutting down"},
 		{"not ready", &register.NotReadyError{Why: "waiting for n2"}, 503, 1, ReasonNotReady, false, "waiting for n2; nothing was begun; try again in 1s"},
 		{"quorum", quorum, 503, 2, "", true, "1 of 3 replicas answered; nothing was written; try again in 2s"},
-		{"quorum that does not say when", &register.QuorumError{}, 503, 2, "", true, "try again in 2s"},
+		{"no quorum, default retry delay", &register.QuorumError{}, 503, 2, "", true, "try again in 2s"},
 		{
-			"quorum that knows who did not answer", told, 503, 2, "", true,
+			"no quorum, with the missing replicas named", detailed, 503, 2, "", true,
 			"no quorum for partition 311: 1 of 3 replicas answered (n2 down for 40s, n3 not reached); nothing was written; try again in 2s",
 		},
-		{"quorum for a full disk", &register.QuorumError{Cause: register.ErrFull}, 507, 0, ReasonFull, false, "full"},
-		{"quorum for damage", &register.QuorumError{Replicas: 3, Cause: damage}, 503, 2, "", true, "0 of 3 replicas answered; nothing was written: bad block"},
+		{"no quorum because of a full disk", &register.QuorumError{Cause: register.ErrFull}, 507, 0, ReasonFull, false, "full"},
+		{"no quorum because of damage", &register.QuorumError{Replicas: 3, Cause: damage}, 503, 2, "", true, "0 of 3 replicas answered; nothing was written: bad block"},
 		{"unknown", &register.UnknownError{Cause: errors.New("1 of 2 acks")}, 504, 0, "", true, "outcome unknown: 1 of 2 acks; read the key"},
-		{"unknown since the client left", &register.UnknownError{Cause: context.Canceled}, 504, 0, "", true, "unknown"},
-		{"unknown for a full disk", &register.UnknownError{Cause: register.ErrFull}, 504, 0, "", true, "unknown"},
+		{"outcome unknown because the client left", &register.UnknownError{Cause: context.Canceled}, 504, 0, "", true, "unknown"},
+		{"outcome unknown because of a full disk", &register.UnknownError{Cause: register.ErrFull}, 504, 0, "", true, "unknown"},
 		{"damage", damage, 503, 0, "", true, "bad block"},
 		{"client gone", context.Canceled, StatusClientGone, 0, "", false, ""},
-		{"response not taken", &goneError{io.ErrShortWrite}, StatusClientGone, 0, "", false, ""},
+		{"response not read", &goneError{io.ErrShortWrite}, StatusClientGone, 0, "", false, ""},
 		{"deadline", context.DeadlineExceeded, 504, 0, "", true, "outcome is unknown"},
 		{"anything else", errors.New("secret"), 500, 0, "", true, "log has the cause"},
 		{"a disk's error", &os.PathError{Op: "read", Path: "secret", Err: os.ErrInvalid}, 500, 0, "", true, "log has the cause"},
 		{"body too long", &bodyError{&http.MaxBytesError{Limit: 7}}, 413, 0, ReasonTooLarge, false, "longer than 7 bytes"},
 		{"body too slow", &bodyError{&stallError{silent: time.Minute}}, 408, 0, ReasonSlow, true, "nothing has moved for 1m0s (-stall-timeout); nothing was stored"},
-		{"response not taken for too long", &goneError{&stallError{crowded: true}}, 408, 0, ReasonSlow, true, "too many other clients"},
+		{"response not read for too long", &goneError{&stallError{crowded: true}}, 408, 0, ReasonSlow, true, "too many other clients"},
 		{"body cut short", &bodyError{io.ErrUnexpectedEOF}, 400, 0, ReasonBadRequest, false, "before its declared end; nothing was stored"},
 		{"body reset", &bodyError{&net.OpError{Op: "read", Err: os.ErrClosed}}, StatusClientGone, 0, "", false, ""},
 		{"body garbled", &bodyError{errors.New("bad chunk")}, 400, 0, ReasonBadRequest, false, "bad chunk; nothing was stored"},
-		{"own words", refuse(418, ReasonBadRequest, "teapot"), 418, 0, ReasonBadRequest, false, "teapot"},
+		{"explicit refusal", refuse(418, ReasonBadRequest, "teapot"), 418, 0, ReasonBadRequest, false, "teapot"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			a := answerTo(fmt.Errorf("write %q: %w", "k", tc.err))
@@ -70,7 +70,7 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 				t.Errorf("answerTo(%v): Reasons does not list %q", tc.err, a.reason)
 			}
 			if !strings.Contains(a.text, tc.part) || strings.Contains(a.text, "secret") {
-				t.Errorf("answerTo(%v) says %q, want something of %q and no secret", tc.err, a.text, tc.part)
+				t.Errorf("answerTo(%v) says %q, want it to contain %q and not the word 'secret'", tc.err, a.text, tc.part)
 			}
 		})
 	}
@@ -95,7 +95,7 @@ func TestErrorsAreSentToClientAndReported(t *testing.T) {
 		}
 		expectProblem(t, r, "")
 		if s := j.last(t, 1); s.Status != tc.status || len(j.failed) != tc.failed {
-			t.Errorf("%v: the events tell of %+v and failures %v", tc.err, s, j.failed)
+			t.Errorf("%v: request summary %+v, failures %v; want status %d and %d failures", tc.err, s, j.failed, tc.status, tc.failed)
 		}
 	}
 }
@@ -106,11 +106,11 @@ func TestPanicIs500AndCounted(t *testing.T) {
 	addr := start(t, c)
 	r := do(t, addr, "PUT", "/k", nil, "v")
 	if r.StatusCode != 500 {
-		t.Errorf("PUT = %d", r.StatusCode)
+		t.Errorf("PUT = %d, want 500", r.StatusCode)
 	}
 	expectProblem(t, r, "internal error")
 	if s := j.last(t, 1); s.Status != 500 || len(j.panicked) != 1 || j.panicked[0] != "bug" {
-		t.Errorf("the events tell of %+v and panics %v", s, j.panicked)
+		t.Errorf("request summary %+v, panics %v; want status 500 and one panic", s, j.panicked)
 	}
 }
 
@@ -121,13 +121,14 @@ func TestPanicDuringResponseClosesConnection(t *testing.T) {
 	do(t, addr, "PUT", "/k", nil, strings.Repeat("x", 4*chunkBytes))
 	r := do(t, addr, "GET", "/k", nil, "")
 	if r.StatusCode != 200 || len(r.body) >= 4*chunkBytes {
-		t.Errorf("GET = %d with %d bytes", r.StatusCode, len(r.body))
+		t.Errorf("GET = %d with %d bytes, want 200 with a truncated body", r.StatusCode, len(r.body))
 	}
 	if s := j.last(t, 2); s.Status != 500 || len(j.panicked) != 1 {
-		t.Errorf("the events tell of %+v and panics %v", s, j.panicked)
+		t.Errorf("request summary %+v, panics %v; want status 500 and one panic", s, j.panicked)
 	}
 }
 
+// panicking is a reader that panics after a given number of reads.
 type panicking struct {
 	io.ReadSeeker
 	left int
@@ -165,7 +166,7 @@ func TestRequestEventsDescribeTheRequest(t *testing.T) {
 			got.BytesOut = 0
 		}
 		if got != w {
-			t.Errorf("request %d is told as %+v, want %+v", i+1, got, w)
+			t.Errorf("request %d has summary %+v, want %+v", i+1, got, w)
 		}
 		if j.started[i] != w.Route || !slices.Contains(Routes(), w.Route) {
 			t.Errorf("request %d started on route %s", i+1, j.started[i])

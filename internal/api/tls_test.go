@@ -50,15 +50,17 @@ func clientTLS(protocols ...string) *tls.Config {
 	return &tls.Config{RootCAs: cas, ServerName: "node", NextProtos: protocols}
 }
 
-// client speaks one version of HTTP over TLS to a server at dial.
-func client(t *testing.T, two bool, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
+// client returns an HTTPS client that uses only HTTP/2 if useHTTP2 is set, and only HTTP/1.1 otherwise. A nil dial
+// function selects the default dialer.
+func client(t *testing.T, useHTTP2 bool, dial func(context.Context, string, string) (net.Conn, error)) *http.Client {
 	transport := &http.Transport{TLSClientConfig: clientTLS(), DialContext: dial, DisableCompression: true, Protocols: new(http.Protocols)}
-	transport.Protocols.SetHTTP1(!two)
-	transport.Protocols.SetHTTP2(two)
+	transport.Protocols.SetHTTP1(!useHTTP2)
+	transport.Protocols.SetHTTP2(useHTTP2)
 	t.Cleanup(transport.CloseIdleConnections)
 	return &http.Client{Transport: transport}
 }
 
+// exchanged sends one request, and returns the response and its body.
 func exchanged(t *testing.T, c *http.Client, method, url string, body io.Reader) (*http.Response, string) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, url, body)
@@ -107,21 +109,21 @@ func TestTLSKeepsOldVersionsAndPlainTextOut(t *testing.T) {
 	old := clientTLS()
 	old.MinVersion, old.MaxVersion = tls.VersionTLS10, tls.VersionTLS11
 	if _, err := tls.Dial("tcp", address, old); err == nil {
-		t.Error("TLS 1.1 is accepted")
+		t.Error("TLS 1.1 was accepted, want a handshake error")
 	}
 	if err := <-refused; !strings.Contains(err.Error(), "version") {
-		t.Errorf("the reason is %v", err)
+		t.Errorf("refusal reason %v, want one about the TLS version", err)
 	}
 	r := do(t, address, "GET", "/k", nil, "")
 	if r.StatusCode != 400 {
-		t.Errorf("plain text = %d", r.StatusCode)
+		t.Errorf("plain-text request = %d, want 400", r.StatusCode)
 	}
 	expectProblem(t, r, "https://")
 
 	c.PlainText = true
 	address = start(t, c)
 	if r := do(t, address, "PUT", "/k", nil, "v"); r.StatusCode != 201 {
-		t.Errorf("plain text, where it is allowed = %d %s", r.StatusCode, r.body)
+		t.Errorf("plain-text request with PlainText set = %d %s, want 201", r.StatusCode, r.body)
 	}
 	if answer, text := exchanged(t, client(t, true, nil), "GET", "https://"+address+"/k", nil); text != "v" {
 		t.Errorf("TLS on the same port = %d %s", answer.StatusCode, text)
@@ -139,11 +141,11 @@ func TestMalformedRequestOverTLSGetsJSON(t *testing.T) {
 	r := receive(t, bufio.NewReader(c), "GET")
 	expectProblem(t, r, "two hexadecimal digits")
 	if _, err := c.Read(make([]byte, 1)); err != io.EOF {
-		t.Errorf("the connection ends with %v, not with TLS's own end", err)
+		t.Errorf("the connection ended with %v, want io.EOF from a clean TLS shutdown", err)
 	}
 }
 
-// overTLS connects to a server in a bubble, with TLS and HTTP/1.1.
+// overTLS connects to a server in a synctest bubble, with TLS and HTTP/1.1.
 func (p *pipes) overTLS(t *testing.T) net.Conn {
 	c := tls.Client(p.dial(), clientTLS())
 	if err := c.Handshake(); err != nil {
@@ -175,7 +177,7 @@ func TestHandshakesEndWithTheServer(t *testing.T) {
 	})
 }
 
-// pieces is a body that comes with a pause before each piece.
+// pieces is a request body that pauses before each piece.
 type pieces struct {
 	list  []string
 	pause time.Duration
@@ -201,7 +203,7 @@ func TestSlowUploadOverTLS(t *testing.T) {
 			status int
 		}{
 			{"a pause within the timeout", stallTimeout - time.Second, 201},
-			{"a pause beyond it", stallTimeout + time.Minute, 408},
+			{"a pause beyond the timeout", stallTimeout + time.Minute, 408},
 		} {
 			t.Run(fmt.Sprintf("%s, HTTP/2 %v", tc.name, two), func(t *testing.T) {
 				j := newJournal()
@@ -212,7 +214,7 @@ func TestSlowUploadOverTLS(t *testing.T) {
 						t.Errorf("PUT = %d %s", answer.StatusCode, text)
 					}
 					if tc.status == 408 && (len(j.rejected) != 1 || j.rejected[0] != ReasonSlow || !strings.Contains(text, "nothing has moved for 10m0s")) {
-						t.Errorf("rejected for %v, with %s", j.rejected, text)
+						t.Errorf("rejection reasons %v, body %s; want ReasonSlow and a message about the stall", j.rejected, text)
 					}
 					c.CloseIdleConnections()
 					<-time.After(stallTimeout)
@@ -233,7 +235,7 @@ func TestSlowReaderOverTLS(t *testing.T) {
 			whole bool
 		}{
 			{"a pause within the timeout", stallTimeout - stalledAfter, true},
-			{"a pause beyond it", 2 * stallTimeout, false},
+			{"a pause beyond the timeout", 2 * stallTimeout, false},
 		} {
 			t.Run(fmt.Sprintf("%s, HTTP/2 %v", tc.name, two), func(t *testing.T) {
 				j := newJournal()
@@ -242,7 +244,7 @@ func TestSlowReaderOverTLS(t *testing.T) {
 					if !two {
 						c = client(t, false, func(context.Context, string, string) (net.Conn, error) { return p.dial(), nil })
 					}
-					// Go's client reads ahead by 4 MiB over HTTP/2, unless it is told to take less.
+					// Go's client reads ahead by 4 MiB over HTTP/2, unless its receive buffer is limited.
 					c.Transport.(*http.Transport).HTTP2 = &http.HTTP2Config{MaxReceiveBufferPerStream: 64 << 10}
 					answer, err := c.Get("https://node/k")
 					if err != nil {
@@ -252,10 +254,10 @@ func TestSlowReaderOverTLS(t *testing.T) {
 					got, err := io.ReadAll(answer.Body)
 					answer.Body.Close()
 					if whole := err == nil && bytes.Equal(got, []byte(value)); whole != tc.whole {
-						t.Errorf("%d bytes of %d came: %v", len(got), len(value), err)
+						t.Errorf("received %d of %d bytes, error %v; want the whole value: %v", len(got), len(value), err, tc.whole)
 					}
 					if s := j.last(t, 1); tc.whole != (s.Status == 200) || !tc.whole && s.Status != 408 {
-						t.Errorf("told as %+v", s)
+						t.Errorf("request summary %+v, want status 200 for a complete download and 408 otherwise", s)
 					}
 					c.CloseIdleConnections()
 					<-time.After(stallTimeout)
@@ -278,10 +280,10 @@ func TestStalledStreamsDoNotBlockOthers(t *testing.T) {
 		<-time.After(stalledAfter + time.Second)
 		began := time.Now()
 		if answer, _ := exchanged(t, one, "GET", "https://node/other", nil); answer.StatusCode != 404 || time.Since(began) > time.Second {
-			t.Errorf("GET beside them = %d after %v", answer.StatusCode, time.Since(began))
+			t.Errorf("GET while other streams are stalled = %d after %v, want 404 within a second", answer.StatusCode, time.Since(began))
 		}
 		if answer, text := exchanged(t, one, "PUT", "https://node/crowded", &pieces{[]string{"he", "llo"}, time.Minute}); answer.StatusCode != 408 || !strings.Contains(text, "too many other clients") {
-			t.Errorf("one more that stands still = %d %s", answer.StatusCode, text)
+			t.Errorf("stalled upload over the limit = %d %s, want 408", answer.StatusCode, text)
 		}
 		waiting.Wait()
 		one.CloseIdleConnections()
@@ -295,7 +297,7 @@ func TestShortStallTimeoutHoldsForStreams(t *testing.T) {
 	inBubble(t, c, func(t *testing.T, p *pipes) {
 		one := p.overHTTP2(t)
 		if answer, text := exchanged(t, one, "PUT", "https://node/slow", &pieces{[]string{"he", "llo"}, 5 * time.Second}); answer.StatusCode != 408 {
-			t.Errorf("a client that stalls for 5 s gets %d %s", answer.StatusCode, text)
+			t.Errorf("a client that stalls for 5 s got %d %s, want 408", answer.StatusCode, text)
 		}
 		one.CloseIdleConnections()
 		<-time.After(stallTimeout)
@@ -323,7 +325,7 @@ func TestShutdownOverTLSLetsRequestsFinish(t *testing.T) {
 				close(release)
 			}()
 			if answer, text := exchanged(t, c, "GET", "https://node/k", nil); answer.StatusCode != 404 {
-				t.Errorf("the request that was under way = %d %s", answer.StatusCode, text)
+				t.Errorf("the request in progress during shutdown = %d %s, want 404", answer.StatusCode, text)
 			}
 			if err := <-served; err != nil {
 				t.Errorf("Serve: %v", err)

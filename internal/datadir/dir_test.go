@@ -12,7 +12,7 @@ func settings(name string) Settings {
 	return Settings{Name: name, Partitions: 16, Replicas: 3, MaxVoters: 5}
 }
 
-// opened opens a directory until the test ends.
+// opened opens a data directory, and closes it when the test ends.
 func opened(t *testing.T, path string) *Dir {
 	t.Helper()
 	d, err := Open(path)
@@ -23,7 +23,8 @@ func opened(t *testing.T, path string) *Dir {
 	return d
 }
 
-// begun returns a directory after this number of starts that took part in the cluster.
+// begun opens a data directory and records the given number of node starts in it. Each start is marked as served, which
+// means that the node took part in the cluster.
 func begun(t *testing.T, path string, starts int) *Dir {
 	t.Helper()
 	d := opened(t, path)
@@ -55,13 +56,13 @@ func TestOpenRefusesUnfitDirectories(t *testing.T) {
 		as   Settings
 		want string
 	}{
-		{"another node's", func(t *testing.T) string { return of(t, settings("n2")) }, settings("n1"), `belongs to node "n2", not "n1": start with -name n2`},
-		{"other partitions", func(t *testing.T) string { return of(t, settings("n1")) }, with(func(s *Settings) { s.Partitions = 64 }), "-partitions 16, not 64"},
-		{"other replicas", func(t *testing.T) string { return of(t, settings("n1")) }, with(func(s *Settings) { s.Replicas = 5 }), "start with -replicas 3"},
-		{"a stranger's files", func(t *testing.T) string { return holding(t, "letter.txt", "hello") }, settings("n1"), `holds "letter.txt"`},
+		{"directory of another node", func(t *testing.T) string { return of(t, settings("n2")) }, settings("n1"), `belongs to node "n2", not "n1": start with -name n2`},
+		{"different partition count", func(t *testing.T) string { return of(t, settings("n1")) }, with(func(s *Settings) { s.Partitions = 64 }), "-partitions 16, not 64"},
+		{"different replica count", func(t *testing.T) string { return of(t, settings("n1")) }, with(func(s *Settings) { s.Replicas = 5 }), "start with -replicas 3"},
+		{"unrelated files", func(t *testing.T) string { return holding(t, "letter.txt", "hello") }, settings("n1"), `holds "letter.txt"`},
 		{"a damaged identity", func(t *testing.T) string { return holding(t, identityName, "{") }, settings("n1"), "damaged file identity"},
 		{"a later format", func(t *testing.T) string { return holding(t, identityName, `{"format":9}`) }, settings("n1"), "format 9"},
-		{"a file in its place", func(t *testing.T) string { return filepath.Join(holding(t, "f", ""), "f") }, settings("n1"), "not a directory"},
+		{"a file instead of a directory", func(t *testing.T) string { return filepath.Join(holding(t, "f", ""), "f") }, settings("n1"), "not a directory"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := tc.dir(t)
@@ -78,6 +79,7 @@ func TestOpenRefusesUnfitDirectories(t *testing.T) {
 	}
 }
 
+// holding returns a new temporary directory that contains one file.
 func holding(t *testing.T, name, content string) string {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
@@ -94,7 +96,7 @@ func TestFlagsMayChangeBeforeTheClusterForms(t *testing.T) {
 			t.Error(err)
 		}
 		if id := d.Identity; id.Name != s.Name || id.Partitions != s.Partitions || id.Replicas != s.Replicas || id.MaxVoters != s.MaxVoters {
-			t.Errorf("the directory says %+v, want %+v", id, s)
+			t.Errorf("the identity is %+v, want %+v", id, s)
 		}
 		d.Close()
 	}
@@ -110,11 +112,11 @@ func TestIdentityIsFixedOnceJoined(t *testing.T) {
 	settled := *d.Identity
 	for name, err := range map[string]error{"cluster": d.Join("b", 1, 1), "seed": d.Join("a", 2, 1), "number": d.Join("a", 1, 2)} {
 		if err == nil {
-			t.Errorf("another %s was accepted", name)
+			t.Errorf("Join with a different %s succeeded, want an error", name)
 		}
 	}
 	if *d.Identity != settled {
-		t.Errorf("the identity became %+v", d.Identity)
+		t.Errorf("the identity became %+v, want it unchanged", d.Identity)
 	}
 }
 
@@ -123,16 +125,16 @@ func TestIdentityRecordsTheLastStartThatServed(t *testing.T) {
 	d := begun(t, path, 2)
 	second := d.Identity.Served
 	if second.Start != 2 || second.Life != d.Identity.Life || len(second.Life) != 32 {
-		t.Errorf("after two starts it is %+v", d.Identity)
+		t.Errorf("after two starts the identity is %+v, want start 2 recorded as served", d.Identity)
 	}
-	for range 3 { // starts that are refused
+	for range 3 { // these starts never reach MarkServed, as if the cluster had refused the node
 		if err := d.Begin(settings("n1")); err != nil {
 			t.Fatal(err)
 		}
 	}
 	d.Close()
 	if id := opened(t, path).Identity; id.Start != 5 || id.Served != second || id.Life == second.Life {
-		t.Errorf("after three more that did not take part it is %+v", id)
+		t.Errorf("after three refused starts the identity is %+v, want start 5, with start 2 as the last that served", id)
 	}
 }
 
@@ -144,14 +146,14 @@ func TestIdentityOfOlderReleaseIsUpgraded(t *testing.T) {
 		t.Fatal(err)
 	}
 	if d.Identity.Start != 8 || d.Identity.Served != (Served{Start: 7}) {
-		t.Errorf("it became %+v", d.Identity)
+		t.Errorf("the upgraded identity is %+v, want start 8, with start 7 recorded as served", d.Identity)
 	}
 }
 
 func TestDirectoryIsLockedByItsNode(t *testing.T) {
 	d := opened(t, t.TempDir())
 	if _, err := Open(d.Path); err == nil || !strings.Contains(err.Error(), "held by another") {
-		t.Errorf("a second one got %v", err)
+		t.Errorf("second Open: got %v, want an error that the directory is locked", err)
 	}
 	d.Close()
 	opened(t, d.Path)

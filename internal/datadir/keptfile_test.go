@@ -15,10 +15,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A view has simple types where nodes have those of package cluster.
+// A view is a View with simple type arguments. Real nodes use the types of package cluster instead.
 type view = View[map[string]string, string]
 
-// used returns the closed directory of a node that has been in a cluster, and the view there.
+// used creates and closes the data directory of a node that has joined a cluster. It returns the path and the saved
+// view.
 func used(t *testing.T) (dir string, _ view) {
 	t.Helper()
 	d := begun(t, t.TempDir(), 1)
@@ -33,7 +34,7 @@ func used(t *testing.T) (dir string, _ view) {
 	return d.Path, v
 }
 
-// reopened opens such a directory again, as a starting node does.
+// reopened opens an existing data directory as a starting node does, and returns the stored identity and view.
 func reopened(dir string) (id Identity, v view, err error) {
 	d, err := Open(dir)
 	if err != nil {
@@ -50,7 +51,7 @@ func TestDamagedFileIsReadFromItsCopy(t *testing.T) {
 			"emptied":       func([]byte) []byte { return nil },
 			"cut off":       func(b []byte) []byte { return b[:len(b)/2] },
 			"zeros":         func(b []byte) []byte { return make([]byte, len(b)) },
-			"another digit": func(b []byte) []byte { return bytes.Replace(b, []byte("1"), []byte("2"), 1) }, // still valid JSON
+			"changed digit": func(b []byte) []byte { return bytes.Replace(b, []byte("1"), []byte("2"), 1) }, // still valid JSON
 		} {
 			t.Run(name+" "+how, func(t *testing.T) {
 				dir, want := used(t)
@@ -64,14 +65,14 @@ func TestDamagedFileIsReadFromItsCopy(t *testing.T) {
 				}
 				id, got, err := reopened(dir)
 				if err != nil || id.Name != "n1" || !reflect.DeepEqual(got, want) {
-					t.Errorf("the directory says %+v, %+v, %v", id, got, err)
+					t.Errorf("got identity %+v, view %+v, error %v; want the contents from before the damage", id, got, err)
 				}
 			})
 		}
 	}
 }
 
-// Nodes of other versions read this file, too.
+// The format of the view file must not change, because other releases read the file too.
 func TestViewFileFormatIsStable(t *testing.T) {
 	dir, _ := used(t)
 	got, err := os.ReadFile(filepath.Join(dir, ViewFile))
@@ -93,6 +94,7 @@ func TestViewFileFormatIsStable(t *testing.T) {
 	}
 }
 
+// heardIn loads HeardFile from d.
 func heardIn(d *Dir) (list []string, err error) {
 	_, err = Load(d, HeardFile, &list)
 	return list, err
@@ -114,7 +116,7 @@ func TestFileAndCopyRepairEachOther(t *testing.T) {
 		}
 	}
 	if !slices.Equal(d.Mended, []string{HeardFile, HeardFile}) {
-		t.Errorf("mended are %v", d.Mended)
+		t.Errorf("repaired files: %v, want HeardFile twice", d.Mended)
 	}
 }
 
@@ -129,7 +131,7 @@ func TestRemovedFileDoesNotReturnFromItsCopy(t *testing.T) {
 	}
 	for range 2 {
 		if got, err := heardIn(d); got != nil || err != nil {
-			t.Errorf("it remembers %v, %v", got, err)
+			t.Errorf("loading the removed file gave %v, %v; want nil, nil", got, err)
 		}
 	}
 	if _, err := os.Stat(path + copySuffix); !errors.Is(err, fs.ErrNotExist) {
@@ -146,7 +148,7 @@ func TestCopyOfMissingFileIsKept(t *testing.T) {
 		}
 		for range 2 {
 			if _, _, err := reopened(dir); err == nil || !strings.Contains(err.Error(), "copy "+name+".copy there to "+name) {
-				t.Fatalf("without %s: %v", name, err)
+				t.Fatalf("without %s: got %v, want advice to restore it from its copy", name, err)
 			}
 		}
 		if err := os.Rename(path+copySuffix, path); err != nil {
@@ -158,7 +160,8 @@ func TestCopyOfMissingFileIsKept(t *testing.T) {
 	}
 }
 
-// An older version knows neither checksums nor copies. What it wrote last counts, not the copy from before.
+// Older releases write neither checksums nor backup copies. If such a release rewrites a file, the backup copy becomes
+// stale, so the file must take precedence.
 func TestFileWrittenByOlderVersionWinsOverCopy(t *testing.T) {
 	d := begun(t, t.TempDir(), 1)
 	if err := d.Save(HeardFile, []string{"n2"}); err != nil {
@@ -168,7 +171,7 @@ func TestFileWrittenByOlderVersionWinsOverCopy(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got, err := heardIn(d); err != nil || !slices.Equal(got, []string{"n3"}) {
-		t.Errorf("it remembers %v, %v", got, err)
+		t.Errorf("loaded %v, %v; want [n3]", got, err)
 	}
 }
 
@@ -181,11 +184,11 @@ func TestChecksumDetectsEveryChange(t *testing.T) {
 		}
 		sealed := seal(text)
 		if fits, is := sound(sealed); !fits || !is {
-			t.Fatalf("%q does not fit its own checksum", text)
+			t.Fatalf("%q does not match its own checksum", text)
 		}
 		sealed[rng.IntN(len(sealed))] ^= 1 << rng.IntN(8)
 		if fits, _ := sound(sealed); fits {
-			t.Fatalf("a changed bit in %q is not noticed", sealed)
+			t.Fatalf("a flipped bit in %q was not detected", sealed)
 		}
 	}
 }
@@ -198,6 +201,6 @@ func TestDamagedPeerListMayBeRemoved(t *testing.T) {
 		}
 	}
 	if _, err := heardIn(d); err == nil || !strings.Contains(err.Error(), "remove that file") {
-		t.Errorf("damaged, it says %v", err)
+		t.Errorf("with the file and its copy damaged: got %v, want advice to remove the file", err)
 	}
 }

@@ -11,7 +11,7 @@ import (
 	"testing"
 )
 
-// self names this process as errors do.
+// self returns the name and ID of this process, formatted as in this package's errors.
 func self(t *testing.T) string {
 	t.Helper()
 	name, err := os.ReadFile("/proc/self/comm")
@@ -75,7 +75,7 @@ func TestErrorForLockedFileNamesHolder(t *testing.T) {
 	}
 	first.Close()
 	if err := Lock(second); err != nil {
-		t.Errorf("after the first was closed: %v", err)
+		t.Errorf("Lock after the holder closed its file: %v, want success", err)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestHolderListensAtTheSameAddress(t *testing.T) {
 		{line, "0.0.0.0", 8000, "4711"},
 		{line, "127.0.0.1", 8000, ""},
 		{line, "127.0.0.2", 8001, ""},
-		{strings.Replace(line, " 0A ", " 01 ", 1), "127.0.0.2", 8000, ""}, // a connection
+		{strings.Replace(line, " 0A ", " 01 ", 1), "127.0.0.2", 8000, ""}, // a connected socket, not a listener
 		{"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode", "127.0.0.2", 8000, ""},
 	} {
 		inode, listens := listener(tc.line, netip.MustParseAddr(tc.wanted), tc.port)
@@ -104,7 +104,7 @@ func FuzzListener(f *testing.F) {
 	f.Add("0: 0200007F:1F40 00000000:0000 0A 0 0 0 0 0 4711", 8000)
 	f.Fuzz(func(t *testing.T, line string, port int) {
 		if _, listens := listener(line, netip.Addr{}, port); listens && (port < 0 || port > 65535) {
-			t.Errorf("port %d is listened on in %q", port, line)
+			t.Errorf("found a listener on the invalid port %d in %q", port, line)
 		}
 	})
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A slow is a replica that takes a second for each request.
+// slow is a fake replica that takes a second for each request.
 type slow struct{ coordinator.Local }
 
 func (slow) Ask(context.Context, key.Key, register.Message) (register.Answer, error) {
@@ -43,7 +43,7 @@ func (slowPeer) Ask(ctx context.Context, k key.Key, m register.Message) (registe
 	return slow{}.Ask(ctx, k, m)
 }
 
-// A clock makes stamps.
+// clock is a fake that takes its timestamps directly from time.Now.
 type clock struct{}
 
 func (clock) Stamp(context.Context, register.Time) (register.Stamp, error) {
@@ -52,8 +52,8 @@ func (clock) Stamp(context.Context, register.Time) (register.Stamp, error) {
 
 func (clock) Merge(register.Time) error { return nil }
 
-// Repair gives way while requests are in progress. Its own rounds do not count as requests, or it would give way to
-// itself.
+// Repair slows down while client requests are in progress. The Paxos rounds that repair starts (Mend and Settle) must
+// not count as requests, or repair would throttle itself.
 func TestRepairRoundsDoNotCountAsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := &ring.Table{Epoch: 1, Sets: []ring.Set{{Epoch: 1, Current: []ring.NodeID{1, 2, 3}}}}
@@ -76,15 +76,15 @@ func TestRepairRoundsDoNotCountAsBusy(t *testing.T) {
 			synctest.Wait()
 			select {
 			case err := <-over:
-				t.Errorf("a %s is over at once: %v", tc.name, err)
+				t.Errorf("%s returned %v immediately; want it to wait for the slow replicas", tc.name, err)
 				continue
 			default:
 			}
 			if got := p.busy(); got != tc.busy {
-				t.Errorf("while a %s is under way, the node is busy: %v, want %v", tc.name, got, tc.busy)
+				t.Errorf("during %s, busy() = %v, want %v", tc.name, got, tc.busy)
 			}
 			if err := <-over; err == nil {
-				t.Errorf("a %s succeeds with no replica that answers", tc.name)
+				t.Errorf("%s succeeded although every replica failed; want an error", tc.name)
 			}
 		}
 	})

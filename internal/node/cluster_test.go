@@ -35,7 +35,7 @@ func three(t *testing.T) (configs []func() Config) {
 	return configs
 }
 
-// threeReady serves three nodes until all are ready.
+// threeReady starts three nodes and waits until all are ready.
 func threeReady(t *testing.T) (configs []func() Config, nodes []*serving) {
 	t.Helper()
 	configs = three(t)
@@ -48,7 +48,7 @@ func threeReady(t *testing.T) (configs []func() Config, nodes []*serving) {
 	return configs, nodes
 }
 
-// eventually waits until the node answers with this status and a body that contains want.
+// eventually waits until the node answers a GET of path with the given status and a body that contains the given text.
 func (s *serving) eventually(path string, status int, want string) {
 	s.t.Helper()
 	for deadline := time.Now().Add(5 * time.Second); ; {
@@ -62,7 +62,8 @@ func (s *serving) eventually(path string, status int, want string) {
 	}
 }
 
-// knows waits until the node lists exactly these nodes as serving the API. Nodes report this in their heartbeats.
+// knows waits until the node lists exactly the given nodes as serving the API. The list can lag, because nodes announce
+// their state in heartbeats.
 func (s *serving) knows(nodes ...*serving) {
 	s.t.Helper()
 	var want []string
@@ -78,7 +79,7 @@ func (s *serving) knows(nodes ...*serving) {
 			return
 		}
 		if time.Now().After(deadline) {
-			s.t.Fatalf("%q are named, want %q", got, want)
+			s.t.Fatalf("discovery lists %q, want %q", got, want)
 		}
 	}
 }
@@ -118,12 +119,12 @@ func TestThreeNodesFormOneStore(t *testing.T) {
 	nodes[2].expect("GET", "/k2", "", 200, "w")
 	nodes[2].expect("GET", "/k1", "", 404, "")
 	nodes[0].expect("GET", "/k1", "", 404, "")
-	for _, n := range nodes { // the node receives what it missed
+	for _, n := range nodes { // the digests match once the restarted node has caught up
 		n.eventually("/_cluster_status", 200, `"digest":"`+nodes[0].digest())
 	}
 }
 
-// digest is the digest of all copies of the node.
+// digest returns the digest of all data that the node stores, as shown by /_cluster_status.
 func (s *serving) digest() string {
 	s.t.Helper()
 	_, status := s.call("GET", "/_cluster_status", "")
@@ -168,16 +169,16 @@ func TestFormedClusterChecksInitialClusterList(t *testing.T) {
 		known        *cluster.View
 		list         string
 		left         int    // entries of the list that remain
-		want, refuse string // in the log; in the error
+		want, refuse string // expected substrings of the log and of the error, respectively
 	}{
-		{"the same", known("n1", "n2", "n3"), "n1 n2 n3", 3, "", ""},
-		{"none", known("n1", "n2", "n3"), "", 0, "", ""},
-		{"a longer one", known("n1", "n2", "n3"), "n1 n2 n3 n4", 3, "strangers=n4", ""},
-		{"a shorter one", known("n1", "n2", "n3"), "n1 n2", 2, "fewer", ""},
-		{"another", known("n1", "n2", "n3"), "n1 n2 n4", 2, "strangers=n4", ""},
-		{"one of strangers", known("n1", "n2", "n3"), "n1 m2 m3", 3, "", "none of its other nodes, but m2, m3"},
-		{"alone, and named alone", known("n1"), "n1", 1, "", ""},
-		{"alone, and given others", known("n1"), "n1 n2 n3", 3, "", "belongs to a single-node cluster, but -initialCluster names n2, n3"},
+		{"same list", known("n1", "n2", "n3"), "n1 n2 n3", 3, "", ""},
+		{"no list", known("n1", "n2", "n3"), "", 0, "", ""},
+		{"longer list", known("n1", "n2", "n3"), "n1 n2 n3 n4", 3, "strangers=n4", ""},
+		{"shorter list", known("n1", "n2", "n3"), "n1 n2", 2, "fewer", ""},
+		{"one node differs", known("n1", "n2", "n3"), "n1 n2 n4", 2, "strangers=n4", ""},
+		{"all other nodes unknown", known("n1", "n2", "n3"), "n1 m2 m3", 3, "", "none of its other nodes, but m2, m3"},
+		{"single node, list names only that node", known("n1"), "n1", 1, "", ""},
+		{"single node, list names other nodes", known("n1"), "n1 n2 n3", 3, "", "belongs to a single-node cluster, but -initialCluster names n2, n3"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var log strings.Builder
@@ -193,7 +194,7 @@ func TestFormedClusterChecksInitialClusterList(t *testing.T) {
 				t.Errorf("the log says %q, want %q", log.String(), tc.want)
 			}
 			if len(n.config.InitialCluster) != tc.left {
-				t.Errorf("it goes by %v", n.config.InitialCluster)
+				t.Errorf("the remaining list is %v, want %d entries", n.config.InitialCluster, tc.left)
 			}
 		})
 	}

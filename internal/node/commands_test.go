@@ -43,26 +43,26 @@ func TestWhatNodesCanBeAskedFor(t *testing.T) {
 		want    cluster.Wish
 		refused string
 	}{
-		{"one of four", four, nil, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
-		{"the same again", four, drained, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
-		{"a second one of four", four, drained, drain("b", 0), "", cluster.Wish{}, "only 2 nodes would be left"},
-		{"one of three", four[:3], nil, drain("a", 0), "", cluster.Wish{}, "only 2 nodes would be left"},
-		{"the only one", four[:1], nil, drain("a", 0), "", cluster.Wish{}, "only 0 nodes would be left"},
-		{"an unknown one", four, nil, drain("e", 0), "", cluster.Wish{}, `there is no node "e"; the nodes are a, b, c, d`},
-		{"beside the first release", old, nil, drain("a", 0), "", cluster.Wish{}, "the version of old cannot move partitions"},
-		{"before it stops", four, nil, drain("a", 7), "a", cluster.Wish{Drain: true, Start: 7}, ""},
-		{"a drained one that stops stays drained", four, drained, drain("a", 7), "a", cluster.Wish{Drain: true}, ""},
-		{"one that was to stop is to stay drained", four, stopping, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
-		{"one of three is removed", four[:3], nil, remove("a"), "a", cluster.Wish{Remove: true}, ""},
-		{"the only one", four[:1], nil, remove("a"), "", cluster.Wish{}, "no other node is left"},
-		{"the only one that is not drained", four[:2], drained, remove("b"), "", cluster.Wish{}, "no other node is left"},
-		{"one of the first release that works", old, nil, remove("old"), "", cluster.Wish{}, "the version of old cannot move partitions"},
-		{"one of the first release that is lost", lost, nil, remove("old"), "old", cluster.Wish{Remove: true}, ""},
-		{"another weight", four, nil, weigh("b", 2.5), "b", cluster.Wish{Weight: 2.5, Instead: 1}, ""},
-		{"its own weight again", four, map[string]cluster.Wish{"b": {Weight: 2, Instead: 1}}, weigh("b", 0), "b", cluster.Wish{}, ""},
+		{"drain one of four nodes", four, nil, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
+		{"drain a drained node", four, drained, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
+		{"drain a second of four nodes", four, drained, drain("b", 0), "", cluster.Wish{}, "only 2 nodes would be left"},
+		{"drain one of three nodes", four[:3], nil, drain("a", 0), "", cluster.Wish{}, "only 2 nodes would be left"},
+		{"drain the only node", four[:1], nil, drain("a", 0), "", cluster.Wish{}, "only 0 nodes would be left"},
+		{"drain an unknown node", four, nil, drain("e", 0), "", cluster.Wish{}, `there is no node "e"; the nodes are a, b, c, d`},
+		{"drain while a member's release cannot move partitions", old, nil, drain("a", 0), "", cluster.Wish{}, "the version of old cannot move partitions"},
+		{"drain on stop", four, nil, drain("a", 7), "a", cluster.Wish{Drain: true, Start: 7}, ""},
+		{"a drained node that stops stays drained", four, drained, drain("a", 7), "a", cluster.Wish{Drain: true}, ""},
+		{"an explicit drain makes a drain on stop permanent", four, stopping, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
+		{"remove one of three nodes", four[:3], nil, remove("a"), "a", cluster.Wish{Remove: true}, ""},
+		{"remove the only node", four[:1], nil, remove("a"), "", cluster.Wish{}, "no other node is left"},
+		{"remove the only node that is not drained", four[:2], drained, remove("b"), "", cluster.Wish{}, "no other node is left"},
+		{"remove a live node whose release cannot move partitions", old, nil, remove("old"), "", cluster.Wish{}, "the version of old cannot move partitions"},
+		{"remove a lost node whose release cannot move partitions", lost, nil, remove("old"), "old", cluster.Wish{Remove: true}, ""},
+		{"change the weight", four, nil, weigh("b", 2.5), "b", cluster.Wish{Weight: 2.5, Instead: 1}, ""},
+		{"reset to the configured weight", four, map[string]cluster.Wish{"b": {Weight: 2, Instead: 1}}, weigh("b", 0), "b", cluster.Wish{}, ""},
 		{"a negative weight", four, nil, weigh("b", -1), "", cluster.Wish{}, "more than 0"},
 		{"too much weight", four, nil, weigh("b", 2e6), "", cluster.Wish{}, "at most 1000000"},
-		{"no number", four, nil, weigh("b", math.NaN()), "", cluster.Wish{}, "more than 0"},
+		{"NaN as weight", four, nil, weigh("b", math.NaN()), "", cluster.Wish{}, "more than 0"},
 	} {
 		w := cluster.Wishes{Nodes: map[string]cluster.Wish{}}
 		maps.Copy(w.Nodes, tc.before)
@@ -85,14 +85,14 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 	}
 	f := forecastOf(now, then, 1, func(n ring.NodeID) bool { return n != 3 }, held)
 	if f.copies != 4 || f.least != 2 || f.to[4].Keys != 9000 || f.to[1].Keys != 4000 || f.to[2].Bytes != 3e6 {
-		t.Errorf("%+v", f)
+		t.Errorf("forecast %+v; want copies 4, least 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
 	}
 	text := f.text(func(n ring.NodeID) string { return "node_" + n.String()[1:] })
 	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 6s at rest and up to 1m40s under load; each key keeps 2 or more copies"; !strings.HasPrefix(text, want) {
 		t.Errorf("%s\nwant %s", text, want)
 	}
 	if f = forecastOf(now, now, 1, func(ring.NodeID) bool { return true }, held); f.text(nil) != "make no copies, and each key keeps 3 or more that can be reached" {
-		t.Errorf("without a change: %s", f.text(nil))
+		t.Errorf("forecast for an unchanged table: %s; want no copies made", f.text(nil))
 	}
 }
 

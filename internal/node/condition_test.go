@@ -11,14 +11,14 @@ import (
 	"unsafe"
 )
 
-// The watchdog restarts a node whose Condition does not return. So Condition must wait for each lock that requests
-// need.
+// The watchdog restarts a node whose Condition method does not return. For the watchdog to detect a deadlock, Condition
+// must take every lock that requests need.
 func TestConditionWaitsForLocks(t *testing.T) {
 	s := serve(t, config(t, t.TempDir())).ready()
 	p := s.parts.Load()
 	for deadline := time.Now().Add(20 * time.Second); s.Condition() != "serving"; runtime.Gosched() { // etcd may still be starting
 		if time.Now().After(deadline) {
-			t.Fatalf("it says %q", s.Condition())
+			t.Fatalf("Condition() = %q, want serving", s.Condition())
 		}
 	}
 	for lock, part := range map[string]any{
@@ -38,25 +38,25 @@ func TestConditionWaitsForLocks(t *testing.T) {
 			go func() { said <- s.Condition() }()
 			for deadline := time.Now().Add(10 * time.Second); !conditionHangs("(*" + path[0] + ").Status("); {
 				if len(said) > 0 || time.Now().After(deadline) {
-					t.Error("Condition does not wait for it")
+					t.Error("Condition did not block on the held lock")
 					break
 				}
 			}
 			held.Unlock()
 			if got := <-said; got != "serving" {
-				t.Errorf("afterwards it says %q", got)
+				t.Errorf("after the unlock, Condition() = %q, want serving", got)
 			}
 		})
 	}
 }
 
-// conditionHangs tells whether a call of Condition waits for a lock in this function.
-func conditionHangs(in string) bool {
+// conditionHangs reports whether a call of Condition is blocked on a lock inside the function funcName.
+func conditionHangs(funcName string) bool {
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	for one := range bytes.SplitSeq(stacks, []byte("\n\n")) {
 		state, calls, _ := bytes.Cut(one, []byte("\n"))
-		if bytes.Contains(state, []byte("[sync.")) && bytes.Contains(calls, []byte(in)) && bytes.Contains(calls, []byte("(*Node).Condition(")) {
+		if bytes.Contains(state, []byte("[sync.")) && bytes.Contains(calls, []byte(funcName)) && bytes.Contains(calls, []byte("(*Node).Condition(")) {
 			return true
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// useTable makes the node use another ring table, in which it alone has some set in each partition.
+// useTable installs a new ring table on this node only, and returns its epoch. The table assigns the given replica set
+// to every partition.
 func (s *serving) useTable(set ring.Set) uint64 {
 	s.t.Helper()
 	v := *s.view.Load()
@@ -23,8 +24,9 @@ func (s *serving) useTable(set ring.Set) uint64 {
 	return set.Epoch
 }
 
-// A node joins partitions of which it still has earlier copies. Their keys may have been deleted since, so no copy may
-// count, neither on the disk nor in the acceptor's memory, and not after a restart.
+// A node may join a partition while it still has old copies of that partition's keys. The keys may have been deleted
+// since, so the node must discard the copies, both on disk and in the acceptor's memory. They must not reappear after a
+// restart.
 func TestJoiningNodeDiscardsEarlierCopies(t *testing.T) {
 	c := config(t, t.TempDir())
 	path := c.Directory.Path
@@ -40,11 +42,11 @@ func TestJoiningNodeDiscardsEarlierCopies(t *testing.T) {
 		for i := range keys {
 			k := key.Key(fmt.Sprint("k", i))
 			if got := n.epoch(k); got != epoch {
-				t.Errorf("%s: it answers for %s in epoch %d, want %d", when, k, got, epoch)
+				t.Errorf("%s: the node answers for %s in epoch %d, want %d", when, k, got, epoch)
 			}
 			a, err := n.parts.Load().replica.Ask(t.Context(), k, register.Message{Phase: register.Look, Epoch: epoch})
 			if err != nil || a.Reply != register.Shown || !a.Record.Ballot.IsZero() {
-				t.Errorf("%s: it shows %+v of %s, %v", when, a, k, err)
+				t.Errorf("%s: the replica returned %+v for %s, error %v; want an empty record", when, a, k, err)
 			}
 		}
 	}
@@ -63,10 +65,10 @@ func TestNodeDiscardsPartitionsThatItHasLeft(t *testing.T) {
 	_, part := n.locate("k")
 	store := n.parts.Load().store
 	if n.discardLeft(t.Context(), n.table()) != nil || store.Empty(part) {
-		t.Error("it has discarded a partition that it holds")
+		t.Error("discardLeft failed, or discarded a partition that the node still holds")
 	}
 	n.useTable(ring.Set{Current: []ring.NodeID{n.identity.Node + 1}})
 	if err := n.discardLeft(t.Context(), n.table()); err != nil || !store.Empty(part) {
-		t.Errorf("it has kept a partition that it has left: %v", err)
+		t.Errorf("the node kept a partition that it has left: %v", err)
 	}
 }

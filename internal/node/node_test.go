@@ -23,7 +23,8 @@ import (
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	// A connection between two etcds may outlive both, by the 5 seconds that its reads may take.
+	// A connection between two etcd members may outlive both by up to 5 seconds, its read timeout. So retry the leak
+	// check for a while.
 	leaks := goleak.Find()
 	for end := time.Now().Add(15 * time.Second); leaks != nil && time.Now().Before(end); {
 		leaks = goleak.Find() // Find itself also waits a little
@@ -62,7 +63,7 @@ func freePort(t *testing.T, host string) int {
 	return found[0]
 }
 
-// serving is a node that runs.
+// serving is a running node with helper methods for tests.
 type serving struct {
 	*Node
 	t    *testing.T
@@ -160,10 +161,10 @@ func TestDrainingNodeIsUnreadyButAnswers(t *testing.T) {
 	s.expect("GET", "/k", "", 200, "v")
 	s.expect("GET", "/_health", "", 200, "")
 	if got := s.nodes(); len(got) != 0 {
-		t.Errorf("a draining node still names itself to balancers: %v", got)
+		t.Errorf("a draining node still advertises itself to load balancers: %v", got)
 	}
 	s.listener.Close()
-	<-ended // with the listener's error
+	<-ended // Run returns the closed listener's error, which is expected here
 }
 
 func TestErrorNamesBusyPort(t *testing.T) {
@@ -175,10 +176,10 @@ func TestErrorNamesBusyPort(t *testing.T) {
 	c := config(t, t.TempDir())
 	c.Port = l.Addr().(*net.TCPAddr).Port
 	if _, err := Open(t.Context(), c); err == nil || !strings.Contains(err.Error(), fmt.Sprintf("-port %d is in use", c.Port)) {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error that names the busy port", err)
 	}
 	if c.Directory.Identity != nil {
-		t.Error("a start that came to nothing was counted")
+		t.Error("the failed start was recorded in the data directory")
 	}
 }
 
@@ -196,6 +197,6 @@ func TestErrorNamesDirectoryOfDamagedStore(t *testing.T) {
 	}
 	_, err := Open(t.Context(), config(t, dir))
 	if err == nil || !strings.Contains(err.Error(), dir) || !strings.Contains(err.Error(), "backup") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error that names the directory and mentions a backup", err)
 	}
 }

@@ -14,7 +14,7 @@ import (
 func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
 	configs, nodes := threeReady(t)
 	newest, older := nodes[2].config.Directory.Path, filepath.Join(t.TempDir(), "older")
-	for range 2 { // the copy is made after the first start
+	for range 2 { // the first pass copies the directory and restarts the node, which makes the copy outdated
 		if err := nodes[2].stop(); err != nil {
 			t.Fatal(err)
 		}
@@ -36,7 +36,7 @@ func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
 		err = n.Run(t.Context())
 	}
 	if err == nil || !strings.Contains(err.Error(), "is an older copy of this node's directory") || !strings.Contains(err.Error(), "give the newest one back") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error that the directory is an older copy", err)
 	}
 }
 
@@ -50,12 +50,13 @@ func TestLostClusterFileIsReported(t *testing.T) {
 		t.Fatal(err)
 	}
 	if _, err := Open(t.Context(), config(t, dir)); err == nil || !strings.Contains(err.Error(), "has lost its file cluster") {
-		t.Errorf("got %v", err)
+		t.Errorf("got %v, want an error about the lost cluster file", err)
 	}
 }
 
-// A node that has joined may be lost before it gets partitions. Nobody may wait for it at the next start, because it can
-// never answer. A joined node with partitions has heard of writes, so its answer counts.
+// A starting node asks other members (its witnesses) whether its data directory is up to date. It must not wait for a
+// member that joined later and has no partitions, because that member may be gone for good. A member that joined later
+// and has partitions has seen writes, so its answer counts.
 func TestStartDoesNotWaitForJoinedNodeWithoutPartitions(t *testing.T) {
 	n := &Node{identity: &datadir.Identity{Node: 1}}
 	n.view.Store(&cluster.View{

@@ -37,12 +37,12 @@ func TestIssueKeepsTheCA(t *testing.T) {
 	folder := filepath.Join(t.TempDir(), "certs")
 	isNew, err := Issue(folder, []Holder{node1})
 	if err != nil || !isNew {
-		t.Fatalf("a new CA: %v, %v", isNew, err)
+		t.Fatalf("first Issue = %v, %v; want a new CA", isNew, err)
 	}
 	ca, _ := os.ReadFile(filepath.Join(folder, "ca.crt"))
 	before := opened(t, filepath.Join(folder, "node_1"))
 	if isNew, err := Issue(folder, []Holder{node1, {"node_2", []string{"h2"}}, {"alice", nil}}); err != nil || isNew {
-		t.Fatalf("the same again: %v, %v", isNew, err)
+		t.Fatalf("second Issue = %v, %v; want the existing CA reused", isNew, err)
 	}
 	if again, _ := os.ReadFile(filepath.Join(folder, "ca.crt")); string(again) != string(ca) {
 		t.Error("the CA was replaced")
@@ -57,7 +57,7 @@ func TestIssueKeepsTheCA(t *testing.T) {
 		}
 	}
 	if left := time.Until(after.Expires()); left < validFor-time.Minute || left > 825*24*time.Hour {
-		t.Errorf("it expires in %v", left)
+		t.Errorf("the certificate expires in %v, want about validFor and at most 825 days", left)
 	}
 	for name, want := range map[string]os.FileMode{"ca.key": 0o600, "ca.crt": 0o644, "node_1": 0o700, "node_1/tls.key": 0o600, "node_1/tls.crt": 0o644, "node_1/ca.crt": 0o644} {
 		if info, err := os.Stat(filepath.Join(folder, name)); err != nil || info.Mode().Perm() != want {
@@ -67,7 +67,7 @@ func TestIssueKeepsTheCA(t *testing.T) {
 
 	os.Remove(filepath.Join(folder, "ca.key"))
 	if _, err := Issue(folder, []Holder{node1}); err == nil || !strings.Contains(err.Error(), "only one of ca.crt and ca.key") {
-		t.Errorf("half a CA: %v", err)
+		t.Errorf("Issue without ca.key: got %v, want an error about the incomplete CA", err)
 	}
 }
 
@@ -90,7 +90,7 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 		{"another key", from("tls.key"), "tls.crt and tls.key do not match"},
 		{"another CA", from("ca.crt"), "tls.crt is not signed by the CA in ca.crt"},
 		{"no PEM", func(f string) error { return os.WriteFile(filepath.Join(f, "ca.crt"), []byte("x"), 0o600) }, "ca.crt has no certificate"},
-		{"a key for everybody", func(f string) error { return os.Chmod(filepath.Join(f, "tls.key"), 0o644) }, "every user of this machine may use tls.key"},
+		{"world-readable key", func(f string) error { return os.Chmod(filepath.Join(f, "tls.key"), 0o644) }, "every user of this machine may use tls.key"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			folder := t.TempDir()
@@ -109,7 +109,7 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 		issued(t, folder, node1)
 		<-time.After(validFor + time.Hour)
 		if _, err := OpenCertificates(filepath.Join(folder, "node_1")); err == nil || !strings.Contains(err.Error(), "tls.crt expired on 2001-") {
-			t.Errorf("after two years: %v", err)
+			t.Errorf("after two years: got %v, want an error about the expired certificate", err)
 		}
 	})
 }
@@ -123,27 +123,28 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 		c := opened(t, own)
 		news := make(chan error, 10)
 		go c.Watch(t.Context(), func(_ time.Time, err error) { news <- err })
-		look := func(want ...string) {
+		// expectReports waits for several polls and checks what Watch reported. "" stands for a successful reload.
+		expectReports := func(want ...string) {
 			t.Helper()
 			<-time.After(5 * watchPeriod)
 			synctest.Wait()
-			var told []error
+			var reports []error
 			for len(news) > 0 {
-				told = append(told, <-news)
+				reports = append(reports, <-news)
 			}
-			if len(told) != len(want) {
-				t.Fatalf("told %v, want %q", told, want)
+			if len(reports) != len(want) {
+				t.Fatalf("Watch reported %v, want %q", reports, want)
 			}
-			for i, err := range told {
+			for i, err := range reports {
 				if (err == nil) != (want[i] == "") || err != nil && !strings.Contains(err.Error(), want[i]) {
-					t.Errorf("told %v, want %q", err, want[i])
+					t.Errorf("Watch reported %v, want %q", err, want[i])
 				}
 			}
 		}
-		look()
+		expectReports()
 		first := c.Expires()
 		issued(t, folder, node1)
-		look("")
+		expectReports("")
 		if !c.Expires().After(first) {
 			t.Error("the old certificate is still in use")
 		}
@@ -152,14 +153,14 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(own, "tls.key"), key, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		look("do not match") // once
+		expectReports("do not match") // reported only once, although Watch polls several times
 		os.Remove(filepath.Join(own, "tls.key"))
-		look("tls.key is missing")
+		expectReports("tls.key is missing")
 		if !c.Expires().Equal(second) {
 			t.Error("the certificate in use has changed")
 		}
 		issued(t, folder, node1)
-		look("")
+		expectReports("")
 
 		copied := t.TempDir()
 		_, certificate, _, err := c.Copy(copied)
@@ -168,12 +169,12 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 		}
 		before, _ := os.ReadFile(certificate)
 		issued(t, folder, Holder{"node_1", []string{"h2"}})
-		look("tls.crt is not for h1")
+		expectReports("tls.crt is not for h1")
 		if after, _ := os.ReadFile(certificate); !bytes.Equal(after, before) {
-			t.Error("the copy is another node's certificate")
+			t.Error("the copy was overwritten with a certificate for another host")
 		}
 		issued(t, folder, node1)
-		look("")
+		expectReports("")
 		after, _ := os.ReadFile(certificate)
 		if now, _ := os.ReadFile(filepath.Join(own, "tls.crt")); !bytes.Equal(after, now) || c.CAsChanged() {
 			t.Errorf("the copy is not the certificate in use, or the CAs have changed: %v", c.CAsChanged())
@@ -181,7 +182,7 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 	})
 }
 
-// greeted shakes hands, and returns what either side says of it.
+// greeted performs a TLS handshake, and returns the error that each side saw.
 func greeted(t *testing.T, server, client *tls.Config) (atServer, atClient error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -200,7 +201,7 @@ func greeted(t *testing.T, server, client *tls.Config) (atServer, atClient error
 	b, err := tls.Dial("tcp", l.Addr().String(), client)
 	if err == nil {
 		defer b.Close()
-		_, err = io.ReadFull(b, make([]byte, 1)) // TLS 1.3: only a read shows the server's refusal
+		_, err = io.ReadFull(b, make([]byte, 1)) // in TLS 1.3, the client sees a refusal only when it reads
 	}
 	return <-done, err
 }
@@ -221,17 +222,17 @@ func TestServerAsksClientsForCertificates(t *testing.T) {
 		client *tls.Config
 		want   string
 	}{
-		{"its own CA's", true, alice.Client("h1"), ""},
-		{"none", true, nobody, "didn't provide a certificate"},
-		{"another CA's", true, stranger, `the certificate of "eve"`},
-		{"none, and none is needed", false, nobody, ""},
+		{"certificate from the server's CA", true, alice.Client("h1"), ""},
+		{"no certificate", true, nobody, "didn't provide a certificate"},
+		{"certificate from another CA", true, stranger, `the certificate of "eve"`},
+		{"no certificate, and none is needed", false, nobody, ""},
 	} {
 		atServer, atClient := greeted(t, server.Server(tc.mutual, "http/1.1"), tc.client)
 		if tc.want == "" && (atServer != nil || atClient != nil) || tc.want != "" && (atServer == nil || atClient == nil || !strings.Contains(atServer.Error(), tc.want)) {
-			t.Errorf("%s: the server says %v, the client %v", tc.name, atServer, atClient)
+			t.Errorf("%s: server error %v, client error %v; want server error %q", tc.name, atServer, atClient, tc.want)
 		}
 	}
 	if _, err := greeted(t, server.Server(false), alice.Client("h2")); !errors.As(err, new(x509.HostnameError)) {
-		t.Errorf("a server under a wrong name: %v", err)
+		t.Errorf("connecting with the wrong server name: got %v, want a HostnameError", err)
 	}
 }

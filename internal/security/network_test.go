@@ -9,7 +9,8 @@ import (
 	"time"
 )
 
-// TestNodesChangeToTLSOneByOne connects nodes in every stage of the change: plain text, both, and TLS only.
+// TestNodesChangeToTLSOneByOne connects nodes in each stage of a rolling migration to TLS. A node speaks only plain
+// text at first, then both plain text and TLS, and finally only TLS.
 func TestNodesChangeToTLSOneByOne(t *testing.T) {
 	folder := t.TempDir()
 	issued(t, folder, node1)
@@ -50,18 +51,19 @@ func TestNodesChangeToTLSOneByOne(t *testing.T) {
 				_, err = io.ReadFull(c, got)
 			}
 			if (err == nil) != (tc.refusal == "") || err == nil && string(got) != "hello" {
-				t.Errorf("it answers %q, %v", got, err)
+				t.Errorf("echo returned %q, %v; want hello, or an error if a refusal is expected", got, err)
 			}
 			if tc.refusal != "" {
 				if err := <-refused; !strings.Contains(err.Error(), tc.refusal) {
-					t.Errorf("refused, as %v", err)
+					t.Errorf("refusal reason %v, want %q", err, tc.refusal)
 				}
 			}
 		})
 	}
 }
 
-// echo answers like a node with plain text: it hangs up on what does not begin with a letter.
+// echo sends back the first five bytes of each connection, if they start with a lower-case letter. It therefore hangs
+// up on a TLS handshake, as a plain-text node does.
 func echo(l net.Listener) {
 	for {
 		c, err := l.Accept()
@@ -91,14 +93,14 @@ func TestNodesNeedTheCertificateOfANode(t *testing.T) {
 	defer server.Close()
 	go echo(server)
 	c, err := NewNetwork(opened(t, filepath.Join(folder, "alice")), false, nil).Dial(t.Context(), l.Addr().String())
-	if err == nil { // TLS 1.3: only a read shows the refusal
+	if err == nil { // in TLS 1.3, the client sees a refusal only when it reads
 		_, err = c.Read(make([]byte, 1))
 		c.Close()
 	}
 	if err == nil {
-		t.Error("a client's certificate is accepted")
+		t.Error("a client's certificate was accepted; want only node certificates accepted")
 	}
 	if err := <-refused; !strings.Contains(err.Error(), `the certificate of "alice"`) {
-		t.Errorf("refused, as %v", err)
+		t.Errorf("refusal reason %v, want it to name alice's certificate", err)
 	}
 }

@@ -18,10 +18,11 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// The secret of all entries here.
+// secretOfAll is the secret shared by all tokens that the entry helper creates.
 const secretOfAll = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
-// entry is the beginning of an entry.
+// entry returns the first lines of a token's entry in a token file: its name and the hash of its secret. Callers append
+// the permissions.
 func entry(name string) string {
 	sum := sha256.Sum256([]byte(secretOfAll))
 	return name + ":\n  sha256: " + hex.EncodeToString(sum[:]) + "\n"
@@ -65,12 +66,12 @@ func TestAddedTokenIsFound(t *testing.T) {
 		"my_shop_" + secret, shop + "0", shop[:len(shop)-1], strings.ToUpper(shop),
 	} {
 		if got := tokens.Find(wrong); got != nil {
-			t.Errorf("%q passes for %+v", wrong, got)
+			t.Errorf("%q was wrongly accepted as token %+v", wrong, got)
 		}
 	}
 	text, err := os.ReadFile(path)
 	if info, _ := os.Stat(path); err != nil || info.Mode() != 0o600 || strings.Contains(string(text), secret) {
-		t.Errorf("the file has mode %v:\n%s", info.Mode(), text)
+		t.Errorf("the file has mode %v; want mode 0600 and no secret in its contents:\n%s", info.Mode(), text)
 	}
 }
 
@@ -94,7 +95,7 @@ func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
 			t.Errorf("%s: %+v, %+v", name, a, b)
 		}
 		if after, _ := os.ReadFile(path); !strings.HasPrefix(string(after), text) {
-			t.Errorf("%s: a new token changed the rest:\n%s", name, after)
+			t.Errorf("%s: adding a token changed the existing contents:\n%s", name, after)
 		}
 	}
 	for _, empty := range []string{"", "# nothing\n", "\n"} {
@@ -127,7 +128,7 @@ func TestBrokenTokenFileIsRefused(t *testing.T) {
 			t.Errorf("%s%v\nwant %s", tc.text, err, tc.want)
 		}
 		if _, err := AddToken(path, Token{Name: "new", Admin: true}); err == nil {
-			t.Errorf("a token was added to\n%s", tc.text)
+			t.Errorf("AddToken succeeded, want an error for this broken file:\n%s", tc.text)
 		}
 	}
 	if _, err := OpenTokens(filepath.Join(t.TempDir(), "none")); err == nil || !strings.Contains(err.Error(), "'estorajed token' makes it") {
@@ -155,7 +156,7 @@ func TestTokensAddedAtOnceAreAllKept(t *testing.T) {
 		t.Fatal(err)
 	}
 	owner := os.Getuid()
-	if owner == 0 { // only root can give files away
+	if owner == 0 { // only root can change a file's owner
 		owner = 1234
 		if err := os.Chown(path, owner, -1); err != nil {
 			t.Fatal(err)
@@ -179,17 +180,17 @@ func TestTokensAddedAtOnceAreAllKept(t *testing.T) {
 	}
 	for _, token := range made {
 		if tokens.Find(token) == nil {
-			t.Errorf("%s is lost", token)
+			t.Errorf("token %s is missing from the file", token)
 		}
 	}
 	info, err := os.Lstat(link)
 	if kept, _ := os.Stat(path); err != nil || info.Mode()&os.ModeSymlink == 0 || kept.Mode() != 0o640 {
-		t.Errorf("the link became %v, the file %v", info.Mode(), kept.Mode())
+		t.Errorf("the link has mode %v and the file %v; want a symlink and 0640", info.Mode(), kept.Mode())
 	} else if now := kept.Sys().(*syscall.Stat_t).Uid; int(now) != owner {
 		t.Errorf("the file belongs to user %d, not to %d", now, owner)
 	}
 	if left, _ := os.ReadDir(filepath.Dir(path)); len(left) != 1 {
-		t.Errorf("there are %v", left)
+		t.Errorf("the folder contains %v, want only the token file", left)
 	}
 }
 
@@ -214,9 +215,9 @@ func TestNewVersionsAreTakenOverAndBrokenOnesRefused(t *testing.T) {
 			want       news
 			a, b       bool
 		}{
-			{"one more", a + b, news{2, false}, true, true},
+			{"token added", a + b, news{2, false}, true, true},
 			{"broken", b + "c: [", news{2, true}, true, true},
-			{"back", a + b, news{2, false}, true, true},
+			{"restored", a + b, news{2, false}, true, true},
 			{"revoked", b, news{1, false}, false, true},
 			{"emptied", "\n", news{1, true}, false, true},
 			{"all revoked", "# none\n", news{0, false}, false, false},
@@ -234,13 +235,13 @@ func TestNewVersionsAreTakenOverAndBrokenOnesRefused(t *testing.T) {
 				t.Errorf("%s: %+v, refused: %v; want %+v", tc.name, got, tokens.Refused(), tc.want)
 			}
 			if a, b := tokens.Find("esto_a_"+secretOfAll), tokens.Find("esto_b_"+secretOfAll); (a != nil) != tc.a || (b != nil) != tc.b {
-				t.Errorf("%s: a is %v, b is %v", tc.name, a, b)
+				t.Errorf("%s: token a is %v, token b is %v; want found: %v, %v", tc.name, a, b, tc.a, tc.b)
 			}
 		}
 	})
 }
 
-// awkwardKeys have a meaning in YAML, or are no text.
+// awkwardKeys are strings that have a special meaning in YAML or are not valid text.
 var awkwardKeys = []string{"", "~", "null", "true", "0x1f", "1e3", "a: b", "#", " x ", "'", `"`, `\`, "a\nb", "\r\n", "\t", "[", "{", ",", "-", "- a", "é", "\u2028", "\ufeff", "\xff\x00", "!!x", "&a", "*a", "<<", "?", "|", "%"}
 
 func TestAnyGrantSurvivesTheFile(t *testing.T) {
@@ -291,7 +292,7 @@ func TestBearerTakesOneHeader(t *testing.T) {
 		{[]string{"Bearer x", "Bearer x"}, ""},
 	} {
 		if got, given := Bearer(tc.headers); given != (tc.want != "") || given && got != tc.want {
-			t.Errorf("%q: %q, %v", tc.headers, got, given)
+			t.Errorf("Bearer(%q) = %q, %v; want %q", tc.headers, got, given, tc.want)
 		}
 	}
 }
@@ -324,7 +325,7 @@ func FuzzBearer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		token, given := Bearer([]string{header})
 		if found := tokens.Find(token); found != nil && (!given || token != "esto_a_"+secretOfAll) {
-			t.Fatalf("%q passes for %s", header, found.Name)
+			t.Fatalf("%q was wrongly accepted as token %s", header, found.Name)
 		}
 	})
 }
