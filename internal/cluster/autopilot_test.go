@@ -11,12 +11,12 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A council is a cluster in which every change of the voters succeeds.
+// A council is a fake cluster in which every change to the set of voters succeeds.
 type council struct {
 	electorate
-	last uint64 // id of a member of etcd
+	last uint64 // the etcd member ID that was assigned last
 	down map[ring.NodeID]bool
-	left map[ring.NodeID]bool // to be removed
+	left map[ring.NodeID]bool // nodes that are leaving the cluster
 }
 
 func newCouncil(founders, most int) *council {
@@ -51,7 +51,7 @@ func (c *council) vote(m *Member) {
 	c.etcd = append(c.etcd, &pb.Member{ID: c.last, Name: m.Name, IsLearner: true})
 }
 
-// quorum tells whether a majority of the voters is up.
+// quorum reports whether a majority of the voters is up.
 func (c *council) quorum() bool {
 	up, all := 0, 0
 	for _, v := range c.etcd {
@@ -66,7 +66,7 @@ func (c *council) quorum() bool {
 	return up > all/2
 }
 
-// settle makes all changes until there is nothing left to do.
+// settle applies the voter changes that the autopilot proposes, until it proposes no more.
 func (c *council) settle(t *testing.T) {
 	t.Helper()
 	for range 100 {
@@ -80,7 +80,7 @@ func (c *council) settle(t *testing.T) {
 			}
 			c.etcd = slices.DeleteFunc(c.etcd, func(v *pb.Member) bool { return v == next.remove })
 		case next.add != nil && slices.ContainsFunc(c.etcd, func(v *pb.Member) bool { return !c.up(v) }):
-			t.Fatalf("etcd refuses %s while a voter is down", next.add.Name)
+			t.Fatalf("the autopilot adds %s while a voter is down, which etcd would refuse", next.add.Name)
 		case next.add != nil:
 			c.vote(&c.nodes[slices.IndexFunc(c.nodes, func(m Member) bool { return m.Node == next.add.Node })])
 		default:
@@ -111,16 +111,16 @@ func TestVotersFollowTheNodes(t *testing.T) {
 		want     []ring.NodeID
 	}{
 		{"nothing changes", 3, func(*council) {}, []ring.NodeID{1, 2, 3}},
-		{"a second node", 1, func(c *council) { c.join() }, []ring.NodeID{1}},
-		{"a second and a third", 1, func(c *council) { c.join(); c.join() }, []ring.NodeID{1, 2, 3}},
-		{"a third, while the second is down", 1, func(c *council) { c.join(); c.join(); c.down[2] = true }, []ring.NodeID{1}},
-		{"two that began together", 2, func(*council) {}, []ring.NodeID{1, 2}},
-		{"a third joins these", 2, func(c *council) { c.join() }, []ring.NodeID{1, 2, 3}},
+		{"a second node joins", 1, func(c *council) { c.join() }, []ring.NodeID{1}},
+		{"a second and a third node join", 1, func(c *council) { c.join(); c.join() }, []ring.NodeID{1, 2, 3}},
+		{"a third node joins while the second is down", 1, func(c *council) { c.join(); c.join(); c.down[2] = true }, []ring.NodeID{1}},
+		{"two nodes formed the cluster", 2, func(*council) {}, []ring.NodeID{1, 2}},
+		{"a third node joins two founders", 2, func(c *council) { c.join() }, []ring.NodeID{1, 2, 3}},
 		{"one of three is down", 3, func(c *council) { c.down[3] = true }, []ring.NodeID{1, 2, 3}},
-		{"a fourth takes its place", 3, func(c *council) { c.join(); c.down[2] = true }, []ring.NodeID{1, 3, 4}},
+		{"a fourth node replaces a voter that is down", 3, func(c *council) { c.join(); c.down[2] = true }, []ring.NodeID{1, 3, 4}},
 		{"one of three leaves", 3, func(c *council) { c.left[1] = true }, []ring.NodeID{2}},
 		{"one of four leaves", 3, func(c *council) { c.join(); c.left[1] = true }, []ring.NodeID{2, 3, 4}},
-		{"a dead one of four leaves", 3, func(c *council) { c.join(); c.down[3], c.left[3] = true, true }, []ring.NodeID{1, 2, 4}},
+		{"one of four is down and leaves", 3, func(c *council) { c.join(); c.down[3], c.left[3] = true, true }, []ring.NodeID{1, 2, 4}},
 		{"one of four leaves while another is down", 3, func(c *council) { c.join(); c.down[3], c.left[2] = true, true }, []ring.NodeID{1}},
 		{"the only voter of two leaves", 1, func(c *council) { c.join(); c.left[1] = true }, []ring.NodeID{2}},
 		{"a voter was replaced", 3, func(c *council) { c.nodes[1] = Member{Node: 4, Name: "node_2", Vote: noVote} }, []ring.NodeID{1, 3, 4}},
@@ -136,13 +136,13 @@ func TestVotersFollowTheNodes(t *testing.T) {
 		tc.then(c)
 		c.settle(t)
 		if got := c.voting(); !slices.Equal(got, tc.want) {
-			t.Errorf("%s: %v vote, want %v", tc.name, got, tc.want)
+			t.Errorf("%s: the voters are %v, want %v", tc.name, got, tc.want)
 		}
 	}
 }
 
-// Nodes join, leave, fail and come back at random. While a majority of the voters is up, no change may cost it, and in the
-// end as many nodes vote as should.
+// Nodes join, leave, fail and come back at random. No change to the voters may cause etcd to lose its quorum. In the
+// end, the cluster must have the wanted number of voters.
 func TestVotersNeverLoseTheirMajority(t *testing.T) {
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 1))

@@ -19,8 +19,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 )
 
-// TestMain runs more tests in parallel than there are processors. Most of the time, they wait for an election, or check
-// that nothing happens.
+// TestMain runs more tests in parallel than there are processors. This is fine, because the tests mostly wait for an
+// election, or check that nothing happens.
 func TestMain(m *testing.M) {
 	flag.Parse()
 	if err := flag.Set("test.parallel", "12"); err != nil {
@@ -29,11 +29,11 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// patience is for a busy machine. Normally, everything here takes a second or two.
+// patience is the timeout of each wait, long enough for a busy machine. Normally, a wait takes a second or two.
 const patience = 90 * time.Second
 
-// A node is one node of a test's cluster: its configuration, what its data directory remembers, and its running
-// Cluster.
+// A node is one node of a test's cluster: its configuration, the state that its data directory would hold, and its
+// running Cluster.
 type node struct {
 	t         *testing.T
 	name      string
@@ -123,7 +123,7 @@ func (n *node) changed(v cluster.View) {
 }
 
 // last returns the newest view that Run reported, and the number of views so far.
-func (n *node) last() (v cluster.View, told int) {
+func (n *node) last() (v cluster.View, count int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if len(n.seen) == 0 {
@@ -132,7 +132,7 @@ func (n *node) last() (v cluster.View, told int) {
 	return n.seen[len(n.seen)-1], len(n.seen)
 }
 
-// start starts the node with what its directory remembers.
+// start starts the node with the state that it saved in earlier runs.
 func (n *node) start() error {
 	n.starts++
 	c := n.config
@@ -174,7 +174,7 @@ func (n *node) run() {
 	go func() { n.ended <- n.running.Run(ctx) }()
 }
 
-// stop ends the node, if it runs. An error of Run fails the test.
+// stop stops the node if it is running. An error from Run fails the test.
 func (n *node) stop() {
 	if n.running == nil {
 		return
@@ -208,19 +208,19 @@ func found(t *testing.T, nodes []*node) {
 	}
 }
 
-// until polls until is returns true.
-func until(t *testing.T, what string, is func() bool) {
+// until polls cond until it returns true, and fails the test on a timeout.
+func until(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !is(); {
+	for deadline := time.Now().Add(patience); !cond(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("not within %v: %s", patience, what)
+			t.Fatalf("timed out after %v waiting until %s", patience, what)
 		}
 		tick := time.NewTimer(20 * time.Millisecond)
 		<-tick.C
 	}
 }
 
-// connected waits until each node has read all that is agreed on, and watches it.
+// connected waits until each node has read the cluster state from etcd and is watching it for changes.
 func connected(t *testing.T, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
@@ -239,13 +239,13 @@ func TestClusterForms(t *testing.T) {
 			given := map[ring.NodeID]bool{}
 			for _, n := range nodes {
 				if n.known.Settings != nodes[0].known.Settings || len(n.known.Members) != tc.nodes {
-					t.Errorf("%s agrees to %+v with %d members", n.name, n.known.Settings, len(n.known.Members))
+					t.Errorf("%s has the settings %+v and %d members; want node_1's settings and all members", n.name, n.known.Settings, len(n.known.Members))
 				}
 				if n.known.Table.Epoch != 1 || n.known.TableRevision != nodes[0].known.TableRevision || len(n.known.Table.Sets) != 16 {
-					t.Errorf("%s has the table of epoch %d, revision %d", n.name, n.known.Table.Epoch, n.known.TableRevision)
+					t.Errorf("%s has the table of epoch %d, revision %d; want epoch 1, node_1's revision and 16 partitions", n.name, n.known.Table.Epoch, n.known.TableRevision)
 				}
 				if given[n.self.Node] || n.self.Node < 1 || int(n.self.Node) > tc.nodes {
-					t.Errorf("%s got the number %v", n.name, n.self.Node)
+					t.Errorf("%s got the number %v; want a unique number between 1 and the cluster size", n.name, n.self.Node)
 				}
 				given[n.self.Node] = true
 				if n.running.Status().Votes {
@@ -270,7 +270,7 @@ func TestStopEndsAllGoroutines(t *testing.T) {
 	for _, n := range nodes {
 		n.stop()
 	}
-	goleak.VerifyNone(t, before, // etcd leaves the connections to other etcds idle
+	goleak.VerifyNone(t, before, // etcd leaves idle connections to the other etcd members open
 		goleak.IgnoreAnyFunction("net/http.(*persistConn).readLoop"), goleak.IgnoreAnyFunction("net/http.(*persistConn).writeLoop"),
 		goleak.IgnoreAnyFunction("net/http.(*conn).serve"), goleak.IgnoreAnyFunction("net/http.(*connReader).backgroundRead"))
 }

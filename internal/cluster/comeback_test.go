@@ -43,16 +43,16 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 			end := tc.hinder(t, hindered)
 			hindered.restart()
 			connected(t, hindered)
-			until(t, "it says why", func() bool {
+			until(t, "the node reports why its etcd failed", func() bool {
 				s := hindered.running.Status()
 				return s.Failed != nil && !s.Over && strings.Contains(s.Trouble(), tc.want) && strings.Contains(s.Trouble(), "next try in")
 			})
 			end()
-			until(t, "it votes", func() bool {
+			until(t, "the node votes again", func() bool {
 				s := hindered.running.Status()
 				return s.Votes && s.Failed == nil && s.Tries > 0 && s.Trouble() == ""
 			})
-			until(t, "the others see it", func() bool {
+			until(t, "node_1 sees three healthy voters", func() bool {
 				well := 0
 				for _, v := range nodes[0].running.Status().Voters {
 					if v.Healthy {
@@ -64,36 +64,36 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 			nodes[0].stop() // now the quorum needs the node that came back
 			_, err := etcd(t, nodes[1:]).Put(t.Context(), "/elsewhere", "x")
 			if err != nil {
-				t.Errorf("without node_1: %v", err)
+				t.Errorf("a write failed while node_1 was down: %v", err)
 			}
 		})
 	}
 }
 
-// TestFailedSyncOfEtcdLogIsFinal makes a running etcd find the disk of its log full. That failure alone may
-// pass. But here, the log also cannot be synced when it is closed, so the failure is final.
+// TestFailedSyncOfEtcdLogIsFinal simulates a full disk under the write-ahead log of a running etcd. A full disk alone
+// could be temporary. But here, the log also cannot be synced when it is closed, so the failure is final.
 func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 	t.Parallel()
 	nodes := running(t, 3)
 	broken := nodes[0]
 	replaceLog(t, broken.config.Dir, "/dev/full")
 	client := etcd(t, nodes[1:])
-	until(t, "it notices", func() bool {
+	until(t, "the node notices that its etcd failed", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "x")
 		return err == nil && broken.running.Status().Failed != nil
 	})
-	until(t, "it is over", func() bool { return broken.running.Status().Over })
+	until(t, "the node treats the failure as final", func() bool { return broken.running.Status().Over })
 	s := broken.running.Status()
 	for _, want := range []string{"no space left", "while etcd was being closed, failed to close Raft storage", "start the node again"} {
 		if !strings.Contains(s.Trouble(), want) {
-			t.Errorf("its trouble is %q, want %q in it", s.Trouble(), want)
+			t.Errorf("Trouble() = %q, want it to contain %q", s.Trouble(), want)
 		}
 	}
 	if conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort))); err == nil || s.Votes {
 		if err == nil {
 			conn.Close()
 		}
-		t.Error("there is another etcd")
+		t.Error("etcd still listens or votes after a final failure; want it to stay down")
 	}
 	connected(t, broken)
 }

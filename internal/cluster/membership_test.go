@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Five nodes hold three copies of each partition, and two of them are lost at once. So some partitions keep one copy, and
-// people must accept that.
+// Each partition has three copies, and two of the five nodes are lost at once. Some partitions are left with a single
+// copy, so the operator must accept a possible loss of data.
 func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 5)
@@ -21,13 +21,13 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	}
 	connected(t, nodes...)
 	if _, err := nodes[0].running.Forget(t.Context(), "node_5", true); err == nil {
-		t.Error("a node that is alive was forgotten")
+		t.Error("a node that is alive was forgotten; want an error")
 	}
 	nodes[3].stop()
 	nodes[4].stop()
 	forget := func(name string, sure bool) (loss ring.Loss) {
 		t.Helper()
-		until(t, name+" can be forgotten", func() (done bool) { // its lease may last for a while
+		until(t, name+" can be forgotten", func() (done bool) { // the node's lease may not have expired yet
 			var err error
 			loss, err = nodes[0].running.Forget(t.Context(), name, sure)
 			return err == nil
@@ -35,7 +35,7 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 		return loss
 	}
 	if loss := forget("node_4", false); !loss.None() {
-		t.Errorf("without one node: %v", loss)
+		t.Errorf("forgetting one node reports the loss %v; want none", loss)
 	}
 	forget("node_4", true)
 	onBoth := func(s ring.Set) bool { return s.Holds(nodes[3].self.Node) && s.Holds(nodes[4].self.Node) }
@@ -46,12 +46,12 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 		}
 	}
 	if loss := forget("node_5", false); both == 0 || len(loss.Behind) != both || len(loss.Gone) != 0 {
-		t.Errorf("%d partitions were on both nodes, and the loss is %v", both, loss)
+		t.Errorf("%d partitions were on both nodes, and the loss is %v; want exactly those reported as Behind", both, loss)
 	}
 	if loss := forget("node_5", true); !strings.Contains(loss.String(), "which may lack the newest writes") {
-		t.Errorf("the loss: %v", loss)
+		t.Errorf("the loss is described as: %v; want a warning about the newest writes", loss)
 	}
-	until(t, "all know that two nodes are gone", func() bool {
+	until(t, "node_3 knows that two nodes are gone", func() bool {
 		v, _ := nodes[2].last()
 		return len(v.Members) == 3 && slices.Equal(v.Former, []string{"node_4", "node_5"}) && !slices.ContainsFunc(v.Table.Sets, onBoth)
 	})
@@ -59,13 +59,13 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	nodes[4].run()
 	var refusal *cluster.RefusalError
 	if err := <-nodes[4].ended; !errors.As(err, &refusal) || !refusal.Removed {
-		t.Errorf("a node that was forgotten comes back: %v", err)
+		t.Errorf("Run of a forgotten node returned %v; want a refusal with Removed set", err)
 	}
 	nodes[4].end = nil
 }
 
-// A node that joins under the name of another takes its place only if that one is dead, and only if the others have all
-// keys without it.
+// A new node may join under the name of an existing node. It replaces the old node only if the old node is dead and the
+// remaining nodes still have all keys.
 func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 5)
@@ -108,11 +108,11 @@ func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 		t.Fatal(err)
 	}
 	if got := successor.self.Node; got == replaced || !slices.Contains(successor.known.Expelled, replaced) {
-		t.Errorf("the successor is %v, and %v may never come back: %v", got, replaced, successor.known.Expelled)
+		t.Errorf("the successor has the number %v; want a new number, and the old number %v among the expelled nodes %v", got, replaced, successor.known.Expelled)
 	}
 
-	nodes[4].stop() // some partitions were on both, and nobody has moved them
+	nodes[4].stop() // some partitions were on both node_4 and node_5, and have not moved since
 	if err := start(nodes[4]).form(t.Context()); err == nil || !strings.Contains(err.Error(), "node_5 cannot be replaced yet") {
-		t.Errorf("the last copies were given up: %v", err)
+		t.Errorf("replacing node_5 returned %v; want a refusal, because data could be lost", err)
 	}
 }

@@ -34,17 +34,17 @@ func TestVoters(t *testing.T) {
 		most        int
 		want        string
 	}{
-		{"one votes alone", "a", 5, "a"},
-		{"two need each other", "b a", 5, "a b"},
-		{"unless one is to decide", "b a", 1, "a"},
-		{"three", "c a b", 5, "a b c"},
-		{"four have three", "d c b a", 5, "a b c"},
-		{"five", "a b c d e", 5, "a b c d e"},
-		{"seven have five", "g f e d c b a", 5, "a b c d e"},
-		{"or seven", "g f e d c b a", 7, "a b c d e f g"},
-		{"an even limit is one too many", "a b c d e", 4, "a b c"},
-		{"two of many would be worse than one", "a b c", 2, "a"},
-		{"none of none", "", 5, ""},
+		{"a single node votes", "a", 5, "a"},
+		{"both of two nodes vote", "b a", 5, "a b"},
+		{"two nodes with a limit of one voter", "b a", 1, "a"},
+		{"all of three nodes vote", "c a b", 5, "a b c"},
+		{"four nodes have three voters", "d c b a", 5, "a b c"},
+		{"all of five nodes vote", "a b c d e", 5, "a b c d e"},
+		{"seven nodes with a limit of five voters", "g f e d c b a", 5, "a b c d e"},
+		{"seven nodes with a limit of seven voters", "g f e d c b a", 7, "a b c d e f g"},
+		{"an even limit is rounded down", "a b c d e", 4, "a b c"},
+		{"a limit of two gives three nodes one voter", "a b c", 2, "a"},
+		{"no nodes", "", 5, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := strings.Join(names(votersOf(initial(tc.nodes), tc.most)), " "); got != tc.want {
@@ -74,7 +74,7 @@ func TestSettingsAreFixed(t *testing.T) {
 		want   string
 	}{
 		{func(*Settings) {}, ""},
-		{func(s *Settings) { s.Cluster, s.HashSeed = "other", 2 }, ""}, // these are only proposals
+		{func(s *Settings) { s.Cluster, s.HashSeed = "other", 2 }, ""}, // only proposals, so they may differ
 		{func(s *Settings) { s.Partitions = 32 }, "-partitions is 32 here, but 16 in the cluster"},
 		{func(s *Settings) { s.Replicas = 2 }, "-replicas is 2 here, but 3 in the cluster"},
 		{func(s *Settings) { s.MaxVoters = 3 }, "-max-voters is 3 here, but 5 in the cluster"},
@@ -85,13 +85,13 @@ func TestSettingsAreFixed(t *testing.T) {
 	}
 }
 
-// says checks that err is a refusal that begins with want; "" means no error.
+// says checks that err is a refusal that starts with want. If want is empty, err must be nil.
 func says(t *testing.T, err error, want string) {
 	t.Helper()
 	var refusal *RefusalError
 	switch {
 	case want == "" && err != nil:
-		t.Errorf("refused: %v", err)
+		t.Errorf("got %v, want no error", err)
 	case want != "" && (!errors.As(err, &refusal) || !strings.HasPrefix(refusal.What, want) || strings.Contains(refusal.What, "\n")):
 		t.Errorf("refusal is %v, want one line that begins with %q", err, want)
 	}
@@ -120,15 +120,15 @@ func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
 		complaint string
 		refusal   string
 	}{
-		{"new, and of one mind", newcomer(func(*introduction) {}), "", ""},
+		{"a new node with the same flags", newcomer(func(*introduction) {}), "", ""},
 		{"another node at this address", newcomer(func(i *introduction) { i.Name = "c" }), "b (hb:2380), which says that it is c", ""},
-		{"a list without me", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("b c")}.addresses() }), "b (hb:2380), which was started with another -initialCluster (it lacks a=ha:2380)", ""},
+		{"a list without this node", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("b c")}.addresses() }), "b (hb:2380), which was started with another -initialCluster (it lacks a=ha:2380)", ""},
 		{"a longer list", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("a b c d")}.addresses() }), "b (hb:2380), which was started with another -initialCluster (it has d=hd:2380)", ""},
-		{"another number of voters", newcomer(func(i *introduction) { i.MaxVoters = 1 }), "b (hb:2380), which was started with -max-voters 1, this node with 5", ""},
-		{"its etcd runs already", etcd("a b c", ""), "", ""},
-		{"and has formed with others", etcd("a b c", "b c"), "", ""},
-		{"with a voter of my name", etcd("a b c", "a b"), "", "this cluster knows a with another data directory"},
-		{"without me", etcd("b c", "b c"), "b (hb:2380), whose etcd has other voters than this node's -initialCluster implies (it lacks ha:2380)", ""},
+		{"a different number of voters", newcomer(func(i *introduction) { i.MaxVoters = 1 }), "b (hb:2380), which was started with -max-voters 1, this node with 5", ""},
+		{"the peer's etcd is already running", etcd("a b c", ""), "", ""},
+		{"the other voters have already formed the cluster", etcd("a b c", "b c"), "", ""},
+		{"a voter with this node's name has already started", etcd("a b c", "a b"), "", "this cluster knows a with another data directory"},
+		{"the peer's etcd does not list this node", etcd("b c", "b c"), "b (hb:2380), whose etcd has other voters than this node's -initialCluster implies (it lacks ha:2380)", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			complaint, err := c.judge(votersOf(c.Initial, 5), c.Initial[1], tc.a)
@@ -154,7 +154,7 @@ func TestAnswersOfOtherVotersAreParsed(t *testing.T) {
 		{``, false},
 	} {
 		if _, err := parseAnswer([]byte(tc.body)); (err == nil) != tc.ok {
-			t.Errorf("%s: %v", tc.body, err)
+			t.Errorf("parseAnswer(%s) returned the error %v; want success: %v", tc.body, err, tc.ok)
 		}
 	}
 }
@@ -168,7 +168,7 @@ func TestRegistrationIsRenewedOnlyBySameDirectory(t *testing.T) {
 	}{
 		{"the next start", func(m *Member) { m.Start = 5 }, ""},
 		{"moved and upgraded", func(m *Member) { m.Start, m.Host, m.Port, m.Version, m.Weight, m.Zone = 6, "i", 2, "2", 3, "z" }, ""},
-		{"a node that forgot its number only", func(m *Member) { m.Node = 0 }, ""},
+		{"a node that lost only its number", func(m *Member) { m.Node = 0 }, ""},
 		{"another directory", func(m *Member) { m.Directory = "e" }, "this cluster knows a with another data directory"},
 		{"another number", func(m *Member) { m.Node = 4 }, "this cluster knows a with another data directory"},
 		{"an older copy", func(m *Member) { m.Start = 3 }, "the data directory of a is an older copy: it counts 3 starts, and the cluster has seen 4"},
@@ -200,34 +200,34 @@ func TestIncompleteViewIsRefused(t *testing.T) {
 		b[key] = &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), ModRevision: revision}
 	}
 	if _, err := b.view(); !errors.Is(err, errIncomplete) {
-		t.Errorf("an empty board: %v", err)
+		t.Errorf("with no keys in etcd: got %v, want errIncomplete", err)
 	}
 	put(settingsKey, encoded(Settings{Cluster: "c", Partitions: 4}), 2)
 	put(memberPrefix+"b", encoded(Member{Node: 2, Name: "b"}), 4)
 	put(memberPrefix+"a", encoded(Member{Node: 1, Name: "a"}), 3)
 	if _, err := b.view(); !errors.Is(err, errIncomplete) {
-		t.Errorf("without a table: %v", err)
+		t.Errorf("without a table: got %v, want errIncomplete", err)
 	}
 	put(tableKey, string(value), 5)
 	v, err := b.view()
 	if err != nil || v.Settings.Cluster != "c" || len(v.Members) != 2 || v.Members[0].Name != "a" || v.Table.Epoch != 1 || v.TableRevision != 5 {
-		t.Errorf("view is %+v, %v", v, err)
+		t.Errorf("view is %+v, %v; want the stored settings, members and table", v, err)
 	}
 	put(tableKey, "x", 6)
 	if _, err := b.view(); err == nil {
-		t.Error("a damaged table was taken")
+		t.Error("a damaged table was accepted; want an error")
 	}
 	put(tableKey, string(value), 7)
 	put(memberPrefix+"a", "{", 8)
 	if _, err := b.view(); err == nil {
-		t.Error("a damaged member was taken")
+		t.Error("a damaged member was accepted; want an error")
 	}
 }
 
 func TestUnknownFieldsOfMembersAreIgnored(t *testing.T) {
 	var m Member
 	if err := json.Unmarshal([]byte(`{"node":7,"name":"a","colour":"green"}`), &m); err != nil || m.Node != 7 {
-		t.Errorf("%+v, %v", m, err)
+		t.Errorf("decoded %+v, %v; want node 7 and no error", m, err)
 	}
 }
 
@@ -250,7 +250,7 @@ func TestWeightsKeepTheirRatio(t *testing.T) {
 			got = append(got, m.Weight)
 		}
 		if !slices.Equal(got, tc.want) {
-			t.Errorf("planned(%v) weighs %v, want %v", tc.weights, got, tc.want)
+			t.Errorf("planned(%v) has the weights %v, want %v", tc.weights, got, tc.want)
 		}
 	}
 }
@@ -275,13 +275,13 @@ func TestFatalLogOfEtcdEndsOnlyItsGoroutine(t *testing.T) {
 			}()
 			<-over
 			if survived {
-				t.Error("the goroutine went on")
+				t.Error("the goroutine continued after the log call; want it to exit")
 			}
 			if cause == nil || cause.Error() != "the disk is gone: EIO" {
-				t.Errorf("cause is %v", cause)
+				t.Errorf("cause is %v, want the logged message and its error", cause)
 			}
 			if len(told) != 1 || !strings.HasPrefix(told[0], tc.level+" the disk is gone") || !strings.Contains(told[0], "n 1") {
-				t.Errorf("told %q", told)
+				t.Errorf("logged %q, want one line with the level, message and fields", told)
 			}
 		})
 	}
@@ -295,12 +295,12 @@ func TestRepeatedWarningsOfEtcdAreLimited(t *testing.T) {
 		l.Warn("a voter is away")
 	}
 	if told != logTimes {
-		t.Errorf("told %d times, want %d", told, logTimes)
+		t.Errorf("logged %d times, want %d", told, logTimes)
 	}
 	l.Warn(ignoredWarnings()[0])
 	l.Warn("data-dir used by this member must be removed")
 	if told != logTimes {
-		t.Error("chatter was told of")
+		t.Error("a warning that should be ignored was logged")
 	}
 }
 
@@ -342,7 +342,8 @@ func TestReasonWhyANodeDoesNotAnswer(t *testing.T) {
 	}
 }
 
-// A damaged page must be found each time. bbolt alone reports it only if its goroutine crashes the process in time.
+// Damage to a page must be detected reliably. On its own, bbolt reports it only by a panic in a background goroutine,
+// which may come too late.
 func TestDamagedDatabaseIsNeverTakenForSound(t *testing.T) {
 	name := filepath.Join(t.TempDir(), "db")
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{NoFreelistSync: true})
@@ -360,14 +361,14 @@ func TestDamagedDatabaseIsNeverTakenForSound(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := ReadDatabase(name); err != nil {
-		t.Fatalf("a sound database: %v", err)
+		t.Fatalf("an undamaged database was rejected: %v", err)
 	}
 	sound, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
 	page, found := os.Getpagesize(), 0
-	for at := 2 * page; at < len(sound); at += page { // after the first two pages, which say where all others are
+	for at := 2 * page; at < len(sound); at += page { // skip bbolt's two meta pages
 		damaged := slices.Clone(sound)
 		copy(damaged[at:], strings.Repeat("rotten!!", 8))
 		if err := os.WriteFile(name, damaged, 0o600); err != nil {
@@ -377,8 +378,8 @@ func TestDamagedDatabaseIsNeverTakenForSound(t *testing.T) {
 			found++
 		}
 	}
-	if found < 25 { // pages with 1000 values of 100 bytes; the others are free
-		t.Errorf("damage was found in %d pages only", found)
+	if found < 25 { // 1000 values of 100 bytes fill at least 25 pages; other pages may be unused
+		t.Errorf("damage was found in only %d pages, want at least 25", found)
 	}
 }
 
@@ -394,7 +395,7 @@ func TestJoinedNodesDoNotVote(t *testing.T) {
 		Members:  []Member{{Name: "a", Joined: true}, {Name: "b"}, {Name: "c"}, {Name: "d"}},
 	}}
 	if got := names(known.voters()); !slices.Equal(got, []string{"b", "c", "d"}) {
-		t.Errorf("after it has joined, %v vote", got)
+		t.Errorf("after node a has joined, the voters are %v; want b, c and d", got)
 	}
 }
 
@@ -406,28 +407,29 @@ func TestJoiningNodeRefusesClusterOfOthers(t *testing.T) {
 	for list, refused := range map[string]bool{"a e": false, "d e": false, "c e": true} {
 		c := Config{Name: "e", Join: true, Initial: initial(list)}
 		if err := (&Cluster{config: c, voters: c.voters()}).checkJoined(a); (err != nil) != refused {
-			t.Errorf("a list with %s: %v", list, err)
+			t.Errorf("joining with the list %s: got %v; want a refusal: %v", list, err, refused)
 		}
 	}
 	if a.joined("a") || !a.joined("d") || !a.joined("e") {
-		t.Error("it is not known which nodes the cluster was formed with")
+		t.Error("joined confuses founders and later nodes; want false for a, true for d and e")
 	}
 }
 
-// A rescue begins with the ring of one node. Another one that knows a newer ring has newer keys, and must not join it.
+// A rescue rebuilds the cluster from one node's ring table. A node with a newer table has newer keys, so it must not
+// join the rescued cluster.
 func TestNodeWithNewerRingRefusesTheRescue(t *testing.T) {
 	a := agreement{rescuedKey: {Value: []byte("1040")}, memberPrefix + "a": {Value: []byte(`{"name":"a"}`)}}
 	for epoch, refused := range map[uint64]bool{39: false, 40: false, 41: true, 1039: true, 1040: false, 1041: false} {
 		c := &Cluster{config: Config{Name: "a"}}
 		c.state.view.Table = &ring.Table{Epoch: epoch}
 		if err := c.checkMembership(a); (err != nil) != refused {
-			t.Errorf("with the ring of epoch %d: %v", epoch, err)
+			t.Errorf("with the ring of epoch %d: got %v; want a refusal: %v", epoch, err, refused)
 		}
 	}
 }
 
-// Voters speak plain text with each other until the last of them has certificates. A node that already refuses plain
-// text would cut itself off. Nodes that do not vote do not matter.
+// Voters speak plain text with each other until all of them have certificates. A node that refused plain text any
+// earlier would cut itself off. Nodes that do not vote do not matter.
 func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
 	strict := security.NewNetwork(nil, false, nil)
 	for _, tc := range []struct {
@@ -435,16 +437,16 @@ func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
 		members []Member
 		refused bool
 	}{
-		{"a voter has none", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: "1"}, {Name: "c", TLS: true}}, true},
-		{"a node without a vote has none", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: noVote}, {Name: "c", TLS: true}}, false},
+		{"a voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: "1"}, {Name: "c", TLS: true}}, true},
+		{"a non-voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: noVote}, {Name: "c", TLS: true}}, false},
 	} {
 		c := &Cluster{config: Config{Name: "a", Network: strict}}
 		if got := c.secured(tc.members); got == tc.refused {
-			t.Errorf("%s: the voters speak TLS: %v", tc.name, got)
+			t.Errorf("%s: secured = %v, want %v", tc.name, got, !tc.refused)
 		}
 		_, err := Start(t.Context(), Config{Name: "a", Dir: t.TempDir(), Network: strict, Known: &View{Members: tc.members}})
 		if refusal, is := errors.AsType[*RefusalError](err); is != tc.refused || is && !strings.Contains(refusal.What, "b votes in etcd") {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("%s: Start returned %v; want a refusal that names b: %v", tc.name, err, tc.refused)
 		}
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-// refused checks that err is a refusal of one line that contains want.
+// refused checks that err is a RefusalError whose text is a single line containing want.
 func refused(t *testing.T, err error, want string) {
 	t.Helper()
 	var refusal *cluster.RefusalError
@@ -37,7 +37,7 @@ func TestWipedNodeIsRefused(t *testing.T) {
 	for _, tc := range []struct {
 		name  string
 		which int
-	}{{"voter", 0}, {"no voter", 3}} {
+	}{{"voter", 0}, {"non-voter", 3}} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
 			nodes := running(t, 4)
@@ -46,7 +46,7 @@ func TestWipedNodeIsRefused(t *testing.T) {
 			w.mustStart()
 			refused(t, w.form(t.Context()), "knows "+w.name+" with another data directory")
 			if w.starts = 1; tc.which == 0 && w.running.Status().Votes {
-				t.Error("its etcd was started")
+				t.Error("the wiped node started its etcd; want it refused first")
 			}
 		})
 	}
@@ -64,13 +64,13 @@ func TestWipedVoterIsRefusedBeforeItVotes(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	ended := make(chan error, 1)
 	go func() { ended <- w.form(ctx) }()
-	until(t, "it waits for the others", func() bool {
+	until(t, "the wiped node waits for the others", func() bool {
 		return strings.Contains(w.running.Waiting(), "node_2 (") && strings.Contains(w.running.Waiting(), "node_3 (")
 	})
 	if _, err := os.Stat(w.config.Dir); err == nil {
-		t.Error("its etcd was started before anybody was heard")
+		t.Error("the wiped node started its etcd before any other voter had answered")
 	}
-	nodes[1].restart() // it has no quorum, but knows the cluster's members
+	nodes[1].restart() // node_2 has no quorum, but knows the cluster's members
 	refused(t, <-ended, "knows node_1 with another data directory")
 	cancel()
 }
@@ -80,7 +80,7 @@ func TestNodeWithForeignDirectoryIsRefusedByEtcd(t *testing.T) {
 	nodes := running(t, 3)
 	w := nodes[0]
 	w.stop()
-	w.directory = strings.Repeat("f", 32) // etcd's files are the node's own, but the rest of the directory is another's
+	w.directory = strings.Repeat("f", 32) // keep etcd's files, but give the data directory a different ID
 	w.known, w.self = nil, cluster.Member{}
 	w.mustStart()
 	refused(t, w.form(t.Context()), "knows node_1 with another data directory")
@@ -145,8 +145,8 @@ func TestImpossibleSettingsCanBeCorrectedBeforeBootstrap(t *testing.T) {
 		n.mustStart()
 		go func() { ended <- n.form(t.Context()) }()
 	}
-	until(t, "node_4 is all that is missing", func() bool { return nodes[0].running.Waiting() == "waiting for node_4 to register" })
-	// An earlier release could propose this, because it did not check the settings.
+	until(t, "node_1 waits for node_4 only", func() bool { return nodes[0].running.Waiting() == "waiting for node_4 to register" })
+	// An earlier release could propose these invalid settings, because it did not validate them.
 	proposed := `{"cluster":"c","hash_seed":1,"partitions":131072,"replicas":3,"max_voters":5}`
 	if _, err := etcd(t, nodes[:3]).Put(t.Context(), "/estorajed/agreed/settings", proposed); err != nil {
 		t.Fatal(err)
@@ -214,8 +214,8 @@ func TestStartRefusesContradictoryFlags(t *testing.T) {
 		change func(*cluster.Config)
 		want   string
 	}{
-		{"not in its own list", func(c *cluster.Config) { c.Initial = []cluster.Initial{{Name: "b", Host: "h", Port: 1}} }, `-initialCluster does not name this node, "node_1"`},
-		{"two ports for one thing", func(c *cluster.Config) {
+		{"the node is missing from its own list", func(c *cluster.Config) { c.Initial = []cluster.Initial{{Name: "b", Host: "h", Port: 1}} }, `-initialCluster does not name this node, "node_1"`},
+		{"conflicting etcd peer ports", func(c *cluster.Config) {
 			c.Initial = []cluster.Initial{{Name: "node_1", Host: "h", Port: 1}}
 		}, "-initialCluster gives node_1 the port 1, but -etcd-peer-port is"},
 	} {
@@ -261,7 +261,7 @@ func TestSingleNodeKeepsItsNumberAndCluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	if n.self.Node != 1 || n.known.Settings != n.config.Wanted {
-		t.Errorf("it became %v of %s", n.self.Node, n.known.Settings.Cluster)
+		t.Errorf("the node became %v of cluster %s; want it to keep its number and settings", n.self.Node, n.known.Settings.Cluster)
 	}
 }
 
@@ -277,7 +277,7 @@ func TestSingleNodeCannotJoinOtherCluster(t *testing.T) {
 	for _, n := range nodes[:3] {
 		go func() { ended <- n.form(ctx) }()
 	}
-	until(t, "the others have begun", func() bool { return nodes[0].running.Waiting() == "waiting for node_4 to register" })
+	until(t, "node_1 waits for node_4 only", func() bool { return nodes[0].running.Waiting() == "waiting for node_4 to register" })
 	refused(t, nodes[3].form(ctx), "the data directory of node_4 belongs to the cluster")
 	cancel()
 	for range 3 {

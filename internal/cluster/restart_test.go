@@ -28,14 +28,14 @@ func running(t *testing.T, n int) []*node {
 	return nodes
 }
 
-// restart starts a node again with what it remembers.
+// restart starts a node again with the state that it saved in earlier runs.
 func (n *node) restart() {
 	n.t.Helper()
 	n.mustStart()
 	n.run()
 }
 
-// etcd returns an ordinary client of the nodes' etcds.
+// etcd returns an ordinary etcd client that connects to the given nodes.
 func etcd(t *testing.T, nodes []*node) *clientv3.Client {
 	t.Helper()
 	var urls []string
@@ -67,7 +67,7 @@ func TestStateSurvivesRestarts(t *testing.T) {
 			}
 			connected(t, nodes...)
 			for _, n := range nodes {
-				until(t, n.name+" sees every start", func() bool {
+				until(t, n.name+" sees that all nodes have restarted", func() bool {
 					v, _ := n.last()
 					for _, m := range v.Members {
 						if m.Start != 2 {
@@ -78,11 +78,11 @@ func TestStateSurvivesRestarts(t *testing.T) {
 				})
 				v, _ := n.last()
 				if v.Settings != before.Settings || v.TableRevision != before.TableRevision || v.Table.Epoch != 1 {
-					t.Errorf("%s sees %+v, revision %d, after the restart", n.name, v.Settings, v.TableRevision)
+					t.Errorf("%s sees %+v, revision %d, after the restart; want the same as before", n.name, v.Settings, v.TableRevision)
 				}
 				for i, m := range v.Members {
 					if m.Node != before.Members[i].Node || m.Name != before.Members[i].Name {
-						t.Errorf("%s sees %s as %v; it was %s", n.name, m.Name, m.Node, before.Members[i].Name)
+						t.Errorf("%s sees %s as %v; want the same name and number as before, when this member was %s", n.name, m.Name, m.Node, before.Members[i].Name)
 					}
 				}
 			}
@@ -100,17 +100,17 @@ func TestStartDoesNotWaitForOtherNodes(t *testing.T) {
 	began := time.Now()
 	alone.restart()
 	if took := time.Since(began); took > 2*time.Second {
-		t.Errorf("the start took %v", took)
+		t.Errorf("the start took %v, want at most 2s", took)
 	}
-	until(t, "it says that it is not connected", func() bool { return alone.running.Status().LastError != nil })
+	until(t, "the node reports that it is not connected", func() bool { return alone.running.Status().LastError != nil })
 	s := alone.running.Status()
 	if s.Connected || s.HasLeader || !s.Votes || s.Epoch != 1 || s.Members != 3 || s.Primary+s.Replicas != 16 {
-		t.Errorf("alone its status is %+v", s)
+		t.Errorf("the lone node's status is %+v; want a disconnected voter that remembers the members and the ring", s)
 	}
 	began = time.Now()
 	alone.stop()
 	if took := time.Since(began); took > 15*time.Second { // etcd has 10 s to stop
-		t.Errorf("the stop without a quorum took %v", took)
+		t.Errorf("the stop without a quorum took %v, want at most 15s", took)
 	}
 	alone.restart()
 	nodes[2].restart()
@@ -169,9 +169,9 @@ func TestAllNodesSeeChanges(t *testing.T) {
 	if _, err = client.Put(t.Context(), "/estorajed/agreed/ring", string(value)); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "somebody complains", func() bool { return away.running.Status().LastError != nil })
+	until(t, "node_4 reports an error", func() bool { return away.running.Status().LastError != nil })
 	if v, _ := away.last(); v.Table.Epoch != 3 {
-		t.Errorf("%s went back to epoch %d", away.name, v.Table.Epoch)
+		t.Errorf("%s went back to epoch %d, want 3", away.name, v.Table.Epoch)
 	}
 }
 
@@ -190,7 +190,7 @@ func TestClusterSurvivesLossOfAVoter(t *testing.T) {
 			v, _ := n.last()
 			return len(v.Members) == 5 && v.Members[nodes[1].self.Node-1].Start == 2
 		})
-		until(t, n.name+" sees who is there", func() bool {
+		until(t, n.name+" sees a leader and three healthy voters of five", func() bool {
 			s := n.running.Status()
 			well := 0
 			for _, v := range s.Voters {
@@ -221,7 +221,7 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 			moving.restart()
 			connected(t, nodes...)
 			for _, other := range nodes {
-				until(t, other.name+" finds it at its new place", func() bool {
+				until(t, other.name+" finds the voter at its new ports", func() bool {
 					v, _ := other.last()
 					healthy := 0
 					for _, v := range other.running.Status().Voters {
@@ -233,7 +233,7 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 				})
 			}
 			client, want := etcd(t, nodes), "http://"+net.JoinHostPort(moving.host, strconv.Itoa(ports[1]))
-			until(t, "the other voters look for it there", func() bool {
+			until(t, "etcd's member list has the voter's new peer URL", func() bool {
 				list, err := client.MemberList(t.Context())
 				if err != nil {
 					return false
@@ -253,7 +253,7 @@ func TestForeignEtcdAtVoterAddressIsIgnored(t *testing.T) {
 	t.Parallel()
 	nodes := running(t, 3)
 	nodes[1].stop()
-	stranger := newNodes(t, 1)[0] // a new cluster of one node, in the place of node_2
+	stranger := newNodes(t, 1)[0] // a new cluster of one node, at the address of node_2
 	stranger.host = nodes[1].host
 	stranger.config.Wanted.Cluster = strings.Repeat("e", 32)
 	stranger.config.Bind, stranger.config.Host = nodes[1].host, nodes[1].host
@@ -269,7 +269,7 @@ func TestForeignEtcdAtVoterAddressIsIgnored(t *testing.T) {
 			v, _ := n.last()
 			return len(v.Members) == 3 && v.Members[nodes[0].self.Node-1].Start == 2
 		})
-		until(t, n.name+" sees two voters well", func() bool {
+		until(t, n.name+" sees two healthy voters", func() bool {
 			var well strings.Builder
 			for _, v := range n.running.Status().Voters {
 				if v.Healthy {
@@ -280,7 +280,7 @@ func TestForeignEtcdAtVoterAddressIsIgnored(t *testing.T) {
 		})
 	}
 	if v, _ := stranger.last(); len(v.Members) != 1 {
-		t.Errorf("the stranger has %d members", len(v.Members))
+		t.Errorf("the foreign cluster has %d members, want 1", len(v.Members))
 	}
 }
 
@@ -296,9 +296,10 @@ func TestLeaseEndsWithTheNode(t *testing.T) {
 		return string(r.Kvs[0].Value)
 	}
 	until(t, "node_1 is alive", func() bool { return alive() == "1" })
-	until(t, "it knows of its lease", func() bool { return nodes[0].running.Status().Lease > 0 }) // etcd may know of the lease before the node does
+	// etcd may know of the lease before the node does.
+	until(t, "node_1 knows of its lease", func() bool { return nodes[0].running.Status().Lease > 0 })
 	if left := nodes[0].running.Status().Lease; left > 10*time.Second {
-		t.Errorf("the lease has %v left", left)
+		t.Errorf("the lease has %v left, want at most 10s", left)
 	}
 	nodes[0].end()
 	if err := <-nodes[0].ended; err != nil {
@@ -306,7 +307,7 @@ func TestLeaseEndsWithTheNode(t *testing.T) {
 	}
 	nodes[0].end = nil
 	if got := alive(); got != "" {
-		t.Errorf("after a clean end it is alive: %q", got)
+		t.Errorf("after a clean stop, the node's alive key is still %q; want it deleted", got)
 	}
 }
 
@@ -316,24 +317,24 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 	broken := nodes[0]
 	replaceLog(t, broken.config.Dir, os.DevNull)
 	client := etcd(t, nodes[1:])
-	until(t, "it notices", func() bool {
-		_, err := client.Put(t.Context(), "/elsewhere", "x") // something for the log to write
+	until(t, "the node notices that its etcd failed", func() bool {
+		_, err := client.Put(t.Context(), "/elsewhere", "x") // makes etcd write to its log
 		return err == nil && broken.running.Status().Failed != nil
 	})
 	s := broken.running.Status()
 	if s.Votes || !s.Over || !strings.Contains(s.Failed.Error(), "failed to save") {
-		t.Errorf("its status is %+v", s)
+		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
-	until(t, "somebody is told", func() bool {
+	until(t, "Events.Over is called", func() bool {
 		broken.mu.Lock()
 		defer broken.mu.Unlock()
 		return broken.fatal != nil
 	})
 
-	// The node goes on as a client of the other voters.
+	// The node continues as a client of the other voters.
 	nodes[1].stop()
 	nodes[1].restart()
-	until(t, "it sees that node_2 was started again", func() bool {
+	until(t, "node_1 sees that node_2 was started again", func() bool {
 		v, _ := broken.last()
 		return len(v.Members) == 3 && v.Members[nodes[1].self.Node-1].Start == 2
 	})
@@ -386,11 +387,11 @@ func TestNodeStartsWithDamagedEtcd(t *testing.T) {
 	}
 	broken.restart()
 	connected(t, broken)
-	until(t, "it tells of the failure", func() bool { return broken.running.Status().Failed != nil })
+	until(t, "the node reports that its etcd failed", func() bool { return broken.running.Status().Failed != nil })
 	if s := broken.running.Status(); !s.Over {
-		t.Errorf("its status is %+v", s)
+		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
-	until(t, "its port is closed, so that clients fail at once", func() bool {
+	until(t, "etcd's peer port is closed, so that clients fail at once", func() bool {
 		conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort)))
 		if err == nil {
 			conn.Close()
@@ -410,6 +411,6 @@ func TestVoterWithoutItsFilesServesWithoutVote(t *testing.T) {
 	lost.restart()
 	connected(t, lost)
 	if s := lost.running.Status(); s.Votes || s.Failed == nil {
-		t.Errorf("its status is %+v", s)
+		t.Errorf("status is %+v; want a failed etcd and no vote", s)
 	}
 }

@@ -30,21 +30,21 @@ func TestOnlyHarmlessFailuresAreRetryable(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{"no room for a write", at("write", syscall.ENOSPC), true},
-		{"nor by the quota", at("write", syscall.EDQUOT), true},
+		{"a write to a full disk", at("write", syscall.ENOSPC), true},
+		{"a write over the quota", at("write", syscall.EDQUOT), true},
 		{"no inode for a file", at("open", syscall.ENOSPC), true},
 		{"a file system that is read only", at("open", syscall.EROFS), true},
-		{"a disk that does not read", at("read", syscall.EIO), true},
+		{"an I/O error on a read", at("read", syscall.EIO), true},
 		{"no descriptors left", at("open", syscall.EMFILE), true},
 		{"a port that is taken", &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", syscall.EADDRINUSE)}, true},
 		{"a sync that failed", at("sync", syscall.EIO), false},
-		{"for want of room as well", at("sync", syscall.ENOSPC), false},
-		{"what may have been a sync", fmt.Errorf("failed to save Raft hard state and entries: %w", syscall.EIO), false},
-		{"for want of room as well, by its number alone", fmt.Errorf("failed to save: %w", syscall.ENOSPC), false},
-		{"a disk that does not write", at("write", syscall.EIO), false},
+		{"a sync on a full disk", at("sync", syscall.ENOSPC), false},
+		{"an I/O error that may come from a sync", fmt.Errorf("failed to save Raft hard state and entries: %w", syscall.EIO), false},
+		{"a full disk error that may come from a sync", fmt.Errorf("failed to save: %w", syscall.ENOSPC), false},
+		{"an I/O error on a write", at("write", syscall.EIO), false},
 		{"a file that is gone", at("open", syscall.ENOENT), false},
-		{"damage", errors.New("failed to read WAL, cannot be repaired: wal: crc mismatch"), false},
-		{"words that speak of room", errors.New("no space left on device"), false},
+		{"a damaged log", errors.New("failed to read WAL, cannot be repaired: wal: crc mismatch"), false},
+		{"the text of ENOSPC without the errno", errors.New("no space left on device"), false},
 		{"the loss of the membership", errors.New("etcd ended by itself"), false},
 		{"a refusal", foreign("a"), false},
 	} {
@@ -56,15 +56,15 @@ func TestOnlyHarmlessFailuresAreRetryable(t *testing.T) {
 	}
 }
 
-// told records the events of a supervisor.
+// The type told records the events of a supervisor.
 type told struct {
 	lines      []string
 	supervisor *supervisor
 	c          *Cluster
 }
 
-// newTold makes a supervisor that runs the given lives instead of an etcd, one after the other. It repeats the last
-// one.
+// newTold returns an event log whose supervisor calls the given functions instead of running etcd. Each start of etcd
+// calls the next function, and the last function is repeated.
 func newTold(t *testing.T, lives ...func(ctx context.Context, runs func()) failure) *told {
 	t.Helper()
 	x := &told{}
@@ -87,16 +87,19 @@ func newTold(t *testing.T, lives ...func(ctx context.Context, runs func()) failu
 	return x
 }
 
+// fails returns a fake etcd run that fails to start, with a retryable error.
 func fails(message string) func(context.Context, func()) failure {
 	return func(context.Context, func()) failure { return failure{errors.New(message), true} }
 }
 
+// lives is a fake etcd run that starts and keeps running until ctx is canceled.
 func lives(ctx context.Context, runs func()) failure {
 	runs()
 	<-ctx.Done()
 	return failure{}
 }
 
+// livesFor returns a fake etcd run that starts, and fails after d with a retryable error.
 func livesFor(d time.Duration, message string) func(context.Context, func()) failure {
 	return func(_ context.Context, runs func()) failure {
 		runs()
@@ -113,20 +116,20 @@ func TestSupervisorRestartsFailedEtcd(t *testing.T) {
 		x.supervisor.start() // a second call has no effect
 		synctest.Wait()
 		if s := x.c.Status(); s.Failed == nil || s.Over || s.NextTry != restartWaitMin {
-			t.Errorf("after the first failure its status is %+v", s)
+			t.Errorf("after the first failure, status is %+v; want a retry after restartWaitMin", s)
 		}
 		if said := x.c.Status().Trouble(); !strings.Contains(said, "does not run (full)") || !strings.Contains(said, "next try in 5s") {
-			t.Errorf("its trouble is %q", said)
+			t.Errorf("Trouble() = %q, want the cause and the time of the next try", said)
 		}
 		time.Sleep((5 + 10 + 20 + 40) * time.Second)
 		synctest.Wait()
 		if s := x.c.Status(); s.Failed != nil || s.NextTry != 0 || s.Tries != 4 || s.Trouble() != "" {
-			t.Errorf("%v later its status is %+v", time.Since(began), s)
+			t.Errorf("%v later, status is %+v; want a healthy etcd after 4 tries", time.Since(began), s)
 		}
 		x.supervisor.stop()
 		want := []string{"full: again in 5s", "locked: again in 40s", "back after 4"}
 		if !slices.Equal(x.lines, want) {
-			t.Errorf("it said %q, want %q", x.lines, want)
+			t.Errorf("the events are %q, want %q", x.lines, want)
 		}
 	})
 }
@@ -144,7 +147,7 @@ func TestRestartBackoffIsBoundedAndResets(t *testing.T) {
 			"g: again in 5m0s", "h: again in 5m0s", "back after 8", "i: again in 5m0s", "back after 9", "j: again in 5s", "back after 1",
 		}
 		if !slices.Equal(x.lines, want) {
-			t.Errorf("it said %q, want %q", x.lines, want)
+			t.Errorf("the events are %q, want %q", x.lines, want)
 		}
 	})
 }
@@ -155,10 +158,10 @@ func TestSupervisorStopsAfterFinalFailure(t *testing.T) {
 		x.supervisor.start()
 		<-x.supervisor.done
 		if s := x.c.Status(); !s.Over || s.NextTry != 0 || !strings.Contains(s.Trouble(), "is over (damaged)") || !strings.Contains(s.Trouble(), "start the node again") {
-			t.Errorf("its status is %+v", s)
+			t.Errorf("status is %+v; want a final failure and the advice to restart the node", s)
 		}
 		if want := []string{"full: again in 5s", "damaged: over"}; !slices.Equal(x.lines, want) {
-			t.Errorf("it said %q, want %q", x.lines, want)
+			t.Errorf("the events are %q, want %q", x.lines, want)
 		}
 	})
 }
@@ -172,10 +175,10 @@ func TestStoppedSupervisorStartsNothing(t *testing.T) {
 		select {
 		case <-x.supervisor.done:
 		default:
-			t.Error("the supervisor still runs")
+			t.Error("the supervisor is still running after stop")
 		}
 		if got := x.c.Status().Tries; got != 0 {
-			t.Errorf("%d more were started", got)
+			t.Errorf("etcd was restarted %d times, want 0", got)
 		}
 	})
 }
@@ -203,9 +206,9 @@ func TestSupervisorWaitsForLocksOfOldEtcd(t *testing.T) {
 		file func(dir string) string
 		lock func(fd int) error
 	}{
-		{"of the log", func(dir string) string { return filepath.Join(walDir(dir), "0-0.wal") }, lockOfLog},
-		{"of what was made ahead", func(dir string) string { return filepath.Join(walDir(dir), "0.tmp") }, lockOfLog},
-		{"of the database", databaseFile, func(fd int) error { return unix.Flock(fd, unix.LOCK_EX) }},
+		{"write-ahead log", func(dir string) string { return filepath.Join(walDir(dir), "0-0.wal") }, lockOfLog},
+		{"preallocated log file", func(dir string) string { return filepath.Join(walDir(dir), "0.tmp") }, lockOfLog},
+		{"database", databaseFile, func(fd int) error { return unix.Flock(fd, unix.LOCK_EX) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := withFiles(t)
@@ -224,11 +227,11 @@ func TestSupervisorWaitsForLocksOfOldEtcd(t *testing.T) {
 			s.lastErr = errors.New("the disk was full")
 			f := s.precheck()
 			if f.err == nil || !f.retryable || !strings.Contains(f.err.Error(), name) || !strings.Contains(f.err.Error(), "the disk was full") {
-				t.Errorf("with a lock: %+v", f)
+				t.Errorf("with a lock: %+v; want a retryable error that names the file and the earlier failure", f)
 			}
 			file.Close()
 			if f := s.precheck(); f.err != nil {
-				t.Errorf("without a lock: %+v", f)
+				t.Errorf("without a lock: %+v; want no error", f)
 			}
 		})
 	}
@@ -240,11 +243,11 @@ func TestFailedSyncWhileClosingIsFinal(t *testing.T) {
 	s.lastErr, s.current = full, &server{state: serverState{err: full}, drainer: newDrainer(nil), down: make(chan struct{})}
 	s.current.onFatal(full)
 	if f := s.precheck(); f.err != nil {
-		t.Errorf("after more of the same: %+v", f)
+		t.Errorf("after a second write to the full disk: %+v; want no error", f)
 	}
 	s.current.onFatal(fmt.Errorf("failed to close Raft storage: %w", syscall.EIO))
 	if f := s.precheck(); f.err == nil || f.retryable || !errors.Is(f.err, syscall.EIO) || !errors.Is(f.err, full) {
-		t.Errorf("after a sync that failed: %+v", f)
+		t.Errorf("after a sync that failed: %+v; want a final error that wraps both causes", f)
 	}
 }
 
@@ -257,9 +260,9 @@ func TestSupervisorRefusesReplacedFiles(t *testing.T) {
 		name   string
 		change func(dir string) error
 	}{
-		{"they are gone", func(dir string) error { return os.RemoveAll(filepath.Join(dir, "member")) }},
-		{"another is there", func(dir string) error { return os.WriteFile(filepath.Join(walDir(dir), "1-1.wal"), nil, 0o600) }},
-		{"an older copy is there", func(dir string) error {
+		{"the files were removed", func(dir string) error { return os.RemoveAll(filepath.Join(dir, "member")) }},
+		{"a log file was added", func(dir string) error { return os.WriteFile(filepath.Join(walDir(dir), "1-1.wal"), nil, 0o600) }},
+		{"a log file was replaced by a copy", func(dir string) error {
 			name := filepath.Join(walDir(dir), "0-0.wal")
 			return errors.Join(os.WriteFile(name+".old", []byte("x"), 0o600), os.Rename(name+".old", name))
 		}},
@@ -270,7 +273,7 @@ func TestSupervisorRefusesReplacedFiles(t *testing.T) {
 				t.Fatal(err)
 			}
 			if f := s.precheck(); f.err == nil || f.retryable || !strings.Contains(f.err.Error(), "are not those") {
-				t.Errorf("%+v", f)
+				t.Errorf("precheck = %+v, want a final error about replaced files", f)
 			}
 		})
 	}
@@ -282,14 +285,15 @@ func TestDatabaseSpaceIsPreallocated(t *testing.T) {
 	preallocate(s.cluster.config.Dir)
 	at, err := os.Stat(name)
 	if err != nil || at.Size() != 1 {
-		t.Errorf("it has %d bytes afterwards, error %v", at.Size(), err)
+		t.Errorf("the database's size after preallocation is %d (error %v), want 1", at.Size(), err)
 	}
 	if got := missingBytes(databaseRoom, name); got != 0 {
-		t.Errorf("it lacks %d bytes on the disk", got)
+		t.Errorf("%d bytes of the database's space are not allocated, want 0", got)
 	}
 }
 
-// TestEndpointsChangeDuringFirstRequest lets the race detector compare both.
+// TestEndpointsChangeDuringFirstRequest calls SetEndpoints during a client's first request, so that the race detector
+// can find a data race between the two.
 func TestEndpointsChangeDuringFirstRequest(t *testing.T) {
 	t.Parallel()
 	for range 20 {
@@ -301,7 +305,7 @@ func TestEndpointsChangeDuringFirstRequest(t *testing.T) {
 		var request sync.WaitGroup
 		request.Go(func() {
 			if _, err := client.Get(ctx, "key"); err == nil {
-				t.Error("a request without a voter succeeded")
+				t.Error("a request succeeded although no voter is running")
 			}
 		})
 		for ctx.Err() == nil {

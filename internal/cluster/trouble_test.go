@@ -15,24 +15,24 @@ func TestTroubleNamesTheRemedy(t *testing.T) {
 	for _, tc := range []struct {
 		name string
 		at   cluster.Status
-		want []string // none: no trouble
+		want []string // substrings of Trouble(); nil if it must be empty
 	}{
 		{"all is well", cluster.Status{Connected: true, HasLeader: true, Voters: voters}, nil},
-		{"nothing was looked at yet", cluster.Status{}, nil},
+		{"no status is known yet", cluster.Status{}, nil},
 		{"no quorum", cluster.Status{Voters: voters, LastError: errors.New("x")}, []string{"1 of 3 voters", "not b, c", "start them", "members and ring do not change"}},
 		{"no leader yet", cluster.Status{Voters: voters, Starting: true}, []string{"etcd is starting; members and ring do not change"}},
-		{"its own etcd is over", cluster.Status{Connected: true, HasLeader: true, Failed: errors.New("the disk is gone"), Over: true}, []string{"the disk is gone", "start the node again", "members and ring do not change"}},
-		{"full", cluster.Status{Connected: true, HasLeader: true, Full: true}, []string{"quota", "makes room"}},
+		{"the node's etcd has failed for good", cluster.Status{Connected: true, HasLeader: true, Failed: errors.New("the disk is gone"), Over: true}, []string{"the disk is gone", "start the node again", "members and ring do not change"}},
+		{"etcd is full", cluster.Status{Connected: true, HasLeader: true, Full: true}, []string{"quota", "makes room"}},
 		{"the watch is lost", cluster.Status{HasLeader: true, LastError: errors.New("x")}, []string{"(x)", "network"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := tc.at.Trouble()
 			if (got == "") != (tc.want == nil) {
-				t.Errorf("the trouble is %q", got)
+				t.Errorf("Trouble() = %q; want it empty: %v", got, tc.want == nil)
 			}
 			for _, want := range tc.want {
 				if !strings.Contains(got, want) {
-					t.Errorf("the trouble is %q, want %q in it", got, want)
+					t.Errorf("Trouble() = %q, want it to contain %q", got, want)
 				}
 			}
 		})
@@ -46,8 +46,8 @@ func TestFullEtcdCompactsItself(t *testing.T) {
 	t.Run("with a voter down", func(t *testing.T) { t.Parallel(); fillsUp(t, 2) })
 }
 
-// fillsUp fills the etcd of a cluster of three nodes, of which only the first up nodes run.
-func fillsUp(t *testing.T, up int) {
+// fillsUp fills the etcd of a three-node cluster and checks that it recovers. Only the first numRunning nodes stay up.
+func fillsUp(t *testing.T, numRunning int) {
 	nodes := newNodes(t, 3)
 	for _, n := range nodes {
 		n.config.Quota = 4 << 20
@@ -58,25 +58,25 @@ func fillsUp(t *testing.T, up int) {
 	}
 	connected(t, nodes...)
 	client := etcd(t, nodes)
-	for _, n := range nodes[up:] {
+	for _, n := range nodes[numRunning:] {
 		n.stop()
 	}
-	nodes = nodes[:up]
+	nodes = nodes[:numRunning]
 	value := strings.Repeat("x", 200<<10)
 	full := func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", value)
 		return err != nil && strings.Contains(err.Error(), "space exceeded")
 	}
 	until(t, "etcd is full", full)
-	until(t, "a node says so", func() bool { return nodes[0].running.Status().Full || nodes[1].running.Status().Full })
-	until(t, "etcd takes changes again", func() bool {
+	until(t, "a node reports that etcd is full", func() bool { return nodes[0].running.Status().Full || nodes[1].running.Status().Full })
+	until(t, "etcd accepts writes again", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "y")
 		return err == nil
 	})
 	for _, n := range nodes {
-		until(t, n.name+" says so", func() bool { return n.running.Status().Trouble() == "" && n.running.Status().Size < 2<<20 })
+		until(t, n.name+" reports a small database and no trouble", func() bool { return n.running.Status().Trouble() == "" && n.running.Status().Size < 2<<20 })
 	}
 	if r, err := client.Get(t.Context(), "/estorajed/agreed", clientv3.WithPrefix()); err != nil || len(r.Kvs) == 0 {
-		t.Errorf("what was agreed upon is gone: %v", err)
+		t.Errorf("the cluster state is missing from etcd after the compaction: %v", err)
 	}
 }

@@ -18,11 +18,11 @@ func TestWishesReachAllNodes(t *testing.T) {
 	}
 	connected(t, nodes...)
 	var all sync.WaitGroup
-	for _, n := range nodes { // at the same time
+	for _, n := range nodes { // all nodes change the wishes concurrently
 		all.Go(func() {
 			err := n.running.Change(t.Context(), func(w *cluster.Wishes, members []cluster.Member) error {
 				if len(members) != 3 {
-					t.Errorf("the members are %v", members)
+					t.Errorf("the members are %v, want 3 members", members)
 				}
 				w.Nodes[n.name] = cluster.Wish{Drain: true}
 				return nil
@@ -35,14 +35,14 @@ func TestWishesReachAllNodes(t *testing.T) {
 	all.Wait()
 	refused := errors.New("refused")
 	if err := nodes[0].running.Change(t.Context(), func(w *cluster.Wishes, _ []cluster.Member) error { w.Nodes = nil; return refused }); !errors.Is(err, refused) {
-		t.Errorf("a refused change: %v", err)
+		t.Errorf("Change returned %v, want the callback's error", err)
 	}
 	for _, n := range nodes {
 		until(t, n.name+" knows all wishes", func() bool { return len(n.running.Wishes().Nodes) == 3 })
 	}
 }
 
-// Two nodes may make the next table at the same time. Only one of the two tables may be published.
+// Two nodes may compute the next ring table at the same time. Only one of the two tables may be published.
 func TestTableHasOneSuccessor(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 3)
@@ -57,7 +57,7 @@ func TestTableHasOneSuccessor(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := nodes[2].running.PublishTable(t.Context(), before.TableRevision, next); err == nil {
-		t.Error("a table has two successors")
+		t.Error("a second successor of the same table was published; want an error")
 	}
 	for _, n := range nodes {
 		until(t, n.name+" knows the table", func() bool { v, _ := n.last(); return v.Table.Epoch == next.Epoch })
@@ -74,19 +74,19 @@ func TestWishesHoldForTheirTime(t *testing.T) {
 		drains bool
 		weight float64
 	}{
-		{"nobody asked for anything", cluster.Member{Name: "other", Weight: 2}, false, 2},
+		{"no wish", cluster.Member{Name: "other", Weight: 2}, false, 2},
 		{"drained", cluster.Member{Name: "drained", Start: 9, Weight: 1}, true, 1},
-		{"drained before it stops", cluster.Member{Name: "stopping", Start: 3, Weight: 1}, true, 1},
-		{"started again after that", cluster.Member{Name: "stopping", Start: 4, Weight: 1}, false, 1},
-		{"another weight", cluster.Member{Name: "heavy", Weight: 1}, false, 5},
-		{"started with a new weight after that", cluster.Member{Name: "heavy", Weight: 2}, false, 2},
+		{"drained for the current run only", cluster.Member{Name: "stopping", Start: 3, Weight: 1}, true, 1},
+		{"a restart ends a drain for one run", cluster.Member{Name: "stopping", Start: 4, Weight: 1}, false, 1},
+		{"weight overridden", cluster.Member{Name: "heavy", Weight: 1}, false, 5},
+		{"a restart with a new weight ends the override", cluster.Member{Name: "heavy", Weight: 2}, false, 2},
 	} {
 		if w.Drains(tc.m) != tc.drains || w.Weight(tc.m) != tc.weight {
-			t.Errorf("%s: drains %v, weight %v", tc.what, w.Drains(tc.m), w.Weight(tc.m))
+			t.Errorf("%s: drains %v, weight %v; want %v, %v", tc.what, w.Drains(tc.m), w.Weight(tc.m), tc.drains, tc.weight)
 		}
 	}
 	planned := w.Planned([]cluster.Member{{Node: 1, Name: "drained", Weight: 1}, {Node: 2, Name: "heavy", Weight: 1}})
 	if planned[0].State != ring.Draining || planned[1].State != ring.Active || planned[1].Weight != 5*planned[0].Weight {
-		t.Errorf("planned: %+v", planned)
+		t.Errorf("Planned = %+v; want node 1 draining, and node 2 active with five times the weight", planned)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-// always and never answer for every node.
+// always and never are predicates that give the same answer for every node.
 func always(NodeID) bool { return true }
 func never(NodeID) bool  { return false }
 
@@ -20,7 +20,8 @@ func subset(of []NodeID, bits int) (list []NodeID) {
 	return list
 }
 
-// covered must be true exactly if every majority of Current leaves each of its records on a majority of Next.
+// Set.covered must return true if and only if every chosen record is on a majority of Next, no matter which majority of
+// Current accepted the record.
 func TestCoveredMovesKeepEveryChosenRecord(t *testing.T) {
 	all := []NodeID{1, 2, 3, 4, 5}
 	for a := 1; a < 1<<len(all); a++ {
@@ -44,7 +45,7 @@ func TestCoveredMovesKeepEveryChosenRecord(t *testing.T) {
 	}
 }
 
-// randomSets draws the nodes of each partition.
+// randomSets returns a table with random holders for each partition.
 func randomSets(r *rand.Rand, partitions int) *Table {
 	t := &Table{Epoch: 1}
 	for range partitions {
@@ -57,7 +58,7 @@ func randomSets(r *rand.Rand, partitions int) *Table {
 	return t
 }
 
-// intersect tells whether every quorum of a shares a node with every quorum of b.
+// intersect reports whether every quorum of a shares a node with every quorum of b.
 func intersect(a, b Set) bool {
 	for bits := range 1 << 7 {
 		one, other := a.Votes(), b.Votes()
@@ -113,21 +114,21 @@ func arrived(now, target *Table) bool {
 	return true
 }
 
-// checkStep checks what holds for each pair of tables that follow each other.
+// checkStep checks the invariants between two consecutive tables.
 func checkStep(t *testing.T, now, next *Table, most int) {
 	t.Helper()
 	if err := next.check(); err != nil || next.Epoch != now.Epoch+1 {
-		t.Fatalf("epoch %d after %d: %v", next.Epoch, now.Epoch, err)
+		t.Fatalf("epoch %d after %d: %v; want a valid table with the next epoch", next.Epoch, now.Epoch, err)
 	}
 	moves := map[NodeID]int{}
 	for p, s := range next.Sets {
 		was := now.Sets[p]
 		same := SameNodes(was.Current, s.Current) && SameNodes(was.Next, s.Next)
 		if same != (s.Epoch == was.Epoch) || !same && s.Epoch != next.Epoch {
-			t.Fatalf("%v follows %v in epoch %d", s, was, next.Epoch)
+			t.Fatalf("%v follows %v in epoch %d; want a set to get the new epoch exactly when its nodes change", s, was, next.Epoch)
 		}
 		if !intersect(was, s) {
-			t.Fatalf("a quorum of %v shares no node with one of %v", s, was)
+			t.Fatalf("a quorum of %v shares no node with a quorum of %v", s, was)
 		}
 		if len(s.Next) > 0 {
 			count(moves, s)
@@ -158,12 +159,12 @@ func TestMoveWaitsForItsNodes(t *testing.T) {
 		"all are up":                             {steady, always, never, 0, nil, moving.Sets[0]},
 		"the new node is down":                   {steady, up(1, 2, 3), never, 0, nil, steady.Sets[0]},
 		"the joint set has no quorum":            {steady, up(3, 4), never, 0, nil, steady.Sets[0]},
-		"the new node says nothing":              {moving, up(2, 3, 4), never, 5, reports{2: true, 3: true}, moving.Sets[0]},
-		"the new node speaks of another set":     {moving, up(2, 3, 4), never, 4, reports{2: true, 3: true, 4: true}, moving.Sets[0]},
+		"the new node has not reported":          {moving, up(2, 3, 4), never, 5, reports{2: true, 3: true}, moving.Sets[0]},
+		"the new node reports an older epoch":    {moving, up(2, 3, 4), never, 4, reports{2: true, 3: true, 4: true}, moving.Sets[0]},
 		"the new node is incomplete":             {moving, always, never, 5, reports{2: true, 3: true, 4: false}, moving.Sets[0]},
-		"the same, and the leaving one is down":  {moving, up(2, 3, 4), never, 5, reports{2: true, 3: true, 4: false}, moving.Sets[0]},
-		"the same, and the leaving one is gone":  {moving, up(2, 3, 4), up(1), 5, reports{2: true, 3: true, 4: false}, Set{Epoch: 6, Current: []NodeID{4, 2, 3}}},
-		"one copy is complete, of a dead node's": {moving, up(2, 3, 4), up(1), 5, reports{2: true, 4: false}, moving.Sets[0]},
+		"new node incomplete, leaving node down": {moving, up(2, 3, 4), never, 5, reports{2: true, 3: true, 4: false}, moving.Sets[0]},
+		"new node incomplete, leaving node gone": {moving, up(2, 3, 4), up(1), 5, reports{2: true, 3: true, 4: false}, Set{Epoch: 6, Current: []NodeID{4, 2, 3}}},
+		"one copy complete, leaving node gone":   {moving, up(2, 3, 4), up(1), 5, reports{2: true, 4: false}, moving.Sets[0]},
 		"the new node is complete":               {moving, always, never, 5, reports{4: true}, Set{Epoch: 6, Current: []NodeID{4, 2, 3}}},
 		"the new node is gone":                   {moving, up(1, 2, 3), up(4), 5, reports{4: true}, Set{Epoch: 6, Current: []NodeID{1, 2, 3}}},
 	} {
@@ -185,25 +186,26 @@ func TestMoveGoesBackIfOthersAreWanted(t *testing.T) {
 		p.Report(4, 0, 5, true)
 		got := Advance(moving, &Table{Sets: []Set{{Current: wanted}}}, p, 1).Sets[0]
 		if !slices.Equal(got.Current, moving.Sets[0].Current) || len(got.Next) > 0 || got.Epoch != 6 {
-			t.Errorf("%v wanted: %v", wanted, got)
+			t.Errorf("with the target %v, the set is %v; want the move rolled back in epoch 6", wanted, got)
 		}
 	}
 }
 
-// A node that joins discards its earlier copies before it uses the joint set. So it must have reported from that set, even
-// if the others have every record: otherwise deleted values could come back from it.
+// A joining node discards its old copies before it uses the joint set. A move must therefore wait for that node's
+// report on the joint set, even if the other nodes have every record. Otherwise the old copies could bring deleted
+// values back.
 func TestMoveWaitsUntilJoinerHasDiscarded(t *testing.T) {
 	now := &Table{Epoch: 2, Sets: []Set{{Epoch: 2, Current: []NodeID{1, 2, 3}, Next: []NodeID{1, 2, 4}}}}
 	target := &Table{Epoch: 3, Sets: []Set{{Epoch: 3, Current: []NodeID{1, 2, 4}}}}
 	p := &Progress{Up: func(n NodeID) bool { return n != 3 }, Gone: func(n NodeID) bool { return n == 3 }}
 	p.Report(1, 0, 2, true)
 	p.Report(2, 0, 2, true)
-	p.Report(4, 0, 1, true) // from an earlier set
+	p.Report(4, 0, 1, true) // a report on an earlier epoch
 	if next := Advance(now, target, p, 10); next != now {
-		t.Errorf("%v follows before node 4 uses the joint set", next.Sets[0])
+		t.Errorf("the set became %v before node 4 used the joint set; want no change", next.Sets[0])
 	}
 	p.Report(4, 0, 2, false)
 	if next := Advance(now, target, p, 10); len(next.Sets[0].Next) > 0 {
-		t.Errorf("%v follows although a majority has everything, and the third copy is lost", next.Sets[0])
+		t.Errorf("the set is still %v; want the move completed, because a majority has every record and the third copy is lost", next.Sets[0])
 	}
 }

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// sample is a table of four partitions, one of them moving.
+// sample returns a table of four partitions, one of them moving.
 func sample() *Table {
 	return &Table{Epoch: 300, Sets: []Set{
 		{Epoch: 1, Current: []NodeID{1, 2, 3}},
@@ -55,7 +55,7 @@ func TestBrokenTableIsNotEncoded(t *testing.T) {
 		{"no partitions", func(t *Table) { t.Sets = nil }, "power of two"},
 		{"no epoch", func(t *Table) { t.Epoch = 0 }, "no epoch"},
 		{"a set from the future", func(t *Table) { t.Sets[2].Epoch = 301 }, "partition 2: its set has epoch 301"},
-		{"a set of no epoch", func(t *Table) { t.Sets[2].Epoch = 0 }, "partition 2"},
+		{"a set without an epoch", func(t *Table) { t.Sets[2].Epoch = 0 }, "partition 2"},
 		{"no holders", func(t *Table) { t.Sets[1].Current = nil }, "partition 1: nobody"},
 		{"a holder twice", func(t *Table) { t.Sets[0].Next = []NodeID{4, 4} }, "n4 holds it twice"},
 		{"node 0", func(t *Table) { t.Sets[0].Current[1] = 0 }, "0 is not a valid node number"},
@@ -79,8 +79,8 @@ func TestTooManyNodesAreRefused(t *testing.T) {
 	}
 }
 
-// The limits promise that every table fits into one value of etcd. Its epoch may have grown by one a second for eight
-// years since a set has changed.
+// The limits must guarantee that every table fits into one etcd value. Old sets take the most space. The sets here are
+// 2^28 epochs old, which is eight years at one table per second.
 func TestLargestTableFitsIntoEtcd(t *testing.T) {
 	table := &Table{Epoch: 1 << 28, Sets: make([]Set, PartitionsMax)}
 	for p := range table.Sets {
@@ -99,7 +99,7 @@ func TestLargestTableFitsIntoEtcd(t *testing.T) {
 	}
 	table.Sets[0].Next = append(table.Sets[0].Next, 1)
 	if _, err := table.Encode(); err == nil || !strings.Contains(err.Error(), "524289 partition replicas") {
-		t.Errorf("with a place more: %v", err)
+		t.Errorf("with one replica over the limit: got %v, want an error that gives the count", err)
 	}
 }
 
@@ -113,15 +113,15 @@ func TestDecodeDetectsEveryChangedByte(t *testing.T) {
 			bad := slices.Clone(b)
 			bad[i] ^= 1 << bit
 			if _, err := Decode(bad); err == nil {
-				t.Errorf("byte %d with bit %d turned is taken", i, bit)
+				t.Errorf("byte %d with bit %d flipped was accepted; want an error", i, bit)
 			}
 		}
 		if _, err := Decode(b[:i]); err == nil {
-			t.Errorf("a table cut to %d of %d bytes is taken", i, len(b))
+			t.Errorf("a table cut to %d of %d bytes was accepted; want an error", i, len(b))
 		}
 	}
 	if _, err := Decode(append(slices.Clone(b), 0)); err == nil {
-		t.Error("a table with a byte more is taken")
+		t.Error("a table with an extra byte was accepted; want an error")
 	}
 }
 
@@ -129,18 +129,18 @@ func TestDecodeNamesTheFault(t *testing.T) {
 	for _, tc := range []struct{ name, body, says string }{
 		{"nothing", "", "of version 0"},
 		{"a later version", "02" + "0100010101000000", "of version 2; this release knows version 1"},
-		{"two to the 17 partitions", "01" + "01" + "11" + "0101" + "010000", "log2 of partitions is 17"},
+		{"2^17 partitions", "01" + "01" + "11" + "0101" + "010000", "log2 of partitions is 17"},
 		{"fewer bytes than partitions", "01" + "01" + "0e" + "0101" + "010000", "cut short"},
 		{"no nodes", "01" + "01" + "00" + "00" + "010000", "names no nodes"},
 		{"4097 nodes", "01" + "01" + "00" + "8120" + "010000", "nodes is 4097"},
 		{"a node number over 32 bits", "01" + "01" + "00" + "02" + "01" + "ffffffff0f" + "010000", "gap between node numbers"},
-		{"holders over 7", "01" + "01" + "00" + "01" + "01" + "40" + "0000", "holders is 64"},
+		{"more than 7 holders", "01" + "01" + "00" + "01" + "01" + "40" + "0000", "holders is 64"},
 		{"no holder", "01" + "01" + "00" + "01" + "01" + "0000", "nobody holds it"},
 		{"an age over the epoch", "01" + "01" + "00" + "01" + "01" + "010200", "age of a set is 2"},
-		{"a holder that is not named", "01" + "01" + "00" + "01" + "01" + "010001", "index of a holder is 1"},
+		{"a holder that is not in the node list", "01" + "01" + "00" + "01" + "01" + "010001", "index of a holder is 1"},
 		{"a node that holds nothing", "01" + "01" + "00" + "02" + "0101" + "010000", "canonical form"},
 		{"a padded number", "01" + "8100" + "00" + "01" + "01" + "010000", "canonical form"},
-		{"a strange byte", "01" + "01" + "00" + "01" + "01" + "010000" + "00", "1 unexpected bytes"},
+		{"a trailing byte", "01" + "01" + "00" + "01" + "01" + "010000" + "00", "1 unexpected bytes"},
 	} {
 		body, err := hex.DecodeString(tc.body)
 		if err != nil {
@@ -153,6 +153,7 @@ func TestDecodeNamesTheFault(t *testing.T) {
 	}
 }
 
+// summed returns a copy of body with its checksum appended.
 func summed(body []byte) []byte {
 	return binary.LittleEndian.AppendUint32(slices.Clone(body), crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 }
@@ -166,7 +167,7 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte{1, 1, 0, 1, 1, 1, 0, 0})
 	f.Add([]byte{1, 1, 14, 1, 1, 1, 0, 0})
 	f.Fuzz(func(t *testing.T, body []byte) {
-		// With a wrong checksum, Decode would refuse the body before it reads any field.
+		// Append a valid checksum. Without it, Decode would reject the input before reading any field.
 		table, err := Decode(summed(body))
 		if err != nil {
 			return
@@ -176,7 +177,7 @@ func FuzzDecode(f *testing.F) {
 		}
 		again, err := table.Encode()
 		if err != nil || !slices.Equal(again, summed(body)) {
-			t.Fatalf("Decode(%x) is encoded as %x, %v", body, again, err)
+			t.Fatalf("Decode(%x) is encoded again as %x, %v; want the original bytes", body, again, err)
 		}
 	})
 }

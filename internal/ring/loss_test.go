@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// Survives must be true exactly if every record that a majority may have chosen is on a majority of the nodes that are
-// left. Unless the old majority is still possible, that is what later moves rely on.
+// Set.Survives must return true in exactly two cases. Either a majority of the set survives, or every record that may
+// have been chosen is on a majority of the survivors. Later moves rely on one of these conditions.
 func TestSurvivorsHaveEveryChosenRecord(t *testing.T) {
 	all := []NodeID{1, 2, 3, 4, 5, 6, 7}
 	for size := 1; size <= len(all); size++ {
@@ -48,7 +48,7 @@ func TestPartitionGoesOnWithOneOfTwoCopies(t *testing.T) {
 	}
 	for part, s := range now.Sets {
 		if !SameNodes(s.Current, []NodeID{1, 3}) || len(s.Next) > 0 {
-			t.Errorf("partition %d is at %v", part, s)
+			t.Errorf("partition %d has the set %v, want nodes 1 and 3 and no move", part, s)
 		}
 	}
 }
@@ -59,11 +59,11 @@ func TestGivingUpNamesWhatIsLost(t *testing.T) {
 	}}
 	next, loss := GiveUp(now, func(n NodeID) bool { return n == 2 || n == 3 }, 9)
 	if !slices.Equal(loss.Gone, []int{2}) || !slices.Equal(loss.Behind, []int{0}) {
-		t.Errorf("lost: %+v", loss)
+		t.Errorf("the loss is %+v, want partition 2 gone and partition 0 behind", loss)
 	}
 	for part, want := range []Set{{Epoch: 8, Current: []NodeID{1}}, now.Sets[1], {Epoch: 8, Current: []NodeID{9}}, now.Sets[3]} {
 		if got := next.Sets[part]; got.Epoch != want.Epoch || !slices.Equal(got.Current, want.Current) || !slices.Equal(got.Next, want.Next) {
-			t.Errorf("partition %d goes on as %v, want %v", part, got, want)
+			t.Errorf("partition %d has the set %v, want %v", part, got, want)
 		}
 	}
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// cluster makes members out of "name[:weight][@zone][!state]": "a b:2 c@east d!draining". Node a is number 1, b is 2.
+// cluster parses a list of members of the form "name[:weight][@zone][!state]", such as "a b:2 c@east d!draining". Node
+// a is number 1, b is 2.
 func cluster(t *testing.T, text string) []ring.Member {
 	t.Helper()
 	var members []ring.Member
@@ -67,7 +68,7 @@ func heading(s ring.Set) []ring.NodeID {
 	return s.Current
 }
 
-// moved counts the replicas that have to be copied.
+// moved counts the replicas that have to be copied to get from the first table to the second.
 func moved(from, to *ring.Table) int {
 	count := 0
 	for p := range to.Sets {
@@ -91,9 +92,9 @@ func TestPartitionsAreSharedByWeight(t *testing.T) {
 		{"three nodes hold all", "a b:5 c:9", 3, "64 64 64"},
 		{"equal weights", "a b c d", 3, "48 48 48 48"},
 		{"one copy by weight", "a b:2 c:5", 1, "8 16 40"},
-		{"a node too heavy holds every partition once, the others share the rest", "a:1000 b c d e", 3, "64 32 32 32 32"},
+		{"a very heavy node holds every partition once, the others share the rest", "a:1000 b c d e", 3, "64 32 32 32 32"},
 		{"weights that only just fit", "a:2 b c", 2, "64 32 32"},
-		{"two too heavy, one only because of the other", "a:1000 b:3 c d", 3, "64 64 32 32"},
+		{"the excess of one heavy node fills up a second node", "a:1000 b:3 c d", 3, "64 64 32 32"},
 		{"weight 0 holds nothing", "a b:0 c", 1, "32 0 32"},
 		{"a draining and a removed node hold nothing", "a b!draining c!removed d", 2, "64 0 0 64"},
 		{"zones come before weights", "a@x b@y c@z d@z e@z f@z", 3, "64 64 16 16 16 16"},
@@ -101,8 +102,8 @@ func TestPartitionsAreSharedByWeight(t *testing.T) {
 		{"more zones than copies leave room for weights", "a@x b@x c@y d@y e@z f@z g@w h@w", 2, "16 16 16 16 16 16 16 16"},
 		{"one zone full, the rest by weight", "a:9@x b@y c@z d@w", 2, "64 22 21 21"},
 		{"fewer zones than copies: as few as possible in one", "a@x b@x c@x d@y", 3, "43 43 42 64"},
-		{"one zone is no zone", "a@x b@x c@x d@x", 3, "48 48 48 48"},
-		{"no zone is a zone of its own", "a b c@x d@x", 3, "64 64 32 32"},
+		{"a single zone has no effect", "a@x b@x c@x d@x", 3, "48 48 48 48"},
+		{"a node without a zone counts as its own zone", "a b c@x d@x", 3, "64 64 32 32"},
 		{"the largest weights", "a:1048576 b:1048576 c:1", 1, "32 32 0"},
 	} {
 		all, _ := held(plan(t, empty(t, 64), cluster(t, tc.members), tc.replicas))
@@ -120,7 +121,7 @@ func TestPlanMovesAsLittleAsPossible(t *testing.T) {
 	for _, tc := range []struct {
 		name, before, after   string
 		replicas, replicasNow int
-		want                  int // copies among 64 partitions
+		want                  int // replicas moved, with 64 partitions
 	}{
 		{"nothing changes", "a b c d", "a b c d", 3, 3, 0},
 		{"a fourth node takes its share", "a b c", "a b c d", 3, 3, 48},
@@ -131,8 +132,8 @@ func TestPlanMovesAsLittleAsPossible(t *testing.T) {
 		{"one copy less", "a b c d", "a b c d", 3, 2, 0},
 		{"from one node to three", "a", "a b c", 3, 3, 128},
 		{"from three nodes to one", "a b c", "a b!removed c!removed", 3, 3, 0},
-		{"zones that suit where the copies are", "a b c", "a@x b@y c@z", 3, 3, 0},
-		{"a new zone takes a copy of each", "a@x b@x c@x", "a@x b@x c@x d@y", 2, 2, 64},
+		{"new zones that match the current placement", "a b c", "a@x b@y c@z", 3, 3, 0},
+		{"a new zone takes a copy of each partition", "a@x b@x c@x", "a@x b@x c@x d@y", 2, 2, 64},
 	} {
 		before := plan(t, empty(t, 64), cluster(t, tc.before), tc.replicas)
 		after := plan(t, before, cluster(t, tc.after), tc.replicasNow)
@@ -154,7 +155,7 @@ func TestEveryPairOfNodesSharesFewPartitions(t *testing.T) {
 	}
 	for m := ring.NodeID(1); m <= 10; m++ {
 		for n := m + 1; n <= 10; n++ {
-			if got := together[[2]ring.NodeID{m, n}]; got < 34 || got > 136 { // 68 is even
+			if got := together[[2]ring.NodeID{m, n}]; got < 34 || got > 136 { // an even spread gives 68
 				t.Errorf("%v and %v hold %d partitions together, want about 68", m, n, got)
 			}
 		}
@@ -169,7 +170,7 @@ func TestFailoverOfANodeSpreadsOverAllOthers(t *testing.T) {
 	}
 	for m := ring.NodeID(1); m <= 10; m++ {
 		for n := ring.NodeID(1); n <= 10; n++ {
-			if got := second[[2]ring.NodeID{m, n}]; m != n && (got < 1 || got > 34) { // 11 is even
+			if got := second[[2]ring.NodeID{m, n}]; m != n && (got < 1 || got > 34) { // an even spread gives 11
 				t.Errorf("%v follows %v in %d partitions, want about 11", n, m, got)
 			}
 		}
@@ -189,17 +190,17 @@ func TestPlanKeepsFirstReplicas(t *testing.T) {
 		}
 	}
 	if changed > must {
-		t.Errorf("%d partitions are led by another node, want only the %d that must be", changed, must)
+		t.Errorf("%d partitions changed their first replica, want only the %d that had to", changed, must)
 	}
 }
 
 func TestEpochGrowsOnlyWhereSetsChange(t *testing.T) {
 	first := plan(t, empty(t, 64), cluster(t, "a b c"), 3)
 	if first.Epoch != 1 || first.Sets[0].Epoch != 1 {
-		t.Errorf("the first table is of epoch %d, its first set of %d, want 1 and 1", first.Epoch, first.Sets[0].Epoch)
+		t.Errorf("the first table has epoch %d, and its first set has epoch %d, want 1 and 1", first.Epoch, first.Sets[0].Epoch)
 	}
 	if again := plan(t, first, cluster(t, "a b c"), 3); again != first {
-		t.Errorf("a plan that changes nothing is of epoch %d, want the table itself", again.Epoch)
+		t.Errorf("a plan that changes nothing has epoch %d, want the input table returned", again.Epoch)
 	}
 	joined := plan(t, first, cluster(t, "a b c d"), 3)
 	for p, s := range joined.Sets {
@@ -208,7 +209,7 @@ func TestEpochGrowsOnlyWhereSetsChange(t *testing.T) {
 			want = 2
 		}
 		if s.Epoch != want || joined.Epoch != 2 {
-			t.Errorf("in the second table, of epoch %d, the set %v of partition %d is of epoch %d, want %d", joined.Epoch, s.Current, p, s.Epoch, want)
+			t.Errorf("in the second table, of epoch %d, the set %v of partition %d has epoch %d, want %d", joined.Epoch, s.Current, p, s.Epoch, want)
 		}
 	}
 }
@@ -226,11 +227,11 @@ func TestPlanContinuesMovesInProgress(t *testing.T) {
 	arrived := plan(t, moving, cluster(t, "a b c d"), 3)
 	for p, s := range arrived.Sets {
 		if len(s.Next) > 0 || !slices.Equal(s.Current, target.Sets[p].Current) {
-			t.Errorf("partition %d: %v -> %v is planned to be %v, want the latter", p, moving.Sets[p].Current, moving.Sets[p].Next, s.Current)
+			t.Errorf("partition %d: the move %v -> %v is planned as %v, want the move's destination", p, moving.Sets[p].Current, moving.Sets[p].Next, s.Current)
 		}
 	}
 	if arrived.Epoch != 3 {
-		t.Errorf("the table in which nothing moves any more is of epoch %d, want 3", arrived.Epoch)
+		t.Errorf("the table in which nothing moves any more has epoch %d, want 3", arrived.Epoch)
 	}
 }
 
@@ -243,7 +244,7 @@ func TestPlanDoesNotChangeItsInputs(t *testing.T) {
 	}
 	plan(t, first, members, 2)
 	if !reflect.DeepEqual(first, tableCopy) || !reflect.DeepEqual(members, membersCopy) {
-		t.Error("Plan has changed what it was given")
+		t.Error("Plan modified its arguments")
 	}
 }
 
@@ -262,7 +263,7 @@ func TestImpossiblePlanIsRefused(t *testing.T) {
 		{"no member that may hold data", cluster(t, "a!draining b!removed c:0"), 3, "no member can hold data"},
 		{"no replicas", cluster(t, "a"), 0, "0 replicas"},
 		{"eight replicas", cluster(t, "a"), 8, "take 1 to 7"},
-		{"one number for two", cluster(t, "a b a!removed"), 3, "node number 1"},
+		{"two members with the same number", cluster(t, "a b a!removed"), 3, "node number 1"},
 		{"number 0", []ring.Member{{Weight: 1}}, 3, "node number 0"},
 		{"a weight over the limit", cluster(t, "a:1048577"), 3, "weight of n1 is 1048577"},
 		{"too many members", many, 3, "4097 members"},
@@ -272,7 +273,7 @@ func TestImpossiblePlanIsRefused(t *testing.T) {
 		}
 	}
 	if _, err := ring.Plan(&ring.Table{Sets: make([]ring.Set, 3)}, cluster(t, "a"), 3); err == nil {
-		t.Error("a table of 3 partitions is planned for")
+		t.Error("Plan accepted a table of 3 partitions; want an error")
 	}
 }
 
@@ -301,7 +302,7 @@ func ExamplePlan() {
 	// 3 [n3 n2]
 }
 
-// Plan makes everything from scratch here: the most expensive case, at the size of a large cluster.
+// BenchmarkPlan measures the most expensive case: a large cluster in which nearly all weights change at once.
 func BenchmarkPlan(b *testing.B) {
 	members := make([]ring.Member, 200)
 	for i := range members {
@@ -324,7 +325,7 @@ func BenchmarkPlan(b *testing.B) {
 	}
 }
 
-// A node more among 1,000, in the largest ring.
+// BenchmarkPlanOfLargestRing adds one node to a cluster of 1,000 nodes with the maximum number of partitions.
 func BenchmarkPlanOfLargestRing(b *testing.B) {
 	members := make([]ring.Member, 1001)
 	for i := range members {

@@ -17,14 +17,14 @@ import (
 type world struct {
 	rng      *rand.Rand
 	members  []ring.Member
-	replicas int // as requested; there may be fewer members
+	replicas int // requested copies per partition; may exceed the number of members
 	table    *ring.Table
 	nextID   ring.NodeID
-	zones    int // number of zones to choose from; 0: none
+	zones    int // number of zones to choose from; 0 if zones are not used
 	heaviest uint32
 }
 
-// Each seed is a cluster that goes through several changes. To run a single seed: go test -run
+// Each seed generates a random cluster that goes through several changes. To run a single seed: go test -run
 // TestPlanInvariants/seed=17. To run any other seed, set SEED=4711 in the environment.
 func TestPlanInvariants(t *testing.T) {
 	seeds := []uint64{}
@@ -97,10 +97,10 @@ func (w *world) change(step int) string {
 	case w.rng.IntN(3) == 0:
 		one.State = pick(w.rng, ring.Draining, ring.Removed)
 		w.join()
-		return fmt.Sprintf("%v leaves and another comes", one.ID)
+		return fmt.Sprintf("%v leaves and another node joins", one.ID)
 	case w.rng.IntN(3) == 0:
 		one.Weight = 1 + w.rng.Uint32N(w.heaviest)
-		return fmt.Sprintf("%v is reweighed", one.ID)
+		return fmt.Sprintf("%v gets a new weight", one.ID)
 	case w.rng.IntN(3) == 0:
 		w.replicas = pick(w.rng, 1, 2, 3, 4, 5)
 		return "another number of replicas"
@@ -146,7 +146,7 @@ func (w *world) check(next *ring.Table) error {
 func (w *world) expected(next *ring.Table, ideal *yardstick) error {
 	expected := ring.Expected(w.members, w.replicas, len(next.Sets))
 	if len(expected) != len(ideal.share) {
-		return fmt.Errorf("%d nodes are expected to hold something, want %d", len(expected), len(ideal.share))
+		return fmt.Errorf("Expected returned shares for %d nodes, want %d", len(expected), len(ideal.share))
 	}
 	for n, share := range ideal.share {
 		if math.Abs(expected[n]-share) > 1e-5 {
@@ -156,7 +156,7 @@ func (w *world) expected(next *ring.Table, ideal *yardstick) error {
 	return nil
 }
 
-// apart checks rule 1 of Plan: different active nodes, in as many zones as possible.
+// apart checks rule 1 of Plan: a partition's replicas are on different active nodes, in as many zones as possible.
 func (w *world) apart(next *ring.Table, ideal *yardstick) error {
 	for p, s := range next.Sets {
 		zones, seen := map[string]int{}, map[ring.NodeID]bool{}
@@ -164,7 +164,7 @@ func (w *world) apart(next *ring.Table, ideal *yardstick) error {
 			zone, active := ideal.zone[n]
 			zones[zone]++
 			if !active || seen[n] || zones[zone] > ideal.apart {
-				return fmt.Errorf("partition %d: %v has %v, which is not active, twice there, or too many of one zone (%d may be)", p, s.Current, n, ideal.apart)
+				return fmt.Errorf("partition %d: %v has %v, which is inactive, listed twice, or over the limit of %d per zone", p, s.Current, n, ideal.apart)
 			}
 			seen[n] = true
 		}
@@ -172,7 +172,7 @@ func (w *world) apart(next *ring.Table, ideal *yardstick) error {
 			return fmt.Errorf("partition %d: %v | %v, want %d holders", p, s.Current, s.Next, ideal.replicas)
 		}
 		if len(ideal.zones) >= ideal.replicas && len(zones) != ideal.replicas {
-			return fmt.Errorf("partition %d: %v is in %d zones of %d", p, s.Current, len(zones), len(ideal.zones))
+			return fmt.Errorf("partition %d: %v is in %d zones of %d; want a separate zone for each replica", p, s.Current, len(zones), len(ideal.zones))
 		}
 	}
 	return nil
@@ -189,7 +189,7 @@ func (w *world) balanced(next *ring.Table, ideal *yardstick) error {
 	return nil
 }
 
-// ordered checks rule 4 of Plan: each node comes first in an equal part of its partitions.
+// ordered checks rule 4 of Plan: each node is the first replica in the same fraction of the partitions that it holds.
 func (w *world) ordered(next *ring.Table, ideal *yardstick) error {
 	all, first := held(next)
 	for n := range all {
@@ -200,12 +200,13 @@ func (w *world) ordered(next *ring.Table, ideal *yardstick) error {
 	return nil
 }
 
+// fewest checks that the plan moves as few replicas as possible.
 func (w *world) fewest(next *ring.Table, ideal *yardstick) error {
 	if got, bound := moved(w.table, next), ideal.mustMove(w.table); got < bound {
-		return fmt.Errorf("%d replicas are moved, fewer than the %d that must be: the bound is wrong", got, bound)
+		return fmt.Errorf("%d replicas are moved, fewer than the lower bound of %d, so the bound is wrong", got, bound)
 	}
 	if ideal.wasteful(w.table, next) {
-		return fmt.Errorf("%d replicas are moved, and fewer would do", moved(w.table, next))
+		return fmt.Errorf("%d replicas are moved, but fewer moves would be enough", moved(w.table, next))
 	}
 	return nil
 }
@@ -216,17 +217,17 @@ func (w *world) repeatable(next *ring.Table, _ *yardstick) error {
 	members := slices.Clone(w.members)
 	w.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
 	if twin, err := ring.Plan(w.table, members, w.replicas); err != nil || !reflect.DeepEqual(twin, next) {
-		return fmt.Errorf("members in another order give another table, %v", err)
+		return fmt.Errorf("shuffling the members changed the table (error: %v)", err)
 	}
 	if again, err := ring.Plan(next, members, w.replicas); err != nil || again != next {
-		return fmt.Errorf("planned again, %d replicas are moved, %v", moved(next, again), err)
+		return fmt.Errorf("a second plan moved %d replicas (error: %v); want no change", moved(next, again), err)
 	}
 	b, err := next.Encode()
 	if err != nil {
 		return err
 	}
 	if read, err := ring.Decode(b); err != nil || !reflect.DeepEqual(read, next) {
-		return fmt.Errorf("the table is read back as another, %v", err)
+		return fmt.Errorf("encoding and decoding changed the table (error: %v)", err)
 	}
 	return nil
 }

@@ -31,16 +31,16 @@ func TestVerdict(t *testing.T) {
 		{"two refusals of three decide", "abc", "", "a", "bc", ring.Lost},
 		{"half of four is not enough", "abcd", "", "ab", "", ring.Open},
 		{"half of four refusing decides", "abcd", "", "", "ab", ring.Lost},
-		{"strangers have no vote", "abc", "", "axyz", "pq", ring.Open},
+		{"nodes outside the set have no vote", "abc", "", "axyz", "pq", ring.Open},
 		{"four of seven decide", "abcdefg", "", "defg", "abc", ring.Won},
 		{"one majority is not enough while moving", "abc", "cde", "abc", "", ring.Open},
 		{"the other majority is not enough either", "abc", "cde", "cde", "", ring.Open},
 		{"a node in both sets counts twice", "abc", "cde", "bcd", "", ring.Won},
-		{"its refusal counts twice too", "abc", "bcd", "", "bc", ring.Lost},
+		{"a refusal by a node in both sets counts twice", "abc", "bcd", "", "bc", ring.Lost},
 		{"one set refusing decides", "abc", "cde", "abc", "de", ring.Lost},
 		{"sets with no node in common", "abc", "def", "abde", "", ring.Won},
-		{"seven to seven others", "abcdefg", "hijklmn", "abcdhijk", "", ring.Won},
-		{"seven to seven others, one short", "abcdefg", "hijklmn", "abcdhij", "lmn", ring.Open},
+		{"a move from seven nodes to seven others", "abcdefg", "hijklmn", "abcdhijk", "", ring.Won},
+		{"a move from seven nodes to seven others, one short", "abcdefg", "hijklmn", "abcdhij", "lmn", ring.Open},
 		{"no holders", "", "", "", "", ring.Lost},
 	} {
 		votes := ring.Set{Current: nodes(tc.current), Next: nodes(tc.next)}.Votes()
@@ -64,11 +64,11 @@ func TestImpairedPartitionsAreCounted(t *testing.T) {
 		name, down            string
 		degraded, unavailable int
 	}{
-		{"all are there", "", 0, 0},
-		{"strangers do not matter", "xyz", 0, 0},
-		{"one of three leaves a majority", "b", 4, 0},
-		{"a lone holder leaves none", "a", 3, 1},
-		{"two of three leave none", "bc", 1, 3},
+		{"all nodes are up", "", 0, 0},
+		{"nodes outside the table do not matter", "xyz", 0, 0},
+		{"one of three down leaves a majority", "b", 4, 0},
+		{"the only holder is down", "a", 3, 1},
+		{"two of three down leave no majority", "bc", 1, 3},
 		{"where a partition moves, both majorities count", "de", 2, 1},
 	} {
 		down := nodes(tc.down)
@@ -124,7 +124,8 @@ func TestVerdictIsAMajorityOfEachSetAndFinal(t *testing.T) {
 	}
 }
 
-// checkVerdict reads the members' answers from the digits of answers to base 3: none, ack, refusal.
+// checkVerdict checks the verdict for one combination of answers. The combination is encoded in base 3, with one digit
+// per member: 0 is no answer, 1 is an ack, and 2 is a refusal.
 func checkVerdict(t *testing.T, set ring.Set, members []ring.NodeID, answers int) {
 	t.Helper()
 	votes := set.Votes()
@@ -141,7 +142,7 @@ func checkVerdict(t *testing.T, set ring.Set, members []ring.NodeID, answers int
 		}
 		answers /= 3
 		if before != ring.Open && votes.Verdict() != before {
-			t.Fatalf("%v: a verdict turned from %v into %v", set, before, votes.Verdict())
+			t.Fatalf("%v: the verdict changed from %v to %v; want it to be final", set, before, votes.Verdict())
 		}
 	}
 	want := ring.Won
@@ -177,11 +178,11 @@ func TestMembersComeOnceInPreferenceOrder(t *testing.T) {
 	}
 	for n := range set.Members() {
 		if !set.Holds(n) {
-			t.Errorf("%v is a member that holds nothing", n)
+			t.Errorf("Holds(%v) = false for a member of the set, want true", n)
 		}
 	}
 	if set.Holds(6) {
-		t.Error("a stranger holds the partition")
+		t.Error("Holds = true for a node outside the set, want false")
 	}
 }
 
@@ -194,7 +195,7 @@ func TestVotingAllocatesNothing(t *testing.T) {
 				votes.Ack(n)
 			}
 			if votes.Verdict() != ring.Won {
-				t.Fatal("all said yes, and it is not won")
+				t.Fatal("all nodes acknowledged, but the verdict is not Won")
 			}
 		})
 		if allocs != 0 {

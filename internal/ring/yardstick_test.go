@@ -8,11 +8,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A yardstick holds what Plan's comment demands of a plan. It is computed from the definitions there, with other
-// methods than the planner's.
+// A yardstick is the reference that plans are checked against. It is computed from the rules in Plan's documentation,
+// with different algorithms than the planner uses.
 type yardstick struct {
-	replicas int // of each partition
-	apart    int // the most replicas of a partition in one zone
+	replicas int // number of replicas per partition
+	apart    int // maximum number of a partition's replicas in one zone
 	zone     map[ring.NodeID]string
 	zones    map[string][]ring.Member
 	share    map[ring.NodeID]float64
@@ -58,7 +58,7 @@ func newYardstick(members []ring.Member, replicas, partitions int) *yardstick {
 	return d
 }
 
-// pour returns how much the nodes take if each unit of weight gets level, and no node takes more than q.
+// pour returns the total share of the nodes, where each node's share is level*weight, capped at q.
 func pour(nodes []ring.Member, level, q float64) float64 {
 	sum := 0.0
 	for _, m := range nodes {
@@ -67,7 +67,7 @@ func pour(nodes []ring.Member, level, q float64) float64 {
 	return sum
 }
 
-// bisect finds where f reaches want. f must not decrease.
+// bisect returns the smallest x with f(x) >= want. The function f must be non-decreasing.
 func bisect(want float64, f func(float64) float64) float64 {
 	low, high := 0.0, want
 	for range 200 {
@@ -90,10 +90,10 @@ func (d *yardstick) rounded(n ring.NodeID) (low int, up bool) {
 	return int(share), true
 }
 
-// mustMove returns a lower bound for the moves to any balanced table. A node can keep at most as many replicas as its
-// share, rounded down, and one more if its share is rounded up. The rounded shares must add up, so only some are
-// rounded up. All other replicas must move. Zones, and the rule that no node holds a partition twice, may force more
-// moves.
+// mustMove returns a lower bound on the number of moves needed to reach any balanced table. A node can keep at most as
+// many replicas as its share, rounded down, and one more if its share is rounded up. The rounded shares must add up to
+// the total number of replicas, so only some are rounded up. All other replicas must move. Zones, and the rule that no
+// node holds a partition twice, may force more moves.
 func (d *yardstick) mustMove(from *ring.Table) int {
 	has := map[ring.NodeID]int{}
 	for _, s := range from.Sets {
@@ -116,11 +116,11 @@ func (d *yardstick) mustMove(from *ring.Table) int {
 // An edge of the residual network is a possible change to the table, and the number of moves that it adds.
 type edge struct{ from, to, cost int }
 
-// wasteful tells whether an equally balanced table could be reached from the same table with fewer moves.
+// wasteful reports whether a plan moves too much: whether fewer moves could have produced an equally balanced table.
 //
 // A table is a flow: each replica is a unit that goes from its partition to a zone of that partition, to a node, and to
-// the node's share. By a theorem of Klein (1967), a flow has the least cost of its size if and only if its residual
-// network has no cycle of negative cost. The relaxation of Bellman and Ford comes to rest if and only if there is no
+// the node's share. By a theorem of Klein (1967), a flow is the cheapest among flows of the same size if and only if
+// its residual network has no cycle of negative cost. The Bellman-Ford algorithm converges if and only if there is no
 // such cycle. So the check needs no second planner.
 func (d *yardstick) wasteful(from, to *ring.Table) bool {
 	edges, vertices := d.residual(from, to)
@@ -196,10 +196,10 @@ func TestYardstickDetectsWastefulPlan(t *testing.T) {
 	members = append(members, cluster(t, "g@z")...)
 	ideal := newYardstick(members, 3, 64)
 	if ideal.wasteful(current, plan(t, current, members, 3)) {
-		t.Error("a frugal plan is called wasteful")
+		t.Error("a minimal plan was reported as wasteful")
 	}
 	fresh := plan(t, empty(t, 64), members, 3)
 	if moved(current, fresh) <= ideal.mustMove(current) || !ideal.wasteful(current, fresh) {
-		t.Errorf("a plan with %d moves, where %d would do, is not called wasteful", moved(current, fresh), ideal.mustMove(current))
+		t.Errorf("a plan with %d moves, where %d would do, was not reported as wasteful", moved(current, fresh), ideal.mustMove(current))
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/freeport"
 )
 
-// askOther makes this test binary the other process. It holds the number of a port, and the process prints whether it
-// could claim that port.
+// askOther is an environment variable that holds a port number. If it is set, the test binary acts as a competing
+// process: it tries to reserve the port and prints the result.
 const askOther = "ESTORAJED_TEST_CLAIM"
 
 func TestPortStaysReservedWhileItsDaemonIsDown(t *testing.T) {
@@ -31,18 +31,18 @@ func TestPortStaysReservedWhileItsDaemonIsDown(t *testing.T) {
 		t.Fatal(err)
 	}
 	if len(found) != 2 || found[0] == found[1] {
-		t.Fatalf("two ports: %v", found)
+		t.Fatalf("got the ports %v, want two different ones", found)
 	}
 	for _, port := range found {
 		other := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
 		other.Env = append(os.Environ(), askOther+"="+strconv.Itoa(port))
 		out, err := other.CombinedOutput()
 		if err != nil || !strings.Contains(string(out), "taken") {
-			t.Errorf("another process finds port %d: %v\n%s", port, err, out)
+			t.Errorf("another process did not report port %d as taken: %v\n%s", port, err, out)
 		}
 		l, err := net.Listen("tcp", net.JoinHostPort("127.0.0.2", strconv.Itoa(port)))
 		if err != nil {
-			t.Errorf("the daemon itself: %v", err)
+			t.Errorf("cannot listen on the reserved port: %v", err)
 			continue
 		}
 		l.Close()

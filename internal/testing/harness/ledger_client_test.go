@@ -13,13 +13,13 @@ import (
 	"time"
 )
 
-// A liar is an in-memory store that can be made to forget.
+// A liar is an in-memory store that a test can make lose or corrupt values.
 type liar struct {
 	*httptest.Server
 
 	mu     sync.Mutex // guards the fields below
 	values map[string]string
-	fails  int // every n-th write is answered with 500, done or not; 0: none
+	fails  int // if n > 0, every n-th write gets status 500, whether or not it was applied
 	writes int
 }
 
@@ -48,7 +48,7 @@ func (l *liar) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	l.writes++
 	failed := l.fails > 0 && l.writes%l.fails == 0
 	switch {
-	case failed && l.writes%2 == 0: // it has no effect
+	case failed && l.writes%2 == 0: // this failed write is not applied
 	case r.Method == http.MethodDelete:
 		delete(l.values, key)
 	default:
@@ -71,11 +71,11 @@ func TestLedgerClientDetectsLostWrites(t *testing.T) {
 		lie   func(l *liar, key string)
 		want  string
 	}{
-		{"nothing", 0, func(*liar, string) {}, ""},
+		{"no fault", 0, func(*liar, string) {}, ""},
 		{"writes that failed", 3, func(*liar, string) {}, ""},
-		{"a key", 0, func(l *liar, key string) { delete(l.values, key) }, "an acknowledged write is lost"},
-		{"a byte", 0, func(l *liar, key string) { l.values[key] = l.values[key][:len(l.values[key])-1] }, "torn"},
-		{"a key, among writes that failed", 3, func(l *liar, _ string) { clear(l.values) }, "an acknowledged write is lost"},
+		{"a lost key", 0, func(l *liar, key string) { delete(l.values, key) }, "an acknowledged write is lost"},
+		{"a truncated value", 0, func(l *liar, key string) { l.values[key] = l.values[key][:len(l.values[key])-1] }, "torn"},
+		{"lost keys and failed writes", 3, func(l *liar, _ string) { clear(l.values) }, "an acknowledged write is lost"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			l := newLiar(t)
@@ -91,7 +91,7 @@ func TestLedgerClientDetectsLostWrites(t *testing.T) {
 				t.Fatal(err)
 			}
 			if k.Keys() < 20 || (told[Unknown] > 0) != (tc.fails > 0) {
-				t.Errorf("%d keys, results %v", k.Keys(), told)
+				t.Errorf("%d keys, results %v; want at least 20 keys, and unknown outcomes exactly if writes fail", k.Keys(), told)
 			}
 			l.mu.Lock()
 			for key := range l.values {
@@ -101,7 +101,7 @@ func TestLedgerClientDetectsLostWrites(t *testing.T) {
 			l.mu.Unlock()
 			err := k.Audit(t.Context(), l)
 			if tc.want == "" && err != nil || tc.want != "" && (err == nil || !strings.Contains(err.Error(), tc.want)) {
-				t.Errorf("the audit says %v, want %q", err, tc.want)
+				t.Errorf("Audit returned %v, want %q", err, tc.want)
 			}
 		})
 	}
@@ -118,7 +118,7 @@ func TestUntouched(t *testing.T) {
 		{`{"error":"no node gave an answer; the outcome of a write is unknown: read the key before writing again"}`, false},
 	} {
 		if got := (Answer{Body: []byte(tc.body)}).Untouched(); got != tc.want {
-			t.Errorf("%v, want %v: %s", got, tc.want, tc.body)
+			t.Errorf("Untouched() = %v, want %v for %s", got, tc.want, tc.body)
 		}
 	}
 }

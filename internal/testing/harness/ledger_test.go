@@ -7,7 +7,8 @@ import (
 	"testing"
 )
 
-// The crash tests rest on the ledger. It must find each broken promise and accept whatever is allowed.
+// The crash tests rely on the ledger, which records the writes of each key. It must reject every wrong answer and
+// accept every valid one. An open write is a write whose outcome is unknown.
 func TestLedgerDetectsWrongAnswers(t *testing.T) {
 	const key = "k"
 	found := func(seq uint64) Answer { return Answer{Status: http.StatusOK, Body: MakeValue(key, seq, 100)} }
@@ -29,12 +30,12 @@ func TestLedgerDetectsWrongAnswers(t *testing.T) {
 		{"an open delete was not applied", put, []state{{3, false}}, found(2), ""},
 		{"an open first write was not applied", state{}, []state{{1, true}}, absent, ""},
 		{"one of two open writes was applied", put, []state{{3, false}, {4, true}}, found(4), ""},
-		{"lost", put, nil, absent, "lost"},
+		{"a lost value", put, nil, absent, "lost"},
 		{"lost while another write was open", put, []state{{3, true}}, absent, "lost"},
-		{"older", put, nil, found(1), "older"},
-		{"resurrected", remove, nil, found(1), "deleted key is back"},
+		{"an older value", put, nil, found(1), "older"},
+		{"a deleted value came back", remove, nil, found(1), "deleted key is back"},
 		{"a refused write was applied", put, nil, found(4), "refused"},
-		{"invented", put, nil, found(9), "nobody wrote"},
+		{"a value that was never written", put, nil, found(9), "nobody wrote"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			a := &Account{Key: key, Tried: 4, Acked: tc.acked, open: tc.open}
@@ -57,7 +58,7 @@ func TestLedgerDetectsTornValues(t *testing.T) {
 		{"one bit flipped", flipped, "torn"},
 		{"empty", nil, "not its own"},
 		{"zeros", make([]byte, len(whole)), "not its own"},
-		{"of another key", MakeValue("other", 7, 1000), "not its own"},
+		{"another key's value", MakeValue("other", 7, 1000), "not its own"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			seq, err := readValue("k", tc.value)
@@ -69,6 +70,7 @@ func TestLedgerDetectsTornValues(t *testing.T) {
 	}
 }
 
+// verdict checks that err is a Violation whose text contains want. If want is empty, err must be nil.
 func verdict(t *testing.T, err error, want string) {
 	t.Helper()
 	v := Violation("")

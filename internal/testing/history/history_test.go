@@ -8,10 +8,10 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// never is the end of an operation whose outcome is unknown.
+// never is the return time of an operation whose outcome is unknown.
 const never = math.MaxInt64
 
-// Judge must find what is wrong and accept what is right.
+// Judge must accept linearizable histories and reject all others.
 func TestJudge(t *testing.T) {
 	op := func(call, ret int64, o Operation) porcupine.Operation {
 		o.Key = "k"
@@ -32,32 +32,32 @@ func TestJudge(t *testing.T) {
 		all   []porcupine.Operation
 		right bool
 	}{
-		{"one after the other", []porcupine.Operation{put(1, 2, 7, true), get(3, 4, 7), put(5, 6, 8, false), get(7, 8, 8)}, true},
+		{"sequential operations", []porcupine.Operation{put(1, 2, 7, true), get(3, 4, 7), put(5, 6, 8, false), get(7, 8, 8)}, true},
 		{"an old value", []porcupine.Operation{put(1, 2, 7, true), put(3, 4, 8, false), get(5, 6, 7)}, false},
 		{"a lost value", []porcupine.Operation{put(1, 2, 7, true), get(3, 4, 0)}, false},
-		{"a value that was seen and then was not", []porcupine.Operation{put(1, 9, 7, true), get(2, 3, 7), get(4, 5, 0)}, false},
+		{"a value that was read and then disappeared", []porcupine.Operation{put(1, 9, 7, true), get(2, 3, 7), get(4, 5, 0)}, false},
 		{"created twice", []porcupine.Operation{put(1, 2, 7, true), put(3, 4, 8, true)}, false},
-		{"replaced nothing", []porcupine.Operation{op(1, 2, Operation{Kind: Put, Value: 7, Result: Done, Replaced: true})}, false},
+		{"a put claims to replace a missing value", []porcupine.Operation{op(1, 2, Operation{Kind: Put, Value: 7, Result: Done, Replaced: true})}, false},
 		{"a deleted value that is back", []porcupine.Operation{put(1, 2, 7, true), del(3, 4, Done), get(5, 6, 7)}, false},
-		{"nothing there to delete", []porcupine.Operation{del(1, 2, Absent), put(3, 4, 7, true), del(5, 6, Done), del(7, 8, Absent)}, true},
-		{"nothing there to delete, though there was", []porcupine.Operation{put(1, 2, 7, true), del(3, 4, Absent)}, false},
-		{"a delete of nothing that was written down", []porcupine.Operation{del(1, 2, Done), get(3, 4, 0)}, true},
-		{"an unknown write that shows late", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: Put, Value: 8}), get(4, 5, 7), get(8, 9, 8)}, true},
-		{"an unknown write that comes and goes", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: Put, Value: 8}), get(4, 5, 8), get(8, 9, 7)}, false},
-		{"an unknown write that took no effect", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: PutIfMatch, Value: 8, Expected: 6}), get(4, 5, 7)}, true},
-		{"an unknown write that could not", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: PutIfMatch, Value: 8, Expected: 6}), get(4, 5, 8)}, false},
+		{"a delete reports a missing key as absent", []porcupine.Operation{del(1, 2, Absent), put(3, 4, 7, true), del(5, 6, Done), del(7, 8, Absent)}, true},
+		{"a delete reports an existing key as absent", []porcupine.Operation{put(1, 2, 7, true), del(3, 4, Absent)}, false},
+		{"a delete of a missing key succeeds", []porcupine.Operation{del(1, 2, Done), get(3, 4, 0)}, true},
+		{"a write with unknown outcome becomes visible late", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: Put, Value: 8}), get(4, 5, 7), get(8, 9, 8)}, true},
+		{"a write with unknown outcome appears and disappears", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: Put, Value: 8}), get(4, 5, 8), get(8, 9, 7)}, false},
+		{"a write with unknown outcome has no effect", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: PutIfMatch, Value: 8, Expected: 6}), get(4, 5, 7)}, true},
+		{"a write with unknown outcome is applied despite a false condition", []porcupine.Operation{put(1, 2, 7, true), unknown(3, Operation{Kind: PutIfMatch, Value: 8, Expected: 6}), get(4, 5, 8)}, false},
 		{
-			"a condition that held, and was refused",
+			"a put is refused although its condition held",
 			[]porcupine.Operation{put(1, 2, 7, true), op(3, 4, Operation{Kind: PutIfMatch, Value: 8, Expected: 7, Result: Refused})},
 			false,
 		},
 		{
-			"a delete whose condition did not hold, and was done",
+			"a delete succeeds although its condition did not hold",
 			[]porcupine.Operation{put(1, 2, 7, true), op(3, 4, Operation{Kind: DeleteIfMatch, Expected: 6, Result: Done})},
 			false,
 		},
 		{
-			"two who both found nothing",
+			"two concurrent put-if-absent operations both succeed",
 			[]porcupine.Operation{
 				op(1, 5, Operation{Kind: PutIfAbsent, Value: 7, Result: Done, Created: true}),
 				op(2, 6, Operation{Kind: PutIfAbsent, Value: 8, Result: Done, Created: true}),
@@ -66,18 +66,18 @@ func TestJudge(t *testing.T) {
 		},
 	} {
 		if err := Judge(tc.all, time.Minute); (err == nil) != tc.right {
-			t.Errorf("%s: judged %v", tc.name, err)
+			t.Errorf("%s: Judge returned %v; want linearizable: %v", tc.name, err, tc.right)
 		}
 	}
 }
 
-// Keys are judged by themselves.
+// Each key's history is checked independently.
 func TestJudgeTreatsKeysSeparately(t *testing.T) {
 	all := []porcupine.Operation{
 		{Input: Operation{Key: "a", Kind: Put, Value: 1, Result: Done}, Call: 1, Return: 2},
 		{Input: Operation{Key: "b", Kind: Get, Result: Done}, Call: 3, Return: 4},
 	}
 	if err := Judge(all, time.Minute); err != nil {
-		t.Errorf("another key's value is missed: %v", err)
+		t.Errorf("Judge returned %v; want nil, because a write of one key does not affect another", err)
 	}
 }

@@ -14,7 +14,7 @@ func TestChangeMustMatchTheSourceOnce(t *testing.T) {
 	} {
 		_, err := apply(root(t), []Change{{File: "testing/mutation/mutation.go", Old: tc.old, New: "other"}})
 		if (err == nil) != tc.ok {
-			t.Errorf("%s: %v", tc.name, err)
+			t.Errorf("%s: apply returned %v; want success: %v", tc.name, err, tc.ok)
 		}
 	}
 }

@@ -19,15 +19,17 @@ import (
 )
 
 const (
-	fireWithin    = 3 * time.Minute // the longest 'for' that an alert here has is 2 hours, so 2 minutes
+	// The test shortens the durations in the alert rules. The longest 'for' clause of the alerts tested here is
+	// 2 hours, which becomes 2 minutes.
+	fireWithin    = 3 * time.Minute
 	resolveWithin = 3 * time.Minute
-	// healthyFor outlasts every shortened 'for', except those of hours.
+	// healthyFor is longer than every shortened 'for' clause, except those that were originally an hour or more.
 	healthyFor = 35 * time.Second
 )
 
-// allAlerts counts the alerts that fire, except for three. Two depend on how full the machine's disk is. The third
-// looks at the slow requests of three days. Here that is the whole test, with all faults and the slow start of the
-// nodes.
+// allAlerts is a query for the firing alerts. It leaves out the two alerts that depend on how full the test machine's
+// disk is. It also leaves out the latency alert, whose three-day window covers the whole test, including all faults and
+// the slow start of the nodes.
 const allAlerts = `count by (alertname) (ALERTS{alertstate="firing",alertname!~"EstorajedDiskLow|EstorajedInodesLow|EstorajedLatencyAboveTarget"})`
 
 // firing returns the alerts that fire now.
@@ -41,7 +43,7 @@ func (r *rig) firing(ctx context.Context) ([]string, error) {
 	return names, err
 }
 
-// fired returns all alerts that have fired since the rig began.
+// fired returns all alerts that have fired since the rig started.
 func (r *rig) fired(ctx context.Context) ([]string, error) {
 	streams, err := r.over(ctx, allAlerts)
 	names := map[string]bool{}
@@ -55,7 +57,7 @@ func (r *rig) fired(ctx context.Context) ([]string, error) {
 func (r *rig) fire(t *testing.T, alerts ...string) {
 	t.Helper()
 	began := time.Now()
-	defer func() { t.Logf("after %.0f s fire %v", time.Since(began).Seconds(), alerts) }()
+	defer func() { t.Logf("waited %.0f s for %v to fire", time.Since(began).Seconds(), alerts) }()
 	eventually(t, fireWithin, func(ctx context.Context) error {
 		names, err := r.firing(ctx)
 		if err != nil {
@@ -63,7 +65,7 @@ func (r *rig) fire(t *testing.T, alerts ...string) {
 		}
 		missing := slices.DeleteFunc(slices.Clone(alerts), func(name string) bool { return slices.Contains(names, name) })
 		if len(missing) > 0 {
-			return fmt.Errorf("%v do not fire; %v do", missing, names)
+			return fmt.Errorf("the alerts %v are not firing; only %v are", missing, names)
 		}
 		return nil
 	})
@@ -73,20 +75,20 @@ func (r *rig) fire(t *testing.T, alerts ...string) {
 func (r *rig) checkHealthy(t *testing.T) {
 	eventually(t, 2*healthyFor, func(ctx context.Context) error {
 		if left := healthyFor - time.Since(r.began); left > 0 {
-			return fmt.Errorf("%v are left", left)
+			return fmt.Errorf("%v of the observation period remain", left)
 		}
 		return nil
 	})
 	names, err := r.fired(t.Context())
 	if err != nil || len(names) > 0 {
-		t.Errorf("nothing is wrong, but %v fired (%v)", names, err)
+		t.Errorf("the cluster is healthy, but %v fired (%v)", names, err)
 	}
 }
 
 const damaged = "damaged"
 
-// checkAlerts breaks one thing after the other and expects an alert for each. Then it mends everything and expects
-// silence.
+// checkAlerts breaks one thing after the other and expects an alert for each. Then it repairs everything and expects
+// all alerts to resolve.
 func (r *rig) checkAlerts(t *testing.T) {
 	nodes := r.cluster.Nodes
 	r.jaeger.Kill()
@@ -97,7 +99,7 @@ func (r *rig) checkAlerts(t *testing.T) {
 	r.damage(t, 1)
 	r.fire(t, "EstorajedKeysUnavailable", "EstorajedErrorsHigh", "EstorajedEtcdNoQuorum")
 
-	r.launch(t, 1) // its copy can only be mended from both other nodes
+	r.launch(t, 1) // repairing this node's copy needs both other nodes, and one is down
 	r.read(t, 1)
 	r.fire(t, "EstorajedCopiesDamaged", "EstorajedRepairBlocked")
 
@@ -122,19 +124,19 @@ func (r *rig) checkAlerts(t *testing.T) {
 	eventually(t, resolveWithin, func(ctx context.Context) error {
 		names, err := r.firing(ctx)
 		if err == nil && len(names) > 0 {
-			err = fmt.Errorf("all is mended, but %v fire", names)
+			err = fmt.Errorf("everything is repaired, but %v are still firing", names)
 		}
 		return err
 	})
 }
 
-// writeDamaged gives the key damaged a new value.
+// writeDamaged writes a new value to the key named "damaged".
 func (r *rig) writeDamaged(t *testing.T) {
 	t.Helper()
 	eventually(t, startWithin, func(ctx context.Context) error {
 		resp, err := ask(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/" + damaged, size: 10}, 0)
 		if err == nil && resp.StatusCode >= http.StatusMultipleChoices {
-			err = fmt.Errorf("the write gets %s", resp.Status)
+			err = fmt.Errorf("the write returned %s, want success", resp.Status)
 		}
 		return err
 	})
@@ -147,7 +149,7 @@ func (r *rig) launch(t *testing.T, node int) {
 	}
 }
 
-// damage stops a node, so that all its files are written, and flips a bit of the key's file there.
+// damage stops a node, so that all its files are written, and flips a bit in its file for the key "damaged".
 func (r *rig) damage(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]
@@ -158,7 +160,7 @@ func (r *rig) damage(t *testing.T, node int) {
 	}
 	files, err := filepath.Glob(filepath.Join(d.DataPath, "keys", "p*", "k-"+damaged))
 	if err != nil || len(files) != 1 {
-		t.Fatalf("%s has the files %v of the key: %v", harness.NodeName(node), files, err)
+		t.Fatalf("%s has the files %v for the key (error: %v); want exactly one", harness.NodeName(node), files, err)
 	}
 	content, err := os.ReadFile(files[0])
 	if err != nil {
@@ -170,7 +172,8 @@ func (r *rig) damage(t *testing.T, node int) {
 	}
 }
 
-// read waits until a node serves, and then reads the node's own copy of the damaged key. So the node finds the damage.
+// read waits until a node serves, and then reads the node's own copy of the damaged key. This makes the node detect the
+// damage.
 func (r *rig) read(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]

@@ -20,7 +20,7 @@ func TestVariablesAreReplacedAsInGrafana(t *testing.T) {
 		}
 	}
 	if got, err := Interpolate("$nobody", values, time.Minute); err == nil {
-		t.Errorf("an unknown variable becomes %q", got)
+		t.Errorf("an unknown variable was replaced by %q; want an error", got)
 	}
 }
 
@@ -42,7 +42,7 @@ func TestAllQueriesOfADashboardAreFound(t *testing.T) {
 	}
 	got := d.Queries()
 	if len(got) != len(want) {
-		t.Fatalf("%d queries: %v", len(got), got)
+		t.Fatalf("got %d queries, want %d: %v", len(got), len(want), got)
 	}
 	for i := range want {
 		if got[i] != want[i] {
@@ -51,9 +51,9 @@ func TestAllQueriesOfADashboardAreFound(t *testing.T) {
 	}
 	v := d.Templating.List[0]
 	if selector, label, asks, err := v.Source(); selector != `up{job="x"}` || label != "instance" || !asks || err != nil {
-		t.Errorf("the variable asks for %q of %q: %v %v", label, selector, asks, err)
+		t.Errorf("Source returned label %q, selector %q, %v, %v; want the arguments of label_values, true and no error", label, selector, asks, err)
 	}
 	if all := v.All([]string{"a.b", "c"}); all != `(a\.b|c)` {
-		t.Errorf("all nodes are %s", all)
+		t.Errorf("All = %s, want a regular expression with both values escaped", all)
 	}
 }

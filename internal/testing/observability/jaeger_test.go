@@ -11,7 +11,7 @@ import (
 	"strings"
 )
 
-// A trace is what Jaeger has of one request.
+// A trace holds the spans that Jaeger has stored for one request.
 type trace struct {
 	Spans []struct {
 		SpanID        string
@@ -35,19 +35,19 @@ func (r *rig) trace(ctx context.Context, id string) (trace, error) {
 	defer resp.Body.Close()
 	var found struct{ Data []trace }
 	if resp.StatusCode != http.StatusOK {
-		return trace{}, fmt.Errorf("Jaeger says %d to trace %s", resp.StatusCode, id)
+		return trace{}, fmt.Errorf("Jaeger returned status %d for trace %s", resp.StatusCode, id)
 	}
 	if err := json.NewDecoder(resp.Body).Decode(&found); err != nil {
 		return trace{}, err
 	}
 	if len(found.Data) != 1 || len(found.Data[0].Spans) == 0 {
-		return trace{}, fmt.Errorf("Jaeger has %d traces of the id %s", len(found.Data), id)
+		return trace{}, fmt.Errorf("Jaeger has %d traces with the ID %s; want one, with at least one span", len(found.Data), id)
 	}
 	return found.Data[0], nil
 }
 
-// paths returns the path of each span from the root, with the services: "caddy balance > estorajed PUT /{key}". If a
-// parent is missing, the path begins with "?".
+// paths returns the path of each span from the root. Each element is a service and an operation, as in "caddy balance >
+// estorajed PUT /{key}". If a parent is missing, the path begins with "?".
 func (tr trace) paths() []string {
 	parents, names := map[string]string{}, map[string]string{}
 	for _, s := range tr.Spans {

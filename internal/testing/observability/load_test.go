@@ -16,22 +16,22 @@ import (
 
 const (
 	clients      = 4
-	crowd        = 30                    // enough clients for an alert, although each waits seconds for its error
+	crowd        = 30                    // enough clients to trigger an alert even if each error takes seconds
 	requestEvery = 50 * time.Millisecond // per client
 	keysInUse    = 200
-	largeValue   = 256 << 10 // too large to travel in the journal
+	largeValue   = 256 << 10 // too large to be stored in the journal
 )
 
-// A request is one line of the mix.
+// A request describes one kind of request in the generated load.
 type request struct {
-	share  int // percent
+	share  int // percentage of all requests
 	method string
 	path   string // %d is a key's number
 	size   int
 	header []string // name, value, name, value...
 }
 
-// mix has something of everything that clients do, mistakes included.
+// mix covers all kinds of client requests, including invalid ones.
 var mix = []request{
 	{share: 20, method: http.MethodGet, path: "/load/%d"},
 	{share: 8, method: http.MethodGet, path: "/load/%d?consistency=eventual"},
@@ -49,8 +49,8 @@ var mix = []request{
 	{share: 1, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"Content-Digest", "nonsense"}},
 }
 
-// load lets this many clients send requests to the balancer until stop is called, or the test ends. Their answers do
-// not matter, because the test makes faults.
+// load starts the given number of clients. They send requests to the balancer until stop is called, or the test ends.
+// Responses are ignored, because the injected faults make some requests fail.
 func load(t *testing.T, address string, clients int) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var running sync.WaitGroup
@@ -87,7 +87,7 @@ func pick(rng *rand.Rand) request {
 	return mix[0]
 }
 
-// ask sends a request for the key of that number and returns the answer, whose body was read.
+// ask sends a request for the key with the given number. It discards the response body and returns the response.
 func ask(ctx context.Context, address string, r request, number int) (*http.Response, error) {
 	path := r.path
 	if bytes.Contains([]byte(path), []byte("%d")) {

@@ -19,8 +19,8 @@ import (
 // moveWithin is how long it may take until all partitions are where they should be.
 const moveWithin = 3 * time.Minute
 
-// TestAlertFiresWhileMovesAreHeld pauses all moves and then gives a node another weight. There are four nodes, because
-// each of three would have a copy of every key whatever it weighs.
+// TestAlertFiresWhileMovesAreHeld pauses all moves and then changes a node's weight. It needs four nodes: with only
+// three, every node would hold every key regardless of its weight.
 func TestAlertFiresWhileMovesAreHeld(t *testing.T) {
 	r := &rig{t: t, dir: t.TempDir()}
 	const nodes = 4
@@ -54,7 +54,7 @@ func TestAlertFiresWhileMovesAreHeld(t *testing.T) {
 	eventually(t, moveWithin, func(ctx context.Context) error {
 		names, err := r.firing(ctx)
 		if err == nil && len(names) > 0 {
-			err = fmt.Errorf("partitions may move, but %v fire", names)
+			err = fmt.Errorf("moves were resumed, but %v are still firing", names)
 		}
 		if err != nil {
 			return err

@@ -13,31 +13,31 @@ import (
 	prometheus "github.com/prometheus/client_golang/api/prometheus/v1"
 )
 
-// TestDashboardsAlertsAndTraces takes a healthy cluster through faults back to health. Each part needs what the parts
-// before it have caused.
+// TestDashboardsAlertsAndTraces takes a healthy cluster through faults back to health. Each subtest depends on the
+// effects of the earlier ones.
 func TestDashboardsAlertsAndTraces(t *testing.T) {
 	r := newRig(t)
 	load(t, r.balancer.Address(), clients)
 	t.Run("one request is one trace", r.checkTrace)
 	t.Run("an exemplar leads to its trace", r.checkExemplar)
 	t.Run("nothing fires while all is well", r.checkHealthy)
-	t.Run("alerts fire and end", r.checkAlerts)
+	t.Run("alerts fire and resolve", r.checkAlerts)
 	t.Run("every query has data", r.checkQueries)
 }
 
-// An excuse says why a query has no data here.
+// An excuse says why a query has no data in this test.
 type excuse struct {
 	why    string
-	seldom bool // it may have data by chance
+	seldom bool // the query occasionally has data, which is not an error
 }
 
-// withoutData returns the queries that have no data here, by Place.
+// withoutData returns the queries that have no data in this test, keyed by Query.Place.
 func withoutData() map[string]excuse {
 	excused := map[string]excuse{
 		"estorajed-cluster, panel 44 A": {why: "no node has a reason to refuse another"},
 		"estorajed-latency, panel 10 G": {why: "an accept seldom has to wait for another write of its key", seldom: true},
-		"estorajed-latency, panel 11 C": {why: "each of three nodes has a copy of every key, and hands no read on"},
-		"estorajed-latency, panel 11 F": {why: "a look seldom has to wait for others of its key", seldom: true},
+		"estorajed-latency, panel 11 C": {why: "each of three nodes has a copy of every key, so no read is forwarded"},
+		"estorajed-latency, panel 11 F": {why: "a read at a replica seldom has to wait for other requests for its key", seldom: true},
 	}
 	for _, dashboard := range []string{"caddy", "cluster", "latency", "overview", "repair", "ring", "runtime", "store"} {
 		excused["estorajed-"+dashboard+", annotation Ring changes"] = excuse{why: "each of three nodes has a copy of every key, so no partition moves"}
@@ -60,9 +60,9 @@ func (r *rig) checkQueries(t *testing.T) {
 		}
 	}
 	for place := range excused {
-		t.Errorf("%s is excused from having data, but there is no such query", place)
+		t.Errorf("%s is listed in withoutData, but there is no such query", place)
 	}
-	eventually(t, answerWithin, func(context.Context) error { // there are hundreds of queries, so the last try may take longer
+	eventually(t, answerWithin, func(context.Context) error { // ignore the deadline: hundreds of queries may outlast it
 		var errs []error
 		wanted = slices.DeleteFunc(wanted, func(q Query) bool {
 			err := r.answers(t.Context(), q)
@@ -106,8 +106,8 @@ func (r *rig) panels(t *testing.T) (list []Query) {
 	return list
 }
 
-// rules returns the queries of all rules that Prometheus has loaded. An alert's data must be there whether it fires or
-// not.
+// rules returns the queries of all rules that Prometheus has loaded. Each condition of an alert must return data,
+// whether or not the alert fires.
 func (r *rig) rules(t *testing.T) (list []Query) {
 	t.Helper()
 	loaded, err := r.metrics.Rules(t.Context(), nil)

@@ -15,28 +15,28 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// answerWithin is how long it may take until an expression has data. All faults are over by then, so most have data at
-// once.
+// answerWithin is how long it may take until an expression has data. The queries run after all faults have ended, so
+// most expressions have data at once.
 const answerWithin = 10 * time.Second
 
-// over returns the values of an expression since the rig began.
+// over returns the values of an expression since the rig started.
 func (r *rig) over(ctx context.Context, expr string) ([]*model.SampleStream, error) {
 	value, _, _, err := r.metrics.QueryRange(ctx, expr, prometheus.Range{Start: r.began, End: time.Now(), Step: scrapeEvery})
 	if err != nil {
-		return nil, fmt.Errorf("Prometheus refuses %s: %w", expr, err)
+		return nil, fmt.Errorf("the Prometheus query %s failed: %w", expr, err)
 	}
 	matrix, ok := value.(model.Matrix)
 	if !ok {
-		return nil, fmt.Errorf("%s gives a %s", expr, value.Type())
+		return nil, fmt.Errorf("%s returned the unexpected type %s", expr, value.Type())
 	}
 	return matrix, nil
 }
 
-// now returns the present value of an expression.
+// now returns the current value of an expression.
 func (r *rig) now(ctx context.Context, expr string) (model.Vector, error) {
 	value, _, _, err := r.metrics.Query(ctx, expr, time.Now())
 	if err != nil {
-		return nil, fmt.Errorf("Prometheus refuses %s: %w", expr, err)
+		return nil, fmt.Errorf("the Prometheus query %s failed: %w", expr, err)
 	}
 	switch value := value.(type) {
 	case model.Vector:
@@ -44,10 +44,10 @@ func (r *rig) now(ctx context.Context, expr string) (model.Vector, error) {
 	case *model.Scalar:
 		return model.Vector{{Value: value.Value, Timestamp: value.Timestamp}}, nil
 	}
-	return nil, fmt.Errorf("%s gives a %s", expr, value.Type())
+	return nil, fmt.Errorf("%s returned the unexpected type %s", expr, value.Type())
 }
 
-// has returns nil if an expression had a number at some time.
+// has returns nil if an expression had a value other than NaN at any time since the rig started.
 func (r *rig) has(ctx context.Context, expr string) error {
 	streams, err := r.over(ctx, expr)
 	if err != nil {
@@ -58,10 +58,11 @@ func (r *rig) has(ctx context.Context, expr string) error {
 			return nil
 		}
 	}
-	return fmt.Errorf("no data: %s gives %d series, without a number", expr, len(streams))
+	return fmt.Errorf("no data: %s returned %d series, and none has a numeric value", expr, len(streams))
 }
 
-// shows returns nil if each series of an expression has a number now. Panels that show one number need that.
+// shows returns nil if each series of an expression currently has a value other than NaN. Panels that show a single
+// number require such a value.
 func (r *rig) shows(ctx context.Context, expr string) error {
 	vector, err := r.now(ctx, expr)
 	if err != nil {
@@ -78,7 +79,7 @@ func (r *rig) shows(ctx context.Context, expr string) error {
 	return nil
 }
 
-// values asks Prometheus for what the dashboard's variables offer, and chooses all of it.
+// values asks Prometheus for the possible values of each dashboard variable, and selects all of them.
 func (r *rig) values(t *testing.T, d Dashboard) map[string]string {
 	t.Helper()
 	chosen := map[string]string{}
@@ -102,7 +103,7 @@ func (r *rig) values(t *testing.T, d Dashboard) map[string]string {
 		eventually(t, answerWithin, func(ctx context.Context) error {
 			found, _, _, err := r.metrics.LabelValues(ctx, label, matches, r.began, time.Now())
 			if err == nil && len(found) == 0 {
-				err = errors.New("there are none")
+				err = errors.New("the label has no values")
 			}
 			if err != nil {
 				return fmt.Errorf("dashboard %s, variable %s: %s of %s: %w", d.UID, v.Name, label, selector, err)

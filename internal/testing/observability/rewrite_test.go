@@ -12,7 +12,7 @@ func TestOnlyDurationsOfRulesAreShortened(t *testing.T) {
 		{"a short window keeps enough scrapes", `increase(a[5m])`, `increase(a[10s])`},
 		{"an offset", `a - a offset 2h`, `a - a offset 2m`},
 		{"a subquery", `max_over_time(rate(a[30m])[1d:1m] offset 1h)`, `max_over_time(rate(a[30s])[24m:1s] offset 1m)`},
-		{"seconds are no duration", `time() - a > 86400`, `time() - a > 86400`},
+		{"a plain number of seconds is not shortened", `time() - a > 86400`, `time() - a > 86400`},
 	} {
 		if got, err := hasten(tc.expr); got != tc.want || err != nil {
 			t.Errorf("%s: %s becomes %s (%v), want %s", tc.name, tc.expr, got, err, tc.want)
@@ -37,7 +37,7 @@ func TestOnlyDurationsOfRulesAreShortened(t *testing.T) {
           labels: {severity: page}
 `
 	if got, err := hastenRules([]byte(shipped)); string(got) != want || err != nil {
-		t.Errorf("the file becomes, with the error %v:\n%s", err, got)
+		t.Errorf("hastenRules returned the error %v and:\n%s\nwant:\n%s", err, got, want)
 	}
 }
 
@@ -83,7 +83,7 @@ scrape_configs:
 		"targets without a job": {"estorajed": {}, "other": {}},
 	} {
 		if _, err := retarget([]byte(shipped), targets); err == nil {
-			t.Errorf("%s is no error", name)
+			t.Errorf("%s was accepted; want an error", name)
 		}
 	}
 }

@@ -26,7 +26,7 @@ const (
 	traced = "0.2"
 )
 
-// A rig is everything that runs: the cluster with its balancer, and the programs that observe it.
+// A rig holds all processes of a test: the cluster with its balancer, and the programs that observe it.
 type rig struct {
 	t          *testing.T
 	dir        string
@@ -52,7 +52,7 @@ func program(t *testing.T, name string) string {
 	return path
 }
 
-// newRig starts everything. It all ends with the test.
+// newRig starts all processes of the rig. They are killed when the test ends.
 func newRig(t *testing.T) *rig {
 	t.Helper()
 	r := &rig{t: t, dir: t.TempDir()}
@@ -76,7 +76,7 @@ func newRig(t *testing.T) *rig {
 		}
 		alerts, err := r.firing(ctx) // some alerts fire until the first scrape
 		if err == nil && len(alerts) > 0 {
-			err = fmt.Errorf("%v fire from the beginning", alerts)
+			err = fmt.Errorf("the alerts %v are firing before the test has started", alerts)
 		}
 		return err
 	})
@@ -129,7 +129,8 @@ func (r *rig) startCluster(nodes int, flags ...string) {
 		if _, err := security.Issue(certs, []security.Holder{{Name: name, Hosts: []string{d.Host}}}); err != nil {
 			r.t.Fatal(err)
 		}
-		d.Flags = append(d.Flags, "-certs="+filepath.Join(certs, name), "-tls=optional") // all here speaks plain text, but certificates have a metric
+		// The test uses plain text. The nodes get certificates only so that the certificate metric has data.
+		d.Flags = append(d.Flags, "-certs="+filepath.Join(certs, name), "-tls=optional")
 	}
 	for i, d := range c.Nodes {
 		r.ended(harness.NodeName(i), &d.Process)
@@ -157,7 +158,7 @@ func (r *rig) startBalancer(collector, admin string) {
 	r.balancer = b
 }
 
-// startPrometheus starts Prometheus at an address. It reads all nodes and these balancers.
+// startPrometheus starts Prometheus at an address. It scrapes all nodes and the given balancers.
 func (r *rig) startPrometheus(address string, balancers map[string]string) {
 	r.t.Helper()
 	nodes := map[string]string{}
@@ -185,19 +186,20 @@ func (r *rig) startPrometheus(address string, balancers map[string]string) {
 	r.metrics = prometheus.NewAPI(client)
 }
 
-// eventually fails the test unless try returns nil within the patience.
-func eventually(t *testing.T, patience time.Duration, try func(context.Context) error) {
+// eventually calls try until it returns nil, and fails the test if the timeout expires first.
+func eventually(t *testing.T, timeout time.Duration, try func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
 	if err := await(ctx, func() error { return try(ctx) }); err != nil {
-		t.Errorf("not within %v: %v", patience, err)
+		t.Errorf("timed out after %v: %v", timeout, err)
 	}
 }
 
 const pollEvery = 200 * time.Millisecond
 
-// await calls try until it returns nil, or ctx ends. Then await returns the last error that ctx did not cause.
+// await calls try until it returns nil, or ctx ends. If ctx ends first, await returns the last error that ctx did not
+// cause.
 func await(ctx context.Context, try func() error) error {
 	tick := time.NewTicker(pollEvery)
 	defer tick.Stop()

@@ -19,7 +19,8 @@ import (
 const exportWithin = 30 * time.Second
 
 // checkTrace writes through the balancer until a write is both forwarded and traced. All spans of that write must form
-// one trace. A replica forwards only writes of a contended key, so the writes follow each other without a pause.
+// one trace. A replica forwards only writes of a contended key, so the test writes one key back to back to create
+// contention.
 func (r *rig) checkTrace(t *testing.T) {
 	var id string
 	eventually(t, exportWithin, func(ctx context.Context) error {
@@ -46,22 +47,22 @@ func (r *rig) checkTrace(t *testing.T) {
 		var errs []error
 		for _, want := range []string{forwarded + synced, forwarded + "estorajed peer ask accept > estorajed peer ask accept > " + synced} {
 			if !slices.Contains(paths, want) {
-				errs = append(errs, fmt.Errorf("there is no %s", want))
+				errs = append(errs, fmt.Errorf("the span path %s is missing", want))
 			}
 		}
 		for _, path := range paths {
 			if !strings.HasPrefix(path, "caddy balance") {
-				errs = append(errs, fmt.Errorf("an orphan: %s", path))
+				errs = append(errs, fmt.Errorf("the span path %s does not start at the balancer", path))
 			}
 		}
 		if len(errs) > 0 {
-			return fmt.Errorf("trace %s: %w; it has:\n%s", id, errors.Join(errs...), strings.Join(paths, "\n"))
+			return fmt.Errorf("trace %s: %w; its span paths are:\n%s", id, errors.Join(errs...), strings.Join(paths, "\n"))
 		}
 		return nil
 	})
 }
 
-// checkExemplar follows an exemplar as Grafana does, by its label trace_id.
+// checkExemplar checks that an exemplar leads to a trace in Jaeger. Like Grafana, it uses the label trace_id.
 func (r *rig) checkExemplar(t *testing.T) {
 	const expr = "estorajed_http_request_duration_seconds_bucket"
 	eventually(t, exportWithin, func(ctx context.Context) error {

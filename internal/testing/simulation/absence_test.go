@@ -20,14 +20,15 @@ type absence struct {
 	twice       bool          // it goes away once more before its copies are repaired
 }
 
-// A contact is what happens first to the copies of the returned node.
+// A contact is the first operation that touches the node's copies after the node returns.
 type contact struct {
 	name string
 	run  func(s *script)
 }
 
 // TestDeletedKeysStayDeletedAfterAYearsAbsence checks that a returned node cannot bring back what was deleted
-// meanwhile. Deleted data leaves every disk, but not before the node is back.
+// meanwhile. All traces of a deleted key must disappear from every disk, but its tombstone must stay until the node is
+// back.
 func TestDeletedKeysStayDeletedAfterAYearsAbsence(t *testing.T) {
 	absences := []absence{
 		{name: "crashed", crashes: true},
@@ -57,7 +58,7 @@ func TestDeletedKeysStayDeletedAfterAYearsAbsence(t *testing.T) {
 					first.run(s)
 					s.repair()
 					s.purgeAll()
-					s.waitUntil("what is deleted is on no disk", s.findRemains)
+					s.waitUntil("no disk has a trace of a deleted key", s.findRemains)
 					s.deliverLateMessages()
 					s.recreateKeys()
 					s.finalCheck()
@@ -108,7 +109,7 @@ func (s *script) passYear(how absence) {
 		}
 	}
 	if s.skipped < 365*24*time.Hour {
-		s.t.Fatalf("only %v have passed", s.skipped)
+		s.t.Fatalf("only %v have passed, want a year", s.skipped)
 	}
 }
 
@@ -123,13 +124,13 @@ func (s *script) passMonth() {
 	for key, c := range s.checkers {
 		for _, n := range s.others {
 			if rec := s.stored(n, key); rec.Present() != (s.want[key] != 0) || rec.Ballot.IsZero() && c.chosen.Kind == register.Tombstone {
-				s.t.Fatalf("%v holds a %v of %s, which is to be a tombstone until %v is back", n.id, rec.Kind, c.key, s.lost.id)
+				s.t.Fatalf("%v holds a %v of %s; want live keys to keep their value, and deleted keys their tombstone until %v is back", n.id, rec.Kind, c.key, s.lost.id)
 			}
 		}
 	}
 }
 
-// repairAndPurge has each of these nodes repair and purge every key.
+// repairAndPurge makes each of the given nodes repair and purge every key.
 func (s *script) repairAndPurge(nodes []*node) {
 	for _, c := range s.checkers {
 		for _, n := range nodes {
@@ -145,7 +146,7 @@ func (s *script) repairAndPurge(nodes []*node) {
 func (s *script) bringBack(how absence) {
 	s.returnNode(how)
 	if how.twice {
-		s.do(s.lost, kept, read) // a read of another key might settle it
+		s.do(s.lost, kept, read) // reading any other key might update the node's outdated copy
 		s.checkOldCopies()
 		s.goAway(s.lost, !how.crashes, false)
 		for range 3 {
@@ -176,12 +177,13 @@ func (s *script) checkOldCopies() {
 	s.t.Helper()
 	for key := range scriptKeys {
 		if got, want := s.stored(s.lost, key), s.old[key]; got.Ballot != want.Ballot || got.Kind != want.Kind {
-			s.t.Fatalf("%v comes back with a %v at %v of %s, and not with the %v at %v that it held", s.lost.id, got.Kind, got.Ballot, s.checkers[key].key, want.Kind, want.Ballot)
+			s.t.Fatalf("%v comes back with a %v at %v of %s; want the %v at %v that it held", s.lost.id, got.Kind, got.Ballot, s.checkers[key].key, want.Kind, want.Ballot)
 		}
 	}
 }
 
-// everyMajority runs do while one of the other two nodes is cut off. So each majority needs the returned node.
+// everyMajority cuts off each of the other two nodes in turn, so that a majority must include the returned node. Each
+// time, it calls the given function for both nodes that remain connected.
 func (s *script) everyMajority(do func(n *node)) {
 	for i, out := range s.others {
 		out.away = true
@@ -243,14 +245,14 @@ func (s *script) checkListings() {
 		}
 		for key, there := range listed {
 			if there != (s.want[key] != 0) {
-				s.t.Fatalf("%v lists a value of %s: %v; value %d should be there", n.id, s.checkers[key].key, there, s.want[key])
+				s.t.Fatalf("%v lists %s as having a value: %v; want value %d (0 means none)", n.id, s.checkers[key].key, there, s.want[key])
 			}
 		}
 	}
 }
 
-// purgeAll has all tombstones proven and purged. A wall clock that was ahead has carried the other nodes' hybrid clocks
-// along. They stay there until the wall clocks have caught up, so hours must pass.
+// purgeAll purges all tombstones, which can take hours of simulated time. A wall clock that was ahead has also advanced
+// the other nodes' hybrid clocks. Those clocks then stand still until the wall clocks catch up.
 func (s *script) purgeAll() {
 	s.t.Helper()
 	const turns = 10
@@ -263,7 +265,7 @@ func (s *script) purgeAll() {
 	for key, c := range s.checkers {
 		for _, n := range s.nodes {
 			if rec := s.stored(n, key); s.want[key] == 0 && !rec.Ballot.IsZero() {
-				s.t.Fatalf("%v still holds a %v of %s", n.id, rec.Kind, c.key)
+				s.t.Fatalf("%v still holds a %v of %s; want it purged", n.id, rec.Kind, c.key)
 			}
 		}
 	}
@@ -271,14 +273,15 @@ func (s *script) purgeAll() {
 	s.checkListings()
 }
 
-// findRemains names what is left of a deleted key on a disk, journals included, or returns "".
+// findRemains searches all disks, including the journals, for traces of deleted keys. It describes the first trace that
+// it finds, or returns "" if there is none.
 func (s *script) findRemains() (left string) {
 	for _, n := range s.nodes {
 		n.store.AskCheckpoint()
 		s.world.scheduleBackground(n)
 		for key, c := range s.checkers {
 			if path := s.find(n, ".", string(c.key)); path != "" && s.want[key] == 0 {
-				return fmt.Sprintf("%v has something of %s in %s", n.id, c.key, path)
+				return fmt.Sprintf("%v has a trace of %s in %s", n.id, c.key, path)
 			}
 		}
 	}
@@ -299,7 +302,8 @@ func (s *script) find(n *node, dir, text string) string {
 	return ""
 }
 
-// deliverLateMessages delivers messages from before the year: accepts of what was deleted, and Learn messages about it.
+// deliverLateMessages delivers messages that were delayed for the whole year: an Accept and a Learn with the old record
+// of each deleted key. Every node must refuse them.
 func (s *script) deliverLateMessages() {
 	s.t.Helper()
 	for key, c := range s.checkers {
@@ -321,7 +325,7 @@ func (s *script) deliverLateMessages() {
 					return ""
 				})
 				if reply != register.Refused {
-					s.t.Errorf("a late %v of %s at %v is %v", m.Phase, c.key, n.id, reply)
+					s.t.Errorf("a late %v of %s at %v got the reply %v, want a refusal", m.Phase, c.key, n.id, reply)
 				}
 			}
 		}

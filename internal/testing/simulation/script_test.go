@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// The keys of the script, by what happens to them during the year.
+// The keys of the script, named after what happens to them during the year that one node is away.
 const (
 	deleted           = iota
 	deletedTwice      // deleted, written and deleted again
@@ -20,15 +20,15 @@ const (
 	scriptKeys
 )
 
-// A script takes one node away for a year, in a world without random faults.
+// A script is a fixed scenario that takes one node away for a year, in a simulation without random faults.
 type script struct {
 	*world
 	t      *testing.T
 	lost   *node
 	others []*node
-	want   [scriptKeys]int32           // the number of the expected value; 0: none
+	want   [scriptKeys]int32           // the number of each key's expected value; 0 if the key has no value
 	old    [scriptKeys]register.Record // what the lost node held when it went away
-	began  register.Time               // the time of old as evidence
+	began  register.Time               // a time just before the absence; the Evidence of late Learn messages
 }
 
 func newScript(t *testing.T, seed uint64, lost int) *script {
@@ -48,7 +48,7 @@ func newScript(t *testing.T, seed uint64, lost int) *script {
 	s.schedulePeriodicWork()
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log("the last of its trace:\n" + strings.Join(s.trace[max(0, len(s.trace)-80):], "\n"))
+			t.Log("the end of the trace:\n" + strings.Join(s.trace[max(0, len(s.trace)-80):], "\n"))
 		}
 	})
 	return s
@@ -62,7 +62,7 @@ func (s *script) checkInvariants() {
 	}
 }
 
-// runFor lets events happen for so long.
+// runFor runs the simulation for the duration d.
 func (s *script) runFor(d time.Duration) {
 	s.t.Helper()
 	end := s.now + d
@@ -70,20 +70,20 @@ func (s *script) runFor(d time.Duration) {
 	s.checkInvariants()
 }
 
-// waitUntil lets events happen until a state is reached; ok says what is missing.
-func (s *script) waitUntil(what string, ok func() (missing string)) {
+// waitUntil runs the simulation until check returns "". Any other result of check describes what is still missing.
+func (s *script) waitUntil(what string, check func() (missing string)) {
 	s.t.Helper()
 	const limit = time.Minute
-	missing := ok()
-	for end := s.now + limit; missing != "" && s.now < end; missing = ok() {
+	missing := check()
+	for end := s.now + limit; missing != "" && s.now < end; missing = check() {
 		s.runFor(200 * time.Millisecond)
 	}
 	if missing != "" {
-		s.t.Fatalf("%s: not within %v: %s", what, limit, missing)
+		s.t.Fatalf("%s: timed out after %v: %s", what, limit, missing)
 	}
 }
 
-// do sends a client's operation to a node, and repeats it while the answer is that nothing happened.
+// do sends a client's operation to a node, and retries as long as the operation fails without any effect.
 func (s *script) do(n *node, key int, k kind) *clientOp {
 	s.t.Helper()
 	const tries = 5
@@ -101,7 +101,7 @@ func (s *script) do(n *node, key int, k kind) *clientOp {
 			return a
 		}
 	}
-	s.t.Fatalf("a %v of %s at %v got no answer %d times", k, s.checkers[key].key, n.id, tries)
+	s.t.Fatalf("a %v of %s at %v failed without effect %d times", k, s.checkers[key].key, n.id, tries)
 	return nil
 }
 
@@ -109,7 +109,7 @@ func (s *script) mustPut(n *node, key int, k kind) {
 	s.t.Helper()
 	a := s.do(n, key, k)
 	if a.result != done {
-		s.t.Fatalf("%v at %v, where value %d should be", a, n.id, s.want[key])
+		s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", a, n.id, s.want[key])
 	}
 	s.want[key] = a.value
 }
@@ -117,7 +117,7 @@ func (s *script) mustPut(n *node, key int, k kind) {
 func (s *script) mustDelete(n *node, key int) {
 	s.t.Helper()
 	if a := s.do(n, key, del); (a.result == done) != (s.want[key] != 0) {
-		s.t.Fatalf("%v at %v, where value %d should be", a, n.id, s.want[key])
+		s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", a, n.id, s.want[key])
 	}
 	s.want[key] = 0
 }
@@ -128,13 +128,13 @@ func (s *script) checkReads(nodes ...*node) {
 	for key := range scriptKeys {
 		for _, n := range nodes {
 			if a := s.do(n, key, read); a.got != s.want[key] {
-				s.t.Fatalf("%v at %v, where value %d should be", a, n.id, s.want[key])
+				s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", a, n.id, s.want[key])
 			}
 		}
 	}
 }
 
-// stored returns what a node's store holds of a key.
+// stored returns the key's record in the node's store.
 func (s *script) stored(n *node, key int) register.Record {
 	s.t.Helper()
 	rec, err := n.store.Head(s.checkers[key].key)

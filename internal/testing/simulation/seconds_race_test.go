@@ -2,4 +2,6 @@
 
 package simulation
 
-const defaultSeconds = 15 // shorter, because the race detector slows the steps and they test nothing new
+// defaultSeconds is how long TestSimulation runs by default. It is shorter under the race detector, which slows the
+// simulation down without testing anything new.
+const defaultSeconds = 15

@@ -2,4 +2,5 @@
 
 package simulation
 
-const defaultSeconds = 20 // `make simulate` takes longer
+// defaultSeconds is how long TestSimulation runs by default. `make simulate` runs it for longer.
+const defaultSeconds = 20

@@ -15,14 +15,14 @@ import (
 )
 
 var (
-	simSeed    = flag.Uint64("seed", 0, "replay one run of TestSimulation")
-	simBase    = flag.Uint64("base", 0, "the first seed of TestSimulation; 0: of the clock")
+	simSeed    = flag.Uint64("seed", 0, "replay the run of TestSimulation that has this seed")
+	simBase    = flag.Uint64("base", 0, "the first seed of TestSimulation; 0 derives it from the current time")
 	simSeconds = flag.Int("seconds", defaultSeconds, "how long TestSimulation looks for a failure")
-	simSeeds   = flag.Uint64("seeds", 1<<62, "how many seeds TestSimulation looks at, at most")
-	simProfile = flag.String("profile", "", "the profile of all runs; none: each seed draws its own")
+	simSeeds   = flag.Uint64("seeds", 1<<62, "the maximum number of seeds that TestSimulation runs")
+	simProfile = flag.String("profile", "", "the fault profile of all runs; if empty, each seed picks one at random")
 )
 
-// TestSimulation checks that whatever fails, each key behaves like a single copy, and no client gets a false answer.
+// TestSimulation checks that, under any faults, each key behaves like a single copy and no client gets a wrong answer.
 func TestSimulation(t *testing.T) {
 	if *simSeed != 0 {
 		replay(t, *simSeed)
@@ -38,14 +38,14 @@ func TestSimulation(t *testing.T) {
 	if *simProfile == "" && total.Seeds > 2000 {
 		for f, n := range total.faults {
 			if n == 0 {
-				t.Errorf("the runs did too little to prove anything: no %v", fault(f))
+				t.Errorf("the runs covered too few cases: no %v", fault(f))
 			}
 		}
 		if total.Overwrites < total.Seeds/50 || total.MajorityDamaged < total.Seeds/50 || total.Rewrites == 0 {
-			t.Errorf("the runs did too little to prove anything: %d copies damaged beyond a minority, %d blind writes, %d keys written anew after the faults", total.MajorityDamaged, total.Overwrites, total.Rewrites)
+			t.Errorf("the runs covered too few cases: %d copies damaged beyond a minority, %d blind writes, %d keys rewritten after the faults", total.MajorityDamaged, total.Overwrites, total.Rewrites)
 		}
 		if least := total.Seeds / 50; total.Cleared < least || total.Scrubs < least || total.RefusedClearings == 0 {
-			t.Errorf("the runs did too little to prove anything: %d leaves cleared, %d clearings refused, %d scrubs", total.Cleared, total.RefusedClearings, total.Scrubs)
+			t.Errorf("the runs covered too few cases: %d leaves cleared, %d clearings refused, %d scrubs", total.Cleared, total.RefusedClearings, total.Scrubs)
 		}
 	}
 }
@@ -103,7 +103,7 @@ func replay(t *testing.T, seed uint64) {
 	if *simSeed != 0 {
 		t.Log("\n" + strings.Join(w.trace, "\n"))
 	} else {
-		t.Log("the last of its trace:\n" + strings.Join(w.trace[max(0, len(w.trace)-shown):], "\n"))
+		t.Log("the end of the trace:\n" + strings.Join(w.trace[max(0, len(w.trace)-shown):], "\n"))
 	}
 	t.Log("\n" + w.counts.String())
 	if w.violation == "" {
@@ -112,9 +112,9 @@ func replay(t *testing.T, seed uint64) {
 	t.Errorf("seed %d: %s", seed, w.violation)
 	files, err := w.drawHistories(os.TempDir())
 	if err != nil {
-		t.Errorf("no picture: %v", err)
+		t.Errorf("cannot visualize the histories: %v", err)
 	}
-	t.Logf("porcupine's pictures: %s", strings.Join(files, " "))
+	t.Logf("porcupine's visualizations: %s", strings.Join(files, " "))
 }
 
 // TestSimulationIsDeterministic checks that a seed gives the same run each time. Otherwise a replay would be useless.

@@ -10,13 +10,13 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/mutation"
 )
 
-// A mutant is a deliberate bug in the concurrent code. The random faults must find it within minutes.
+// A mutant is a deliberate bug in the concurrent code. TestVirtual must catch it within minutes.
 type mutant struct {
 	name    string
 	changes []mutation.Change
 }
 
-// one returns a mutant's only change.
+// one returns the change list for a mutant that needs a single replacement.
 func one(file, before, after string) []mutation.Change {
 	return []mutation.Change{{File: file, Old: before, New: after}}
 }
@@ -51,14 +51,14 @@ var mutants = []mutant{
 	}
 	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
 `)},
-	{"a lost coordinator counts as one that began nothing", one(entering, "	if h.err != nil {\n		if current {\n", `	if h.err != nil {
+	{"a coordinator that stops answering is assumed not to have started the write", one(entering, "	if h.err != nil {\n		if current {\n", `	if h.err != nil {
 		p.Answer(h.turn, register.Report{Err: register.ErrUnreachable})
 		if false {
 `)},
 	{"a client that disconnects ends a write whose accepts were sent", one(carrying, "	if r.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
 	{"a read returns the bytes of any version that it opened", one(reading, "own.body != nil && own.record.Version == state.Version", "own.body != nil")},
-	{"a value continues with the bytes of another version", one("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
-	{"a value is given up although a record names it", []mutation.Change{
+	{"an interrupted read resumes with the bytes of another version", one("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
+	{"a staged value is removed although a record refers to it", []mutation.Change{
 		{File: staging, Old: "	since  time.Time\n", New: "	since  time.Time\n	name   string\n"},
 		{File: staging, Old: "	delete(s.staged, it.Rec.Value.Stage)\n", New: ""},
 		{File: staging, Old: "	name := stagePath(it.Rec.Value.Stage)\n", New: "	name := stagePath(it.Rec.Value.Stage)\n	st.name = name\n"},
@@ -66,10 +66,10 @@ var mutants = []mutant{
 		{File: "coordinator/stage.go", Old: "time.AfterFunc(2*c.patience, func() {", New: "time.AfterFunc(0, func() {"},
 	}},
 	{"a staged value without a record is never removed", one("store/run.go", "		s.expireStaged()\n", "")},
-	{"a writer that gives up waiting takes the key's turn with it", one("coordinator/turns.go", "	if i < 0 {\n		t.leave(k)\n	}\n", "	if i >= 0 {\n		return\n	}\n")},
+	{"a writer that gives up waiting never releases the key's lock", one("coordinator/turns.go", "	if i < 0 {\n		t.leave(k)\n	}\n", "	if i >= 0 {\n		return\n	}\n")},
 }
 
-// TestMutants checks that each of these bugs is caught.
+// TestMutants checks that every mutant is caught.
 func TestMutants(t *testing.T) {
 	caught := regexp.MustCompile(`after (\d+) seeds seed \d+ fails`)
 	broken := regexp.MustCompile(`BROKEN: (.*)`)

@@ -13,17 +13,18 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A frozen node delays other nodes' requests by a second at most. Once it is noticed, it delays none.
+// A frozen node delays other nodes' requests by a second at most. Once the other nodes have detected that it is down,
+// it causes no further delay.
 func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 	const (
 		aSecond   = time.Second
-		inPassing = 50 * ms // the time of a request, with messages of 2 ms and syncs of 1 ms
+		inPassing = 50 * ms // limit for an undelayed request, if a message takes 2 ms and a sync 1 ms
 		noticed   = downAfter + 2*pulse
 	)
 	for _, silent := range []int{0, 1, 2} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(uint64(silent), profile{nodes: 3, replicas: 3, keys: 1, delay: 2 * ms, sync: ms, tombstones: time.Minute}, NewCounts())
-			w.over.Store(true) // there are no other faults
+			w.over.Store(true) // disables the random faults
 			w.live(func() {
 				w.machines[silent].standStill(4 * time.Second)
 				gone := time.Now()
@@ -32,7 +33,7 @@ func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 					if i == silent {
 						continue
 					}
-					for n := range 20 { // each has a key of its own, so that only the silent node can delay it
+					for n := range 20 { // each client has its own key, so only the frozen node can delay it
 						load.Go(func() {
 							c := &client{world: w, id: 1, rng: newRNG(1)}
 							for turn := 0; time.Since(gone) < 3*time.Second; turn++ {
@@ -49,7 +50,7 @@ func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 									most = inPassing
 								}
 								if took := time.Since(began); err != nil || took > most {
-									t.Errorf("%s at %v, %v after %v fell silent, took %v, at most %v is right; %v",
+									t.Errorf("%s at %v, started %v after %v froze, took %v; want at most %v and no error (error: %v)",
 										what, s.id, began.Sub(gone), w.machines[silent].id, took, most, err)
 								}
 							}

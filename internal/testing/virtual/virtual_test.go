@@ -17,21 +17,22 @@ import (
 )
 
 var (
-	seedFlag    = flag.Uint64("seed", 0, "try one seed of TestVirtual")
-	baseFlag    = flag.Uint64("base", 0, "the first seed of TestVirtual; 0: of the clock")
+	seedFlag    = flag.Uint64("seed", 0, "run TestVirtual with this seed only")
+	baseFlag    = flag.Uint64("base", 0, "the first seed of TestVirtual; 0 derives it from the current time")
 	secondsFlag = flag.Int("seconds", 12, "how long TestVirtual looks for a failure")
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// judgePatience limits porcupine's work on one run. It takes milliseconds.
+// judgePatience is the timeout for the linearizability check of one run. The check normally takes milliseconds.
 const judgePatience = 20 * time.Second
 
-// longer is by what factor TestVirtual may exceed its time until everything that Everything names has happened.
+// TestVirtual keeps running past -seconds until each event listed by Everything has occurred. The total time is limited
+// to -seconds multiplied by this factor.
 const longer = 10
 
-// TestVirtual checks that whatever fails around the pure state machines, each key behaves like a single copy. When the
-// faults are over, nothing may be left of them.
+// TestVirtual checks that each key behaves like a single copy when faults hit the concurrent code around the pure state
+// machines. Once the faults end, the cluster must recover completely.
 func TestVirtual(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // runs are short and leave much garbage
 	counts := NewCounts()
@@ -47,10 +48,10 @@ func TestVirtual(t *testing.T) {
 	}
 	t.Logf("from seed %d, %d seeds: %v", base, seeds, counts)
 	if t.Failed() {
-		t.Fatalf("after %d seeds seed %d fails; it fails again most likely with: make simulate-virtual SEED=%d", seeds, base+seeds-1, base+seeds-1)
+		t.Fatalf("after %d seeds seed %d fails; you can probably reproduce it with: make simulate-virtual SEED=%d", seeds, base+seeds-1, base+seeds-1)
 	}
 	if m := missing(counts); len(m) > 0 {
-		t.Errorf("the runs did not do enough to prove anything: no %s", strings.Join(m, ", no "))
+		t.Errorf("the runs covered too few cases: no %s", strings.Join(m, ", no "))
 	}
 }
 
@@ -64,7 +65,7 @@ func missing(counts *Counts) (what []string) {
 	return what
 }
 
-// try runs one seed and judges its history.
+// try runs one seed and checks that its history is linearizable.
 func try(t *testing.T, seed uint64, counts *Counts) {
 	var w *world
 	began := time.Now()
@@ -77,9 +78,9 @@ func try(t *testing.T, seed uint64, counts *Counts) {
 		w.broken = append(w.broken, err.Error())
 		picture := filepath.Join(os.TempDir(), "estorajed-virtual.html")
 		if err := history.Draw(w.history, judgePatience, picture); err != nil {
-			t.Errorf("no picture: %v", err)
+			t.Errorf("cannot visualize the history: %v", err)
 		}
-		t.Logf("porcupine's picture: %s", picture)
+		t.Logf("porcupine's visualization: %s", picture)
 	}
 	if len(w.broken) > 0 {
 		t.Errorf("seed %d, %+v: BROKEN: %s", seed, w.p, strings.Join(w.broken, "\n"))

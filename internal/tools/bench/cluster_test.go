@@ -21,7 +21,7 @@ func TestCostsFromMetrics(t *testing.T) {
 	}}
 	c, err := s.told("mallocs 5\nbytes{to=\"1\"} 6\nbytes{to=\"2\"} 7\n")
 	if err != nil || c[allocations] != 5 || c[bytesBetween] != 7 || c[roundTrips] != 18 {
-		t.Errorf("told = %v, %v", c, err)
+		t.Errorf("costs from the metrics = %v, %v; want 5 allocations, 7 bytes and 18 round trips", c, err)
 	}
 	for _, kind := range []int{cpuMillis, syncs} {
 		if !math.IsNaN(c[kind]) {

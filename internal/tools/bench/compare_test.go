@@ -15,14 +15,14 @@ func TestMedian(t *testing.T) {
 		{"one", []float64{3}, 3},
 		{"odd, unsorted", []float64{9, 1, 5}, 5},
 		{"even", []float64{4, 1, 3, 2}, 2.5},
-		{"one wild round does not count", []float64{10, 11, 12, 11, 9000}, 11},
+		{"an outlier has no effect", []float64{10, 11, 12, 11, 9000}, 11},
 	} {
 		if got := median(tc.values); got != tc.want {
 			t.Errorf("%s: median(%v) = %v, want %v", tc.name, tc.values, got, tc.want)
 		}
 	}
 	if got := median(nil); !math.IsNaN(got) {
-		t.Errorf("median of nothing = %v, want NaN", got)
+		t.Errorf("median(nil) = %v, want NaN", got)
 	}
 }
 
@@ -30,7 +30,7 @@ func TestMedianLeavesItsInputAlone(t *testing.T) {
 	values := []float64{3, 1, 2}
 	median(values)
 	if values[0] != 3 || values[1] != 1 || values[2] != 2 {
-		t.Errorf("the values are %v now", values)
+		t.Errorf("median changed its input to %v, want [3 1 2]", values)
 	}
 }
 
@@ -45,13 +45,13 @@ func TestPercentile(t *testing.T) {
 		share  float64
 		want   time.Duration
 	}{
-		{"nothing", nil, 0.5, 0},
+		{"no values", nil, 0.5, 0},
 		{"one value is every percentile", hundred[:1], 0.99, 1},
-		{"half of a hundred", hundred, 0.5, 50},
-		{"99 of a hundred", hundred, 0.99, 99},
-		{"all", hundred, 1, 100},
-		{"none", hundred, 0, 1},
-		{"99 of ten is the last", hundred[:10], 0.99, 10},
+		{"p50 of 100 values", hundred, 0.5, 50},
+		{"p99 of 100 values", hundred, 0.99, 99},
+		{"p100 is the largest value", hundred, 1, 100},
+		{"p0 is the smallest value", hundred, 0, 1},
+		{"p99 of 10 values is the largest", hundred[:10], 0.99, 10},
 	} {
 		if got := percentile(tc.sorted, tc.share); got != tc.want {
 			t.Errorf("%s: percentile(%v) = %v, want %v", tc.name, tc.share, got, tc.want)

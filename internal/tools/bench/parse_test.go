@@ -11,10 +11,10 @@ func TestComplete(t *testing.T) {
 		whole, faulty    bool
 	}{
 		{"nothing yet", "GET", "", false, false},
-		{"half a head", "GET", head[:40], false, false},
+		{"half a header", "GET", head[:40], false, false},
 		{"half a value", "GET", head + "ab", false, false},
 		{"whole", "GET", head + "abc", true, false},
-		{"more than one", "GET", head + "abcH", false, true},
+		{"extra bytes after the response", "GET", head + "abcH", false, true},
 		{"the wrong length", "GET", "HTTP/1.1 200 OK\r\nContent-Length: 0\r\n\r\n", false, true},
 		{"not found", "GET", "HTTP/1.1 404 Not Found\r\nContent-Length: 0\r\n\r\n", false, true},
 		{"chunked", "GET", "HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked\r\n\r\n", false, true},
@@ -39,7 +39,7 @@ func TestTurnedAway(t *testing.T) {
 		"HTTP/1.1 504 Gateway Timeout\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n":     false,
 	} {
 		if got := turnedAway([]byte(in)); got != want {
-			t.Errorf("%q: %v", in, got)
+			t.Errorf("turnedAway(%q) = %v, want %v", in, got, want)
 		}
 	}
 }
@@ -47,7 +47,7 @@ func TestTurnedAway(t *testing.T) {
 func TestCompleteAllocatesNothing(t *testing.T) {
 	in := []byte("HTTP/1.1 201 Created\r\nEtag: \"1-1\"\r\nContent-Length: 0\r\n\r\n")
 	if n := testing.AllocsPerRun(100, func() { _, _ = complete(in, "POST", 0) }); n > 0 {
-		t.Errorf("%v allocations", n)
+		t.Errorf("%v allocations, want 0", n)
 	}
 }
 
@@ -76,7 +76,7 @@ mallocs 12
 		}
 	}
 	if _, _, err := total("mallocs many\n", "mallocs", ""); err == nil {
-		t.Error("a value that is no number is no error")
+		t.Error("a non-numeric value was accepted; want an error")
 	}
 }
 
@@ -92,6 +92,6 @@ func TestTotalCalls(t *testing.T) {
 		t.Errorf("totalCalls = %v, %v; want 2017", n, err)
 	}
 	if _, err := totalCalls("strace: nothing\n"); err == nil {
-		t.Error("a table without a total is no error")
+		t.Error("a table without a total was accepted; want an error")
 	}
 }

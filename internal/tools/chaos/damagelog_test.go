@@ -18,15 +18,16 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A filed is a record that a test's node has as a file.
+// The type filed describes the record in a test node's key file.
 type filed struct {
-	ballot    int // 0: none
+	ballot    int // 0 if there is no record
 	tombstone bool
 }
 
 const damagedKey = key.Key("cold/0")
 
-// holding returns a node with that record of damagedKey. Its metrics report so many suspect leaves.
+// holding returns a node that stores the record f for damagedKey. The node's metrics report *suspects as the number of
+// suspect leaves.
 func holding(t *testing.T, number int, f filed, suspects *int) *member {
 	t.Helper()
 	metrics := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -39,7 +40,7 @@ func holding(t *testing.T, number int, f filed, suspects *int) *member {
 	return m
 }
 
-// writes lets a store write the file of a record.
+// writes runs a store in the node's data directory to write f to the key file of damagedKey.
 func (m *member) writes(t *testing.T, f filed) {
 	t.Helper()
 	files, err := disk.Open(m.DataPath)
@@ -64,7 +65,7 @@ func (m *member) writes(t *testing.T, f filed) {
 			t.Error(err)
 		}
 	}
-	stop() // at its end the store writes the files that are still missing
+	stop() // on shutdown, the store writes all pending key files
 	if err := <-done; err != nil {
 		t.Fatal(err)
 	}
@@ -86,12 +87,12 @@ func TestCheckRepaired(t *testing.T) {
 	}{
 		{"a file that is missing", filed{ballot: 5}, remove, filed{}, 0, false},
 		{"a file that is missing everywhere", filed{}, remove, filed{}, 0, true},
-		{"a file that holds something else", filed{ballot: 5}, func(t *testing.T, path string) {
+		{"a truncated file", filed{ballot: 5}, func(t *testing.T, path string) {
 			if err := os.Truncate(path, 3); err != nil {
 				t.Fatal(err)
 			}
 		}, filed{}, 0, false},
-		{"a file that is back", filed{ballot: 5}, remove, filed{ballot: 6}, 0, true},
+		{"a file that was restored", filed{ballot: 5}, remove, filed{ballot: 6}, 0, true},
 		{"a key that was deleted meanwhile", filed{ballot: 6, tombstone: true}, remove, filed{ballot: 6, tombstone: true}, 0, true},
 		{"a record older than the one that was damaged", filed{ballot: 5}, remove, filed{ballot: 4}, 0, false},
 		{"a leaf that is still suspect", filed{ballot: 5}, remove, filed{ballot: 6}, 1, false},
@@ -101,7 +102,7 @@ func TestCheckRepaired(t *testing.T) {
 			m, other := holding(t, 0, filed{ballot: 5}, &tc.suspects), holding(t, 1, tc.other, &none)
 			found, bad, err := examineAll(m.DataPath)
 			if err != nil || len(found) != 1 || len(bad) > 0 {
-				t.Fatalf("found %v, bad %v, %v", found, bad, err)
+				t.Fatalf("found %v, bad %v, %v; want exactly one intact key file", found, bad, err)
 			}
 			tc.damageFiles(t, filepath.Join(m.DataPath, found[0].name))
 			m.writes(t, tc.anew)
@@ -138,6 +139,6 @@ func TestPartitionIsDamagedAtOneNodeAtATime(t *testing.T) {
 		}
 	}
 	if of := h.of(1); of("keys/p0311.g1/k-a") || !h.of(0)("keys/p0311.g1/k-a") {
-		t.Error("what was damaged at one node counts at another")
+		t.Error("a file damaged at node 0 is attributed wrongly; want it reported for node 0 only")
 	}
 }

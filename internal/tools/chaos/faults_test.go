@@ -16,7 +16,7 @@ func TestCuts(t *testing.T) {
 	for _, tc := range []struct {
 		kind  kind
 		nodes []int
-		want  string // of three nodes: a>b if b does not hear a
+		want  string // the cut links among three nodes; a>b means that traffic from a to b is dropped
 	}{
 		{isolated, []int{0}, "[0>1 0>2 1>0 2>0]"},
 		{deaf, []int{0}, "[1>0 2>0]"},
@@ -55,7 +55,7 @@ func TestDamageFileChangesEveryFile(t *testing.T) {
 			t.Fatal(err)
 		}
 		if bytes.Equal(left, whole) {
-			t.Errorf("%s: the file is as it was", what)
+			t.Errorf("%s: the file is unchanged; want it damaged", what)
 		}
 	}
 }

@@ -26,12 +26,12 @@ func TestSuspicious(t *testing.T) {
 		errors bool
 		want   []string
 	}{
-		{"nothing", "", false, nil},
-		{"an error without a reason", fine + "\n" + bad + "\n", false, []string{bad}},
-		{"an error with a reason", fine + "\n" + bad + "\n", true, nil},
-		{"of a file that was damaged", damagedCopy + "\n" + bad + "\n", false, []string{bad}},
-		{"of a folder in which one was damaged", doubt + "\n" + other + "\n", false, []string{other}},
-		{"a panic has no reason", panic + "\n" + bad + "\n", true, []string{panic}},
+		{"an empty log", "", false, nil},
+		{"an error while errors are not allowed", fine + "\n" + bad + "\n", false, []string{bad}},
+		{"an error while errors are allowed", fine + "\n" + bad + "\n", true, nil},
+		{"an error about a deliberately damaged file", damagedCopy + "\n" + bad + "\n", false, []string{bad}},
+		{"an error about the folder of a damaged file", doubt + "\n" + other + "\n", false, []string{other}},
+		{"a panic is never allowed", panic + "\n" + bad + "\n", true, []string{panic}},
 	} {
 		if got := suspicious(tc.log, tc.errors, h.of(0)); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: %q, want %q", tc.name, got, tc.want)
@@ -51,12 +51,12 @@ func TestOnlyWrittenSegmentsAreListed(t *testing.T) {
 	}
 	write("0000000000000001", "")
 	if _, err := segments(dir); !errors.Is(err, errUnwritten) {
-		t.Errorf("of an empty segment: %v", err)
+		t.Errorf("with only an empty segment: got %v, want errUnwritten", err)
 	}
 	write("0000000000000002", "a\x00b")
 	write("0000000000000003", "c")
 	want := []segment{{"journal/0000000000000002", 3}, {"journal/0000000000000003", 1}}
 	if got, err := segments(dir); err != nil || !slices.Equal(got, want) {
-		t.Errorf("%v, %v, want %v", got, err, want)
+		t.Errorf("segments = %v, %v; want %v", got, err, want)
 	}
 }

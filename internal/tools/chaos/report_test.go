@@ -28,14 +28,14 @@ func TestLongestPause(t *testing.T) {
 	}{
 		{"no requests", nil, 0},
 		{"nothing succeeded", []seen{{12, "e/0/0", harness.Failed, true}}, 10},
-		{"the last success was before", []seen{{9, "e/0/0", harness.OK, true}, {15, "e/0/0", harness.Unknown, true}}, 10},
+		{"the last success was before the interval", []seen{{9, "e/0/0", harness.OK, true}, {15, "e/0/0", harness.Unknown, true}}, 10},
 		{"a refusal is an answer", []seen{{12, "e/0/0", harness.OK, true}, {16, "e/0/0", harness.Refused, true}, {19, "e/0/0", harness.OK, true}}, 4},
-		{"in any order", []seen{{19, "e/0/0", harness.OK, true}, {12, "e/0/0", harness.OK, true}}, 7},
-		{"the end counts", []seen{{11, "e/0/0", harness.OK, true}, {14, "e/0/0", harness.OK, true}}, 6},
-		{"what came after ends it", []seen{{11, "e/0/0", harness.OK, true}, {30, "e/0/0", harness.OK, true}}, 9},
-		{"one key of two", []seen{{11, "e/0/0", harness.OK, true}, {19, "e/0/0", harness.OK, true}, {19, "e/1/0", harness.OK, true}}, 9},
-		{"a successor of a key", []seen{{14, "e/0/0", harness.OK, true}, {18, "e/0/1", harness.OK, true}}, 4},
-		{"a node that is struck", []seen{{12, "e/0/0", harness.OK, true}, {16, "e/0/0", harness.OK, false}}, 8},
+		{"unsorted requests", []seen{{19, "e/0/0", harness.OK, true}, {12, "e/0/0", harness.OK, true}}, 7},
+		{"a pause at the end of the interval counts", []seen{{11, "e/0/0", harness.OK, true}, {14, "e/0/0", harness.OK, true}}, 6},
+		{"a pause is cut off at the end of the interval", []seen{{11, "e/0/0", harness.OK, true}, {30, "e/0/0", harness.OK, true}}, 9},
+		{"the longest pause of two keys counts", []seen{{11, "e/0/0", harness.OK, true}, {19, "e/0/0", harness.OK, true}, {19, "e/1/0", harness.OK, true}}, 9},
+		{"a key and its successor count as one", []seen{{14, "e/0/0", harness.OK, true}, {18, "e/0/1", harness.OK, true}}, 4},
+		{"requests to a faulty node are ignored", []seen{{12, "e/0/0", harness.OK, true}, {16, "e/0/0", harness.OK, false}}, 8},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var list []clientRequest
@@ -43,7 +43,7 @@ func TestLongestPause(t *testing.T) {
 				list = append(list, clientRequest{harness.Request{Key: s.key, Ended: at(s.at), Result: s.result}, s.unaffected})
 			}
 			if got := longestPause(list, at(from), at(to)); got != time.Duration(tc.want*float64(time.Second)) {
-				t.Errorf("%v, want %v s", got, tc.want)
+				t.Errorf("longestPause = %v, want %v s", got, tc.want)
 			}
 		})
 	}
@@ -79,6 +79,6 @@ func TestReport(t *testing.T) {
 	b.Reset()
 	r.write(&b)
 	if !strings.Contains(b.String(), "- **BROKEN**: key k is lost\n") || strings.Contains(b.String(), "no promise was broken") {
-		t.Errorf("the report does not tell what is broken:\n%s", b.String())
+		t.Errorf("the report does not show the violation, or still claims success:\n%s", b.String())
 	}
 }

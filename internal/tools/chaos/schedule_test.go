@@ -14,14 +14,14 @@ func TestScheduleIsDeterministic(t *testing.T) {
 	for n := range 100 {
 		x, y := a.next(), b.next()
 		if !reflect.DeepEqual(x, y) {
-			t.Fatalf("step %d is %v and %v", n, x, y)
+			t.Fatalf("step %d differs between two schedules with the same seed: %v and %v", n, x, y)
 		}
 		if !reflect.DeepEqual(x, other.next()) {
 			differ++
 		}
 	}
 	if differ < 90 {
-		t.Errorf("of 100 steps %d differ between two seeds", differ)
+		t.Errorf("only %d of 100 steps differ between two seeds, want at least 90", differ)
 	}
 }
 
@@ -30,7 +30,7 @@ func TestScheduleUsesEachKindBeforeRepeating(t *testing.T) {
 	for round := range 3 {
 		seen := map[kind]bool{}
 		if owes := s.incomplete(); owes != (round == 0) {
-			t.Errorf("round %d: common kinds are still to come: %v", round, owes)
+			t.Errorf("round %d: incomplete() = %v, want true in round 0 only", round, owes)
 		}
 		s.shuffle()
 		for n := 1; len(s.deck) > 0; n++ {
@@ -38,7 +38,7 @@ func TestScheduleUsesEachKindBeforeRepeating(t *testing.T) {
 				seen[f.kind] = true
 			}
 			if n == len(common()) && len(seen) < n {
-				t.Errorf("round %d begins with %v", round, seen)
+				t.Errorf("round %d starts with only the kinds %v; want a different kind in each of its first steps", round, seen)
 			}
 		}
 		for _, k := range append(single(), beyond()...) {
@@ -59,7 +59,7 @@ func TestPartsCoverTheWholeSchedule(t *testing.T) {
 			}
 		}
 		if s.dealt > 10 || len(s.deck) > 0 {
-			t.Errorf("part %d owes %d steps and has %d more", n+1, s.dealt, len(s.deck))
+			t.Errorf("part %d required %d steps and has %d left; want at most 10 and 0", n+1, s.dealt, len(s.deck))
 		}
 	}
 	for _, k := range append(single(), beyond()...) {
@@ -69,33 +69,33 @@ func TestPartsCoverTheWholeSchedule(t *testing.T) {
 	}
 }
 
-// Unless a step is marked as beyond, each key must keep two of its three replicas, with their copies, that hear each
-// other.
+// During a step, two of each key's three replicas must keep their copies and be able to reach each other. The exception
+// is a step with step.beyond set, during which the cluster may refuse requests.
 func TestUnmarkedStepsKeepAQuorum(t *testing.T) {
 	for seed := range uint64(200) {
 		s := newSchedule(seed, 5, "", rotation.Part{})
 		for range 40 {
 			st := s.next()
 			if missing := len(st.struck()); !st.beyond && missing > 1 {
-				t.Errorf("seed %d: %d nodes are missing: %v", seed, missing, st)
+				t.Errorf("seed %d: %d nodes are affected, want at most 1: %v", seed, missing, st)
 			}
 			all := map[int]bool{}
 			for _, f := range st.faults {
 				for _, node := range f.nodes {
 					if all[node] || node < 0 || node >= 5 {
-						t.Errorf("seed %d: node %d is struck twice, or is none: %v", seed, node+1, st)
+						t.Errorf("seed %d: node %d has two faults, or does not exist: %v", seed, node+1, st)
 					}
 					all[node] = true
 				}
 				if f.kind == balancerKilled && (len(f.nodes) > 0 || st.balanced()) || f.kind != balancerKilled && (len(f.nodes) == 0 || !st.balanced()) {
-					t.Errorf("seed %d: a fault strikes either nodes or the balancer: %v", seed, st)
+					t.Errorf("seed %d: a fault must affect either nodes or the balancer, but the step is: %v", seed, st)
 				}
 				if (f.kind == skewed || f.kind == backWithWrongClock) != (f.skew != 0) || f.skew.Abs() > skewMost {
-					t.Errorf("seed %d: %v", seed, st)
+					t.Errorf("seed %d: the clock skew is missing, unexpected or too large: %v", seed, st)
 				}
 			}
 			if st.length < lengthMin || st.length > lengthMost || st.lead > leadMost || st.rest > restMost {
-				t.Errorf("seed %d: %v takes %v, %v, %v", seed, st, st.lead, st.length, st.rest)
+				t.Errorf("seed %d: %v has a duration out of range: lead %v, length %v, rest %v", seed, st, st.lead, st.length, st.rest)
 			}
 		}
 	}
@@ -113,7 +113,7 @@ func TestAnyNodeCanBeDamaged(t *testing.T) {
 	}
 	for k, seen := range drawn {
 		if len(seen) != 5 {
-			t.Errorf("%s strikes %d of 5 nodes", k, len(seen))
+			t.Errorf("%s affected %d of 5 nodes, want all", k, len(seen))
 		}
 	}
 }
@@ -137,7 +137,7 @@ func TestScheduleWithOnlyOneKind(t *testing.T) {
 	s := newSchedule(1, 5, string(deaf), rotation.Part{})
 	for range 20 {
 		if st := s.next(); st.faults[0].kind != deaf && st.faults[len(st.faults)-1].kind != deaf {
-			t.Errorf("got %v", st)
+			t.Errorf("got the step %v, want one with a fault of the requested kind", st)
 		}
 	}
 }

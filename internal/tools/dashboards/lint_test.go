@@ -76,19 +76,19 @@ func TestEveryMetricIsUsed(t *testing.T) {
 	}
 	for _, row := range observe.Catalogue() {
 		if !used[row.FullName()] {
-			t.Errorf("%s is nowhere to be seen", row.FullName())
+			t.Errorf("%s is not used by any panel or rule", row.FullName())
 		}
 	}
 }
 
-// TestPanelsAreComplete checks panels for what Grafana's dashboard-linter asks for, and for more.
+// TestPanelsAreComplete checks panels against the rules of Grafana's dashboard-linter and some rules of our own.
 func TestPanelsAreComplete(t *testing.T) {
 	for _, d := range All() {
 		ids, titles := make(map[uint32]bool), make(map[string]bool)
 		for _, p := range panelsOf(d) {
 			fault := func(what string) { t.Helper(); t.Errorf("%s, %q: %s", *d.Uid, *p.Title, what) }
 			if ids[*p.Id] || titles[*p.Title] || *p.Id == 0 || *p.Id >= rowIDs {
-				fault("its id or its title is another panel's")
+				fault("its ID or title is not unique, or its ID is out of range")
 			}
 			ids[*p.Id], titles[*p.Title] = true, true
 			if p.GridPos.W < quarter && len(*p.Title) > 22 {
@@ -101,19 +101,19 @@ func TestPanelsAreComplete(t *testing.T) {
 				fault("it has no unit")
 			}
 			if *p.Datasource.Uid != "${datasource}" {
-				fault("its data source is not the variable")
+				fault("its data source is not ${datasource}")
 			}
 			if len(p.Targets) == 0 {
-				fault("it asks for nothing")
+				fault("it has no query")
 			}
 			for _, target := range p.Targets {
 				query := target.(prometheus.Dataquery)
 				if strings.Contains(*query.LegendFormat, "{{") && strings.Contains(query.Expr, "histogram_quantile") && !strings.Contains(query.Expr, "by (") {
-					fault("its legend has a label that is summed up")
+					fault("its legend uses a label that the query aggregates away")
 				}
 				for _, label := range regexp.MustCompile(`{{(\w+)}}`).FindAllStringSubmatch(*query.LegendFormat, -1) {
 					if !strings.Contains(query.Expr, label[1]) && label[1] != "instance" {
-						fault("its legend has the label " + label[1] + ", which the expression does not")
+						fault("its legend has the label " + label[1] + ", which the expression does not mention")
 					}
 				}
 			}
@@ -137,11 +137,11 @@ func TestExpressionsAreWellFormed(t *testing.T) {
 				counts := strings.HasSuffix(s.Name, "_total") || strings.HasSuffix(s.Name, "_bucket") || strings.HasSuffix(s.Name, "_count") || strings.HasSuffix(s.Name, "_sum")
 				ranged := slices.ContainsFunc(path, func(n parser.Node) bool { _, is := n.(*parser.MatrixSelector); return is })
 				if counts && !ranged {
-					fault(s.Name + " only ever grows, and is shown as it is")
+					fault(s.Name + " is a counter, but is used without a range function such as rate")
 				}
 				chosen := slices.ContainsFunc(s.LabelMatchers, func(m *labels.Matcher) bool { return m.Name == "job" || m.Name == "instance" })
 				if !chosen && s.Name != "ALERTS" && !strings.HasPrefix(panel.Title, "variable ") {
-					fault(s.Name + " is that of every cluster")
+					fault(s.Name + " has no job or instance matcher, so it selects all clusters")
 				}
 				return nil
 			})
@@ -155,7 +155,7 @@ func TestRatesUseTheIntervalOfTheGraph(t *testing.T) {
 			for _, target := range p.Targets {
 				query := target.(prometheus.Dataquery)
 				if *query.Range && regexp.MustCompile(`rate\([^[]*\[\d`).MatchString(query.Expr) {
-					t.Errorf("%s, %q: the window of a rate is fixed, so points are left out when a long time is shown", *d.Uid, *p.Title)
+					t.Errorf("%s, %q: the window of a rate is fixed, so points are left out when a long time range is shown", *d.Uid, *p.Title)
 				}
 			}
 		}
@@ -185,7 +185,7 @@ func TestDashboardLinksResolve(t *testing.T) {
 	}
 	for _, d := range All() {
 		if !slices.Contains(d.Tags, d.Links[0].Tags[0]) {
-			t.Errorf("%s is not among those that the others link to", *d.Uid)
+			t.Errorf("%s lacks the tag by which the dashboards link to each other", *d.Uid)
 		}
 		text, err := JSON(d)
 		if err != nil {
@@ -193,7 +193,7 @@ func TestDashboardLinksResolve(t *testing.T) {
 		}
 		for _, link := range regexp.MustCompile(`"/d/([\w-]+)`).FindAllStringSubmatch(string(text), -1) {
 			if !slices.Contains(uids, link[1]) {
-				t.Errorf("%s links to %s, which is not there", *d.Uid, link[1])
+				t.Errorf("%s links to %s, which does not exist", *d.Uid, link[1])
 			}
 		}
 	}
@@ -206,7 +206,7 @@ func TestPanelsDoNotOverlap(t *testing.T) {
 			for x := at.X; x < at.X+at.W; x++ {
 				for y := at.Y; y < at.Y+at.H; y++ {
 					if other, is := taken[[2]uint32{x, y}]; is || x >= columns {
-						t.Errorf("%s: %q lies over %q, or sticks out", *d.Uid, title, other)
+						t.Errorf("%s: %q overlaps %q, or extends past the last column", *d.Uid, title, other)
 						return
 					}
 					taken[[2]uint32{x, y}] = title
@@ -230,7 +230,7 @@ func TestDashboardSettings(t *testing.T) {
 	uids := make(map[string]bool)
 	for _, d := range All() {
 		if *d.Editable || *d.Timezone != "browser" || d.Refresh == nil || len(*d.Uid) > 40 || uids[*d.Uid] {
-			t.Errorf("%s: editable, without refresh, in a fixed time zone, or with another's uid", *d.Uid)
+			t.Errorf("%s has wrong settings; want read-only, auto-refresh, the browser's time zone, and a unique UID of at most 40 characters", *d.Uid)
 		}
 		uids[*d.Uid] = true
 		text, err := JSON(d)

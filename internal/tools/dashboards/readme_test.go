@@ -28,7 +28,7 @@ func TestReadmeTablesMatchTheCode(t *testing.T) {
 			t.Fatalf("%s lacks the markers %s%s", readmePath, begin, end)
 		}
 		if got != part.want && !*rewrite {
-			t.Errorf("the table of %s in %s is not what the code says; make rewrite", part.name, readmePath)
+			t.Errorf("the table of %s in %s is out of date; run 'make rewrite'", part.name, readmePath)
 		}
 		text = before + begin + part.want + end + after
 	}

@@ -87,7 +87,7 @@ func TestAlertsLinkToTheRunbook(t *testing.T) {
 			t.Errorf("%s: severity is %q, want page or ticket", a.Name, severity)
 		}
 		if !strings.Contains(a.Annotations["summary"], "{{ $value") {
-			t.Errorf("%s: the summary has no number: %s", a.Name, a.Annotations["summary"])
+			t.Errorf("%s: the summary does not include the alert's value: %s", a.Name, a.Annotations["summary"])
 		}
 		if a.Annotations["description"] == "" {
 			t.Errorf("%s has no description", a.Name)
@@ -114,7 +114,7 @@ func TestRunbookNamesOnlyExistingAlertsAndMetrics(t *testing.T) {
 	_, recorded := rules(t)
 	for _, found := range regexp.MustCompile(`(?m)^### (.+)$`).FindAllStringSubmatch(string(text), -1) {
 		if !slices.ContainsFunc(all, func(a alert) bool { return a.Name == found[1] }) {
-			t.Errorf("the runbook has a section for %s, which is no alert", found[1])
+			t.Errorf("the runbook has a section for %s, which is not an alert", found[1])
 		}
 	}
 	for _, name := range regexp.MustCompile(`\bestorajed_\w+`).FindAllString(string(text), -1) {
@@ -125,7 +125,7 @@ func TestRunbookNamesOnlyExistingAlertsAndMetrics(t *testing.T) {
 	for _, found := range regexp.MustCompile(`alertname=~?"([^"]+)"`).FindAllStringSubmatch(string(text), -1) {
 		for _, name := range alternatives(found[1]) {
 			if !slices.ContainsFunc(all, func(a alert) bool { return a.Name == name }) {
-				t.Errorf("an inhibit rule names %s, which is no alert", name)
+				t.Errorf("an inhibit rule names %s, which is not an alert", name)
 			}
 		}
 	}
@@ -170,7 +170,7 @@ func TestEachAlertHasFiringAndSilentScenarios(t *testing.T) {
 		}
 		for _, e := range s.Expressions {
 			if e.Expr != `ALERTS{alertstate="firing"}` {
-				t.Errorf("the test %q asks for %s, which need not be all that fires", s.Name, e.Expr)
+				t.Errorf("the test %q queries %s; want a query for all firing alerts", s.Name, e.Expr)
 			}
 			for _, sample := range e.Expected {
 				if found := regexp.MustCompile(`alertname="(\w+)"`).FindStringSubmatch(sample.Labels); found != nil {
@@ -181,7 +181,7 @@ func TestEachAlertHasFiringAndSilentScenarios(t *testing.T) {
 	}
 	for _, a := range alerts(t) {
 		if !fires[a.Name] || !silent[a.Name] {
-			t.Errorf("%s: a test in which it fires: %t; one in which it stays silent: %t", a.Name, fires[a.Name], silent[a.Name])
+			t.Errorf("%s needs a test in which it fires (found: %t) and one in which it stays silent (found: %t)", a.Name, fires[a.Name], silent[a.Name])
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (s *output) waitFor(t *testing.T, pattern string) string {
 	var found []string
 	eventually(t, func() error {
 		if found = regexp.MustCompile(pattern).FindStringSubmatch(s.String()); found == nil {
-			return fmt.Errorf("the output has no %s:\n%s", pattern, s)
+			return fmt.Errorf("the output does not match %s:\n%s", pattern, s)
 		}
 		return nil
 	})
@@ -105,7 +105,7 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	}
 	again := out.waitFor(t, `node_2 has exited by a signal(?s:.*)\n  (.*)\n`)
 	if !strings.Contains(again, "-name=node_2") {
-		t.Errorf("the command that restarts node_2 is %q", again)
+		t.Errorf("the command that restarts node_2 is %q, want it to contain -name=node_2", again)
 	}
 	eventually(t, func() error { return request(http.MethodGet, url, "") })
 	if err := end(); err != nil {
@@ -113,7 +113,7 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	}
 	for _, pid := range regexp.MustCompile(`kill -9 (\d+)`).FindAllStringSubmatch(out.String(), -1) {
 		if _, err := os.Stat("/proc/" + pid[1]); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("process %s still runs after the command", pid[1])
+			t.Errorf("process %s is still running after the command has exited", pid[1])
 		}
 	}
 
@@ -127,7 +127,8 @@ func TestClusterRunsUntilInterrupted(t *testing.T) {
 	}
 }
 
-// request writes a value, or reads a key. A read must return value, unless that is "".
+// request sends a PUT or GET request. A PUT writes the given value. A GET must return the given value, but an empty
+// value matches any response body.
 func request(method, url, value string) error {
 	body := ""
 	if method == http.MethodPut {

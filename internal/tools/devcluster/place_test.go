@@ -25,10 +25,10 @@ func writeEmpty(t *testing.T, files ...string) {
 
 func TestNodesKeepTheirAddresses(t *testing.T) {
 	dir := t.TempDir()
-	if _, err := hosts(dir, "127.0.0"); err == nil { // a typo must not be remembered
+	if _, err := hosts(dir, "127.0.0"); err == nil { // an invalid address must not be saved
 		t.Error("an invalid address was accepted")
 	}
-	for _, first := range []string{"127.0.0.11", "127.0.0.21"} { // the second time, the first node's address is remembered
+	for _, first := range []string{"127.0.0.11", "127.0.0.21"} { // the second call must reuse the saved addresses
 		got, err := hosts(dir, first)
 		if want := []string{"127.0.0.11", "127.0.0.12", "127.0.0.13"}; err != nil || !slices.Equal(got, want) {
 			t.Errorf("got %v, %v; want %v", got, err, want)
@@ -37,10 +37,10 @@ func TestNodesKeepTheirAddresses(t *testing.T) {
 	older := t.TempDir()
 	writeEmpty(t, filepath.Join(older, "node_1", "identity"))
 	if got, err := hosts(older, "127.0.0.11"); err != nil || got[0] != "127.0.0.1" {
-		t.Errorf("an older cluster: %v, %v", got, err)
+		t.Errorf("a cluster without saved addresses: got %v, %v; want 127.0.0.1 first", got, err)
 	}
 	if _, err := hosts(t.TempDir(), "here"); err == nil || !strings.Contains(err.Error(), "-first") {
-		t.Errorf("no address: %v", err)
+		t.Errorf("an invalid address: got %v, want an error that names -first", err)
 	}
 }
 
@@ -49,7 +49,7 @@ func TestClusterDataIsMovedFromItsFormerFolder(t *testing.T) {
 	from, to := filepath.Join(dir, "data", "cluster"), filepath.Join(dir, "data-cluster")
 	writeEmpty(t, from)
 	if err := move(from, to); err != nil {
-		t.Errorf("a node's own file: %v", err)
+		t.Errorf("with a regular file at the old path: got %v, want no error", err)
 	}
 	if err := os.Remove(from); err != nil {
 		t.Fatal(err)
@@ -64,17 +64,17 @@ func TestClusterDataIsMovedFromItsFormerFolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := move(from, to); err == nil || !strings.Contains(err.Error(), "stop the cluster first") {
-		t.Errorf("while it runs: %v", err)
+		t.Errorf("moving a running cluster: got %v, want the advice to stop it first", err)
 	}
 	f.Close()
 	if err := move(from, to); err != nil {
 		t.Error(err)
 	}
 	if _, err := os.Stat(filepath.Join(to, "node_1", "lock")); err != nil {
-		t.Errorf("it was not moved: %v", err)
+		t.Errorf("the data was not moved: %v", err)
 	}
 	writeEmpty(t, lock)
 	if err := move(from, to); err == nil || !strings.Contains(err.Error(), "nothing was changed") {
-		t.Errorf("with two of them: %v", err)
+		t.Errorf("with data at both paths: got %v, want an error saying that nothing was changed", err)
 	}
 }
