@@ -81,6 +81,7 @@ func TestHostAndPeerPortFollowInitialCluster(t *testing.T) {
 
 func FuzzMembers(f *testing.F) {
 	f.Add("n1=http://a:2380, n2=http://[::1]:2381/")
+	f.Add("n1=https://a:2380")
 	f.Add("n1 = a,;\n=")
 	f.Fuzz(func(t *testing.T, text string) {
 		list, err := members(text)
@@ -92,7 +93,11 @@ func FuzzMembers(f *testing.F) {
 		}
 		var again []string
 		for _, m := range list {
-			again = append(again, fmt.Sprintf("%s=http://%s", m.Name, net.JoinHostPort(m.Host, strconv.Itoa(m.Port))))
+			scheme := "http"
+			if m.TLS {
+				scheme = "https"
+			}
+			again = append(again, fmt.Sprintf("%s=%s://%s", m.Name, scheme, net.JoinHostPort(m.Host, strconv.Itoa(m.Port))))
 		}
 		if same, err := members(strings.Join(again, ",")); err != nil || !slices.Equal(same, list) {
 			t.Errorf("members(%q) = %v, but formatting and parsing that list gives %v, %v", text, list, same, err)

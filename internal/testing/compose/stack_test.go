@@ -12,6 +12,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -20,7 +21,10 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-const timeout = time.Minute
+const (
+	timeout       = time.Minute
+	imageBytesMax = 60_000_000
+)
 
 // A stack runs docker-compose.yml with its own project name and ports.
 type stack struct {
@@ -56,6 +60,10 @@ func newStack(t *testing.T) *stack {
 	)
 	s.run("make", "-s", "image")
 	removeAfterTest(t, imageOf("node"))
+	size := strings.TrimSpace(s.run("docker", "image", "inspect", "--format={{.Size}}", imageOf("node")))
+	if n, err := strconv.Atoi(size); err != nil || n >= imageBytesMax {
+		t.Errorf("the image has %s bytes, want under %d", size, imageBytesMax)
+	}
 	t.Cleanup(func() {
 		if t.Failed() {
 			logs, _ := s.try("docker-compose", "logs", "--no-color", "--tail=20")
