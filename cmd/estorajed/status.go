@@ -265,7 +265,7 @@ func (o *overview) etcd() string {
 	if o.Replicas == 1 {
 		copies = "one copy"
 	}
-	return fmt.Sprintf("etcd: %d of %d voters are well (%s), %s leads. Ring: epoch %d, %d partitions, %s of each key.",
+	return fmt.Sprintf("etcd: %d of %d voters are healthy (%s), %s leads. Ring: epoch %d, %d partitions, %s of each key.",
 		well, len(o.Etcd.Voters), printable(strings.Join(names, ", ")), printable(leader), o.Epoch, o.Partitions, copies)
 }
 

@@ -80,7 +80,7 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 		"1 of 2 nodes serve. All keys can be served; 1024 of 1024 partitions are missing a copy.",
 		"node_1  serving         1024        1024      12    2 MiB  80 %       0           -          v1 [2J",
 		"node_2  down for 1m1s   1024        -         -     -      -          -           3 keys",
-		"etcd: 1 of 2 voters are well (node_1, node_2), node_1 leads.",
+		"etcd: 1 of 2 voters are healthy (node_1, node_2), node_1 leads.",
 	} {
 		if !strings.Contains(strings.Join(strings.Fields(said), " "), strings.Join(strings.Fields(want), " ")) {
 			t.Errorf("%q is missing in\n%s", want, said)

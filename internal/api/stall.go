@@ -23,7 +23,7 @@ type stallError struct {
 
 func (e *stallError) Error() string {
 	if e.crowded {
-		return fmt.Sprintf("nothing has moved for %v, and too many other clients stand still as well", e.silent)
+		return fmt.Sprintf("nothing has moved for %v, and too many other clients are stalled as well", e.silent)
 	}
 	return fmt.Sprintf("nothing has moved for %v (-stall-timeout)", e.silent)
 }

@@ -167,7 +167,7 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 		if took := time.Since(began); r.StatusCode != 408 || took > stalledAfter+time.Second {
 			t.Errorf("stalled upload over the limit = %d after %v, want 408 after stalledAfter", r.StatusCode, took)
 		}
-		expectProblem(t, r, "too many other clients stand still as well; nothing was stored")
+		expectProblem(t, r, "too many other clients are stalled as well; nothing was stored")
 		crowded.Close()
 		fmt.Fprint(short, "llo")
 		if r := receive(t, bufio.NewReader(short), "PUT"); r.StatusCode != 201 {

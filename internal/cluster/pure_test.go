@@ -323,7 +323,7 @@ func TestEtcdStillLogsRefusalOfWipedVoter(t *testing.T) {
 }
 
 func TestReasonWhyANodeDoesNotAnswer(t *testing.T) {
-	_, unresolved := net.Dial("tcp", "none.invalid:1")
+	unresolved := &net.OpError{Op: "dial", Err: &net.DNSError{Name: "none.invalid", IsNotFound: true}}
 	for _, tc := range []struct {
 		err  error
 		want string

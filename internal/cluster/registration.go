@@ -88,7 +88,7 @@ func (m Member) renewed(self Member) (Member, error) {
 
 // foreign refuses a node that registered with a different data directory.
 func foreign(name string) error {
-	return refuse("this cluster knows %s with another data directory, and this one is empty or another node's: give it the directory back; %s", name, Lost)
+	return refuse("this cluster knows %s with another data directory, and this one is empty or another node's: restore its original directory; %s", name, Lost)
 }
 
 // Lost is the advice that error messages give in case a node's newest data directory is lost.

@@ -58,7 +58,7 @@ func (s Status) Trouble() string {
 	switch {
 	case s.Failed == nil:
 	case s.Over:
-		parts = append(parts, fmt.Sprintf("this node's etcd is over (%v): check its disk, then start the node again", s.Failed))
+		parts = append(parts, fmt.Sprintf("this node's etcd has failed (%v): check its disk, then start the node again", s.Failed))
 	default:
 		parts = append(parts, fmt.Sprintf("this node's etcd does not run (%v): fix the cause, and etcd restarts by itself; next try in %v", s.Failed, s.NextTry.Round(time.Second)))
 	}
@@ -66,7 +66,7 @@ func (s Status) Trouble() string {
 	case len(s.Voters) > 0 && !s.HasLeader && s.Starting:
 		parts = append(parts, "etcd is starting")
 	case len(s.Voters) > 0 && !s.HasLeader:
-		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are well (not %s): start them, or repair the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
+		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start them, or repair the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
 	case s.Full:
 		parts = append(parts, "etcd's file reached its quota: the node of etcd's leader makes room, and logs the reason if that fails")
 	case !s.Connected && s.LastError != nil:

@@ -157,7 +157,7 @@ func TestSupervisorStopsAfterFinalFailure(t *testing.T) {
 		x := newTold(t, fails("full"), func(context.Context, func()) failure { return failure{err: errors.New("damaged")} })
 		x.supervisor.start()
 		<-x.supervisor.done
-		if s := x.c.Status(); !s.Over || s.NextTry != 0 || !strings.Contains(s.Trouble(), "is over (damaged)") || !strings.Contains(s.Trouble(), "start the node again") {
+		if s := x.c.Status(); !s.Over || s.NextTry != 0 || !strings.Contains(s.Trouble(), "has failed (damaged)") || !strings.Contains(s.Trouble(), "start the node again") {
 			t.Errorf("status is %+v; want a final failure and the advice to restart the node", s)
 		}
 		if want := []string{"full: again in 5s", "damaged: over"}; !slices.Equal(x.lines, want) {

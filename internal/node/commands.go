@@ -173,7 +173,7 @@ func (c commands) Forget(ctx context.Context, node string, confirmed bool) (stri
 		return "", fmt.Errorf("nothing was changed yet; without %s: %s%s; to accept that, and to give up its data directory: estorajed forget %s -yes", node, loss, c.lossWithOthers(view, m.Node), node)
 	}
 	c.logger.Warn("a node was given up", "node", node, "lost", loss.String())
-	return fmt.Sprintf("%s is no member any more; %s%s", node, loss, c.follow()), nil
+	return fmt.Sprintf("%s is no longer a member; %s%s", node, loss, c.follow()), nil
 }
 
 // lossWithOthers describes the data loss if the other unreachable nodes have lost their disks, too.

@@ -264,7 +264,7 @@ func (n *Node) addresses(m cluster.Member) (list []string) {
 
 func (n *Node) foreign(m cluster.Member, address string) error {
 	return n.config.Directory.Errorf(
-		"is of cluster %s, but -initialCluster names %s, and at %s answers a node of another: give this node the directory that it had there, or an empty one if the node is new",
+		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore this node's directory from that cluster, or an empty one if the node is new",
 		n.identity.Cluster, m.Name, address,
 	)
 }
@@ -290,7 +290,7 @@ func (n *Node) compareWith(a recollection) error {
 // older returns the error for a directory that was rolled back to an older copy.
 func (n *Node) older(by, why string) error {
 	return n.config.Directory.Errorf(
-		"is an older copy of this node's directory (%s knows: %s), so acknowledged writes would be missing: give the newest one back; %s", by, why, cluster.Lost,
+		"is an older copy of this node's directory (%s knows: %s), so acknowledged writes would be missing: restore the newest copy; %s", by, why, cluster.Lost,
 	)
 }
 
@@ -346,7 +346,7 @@ func (n *Node) mistaken(by string) {
 		return
 	}
 	what := fmt.Sprintf(
-		"%s has no keys and is alone, but %.64q of another cluster takes it for a member: if it has lost its disk, start it with -add, an empty directory, and %.64q in -initialCluster; "+
+		"%s has no keys and is alone, but %.64q of another cluster considers it a member: if it has lost its disk, start it with -add, an empty directory, and %.64q in -initialCluster; "+
 			"if it is meant to be new, remove it from that cluster first", n.identity.Name, by, by,
 	)
 	n.refusal.Store(&what)

@@ -35,7 +35,7 @@ func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
 	if err == nil {
 		err = n.Run(t.Context())
 	}
-	if err == nil || !strings.Contains(err.Error(), "is an older copy of this node's directory") || !strings.Contains(err.Error(), "give the newest one back") {
+	if err == nil || !strings.Contains(err.Error(), "is an older copy of this node's directory") || !strings.Contains(err.Error(), "restore the newest copy") {
 		t.Errorf("got %v, want an error that the directory is an older copy", err)
 	}
 }

@@ -26,7 +26,7 @@ func (o *Observer) ClusterEvents() cluster.Events {
 			o.logger.Info("this node's etcd runs again", "tries", tries)
 		},
 		Over: func(err error) {
-			o.logger.Error("this node's etcd is over: it failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err)
+			o.logger.Error("this node's etcd has failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err)
 		},
 		Votes: func(votes bool) {
 			if votes {

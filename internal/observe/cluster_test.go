@@ -21,7 +21,7 @@ func TestClusterEventsAreLogged(t *testing.T) {
 		{func() { e.Log("fatal", "failed to save", nil) }, "etcd reports an error"},
 		{func() { e.Failed(failure, time.Minute) }, "this node's etcd does not run; keys are served, and the other voters continue without it; fix the cause, and etcd will restart automatically"},
 		{func() { e.Back(3) }, "this node's etcd runs again"},
-		{func() { e.Over(failure) }, "this node's etcd is over: it failed and stays down until the node is restarted; keys are served, and the other voters continue without it"},
+		{func() { e.Over(failure) }, "this node's etcd has failed and stays down until the node is restarted; keys are served, and the other voters continue without it"},
 		{func() { e.WatchLost(failure) }, "etcd does not answer: members and ring do not change, keys are served; make sure that a majority of the voters is healthy"},
 		{func() { e.LeaseLost(failure) }, "this node lost its liveness lease in etcd; retrying"},
 		{e.Full, "etcd takes no changes of members and ring because its database reached the quota; keys are served, and the etcd leader will free space"},

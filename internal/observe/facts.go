@@ -73,7 +73,7 @@ func (o *Observer) StoreEvents() store.Events {
 			}
 		},
 		Failed: func(err error) {
-			o.logger.Error("the store takes no more writes until the node is replaced or repaired", "error", err)
+			o.logger.Error("the store takes no more writes until the node is restarted; check its disk first", "error", err)
 		},
 		Full: func(u store.Usage) {
 			o.logger.Warn("the disk is full; writes are refused until there is room", "free_bytes", u.Free, "reserve_bytes", u.ReserveBytes,

@@ -54,7 +54,7 @@ func TestEventsAreCountedAndLogged(t *testing.T) {
 		{"stray", func() { disk.Stray("file") }, "store_scrub_strays_total", nil, 1, "ignoring a file that belongs to no key"},
 		{"scrub pass", func() { disk.ScrubPassed(store.ScrubStatus{}) }, "store_scrub_passes_total", []string{"result", "ok"}, 1, "scrub finished"},
 		{"failed scrub pass", func() { disk.ScrubFailed(failure); disk.ScrubFailed(failure) }, "store_scrub_passes_total", []string{"result", "error"}, 2, "the scrub cannot go on; will retry"},
-		{"failure", func() { disk.Failed(failure) }, "", nil, 0, "the store takes no more writes until the node is replaced or repaired"},
+		{"failure", func() { disk.Failed(failure) }, "", nil, 0, "the store takes no more writes until the node is restarted; check its disk first"},
 		{"full", func() { disk.Full(store.Usage{}) }, "", nil, 0, "the disk is full; writes are refused until there is room"},
 		{"room", func() { disk.Room(store.Usage{}) }, "", nil, 0, "the disk has room again; accepting writes"},
 		{"hit", func() { disk.CacheHit(); disk.CacheHit() }, "cache_hits_total", nil, 2, ""},

@@ -91,7 +91,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_overloads_total", Unit: "operations", Labels: []telemetry.Label{Overloads}, Into: &f.CoordinatorOverload,
 			Help: "Operations rejected because too many were in progress, or the queue for their key was too long or too slow.",
-			Use:  "operations: slow the clients down, or use faster machines. turn, patience: too many clients write the same key.",
+			Use:  "operations: slow the clients down, or use faster machines. turn: too many clients write the same key. patience: always 0.",
 		},
 		{
 			Name: "coordinator_late_answers_total", Unit: "answers", Labels: []telemetry.Label{Nodes}, Into: &f.CoordinatorLate,

@@ -39,11 +39,11 @@ type KnownProgress struct {
 func (h KnownProgress) Beyond(p Progress) string {
 	switch {
 	case h.Start > p.Start:
-		return fmt.Sprintf("it was last used by start %d of the node, but the later start %d was heard of", p.Start, h.Start)
+		return fmt.Sprintf("it was last used by start %d of the node, but the later start %d was already seen", p.Start, h.Start)
 	case h.Start == p.Start && h.Life != p.Life && h.Life != "" && p.Life != "":
-		return fmt.Sprintf("start %d was heard of, but it ran from another copy of the directory", h.Start)
+		return fmt.Sprintf("start %d was already seen, but it ran from another copy of the directory", h.Start)
 	case h.LSN > p.LSN:
-		return fmt.Sprintf("its journal ends at %#x, but the later position %#x was heard of", p.LSN, h.LSN)
+		return fmt.Sprintf("its journal ends at %#x, but the later position %#x was already seen", p.LSN, h.LSN)
 	case h.Epoch > p.Epoch:
 		return fmt.Sprintf("its ring table has epoch %d, but the node previously reported epoch %d", p.Epoch, h.Epoch)
 	}
@@ -107,9 +107,9 @@ func (p *Peers) judge(h *wire.Hello, knownStart uint64) (why string) {
 	was := p.progress[ring.NodeID(h.GetNode())]
 	switch {
 	case h.GetStart() < max(was.Start, knownStart):
-		return fmt.Sprintf("it has start number %d, but the later start %d was heard of", h.GetStart(), max(was.Start, knownStart))
+		return fmt.Sprintf("it has start number %d, but the later start %d was already seen", h.GetStart(), max(was.Start, knownStart))
 	case h.GetStart() == was.Start && h.GetLife() != was.Life && h.GetLife() != "" && was.Life != "":
-		return fmt.Sprintf("start %d was heard of, but it ran from another copy of the directory", was.Start)
+		return fmt.Sprintf("start %d was already seen, but it ran from another copy of the directory", was.Start)
 	case h.GetStart() == was.Start:
 		return ""
 	case past != nil:

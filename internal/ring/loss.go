@@ -48,7 +48,7 @@ func (l Loss) String() string {
 		parts = append(parts, fmt.Sprintf("all keys of %d partitions are lost, as no copy is left (partitions %s)", n, numbers(l.Gone)))
 	}
 	if n := len(l.Behind); n > 0 {
-		parts = append(parts, fmt.Sprintf("of %d partitions less than half of the copies are left, which may lack the newest writes (partitions %s)", n, numbers(l.Behind)))
+		parts = append(parts, fmt.Sprintf("%d partitions keep at most half of their copies, which may lack the newest writes (partitions %s)", n, numbers(l.Behind)))
 	}
 	if len(parts) == 0 {
 		return "no key is lost"

@@ -4,7 +4,7 @@ _estorajed() {
 	local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} joined= words= dash=
 	local flags='-help -version -name -dataPath -config -host -port -bind -certs -tls -drain-delay -stall-timeout -token-file -open-metrics -max-value-size -partitions -scrub-period -log-level -log-format -debug -trace-sample -otlp-endpoint -initialCluster -add -peer-port -admin-port -etcd-client-port -etcd-peer-port -replicas -max-voters -zone -weight -replace-after -drain-on-stop'
 	COMPREPLY=()
-	# Of -name=value readline makes three words.
+	# Readline splits -name=value into three words: the flag, '=' and the value.
 	if [[ $word == = ]]; then
 		word= joined=yes
 	elif [[ $before == = ]]; then

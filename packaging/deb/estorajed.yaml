@@ -1,8 +1,10 @@
-# Configuration of estorajed, see estorajed(8). A setting without '#' holds; the others show their defaults.
+# Configuration of estorajed, see estorajed(8). Commented-out settings show their defaults; remove the '#' to set one.
 #
-# For a cluster, set 'name', 'host' and 'initialCluster', keep the rest of this file the same on each machine, and run on each
+# For a cluster, set 'name', 'host' and 'initialCluster', and keep the rest of this file the same on all machines.
+# Then run on each machine:
 #     systemctl enable --now --no-block estorajed
-# 'systemctl reload estorajed' takes over what can change at run time, such as the log level. All else needs 'systemctl restart estorajed'.
+# 'systemctl reload estorajed' applies the settings that can change at run time, such as the log level.
+# All other settings need 'systemctl restart estorajed'.
 
 ## This node
 
@@ -10,7 +12,8 @@
 #name: ""
 
 # data directory: everything this node keeps (default: data)
-# The service may write to no other folder. To use one, give it to the user estorajed, and add these lines with 'systemctl edit estorajed':
+# The service may write only to this folder. To use another folder, make the user estorajed its owner,
+# and add these lines with 'systemctl edit estorajed':
 #     [Service]
 #     ReadWritePaths=/srv/estorajed
 dataPath: /var/lib/estorajed

@@ -109,7 +109,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 		older := c.copied(2)
 		goesOn(t)
 		c.Nodes[2].Kill() // nothing was written meanwhile, but the others know of its latest start
-		c.refuses(t, 2, older, "is an older copy", "start", "give the newest one back", "start the node with -add")
+		c.refuses(t, 2, older, "is an older copy", "start", "restore the newest copy", "start the node with -add")
 		goesOn(t)
 	})
 	t.Run("copy from the previous run, taken after a kill", func(t *testing.T) {
@@ -206,7 +206,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.Nodes[2].DataPath = newest
-		c.refuses(t, 2, newest, "was heard of") // the original directory lacks any writes acknowledged from the snapshot
+		c.refuses(t, 2, newest, "was already seen") // the original directory lacks any writes acknowledged from the snapshot
 	})
 }
 
@@ -216,7 +216,7 @@ func TestDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	other.stop()
 	c := startTestCluster(t, 3)
 	c.Nodes[2].Kill()
-	c.refuses(t, 2, other.Nodes[2].DataPath, "is of cluster", "answers a node of another", "give this node the directory that it had there")
+	c.refuses(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore this node's directory from that cluster")
 	c.node(2).start()
 }
 

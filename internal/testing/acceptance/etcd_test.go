@@ -90,7 +90,7 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 		c.Nodes[i].Kill()
 	}
 	for i := range 2 {
-		c.reportsTrouble(t, i, "cluster_has_leader", 0, "of 5 voters are well", "cannot be served", "node_3, node_4, node_5", "start them")
+		c.reportsTrouble(t, i, "cluster_has_leader", 0, "of 5 voters are healthy", "cannot be served", "node_3, node_4, node_5", "start them")
 		c.worksAt(t, i, served)
 		eventually(t, outagePatience, func() error {
 			got, err := c.client(i, 1).Get(t.Context(), unserved)
@@ -126,11 +126,11 @@ func TestNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 	c.firstEtcdFails()
 	gone := func(why string) {
 		t.Helper()
-		c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd is over", "start the node again", "keys are served")
+		c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "start the node again", "keys are served")
 		for i := range c.Nodes {
 			c.worksAt(t, i, fmt.Sprint("key/", why, i))
 		}
-		if !strings.Contains(broken.Log(), "this node's etcd is over") {
+		if !strings.Contains(broken.Log(), "this node's etcd has failed") {
 			t.Error("the log does not report that etcd has failed")
 		}
 	}
@@ -198,7 +198,7 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.node(0).start()
-	c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd is over", "its database is damaged", "keys are served")
+	c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "its database is damaged", "keys are served")
 	for i := range c.Nodes {
 		c.worksAt(t, i, fmt.Sprint("key/", i))
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"os/exec"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -43,7 +44,7 @@ func TestOneDiskIsLeft(t *testing.T) {
 	if said, code := rescue(harness.NodeName(1), "nobody"); code != 2 || !strings.Contains(said, `"nobody" is not another node of this cluster`) {
 		t.Errorf("rescue with an unknown node name: exit code %d, output %q; want 2 and a rejection of the name", code, said)
 	}
-	if said, code := rescue(harness.NodeName(1), harness.NodeName(2)); code != 1 || !strings.Contains(said, "of 16 partitions less than half of the copies are left") {
+	if said, code := rescue(harness.NodeName(1), harness.NodeName(2)); code != 1 || !strings.Contains(said, "16 partitions keep at most half of their copies") {
 		t.Errorf("rescue without -yes: exit code %d, output %q; want 1 and a description of the loss", code, said)
 	}
 	if said, code := rescue("-yes", harness.NodeName(1)); code != 2 || !strings.Contains(said, "etcd can go on without node_2") {
@@ -148,7 +149,7 @@ func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 	if err := os.RemoveAll(first.DataPath); err != nil {
 		t.Fatal(err)
 	}
-	if err := refusal(testNode{first, t}, []string{"node_2", "takes it for a member", "-add"}); err != nil {
+	if err := refusal(testNode{first, t}, []string{"node_2", "considers it a member", "-add"}); err != nil {
 		t.Error(err)
 	}
 
@@ -182,13 +183,13 @@ func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 		t.Helper()
 		eventually(t, drainPatience, func() error {
 			said, _ := exec.CommandContext(t.Context(), binary, append([]string{"forget", name, admin, c.port()}, flags...)...).CombinedOutput()
-			if !strings.Contains(string(said), want) {
+			if !regexp.MustCompile(want).Match(said) {
 				return fmt.Errorf("forget %s printed %q, want it to contain %q", name, said, want)
 			}
 			return nil
 		})
 	}
-	forget("node_4", "without node_4: no key is lost; and if the disk of node_5 is gone, too: of ")
-	forget("node_4", "node_4 is no member any more", "-yes")
+	forget("node_4", `without node_4: no key is lost; and if the disk of node_5 is gone, too: \d+ partitions keep at most half`)
+	forget("node_4", "node_4 is no longer a member", "-yes")
 	forget("node_5", "which may lack the newest writes")
 }
