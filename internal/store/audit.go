@@ -18,12 +18,12 @@ import (
 // The audit compares the digest and the files as they were when it began. No lock freezes the files, but every durable
 // journal entry records the state that it replaces. So the audit can reconstruct each key's initial state:
 //   - If a record of the key was awaiting writeback when the audit began, that record is the initial state.
-//   - Otherwise, the key's first entry that becomes durable during the audit has the initial state as its Prior.
+//   - Otherwise, if entries for the key become durable during the audit, the first one's Prior is the initial state.
 //   - Without such an entry, the key's file still holds the initial state, because no file changes without an entry.
 //
-// A write changes the digest and the files by the same amount. So a difference that the audit finds is unaffected by
-// writes, and can be corrected later. The difference remains valid until the partition is discarded or the leaf is no
-// longer suspect.
+// A write updates both the digest and the files, so it does not change the difference between them. A difference that
+// the audit finds can therefore be corrected later, despite further writes. The difference remains valid until the
+// partition is discarded or the leaf is no longer suspect.
 type audit struct {
 	s      *Store
 	part   int
@@ -50,7 +50,7 @@ type audit struct {
 type share struct {
 	journal.Prior
 	mixed uint64
-	fixed bool // known from memory or from an entry, so the key's file does not matter
+	fixed bool // true if taken from memory or a journal entry; the key's file is then ignored
 }
 
 func shareOf(hash uint64, was journal.Prior, fixed bool) share {
@@ -110,7 +110,7 @@ func (a *audit) close() {
 	a.s.audits = slices.DeleteFunc(a.s.audits, func(b *audit) bool { return a == b })
 }
 
-// A listedFile is the name of a file in one of a partition's two folders.
+// A listedFile is the name of a file in a partition's value folder or tombstone folder.
 type listedFile struct {
 	name string
 	kind register.Kind
@@ -133,8 +133,8 @@ type fileReport struct {
 	wanted bool  // the key belongs to the wanted leaves
 }
 
-// next checks one file. It reads the whole file if readValues is set, and only the trailer otherwise. It returns false
-// if no file was left.
+// next checks one file. It reads the whole file if readValues is set, and otherwise only the metadata at its end. It
+// returns false if no file was left.
 func (a *audit) next(readValues bool, pace func(bytes int64) error) (seen fileReport, more bool, err error) {
 	if len(a.files) == 0 {
 		return fileReport{}, false, nil
@@ -186,7 +186,7 @@ func (a *audit) look(f listedFile, readValues bool, pace func(bytes int64) error
 		a.s.mu.Unlock()
 	} else if seen.rec.Kind != register.None {
 		a.s.mu.Lock()
-		// Values come before tombstones, so the value counts if a key has both files.
+		// If a key has both a value file and a tombstone file, only the value counts, because it is read first.
 		if _, counted := a.shares[hash]; !counted {
 			a.shares[hash] = shareOf(hash, journal.PriorOf(&seen.rec), false)
 		}
@@ -219,8 +219,8 @@ func (a *audit) keyIn(path string) (key.Key, error) {
 	return t.Key, nil
 }
 
-// readSettled reads a key's file. A concurrent write can look like damage, so readSettled then retries. If the write is
-// still pending, the record is in memory, and readSettled returns the zero Record.
+// readSettled reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If the
+// write is still pending, the record is in memory, and readSettled returns the zero Record.
 func (s *Store) readSettled(k key.Key, read func() (register.Record, error)) (register.Record, error) {
 	for {
 		before, _ := s.view(k)
@@ -252,7 +252,7 @@ func (a *audit) touch(it *item) {
 		}
 		a.newer[it.hash] = true
 		if it.Kind == journal.Mark && it.Prior.Ballot.IsZero() && a.shares[it.hash].fixed {
-			a.unsure[leafOf(it.hash)] = true // the digest includes the copy, but the Mark entry lacks its ballot
+			a.unsure[leafOf(it.hash)] = true // without a ballot, the damaged copy's share cannot be computed
 		}
 		if !a.shares[it.hash].fixed {
 			a.shares[it.hash] = shareOf(it.hash, it.Prior, true)
@@ -302,8 +302,8 @@ func (a *audit) surplus() (off journal.Tally, ok bool) {
 	return off, !a.recount
 }
 
-// assumeDurable treats queued entries as durable, because they identify the old records that are about to be removed
-// from the digest. The caller holds the store's lock.
+// assumeDurable treats queued entries as if they were already durable. Each entry is about to remove an old record from
+// the digest, and the audit must account for that record. The caller holds the store's lock.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
 		a.provisional = a.provisional || it.OfKey() && it.Part == a.part
@@ -311,9 +311,9 @@ func (a *audit) assumeDurable(items []*item) {
 	}
 }
 
-// stale checks the trusted keys of a suspect leaf. It returns the hashes of keys whose files lack the latest write. It
-// skips keys written during the audit: their records are still in memory, or a later audit will check them. The
-// preconditions of audit.differences apply.
+// stale checks the keys of a suspect leaf that are trusted because they were rewritten after it became suspect. It
+// returns the hashes of keys whose files lack the latest write. It skips keys written during the audit: their records
+// are still in memory, or a later audit will check them. The preconditions of audit.differences apply.
 func (a *audit) stale(leaf int) (hashes []uint64) {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if u == nil || a.unsure[leaf] {

@@ -18,7 +18,7 @@ const (
 	phaseWaiting        // waiting for the batch in flight; later batches go to the next segment
 	phaseFiling         // waiting until all records of the old segments are written to their key files
 	phaseSyncing        // those files are being made durable
-	phaseSaving         // the snapshot is being written; it was taken when writing moved to the new segment
+	phaseSaving         // the store's state as of the switch to the new segment is being saved
 	phaseDropping       // the old segments are being removed
 )
 
@@ -36,7 +36,7 @@ type checkpointer struct {
 	// not need, because deletes may free space.
 	fileFailed bool
 	next       uint64        // ID of the segment being created
-	state      snapshot      // taken when writing moved to the new segment
+	state      snapshot      // the store's state as of the switch to the new segment
 	dropped    journal.Place // the end of the last segment that was dropped
 }
 

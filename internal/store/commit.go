@@ -60,7 +60,7 @@ func (m *machine) nextBatch() (*batch, bool) {
 	return m.flight, true
 }
 
-// before returns the end of the previous segment.
+// The method machine.before returns the end of the previous segment.
 func (m *machine) before() journal.Place {
 	if len(m.segments) < 2 {
 		return m.check.dropped
@@ -127,7 +127,7 @@ func (s *Store) finishBatch(b *batch, length int64, failure error) {
 		}
 	}
 	s.written = time.Now()
-	if s.m.room() { // entries are counted at their maximum size while queued, so there may be room again
+	if s.m.room() { // entries often take less space than was estimated for them, so there may be room again
 		s.wakeWriters()
 	}
 	s.mu.Unlock()
@@ -153,7 +153,8 @@ func (s *Store) invalidate(it *item) {
 		st := s.stripe(it.hash)
 		st.seq++
 		st.memo = nil
-		// The new record is cached when its key file is written (cacheWritten), not at every write of a busy key.
+		// Do not cache the new record yet. cacheWritten does that once the key file is written, which saves cache
+		// updates for frequently written keys.
 		if s.cache != nil {
 			s.cache.Invalidate(it.Key)
 		}
@@ -162,15 +163,16 @@ func (s *Store) invalidate(it *item) {
 			s.stripes[i].seq++
 			s.stripes[i].memo = nil
 		}
-		// A discard need not clear the cache, because reads ignore cached records of older generations.
+		// A discard need not clear the cache, because reads ignore records that were cached before their partition was
+		// discarded.
 		if s.cache != nil && it.Kind == journal.ClearSuspect {
 			s.cache.InvalidateAll()
 		}
 	}
 }
 
-// batchDone records that the batch in flight is durable. Its size in the journal is length bytes. From here on its
-// records may be read and acknowledged.
+// batchDone records that the batch in flight is durable. The length argument is the batch's size in the journal, in
+// bytes. From here on its records may be read and acknowledged.
 func (m *machine) batchDone(length int64) {
 	b := m.flight
 	m.flight = nil

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// Config holds the settings of a Store. A limit of zero means its default, see below.
+// Config holds the settings of a Store. A limit that is zero gets the default defined below.
 type Config struct {
 	FS         vfs.FS
 	Partitions int
@@ -32,7 +32,7 @@ type Config struct {
 	BatchBytes     int64         // size limit of a journal batch; the last entry may exceed it
 	CacheBytes     int64         // size of the cache of small values; negative disables it
 	FileWriters    int           // goroutines that write key files
-	IdleCheckpoint time.Duration // time without a write after which a checkpoint drops the journal
+	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 
 	Clock func() time.Time // measures the age of suspect leaves and staged values; defaults to time.Now
 
@@ -80,8 +80,9 @@ func (c Config) withDefaults() Config {
 	return c
 }
 
-// segmentBytesFor chooses the size of segments by the size of the disk. Longer segments take more space, but save file
-// writes. Writes of one key between two checkpoints may share one file write.
+// segmentBytesFor chooses the size of segments by the size of the disk. Larger segments take more space, but make
+// checkpoints less frequent. That saves I/O, because all updates of a key between two checkpoints may share one write
+// of its file.
 func segmentBytesFor(fs vfs.FS) int64 {
 	usage, err := fs.Usage()
 	if err != nil {
@@ -94,15 +95,16 @@ func segmentBytesFor(fs vfs.FS) int64 {
 // still fits.
 func (c *Config) segmentSize() int64 { return c.SegmentBytes + 2*c.BatchBytes }
 
-// Events are callbacks for what happens in the store; nil ones are skipped. The store calls them outside of its locks
-// but on its own goroutines, so they must be quick. An event that belongs to one call gets the context of that call.
+// Events are callbacks for what happens in the store; nil ones are skipped. The store calls them outside of its locks,
+// but waits for them to return, so they must be quick. If an event results from one method call, such as a Put, its
+// callback receives that call's context.
 type Events struct {
-	// Synced: a batch of the journal has become durable, or failed to.
+	// Synced: a batch of the journal has become durable, or its write or sync has failed.
 	Synced func(Synced)
 	// Durable: the journal entry of one call is durable. The callback receives the number of the entry's batch, and how
 	// long the entry waited for that batch to start.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
-	// Filed: one key file was written after its record was acknowledged, or could not be written.
+	// Filed: a background write of a key file has succeeded or failed.
 	Filed func(bytes int64, took time.Duration, err error)
 	// Checkpointed: one checkpoint ended, or failed. The duration is measured from the creation of the new segment to
 	// the removal of the old ones.
@@ -116,7 +118,7 @@ type Events struct {
 	// Suspected: a scrub found that the files of a leaf do not match their digest. Files have vanished or were replaced
 	// by older versions.
 	Suspected func(folder string, leaf int)
-	// Stray: a scrub found a file that belongs to no key of its partition, and left it alone.
+	// Stray: a scrub found an unexpected file in a partition's folder, and left it alone.
 	Stray func(file string)
 	// Scrubbed: a scrub read a file; damage is nil if the file is intact.
 	Scrubbed func(bytes int64, damage error)
@@ -126,7 +128,7 @@ type Events struct {
 	ScrubFailed func(err error)
 	// Failed: a sync failed, or the disk gave another error, and the store takes no more writes. Reported once.
 	Failed func(err error)
-	// Full: free space has fallen below the reserve. Room: it is above the reserve again.
+	// Full: free space has fallen below the amount that the store keeps in reserve. Room: enough space is free again.
 	Full func(Usage)
 	Room func(Usage)
 	// CacheHit and CacheMiss: a read was, or was not, answered from memory.

@@ -12,16 +12,17 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A read that finds a damaged copy reports it at once and leaves the rest to markTurn. markTurn verifies the file again
-// while no write of the key is pending, and journals a mark: an entry that declares the copy damaged. Until the mark is
-// durable, each read detects the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
+// A read that finds a damaged copy reports it at once and queues it for markTurn, which runs in the background. If no
+// write of the key is pending, markTurn verifies the file again. It then writes a mark: a journal entry that declares
+// the copy damaged. Until the mark is durable, each read detects the damage itself. Afterwards the mark makes reads
+// fail, whatever happens to the file.
 //
 // After the mark is durable, the file moves to the quarantine folder. The move is an ordinary writeback job: it never
 // overlaps another job of the key, and a newer entry supersedes it. A copy that passes the second verification is not
 // marked.
 
-// foundMax bounds the damaged files that wait for markTurn. Further files are not queued; a later read will find their
-// damage again.
+// foundMax is the maximum number of damaged files that wait for markTurn. Further files are not queued; a later read
+// will find their damage again.
 const foundMax = 1024
 
 // A finding is a file that a read found damaged.
@@ -94,8 +95,8 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// learnDamage verifies the copy that is to be marked. It returns the sequence number that the key's stripe (its hash
-// bucket) had before the verification, so that the caller can detect a concurrent write.
+// learnDamage verifies the copy that is to be marked. It first reads the write counter of the key's hash bucket, and
+// returns that value as seq. The caller uses seq to detect a concurrent write.
 func (s *Store) learnDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

@@ -16,13 +16,14 @@ const leafCount = 256
 
 // A partition is the summary of one partition that the store keeps in memory. It reflects exactly the durable entries.
 type partition struct {
-	gen uint32 // generation of the current folder
+	gen uint32 // generation number in the name of the partition's folder; rises with each discard
 	journal.Tally
 	digest *digest // nil means that all leaves are 0, as they are in most partitions of a large ring
 }
 
-// A digest summarizes a partition's records as an array of hashes, called leaves. Each leaf is the XOR of mix(hash,
-// accepted ballot) over its keys. Equal leaves hold equal records, except with a probability of 2^-64.
+// A digest summarizes a partition's records as an array of hashes, called leaves. Each key contributes mix(key hash,
+// accepted ballot) to one leaf, and the contributions are XORed. If two leaves are equal, so are their records; the
+// chance of a collision is 2^-64.
 type digest [leafCount]uint64
 
 // leaves returns a copy of the digest.
@@ -146,8 +147,8 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	return nil
 }
 
-// Tombstones yields the tombstones of a partition, in no particular order, with the same guarantees as List. It costs
-// next to nothing if there are none.
+// Tombstones yields the tombstones of a partition, in no particular order, with the same guarantees as List. It skips
+// untrusted copies. It does not touch the disk if the partition has no tombstones.
 func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, ballot register.Stamp) error) error {
 	s.mu.RLock()
 	none := s.m.state.parts[part].Tombstones == 0

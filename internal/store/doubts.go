@@ -18,14 +18,15 @@ import (
 // Reads of such a copy fail until its key is written again.
 //
 // There are two kinds of doubt. A mark records that one key's copy is damaged. A suspicion covers all keys of a leaf
-// whose files do not match the digest. A record's share is the value that it contributes to its leaf of the digest.
+// whose files do not match the digest. Each leaf is the XOR of one hash per record. That hash is called the record's
+// share.
 //
 // Doubts must survive a restart, so they are part of the snapshot. Each doubt begins and ends with a journal entry. A
 // replay applies these entries in their original order, and the checkpoint saves the result. Damaged files are moved to
-// quarantine only after such an entry is durable. If a power cut undoes the move, the doubt remains, and the file that
-// is back in place is not trusted.
+// quarantine only after such an entry is durable. A power cut may undo the move, but the doubt survives, so the file is
+// still not trusted.
 type doubts struct {
-	marks       map[key.Key]mark // damaged copies; once there are marksMax, further damage makes leaves suspect
+	marks       map[key.Key]mark // at most marksMax; beyond that, a damaged copy makes its whole leaf suspect
 	suspects    map[inventory.Suspect]*suspicion
 	trustedKeys int       // number of trusted keys in all suspect leaves
 	now         time.Time // when the batch that is being applied became durable; set by Store.finishBatch
@@ -33,8 +34,8 @@ type doubts struct {
 
 const (
 	marksMax = 4096 // maximum number of damaged copies that are marked individually
-	// trustsMax bounds the number of trusted keys in all suspect leaves. At the bound the store refuses writes that
-	// replace untrusted copies.
+	// trustsMax limits the total number of keys in suspect leaves that are trusted because they were rewritten. At this
+	// limit, the store refuses writes that would replace an untrusted copy.
 	trustsMax = 1 << 20
 	staleMax  = 4 << 10 // maximum number of keys in one Recheck entry
 )
@@ -45,20 +46,20 @@ type mark struct {
 	leaf  int
 	prior journal.Prior // the copy's state, as far as it could be read
 	// known is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the copy's
-	// share is unknown, and only a recount corrects the leaf.
+	// share is unknown, and the leaf can be corrected only by recomputing it from the files.
 	known bool
 }
 
-// A suspicion is what is known of a suspect leaf.
+// A suspicion holds the state of one suspect leaf.
 type suspicion struct {
 	trusted trusted
 	since   time.Time // when the leaf last became suspect or was rechecked, in this process
-	segment uint64    // the segment with that Suspect or Recheck entry; 0 if loaded from the checkpoint
+	segment uint64    // journal segment of the leaf's latest Suspect or Recheck entry; 0 if loaded from the checkpoint
 }
 
 // trusted holds the keys of a suspect leaf that have been written since it became suspect. It maps the hash of each key
-// to the record's share of the digest, which is 0 if the key was cleared. If the key's file yields a different share,
-// the file was changed outside the store.
+// to the record's share of the digest, which is 0 if the record was removed. If the key's file yields a different
+// share, the file was changed outside the store.
 type trusted map[uint64]uint64
 
 func newDoubts() doubts {
@@ -73,7 +74,7 @@ func (d *doubts) clone() doubts {
 	return c
 }
 
-// of returns the reason why a key's copy is not trusted. It returns "" for a trusted copy.
+// The method doubts.of returns the reason why a key's copy is not trusted. It returns "" for a trusted copy.
 func (d *doubts) of(part int, hash uint64, k key.Key) string {
 	if len(d.marks) == 0 && len(d.suspects) == 0 {
 		return ""
@@ -89,7 +90,7 @@ func (d *doubts) of(part int, hash uint64, k key.Key) string {
 	return ""
 }
 
-// knowsShare reports whether the digest share of the item's previous copy is known.
+// knowsShare reports whether the store knows the share of the copy that the item replaces.
 func (d *doubts) knowsShare(it *item) bool {
 	m, marked := d.marks[it.Key]
 	if marked {
@@ -106,8 +107,8 @@ func (d *doubts) mark(it *item) {
 	}
 }
 
-// trust makes a key trusted again, because the item writes or clears it. If the copy was marked, trust sets item.Prior
-// to the record that the digest still includes for the key.
+// trust makes a key trusted again, because the item replaces or removes the key's record. If the copy was marked, trust
+// sets item.Prior to the record that the digest still includes for the key.
 func (d *doubts) trust(it *item) {
 	if m, marked := d.marks[it.Key]; marked {
 		it.Prior, it.Damaged = m.prior, true
@@ -148,8 +149,8 @@ func (d *doubts) forget(u *suspicion, hash uint64) {
 	d.trustedKeys += len(u.trusted)
 }
 
-// clear ends the suspicion about a leaf. From here on the digest matches the files, so a copy that could not be read
-// has no share in it.
+// clear ends the suspicion about a leaf. The leaf has just been recomputed from the files, leaving out unreadable
+// copies. So the share of every marked copy in the leaf is now known.
 func (d *doubts) clear(at inventory.Suspect) {
 	if u := d.suspects[at]; u != nil {
 		d.trustedKeys -= len(u.trusted)
@@ -174,7 +175,7 @@ func (d *doubts) discard(part int) {
 	}
 }
 
-// begin starts the clearAfter wait for all suspect leaves that were restored at startup.
+// begin starts the waiting period before repair (see clearAfter) for all suspect leaves that were restored at startup.
 func (d *doubts) begin(now time.Time) {
 	for _, u := range d.suspects {
 		u.since = now
@@ -188,9 +189,10 @@ func (d *doubts) leaves() []inventory.Suspect {
 	})
 }
 
-// Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, clearAfter has
-// passed, so other nodes can be asked what the leaf should hold (see ClearSuspect). Second, a checkpoint has dropped
-// the journal entries from before the leaf became suspect. If no such checkpoint has run yet, Suspects requests one.
+// Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
+// suspect for at least clearAfter, so other nodes can be asked what the leaf should hold (see ClearSuspect). Second, a
+// checkpoint has dropped the journal entries from before the leaf became suspect. If no such checkpoint has run yet,
+// Suspects requests one.
 func (s *Store) Suspects() []inventory.Suspect {
 	now := s.cfg.Clock()
 	s.mu.Lock()
@@ -234,9 +236,10 @@ var errDiscarded = errors.New("the partition was discarded meanwhile")
 // ClearSuspect makes a suspect leaf trusted again. The caller must first ask other nodes to list the leaf's keys, and
 // repair all those keys. listedAt must be a time before the first of those requests was sent.
 //
-// Each file must hold exactly what was written since the leaf became suspect. If so, ClearSuspect recomputes the leaf's
-// digest from the files. Otherwise the mismatching keys become untrusted again. Lost files leave the partition's
-// journal.Tally wrong; clearing its last suspect leaf corrects the tally.
+// ClearSuspect checks that every file of the leaf was rewritten after the leaf became suspect, and still holds its
+// latest write. If so, ClearSuspect recomputes the leaf's digest from the files. Otherwise the mismatching keys become
+// untrusted again. Lost files also make the partition's record counts (journal.Tally) wrong. The counts are corrected
+// when the partition's last suspect leaf is cleared.
 //
 // ClearSuspect returns the errors above, the errors of Put, and disk errors.
 func (s *Store) ClearSuspect(ctx context.Context, at inventory.Suspect, listedAt time.Time) error {
@@ -273,8 +276,9 @@ func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed t
 	return err
 }
 
-// clearance turns the audit of a suspect leaf into a ClearSuspect or a Recheck entry. If lastSuspect is set, the
-// partition has no other suspect leaf, and the audit covers the whole partition. The caller holds mu.
+// clearance evaluates an audit, which has compared a suspect leaf with its files. It returns the journal entry to
+// write: ClearSuspect, or Recheck if some files have changed. If lastSuspect is set, the partition has no other suspect
+// leaf, and the audit covers the whole partition. The caller holds mu.
 func (s *Store) clearance(a *audit, at inventory.Suspect, lastSuspect bool, listed time.Time) (none journal.Entry, err error) {
 	off, current := a.differences()
 	u := s.m.state.doubts.suspects[at]
@@ -296,8 +300,8 @@ func (s *Store) clearance(a *audit, at inventory.Suspect, lastSuspect bool, list
 	if lastSuspect {
 		var known bool
 		cleared.Surplus, known = a.surplus()
-		// An unmarked damaged file prevents the count, so the caller should retry once the file is marked. But with
-		// marksMax marks, no further file gets one. In that case, leave the tally uncorrected.
+		// The records cannot be counted while a damaged file is unmarked, so the caller should retry later. But if the
+		// limit of marksMax is reached, the file cannot be marked. In that case, leave the tally uncorrected.
 		if !known && len(s.m.state.doubts.marks) < marksMax {
 			return none, errUncounted
 		}

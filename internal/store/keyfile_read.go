@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// An openFile is a key file whose trailer was read and checked.
+// An openFile is a key file whose trailer (the metadata after the value) has been read and checked.
 type openFile struct {
 	vfs.File
 	keyfile.Trailer
@@ -82,8 +82,8 @@ func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 }
 
 // verify reads a whole key file from the disk and returns the record in its trailer, even if the value is damaged. If
-// there is no such file, it returns the zero Record and no error. After each block it calls pace with the number of
-// bytes read.
+// there is no such file, it returns the zero Record and no error. If the pace callback is not nil, verify calls it
+// after each block with the number of bytes read.
 func (s *Store) verify(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
 	f, err := s.openFresh(name, k)
 	if f == nil || err != nil {

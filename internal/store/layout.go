@@ -39,7 +39,8 @@ const (
 // nameMax is the longest file name that file systems accept, in bytes (NAME_MAX).
 const nameMax = 255
 
-// folderName returns the folder of a partition in one generation.
+// folderName returns the path of a partition's folder. gen is the partition's generation, a number that rises whenever
+// its records are discarded.
 func folderName(part int, gen uint32) string {
 	b := make([]byte, 0, 32)
 	b = append(b, keysDir+"/p"...)
@@ -88,9 +89,9 @@ func isOwn(name string) bool {
 // uploadPath returns the path of a staged value that no record refers to yet.
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
-// stagePath returns the path of a record's staged value. The file is complete with its trailer and waits to be renamed
-// to its final place. id is unique: a fresh stamp, or the record's ballot if the value was copied from the local key
-// file. So a delayed removal can never delete a newer file of the same name.
+// stagePath returns the path of a record's staged value. The file is already a complete key file, and only needs to be
+// renamed. The id is unique: it is either newly generated or, for a value copied from the local key file, the record's
+// ballot. So a delayed removal can never delete a newer file of the same name.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
 // tempOf returns the temporary file in which a key's file is written. It is in the target's folder, and no other key
@@ -109,15 +110,15 @@ func (s *Store) removeFile(name string) error {
 	return nil
 }
 
-// dropEmpty removes a folder of tombstones if it is empty; the system refuses if it is not. If every partition kept an
-// empty tombstone folder, those folders would use more inodes than the tombstones.
+// dropEmpty removes a folder of tombstones if it is empty; the system refuses if it is not. This saves inodes: an empty
+// folder in every partition would use more of them than the tombstones themselves.
 func (s *Store) dropEmpty(folder string) {
 	if s.fs.Remove(folder) == nil {
 		s.dirty.add(parent(folder))
 	}
 }
 
-// errMissing reports that a part of the directory is missing although it was initialized before.
+// errMissing reports that a file or folder is missing from an initialized data directory.
 var errMissing = errors.New("a part of the data directory is missing: restore it from a backup, or start with an empty directory")
 
 // layOut creates the folders that are missing. keys/ and journal/ may be missing only if there was never a checkpoint.
@@ -202,9 +203,9 @@ func (s *Store) firstCheckpoint() (snapshot, error) {
 // and is an option of ext4 and XFS. On such a file system, the file of a key with a capital letter is named after the
 // key's hash.
 
-// detectFolding finds out whether the file system ignores case, and renames key files whose names are wrong for it. A
-// version of estorajed without this check may have left wrong names. A directory that was copied from another file
-// system may also have wrong names. The file foldedName records that the directory uses case-insensitive names.
+// detectFolding finds out whether the file system ignores case, and renames key files to the matching naming scheme.
+// Files may follow the wrong scheme if the directory was copied from another file system, or written by a release
+// without this check. The file foldedName records that the directory uses case-insensitive names.
 func (s *Store) detectFolding() error {
 	_, err := s.fs.List(strings.ToUpper(journal.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -266,8 +267,8 @@ func (s *Store) markFolded() error {
 }
 
 // renameAll makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
-// two keys shared one file. For a damaged file, renameAll takes the key from the old name. Reads then report that key
-// as damaged, not as missing.
+// two keys that differ only in case shared one file. For a damaged file, renameAll takes the key from the old name.
+// Reads then report that key as damaged, not as missing.
 func (s *Store) renameAll(dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {

@@ -14,15 +14,16 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Its
-// methods are events (submit, batchDone, fileDone, stepDone, ...) and requests for work (nextBatch, nextFile, nextStep,
-// nextSweep). A caller that takes work must report its completion. The machine is not safe for concurrent use: the
-// store's lock guards it.
+// A machine is the state machine that decides the order of the store's disk operations. It does no I/O itself. Some of
+// its methods report events to it (submit, batchDone, fileDone, stepDone, ...). Others ask it for work (nextBatch,
+// nextFile, nextStep, nextSweep). A caller that takes work must report its completion. The machine is not safe for
+// concurrent use: the store's lock guards it.
 type machine struct {
 	limits limits
 	state  snapshot // reflects exactly the durable entries
-	// gens holds the generation that each partition's next entry will get. While a discard is queued, this generation
-	// is higher than the durable one in machine.state.
+	// A partition's generation is a number that rises whenever its records are discarded. gens holds, per partition,
+	// the generation to put into new entries. While a discard is queued, this generation is higher than the durable one
+	// in machine.state.
 	gens []uint32
 
 	// slots holds the keys whose newest record is not in its file yet. The journal's size limits their number.
@@ -34,7 +35,7 @@ type machine struct {
 	durable journal.Place // the end of the synced part of the journal
 	lsn     atomic.Uint64 // see Store.LSN
 
-	files  []key.Key  // keys whose durable record waits for its file, oldest first
+	files  []key.Key  // keys with a durable record whose key file is still to be written, oldest first
 	filing int        // files being written
 	sweeps []sweepJob // obsolete files and folders to remove
 
@@ -59,9 +60,9 @@ type limits struct {
 
 // A slot is the pending state of one key.
 type slot struct {
-	last     *item // the newest submitted item; nil once it is durable and has its file
+	last     *item // the newest submitted item; nil once it is durable and its key file is written
 	unsynced int   // items submitted whose journal entry is not durable yet
-	durable  *item // the newest durable item while its file is still to be written; reads are answered from it
+	durable  *item // the newest durable item, which serves reads; nil once its key file is written
 	filing   *item // the item whose file is being written
 	enqueued bool  // the key is in machine.files
 }
@@ -72,8 +73,8 @@ type item struct {
 	hash             uint64
 	segment          uint64 // the segment that holds it, once durable
 	mayHaveOtherFile bool   // the key may have a file of the other kind (value or tombstone) to remove
-	// recovered is true if this item, or one that it replaces, was replayed from the journal. An earlier run may have
-	// left files in any state.
+	// recovered is true if this item, or one that it replaces, was replayed from the journal. In that case, a crash may
+	// have left the key's files in any state.
 	recovered bool
 	epoch     uint64 // epoch of the replica set that accepted the record
 
@@ -99,7 +100,7 @@ type segment struct {
 type batch struct {
 	header journal.Header
 	items  []*item
-	bytes  int64 // its share of machine.queued
+	bytes  int64 // estimated size of the items, as counted in machine.queued
 }
 
 func (b *batch) entries() iter.Seq[*journal.Entry] {
@@ -123,8 +124,8 @@ func newMachine(l limits, s snapshot) *machine {
 	return m
 }
 
-// submit queues an entry. For a record, the caller sets item.Prior to the state of the key's file. If the key has a
-// pending record, submit uses that record as the Prior instead.
+// submit queues an entry. If the entry concerns a key, item.Prior describes the record that it replaces. The caller
+// reads that record from the key's file. If a newer record of the key is pending, submit overrides item.Prior with it.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.Mark:
@@ -189,7 +190,7 @@ func (m *machine) apply(it *item) {
 	}
 }
 
-// show makes a durable record visible to reads, and queues its file.
+// show makes a durable record visible to reads, and queues the writing of its key file.
 func (m *machine) show(it *item) {
 	p := &m.state.parts[it.Part]
 	s := m.slots[it.Key]
@@ -284,9 +285,9 @@ func (m *machine) inMemory(part, leaf int) trusted {
 	return t
 }
 
-// mayReplay reports whether the journal may still hold records of the leaf from before it became suspect. Such a leaf
-// must not be cleared yet. A replay would bring these records back, whatever happened to their files, and the digest
-// would be wrong.
+// mayReplay reports whether the journal may still hold records that were written to a leaf before it became suspect. If
+// so, the leaf must stay suspect rather than be recomputed from its files. A replay would restore those records even if
+// their files were lost, and the recomputed digest would then be wrong.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
 // pending reports whether the newest record of k is not in its file yet. In that case, the record that a new write

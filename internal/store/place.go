@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// writeFile carries out a fileJob. The file needs no sync of its own, because the journal holds the record until the
-// next checkpoint.
+// writeFile writes or removes a key file, as the job requires. The file needs no sync of its own, because the journal
+// holds the record until the next checkpoint.
 func (s *Store) writeFile(job fileJob) error {
 	err := s.tryFile(job)
 	if err != nil && s.discarded(job.item) {
@@ -97,7 +97,7 @@ func (s *Store) discarded(it *item) bool {
 	return it.Gen < s.m.state.parts[it.Part].gen
 }
 
-// place puts the record's file into its final place.
+// place stores the record in the key file at the target path.
 func (s *Store) place(job fileJob, target string) error {
 	var err error
 	if job.item.Kind == journal.Staged {
@@ -126,7 +126,7 @@ func (s *Store) placeStaged(job fileJob, target string) error {
 }
 
 // makeFolderDurable makes a partition's folder durable before a staged value is renamed into it. The journal does not
-// hold the bytes of such a value, so a power cut must not remove the value together with its folder.
+// hold the bytes of such a value, so the value would be lost if a power cut undid the creation of the folder.
 func (s *Store) makeFolderDurable(job fileJob) error {
 	s.mu.RLock()
 	kept := s.durableGens[job.item.Part] == job.item.Gen
@@ -146,8 +146,9 @@ func (s *Store) makeFolderDurable(job fileJob) error {
 	return nil
 }
 
-// isPlaced reports whether target is the item's file. It is called when the staged file is gone, so a damaged target is
-// assumed to be the item's file. Reads will report the damage, and the store can keep running.
+// isPlaced reports whether the staged file was already renamed to target. It is called only when the staged file is
+// gone. If target is damaged, isPlaced assumes that the rename happened. Reads will report the damage, and the store
+// can keep running.
 func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	file, err := s.openFile(target, job.key, false)
 	if isDamage(err) {
@@ -186,7 +187,8 @@ func (s *Store) placeEmpty(job fileJob, target string) error {
 	return f.Close()
 }
 
-// trailerRoom is a size in bytes that fits most trailers, not counting the key.
+// trailerRoom is the buffer space, in bytes, for the metadata that follows the value in a key file. It is enough for
+// most records, and does not include the key.
 const trailerRoom = 450
 
 // placeInline writes the file of a record whose value is in memory.
@@ -204,8 +206,8 @@ func (s *Store) placeInline(job fileJob, target string) error {
 
 // overwrite writes the new contents into the existing file. This costs a fraction of creating a new file and removing
 // the old one. The journal holds the record until the next checkpoint. If a crash tears the file, recovery rewrites it
-// before any read uses it. A reader that overlaps the write sees that the sequence number of the key's hash bucket has
-// changed, and retries (see Store.overlapped and Store.readSettled).
+// before any read uses it. A concurrent reader detects the write through a sequence number, and retries (see
+// Store.overlapped and Store.readSettled).
 //
 // overwrite returns false if the caller must replace the file instead:
 //   - There is no file yet.
@@ -214,7 +216,7 @@ func (s *Store) placeInline(job fileJob, target string) error {
 //   - The file cannot be opened or written, for example because of a bad block under the old contents. A new file may
 //     work.
 //
-// Only syncing the file, or closing it after the sync, can return an error.
+// overwrite returns an error only if it fails to sync the file, or to close it after the sync.
 func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error) {
 	if !key.Tells(target[len(parent(target))+1:]) {
 		return false, nil
@@ -241,8 +243,8 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 }
 
 // folderTries bounds how often a missing folder is created for one file. A second try is needed only if dropEmpty
-// removed the folder again. The bound matters on file systems that report 'not found' for a name that they cannot
-// store.
+// removed the folder again. The limit prevents an endless loop on file systems that report 'not found' for a name that
+// they cannot store.
 const folderTries = 100
 
 // replace writes a temporary file beside the target and renames it. One common folder for temporary files would be

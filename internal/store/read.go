@@ -15,8 +15,9 @@ import (
 // Head and Read take the same steps. They answer from memory if they can. Otherwise they read the key's file, and retry
 // if a write interfered.
 //
-// Their retry rules differ. Head retries after any write to the key's stripe (its hash bucket), because writers need
-// the exact state that they replace. Read retries only if the write may explain a damaged, missing or outdated file.
+// Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
+// number. Head retries after any write to the key's stripe, because writers rely on Head for the exact record that they
+// replace. Read retries only if the write may explain a damaged, missing or outdated file.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -26,7 +27,7 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 }
 
 // head does the work of Head. If allowUntrusted is set, it also returns the record of a copy that is not trusted. The
-// record remains current while the key's stripe has the sequence number seq.
+// result seq is the sequence number of the key's stripe. The record is current as long as that number does not change.
 func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec register.Record, seq uint64, err error) {
 	for {
 		v, err := s.view(k)
@@ -39,7 +40,7 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 		if v.unfiled != nil {
 			return v.unfiled.Rec, v.seq, nil
 		}
-		if v.doubt == "" { // an untrusted copy bypasses the cache, because the digest must track the file
+		if v.doubt == "" { // read an untrusted copy from disk: digest updates need the file's real contents
 			if rec, ok := s.cachedHead(&v); ok {
 				return rec, v.seq, nil
 			}
@@ -52,7 +53,7 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 		switch {
 		case err != nil:
 			return register.Record{}, v.seq, s.damage(ctx, k, err)
-		// Return the record that was last written, because the digest includes that record, not the outdated file.
+		// The file is outdated, but the digest includes the record that was last written to it. Return that record.
 		case outdated && allowUntrusted:
 			return register.Record{Ballot: v.least.Ballot, Kind: v.least.Kind, Value: register.Value{Length: v.least.Length}}, v.seq, nil
 		case outdated:
@@ -104,7 +105,7 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 type view struct {
 	key     key.Key
 	hash    uint64
-	gen     uint32           // the partition's generation
+	gen     uint32           // the partition's generation, which rises with each discard
 	seq     uint64           // the sequence number of the key's stripe
 	unfiled *item            // the newest durable record, if its file is still to be written
 	head    *register.Record // the file's record, if the stripe has cached it
@@ -113,7 +114,7 @@ type view struct {
 	least   journal.Prior // the record recently written to the key's file; the file must not be older
 }
 
-// view returns the view of k. It fails if the newest record of the key is unknown.
+// view returns the view of k. It returns an error if a failed write has left the key's state unknown.
 func (s *Store) view(k key.Key) (view, error) {
 	hash, part := s.cfg.Locate(k)
 	s.mu.RLock()
@@ -138,8 +139,8 @@ func (s *Store) checkTrusted(v *view) error {
 }
 
 // overlapped reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
-// have been half written, or may have moved between the value and tombstone folders. A record that is at least as new
-// as the view needs no retry.
+// have been half written, or may have moved between the value and tombstone folders. No retry is needed if rec is at
+// least as new as the records that v knows of.
 func (s *Store) overlapped(v *view, rec *register.Record, err error) bool {
 	sound := rec.Kind != register.None && !rec.Ballot.Less(v.least.Ballot) && (v.unfiled == nil || !rec.Ballot.Less(v.unfiled.Rec.Ballot))
 	if err == nil && sound || err != nil && !isDamage(err) {
@@ -189,7 +190,8 @@ func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.Rea
 	return rec, inMemory(&rec), nil
 }
 
-// cached is a record with its value inline. cost estimates the memory that it takes, in bytes.
+// Type cached is a cache entry: a record with its value inline. Its cost method estimates the memory that it takes, in
+// bytes.
 type cached struct {
 	rec register.Record
 	gen uint32 // the partition's generation; a discard invalidates the record
@@ -283,7 +285,7 @@ func (s *Store) remember(v *view, rec *register.Record) {
 // then, reads are answered from that queue, and the cache has no entry for the key. A key that was just written is
 // often read again, and each further write needs the record that it replaces. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {
-	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // the file may be newer than a recovered item
+	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // a replayed item may be stale
 		return
 	}
 	if s.m.unfiled(job.key) == job.item {
@@ -291,8 +293,9 @@ func (s *Store) cacheWritten(job fileJob) {
 	}
 }
 
-// Glance looks k up in memory only. ballot is the newest durable ballot, or zero if none is known. noDisk predicts that
-// Head needs no disk access now. If withValue is set, the prediction is for Read instead.
+// Glance looks k up in memory only. It returns the key's newest durable ballot, or zero if that is not in memory. The
+// result noDisk predicts whether Head could answer now without reading the disk. If withValue is set, the prediction is
+// for Read instead.
 func (s *Store) Glance(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
 	v, _ := s.view(k)
 	if v.unfiled != nil {

@@ -17,7 +17,7 @@ func (s *Store) load() (Recovered, error) {
 	if err := s.layOut(); err != nil {
 		return got, err
 	}
-	for _, dir := range []string{".", journal.Dir} { // a killed process may have left unsynced entries there
+	for _, dir := range []string{".", journal.Dir} { // a killed process may have left these folders unsynced
 		if err := s.syncDir(dir); err != nil {
 			return got, err
 		}
@@ -143,8 +143,8 @@ func (m *machine) replay(segments []journal.Segment, hash func(key.Key) uint64) 
 	return batches, entries, nil
 }
 
-// replayEntry applies one entry during recovery. Entries of older generations are ignored. For each key, the higher
-// ballot wins.
+// replayEntry applies one entry during recovery. Each discard of a partition raises its generation number, and entries
+// of older generations are ignored. For each key, the higher ballot wins.
 func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) uint64) {
 	it := &item{Entry: e, segment: seg.id, recovered: true}
 	if e.OfKey() {
@@ -203,8 +203,8 @@ func (s *Store) begin(next uint64, old []uint64, got *Recovered) error {
 // recovered returns the journal position that determines the log sequence number (LSN) after a replay. It is the end of
 // the last entry, or the start of the first segment if the journal is empty.
 //
-// Empty segments do not count, because every start creates one. Otherwise restarts alone would raise the LSN of a
-// restored backup, and hide the rollback.
+// Empty segments do not count, because every start creates one. If they counted, a node restored from an old backup
+// could raise its LSN just by restarting. Other nodes would then miss the rollback.
 func (m *machine) recovered() journal.Place {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {

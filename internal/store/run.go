@@ -20,8 +20,9 @@ const (
 	membersKept   = 128                    // maximum number of callers listed in a Synced event
 )
 
-// Run serves writes until ctx ends. Then it refuses new ones, writes all key files, drops the journal with a checkpoint
-// and returns. A failed sync stops writes only: reads go on, and Run neither ends nor returns that error.
+// Run serves writes until ctx ends. It then refuses new writes, writes all key files, drops the journal with a
+// checkpoint and returns. A failed sync stops writes only: reads go on, and Run keeps running. Run never returns the
+// sync error.
 func (s *Store) Run(ctx context.Context) error {
 	var g errgroup.Group
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -179,8 +180,8 @@ func (s *Store) closeJournal() {
 	}
 }
 
-// Abandon closes a store that was opened but will never Run. It removes the journal segment that was created for this
-// run. Otherwise a node in a restart loop would fill its disk.
+// Abandon closes a store that was opened but on which Run will never be called. It removes the journal segment that was
+// created for this run. Otherwise a node in a restart loop would fill its disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.current()

@@ -14,9 +14,9 @@ import (
 // The scrub reads every key file once per period and compares the files with the digest. It reads from the disk, not
 // from the page cache. So it finds damaged and missing files while other nodes still have their records.
 //
-// The scrub goes through the partitions one after the other, one slice of leaves at a time. A slice covers a few
-// thousand files, which one audit (see audit.go) checks. Working in slices limits the memory that the scrub takes and
-// the work that a restart repeats.
+// The scrub goes through the partitions one after the other, one range of leaves at a time. Such a range is called a
+// slice, and covers a few thousand files. Each slice is checked by one audit (see audit.go). Working in slices limits
+// the memory that the scrub takes and the work that a restart repeats.
 //
 // The scrub journals a slice's findings before it saves its progress. So if a power cut loses a finding, it loses the
 // progress, too, and the slice is scrubbed again.
@@ -54,7 +54,7 @@ type ScrubStatus struct {
 	Bytes    int64     // bytes read in this pass
 	Damaged  int64     // files found damaged
 	Suspects int64     // leaves found to have lost files, or to have outdated ones
-	Strays   int64     // files that belong to no key of their partition
+	Strays   int64     // unexpected files: not key files, or in the wrong partition's folder
 }
 
 // scrubber holds the progress of a scrub. Both Store.Scrub and the simulations drive it by calling step.
@@ -112,7 +112,7 @@ func (c *scrubber) width() int {
 	p := &c.s.m.state.parts[c.part]
 	files, bytes := p.Keys+p.Tombstones, p.Bytes
 	c.s.mu.RUnlock()
-	// Lost files leave these counts wrong, maybe negative, until they are recounted.
+	// After files are lost, these counts may be wrong or even negative until the partition is recounted.
 	slices := 1 + max(0, files/sliceFiles, bytes/sliceBytes)
 	return max(1, int(leafCount/slices))
 }
@@ -223,8 +223,8 @@ func (c *scrubber) compare(ctx context.Context) error {
 	if !provisional {
 		return nil
 	}
-	// The result holds only if the entries that were queued become durable. So queue a no-op entry after them, and wait
-	// for it.
+	// The audit assumed that the queued journal entries will become durable. To confirm that, queue a no-op entry
+	// behind them and wait until it is durable.
 	return c.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
@@ -255,7 +255,8 @@ func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
 
-// recheck returns the entry that revokes the trust in a suspect leaf's stale keys (see audit.stale).
+// recheck returns the entry that makes some keys of a suspect leaf untrusted again: the keys whose files have changed
+// since they were repaired (see audit.stale).
 func (a *audit) recheck(leaf int) (journal.Entry, error) {
 	_, current := a.differences()
 	stale := a.stale(leaf)

@@ -55,7 +55,7 @@ func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 	return nil
 }
 
-// pass runs the current pass over all key files to its end.
+// pass continues the current scrub pass until all key files have been read.
 func (c *scrubber) pass(ctx context.Context, spend func(bytes int64) error) error {
 	saved := time.Now()
 	for {

@@ -16,10 +16,10 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A snapshot is the state that a checkpoint saves. It holds what the key files alone cannot restore once the journal is
-// dropped.
+// A snapshot is the state that a checkpoint saves. This state cannot be rebuilt from the key files, so it must be saved
+// before the journal is dropped.
 type snapshot struct {
-	first   uint64        // the segment at which replay begins; older ones only wait for their removal
+	first   uint64        // the segment at which replay begins; older segments are obsolete
 	salt    uint32        // seeds the journal's checksums; chosen once, then constant
 	ceiling register.Time // upper bound on the time of all promised ballots; see Store.Ceiling
 	parts   []partition
@@ -37,8 +37,8 @@ func (s *snapshot) clone() snapshot {
 }
 
 // saveCheckpoint durably replaces the checkpoint, and then its copy. The copy is kept because the store cannot start
-// without a checkpoint. Old segments are dropped only after both files are written. So either file suffices at any
-// time.
+// without a checkpoint. Old segments are dropped only after both files are written. So recovery can always start from
+// either file.
 func (s *Store) saveCheckpoint(state *snapshot) error {
 	b := state.encode()
 	for _, name := range []string{checkpointName, checkpointCopy} {
@@ -79,7 +79,8 @@ func (s *Store) replaceFile(name, temp string, b []byte) error {
 	return s.fs.Rename(temp, name)
 }
 
-// loadCheckpoint reads the checkpoint. If there is none, the directory must be empty and gets its first checkpoint.
+// loadCheckpoint reads the checkpoint. If there is none, the directory must be empty and loadCheckpoint writes the
+// first checkpoint.
 func (s *Store) loadCheckpoint(got *Recovered) (snapshot, error) {
 	b, err := s.readFile(checkpointName)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -120,9 +121,9 @@ func (s *Store) mendCopy(checkpoint []byte) error {
 	return nil
 }
 
-// spareCheckpoint reads the copy of a damaged checkpoint and rewrites both files. The copy may be older than the
-// checkpoint was. In that case, the journal segments written since the copy should still exist. Recovery reports any
-// that are missing.
+// spareCheckpoint falls back to the backup copy when the checkpoint is damaged, and rewrites both files. The copy may
+// be older than the damaged checkpoint. In that case, the journal segments written since the copy should still exist.
+// Recovery reports any that are missing.
 func (s *Store) spareCheckpoint(damage error) (snapshot, error) {
 	b, err := s.readFile(checkpointCopy)
 	if err != nil {
@@ -143,8 +144,9 @@ const (
 	checkpointMagic = checkpointKind + "3\n"
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
 	sparseMagic = checkpointKind + "4\n"
-	// denseMost is the largest number of partitions that the first release supports. Up to this number, checkpoints use
-	// that release's format. Above it, they use the sparse format.
+	// denseMost is the largest number of partitions for which checkpoints use the dense format, which stores all
+	// leaves. The first release supports only that format, and no more partitions than this. Larger rings use the
+	// sparse format.
 	denseMost = 1 << 14
 )
 
@@ -188,7 +190,7 @@ func (s *snapshot) encode() []byte {
 	return le.AppendUint32(b, checksum(b))
 }
 
-// append appends the doubts in the form that the checkpoint saves.
+// append encodes the lists of damaged copies and suspect leaves for the checkpoint, and appends them to b.
 func (d *doubts) append(b []byte) []byte {
 	le := binary.LittleEndian
 	b = le.AppendUint32(b, uint32(len(d.marks)))

@@ -8,9 +8,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// The reserve is the disk space that stays free for deletes, checkpoints and writeback. It is a twentieth of the disk,
-// up to a limit, plus the space of the journal's next segment. A partition's folder is created only when its first key
-// is written. So if inodes are scarce, the reserve includes one inode for each missing folder.
+// The reserve is the disk space that stays free for deletes, checkpoints and writeback. It is 5% of the disk (at most
+// reserveBytesMax), plus the size of one journal segment. A partition's folder is created only when its first key is
+// written. So if inodes are scarce, the reserve includes one inode for each missing folder.
 const (
 	reserveShare     = 20
 	reserveBytesMax  = 1 << 30
@@ -60,7 +60,8 @@ func (sp *space) look() error {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	sp.usage = u
-	// Budget only a part of the free space, so that the next query notices other programs' usage in time.
+	// Other programs may use the disk too. Budget only a quarter of the available space, so that the next query comes
+	// early enough to notice them.
 	sp.bytes = (u.Free - u.ReserveBytes) / 4
 	sp.inodes = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {

@@ -28,9 +28,9 @@ type stagedValue struct {
 }
 
 // Stage reads a value's bytes from body before the write is decided. Values of up to register.InlineMax bytes are
-// returned inline. Longer ones are written to the disk under id and synced. size is the expected length, or -1; it is
-// only a hint. Errors: register.ErrFull, register.ErrFailed, or the error of body; after an error, no file is left
-// behind.
+// returned inline. Longer ones are written to the disk under id and synced. The size argument is only a hint: the
+// expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, or the error of body; after an
+// error, no file is left behind.
 func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	head, whole, err := readHead(body, size)
 	if err != nil {
@@ -134,14 +134,15 @@ func (s *Store) fill(ctx context.Context, f vfs.File, body io.Reader) (*stagedVa
 	return v, nil
 }
 
-// Unstage removes a staged value that no record refers to. It does nothing for inline values and for accepted ones.
+// Unstage removes a staged value that no record refers to. It does nothing if the value is inline or if Put has already
+// claimed it.
 func (s *Store) Unstage(v register.Value) {
 	if !v.Stage.IsZero() {
 		s.unstage(v.Stage)
 	}
 }
 
-// unstage removes the value that is staged under id. It returns nil if there is none.
+// unstage removes and returns the value that is staged under id. It returns nil if there is none.
 func (s *Store) unstage(id register.Stamp) *stagedValue {
 	s.mu.Lock()
 	st := s.staged[id]
@@ -179,7 +180,8 @@ func (s *Store) expireStaged() {
 	}
 }
 
-// stageBytes prepares a record's value for its journal entry: either inline, or in the staging folder.
+// stageBytes ensures that a record's value is available before the record is journalled. The value ends up either
+// inline in the record, or in a durable file in the staging folder.
 func (s *Store) stageBytes(ctx context.Context, it *item) error {
 	s.mu.Lock()
 	st := s.staged[it.Rec.Value.Stage]
@@ -205,8 +207,8 @@ func (s *Store) stageBytes(ctx context.Context, it *item) error {
 	return nil
 }
 
-// seal completes a staged file with the trailer of its record, makes it durable, and renames it. The new name lets
-// recovery distinguish the file from an unfinished upload.
+// seal appends the trailer (key, record fields and checksums) to a staged file, then syncs and renames the file. The
+// new name lets recovery distinguish the file from an unfinished upload.
 func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, name string) error {
 	trailer := keyfile.AppendTrailer(nil, k, rec, st.blocks)
 	if _, err := st.file.WriteAt(trailer, st.length); err != nil {

@@ -28,7 +28,7 @@ type Stepped struct {
 	running *Task  // the Task that Step is running; nil if none
 }
 
-// A call is an item and the function that gets its result.
+// A call pairs a pending journal entry with the callback that receives its result.
 type call struct {
 	it   *item
 	done func(error)
@@ -56,7 +56,7 @@ func (d *Stepped) Read(k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	return d.s.Read(context.Background(), k)
 }
 
-// Each lists all records of a partition in one step, while nothing else happens.
+// The Each method lists all records of a partition in one atomic step.
 func (d *Stepped) Each(part int, yield func(e inventory.Entry) error) error {
 	return d.s.List(context.Background(), part, func(int) bool { return true }, yield)
 }
@@ -99,7 +99,8 @@ func (d *Stepped) RaiseCeiling(t register.Time, done func(error)) {
 	d.write(call{&item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: t}, ctx: context.Background()}, done})
 }
 
-// Stage works like Store.Stage, but even a short value becomes a file. So a simulation need not move many bytes.
+// Stage works like Store.Stage, but even a short value becomes a file. This lets a simulation test staging without
+// large values.
 func (d *Stepped) Stage(id register.Stamp, body io.Reader) (register.Value, error) {
 	return d.s.stageFile(context.Background(), id, body)
 }
@@ -107,7 +108,7 @@ func (d *Stepped) Stage(id register.Stamp, body io.Reader) (register.Value, erro
 // Unstage works like Store.Unstage.
 func (d *Stepped) Unstage(v register.Value) { d.s.Unstage(v) }
 
-// write queues a call, or holds it back while the journal has no room.
+// write queues a call's item, or holds it back while the journal has no room.
 func (d *Stepped) write(c call) {
 	c.it.done = make(chan error, 1)
 	wait, err := d.s.enqueue(context.Background(), c.it)
@@ -192,8 +193,8 @@ func (d *Stepped) Sweep() bool {
 	return more
 }
 
-// A Task is a long operation of a Stepped: a scrub, a listing, or the clearing of a suspect leaf. It pauses before it
-// lists a folder or opens a file, and while it waits for its own journal entry. Anything may happen during a pause.
+// A Task is a long operation of a Stepped: a scrub, a listing, or a ClearSuspect call. It pauses before it lists a
+// folder or opens a file, and while it waits for its own journal entry. Anything may happen during a pause.
 type Task struct {
 	d       *Stepped
 	next    func() (struct{}, bool)
@@ -312,8 +313,8 @@ func (d *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, co
 	}, done)
 }
 
-// MarkDamage returns a Task that records in the journal one of the damaged copies that reads found. It returns false if
-// there is none.
+// MarkDamage returns a Task that takes one damaged copy found by a read, and records the damage in the journal. It
+// returns false if no such copy is waiting.
 func (d *Stepped) MarkDamage() (*Task, bool) {
 	if len(d.s.toMark) == 0 {
 		return nil, false

@@ -9,8 +9,8 @@
 //     otherwise a temporary file is renamed over the old one.
 //
 // A value that is too long for the journal is staged: it is written to a file in the staging folder. That file and its
-// folder are synced first, then the journal entry that refers to the value. After that, the file is renamed into its
-// place.
+// folder are synced before the journal entry that refers to the value. Once the entry is durable, the staged file is
+// renamed to become the key file.
 //
 // A checkpoint limits the size of the journal, which also limits memory use and recovery time. It starts a new journal
 // segment and waits until every record of the old segments has been written to its key file. Then it syncs the whole
@@ -20,9 +20,10 @@
 // A crash may leave a key file torn. The journal still holds its record, which is served from memory until the file is
 // rewritten. Leftovers in the staging folder are cleared only after the replay.
 //
-// The name of a partition's folder ends in a generation (keys/p0311.g7). A journal entry that raises the generation
-// discards the partition, so neither a replay nor a slow removal can bring old records back. Tombstones are kept in the
-// subfolder deleted/, so they can be listed without reading any values.
+// The name of a partition's folder ends in a generation number (7 in keys/p0311.g7). To discard a partition, the store
+// journals an entry that raises this number. Older generations are ignored, so discarded records cannot reappear
+// through a replay or from a folder that still awaits removal. Tombstones are kept in the subfolder deleted/, so they
+// can be listed without reading any values.
 //
 // A state machine (type machine) decides what happens in which order. It has no goroutines, no clock and no disk: it
 // takes events and returns work. The methods of Store carry the work out. A simulation carries out the same work in any
@@ -87,19 +88,19 @@ type Store struct {
 	folders     []string // per partition, the folder of its current generation
 	durableGens []uint32 // per partition, the generation whose folder is known to be durable
 	stripes     [stripeCount]stripe
-	// cache changes only under the write lock of mu, or under its read lock while the key's stripe is unchanged. So it
-	// never holds outdated records.
+	// The cache never holds outdated records. Writers update it under the write lock of mu. Readers add a record under
+	// the read lock, and only if the sequence number of the key's stripe is unchanged.
 	cache       *otter.Cache[key.Key, cached]
 	recent      recent // key files written since the last sync of the whole file system
 	staged      map[register.Stamp]*stagedValue
 	journal     map[uint64]vfs.File // the open segment files that this process created, by segment ID
 	found       map[string]*finding // damaged files found by reads and not yet journalled; at most foundMax
-	toMark      []*finding          // findings that markTurn has not examined yet
-	audits      []*audit            // running audits; each is notified of every entry that becomes durable
+	toMark      []*finding          // the entries of Store.found that markTurn has not examined yet
+	audits      []*audit            // running checks of files against a digest; notified of each durable entry
 	scrubbed    ScrubStatus
 	journalRoom chan struct{} // closed and replaced when the journal has room again
 	stalled     error         // last retryable writeback or checkpoint error; nil after a success
-	writersWait bool          // a writer waits for journalRoom
+	writersWait bool          // true while a writer waits for journalRoom
 	stopped     bool
 	written     time.Time // when the last batch became durable
 	saved       time.Time // when the last checkpoint was saved
@@ -183,12 +184,11 @@ func notify(c chan struct{}) {
 // So a node that has seen a higher LSN can detect the rollback.
 //
 // Entries are appended within a segment, and segment numbers rise and are never reused. A torn end of the journal was
-// never durable, so no LSN included it. If a checkpoint has dropped all entries, the LSN after a restart is the start
-// of the next segment, which is higher.
+// never durable, so no LSN included it. A restart with an empty journal does not lower the LSN either. The LSN is then
+// the start of the segment that follows the dropped ones.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
-// Ceiling returns the promise ceiling: a durable upper bound on the time of every ballot that this node has promised,
-// accepted or issued.
+// Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.
 func (s *Store) Ceiling() register.Time {
 	s.mu.RLock()
 	defer s.mu.RUnlock()

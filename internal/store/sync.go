@@ -16,10 +16,11 @@ import (
 
 // Type recent tracks which records were written to key files since the file system was last synced as a whole.
 //
-// The kernel may fail to write such a file back, and only the next sync reports it. Reads return the new contents while
-// they are in the page cache. After eviction, reads return the old contents, which look valid but are out of date
-// (Rebello and others, 'Can Applications Recover from fsync Failures?', ATC 2020). The sync that reports the failure
-// may be minutes away. So every read of a key file compares the file with the record that is tracked here.
+// The kernel may fail to flush such a file to disk, and the failure is not reported until the next sync. Reads return
+// the new contents while they are in the page cache. After eviction, reads return the old contents, which look valid
+// but are out of date (Rebello and others, 'Can Applications Recover from fsync Failures?', ATC 2020). The sync that
+// reports the failure may be minutes away. So every read of a key file compares the file with the record that is
+// tracked here.
 type recent struct {
 	// Both maps are indexed by key hash. The journal's size limits the number of their entries.
 	since  map[uint64]filedRecord // written since the latest sync began
@@ -45,8 +46,8 @@ func (r *recent) note(it *item) {
 	r.since[it.hash] = filedRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
-// of returns the record that was last written to the key's file; the file must not be older. It returns the zero Prior
-// if the file was not written recently.
+// The method recent.of returns the record that was last written to the key's file. A file that holds an older record is
+// outdated. It returns the zero Prior if the file was not written recently.
 func (r *recent) of(hash uint64) journal.Prior {
 	if f, ok := r.since[hash]; ok {
 		return f.Prior
@@ -54,10 +55,10 @@ func (r *recent) of(hash uint64) journal.Prior {
 	return r.before[hash].Prior
 }
 
-// begins records the start of a sync of the whole file system.
+// The method recent.begins records the start of a sync of the whole file system.
 func (r *recent) begins() { r.before, r.since = r.since, nil }
 
-// ends records that the sync succeeded.
+// The method recent.ends records that the sync succeeded.
 func (r *recent) ends() { r.before = nil }
 
 // has reports whether any recently written file belongs to the partition.
@@ -181,7 +182,8 @@ func (s *Store) syncFile(f vfs.File, name string) error {
 
 func (s *Store) syncDir(dir string) error {
 	err := s.fs.SyncDir(dir)
-	// With these errors the folder could not even be opened, so no sync failed.
+	// A lack of descriptors, memory or permission only prevents opening the folder. No sync has failed in those cases,
+	// so the store can go on writing.
 	if err != nil && !isShort(err) && !errors.Is(err, fs.ErrPermission) {
 		return s.fail(fmt.Errorf("sync %s: %w", dir, err))
 	}

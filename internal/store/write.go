@@ -18,8 +18,8 @@ import (
 // of a key rise.
 //
 // If the value is neither inline nor staged, Put reuses the local copy's bytes. That copy must have the same version.
-// epoch identifies the replica set that accepted the record. Put refuses the record if the partition was discarded in a
-// later epoch.
+// The epoch argument is the epoch of the replica set that accepted the record. Put refuses the record if the partition
+// was discarded in a later epoch.
 //
 // A *register.NothingError means that nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
 // ErrFailed, ErrStopped, ErrOverload, the error of ctx, or a problem with the value's bytes. A *register.UnknownError
@@ -32,8 +32,8 @@ func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.R
 	return s.write(ctx, it)
 }
 
-// Discard durably removes a partition's records that were accepted before the given epoch. It is idempotent. The epoch
-// becomes the partition's generation.
+// Discard durably removes a partition's records that were accepted before the given epoch. It is idempotent. From then
+// on, Generation returns this epoch for the partition.
 func (s *Store) Discard(ctx context.Context, part int, epoch uint64) error {
 	if s.Generation(part) >= epoch {
 		return nil
@@ -133,8 +133,9 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 // errOvertaken means that a newer record reached the key's file after the writer had read that file.
 var errOvertaken = errors.New("the prior state is out of date")
 
-// submit queues an item. seq is the sequence number that the key's stripe (its hash bucket) had when item.Prior was
-// read. If the number has changed since, item.Prior may be out of date.
+// submit queues an item. The caller has read the key's previous state into item.Prior. Keys are hashed into buckets
+// called stripes, each with a counter of writes. seq is the counter's value at the time of that read. If the counter
+// has changed since, item.Prior may be out of date.
 func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -169,13 +170,13 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	return nil, nil
 }
 
-// errEarlierEpoch refuses a record that was accepted before the partition's records were discarded. The key may have
-// been deleted since, and its tombstone purged.
+// errEarlierEpoch refuses a record that was accepted before the partition's records were discarded. Storing the record
+// could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// learnPrior finds the durable state that a new record replaces. It returns the sequence number of the key's stripe. It
-// reads even an untrusted copy, because the digest must track what the files hold. If the file is unreadable, only the
-// record's kind is known: the folder shows whether it is a value or a tombstone.
+// learnPrior finds the durable state that a new record replaces. It also returns the write counter of the key's stripe,
+// for submit. It reads even an untrusted copy, because the digest must track what the files hold. If the file is
+// unreadable, only the record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
@@ -190,7 +191,7 @@ func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error
 	}
 	s.mu.RLock()
 	it.Damaged = s.m.state.doubts.of(it.Part, it.hash, it.Key) != ""
-	if len(s.found) > 0 { // a read may have found the value damaged although the trailer is intact
+	if len(s.found) > 0 { // a read may have found the value damaged although the metadata is intact
 		_, found := s.found[s.keyPath(s.folders[it.Part], it.Key, rec.Kind)]
 		it.Damaged = it.Damaged || found
 	}
@@ -198,7 +199,8 @@ func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error
 	return seq, err
 }
 
-// giveUp removes what was staged for an item that was not queued, and returns the error for its caller.
+// giveUp abandons an item that will not be written. It removes the item's staged file, if any, and returns the error to
+// report to the writer.
 func (s *Store) giveUp(it *item, cause error) error {
 	if it.Kind == journal.Staged {
 		_ = s.removeFile(stagePath(it.Rec.Value.Stage)) // if this fails, the next start removes the file
@@ -329,7 +331,7 @@ func isFull(err error) bool {
 }
 
 // isShort reports whether the process or the system lacks descriptors or memory at the moment. The call that failed did
-// nothing. A sync never returns such an error.
+// nothing. These errors never come from a sync.
 func isShort(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }

@@ -45,22 +45,22 @@ func (s *Store) fileTurn() (bool, time.Duration) {
 }
 
 // filesDue reports whether it is time to write key files. While the journal is busy, writeback is deferred, up to a
-// memory limit. A key that is written again meanwhile needs only one file write, and the processor is free for
+// memory limit. Deferring lets several writes of one key share a single file write, and leaves the CPU free for
 // requests.
 func (m *machine) filesDue(resting bool) bool {
 	return resting || m.check.phase == phaseFiling || m.crowded()
 }
 
-// crowded reports whether the records that wait for their files take too much memory to defer writeback any longer.
+// crowded reports whether pending records use so much memory that writeback must start now.
 func (m *machine) crowded() bool {
 	return int64(len(m.slots)) > m.limits.segmentEntries/4 || m.unfiledBytes > m.limits.segmentBytes/4
 }
 
 // nextFile returns the record whose file has waited longest.
 //
-// While a checkpoint waits, nextFile returns only the files that the checkpoint needs. The checkpoint must end before
-// the journal fills again, or all writes stop. Deferring the other files also saves writes of hot keys. This
-// restriction is lifted if pending records take too much memory (see crowded), or if a file write has failed (see
+// While a checkpoint is waiting for key files, nextFile returns only those files. The checkpoint must end before the
+// journal fills again, or all writes stop. Deferring the other files also saves writes of hot keys. This restriction is
+// lifted if pending records take too much memory (see crowded), or if a file write has failed (see
 // checkpointer.fileFailed).
 //
 // On a full disk deletions come first, because they free space for the other files.
@@ -143,8 +143,8 @@ func (s *Store) finishFile(job fileJob, err error) {
 	}
 }
 
-// stall records whether writeback is stalled. While it is, writers get an error instead of waiting for a journal that
-// cannot be emptied. The caller holds mu.
+// stall records whether writeback is stalled. During a stall, writers get an error instead of waiting for a journal
+// that cannot be emptied. The caller holds mu.
 func (s *Store) stall(err error) {
 	if err != nil && retryable(err) {
 		s.stalled = err
@@ -189,8 +189,8 @@ func (m *machine) enqueue(k key.Key, s *slot) {
 	}
 }
 
-// A sweepJob removes something obsolete: a staged file, or a folder of an older generation. It is not urgent. If the
-// process ends first, recovery queues it again.
+// A sweepJob removes something obsolete: a staged file, or the folder of a discarded partition. It is not urgent. If
+// the process ends first, recovery queues it again.
 type sweepJob struct {
 	file   string
 	folder string

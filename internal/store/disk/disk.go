@@ -3,9 +3,10 @@
 // Files are plain descriptors without the runtime's poller, which does not help with regular files. This saves two
 // system calls for each key file that is opened and closed.
 //
-// Open opens a descriptor of the root before the first write. All names are resolved relative to that descriptor, so
-// the directory stays the same even if something is moved or mounted in its place. SyncAll uses this descriptor, too.
-// The kernel reports a failed writeback to every descriptor that was open when it happened, so no failure is missed.
+// An FS holds a descriptor of the data directory, opened before the first write. All names are resolved relative to
+// that descriptor, so the FS keeps using the same directory even if another one is moved or mounted over its path.
+// SyncAll uses this descriptor, too. The kernel reports a failed writeback to every descriptor that was open when it
+// happened, so no failure is missed.
 package disk
 
 import (
@@ -33,8 +34,8 @@ type FS struct {
 	each bool
 }
 
-// trusted reports whether a file system's syncfs writes everything and reports errors. magic identifies the file
-// system.
+// trusted reports whether a file system's syncfs writes everything and reports errors. The magic argument is the file
+// system's type number from statfs.
 func trusted(magic int64) (kind string, ok bool) {
 	switch magic {
 	case unix.EXT4_SUPER_MAGIC:
@@ -73,7 +74,7 @@ func Open(root string) (*FS, error) {
 	return &FS{root: root, fd: fd, kind: kind, each: !ok}, nil
 }
 
-// reportsErrors reports whether syncfs reports all errors in the given kernel release. Linux reports writeback errors
+// reportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback errors
 // since 5.8, and errors of the file system's journal since 5.17. A release that cannot be parsed counts as old.
 func reportsErrors(release string) bool {
 	var major, minor int
@@ -91,7 +92,7 @@ func (d *FS) SyncEach() bool { return d.each }
 // Close closes the root's descriptor.
 func (d *FS) Close() error { return unix.Close(d.fd) }
 
-// at wraps the error of one call with the operation and the name.
+// The method FS.at adds the operation and the file's path to the error of a system call.
 func (d *FS) at(op, name string, err error) error {
 	if err == nil {
 		return nil

@@ -95,7 +95,7 @@ func (f *file) zero(size int64) error {
 	return nil
 }
 
-// Sync makes the file's bytes and size durable. A failed sync is not repeated, because the kernel may have dropped what
+// Sync makes the file's bytes and size durable. A failed sync is not retried, because the kernel may have dropped what
 // it could not write.
 func (f *file) Sync() error {
 	for {

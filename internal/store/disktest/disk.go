@@ -22,12 +22,13 @@ import (
 // ErrCrashed is the error of every call after the disk's host has crashed.
 var ErrCrashed = errors.New("the simulated host has crashed")
 
-// Disk is the disk as its host sees it. It is safe for concurrent use.
+// A Disk is a simulated disk, together with the page cache of its host (the simulated machine). It is safe for
+// concurrent use.
 type Disk struct {
 	mu      sync.Mutex
 	rng     *rand.Rand
-	entries map[string]*inode // what the host sees
-	durable map[string]*inode // what certainly survives a power cut
+	entries map[string]*inode // all files and folders by path, including unsynced ones
+	durable map[string]*inode // the entries that are guaranteed to survive a power cut
 	pending []change          // unsynced changes, in order; applying them to Disk.durable gives Disk.entries
 	dirty   map[*inode]bool   // files with unsynced contents
 	fuse    int               // calls until the host crashes; 0 or less means no crash
@@ -44,7 +45,7 @@ type op struct {
 	node *inode
 }
 
-// A change holds all updates of folder entries that one call made. It reaches the disk as a whole or not at all.
+// A change holds the ops of one file system call. It reaches the disk as a whole or not at all.
 type change []op
 
 // New creates an empty disk with plenty of space.
@@ -57,8 +58,8 @@ func New(rng *rand.Rand) *Disk {
 	}
 }
 
-// CrashAfter makes the host crash at the n-th call from now on, counted from 1. That call does nothing, or a part of
-// its work.
+// CrashAfter makes the host crash during the n-th file system call from now; 1 means the next call. That call has no
+// effect, or only a partial one.
 func (d *Disk) CrashAfter(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -110,7 +110,8 @@ func (h *handle) ReadAt(b []byte, at int64) (int, error) {
 	return int(n), nil
 }
 
-// WriteAt writes b at the offset. If the host crashes in this call, only a random prefix of b is written.
+// WriteAt writes b at the offset. If the simulated machine crashes during this call, only a random prefix of b is
+// written.
 func (h *handle) WriteAt(b []byte, at int64) (int, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()

@@ -46,7 +46,7 @@ func (d *Disk) Decay(name string, at int64) bool {
 	return true
 }
 
-// Vanish removes a file durably and without the host's knowledge, as an operator might by hand. It returns false if
+// Vanish durably removes a file without going through the store, as an operator might by hand. It returns false if
 // there is no such file.
 func (d *Disk) Vanish(name string) bool {
 	d.mu.Lock()
@@ -60,7 +60,7 @@ func (d *Disk) Vanish(name string) bool {
 	return true
 }
 
-// Plant writes a file durably and without the host's knowledge, as an operator might by hand. It returns false if there
+// Plant durably writes a file without going through the store, as an operator might by hand. It returns false if there
 // is no such folder.
 func (d *Disk) Plant(name string, b []byte) bool {
 	d.mu.Lock()
@@ -94,8 +94,8 @@ func (d *Disk) Lose(name string) {
 	clear(node.touched)
 }
 
-// Bytes returns the contents of a file as the host sees them, even if the host has crashed. It returns nil if there is
-// no such file.
+// Bytes returns the contents of a file, including unsynced writes. It works even after a simulated crash. It returns
+// nil if there is no such file.
 func (d *Disk) Bytes(name string) []byte {
 	d.mu.Lock()
 	defer d.mu.Unlock()

@@ -28,7 +28,7 @@ func (p Place) before(q Place) bool {
 }
 
 // offsetBits is the width of the offset in a log sequence number; segments are shorter than 2^32 bytes. The other 32
-// bits number the segments, enough for one checkpoint a second for a century.
+// bits hold the segment number, which is enough for a new segment every second for a century.
 const offsetBits = 32
 
 // LSN returns the log sequence number of the place. A later place has a higher number.
@@ -38,7 +38,7 @@ func (p Place) LSN() uint64 { return p.Segment<<offsetBits | uint64(p.Offset) }
 type Header struct {
 	At      Place
 	Durable Place  // everything before this place had been synced
-	Before  Place  // the previous segment, and the end of its valid part
+	Before  Place  // where the valid part of the previous segment ends
 	Number  uint64 // sequence number of the batch; restarts with the process
 }
 

@@ -17,17 +17,17 @@ type Kind byte
 const (
 	Put     Kind = 1 // a record, followed by the bytes of its value, if any
 	Staged  Kind = 2 // a record whose value is in a synced file in the staging folder
-	Discard Kind = 3 // raises the partition's generation to Gen, which discards all its older records
+	Discard Kind = 3 // discards the partition's records; later records carry the new generation number Gen
 	Ceiling Kind = 4 // raises the upper bound on the time of the ballots that this node may promise or accept
 	Purge   Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
 	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
-	// Recheck revokes the trust in some keys of a suspect leaf, because their files changed after the repair.
+	// Recheck lists repaired keys of a suspect leaf whose files have changed again. These keys are no longer trusted.
 	Recheck Kind = 9
-	// Suspect records that the files of a leaf do not match its digest. Number 7 belongs to an obsolete format and is
-	// not decoded.
+	// Suspect records that the files of a leaf do not match its digest. Kind 7 belongs to an obsolete format and is not
+	// decoded.
 	Suspect Kind = 10
-	// ClearSuspect records that a suspect leaf was recounted and is trusted again. Delta corrects the digest, and
-	// Surplus corrects the partition's record counts.
+	// ClearSuspect records that a suspect leaf was recomputed from its files and is trusted again. Delta corrects the
+	// digest, and Surplus corrects the partition's record counts.
 	ClearSuspect Kind = 11
 )
 
@@ -43,7 +43,7 @@ type Entry struct {
 	Leaf    int
 	Delta   uint64
 	Surplus Tally    // amount to subtract from the partition's tally; may be negative
-	Hashes  []uint64 // hashes of the keys that a Recheck stops trusting
+	Hashes  []uint64 // for Recheck: hashes of the keys that are no longer trusted
 	Ceiling register.Time
 }
 
@@ -92,7 +92,7 @@ func (e *Entry) append(b []byte) []byte {
 	return append(b, e.Rec.Value.Inline...)
 }
 
-// slack bounds the bytes that an entry takes in the journal besides its key, its value and its metadata.
+// slack is the maximum overhead of a journal entry in bytes: its size without the key, value and metadata.
 const slack = 320
 
 // Size estimates the space that the entry takes in the journal and in memory, in bytes.

@@ -19,7 +19,7 @@ func PriorOf(rec *register.Record) Prior {
 	return Prior{rec.Ballot, rec.Kind, rec.Value.Length}
 }
 
-// flagged is the bit of the encoded kind that stores Append's flag.
+// Append stores its flag argument in this bit of the byte that encodes the Kind.
 const flagged = 0x80
 
 // Append appends the encoded Prior and a flag, whose meaning the caller defines.

@@ -43,7 +43,7 @@ type Segment struct {
 	// Each batch header records how far the journal was durable when the batch was written. Segment.claimed is the
 	// highest such position in any complete batch of this segment, even a batch outside the chain.
 	claimed Place
-	Stray   int64 // bytes from the end of the chain to the last sector that is not zero; 0 if there is none
+	Stray   int64 // length of the leftover data after the chain, up to the last non-zero sector; 0 if none
 }
 
 // Parse follows the chain of batches from the start of a segment. Then it searches the rest of the file for remains of
@@ -125,8 +125,9 @@ func (s *Segment) claim(h Header) {
 }
 
 // Trim decides where each segment ends. An incomplete batch is normally a write torn by a crash, and is discarded. But
-// if a later batch recorded it as durable, Trim reports the journal as damaged. Batches that an earlier recovery
-// discarded are discarded again.
+// if a later batch recorded it as durable, Trim reports the journal as damaged. Each batch also records where the
+// previous segment ended. Trim drops any batches beyond that point, because an earlier recovery has already discarded
+// them.
 func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]

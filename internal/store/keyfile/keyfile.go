@@ -36,8 +36,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Checksum returns the checksum of one block.
 func Checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// AppendTrailer appends what follows the value of rec: trailer and footer. blocks holds a checksum for each block of
-// the value.
+// AppendTrailer appends the trailer and footer of rec's key file to b. The blocks argument holds a checksum for each
+// block of the value.
 func AppendTrailer(b []byte, k key.Key, rec *register.Record, blocks []uint32) []byte {
 	start := len(b)
 	b = binary.AppendUvarint(b, uint64(len(k)))
@@ -103,7 +103,7 @@ type File interface {
 	Size() (int64, error)
 }
 
-// tailGuess is how many bytes of a file's end are read at first. Most trailers are shorter.
+// tailGuess is the number of bytes that ReadTrailer first reads from the end of a file. Most trailers are shorter.
 const tailGuess = 1 << 10
 
 // ReadTrailer reads and checks the end of a file.
