@@ -36,8 +36,9 @@ const (
 	headerBytes = 16 << 10
 )
 
-// Address returns the admin address of a node with the given -host and -admin-port. It uses 127.0.0.1 unless the host
-// is itself a loopback address, since several nodes on one machine may each have a loopback address of their own.
+// Address returns the admin address of a node with the given -host and -admin-port. The IP address is normally
+// 127.0.0.1. If -host is a loopback address, it is used instead, so that several nodes on one machine can use the same
+// admin port.
 func Address(host string, port int) string {
 	if a, err := netip.ParseAddr(host); err != nil || !a.IsLoopback() {
 		host = "127.0.0.1"

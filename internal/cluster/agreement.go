@@ -136,9 +136,9 @@ func encoded(v any) string {
 	return string(b)
 }
 
-// same returns a condition that makes a transaction fail if the key has changed since it was read. Every such
-// transaction also checks the settings, because they hold the cluster's id. This prevents writes to another cluster's
-// etcd that has taken over a voter's address.
+// same returns a condition that makes a transaction fail if the key has changed since it was read. Transactions that
+// use such a condition also compare the cluster's settings, because they hold the cluster's id. This prevents writes to
+// another cluster's etcd that has taken over a voter's address.
 func (a agreement) same(key string) clientv3.Cmp {
 	kv := a[key]
 	switch {

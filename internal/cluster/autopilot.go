@@ -16,10 +16,10 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The autopilot adds and removes voters as nodes come and go. It runs on the node of etcd's leader, and makes one
-// change at a time. A new voter starts as a learner (a non-voting etcd member), and is promoted once it has caught up.
-// The autopilot removes a voter whose node has left the cluster or is being removed. It also removes a voter that has
-// been down for voterGone, if another node can vote instead.
+// The autopilot adds and removes voters as nodes come and go. It runs on the node that is the etcd leader, and makes
+// one change at a time. A new voter starts as a learner (a non-voting etcd member), and is promoted once it has caught
+// up. The autopilot removes a voter whose node has left the cluster or is being removed. It also removes a voter that
+// has been down for longer than voterGone, if another node can vote instead.
 //
 // Every node says in its registration whether it votes (Member.Vote). The choice of voters depends only on etcd's
 // state, so a new leader continues the work of the old one.
@@ -51,9 +51,9 @@ type electorate struct {
 	pair    bool     // the cluster began with two nodes, and both vote
 	leaving func(Member) bool
 	ready   func(Member) bool     // the node can begin to vote now
-	soon    func(Member) bool     // the node is ready, or would be but went down within the last voterGone
-	up      func(*pb.Member) bool // this etcd answers
-	gone    func(*pb.Member) bool // this etcd has not answered for voterGone
+	soon    func(Member) bool     // like the ready field, but also true if the node is down for at most voterGone
+	up      func(*pb.Member) bool // the etcd member is healthy
+	gone    func(*pb.Member) bool // the etcd member has been unhealthy for longer than voterGone
 }
 
 // A voterChange is one step towards the desired set of voters. At most one field is set.
@@ -86,8 +86,8 @@ func (e *electorate) next() voterChange {
 		}
 	}
 	wanted, spares := e.wanted(len(voters)), e.spares(e.ready)
-	// Count the voters needed to reach the next odd number. An even number of voters survives no more failures than the
-	// odd number below it.
+	// Count how many voters must be added to reach the next odd number. An even number of voters survives no more
+	// failures than the odd number below it.
 	missing := 1
 	if len(voters)%2 == 1 {
 		missing = 2
@@ -216,7 +216,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	e, err := c.electorate(ctx, etcd, a, p, now)
 	old := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
 	if err != nil || slices.ContainsFunc(e.nodes, old) {
-		return err // nodes of the first release cannot follow a change of voters
+		return err // also wait while a node runs the first release, which cannot handle voter changes
 	}
 	limited, cancel := withTimeout(ctx)
 	defer cancel()

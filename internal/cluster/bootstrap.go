@@ -24,14 +24,15 @@ const (
 	bootstrapLimit = time.Second // time for requests in flight to finish when the bootstrap server closes
 )
 
-// An introduction is what a new voter answers on its peer port until its etcd starts.
+// An introduction describes a new voter to the other voters. The voter serves it on etcd's peer port until its etcd
+// starts.
 type introduction struct {
 	Name      string   `json:"name"`
 	Initial   []string `json:"initial"` // the voter's -initialCluster, as formatted by Config.addresses
 	MaxVoters int      `json:"max_voters"`
 }
 
-// An etcdMember describes one voter. A running etcd answers with a list of them, at membersPath.
+// An etcdMember describes one voter. A running etcd serves its list of members at membersPath.
 type etcdMember struct {
 	Name       string   `json:"name"`
 	PeerURLs   []string `json:"peerURLs"`
@@ -53,7 +54,7 @@ const (
 	clusterHeader = "X-Etcd-Cluster-Id"
 )
 
-// askVoter asks one voter for its introduction, or for its members.
+// askVoter asks one voter for its introduction, or for etcd's member list if its etcd already runs.
 func askVoter(ctx context.Context, client *http.Client, v Initial) (answer, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
@@ -97,7 +98,8 @@ func (c Config) newVoterClient() *http.Client {
 	return &http.Client{Transport: &http.Transport{DisableKeepAlives: true, DialContext: dial}}
 }
 
-// A bootstrap answers other new voters on this voter's peer port, until this voter's etcd takes over the port.
+// A bootstrap is a temporary HTTP server that serves this voter's introduction. It uses etcd's peer port until etcd
+// starts.
 type bootstrap struct {
 	ports  ports
 	server *http.Server
@@ -125,8 +127,8 @@ func (b *bootstrap) close() {
 	b.served.Wait()
 }
 
-// judge checks another voter's answer against this node's configuration. The complaint describes any mismatch for the
-// operator. It is empty if both voters may start in the same cluster. Errors: *RefusalError.
+// judge checks another voter's answer against this node's configuration. It returns a complaint that describes any
+// mismatch to the operator. The complaint is empty if both voters may start in the same cluster. Errors: *RefusalError.
 func (c Config) judge(voters []Initial, other Initial, a answer) (complaint string, err error) {
 	if n := a.newcomer; n != nil {
 		switch {

@@ -27,8 +27,9 @@ const (
 
 var errNoVoter = errors.New("no voter is known yet")
 
-// etcd returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until gRPC
-// notices. So the client uses only the voters that were healthy at the last poll, or all voters if none was healthy.
+// etcd returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until it times
+// out or gRPC's keepalive fails. So the client uses only the voters that were healthy at the last poll, or all voters
+// if none was healthy.
 func (c *Cluster) etcd() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()
@@ -66,8 +67,8 @@ func newClient(urls []string, n *security.Network, log *zap.Logger) (*clientv3.C
 	return client, nil
 }
 
-// withTimeout limits the time of one request. The returned context also makes a voter without a leader refuse the
-// request at once, so that the client asks another voter.
+// withTimeout limits the time of one request. The returned context also requires a leader: a voter that knows no leader
+// refuses the request at once, and the client tries another voter.
 func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }

@@ -6,22 +6,22 @@
 // user data and is not on the request path. So while it is slow or down, reads and writes go on; only the membership
 // and the ring cannot change. This has three consequences:
 //
-//   - A restart needs no answer from etcd: Run starts from the view stored in the data directory.
+//   - A restart needs no answer from etcd: Run starts from the cluster state (a View) stored in the data directory.
 //   - If the etcd inside this node fails, the process keeps serving. The supervisor starts etcd again. Status.Trouble
 //     says what the operator should do.
 //   - The timeouts in this package can be long, because no user request waits for them.
 //
 // A new cluster forms once, in this order:
 //
-//	meet       new voters answer each other on the peer port, before any of them starts its etcd
+//	meet       new voters contact each other on etcd's peer port, before any of them starts its etcd
 //	agree      the first proposal of settings wins, by a transaction; all other nodes adopt it or refuse to start
 //	register   each node takes a number that no node ever had, and stores its name and address
 //	plan       once every node of -initialCluster has registered, the first ring table is created
 //
-// The "meet" step guards against a fault that etcd may not detect. A voter that lost its files, and starts with its old
-// command, has the same identity but no memory of its votes. etcd notices that only if another voter happens to answer
-// at that moment. In this package, a voter without files starts its etcd only after every other voter has answered. The
-// answers tell whether the cluster exists already.
+// The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
+// with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices that only if another voter
+// happens to answer at that moment. In this package, a voter without files starts its etcd only after every other voter
+// has answered. If an answer shows that this voter has run before, the voter refuses to start.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
@@ -62,7 +62,7 @@ type Config struct {
 	Network *security.Network // TLS between nodes; nil means plain text
 	Quota   int64             // size limit of etcd's database, in bytes; 0 selects the default
 	Initial []Initial         // all nodes of the new cluster; empty for a single node
-	Join    bool              // on the first start, join the cluster of the other nodes in Initial
+	Join    bool              // on the first start, join the existing cluster that Initial names
 	// Wanted holds the settings that this node proposes or expects. Cluster and HashSeed come from the data directory,
 	// and the other fields from the flags.
 	Wanted Settings
@@ -107,7 +107,7 @@ type Member struct {
 	Scheme         string      `json:"scheme,omitempty"`         // URL scheme of the API: "https", or "" for http
 	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
 	Start          uint64      `json:"start"`                    // how often the node was started with this directory
-	Moves          bool        `json:"moves,omitempty"`          // the node's release can move partitions; the first release cannot
+	Moves          bool        `json:"moves,omitempty"`          // can move partitions; false in the first release
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
 	// Vote is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.

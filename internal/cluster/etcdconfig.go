@@ -15,8 +15,9 @@ import (
 	"github.com/estorajed/estorajed/internal/exclusive"
 )
 
-// Settings of the embedded etcd. Users never wait for etcd, so its timeouts are long. User traffic may slow the
-// leader's machine down, and a needless election costs more than a late one.
+// Settings of the embedded etcd. Users never wait for etcd, so its timeouts are long. Short timeouts would cause
+// needless elections whenever user traffic slows the leader down. That would cost more than a delay in replacing a dead
+// leader.
 const (
 	heartbeat  = 200 * time.Millisecond
 	election   = 2 * time.Second
@@ -43,7 +44,7 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 		}
 	}
 	if existingMembers != "" {
-		secured = strings.Contains(existingMembers, c.Name+"="+self.peerURL(true)) // the leader's node chose the scheme
+		secured = strings.Contains(existingMembers, c.Name+"="+self.peerURL(true)) // use the scheme in the member list
 	}
 	e.AdvertisePeerUrls = urls(self.address())
 	if secured {
@@ -80,7 +81,7 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 func urls(address string) []url.URL { return []url.URL{{Scheme: "http", Host: address}} }
 
 // ports holds etcd's two listeners. This node opens them when it starts, so that it reports at once if a port is taken.
-// It closes them just before etcd opens them.
+// The node closes the listeners just before etcd binds the same ports.
 type ports struct {
 	peer, client net.Listener
 }

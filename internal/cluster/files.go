@@ -15,7 +15,7 @@ import (
 )
 
 // Disk space that etcd may soon need. etcd preallocates each file of its write-ahead log (WAL) at full size. Its
-// database needs a megabyte or two for what this package stores. If it started without enough free space, etcd would
+// database needs a megabyte or two for what this package stores. If etcd started without enough free space, it would
 // fill the disk and then fail while serving. Such a failure may leak etcd's goroutines and locks: see supervisor.
 const (
 	databaseRoom = 8 << 20 // bytes
@@ -202,9 +202,9 @@ func ReadDatabase(name string) error {
 	return db.Close()
 }
 
-// walkDatabase reads all keys, and so visits every page in use. The page scan that bbolt does to load its freelist is
-// not enough, because it runs in a separate goroutine. This process could exit successfully before a panic in that
-// goroutine crashes it.
+// walkDatabase reads all keys, and so visits every page in use. bbolt also scans the pages when it loads its freelist,
+// but that scan is not a reliable check. It runs in a separate goroutine, so if it panics on a damaged page, the
+// process may still exit successfully first.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {

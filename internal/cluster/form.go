@@ -16,9 +16,9 @@ import (
 )
 
 // Form makes this node a member of a new cluster. It returns once the settings are agreed on, all nodes of Initial have
-// registered, and the first ring table exists. A node may call Form again after a restart, wherever the earlier call
-// was interrupted. Cluster.Waiting reports the progress. Errors: ctx.Err(), *RefusalError, and any error that prevents
-// the first start of this node's etcd.
+// registered, and the first ring table exists. If Form is interrupted at any point, it is safe to call it again after a
+// restart. Cluster.Waiting reports the progress. Errors: ctx.Err(), *RefusalError, and any error that prevents the
+// first start of this node's etcd.
 func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	if c.bootstrap != nil {
 		if err := c.meet(ctx); err != nil {
@@ -57,7 +57,8 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	}
 }
 
-// findVoters gives the monitor its first voters. A voter uses its own etcd; any other node asks the nodes in Initial.
+// findVoters gives c.monitor an initial list of voters to poll. A voter uses its own etcd; any other node asks the
+// nodes in Initial.
 func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
 	if c.own() != nil {
 		c.monitor.setVoters([]Voter{{Name: c.config.Name, URL: c.ownURL()}})
@@ -86,8 +87,8 @@ func (c *Cluster) ownURL() string {
 // errWaiting means that the cluster cannot be formed yet. Cluster.Waiting returns the reason.
 var errWaiting = errors.New("still waiting for other nodes")
 
-// takeSteps takes all steps of forming a cluster that are possible now: agree, register and plan. Each step may be
-// repeated.
+// takeSteps runs the three steps that form a cluster (agree, register and plan), and stops at the first that cannot
+// complete yet. Each step is idempotent.
 func (c *Cluster) takeSteps(ctx context.Context) (View, Member, error) {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -124,7 +125,8 @@ func (c *Cluster) takeSteps(ctx context.Context) (View, Member, error) {
 }
 
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, it compares them with this node's
-// flags. A node that ran alone before already has a node number. Its proposal reserves that number, and all below it.
+// flags. A node that has previously run standalone already has a node number. Such a node starts the counter at
+// numberKey from its own number, so other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if s, err := a.settings(); err == nil && s.possible() != nil && a[tableKey] == nil && !c.config.joins() {
 		return true, c.replaceSettings(ctx, etcd, a)
@@ -148,7 +150,7 @@ func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement)
 }
 
 // replaceSettings replaces stored settings that allow no valid ring. Earlier releases could propose such settings, and
-// then waited forever. No node can have acted on them.
+// then waited forever. Replacing them is safe, because no ring table was ever built from them.
 func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, a agreement) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

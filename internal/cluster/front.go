@@ -22,8 +22,8 @@ import (
 const writeLimit = 5 * time.Second
 
 type front struct {
-	// folder is etcd's directory. It stays open so that the sockets have short paths under /proc/self/fd, because a
-	// socket's path is limited to 107 bytes.
+	// folder is etcd's directory. A socket's path is limited to 107 bytes, so the directory stays open and the sockets
+	// use short paths under /proc/self/fd.
 	folder       *os.File
 	peer, client string // paths of the unix sockets
 	ports        ports
@@ -46,7 +46,7 @@ func openFront(c Config, e *embed.Config) (*front, error) {
 	if err != nil {
 		return nil, err
 	}
-	// A failed etcd may remove its sockets late, so each start uses new names.
+	// A failed etcd may remove its sockets after the next etcd has started, so each start uses new socket names.
 	base := "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())) + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
 	f := &front{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
 	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: f.peer}}, []url.URL{{Scheme: "unix", Host: f.client}}

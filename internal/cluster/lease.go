@@ -10,8 +10,8 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 )
 
-// A node's key under alivePrefix disappears leaseTime after the last renewal of its lease. leaseTime must be longer
-// than an etcd election.
+// Each node shows that it is alive by keeping a leased key in etcd, under alivePrefix. The key disappears if the lease
+// is not renewed within leaseTime. leaseTime must be longer than an etcd election.
 const leaseTime = 10 * time.Second
 
 const (

@@ -45,8 +45,8 @@ func (fatal onFatal) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field
 	runtime.Goexit()
 }
 
-// errorOf returns a log message as an error. If there is an error among the fields, the result wraps it, because that
-// error decides whether etcd may start again.
+// errorOf returns a log message as an error. If there is an error among the fields, the result wraps it, because the
+// supervisor inspects that error to decide whether to restart etcd.
 func errorOf(message string, fields []zapcore.Field) error {
 	for _, f := range fields {
 		if err, is := f.Interface.(error); is && f.Type == zapcore.ErrorType {

@@ -24,8 +24,8 @@ const (
 	compactLimit      = 5 * time.Second  // longest wait for all voters to drop the old revisions
 )
 
-// maintain defragments this node's etcd when that frees enough space. etcd does not serve meanwhile, so only one voter
-// at a time does it.
+// maintain defragments this node's etcd when that frees enough space. A voter serves no requests during
+// defragmentation, so the voters take turns.
 func (c *Cluster) maintain(ctx context.Context) error {
 	for {
 		if pause(ctx, maintenancePeriod) != nil {
@@ -137,8 +137,9 @@ func (c *Cluster) makeRoom(ctx context.Context) error {
 }
 
 // awaitCompaction waits until all voters have dropped the old revisions; before that, defragmentation cannot shrink
-// their files. etcd confirms a compaction for one voter only. All voters hold the same data, so the others are done
-// once all report a similar number of bytes in use. awaitCompaction returns the voters that answer.
+// their files. A successful Compact call shows only that the voter that handled it has finished. All voters hold the
+// same data, so the others are done once all report a similar number of bytes in use. awaitCompaction returns the
+// voters that answer.
 func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (answer []string) {
 	for began := time.Now(); ; {
 		answer = nil

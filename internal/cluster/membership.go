@@ -17,8 +17,8 @@ import (
 // table includes it, and then the node stops.
 //
 // If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
-// number, so nobody mistakes its copies for the lost ones. The ring still names the old number, which is no longer
-// registered. The other nodes treat that number as gone for good, and move its partitions.
+// number, so nobody mistakes its copies for the lost ones. The ring table still contains the old number, which is no
+// longer registered. The other nodes treat that number as gone for good, and move its partitions.
 
 // Retire ends the registration of a node that an operator has asked to remove. It fails while the ring table still
 // includes the node.
@@ -46,8 +46,8 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 }
 
 // succeed registers this node in place of its predecessor, a node of the same name that lost its data directory. It
-// returns errWaiting while the predecessor is alive. It extends and commits the transaction (conditions and changes)
-// that the method register has prepared.
+// returns errWaiting while the predecessor is alive. The caller, Cluster.register, passes in the conditions and changes
+// of an etcd transaction. This method adds its own and commits the transaction.
 func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
 	view, wishes, err := a.wished()
 	if err != nil {
@@ -66,8 +66,8 @@ func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreemen
 	)...)
 }
 
-// awaitEnd returns errWaiting while the earlier node of this name holds its lease. If the lease lasts for more than
-// twice leaseTime, that node is alive, and awaitEnd returns a *RefusalError.
+// awaitEnd returns errWaiting while another node with the given name holds its lease. If repeated calls find the lease
+// for more than twice leaseTime, that node must be renewing it, and awaitEnd returns a *RefusalError.
 func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -76,7 +76,8 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 		return err
 	}
 	now := time.Now()
-	// Restart the clock after a gap between checks. The gap may be due to an election, which renews all leases.
+	// Start timing again if the previous check was too long ago. An etcd election may have happened since then, and an
+	// election renews all leases, even those of dead nodes.
 	if now.Sub(c.rivalSeen) > leaseTime/2 {
 		c.rivalSince = now
 	}
@@ -149,8 +150,8 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 	}
 	conditions := append(a.unchanged(tableKey, wishesKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
 	if len(changes) == 0 {
-		// Retire passes no changes. Drop the condition that the node is down, because a retiring node keeps running
-		// until it learns of its removal.
+		// The caller is Retire, since Forget always passes a change. Drop the condition that the node is down, because
+		// a retiring node keeps running until it learns of its removal.
 		conditions = conditions[:len(conditions)-1]
 	}
 	return c.commit(ctx, etcd, conditions, append(

@@ -123,7 +123,8 @@ func (m *voterMonitor) hasLeader() bool {
 	return slices.ContainsFunc(m.status().voters, func(v Voter) bool { return v.Healthy })
 }
 
-// setCluster records the etcd cluster id to expect. Another cluster's etcd may later take over a voter's address.
+// setCluster records the etcd cluster id to expect. The id lets the monitor notice if another cluster's etcd later
+// takes over a voter's address.
 func (m *voterMonitor) setCluster(cluster uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -263,8 +264,8 @@ func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 }
 
 // discoverVoters asks the voters in -initialCluster for the client addresses of all etcd members, and adds the voters
-// that the monitor did not know. Some of them may belong to other clusters, which the next poll finds out. It returns
-// which voters did not answer, and why.
+// that the monitor did not know. If an added voter belongs to another cluster, the next poll detects that. The result
+// lists the voters that did not answer, each with the reason.
 func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (silent []string) {
 	found := c.monitor.status().voters
 	first, joined := uint64(0), Initial{} // etcd's cluster id in the first answer, and the voter that gave it

@@ -21,8 +21,8 @@ import (
 
 const (
 	refoundLimit = time.Minute
-	// RescueAhead is how many node numbers and epochs a rescue skips. The lost etcd may have assigned some that this
-	// node never saw.
+	// RescueAhead is how many node numbers and epochs a rescue skips. Skipping them avoids reusing values that the lost
+	// etcd assigned without this node's knowledge.
 	RescueAhead = 1000
 )
 
@@ -52,8 +52,9 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	return &after, loss
 }
 
-// Quorate reports whether the surviving voters form a majority that includes a node other than this one (selfName). If
-// this node is the only surviving voter, a rescue is safe: no old etcd can run beside the new one.
+// Quorate reports whether the surviving voters still form a majority, in which case a rescue must be refused. As an
+// exception, it returns false if this node (selfName) is the only surviving voter. A rescue is safe in that case,
+// because no old etcd can run beside the new one.
 func (v *View) Quorate(lost []string, selfName string) bool {
 	left, others, all := 0, 0, 0
 	for _, i := range v.voters() {
@@ -69,8 +70,8 @@ func (v *View) Quorate(lost []string, selfName string) bool {
 	return left > all/2 && others > 0
 }
 
-// Refound makes a new etcd in c.Dir, with this node as its only voter, and stores v in it. The files of the earlier etcd
-// are kept beside it.
+// Refound makes a new etcd in c.Dir, with this node as its only voter, and stores v in it. The old etcd's files are
+// moved to a directory named member.lost.* in c.Dir.
 func Refound(ctx context.Context, c Config, v *View) error {
 	ctx, cancel := context.WithTimeout(ctx, refoundLimit)
 	defer cancel()

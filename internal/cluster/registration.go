@@ -45,7 +45,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	}
 	self := c.config.Self
 	self.Joined, self.Vote = c.config.joins() || a.joined(self.Name), c.vote("")
-	if self.Node == 0 { // a node that ran alone keeps its number; see Cluster.agree
+	if self.Node == 0 { // otherwise the node has run standalone before, and keeps its number; see Cluster.agree
 		number++
 		self.Node = ring.NodeID(number)
 	}
@@ -80,7 +80,7 @@ func (m Member) renewed(self Member) (Member, error) {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:
 		return m, foreign(m.Name)
 	case m.Start > self.Start:
-		return m, refuse("the data directory of %s is an older copy: it counts %d starts, and the cluster has seen %d: give back the newest one; %s", m.Name, self.Start, m.Start, Lost)
+		return m, refuse("the data directory of %s is an older copy: it counts %d starts, and the cluster has seen %d: restore the newest copy; %s", m.Name, self.Start, m.Start, Lost)
 	}
 	self.Node = m.Node
 	return self, nil
@@ -94,8 +94,8 @@ func foreign(name string) error {
 // Lost is the advice that error messages give in case a node's newest data directory is lost.
 const Lost = "if that is lost, start the node with -add and an empty directory: it then rejoins under its old name"
 
-// confirm checks that etcd holds the cluster that this node remembers, and that the registration there is this node's
-// own. Then it updates the registration.
+// confirm checks that the cluster settings in etcd match this node's stored settings. It also checks that this node is
+// still registered, with its current data directory. Then it updates the registration.
 func (c *Cluster) confirm(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	s, err := a.settings()
 	if errors.Is(err, errIncomplete) {

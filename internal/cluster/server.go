@@ -13,8 +13,8 @@ import (
 // How long a stop may take.
 const (
 	stopLimit     = 10 * time.Second
-	transferLimit = 1500 * time.Millisecond // part of stopLimit, for another voter to become the leader
-	requestLimit  = time.Second             // part of stopLimit, for requests under way
+	transferLimit = 1500 * time.Millisecond // longest wait for the leadership transfer; counts towards stopLimit
+	requestLimit  = time.Second             // longest wait for requests in flight; counts towards stopLimit
 )
 
 // A server is one run of the etcd inside this node. After a failure it does not run again, and the node goes on as a
@@ -62,7 +62,7 @@ func newServer(c Config, voters []Initial, joins string, p ports, belongs func(c
 			c.Events.Log(level, message, fields)
 		}
 	}
-	// Each server has its own logger: an earlier server may still log a fatal message.
+	// Each server has its own logger, so that a late fatal message from an earlier server cannot stop this server.
 	s.config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(newLogger(tell, s.onFatal))
 	s.config.GRPCAdditionalServerOptions = s.drainer.options()
 	return s
@@ -151,8 +151,8 @@ func (s *server) onStart(etcd *embed.Etcd) {
 	}()
 }
 
-// closeLostListeners closes the listeners of an etcd that failed during its start. Nothing refers to them any more, so
-// it forces a garbage collection, which closes them.
+// closeLostListeners closes the listeners of an etcd that failed during its start. No reference to the listeners is
+// left, so the only way to close them is to force a garbage collection.
 func (s *server) closeLostListeners() {
 	if s.now().etcd == nil {
 		runtime.GC()
@@ -217,7 +217,7 @@ func tearDown(etcd *embed.Etcd) {
 }
 
 // stop closes etcd. It hands over the leadership and lets requests finish, but takes no longer than stopLimit in all.
-// Without a quorum, or after a failure, these steps may hang.
+// The limit is needed because these steps may hang without a quorum, or after a failure.
 func (s *server) stop() {
 	s.mu.Lock()
 	begun := s.state.begun

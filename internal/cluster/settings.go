@@ -30,8 +30,8 @@ func (s Settings) possible() error {
 	return nil
 }
 
-// compare refuses flags that differ from the cluster's settings. A field of fromFlags that is 0 is unset, and is not
-// compared.
+// compare refuses flags that differ from the cluster's settings. It skips zero fields of fromFlags, which stand for
+// unset flags.
 func (s Settings) compare(fromFlags Settings) error {
 	for _, f := range []struct {
 		flag        string

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Status describes this node's part in the cluster, as seen within the last seconds. It is cheap to get, as no other
-// node is asked.
+// A Status describes the state of etcd and this node's share of the ring. It comes from cached data, so it is cheap to
+// get but may be a few seconds old.
 type Status struct {
 	Votes     bool    // this node runs an etcd, which has not failed
 	Voters    []Voter // sorted by name
@@ -37,7 +37,7 @@ type Status struct {
 	Primary  int    // partitions for which this node is first in preference order
 	Replicas int    // other partitions of which this node holds a copy
 
-	ExpectedPrimary, ExpectedReplicas float64 // what Primary and Replicas should be, by weights and zones
+	ExpectedPrimary, ExpectedReplicas float64 // ideal values of Primary and Replicas, given weights and zones
 }
 
 // startTime is how long etcd may take to find a leader.
@@ -83,8 +83,8 @@ type state struct {
 	view          View
 	wishes        Wishes
 	candidate     candidate
-	revision      int64 // etcd revision of the newest key in the last reported view
-	keys          int   // number of keys in the last reported view
+	revision      int64 // etcd revision of the newest key when Config.Changed was last called
+	keys          int   // number of etcd keys when Config.Changed was last called
 	connected     bool
 	watchRestarts uint64
 	lastError     error
@@ -93,7 +93,7 @@ type state struct {
 	nextTry       time.Time
 	tries         uint64
 	leaseEnd      time.Time
-	leaseless     bool // LeaseLost was already called for this loss
+	leaseless     bool // the lease is lost, and Events.LeaseLost has already been called
 	replicas      int
 	primary       int
 	expected      float64 // this node's fair share of partitions, as primary or as another replica
@@ -132,7 +132,7 @@ func (c *Cluster) Status() Status {
 	return s
 }
 
-// wantedCandidate returns the node that the autopilot has chosen as the next voter.
+// wantedCandidate returns the node that has been chosen as the next voter; see autopilot.go.
 func (c *Cluster) wantedCandidate() candidate {
 	c.mu.Lock()
 	defer c.mu.Unlock()

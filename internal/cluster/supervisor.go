@@ -24,12 +24,12 @@ const (
 // the previous run's whole state, and that run has fully ended:
 //
 //   - etcd is never restarted after a failed sync. The kernel may have dropped the write, but kept its pages in the
-//     cache as clean. A new etcd would then read data that no disk holds, treat it as durable, and acknowledge it to
+//     cache, marked clean. A new etcd would read data that no disk holds, treat it as durable, and acknowledge it to
 //     the other voters. So an operator must check the disk first. The same rule applies to any error that may come from
 //     a sync (see retryable), even if it occurs while a failed etcd is being closed.
 //   - All files are synced before each start. They may hold data that the last etcd wrote but did not sync, and the new
 //     etcd would treat that data as durable.
-//   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may stay
+//   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may run
 //     forever. Those that hold the write-ahead log (WAL) may still vote, and those that hold the database may still
 //     write to it. So before each start, the supervisor checks that nobody holds these locks.
 //   - The files must not have been replaced since the node started or etcd last ran. An operator who replaces them must
@@ -39,7 +39,7 @@ const (
 type supervisor struct {
 	cluster  *Cluster
 	joins    string                                       // etcd's member list, set only when joining a running cluster; see candidate
-	expelled atomic.Bool                                  // etcd found that it was removed from its cluster, or could not join one
+	expelled atomic.Bool                                  // etcd was removed from the cluster, or failed to join it
 	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls its callback once etcd has started
 
 	ctx    context.Context // canceled by supervisor.stop
@@ -62,7 +62,8 @@ type failure struct {
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
 	s := &supervisor{cluster: c, opened: &p, done: make(chan struct{})}
-	// Ignoring the error is safe: s.files stays empty, so precheck treats any WAL files that it finds as replaced.
+	// Ignoring the error is safe, because s.files stays empty. If precheck later finds WAL files, it assumes that they
+	// were replaced and refuses to start etcd.
 	s.files, _ = walFiles(c.config.Dir)
 	s.runEtcd = s.runServer
 	s.ctx, s.cancel = context.WithCancel(context.Background())

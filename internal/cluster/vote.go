@@ -13,15 +13,15 @@ import (
 	"go.uber.org/zap"
 )
 
-// errNotMember means that this node's etcd found that it was removed from its cluster.
+// errNotMember means that this node's etcd stopped because it was removed from the etcd cluster.
 var errNotMember = errors.New("etcd ended by itself: this node is not among its members any more")
 
 // own returns the supervisor of this node's etcd, or nil if the node does not vote.
 func (c *Cluster) own() *supervisor { return c.supervisor.Load() }
 
-// vote returns the value of Member.Vote for this node. While the node's etcd is down, vote returns its argument
-// unchanged.
-func (c *Cluster) vote(before string) string {
+// vote returns the value for this node's Member.Vote: its etcd member id, or noVote if it is not a voter. While a
+// voter's etcd is down, the id is not available, so the result is prevVote.
+func (c *Cluster) vote(prevVote string) string {
 	own := c.own()
 	if own == nil {
 		return noVote
@@ -29,7 +29,7 @@ func (c *Cluster) vote(before string) string {
 	if running := own.running(); running != nil {
 		return memberID(uint64(running.Server.MemberID()))
 	}
-	return before
+	return prevVote
 }
 
 // registerVote updates this node's registration after the node has become a voter, or has stopped being one.
@@ -53,8 +53,8 @@ func (c *Cluster) self() (Member, bool) {
 	return members[at], true
 }
 
-// followVoters starts this node's etcd when the autopilot chooses the node as a voter. It removes etcd's files after
-// the node has been removed from the voters.
+// followVoters starts this node's etcd when the autopilot (autopilot.go) chooses the node as a voter. It removes etcd's
+// files after the node has been removed from the voters.
 func (c *Cluster) followVoters(ctx context.Context) error {
 	for pause(ctx, votersPeriod) == nil {
 		etcd, err := c.etcd()
@@ -80,7 +80,8 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 		return nil
 	}
 	member, err := findMember(ctx, etcd, wanted.Member)
-	// The autopilot's choice is stale if the etcd member was removed, or has already started and so has a name.
+	// The autopilot's choice is stale if the etcd member was removed or has already started. A member has a name only
+	// once it has started.
 	if err != nil || member == nil || member.Name != "" {
 		return err
 	}

@@ -39,10 +39,11 @@ func oddAtMost(n int) int {
 }
 
 // voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters
-// from Initial. Later, Member.Vote says who votes. The first release does not set that field, so for its nodes,
-// votersOf repeats the original choice among the founding members. An address in Initial overrides a registered one.
+// from Initial. Later, Member.Vote says who votes. Nodes that run estorajed's first release do not set that field. Such
+// a node counts as a voter if votersOf picks it from the cluster's founding members. An address in Initial overrides a
+// registered one.
 func (c Config) voters() []Initial {
-	if c.joins() { // any of the others may vote
+	if c.joins() { // a joining node does not know the voters yet, so it tries all other nodes
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })
 	}
 	if c.Known == nil {

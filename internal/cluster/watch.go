@@ -35,8 +35,8 @@ func (c *Cluster) Run(ctx context.Context) error {
 	return parts.Wait()
 }
 
-// knownVoters returns the voters according to the stored view. If no voter is known, it returns all members as
-// candidates.
+// knownVoters returns the voters according to the stored view. If no voter is known, it returns all members, since any
+// of them might be a voter.
 func (c *Cluster) knownVoters() (list []Voter) {
 	for _, m := range c.config.Known.Members {
 		if len(c.voters) == 0 || isIn(c.voters, m.Name) {
@@ -46,7 +46,7 @@ func (c *Cluster) knownVoters() (list []Voter) {
 	return list
 }
 
-// pollVoters polls the voters every pollPeriod. If none has a leader, it searches for other voters.
+// pollVoters polls the voters every pollPeriod. If none of them reports an etcd leader, it searches for other voters.
 func (c *Cluster) pollVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	for {
@@ -56,7 +56,7 @@ func (c *Cluster) pollVoters(ctx context.Context) error {
 			c.discoverVoters(ctx, client) // the voters' addresses may have changed
 			c.askMembers(ctx)
 		}
-		if etcd, err := c.etcd(); err == nil { // c.etcd also tells the client of new voters
+		if etcd, err := c.etcd(); err == nil { // c.etcd also updates the client's endpoints
 			c.updatePeerURL(ctx, etcd)
 			c.registerVote(ctx, etcd)
 		}

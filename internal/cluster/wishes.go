@@ -30,13 +30,13 @@ const (
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start, if not 0, makes the drain temporary: the drain ends once the node's start count (Member.Start) exceeds it.
-	// If Start is 0, the drain persists across restarts.
+	// Start, if not 0, makes the drain temporary: it holds the node's start count (Member.Start) at the time of the
+	// request, and the drain ends when the node restarts. If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
 	Weight float64 `json:"weight,omitempty"` // overrides the node's -weight, unless it is 0
-	// Instead is the value that the node's -weight flag had when Weight was set. The override applies only while the
-	// flag still has that value.
+	// The Instead field records the value that the node's -weight flag had when Weight was set. The override applies
+	// only while the flag still has that value.
 	Instead float64 `json:"instead,omitempty"`
 }
 
@@ -155,7 +155,7 @@ func (c *Cluster) commit(ctx context.Context, etcd *clientv3.Client, conditions 
 	return err
 }
 
-// Planned returns the members as the planner of the ring sees them.
+// Planned converts members to the input of ring.Plan, with the requested weights and drains applied.
 func (w Wishes) Planned(members []Member) []ring.Member {
 	weighted := make([]Member, len(members))
 	for i, m := range members {

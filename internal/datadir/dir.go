@@ -81,8 +81,8 @@ func Open(path string) (*Dir, error) {
 // Close unlocks the directory for other processes.
 func (d *Dir) Close() { d.lock.Close() }
 
-// mustBeEmpty returns an error unless the directory is empty. A directory without an identity file is accepted as new
-// only in that case. lost+found does not count, because it belongs to the file system.
+// mustBeEmpty returns an error unless the directory is empty. It is called when the identity file is missing, to check
+// that the directory really is new. lost+found does not count, because it belongs to the file system.
 func (d *Dir) mustBeEmpty() error {
 	entries, err := os.ReadDir(d.Path)
 	if err != nil {
@@ -100,14 +100,14 @@ func (d *Dir) mustBeEmpty() error {
 	return nil
 }
 
-// forget removes the leftover backup copy of a missing optional file. Otherwise the copy could later replace newer
-// contents of that file.
+// forget removes the leftover backup copy of a missing optional file. Otherwise, if the file were created again and
+// then damaged, it might be restored from the stale copy.
 func (d *Dir) forget(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
 
 // lost returns the error for a missing required file.
 func (d *Dir) lost(name string) error {
 	if d.hasCopy(name) {
-		return d.Errorf("has lost its file %[1]s, but not its copy: copy %[1]s%[2]s there to %[1]s", name, copySuffix)
+		return d.Errorf("has lost its file %[1]s, but a backup copy exists: copy %[1]s%[2]s there to %[1]s", name, copySuffix)
 	}
 	return d.Errorf("has lost its file %s: restore the directory from one backup, or give an empty one", name)
 }

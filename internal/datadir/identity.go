@@ -30,7 +30,7 @@ const identityFormat = 1
 type Identity struct {
 	Format    int         `json:"format"`
 	Directory string      `json:"directory"` // the directory's random ID: 32 hexadecimal digits
-	Cluster   string      `json:"cluster"`   // the cluster's random ID; only a proposal until Node is set
+	Cluster   string      `json:"cluster"`   // the cluster's random ID; while Node is 0, just this node's proposal
 	Name      string      `json:"name"`
 	Node      ring.NodeID `json:"node"`     // 0 until the cluster has assigned a number
 	Start     uint64      `json:"start"`    // how often the node was started with this directory
@@ -45,7 +45,7 @@ type Identity struct {
 	MaxVoters  int    `json:"max_voters"`
 }
 
-// A Served identifies a run of the node in which it took part in the cluster.
+// The Served type identifies a run of the node that got far enough to take part in the cluster.
 type Served struct {
 	Start uint64 `json:"start"` // 0 if the node has never served
 	Life  string `json:"life"`
@@ -89,7 +89,7 @@ func (d *Dir) Begin(s Settings) error {
 		}
 	}
 	if id.Name != s.Name {
-		return d.Errorf("belongs to node %q, not %q: start with -name %s, or give the node that you mean its own directory", id.Name, s.Name, id.Name)
+		return d.Errorf("belongs to node %q, not %q: start with -name %s, or give each node its own directory", id.Name, s.Name, id.Name)
 	}
 	for _, c := range []struct {
 		flag         string
@@ -137,7 +137,8 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 	if id.Cluster == cluster && id.HashSeed == hashSeed && id.Node == node {
 		return nil
 	}
-	// These values cannot change once set: stored keys depend on the hash seed, and Paxos promises on the node number.
+	// These values cannot change once set: stored keys depend on the hash seed, and Paxos promises depend on the node
+	// number.
 	if id.Node != 0 {
 		return d.Errorf(
 			"is node %d of cluster %s, but etcd says node %d of cluster %s: restore etcd's files, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,

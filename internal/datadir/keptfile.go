@@ -14,7 +14,7 @@ import (
 
 // The node's own small files are stored twice, as NAME and NAME.copy, so that the node survives one bad block. NAME is
 // written first, then its copy. Both are durable before anything relies on them. So either file, if intact, is recent
-// enough. A copy that cannot be written is removed, because restoring from a stale copy would roll the file back.
+// enough. If NAME.copy cannot be updated, it is removed, because restoring from a stale copy would roll the file back.
 //
 // Each file ends with a checksum, encoded as tabs and spaces. JSON allows trailing whitespace, so jq and older versions
 // can still read the file. A file without a checksum was written by an older version or by hand. It is accepted if it
@@ -22,7 +22,7 @@ import (
 
 const (
 	copySuffix = ".copy"
-	newSuffix  = ".new" // holds the new contents during a write, and the previous contents afterwards
+	newSuffix  = ".new" // NAME.new holds the new contents during a write, and the previous contents afterwards
 )
 
 // The small files other than the identity file.
@@ -46,7 +46,8 @@ func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 }
 
 // load reads a small file. If the file is damaged, load restores it from its copy. Errors: *Error, or fs.ErrNotExist if
-// the file is missing. A missing file is not restored from its copy, because somebody must have removed it.
+// the file is missing. A missing file is not restored from its copy, because a missing file means deliberate removal
+// rather than disk damage.
 func load[T any](d *Dir, name string, dst *T) error {
 	path := filepath.Join(d.Path, name)
 	text, damage := os.ReadFile(path)
@@ -123,8 +124,8 @@ func (d *Dir) unwritable(err error) error {
 	return d.Errorf("cannot be written: %v: make room, or let this user write there", err)
 }
 
-// replace durably replaces a file. The old file is kept as NAME.new, so that the next change needs no free space on a
-// full disk.
+// replace durably replaces a file. The old file is kept as NAME.new, so that the next write can reuse its blocks, even
+// if the disk is full.
 func (d *Dir) replace(name string, text []byte) error {
 	path := filepath.Join(d.Path, name)
 	if err := overwrite(path+newSuffix, text); err != nil {
@@ -136,8 +137,7 @@ func (d *Dir) replace(name string, text []byte) error {
 	return syncFolder(d.Path)
 }
 
-// saveCopy overwrites the copy in place, which needs no free space on a full disk. The checksum reveals a partial
-// write.
+// saveCopy overwrites the copy in place, which works even if the disk is full. The checksum reveals a partial write.
 func (d *Dir) saveCopy(name string, text []byte) error {
 	path := filepath.Join(d.Path, name+copySuffix)
 	_, missing := os.Lstat(path)

@@ -152,7 +152,8 @@ func (n *Node) nameOf(id ring.NodeID) string {
 // connectionsMax is how many connections may be open at the same time, if there are enough file descriptors.
 const connectionsMax = 4096
 
-// connections returns the API's connection limit. It leaves half of the process's file descriptors for files.
+// connections returns the API's connection limit. Connections may use at most half of the process's file descriptors,
+// so that the rest remain available for files.
 func connections() int {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {

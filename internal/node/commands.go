@@ -23,7 +23,7 @@ type commands struct{ *Node }
 // follow returns a hint on how to watch or resume the moves. Commands append the hint to their answers.
 func (n *Node) follow() string {
 	if n.cluster.Wishes().Hold != "" {
-		return "; but it waits, as moves are on hold: 'estorajed resume' lets them go on"
+		return "; however, nothing moves yet, as moves are on hold: 'estorajed resume' lets them go on"
 	}
 	return "; 'estorajed status' shows the progress"
 }
@@ -78,7 +78,7 @@ func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start ui
 		return err
 	}
 	if wish.Remove && start == 0 {
-		return fmt.Errorf("%s is being removed, and gives its partitions away for that; 'estorajed undrain %s' ends the removal; nothing was changed", node, node)
+		return fmt.Errorf("%s is being removed, so it is already being drained; 'estorajed undrain %s' ends the removal; nothing was changed", node, node)
 	}
 	if !w.Drains(m) || start == 0 { // a temporary drain must not replace a permanent one
 		wish.Drain, wish.Start = true, start
@@ -104,7 +104,7 @@ func enough(before, after []ring.Member, replicas int) error {
 	return nil
 }
 
-// holders counts the nodes that are to hold partitions.
+// holders counts the nodes that can be assigned partitions.
 func holders(members []ring.Member) (count int) {
 	for _, m := range members {
 		if m.State == ring.Active && m.Weight > 0 {
@@ -149,7 +149,7 @@ func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replic
 		copies = after
 	}
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Name == node && lost(m) })
-	return copies, capable(others) // skip a dead node that is being removed: it cannot be upgraded
+	return copies, capable(others) // if the node to remove is dead, ignore its version: it cannot be upgraded
 }
 
 // Forget ends the membership of a node whose disk is lost. If confirmed is false, it only reports what would be lost.

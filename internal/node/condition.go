@@ -12,8 +12,8 @@ import (
 
 // Condition describes the node's state in one human-readable line, such as "forming: waiting for node_3 to register".
 //
-// Condition also serves as a liveness check. It takes, one at a time, the locks that requests need, and waits for
-// neither disk nor network. So it blocks if the node is deadlocked, which a watchdog can detect.
+// Condition also serves as a liveness check. It briefly takes each lock that requests need, and does no disk or network
+// I/O. So if a call hangs, a watchdog can conclude that the node is deadlocked.
 func (n *Node) Condition() string {
 	if parts := n.parts.Load(); parts != nil {
 		parts.coord.Status()
@@ -53,7 +53,7 @@ func (n *Node) scraped() (state string, ready bool) {
 	return observe.States.Values[at], n.ready() == nil
 }
 
-// ready returns why this node should get no requests now, or nil.
+// ready returns nil if this node is ready for requests, or else an error that says why it is not.
 func (n *Node) ready() error {
 	switch n.state.Load() {
 	case observe.StateStarting:

@@ -61,7 +61,7 @@ type forecast struct {
 	copies int                           // number of partition copies to create
 	to     map[ring.NodeID]journal.Tally // keys and bytes that each node receives, estimated from local partitions
 	moves  map[ring.NodeID]int           // number of moves that each node takes part in
-	sized  bool                          // sizes are known, because this node holds partitions
+	sized  bool                          // false if this node holds no partitions from which to estimate sizes
 	least  int                           // fewest reachable copies of any partition during the change
 	ring   int                           // number of partitions
 }

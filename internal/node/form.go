@@ -32,11 +32,11 @@ func (n *Node) recall() (*cluster.View, error) {
 	return known, n.compare(known)
 }
 
-// compare checks -initialCluster against the cluster that the directory belongs to. A list that differs does not change
-// the cluster, and usually causes only a warning. Refusing every such list would stop all nodes that restart with an
-// edited list. A list that names unknown nodes is an error in only two cases. In the first, this node is a single-node
-// cluster, and would silently remain one. In the second, the list names no other current member, which suggests the
-// wrong data directory.
+// compare checks -initialCluster against the cluster that the directory belongs to. The flag never changes the
+// membership of an existing cluster. A mismatch usually causes only a warning, because otherwise editing the list would
+// keep every node from restarting. A list that names unknown nodes is an error in only two cases. In the first, this
+// node is a single-node cluster, and would silently keep running alone. In the second, the list names no other current
+// member, which suggests the wrong data directory.
 func (n *Node) compare(known *cluster.View) error {
 	member := func(name string) bool {
 		return slices.ContainsFunc(known.Members, func(m cluster.Member) bool { return m.Name == name })
@@ -59,11 +59,11 @@ func (n *Node) compare(known *cluster.View) error {
 	case len(strangers) > 0 && len(known.Members) == 1:
 		return n.config.Directory.Errorf(
 			"belongs to a single-node cluster, but -initialCluster names %s, too; nothing was changed. "+
-				"Name only this node in that list here, and let the others join it: start them with -add", more,
+				"On this node, list only the node itself in -initialCluster, and let the others join it: start them with -add", more,
 		)
 	case len(strangers) > 0 && len(fellows) == 0:
 		return n.config.Directory.Errorf(
-			"belongs to the cluster of %s, and -initialCluster names none of its other nodes, but %s: give the directory that belongs to that list, or correct the list", names(known.Members), more,
+			"belongs to the cluster of %s, and -initialCluster names none of its other nodes, but %s instead: give the directory that belongs to that list, or correct the list", names(known.Members), more,
 		)
 	case len(strangers) > 0:
 		n.logger.Warn("-initialCluster names nodes that the cluster does not have; the membership is unchanged, and they join when they are started with -add", "strangers", more, "members", names(known.Members))

@@ -9,8 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// An impairment caches the number of partitions with unreachable replicas. Counting a large ring takes milliseconds,
-// too long for each metrics scrape. So the counts are updated only when the table or the unreachable nodes change.
+// An impairment caches the number of partitions with unreachable replicas. Counting them in a large ring takes
+// milliseconds, too long for each metrics scrape. So the counts are updated only when the table or the unreachable
+// nodes change.
 type impairment struct {
 	mu                    sync.Mutex // guards the fields below
 	table                 *ring.Table
@@ -55,7 +56,7 @@ func (n *Node) trouble() string {
 	if !n.config.Tokens.Refused() {
 		return said
 	}
-	tokens := "the token file has changed and is refused, so the previous tokens stay in use until the next start, which would fail: see the log"
+	tokens := "the token file has changed and is refused, so the previous tokens stay in use; the node cannot restart with this file: see the log"
 	if said == "" {
 		return tokens
 	}

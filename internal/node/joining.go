@@ -12,9 +12,10 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A node that joins a partition may still have stale copies of its keys. These could resurrect a deleted value whose
-// tombstone was purged. So the node discards them before it uses the new ring table. Until then it refuses replica
-// requests for the partition. A node that leaves a partition discards its copies once all live nodes use the new table.
+// A node "joins" a partition when the partition starts moving to it. If the node held the partition in the past, it may
+// still have stale copies of the keys. These could resurrect a deleted value whose tombstone was purged. So the node
+// discards these copies before it uses the new ring table. Until then it refuses replica requests for the partition. A
+// node that leaves a partition discards its copies once all live nodes use the new table.
 
 const (
 	discardsAtOnce = 64              // concurrent discards share syncs of the journal
@@ -75,10 +76,10 @@ func (n *Node) discardEarlier(t *ring.Table) error {
 	return nil
 }
 
-// joined lets this node answer for the partitions that it joins. The caller holds tables.mu.
+// joined stops refusing requests for the partitions that this node joins. The caller holds tables.mu.
 func (n *Node) joined() { n.tables.joining.Store(nil) }
 
-// resumeJoining finishes the discards that the node's last stop interrupted.
+// resumeJoining finishes discarding stale copies, in case the node's previous run ended before that was done.
 func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()
@@ -103,7 +104,7 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 }
 
 // releaseLeft discards the copies of partitions that this node has left, once all live nodes use the new table. Until
-// then a node with the old table may still ask for values here.
+// then a node with the old table may still read values from this node.
 func (n *Node) releaseLeft(ctx context.Context) error {
 	tick := time.NewTicker(releaseEvery)
 	defer tick.Stop()

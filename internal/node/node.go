@@ -1,21 +1,21 @@
 // Package node builds one node from the parts in the other packages, and runs it.
 //
-// It is the only package that knows all of them. build.go stacks them from the bottom up: store, replica, coordinator,
-// api. Package observe instruments each layer.
+// It is the only package that knows all the parts. build.go creates them from the bottom up: store, replica,
+// coordinator, api. Package observe instruments each layer.
 //
 // The caller locks the data directory (package datadir), so no other process writes there. The node first binds its
 // ports, so that a busy port is reported at once. Then it checks that the directory is its own, and not another node's.
-// It stops from the top down (run.go).
+// At shutdown, the parts stop in reverse order, starting with the API (run.go).
 //
-// On its first start a node does not know its cluster, not even the seed for hashing keys. So the API opens before
-// there is a store, so that it can report what the node is waiting for (readiness.go). Everything else is built once
-// the cluster has formed (form.go). The node then stores the agreed settings, members and ring table in its data
-// directory. Later starts use this stored view, so they need no etcd quorum. etcd reports changes once it is available.
-// Each change goes to disk before the node uses it. So a restart never brings back an older ring table than the node
-// has used.
+// On its first start a node does not know its cluster, not even the seed for hashing keys. The store cannot open
+// without that seed. The API opens anyway, so that it can report what the node is waiting for (readiness.go).
+// Everything else is built once the cluster has formed (form.go). The node then stores the agreed settings, members and
+// ring table in its data directory. Later starts use this stored view, so they need no etcd quorum. Once etcd is
+// available, the node learns of any changes. Each change goes to disk before the node uses it. So a restart never
+// brings back an older ring table than the node has used.
 //
-// Before the node and its etcd take part in the cluster, its peers confirm that its data directory was not rolled back
-// (rollback.go).
+// Before the node and its etcd take part in the cluster, the other nodes confirm that the data directory was not
+// replaced by an older copy (rollback.go).
 //
 // commands.go carries out the operator's commands, and status.go answers /_cluster_status.
 package node
@@ -55,7 +55,7 @@ type Config struct {
 	EtcdClientPort int
 	EtcdPeerPort   int
 	InitialCluster []cluster.Initial // nil for a single-node cluster
-	Add            bool              // a new node joins the cluster of the others in InitialCluster
+	Add            bool              // on the first start, join the existing cluster that InitialCluster names
 	Zone           string            // may be ""
 	Weight         float64
 	DrainDelay     time.Duration // time between reporting "not ready" and closing the listener
@@ -109,7 +109,7 @@ type Node struct {
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
 	peersMet        chan struct{}                // closed once all peers are connected, or the wait for them has timed out
-	unconfirmed     chan struct{}                // closed if the rollback check is slow, or the node stops; see readiness
+	unconfirmed     chan struct{}                // closed to refuse requests that wait for startup; see readiness
 	markUnconfirmed func()                       // closes n.unconfirmed; idempotent
 	refusal         atomic.Pointer[string]       // if not nil, why requests are refused even though n.parts is set
 	halting         context.Context              // ends, with a cause, when the node must stop serving
@@ -187,7 +187,7 @@ func (n *Node) reportMended() {
 	d.Mended = nil
 }
 
-// clusterName is the cluster's name, or "" until the node has joined it.
+// clusterName returns the cluster's id, or "" until the node has joined a cluster.
 func (n *Node) clusterName() string {
 	if n.identity.Node == 0 {
 		return ""

@@ -46,7 +46,8 @@ func (l local) Digests(_ context.Context, from ring.NodeID, i inventory.Inquiry)
 	return l.node.digests(from, i), nil
 }
 
-// digests answers an Inquiry. For partitions that move to this node, it adds how many keys have arrived.
+// digests answers a node's request for this node's digests. For partitions that move to this node, it adds how many
+// keys have arrived.
 func (n *Node) digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
 	p := n.parts.Load()
 	d := p.repair.Digests(from, i)

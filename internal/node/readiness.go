@@ -9,11 +9,12 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// readiness holds requests for keys back until the node can serve them. The API opens before the node knows its
-// cluster, so that it can say what the node waits for. Requests for keys are refused until there is a coordinator. A
-// restarted node has a coordinator at once, but needs a moment to connect to its peers. During that moment requests
-// wait instead of failing, because a load balancer may not have noticed the restart. If the check for an outdated data
-// directory (rollback.go) takes longer than unconfirmedAfter, requests are refused instead of waiting.
+// The readiness type delays or refuses key requests until the node can serve them. The API opens before the node knows
+// its cluster, so that it can say what the node waits for. Requests for keys are refused until there is a coordinator.
+// A restarted node has a coordinator at once, but needs a moment to connect to its peers. During that moment requests
+// wait instead of failing, because a load balancer that has not noticed the restart may still send them here. If the
+// check for an outdated data directory (rollback.go) takes longer than unconfirmedAfter, requests are refused instead
+// of waiting.
 type readiness struct{ *Node }
 
 func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
@@ -54,7 +55,7 @@ func (r readiness) open(ctx context.Context) (*parts, error) {
 
 func (r readiness) early() error { return &register.NotReadyError{Why: r.waiting()} }
 
-// writable returns why a value of this size would be refused now, or nil.
+// writable returns an error if a write of the given size would be refused now.
 func (n *Node) writable(size int64) error {
 	parts := n.parts.Load()
 	if parts == nil {

@@ -39,7 +39,7 @@ func (n *Node) rebalanced() (v rebalance.View, known bool) {
 
 const lostAfter = 30 * time.Second
 
-// lost reports whether a node has been down for lostAfter.
+// lost reports whether a node has been down for longer than lostAfter.
 func (n *Node) lost(id ring.NodeID) bool {
 	for _, p := range n.parts.Load().peers.Status() {
 		if p.Node == id {
@@ -99,8 +99,8 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 // Timing of -drain-on-stop.
 const (
 	leaveLook  = 200 * time.Millisecond
-	leaveLimit = time.Minute      // longest wait while no partition moves; the node then stops without moving the rest
-	moveLimit  = 15 * time.Minute // longest wait while partitions move, but no move completes
+	leaveLimit = time.Minute      // if no move is in progress, give up the drain after this long
+	moveLimit  = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
 )
 
 // giveAway drains this node, and waits until other nodes have taken over its partitions or the moves stall. The drain

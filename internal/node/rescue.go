@@ -15,8 +15,8 @@ import (
 )
 
 // Rescue lets the cluster go on without nodes whose disks are lost, after etcd has lost its majority for good. It works
-// on the data directory of a stopped node, and creates a new etcd from the stored view. If confirmed is false, this is
-// a dry run. Rescue returns the resulting data loss.
+// on the data directory of a stopped node, and creates a new etcd from the cluster state stored there. If confirmed is
+// false, this is a dry run. Rescue returns the resulting data loss.
 func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.Loss, error) {
 	n := &Node{config: c, logger: c.Logger, identity: c.Directory.Identity}
 	if n.identity == nil || n.identity.Node == 0 {

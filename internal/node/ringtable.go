@@ -30,14 +30,14 @@ type tables struct {
 	joining atomic.Pointer[[]int] // partitions for which this node still refuses requests; see joining.go
 
 	unwritten atomic.Pointer[error]      // why saving the newest view failed; nil after a successful write
-	newer     atomic.Pointer[newerTable] // the latest sign that another node uses a newer table
+	newer     atomic.Pointer[newerTable] // set whenever another node reports a newer epoch
 	fetching  atomic.Bool                // a newer table is being fetched or written
 	failed    atomic.Pointer[time.Time]  // when fetching or writing a table last failed
 	errands   sync.WaitGroup             // fetches in progress
 	left      sync.Map                   // ring.NodeID → the time when that node's membership ended
 }
 
-// A newerTable is a sign that another node uses a newer ring table than this one.
+// A newerTable records that another node reported a newer ring epoch than this node's, and when it did so.
 type newerTable struct {
 	epoch uint64
 	at    time.Time
@@ -123,7 +123,8 @@ func (n *Node) hasJustLeft(id ring.NodeID) bool {
 	return left && time.Since(at.(time.Time)) < leftFor
 }
 
-// isExpelled reports whether a node was removed or replaced. Peers refuse such a node once leftFor has passed.
+// isExpelled reports whether a node was removed or replaced. It returns false during the grace period (leftFor), so
+// that the node's requests are still answered.
 func (n *Node) isExpelled(id ring.NodeID) bool {
 	return slices.Contains(n.view.Load().Expelled, id) && !n.hasJustLeft(id)
 }
@@ -166,8 +167,8 @@ func (n *Node) behind(epoch uint64) {
 
 var errNoTable = errors.New("no peer gave a newer table")
 
-// fetchTable adopts a ring table of at least the given epoch. It first retries a failed write of the view. If that view
-// is too old, it asks the peers.
+// fetchTable adopts a ring table of at least the given epoch. If an earlier view could not be written to disk, it
+// retries that write first. If there is no such view, or its table is too old, it asks the peers.
 func (n *Node) fetchTable(epoch uint64) error {
 	var known *cluster.View
 	same := func(v *cluster.View) *cluster.View { known = v; return v }

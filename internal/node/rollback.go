@@ -20,16 +20,16 @@ import (
 )
 
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
-// writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the
-// latest progress that it has heard of for every other node (peer.KnownProgress). Progress includes the start number,
-// the log sequence number and the ring epoch. So a starting node first asks the others. It takes part in the cluster
-// only when a majority, itself included, finds nothing missing in the directory. The node could not serve without a
-// majority anyway.
+// writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
+// known progress of every other node (peer.KnownProgress). Progress includes the start number, the log sequence number
+// and the ring epoch. A starting node first asks the others for its own last known progress. It takes part in the
+// cluster only when a majority, itself included, knows of no progress beyond what the directory holds. This wait costs
+// little, since the node could not serve without a majority anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
 // example. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
-// are down. They refuse the node as soon as they reconnect, and the node then stops (see Node.outdated).
+// are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see Node.outdated).
 //
 // A node reports its progress with each answer and each heartbeat (peer.BeatEvery). It may acknowledge a write that it
 // coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
@@ -73,8 +73,9 @@ type recollection struct {
 }
 
 // checkRollback asks the peers for this node's last known progress, and waits for a majority. It fails if a peer knows
-// of more progress than the directory has. If the membership changed while this node was down, checkRollback returns
-// the newer view. Errors: *datadir.Error; *cluster.RefusalError if this node was removed; ctx.Err().
+// of more progress than the directory has. If the membership changed while this node was down, checkRollback may return
+// the newer view instead, and the caller repeats the check with it. Errors: *datadir.Error; *cluster.RefusalError if
+// this node was removed; ctx.Err().
 func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
 	members := n.witnesses(view)
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
@@ -130,7 +131,7 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 	return nil, nil
 }
 
-// A lookup is news from etcd: the members have changed, or this node was removed.
+// A lookup is a result of Node.lookUp: either the members have changed, or this node was removed.
 type lookup struct {
 	view *cluster.View
 	err  error // this node is no longer a member
@@ -183,8 +184,8 @@ func (n *Node) waits(silent []cluster.Member, quiet map[ring.NodeID]*silence, ma
 	n.refusal.Store(&why)
 }
 
-// witnesses returns the members that may know this node's progress. It leaves out members that joined later and hold no
-// partition. They have seen no write, and may never start again.
+// witnesses returns the members that may know this node's progress. It leaves out members that joined after the cluster
+// was formed and hold no partition. Such members have seen no write, and may never start again.
 func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
 		return m.Joined && m.Node != n.identity.Node && !view.Table.Names(m.Node)
@@ -211,8 +212,8 @@ func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers ch
 				s.listens.Store(true)
 			}
 			progress, err := n.parts.Load().peers.Recall(attempt, m.Node, address)
-			// An open port that times out suggests a node that is starting. An unrelated program would answer or hang
-			// up.
+			// If the port is open but the request times out, the peer is probably still starting. An unrelated program
+			// would answer or hang up.
 			found = found || refused == nil && attempt.Err() != nil
 			cancel()
 			why := "its port is open, but it does not answer yet"
@@ -264,7 +265,7 @@ func (n *Node) addresses(m cluster.Member) (list []string) {
 
 func (n *Node) foreign(m cluster.Member, address string) error {
 	return n.config.Directory.Errorf(
-		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore this node's directory from that cluster, or an empty one if the node is new",
+		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore this node's directory from that cluster, or use an empty directory if the node is new",
 		n.identity.Cluster, m.Name, address,
 	)
 }
@@ -299,7 +300,8 @@ func expelled(by string) error {
 	return &cluster.RefusalError{Removed: true, What: by + " knows that this node was removed from the cluster, or replaced: its data directory is not needed any more"}
 }
 
-// outdated stops the node when a peer that missed the check at startup reports a rollback.
+// outdated stops this node when a peer reports that this node's directory was rolled back. That can happen if the peer
+// was unreachable during the check at startup.
 func (n *Node) outdated(by ring.NodeID, why error) {
 	if errors.Is(why, peer.ErrExpelled) {
 		// Only log the peer's claim, because the peer may be wrong after a needless 'estorajed rescue'. The node stops
@@ -319,9 +321,9 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 
 const mistakeLimit = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
 
-// awaitMistake delays the first start of a single-node cluster. If an existing cluster considers this node a member,
-// the delay gives its nodes time to connect (see Node.mistaken). A node on a loopback address without -initialCluster
-// does not wait.
+// awaitMistake delays the first start of a single-node cluster. This node may really be a member of an existing
+// cluster, and have lost its disk. The delay gives that cluster's nodes time to connect and reveal the mistake (see
+// Node.mistaken). A node on a loopback address without -initialCluster does not wait.
 func (n *Node) awaitMistake(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
 	inside := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
@@ -335,8 +337,9 @@ func (n *Node) awaitMistake(ctx context.Context) {
 	}
 }
 
-// mistaken stops an empty single node if another cluster considers it a member. Most likely the node lost its disk and
-// was restarted with its usual flags. If it kept running, it would serve an empty store.
+// mistaken is called when another cluster considers this node a member. It stops this node if the node is a single-node
+// cluster without keys. Most likely the node lost its disk and was restarted with its usual flags. If it kept running,
+// it would serve an empty store.
 func (n *Node) mistaken(by string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {

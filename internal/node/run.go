@@ -47,9 +47,9 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	p := n.parts.Load()
 
-	// Starting nodes need each other to check that their data directories were not rolled back (rollback.go), so the
-	// peer server starts before takePart. The server stops as soon as the node learns that its directory was rolled
-	// back.
+	// In takePart, a node asks its peers whether its data directory was rolled back (rollback.go). The peer server must
+	// already be running, or nodes that start together would wait for each other forever. The server stops as soon as
+	// the node learns that its directory was rolled back.
 	t.peers = t.launch(n.halting, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
 	if err := n.takePart(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())
@@ -67,7 +67,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	n.meet(ctx)
 	n.awaitMistake(ctx)
 	if n.halting.Err() != nil {
-		return nil // requests that wait for the peers are refused
+		return nil // n.peersMet stays open, so client requests that wait for it will be refused
 	}
 	close(n.peersMet)
 	if ctx.Err() != nil {
@@ -98,7 +98,7 @@ func (n *Node) stop(t *tasks) error {
 	n.disconnect()  // no remaining task sends requests to peers
 	end(t.store)    // pending records are written to their files
 	n.leave()       // etcd stops as late as possible, since the other voters may need its vote
-	n.flushTraces() // all of the above may be traced
+	n.flushTraces() // last, because the steps above may produce spans
 	return errors.Join(errs...)
 }
 
@@ -129,7 +129,7 @@ func (n *Node) certificateExpires() time.Time {
 
 // drain reports the node as not ready, and gives load balancers and peers time to notice.
 func (n *Node) drain(api *task) {
-	n.markUnconfirmed() // refuse requests that wait for peers, so they do not delay the shutdown
+	n.markUnconfirmed() // refuse client requests that still wait for startup, so they do not delay the shutdown
 	if n.state.Swap(observe.StateDraining) == observe.StateServing {
 		n.logger.Info("draining", "delay", n.config.DrainDelay.String())
 		select {

@@ -27,7 +27,7 @@ type Status struct {
 	Node        string     `json:"node"` // the node that answers
 	Epoch       uint64     `json:"epoch"`
 	Partitions  int        `json:"partitions"`
-	Replicas    int        `json:"replicas"`               // the fewest copies that any partition has
+	Replicas    int        `json:"replicas"`               // number of copies of the least replicated partition
 	Degraded    int        `json:"degraded_partitions"`    // partitions with an unreachable replica, but a reachable majority
 	Unavailable int        `json:"unavailable_partitions"` // partitions without a reachable majority; their keys cannot be served
 	Waiting     string     `json:"waiting,omitempty"`
@@ -46,7 +46,7 @@ type Rebalance struct {
 	Left    int     `json:"partitions_left"`            // partitions that still have to move
 	Done    int     `json:"partitions_done"`            // partitions moved since this rebalancing began
 	End     float64 `json:"expected_seconds,omitempty"` // estimated time remaining; 0 if unknown
-	Waits   string  `json:"waits,omitempty"`            // why no further move begins
+	Waits   string  `json:"waits,omitempty"`            // why no new move can start right now
 }
 
 // Repair says how a node's copies compare with those of the others.
