@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A bodyReader feeds the body of a write to one replica. All bodyReaders of a write share a spread, which buffers a
-// sliding window of the body's chunks.
+// A bodyReader feeds the body of a write to one replica. All bodyReaders of a write share one spread struct, which
+// buffers a sliding window of the body's chunks.
 type bodyReader struct {
 	*spread
 	node ring.NodeID
@@ -75,8 +75,8 @@ func (t *bodyReader) Read(p []byte) (int, error) {
 
 var errBehind = errors.New("could not keep up with the other replicas and was left behind")
 
-// next copies the next bytes to p; ok is false if there are none yet. The caller holds the lock: the window no longer
-// waits for a detached reader, so without the lock that reader could copy a chunk while it is being overwritten.
+// next copies the next bytes to p; ok is false if there are none yet. The caller must hold t.mu. Without the lock, this
+// reader could be detached in the middle of the copy, and the chunk that it is copying could be overwritten.
 func (t *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	switch {
 	case t.detached && t.end != nil && t.end != io.EOF:

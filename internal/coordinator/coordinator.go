@@ -22,10 +22,10 @@
 // forwarded requests, never forward again.
 //
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
-// competing with their ballots. Contention may begin at any moment, so any other replica that receives a write tries
-// just one round itself (the optimistic round). If that round fails, the first replica takes the write over. The first
-// replica remembers the key's recent states (Lineage), so it can tell whether that round's proposal was applied, even
-// if many writes have followed.
+// competing with their ballots. If the key does not seem contended, another replica that receives a write coordinates
+// it itself. But contention may begin at any moment, so that replica tries just one round (the optimistic round). If
+// that round fails, the first replica takes the write over. The first replica remembers the key's recent states
+// (Lineage), so it can tell whether that round's proposal was applied, even if many writes have followed.
 //
 // # Takeover
 //
@@ -68,13 +68,13 @@ const (
 	Patience      = 5 * time.Second // default time limit of an operation, once its body is staged
 	roundLimit    = 1 * time.Second // time limit of one phase; then a new round begins
 	retryAfter    = 2 * time.Second // retry delay suggested to clients when there is no quorum
-	fetchesMax    = 4               // attempts at a read whose value is replaced before its bytes are fetched
+	fetchesMax    = 4               // limit of attempts at a read if the value keeps changing before it is fetched
 
 	contention      = 50 * time.Millisecond // a key counts as contended for this long after a write
 	turnPatience    = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
 	coordinatorsMax = 4                     // most coordinators that may try one write
-	// roundTime is the part of its time limit that a remote coordinator reserves for the write itself. It may spend
-	// only the remainder waiting for the key's turn.
+	// A remote coordinator stops waiting for the key's turn roundTime before its deadline, so that it has time left for
+	// the write itself.
 	roundTime   = 250 * time.Millisecond
 	askPatience = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
@@ -94,8 +94,9 @@ type Config struct {
 	Name  func(node ring.NodeID) string // names a node in error messages; defaults to the node's number
 	// Behind is called when a replica knows a newer epoch of the ring. It must be quick, and may be nil.
 	Behind func(epoch uint64)
-	// Outdated reports whether Table is outdated and cannot be replaced. In that case this node forwards requests, as
-	// long as another node is up to coordinate them. Outdated must be quick, and may be nil.
+	// Outdated reports whether this node is stuck with an old ring table, because it cannot write the newest one to
+	// disk. In that case this node forwards requests, provided that another node can coordinate them. Outdated must be
+	// quick, and may be nil.
 	Outdated func() bool
 	// Missed is called when a replica gave no answer to an accept, and may therefore lack the write. Missed must be
 	// quick, and may be nil.
@@ -253,7 +254,7 @@ func (c *Coordinator) mine(set ring.Set) bool {
 	return register.Alone(set) && set.Current[0] == c.node
 }
 
-// at returns the replica on a node, or nil if the node is unknown.
+// The method at returns the replica on a node, or nil if the node is unknown.
 func (c *Coordinator) at(node ring.NodeID) Replica {
 	if node == c.node {
 		return c.local
@@ -273,7 +274,7 @@ func (c *Coordinator) up(node ring.NodeID) bool {
 	return p != nil && p.Up()
 }
 
-// ready reports whether that node can coordinate operations.
+// ready reports whether the given node can coordinate operations.
 func (c *Coordinator) ready(node ring.NodeID) bool {
 	if node == c.node {
 		return !c.outdated()

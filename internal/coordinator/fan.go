@@ -19,10 +19,10 @@ type fan struct {
 	asking    context.Context    // context of Look and Prepare requests; ends with the operation
 	over      context.CancelFunc // cancels the context above
 	expire    *time.Timer        // fires at the operation's deadline
-	timer     *time.Timer        // fires first to send the held messages, then when the round times out
+	timer     *time.Timer        // fires when held-back messages are due, and again when the round times out
 	agreed    bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted bool               // a replica has refused the ballot of this phase
-	held      []register.Message // messages of the phase that are sent only if needed
+	held      []register.Message // messages held back; sent only if the replicas asked first do not suffice
 	exchanges []exchange         // the latest message to each replica, and what came of it
 	own       opened             // this node's copy, as opened by the latest Look
 
@@ -48,7 +48,7 @@ type exchange struct {
 	err     error
 }
 
-// An opened holds a record together with an open reader for its value.
+// The type opened holds a record together with an open reader for its value.
 type opened struct {
 	record register.Record
 	body   io.ReadSeekCloser // nil unless the record is Present
@@ -120,8 +120,8 @@ func (r *proposer) track(h exchange) {
 	r.fan.exchanges = append(r.fan.exchanges, h)
 }
 
-// record updates the replica's exchange with a reply. If the reply carries this node's opened copy, record keeps that
-// too.
+// record updates the replica's exchange with a reply. If the reply carries this node's opened copy, the copy is kept in
+// fan.own.
 func (r *proposer) record(d *reply) {
 	f := r.fan
 	if f == nil {

@@ -58,8 +58,8 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 	return nil
 }
 
-// take delivers an answer. If the answers to the given round disagree, or none is outstanding, it also asks the
-// replicas that were held back.
+// take delivers an answer to the operation. If the round is still undecided, take may also send the messages that
+// dispatch held back. It does so if a replica has failed, refused or reported damage, or if no answer is outstanding.
 func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 	f, rests := r.fan, r.op.Rests()
 	r.deliver(ctx, answered)
@@ -69,16 +69,16 @@ func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 		f.setTimer(roundLimit)
 	}
 	if r.op.Rests() != rests && r.op.Awaits(round) {
-		// A replica has seen a higher ballot, so this round may now depend on the slowest replica. Starting a new round
-		// is quicker, so shorten the timeout. The timeout grows with each round, so that competing rounds end even if
-		// all disks are slow.
+		// A replica has refused this ballot, so a quorum may now need the answer of the slowest replica. Starting a new
+		// round is quicker, so shorten the timeout. The timeout grows with each round, so that one of the competing
+		// rounds eventually completes, even if all disks are slow.
 		f.preempted = true
 		f.setTimer(min(r.latency.late()*time.Duration(r.op.Rounds()), roundLimit))
 	}
 }
 
-// late marks the replicas that have not yet answered in the given round as slow. Until slowFor after roundStart,
-// operations ask these replicas last.
+// late marks the replicas that have not yet answered in the given round as slow. Operations ask these replicas last
+// until the time roundStart + slowFor.
 func (r *proposer) late(ctx context.Context, round uint32, roundStart time.Time) {
 	for i := range r.fan.exchanges {
 		if h := &r.fan.exchanges[i]; h.waiting && h.round == round {

@@ -59,8 +59,8 @@ type Peer interface {
 	KeepsLineage() bool
 }
 
-// Clock generates this node's stamps. Each stamp lies above the given time, and below an upper bound that the node
-// keeps on disk, so that no stamp repeats after a restart.
+// Clock generates this node's stamps. Each stamp is later than the time passed to Stamp. It also lies below the node's
+// ceiling, so that no stamp repeats after a restart.
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
 	// Merge advances the clock to a time received from another node. It fails if that time is too far ahead.

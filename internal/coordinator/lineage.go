@@ -9,7 +9,8 @@ import (
 // lineageMax is how many states each of a Lineage's two maps holds. Together they take about 8 MiB.
 const lineageMax = 28 << 10
 
-// A Lineage remembers the order of the states of hot keys, further back than their records' histories.
+// A Lineage remembers the sequence of states that each frequently written (hot) key went through. It reaches further
+// back than the history in the key's record.
 //
 // A coordinator that takes over a write must find out whether an earlier attempt was applied. Dozens of writes may have
 // followed that attempt, and a history names only the last eight. The lineage is in memory only, and covers only what
@@ -23,8 +24,9 @@ type Lineage struct {
 	young, old map[register.Past]register.Past
 }
 
-// Note remembers the history of a chosen record, if its key is hot. A key is hot if at least HistoryDepth/2 of the
-// states in the history were written within Patience of the record's ballot.
+// Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least
+// HistoryDepth/2 times shortly before the record's ballot, that is, within the default time limit of an operation
+// (Patience).
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

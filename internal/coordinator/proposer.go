@@ -134,9 +134,9 @@ func (r *proposer) phase(ctx context.Context, out []register.Message) error {
 func (r *proposer) deliver(ctx context.Context, d reply) {
 	m := &d.message
 	if m.To != r.node && d.err == nil {
-		// A record that a replica shows is valid even if its writer's clock was wrong. So a time too far ahead is
-		// ignored here. But a refusal that names such a time counts as no answer: this node could not generate a ballot
-		// above that time.
+		// Merge fails if a time is too far in the future. For a record's ballot, ignore that error: the record is valid
+		// even if its writer's clock was wrong. For a refusal, treat the error as a missing answer, because this node
+		// cannot generate a ballot high enough for that replica.
 		_ = r.clock.Merge(d.answer.Record.Ballot.Time)
 		if d.answer.Reply == register.Refused {
 			d.err = r.clock.Merge(d.answer.Rests.Time)

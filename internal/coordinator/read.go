@@ -78,7 +78,7 @@ func (c *Coordinator) forward(ctx context.Context, k key.Key, set ring.Set) (reg
 	return c.read(ctx, k, set)
 }
 
-// reportRead reports to Events which node is asked for a read now, and which one was asked before.
+// reportRead reports to Events which node is asked for a read now, and which node, if any, was asked before and failed.
 func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, cause error) {
 	switch {
 	case from != 0 && c.events.TakenOver != nil:
@@ -92,8 +92,8 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 //
 // If this node holds a copy, a single read of the store returns both the record and its bytes. That record serves as
 // this node's answer to the Look message, which is safe for two reasons. First, the usual rules for an answer hold: the
-// record is durable, and was read after the round began and before Answer.Floor. Second, the bytes belong to the same
-// record that counts towards the quorum.
+// record is durable, it was read after the round began, and the replica's floor was read after the record. Second, the
+// bytes belong to the same record that counts towards the quorum.
 //
 // If a majority shows the same ballot as the local copy, read returns the local bytes. If not, or if the copy is
 // damaged, the bytes come from a replica that showed the chosen version.
@@ -131,7 +131,8 @@ func (r *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser
 	return r.elsewhere(ctx, state.Version)
 }
 
-// elsewhere gets the bytes of a version: first from the replicas that showed that version, then from the others.
+// The method elsewhere fetches the bytes of a version: first from the replicas that showed that version, then from the
+// others.
 func (r *proposer) elsewhere(ctx context.Context, version register.Stamp) (register.Record, io.ReadSeekCloser, error) {
 	missing := errMoved
 	for _, showed := range [...]bool{true, false} {
@@ -239,7 +240,7 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 	return rec, &lasting{body, cancel}, nil
 }
 
-// A lasting wraps a body, and keeps the body's context alive until the body is closed.
+// The type lasting wraps a body, and keeps the body's context alive until the body is closed.
 type lasting struct {
 	io.ReadSeekCloser
 	cancel context.CancelCauseFunc

@@ -21,15 +21,15 @@ const (
 	chunk        = 64 << 10        // bytes read at once
 	windowChunks = 4               // chunks by which the slowest replica may lag
 	stallLimit   = 2 * time.Second // how long a minority of the replicas may lag by a full window
-	// stallMax is how long to wait for replicas that are needed for a majority. It applies when they lag by a full
-	// window, and to their final sync.
+	// stallMax is how long to wait for replicas that are needed for a majority. It limits both the wait for a replica
+	// that lags by a full window, and the wait for the sync at the end of the body.
 	stallMax  = 30 * time.Second
 	lastGrace = 250 * time.Millisecond // extra time for the other replicas once a majority has staged the value
 )
 
 // A spread stages one body at several replicas at once. The body is read chunk by chunk into a window, from which each
-// replica reads at its own pace. The window advances once every replica has read its oldest chunk. Replicas that were
-// dropped for being slow do not count.
+// replica reads at its own pace. The window advances once every replica has read the window's oldest chunk. Replicas
+// that were dropped for being slow do not count.
 type spread struct {
 	id     register.Stamp
 	window [windowChunks]*[chunk]byte // each chunk is allocated when it is first needed

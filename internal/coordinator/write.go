@@ -14,8 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
-// Write applies the change to k. It returns when the change is durable at a majority of the key's replicas, or refused,
-// or given up. body holds the value's bytes, and size is their number, or -1 if unknown. For a tombstone, body is nil.
+// Write applies the change to k. It returns when the change is durable at a majority of the key's replicas, when the
+// change is refused, or when the coordinator gives up. The value is read from body; size is its length in bytes, or -1
+// if unknown. For a tombstone, body is nil.
 //
 // If ctx ends before an accept was sent, nothing has happened, and Write returns the error of ctx. Once an accept was
 // sent, or the write was delegated to another node, Write waits for the outcome.
@@ -57,8 +58,9 @@ var (
 )
 
 // A delegation is the state of a write at its entry node, the node that received it from the client. The entry node
-// hands the write to one coordinator after another until one decides it. Each coordinator's attempt is called a turn.
-// The pure register.Delegation makes the decisions; this type does the I/O and runs the timers.
+// hands the write to one coordinator after another until one decides it. In this file, a turn is one coordinator's
+// attempt, not the lock on a key. The pure register.Delegation makes the decisions; this type does the I/O and runs the
+// timers.
 type delegation struct {
 	*Coordinator
 	*register.Delegation
@@ -67,7 +69,7 @@ type delegation struct {
 	change register.Change
 	value  register.Value
 	until  time.Time      // no new turn starts after this deadline
-	now    register.Stamp // drawn when the current turn began; its coordinator uses no lower ballot
+	now    register.Stamp // start of the current turn; that turn's coordinator uses no lower ballot
 
 	turnsOf       []ring.NodeID // nodes that had a turn, in order; the round of tryHere does not count
 	quorumsMissed int           // turns that ended because a quorum was missing
@@ -81,7 +83,7 @@ type delegation struct {
 	over     context.CancelFunc
 }
 
-// handed is the result of one turn: the coordinator's report, or why none came.
+// The type handed is the result of one turn: the coordinator's report, or why none came.
 type handed struct {
 	turn   int
 	node   ring.NodeID
@@ -126,8 +128,9 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 }
 
 // tryHere makes one optimistic round at this node, if it holds a copy and nobody else seems to be writing the key. If
-// the round fails, the first live replica takes over. That replica needs a Lineage to find out whether the round was
-// applied, so tryHere does nothing if the replica has none.
+// the round fails, the first live replica takes over. To find out whether the round was applied, that replica must
+// remember the key's recent states (see Lineage). So tryHere does nothing if that replica runs a release without this
+// feature.
 func (p *delegation) tryHere(ctx context.Context) {
 	first, ok := p.next(ctx)
 	if !ok || first == p.node || !p.set.Holds(p.node) || !p.ready(p.node) {
@@ -195,8 +198,8 @@ func (p *delegation) reportTurn(ctx context.Context, to ring.NodeID) {
 	}
 }
 
-// The method here coordinates the write at this node. If an earlier coordinator is still at work, the method also waits
-// for its report.
+// The method "here" coordinates the write at this node. If an earlier coordinator is still at work, a report of success
+// from that coordinator also decides the write.
 func (p *delegation) here(ctx context.Context) {
 	turn, entry := p.BeginTurn(register.Stamp{})
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value}
@@ -211,7 +214,7 @@ func (p *delegation) here(ctx context.Context) {
 	p.await(turn, 0)
 }
 
-// The method there delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
+// The method "there" delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
 // write is not cancelled: nobody could tell whether the cancellation came in time.
 func (p *delegation) there(ctx context.Context, to ring.NodeID) {
 	patience := max(min(turnPatience, time.Until(p.until)), time.Millisecond) // 0 would mean no limit

@@ -34,8 +34,8 @@ type Suspect struct {
 //   - 2: each place is a group of leaves; group g of partition p has the number p*Fan+g. The answer has one digest per
 //     leaf.
 //
-// If Places is empty, an Inquiry asks only for the fields of Digests other than Values. A node returns values only if
-// the partitions' replica sets have not changed since Epoch.
+// If Places is empty, the answer has no digests, but its other fields are filled in. A node returns digests only if the
+// partitions' replica sets have not changed since Epoch.
 type Inquiry struct {
 	Epoch  uint64 // highest epoch of the partitions' replica sets, as the requester knows them
 	Depth  int
@@ -49,20 +49,20 @@ const Fan = 16
 type Digests struct {
 	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if no values are returned
 	Values []uint64 // in the order of the places
-	Owed   int      // number of keys whose writes the requester missed and the responder will send
-	// Catching is how long the responder has been catching up, in whole milliseconds. It is 0 if the responder is not
-	// catching up.
+	Owed   int      // number of keys that the responder has yet to send because the requester missed writes
+	// Catching is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if the
+	// responder is not catching up.
 	Catching time.Duration
 	// Floor is the time up to which the responder may have purged tombstones. It is read after the digests. Nodes of
 	// the first release do not set it.
 	Floor register.Time
-	// Moves lists the moving partitions whose next set includes the responder. Obstacle says why the responder's copies
-	// of some of those partitions are incomplete, if known. Both are set only for an Inquiry without places.
+	// Moves lists the moving partitions that the responder will hold after the move. Obstacle says why the responder's
+	// copies of some of those partitions are incomplete, if known. Both are set only for an Inquiry without places.
 	Moves    []Move
 	Obstacle string
 }
 
-// A Move is a moving partition whose next set includes the answering node.
+// A Move describes a moving partition that the responder will hold after the move.
 type Move struct {
 	Partition int
 	Epoch     uint64 // epoch of the joint set
@@ -70,8 +70,8 @@ type Move struct {
 	Keys      int64  // number of keys that the node holds in the partition
 }
 
-// A Listing asks for the entries in some leaves of a partition, or for one slice of those entries, a subset selected by
-// key hash. A node lists the entries only if the partition's set has been the same since Epoch.
+// A Listing asks for the entries in some leaves of a partition. It may divide those entries into slices by key hash,
+// and ask for just one slice. A node lists the entries only if the partition's set has been the same since Epoch.
 type Listing struct {
 	Epoch         uint64 // epoch of the partition's replica set, as the requester knows it
 	Partition     int

@@ -78,7 +78,8 @@ func FoldedName(k Key) string {
 	return FileName(k)
 }
 
-// Tells reports whether the key can be decoded from a file name. For a hashed name, the key is only inside the file.
+// The function Tells reports whether the key can be decoded from a file name. For a hashed name, the key is only inside
+// the file.
 func Tells(name string) bool { return strings.HasPrefix(name, readable) }
 
 // FromFileName is the inverse of FileName. For a hashed name, which does not contain the key, it returns false. A name

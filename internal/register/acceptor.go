@@ -9,8 +9,8 @@ import (
 // Window is how long an acceptor remembers a promise that was not followed by an accept. Older ballots are refused.
 const Window = 10 * time.Second
 
-// MaxPromises is how many keys an acceptor remembers promises for. At this limit, it forgets its older promises before
-// Window has passed, and refuses their ballots.
+// MaxPromises is how many keys an acceptor remembers promises for. When it reaches this limit, it forgets its older
+// promises early, without waiting for Window, and from then on refuses their ballots.
 const MaxPromises = 1 << 16
 
 // An Acceptor holds what one replica must remember to answer for its keys: its promises, and the accepts that are being
@@ -20,21 +20,21 @@ const MaxPromises = 1 << 16
 //
 // Promises are not synced to disk. Instead, two timestamps let the acceptor honor the promises that were lost in a
 // restart or forgotten:
-//   - The ceiling is durable. Every promise, every accept and every ballot that this node draws lies below it.
+//   - The ceiling is durable. Every promise, every accept and every ballot that this node generates lies below it.
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
 //
 // So the acceptor can forget promises below the floor, which keeps its table small. After a restart, the floor begins
-// at the ceiling, above everything that the node may have promised. The acceptor can also forget a promise at the
-// ballot of the durable record, since the disk shows that ballot. If that record is damaged later, Acceptor.top still
-// bounds the ballots that were accepted.
+// at the ceiling, above everything that the node may have promised. The acceptor can also forget a promise once a
+// record with the promised ballot is durable, because it can read that ballot from the disk. If that record is damaged
+// later, the field Acceptor.top still provides an upper bound for the lost ballot.
 //
 // An Acceptor is not safe for concurrent use: the runner guards it.
 type Acceptor struct {
 	floor   Time
 	ceiling Time
 	top     Stamp           // upper bound of all ballots stored here, including those before the last restart
-	cells   map[string]cell // per-key state; grows beyond limit only by keys whose turn is taken
+	cells   map[string]cell // per-key state; at most Acceptor.limit entries, plus keys that are currently locked
 	limit   int
 	marks   map[string]mark // tombstones that every replica is known to hold, by key; at most MaxProven
 	// mends holds, for each damaged key, the sequence number of the latest repair in progress. Storing a record removes
@@ -48,8 +48,8 @@ type cell struct {
 	promised Stamp // lower ballots are not accepted; only higher ones are promised
 	accepted Stamp // ballot of the newest durable record, or zero if there is none; valid only if known is set
 	known    bool
-	// lost is an upper bound of the ballots that a damaged copy had accepted. The replica has promised this bound. It
-	// is zero if the copy is intact.
+	// If the copy is damaged, the field lost is an upper bound of the ballots that the copy had accepted. The replica
+	// treats this bound as a promised ballot. The field is zero if the copy is intact.
 	lost    Stamp
 	writing Stamp // ballot of the record that is being made durable, or zero
 	turn    bool  // a request holds the key's turn: it reads or writes the disk
@@ -105,12 +105,13 @@ func (a *Acceptor) Raise(floor Time) {
 	}
 }
 
-// under returns the floor as a ballot. No node draws a ballot equal to it.
+// under returns the floor as a ballot. No node generates a ballot equal to it.
 func (a *Acceptor) under() Stamp { return Stamp{Time: a.floor} }
 
 // miss records that a key's copy is damaged. The disk no longer shows what was accepted, but all of it lies at or below
-// a.top. So the replica promises a.top, and from then on accepts only higher ballots. Like any promise, this one is
-// forgotten once the floor has passed it. The next request then promises a.top again, which may be higher by then.
+// a.top. So the replica treats a.top as a promised ballot, and from then on accepts only higher ballots. Like any
+// promise, this one is forgotten once the floor has passed it. The next request then promises a.top again, which may be
+// higher by then.
 func (a *Acceptor) miss(c cell) cell {
 	c.lost, c.promised = a.top, highest(c.promised, a.top)
 	c.accepted, c.known = Stamp{}, false
@@ -127,7 +128,8 @@ func (a *Acceptor) give(k string, c cell) {
 	a.cells[k] = c
 }
 
-// back releases the key's turn. It drops the cell if the disk and the floor make the cell redundant.
+// back releases the key's turn. It drops the cell if the cell's promise is redundant, that is, no higher than the floor
+// or the ballot of the durable record.
 func (a *Acceptor) back(k string, c cell) {
 	if a.cells[k].forget {
 		c.accepted, c.known, c.lost = Stamp{}, false, Stamp{}
@@ -141,8 +143,8 @@ func (a *Acceptor) back(k string, c cell) {
 	a.cells[k] = c
 }
 
-// Forget drops the cached record state of keys whose copies were discarded. Their promises remain binding, so it keeps
-// them.
+// Forget drops the cached record state of keys whose copies were discarded. It keeps the promises for those keys, which
+// remain binding.
 func (a *Acceptor) Forget(discarded func(k string) bool) {
 	for k, c := range a.cells {
 		if discarded(k) {

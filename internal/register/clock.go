@@ -14,8 +14,8 @@ type Time uint64
 
 const counterBits = 16
 
-// This constant is the real time per counter increment while hybrid time is ahead of the wall clock. One increment
-// normally represents 15 ns, so hybrid time runs at just under half speed until the wall clock catches up.
+// While hybrid time is ahead of the wall clock, its counter advances by one for every 32 ns of real time. One counter
+// step represents 15 ns (1 ms / 65536), so hybrid time runs at just under half speed until the wall clock catches up.
 const slowly = 32 * time.Nanosecond
 
 // maxPassed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.

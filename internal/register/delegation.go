@@ -8,8 +8,8 @@ import (
 
 // A Report is a coordinator's final statement about a write.
 type Report struct {
-	// Outcome is the result for the client. If the entry node's own single round (Entry.Optimistic) has failed, Outcome
-	// is valid only if another round later completes that round's proposal.
+	// Outcome is the result for the client. A failed optimistic attempt (Entry.Optimistic) may set it too. In that case
+	// it is provisional: it applies only if a later round completes the attempt's proposal.
 	Outcome Outcome
 	Changed bool // the change was applied; if false and Err is nil, there was nothing to delete
 	// Sent says that this coordinator's own proposal may have reached a replica. Completing an earlier coordinator's
@@ -17,8 +17,8 @@ type Report struct {
 	Sent bool
 	Lost bool  // Err is an *UnknownError, and no other coordinator could find out more
 	Err  error // the error of Operation.Outcome, or why the write was not started
-	// Clock is the coordinator's time, or 0 if not reported. The entry node merges it, so that the next ballot limit
-	// that it sets (Entry.Last) lies above this coordinator's clock.
+	// Clock is the coordinator's time, or 0 if not reported. The entry node advances its own clock to this time. This
+	// ensures that the next ballot limit (Entry.Last) lies above this coordinator's clock.
 	Clock Time
 }
 
@@ -36,9 +36,9 @@ type Order struct {
 }
 
 // A Delegation is a write at its entry node, the node where it entered the cluster. The entry node delegates the write
-// to one coordinator after the other, itself included, until one has decided it. The time during which one coordinator
-// is responsible is a turn. Like an Operation, a Delegation does no I/O. Its caller, the runner, drives it with this
-// loop:
+// to one coordinator after the other, itself included, until one has decided it. In this file, a turn is one
+// coordinator's attempt at the write, not a lock. Like an Operation, a Delegation does no I/O. Its caller, the runner,
+// drives it with this loop:
 //
 //	for !p.Decided() {
 //		turn, entry := p.BeginTurn(lastBallot)
@@ -67,19 +67,20 @@ type Delegation struct {
 	report    Report
 }
 
-// NewDelegation begins the delegation of a write. operation is the write's name, a stamp drawn at the entry node.
+// NewDelegation begins the delegation of a write. Its argument is the write's unique ID, a stamp generated at the entry
+// node.
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
 // BeginTurn begins the next turn and returns what its coordinator must know. lastBallot is the highest ballot that the
 // coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero if the entry
-// node itself coordinates, because a local turn always runs until it reports.
+// node itself coordinates, because the entry node always waits for its own attempt to finish and so needs no limit.
 func (p *Delegation) BeginTurn(lastBallot Stamp) (turn int, e Entry) {
 	p.turn++
 	p.last = lastBallot
 	return p.turn, Entry{Operation: p.operation, Last: lastBallot, SentBefore: p.sent}
 }
 
-// LastBallot is the highest ballot that any node can draw at time t.
+// LastBallot is the highest ballot that any node can generate at time t.
 func LastBallot(t Time) Stamp { return Stamp{Time: t, Node: ^ring.NodeID(0)} }
 
 // Turns is how many turns have begun.
@@ -111,8 +112,8 @@ func (p *Delegation) Answer(turn int, r Report) {
 }
 
 // unclear records that accepts of the current coordinator may still be on their way, at ballots up to its last ballot.
-// The coordinator's clock may be ahead of the entry node's, so it may have used all of these ballots already. The next
-// coordinator must use higher ballots.
+// The coordinator's clock may be ahead of the entry node's, so the coordinator may already have reached its last
+// ballot. The next coordinator must use higher ballots.
 func (p *Delegation) unclear() {
 	p.sent = true
 	p.passed = max(p.passed, p.last.Time)

@@ -7,13 +7,14 @@
 //  1. Prepare collects promises. Each promise carries the replica's record, so the coordinator finds the newest one.
 //  2. The coordinator applies the change to that record. Accept then stores the new record.
 //
-// So a later round may replace a chosen record, but only with a record that was derived from the chosen one. Blind
-// writes are the exception; see below.
+// So a later round may replace a chosen record, but only with a record that was derived from the chosen one. The only
+// exception is a write that replaces damaged copies; see "Blind writes" below.
 //
 // # Terms
 //
-//   - A Stamp is a hybrid logical time and a node number. Ballots, versions and operations are Stamps. Stamps increase
-//     with time, but safety does not depend on accurate clocks. To draw a stamp is to generate a new one.
+//   - A Stamp is a hybrid logical time and a node number. Stamps serve as ballots, as versions and as the names of
+//     writes. Stamps increase with time, but safety does not depend on accurate clocks. To draw a stamp is to generate
+//     a new one.
 //   - A record's version is the ballot of its write's first proposal. Clients see the version as the ETag. Retries,
 //     repairs and settling raise a record's ballot but keep its version.
 //   - A record's operation is the unique name of its write. The node where the write entered the cluster (the entry
@@ -39,8 +40,9 @@
 // sets the highest ballot that this coordinator may use, called the last ballot. If the coordinator does not answer,
 // the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above
 // those of its predecessors, so they cannot change the state that it finds. The later coordinator completes the write,
-// or proves that the write was never applied and never will be, or reports that the outcome is unknown. It recognizes
-// an earlier attempt by the write's operation in a record or a history, so a write is applied at most once.
+// or proves that the write was never applied and never will be, or reports that the outcome is unknown. To recognize an
+// earlier attempt, it searches the newest record and its history for the write's unique name (Record.Operation). So a
+// write is applied at most once.
 //
 // An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
 // fails, the next coordinator takes over by the same rules.
@@ -80,16 +82,17 @@
 //
 // Reads return chosen records. If a majority shows the same ballot, the record is chosen, and its proposer has seen
 // whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. A write
-// whose condition fails counts as a read, too. The refusal is based on the newest state of its quorum, never on an
-// older state that is also chosen.
+// whose condition fails counts as a read, too. The condition is checked against the newest state that the quorum
+// showed, never against an older state, even a chosen one.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
 // Latency', SOSP 2015), each write has a unique name, and its completion is recorded with the object. Here the name is
-// the operation. The write's own record names it, and so do the histories of the next eight records. The versions of a
-// write lie above its operation. So if a history goes back to a version below the operation and does not contain the
-// operation, the write was not applied. Nor will it be applied later: no earlier coordinator prepares above its last
-// ballot, and the later coordinator uses only higher ballots (Delegation). The predecessor of a chosen state never
-// changes. So a coordinator may extend a history with what it remembers of earlier chosen records (Lineage).
+// the stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. This
+// stamp is generated first, so it is lower than any version that the write can get. Suppose that a history reaches back
+// to a version below the stamp, but does not contain the stamp. Then the write was not applied. Nor will it be applied
+// later: no earlier coordinator prepares above its last ballot, and the later coordinator uses only higher ballots
+// (Delegation). The predecessor of a chosen state never changes. So a coordinator may extend a history with what it
+// remembers of earlier chosen records (Lineage).
 //
 // Teaching is safe. A replica may store a record that is known to be chosen, whatever the replica has promised. Any
 // round at a higher ballot has seen this record, or a descendant, at some replica of its majority. A record that is not
@@ -107,22 +110,25 @@
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
 //   - By a late accept, at ballot b. If b is at or below P, the floor of i refuses it. Otherwise take any replica j
-//     that promised b. When j answered for the proof, its clock was at or below P. So j had not promised b yet, since a
-//     clock never lies below a promise: it merges every time that it hears (Kulkarni and others, 'Logical Physical
-//     Clocks', 2014), and after a restart it begins at the ceiling. So j promised b later. With its promise j showed T,
-//     or a successor of T, or no record if j had purged T. The round at b therefore neither found V nor built on V.
+//     that promised b. When j answered for the proof, its clock was at or below P. So j had not promised b yet, because
+//     a replica's clock is never behind a ballot that it has promised. The clock advances to each timestamp that the
+//     replica receives (Kulkarni and others, 'Logical Physical Clocks', 2014), and after a restart it begins at the
+//     ceiling. So j promised b later. With its promise j showed T, or a successor of T, or no record if j had purged T.
+//     The round at b therefore neither found V nor built on V.
 //   - By a lesson. A lesson is based on evidence: the replicas' answers to a survey that started at time E. If E is
 //     below the floor of i, i refuses the lesson. Otherwise E is above P, because the floor of i is above P. Each
-//     replica j that gave evidence had merged E before it read its copy, since the survey's request carries E. A
-//     restart does not undo the merge, since the ceiling lies above E. So j read its copy for the lesson after it had
-//     answered for the proof, and by then j had stored T. This is why evidence carries the survey's start time. It is
-//     also why the proof needs every replica, not a majority, and the latest clock.
-//   - By any message of another epoch, in which a different set may hold the key without a tombstone. Messages, proofs
-//     and marks are each valid in one epoch only, and a partition must have finished moving before a proof starts.
+//     replica j that gave evidence had advanced its clock to E before it read its copy, since the survey's request
+//     carries E. A restart does not set the clock back below E, since the ceiling lies above E. So j read its copy for
+//     the lesson after it had answered for the proof, and by then j had stored T. This is why evidence carries the
+//     survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
+//     their clock readings.
+//   - By any message of another epoch, in which a different set may hold the key without a tombstone. This cannot
+//     happen: a message or a proof, even one that a replica has already recorded, is valid in one epoch only, and a
+//     partition must have finished moving before a proof starts.
 //   - From the store of i itself. The purge has the key's turn, so it comes after all queued writes of that key. The
 //     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that
 //     entry only after the files are gone (package store). A staged value counts only if a journal entry names it. A
-//     quarantined file never counts again.
+//     file that was quarantined as damaged is never used again.
 //   - From a disk that comes back empty or with older contents. Such a node is refused before it answers anything. For
 //     a disk that corrupts data, see the next section.
 //
@@ -165,9 +171,9 @@
 // suspect. The node and a majority of the other replicas list their keys of that leaf (package repair, KeyUnion). Every
 // key on any of the lists is mended. A key on none of the lists becomes 'no record' without a round, for two reasons:
 //
-//   - The lost copy did not help to choose a record that still exists. Otherwise one of the replicas asked would have
-//     accepted that record, too, and would list the key. They are asked only after every earlier accept has arrived or
-//     was given up.
+//   - The lost copy cannot have been part of the quorum for a record that still exists. Such a quorum would include one
+//     of the other replicas that sent a list, so the key would be on that list. The lists are requested only after
+//     every earlier accept has arrived or been abandoned.
 //   - Whatever these replicas have purged lies below their floors, and the node raises its own floor to theirs first.
 //
 // # Blind writes
@@ -179,8 +185,8 @@
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below Acceptor.top; everything stored earlier lies
 // below the ceiling at that start. When first asked, the damaged replica promises this bound (Acceptor.miss). From then
-// on it can truthfully promise and accept any ballot above the bound. It behaves like a replica whose record is known
-// only by an upper bound of its ballot.
+// on it can truthfully promise and accept any ballot above the bound. It behaves like any other replica, except that it
+// shows the bound instead of a record.
 //
 // This is still Paxos. The replicas that promised the blind write's ballot accept nothing more from rounds at lower
 // ballots. A round at a higher ballot shares a replica with every majority that could accept the blind record. There
@@ -190,22 +196,24 @@
 //   - It has promised the higher ballot before the blind record arrived. Then it refuses the blind record.
 //   - It is damaged again. Then it reports a bound at least as high as the blind record's ballot.
 //
-// A round that has promises from damaged replicas continues in one of two ways. If a sound copy lies above all reported
-// bounds, it is the newest record of the majority, and the round continues as usual. Otherwise the newest record is
-// probably lost, and the round writes blindly. The history of a blind record has a single entry: the highest bound,
-// with no operation. Every replaced state has a version at or below that bound. This has the following consequences:
+// A round that has promises from damaged replicas continues in one of two ways. If the ballot of a sound copy lies
+// above all reported bounds, that copy is the newest record of the majority, and the round continues as usual.
+// Otherwise the newest record is probably lost, and the round writes blindly. The history of a blind record has a
+// single entry: the highest bound, with no operation. Every replaced state has a version at or below that bound. This
+// has the following consequences:
 //
-//   - No acknowledged write is lost, except those that the blind write replaces anyway. The order is: the old state,
-//     known or not, then the blind write. An accept that is still on its way to the sound replicas may yet complete its
-//     write, and the client is told of success. That write then comes right before the blind one.
+//   - No acknowledged write is lost, except those that the blind write replaces anyway. The blind write is ordered
+//     after the old state, whether or not that state is known. An accept that is still on its way to the sound replicas
+//     may yet complete its write, and the client is told of success. That write then comes right before the blind one.
 //   - Other writes are applied at most once. If a write's attempts lie at or below the bound, the blind write may or
 //     may not have replaced that write. The write's coordinator finds that the history does not reach back far enough,
 //     and reports an unknown outcome. An attempt above the bound was not replaced.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
-//     takes over. Its own attempt lies above the bounds that the damaged replicas reported in that attempt's round. If
-//     a later round finds the attempt above all bounds of that round, the round completes it. If all bounds lie below
-//     the first attempt, the attempt is not among the lost records, and the coordinator may make another one. Otherwise
-//     the outcome is unknown, even if an attempt is found: a lost record may have replaced it.
+//     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
+//     collects new bounds. If it finds an earlier attempt whose ballot lies above all the new bounds, it completes that
+//     attempt. If the new bounds all lie below the ballot of the first attempt, no attempt is among the lost records,
+//     so the coordinator may try again. Otherwise the outcome is unknown, even if an attempt is found: a lost record
+//     may have replaced it.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
 //     bound is at least as high. No round builds on an older record, or settles one. A blind delete leaves a tombstone,
 //     which needs the same proof.

@@ -7,7 +7,7 @@ import (
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
 // the other replicas, since this node has no record to show. Any majority of the others overlaps every quorum that this
 // node may have been part of. While the partition moves, this holds for both the current and the next replica set. So
-// no round at a lower ballot can complete without this round seeing its record.
+// if a round at a lower ballot ever succeeds, the mend is certain to have seen that round's record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
 // record, while the same accept is still on its way to another replica. That replica could then complete the write.
@@ -29,7 +29,7 @@ type Found struct {
 	Floor   Time // see Operation.Floor
 }
 
-// Gathered reports the outcome of a mend's round to its request.
+// Gathered passes the outcome of a mend's round to the Mend request that asked for the round.
 func (q *Request) Gathered(f Found) {
 	q.Message.Epoch, q.Message.Sources, q.found, q.todo = f.Epoch, f.Sources, true, Done
 	if f.Record.Ballot.IsZero() {
@@ -40,9 +40,9 @@ func (q *Request) Gathered(f Found) {
 }
 
 // install replaces a damaged copy, in two steps. First it registers the mend, releases the key's lock and asks the
-// caller to run the round. This ensures that the round's ballot is drawn after the damage was found. Second, it stores
-// the round's outcome, but only if nothing else was stored meanwhile. A newer record could be damaged too, and the
-// outcome would say nothing about that second damage.
+// caller to run the round. This ensures that the round's ballot is generated after the damage was found. Second, it
+// stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile may have been
+// damaged as well, and the outcome must not replace it because the outcome may be older.
 func (q *Request) install(c cell) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged

@@ -32,11 +32,11 @@ type Message struct {
 	Epoch uint64 // epoch of the replica set that the operation uses
 	Round uint32 // matches answers to this message; answers to earlier rounds are ignored
 	Phase Phase
-	// Anew marks a Prepare for an unconditional write. Even a replica with a damaged copy then promises, so that the key
-	// can be overwritten.
+	// Anew is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy is
+	// damaged, so that the key can be overwritten.
 	Anew bool
-	// Now makes the request non-blocking. If the replica would have to wait for the key's lock or for a RaiseCeiling
-	// step, the request ends without an answer. Now is never sent to another node.
+	// If Now is set, the request does not block. If the replica would have to wait for the key's lock or for a
+	// RaiseCeiling step, the request ends without an answer. The field is never sent to another node.
 	Now    bool
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
@@ -94,8 +94,8 @@ func (r Reply) Answers(p Phase) bool {
 // An Answer is one replica's answer to one message. It shows and acknowledges only what is on stable storage there.
 type Answer struct {
 	Reply Reply
-	// Rests has two uses. In a Refused reply, it is the ballot that the sender's next ballot must exceed. If Damaged is
-	// set, it is an upper bound of the ballots that the replica has accepted.
+	// The field Rests has two uses. In a Refused reply, it is the ballot that the sender's next ballot must exceed. If
+	// Damaged is set, it is an upper bound of the ballots that the replica has accepted.
 	Rests Stamp
 	Epoch uint64 // the replica's epoch; set in Stale
 	Floor Time   // the replica refuses ballots at or below this time; set in Shown and Promised

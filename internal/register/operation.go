@@ -20,7 +20,7 @@ const (
 // An Entry identifies a write. It also carries what the entry node, which received the write from the client, knows
 // about the attempts of earlier coordinators.
 type Entry struct {
-	Operation Stamp // drawn at the entry node, before any ballot for the write
+	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
 	// Last is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means no
 	// limit, since no other coordinator will take over.
 	Last       Stamp
@@ -57,8 +57,8 @@ type Operation struct {
 	attempts         // used by writes only
 	lineage  Lineage // used by writes only; may be nil
 
-	look  bool // the next round looks and does not settle; only reads look
-	looks int  // how often the states differed since the last settle
+	look  bool // the next round sends Look instead of Prepare; set only for reads
+	looks int  // number of Look rounds that found differing states since the read last tried to settle
 
 	end end // set once the operation is decided
 }
@@ -161,7 +161,7 @@ func (o *Operation) Sent() bool { return o.sent }
 // Settles reports whether the operation is settling a state that it found.
 func (o *Operation) Settles() bool { return o.stage == accepting && o.settling }
 
-// Overwrites reports whether the operation is writing blindly, in place of a state lost in damaged copies.
+// Overwrites reports whether the operation is replacing a state that is unknown because too many copies are damaged.
 func (o *Operation) Overwrites() bool { return o.stage == accepting && o.blind }
 
 // Quorums is how many phases have reached their quorum.
@@ -198,7 +198,8 @@ func (o *Operation) NeedsBallot() bool { return !o.look }
 // Rests is the highest ballot that a refusal has named.
 func (o *Operation) Rests() Stamp { return o.rests }
 
-// Begin starts a round with the replicas of set. ballot must be newly drawn; it is ignored if the round needs none.
+// Begin starts a round with the replicas of set. The ballot must be newly generated; it is ignored if the round needs
+// none.
 func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 	if o.mends != 0 {
 		set = set.Without(o.mends)
@@ -242,7 +243,8 @@ func (o *Operation) enter(s stage, m Message) {
 	}
 }
 
-// Outbox returns the messages to send now, each message once. The result is valid until the operation is stepped again.
+// Outbox returns the messages to send now. It returns each message only once. The slice is valid until the next call
+// that advances the operation, such as Deliver or Begin.
 func (o *Operation) Outbox() []Message {
 	if o.out {
 		return nil
@@ -320,7 +322,7 @@ func (o *Operation) won() bool {
 	return true
 }
 
-// without excludes a replica from this round's quorum, and decides how to continue.
+// The method without excludes a replica from this round's quorum, and decides how to continue.
 func (o *Operation) without(from ring.NodeID) {
 	o.refuseVote(from)
 	switch {

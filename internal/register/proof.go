@@ -6,13 +6,13 @@ import (
 )
 
 // MaxProven is how many proven tombstones an acceptor remembers. A tombstone is proven once every replica is known to
-// hold it, and a proof is the Purge message that says so. At this limit, the acceptor refuses further proofs, and
-// repair will send them again.
+// hold it, and a proof is the Purge message that says so. Once it remembers MaxProven tombstones, the acceptor refuses
+// further proofs, and repair will send them again.
 const MaxProven = 1 << 16
 
 // A mark records that every replica of the key durably held a tombstone. The tombstone is due for removal once
-// Acceptor.Floor has passed mark.after. From then on, the acceptor refuses all ballots and survey results that predate
-// the proof.
+// Acceptor.Floor has passed the time of the proof (the field mark.after). From then on, the acceptor refuses all
+// ballots and survey results that predate the proof.
 type mark struct {
 	ballot Stamp
 	epoch  uint64 // the proof holds in this epoch only; other epochs may have other replicas

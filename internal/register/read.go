@@ -1,10 +1,11 @@
 package register
 
 // NewRead begins a read. The read first looks: it asks a majority of the replicas for their states, without requesting
-// promises. If all of them show the same ballot, the state is chosen, and the read ends without drawing a ballot or
+// promises. If all of them show the same ballot, the state is chosen, and the read ends without generating a ballot or
 // writing anything. If they differ, most likely a write is in flight, and the read looks again. If they still differ,
 // the read settles the newest state: it proposes that state again at a new ballot, to make it chosen. If that round is
-// refused, the read goes back to looking. Readers that kept proposing could keep each other from finishing.
+// refused, the read goes back to looking. It does not simply propose again, because concurrent readers could then
+// preempt each other forever.
 func NewRead() *Operation { return &Operation{look: true} }
 
 // NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards

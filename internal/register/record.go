@@ -91,8 +91,7 @@ const (
 	fieldMax    = 8 << 10 // bytes of one name or value
 )
 
-// AppendFields writes all of r except the value's bytes and their staging name. Journal, key file and wire share this
-// form.
+// AppendFields writes all of r except the value's bytes and Value.Stage. Journal, key file and wire share this form.
 func (r *Record) AppendFields(b []byte) []byte {
 	b = append(b, byte(r.Kind))
 	b = r.Ballot.Append(b)

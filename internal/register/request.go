@@ -19,9 +19,10 @@ const (
 	ClearRecord              // durably discard the damaged copy, which leaves no record, then call Stored or Fail
 )
 
-// A Request is one message at an acceptor. Requests for one key take turns, except Look: while one reads the key's
-// record or makes an accept durable, the others wait. So promises and acknowledgements are always based on the newest
-// durable state. If the process crashes, only the request and the acceptor are lost.
+// A Request tracks one message while an acceptor processes it. Except for Looks, requests for the same key run one at a
+// time: while one request reads the key's record or makes an accept durable, the others wait. So promises and
+// acknowledgements are always based on the newest durable state. If the process crashes, only the request and the
+// acceptor are lost.
 type Request struct {
 	Key     string
 	Message Message
@@ -75,7 +76,7 @@ func (q *Request) next() Step {
 // Answer is the reply once the request is Done. Its Reply is 0 if there is no answer.
 func (q *Request) Answer() Answer { return q.answer }
 
-// Loaded reports the key's newest durable record; the zero Record if there is none.
+// Loaded gives the request the key's newest durable record, or the zero Record if there is none.
 func (q *Request) Loaded(newest Record) {
 	q.answer.Record, q.loaded, q.todo = newest, true, Done
 }
@@ -142,7 +143,8 @@ func (q *Request) enter() Step {
 	return q.await(LoadRecord)
 }
 
-// against returns the lower bound for the message's ballot. An accept may equal it; a prepare must be higher.
+// The method against returns the lower bound for the message's ballot. An accept may equal it; a prepare must be
+// higher.
 func (q *Request) against(c cell) Stamp {
 	if q.Message.Phase != Prepare && q.Message.Phase != Accept {
 		return Stamp{} // a chosen record may be stored whatever the replica has promised
@@ -150,8 +152,8 @@ func (q *Request) against(c cell) Stamp {
 	return highest(q.a.under(), c.promised, c.writing, c.accepted)
 }
 
-// covered reports whether the durable ceiling lies above the ballot that the request will promise or store. For a Mend,
-// it checks the new floor instead.
+// covered reports whether the durable ceiling lies above the ballot that the request will promise or store. A Mend may
+// raise the floor to Message.Evidence, so for a Mend the ceiling must lie above that time instead.
 func (q *Request) covered() bool {
 	switch q.Message.Phase {
 	case Prepare, Accept, Learn: // after a restart, the floor begins at the ceiling, which must lie above everything stored
@@ -234,10 +236,11 @@ func (q *Request) write(c cell) Step {
 // time of the survey that found the record. If that time is below the floor, learn refuses, because a newer tombstone
 // may have been purged here in the meantime.
 //
-// The evidence is checked now, while the request has the key's turn. The store may be slow, as the value's bytes may
-// come from another replica, and the floor may pass the evidence meanwhile. That is safe:
-//   - Before the check, no tombstone newer than the record was purged here. Otherwise the floor would have passed the
-//     evidence.
+// The start time is checked only once, while the request has the key's turn. Storing the record may be slow, because
+// the value's bytes may come from another replica. So the floor may pass the start time before the record is durable.
+// That is safe:
+//   - Before the check, no tombstone newer than the record was purged here. Such a purge requires a floor above the
+//     start time, so the check would have failed.
 //   - After the check, the turn is kept until the record is durable. So no newer tombstone is stored here, and no Look
 //     sees one. Such a tombstone therefore cannot be purged anywhere, since that requires every replica to show it. A
 //     purge would have to wait for the turn as well.

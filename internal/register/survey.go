@@ -16,7 +16,8 @@ import (
 // Suppose that a replica shows a state older than some tombstone. That replica can only store the tombstone later, when
 // its clock is past the survey's start. So any proof that all replicas hold the tombstone (see Proof) carries a time
 // past the survey's start. A replica purges the tombstone only after its floor (Acceptor.Floor) has passed the proof's
-// time. It refuses results of surveys that started below its floor, and therefore refuses the older state.
+// time. By then, its floor has also passed the survey's start. A replica refuses the result of any survey that started
+// below its floor, so the older state cannot come back.
 type Survey struct {
 	set       ring.Set
 	began     Time
@@ -39,7 +40,7 @@ func (s *Survey) Outbox() []Message {
 
 // Deliver records an answer and reports whether it counts. Only the first answer of a replica counts. An answer is also
 // ignored if its clock lies below the survey's start time. Such a replica has not advanced its clock, or does not
-// report it, so a proof would carry too early a time.
+// report it, so a proof based on its answer could let a tombstone be purged too early.
 func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	if a.Reply != Shown || a.Clock < s.began || s.response(from) != nil || !s.set.Holds(from) {
 		return false
@@ -128,9 +129,9 @@ func (s *Survey) CatchUp(node ring.NodeID) (m Message, isBehind bool) {
 	return m, true
 }
 
-// Proof returns the messages that tell every replica that all of them hold the key's tombstone. It returns none unless
-// all replicas showed a tombstone at the same ballot, in an epoch in which the partition does not move. A majority
-// would not be enough: a replica without the tombstone may still hold the deleted value.
+// Proof returns one Purge message per replica, announcing that all replicas hold the key's tombstone. It returns none
+// unless all replicas showed a tombstone at the same ballot, in an epoch in which the partition does not move. A
+// majority would not be enough: a replica without the tombstone may still hold the deleted value.
 func (s *Survey) Proof() []Message {
 	if len(s.set.Next) > 0 || len(s.responses) == 0 || !s.Complete() {
 		return nil

@@ -131,8 +131,8 @@ func (t *tally) newest() (newest *Record, floor Stamp) {
 	return newest, floor
 }
 
-// known reports whether this quorum of promises proves that the newest state is chosen. A quorum that agrees on an
-// older state does not count.
+// known reports whether this quorum of promises proves that the newest state is chosen. It returns false if the quorum
+// agrees only on an older state.
 func (t *tally) known(newest *Record) bool {
 	i, ok := t.agreed()
 	if !ok {

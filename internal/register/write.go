@@ -56,8 +56,8 @@ var errGone = errors.New("too many copies are damaged to tell whether the write 
 
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. Its argument is an
 // upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
-// attempt lies at or below that bound. Clients may have seen that attempt, so in this case the write ends with an
-// unknown outcome.
+// attempt lies at or below that bound. Clients may have read that attempt, so writing again could apply the change
+// twice. In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lost Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {
 		o.lose(errGone)
@@ -92,7 +92,8 @@ func (o *Operation) lose(why error) {
 }
 
 // trace looks for an earlier attempt of this same write, by this coordinator or an earlier one, before the change is
-// evaluated. An interrupted accept may have reached a minority, and another round may complete it.
+// evaluated. This is necessary because an interrupted attempt may have reached a minority of the replicas, and another
+// round may complete that attempt.
 //
 // trace either decides the operation, or proves that no attempt was applied or ever will be. In the second case
 // notApplied is true, and the change may be evaluated. If the last attempt was based on the state that is still the
@@ -117,7 +118,7 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, notApplie
 	case tried && newest.Version == o.base && (!none || floor.Less(first)):
 		return o.last, true // the last attempt's base is still the newest state: repeat that proposal
 	case top.Less(first):
-		return Stamp{}, true // versions grow along the history, so this write is not in it
+		return Stamp{}, true // even the newest version predates this write, so the history cannot contain it
 	case !none && complete:
 		return Stamp{}, true // the history reaches back to before this write, and does not name it
 	case !tried && !o.entry.SentBefore:
@@ -129,7 +130,7 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, notApplie
 }
 
 // search looks for this write in a history, and then among the older states that the Lineage remembers. minVersion is
-// the lowest version that the write can have. If the write is not found, searchedAll tells whether the search covered
+// the lowest version that the write can have. If the write is not found, searchedAll reports whether the search covered
 // all states since that version.
 func (o *Operation) search(history []Past, minVersion Stamp) (found *Past, searchedAll bool) {
 	for i := range history {
@@ -164,8 +165,8 @@ func (o *Operation) earliest() Stamp {
 
 // refuse ends the write without a change. err says why; it is nil if there was nothing to change. The refusal depends
 // on the newest state, which must be chosen, so refuse settles that state if necessary. If an accept of this write may
-// have reached a replica, refuse always settles, at this operation's ballot. If such an accept may exist but there is
-// no record to settle, the outcome is unknown.
+// have reached a replica, refuse always settles. The higher ballot ensures that the earlier attempt can never be
+// chosen. If such an accept may exist but there is no record to settle, the outcome is unknown.
 func (o *Operation) refuse(newest *Record, err error) {
 	e := end{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
 	sent, none := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
@@ -200,7 +201,8 @@ func (o *Operation) build(newest *Record, floor, version Stamp, hasValue bool) {
 	o.propose(r, o.success(version))
 }
 
-// attempts are the proposals of a write's own record, as opposed to states that it found and settled.
+// attempts tracks the proposals of a write's own record. Settling a state that the write found does not count as an
+// attempt.
 type attempts struct {
 	sent  bool      // Outbox has returned an attempt, so it may have reached a replica
 	first Stamp     // version of the first attempt that was sent
@@ -211,7 +213,7 @@ type attempts struct {
 	oneMade [1]attempt // backing array for made, to save an allocation
 }
 
-// An attempt is the version of a proposal, and whether it replaces a value.
+// An attempt records a proposal's version, and whether the proposal replaces an existing value.
 type attempt struct {
 	version  Stamp
 	replaces bool

@@ -9,9 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Run does the replica's background work until ctx ends. It keeps the ceiling, the on-disk upper bound of this node's
-// ballots and promises, ahead of the clock. It raises the floor (see Floor), and removes the tombstones that are ready
-// to be purged.
+// Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock. It raises the floor
+// (see Floor), and removes the tombstones that are ready to be purged.
 //
 // The replica also works without Run, but requests then wait for each new ceiling, promises are forgotten late, and
 // tombstones are never removed.
@@ -44,7 +43,7 @@ func (r *Replica) beat(ctx context.Context) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, raiseLimit)
 	defer cancel()
-	_ = r.raise(ctx, now.Add(reserve), false) // reported as an event; a request that needs the ceiling tries again
+	_ = r.raise(ctx, now.Add(reserve), false) // errors go to Events.Raised; requests retry on demand
 }
 
 // Stamp generates a new stamp for this node. The stamp lies above the given time, and above every stamp that this node

@@ -18,8 +18,8 @@ type Store interface {
 	// Read is like Head, but also returns the value's bytes. The caller closes body, which is nil unless rec.Present().
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
 	// Glance looks k up in memory only. It returns the ballot of the newest durable record, or zero if that record is
-	// unknown or absent. inMemory reports that Head will probably not read the disk. If withValue is set, inMemory
-	// reports the same for Read.
+	// unknown or absent. inMemory reports whether Head (or Read, if withValue is set) can probably answer without
+	// reading the disk.
 	Glance(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
 	// Stage takes a value's bytes from body, before it is known whether any write will use them. Values of up to
 	// register.InlineMax are returned inline. Longer ones are written to disk under id and synced. size is the expected
@@ -61,7 +61,7 @@ type Events struct {
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched: the replica tried to fetch a value from another node, because the local copy had another version.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// Raised: the replica tried to make a higher ceiling durable. onDemand tells whether a request waited for the
+	// Raised: the replica tried to make a higher ceiling durable. onDemand reports whether a request waited for the
 	// ceiling.
 	Raised func(ceiling register.Time, took time.Duration, onDemand bool, err error)
 }

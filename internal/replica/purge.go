@@ -45,7 +45,8 @@ func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 	_ = r.process(ctx, k, q, nil, nil)
 }
 
-// stored reports a successful write or removal to the request.
+// stored calls q.Stored if err, the result of a store operation, is nil. It returns err without any
+// *register.UnknownError wrapper.
 func stored(q *register.Request, err error) error {
 	if err == nil {
 		q.Stored()

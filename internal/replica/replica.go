@@ -7,7 +7,8 @@
 // real clock or a real disk.
 //
 // A message may carry a record without the value's bytes. Usually the local copy has the same version, so the bytes are
-// here already. Otherwise the replica fetches, verifies and stores the bytes from a replica with that version.
+// here already. If not, the replica fetches the bytes from another replica that has the version, verifies them and
+// stores them.
 //
 // The package also keeps the node's hybrid clock, because the clock and the acceptor share the ceiling. The ceiling is
 // a time, kept on disk, that lies above every ballot that the node has promised or generated. Run keeps the ceiling a
@@ -142,7 +143,7 @@ func (r *Replica) Fresh(k key.Key, within time.Duration) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.acceptor.Promised(string(k)).IsZero() {
-		return true // a round is unfinished; on slow disks it may outlast the given time
+		return true // a write is in progress; it counts however long ago it started, since disks may be slow
 	}
 	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(within)
 }
@@ -327,8 +328,8 @@ func (r *Replica) Read(ctx context.Context, k key.Key) (rec register.Record, bod
 	return r.store.Read(ctx, k)
 }
 
-// Stage reads a value's bytes from body before the write starts. The write will refer to the bytes by id, a stamp
-// generated for this purpose. size is the expected length, or -1 if unknown. Errors: register.ErrFull,
+// Stage reads a value's bytes from body before the write starts. The caller generates a new stamp as id, and the write
+// later uses this ID to refer to the bytes. size is the expected length, or -1 if unknown. Errors: register.ErrFull,
 // register.ErrFailed, those of body.
 func (r *Replica) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	return r.store.Stage(ctx, id, body, size)

@@ -1,5 +1,5 @@
-// Package valueio implements the two rules that every stream of a value's bytes follows: on disk, on the wire and in
-// between.
+// Package valueio has helpers for streaming a value's bytes. Every such stream, whether from disk, network or memory,
+// follows two rules.
 //
 // First, only io.EOF ends a value, so a body that was cut off is never stored as a shorter value. Second, a seek may go
 // beyond the end of a value, but not before its start.
