@@ -81,7 +81,7 @@ func (s *session) enter(c *call) error {
 	return nil
 }
 
-// number allocates an id for an envelope that expects no answer.
+// number allocates an id for a request that expects no answer.
 func (s *session) number() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -89,7 +89,8 @@ func (s *session) number() uint64 {
 	return s.last
 }
 
-// leave unregisters the call. It returns false if the call's result has been delivered, or is about to be.
+// leave unregisters the call. It returns false if it is too late, because a result has been or is about to be sent on
+// c.done.
 func (s *session) leave(c *call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

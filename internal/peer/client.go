@@ -29,8 +29,8 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 }
 
 // Ask returns the peer's answer to one message about k. An error means that there is no answer. Errors: *DownError;
-// register.ErrOverload; context errors; the error of the peer's replica. If a Paxos accept fails and the peer is
-// certain never to write the record, the error is wrapped in a *register.NothingError.
+// register.ErrOverload; context errors; the error of the peer's replica. If a Paxos accept fails and it is certain that
+// the peer will never write the record, the error is wrapped in a *register.NothingError.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
 	if err != nil {
@@ -49,7 +49,7 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 	return a, nil
 }
 
-// misread reports an answer that cannot be decoded.
+// misread reports an undecodable answer to Events.Refused, and returns err with the peer's ID added.
 func (p *Peer) misread(err error) error {
 	p.peers.refused(&refusal{ReasonMalformed, err.Error()}, p.node.String())
 	return fmt.Errorf("answer of %v: %w", p.node, err)
@@ -77,7 +77,7 @@ func (p *Peer) copied(ctx context.Context, k key.Key, how wire.Kind) (register.R
 	return p.whole(answer.GetCopy())
 }
 
-// whole decodes a copy whose value, if there is one, came in the same envelope.
+// whole decodes the answer to a read that needs no separate fetch: the value, if any, arrived with the record.
 func (p *Peer) whole(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
 	rec, err := decodeRecord(c.GetRecord())
 	if err == nil && rec.Present() && rec.Value.Inline == nil {
@@ -94,21 +94,21 @@ func (p *Peer) whole(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
 	return *rec, body, nil
 }
 
-// inlineBody is the body of a value that came in an envelope.
+// inlineBody is the body of a value that arrived in the same message as its record.
 type inlineBody struct{ bytes.Reader }
 
 func (*inlineBody) Close() error { return nil }
 
-// Unstage asks the peer to drop a staged value. Without a session, it does nothing.
+// Unstage asks the peer to drop a staged value. It does nothing if the peer is not connected.
 func (p *Peer) Unstage(v register.Value) {
 	if s := p.link.Load().session; s != nil && v.Inline == nil && !v.Stage.IsZero() {
 		_ = s.box.push(&item{envelope: &wire.Envelope{Id: s.number(), Kind: wire.Kind_UNSTAGE, Unstage: encodeValue(&v)}})
 	}
 }
 
-// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. The write
-// certainly did not start if Report.Sent is false and Report.Err matches register.ErrUnreachable, ErrOverload or
-// ErrStopped. If Execute itself returns an error, no report arrived: the write may have started, and may still be in
+// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. If Report.Sent is
+// false and Report.Err matches register.ErrUnreachable, ErrOverload or ErrStopped, the write is guaranteed not to have
+// started. If Execute itself returns an error, no report arrived: the write may have started, and may still be in
 // progress.
 func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
 	answer, sent, err := p.execute(ctx, k, &o)

@@ -16,7 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// connect opens a session. It fails if that takes longer than limit.
+// connect opens a session: it dials the peer and completes the handshake. It fails if that takes longer than limit.
 func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, err error) {
 	address, known := p.peers.config.Address(p.node)
 	if !known {
@@ -76,10 +76,10 @@ func (p *Peer) outdated(err error) {
 	}
 }
 
-// withHandshake adds the handshake header to ctx. The life argument is the start number that the peer must have, or 0
+// withHandshake adds the handshake header to ctx. wantStart is the start number that the peer must have, or 0
 // if any will do.
-func (s *session) withHandshake(ctx context.Context, life uint64) context.Context {
-	return metadata.NewOutgoingContext(ctx, encodeHandshake(s.peer.peers.handshake(s.peer.node, life)))
+func (s *session) withHandshake(ctx context.Context, wantStart uint64) context.Context {
+	return metadata.NewOutgoingContext(ctx, encodeHandshake(s.peer.peers.handshake(s.peer.node, wantStart)))
 }
 
 // checkServer checks the handshake message (Hello) of the node that answered.

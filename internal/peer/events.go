@@ -10,8 +10,8 @@ import (
 // Kind is the kind of a request to another node.
 type Kind uint8
 
-// The kinds of request. Each Stage or Fetch has its own stream; all other requests travel as envelopes on one shared
-// stream.
+// The kinds of request. Each Stage or Fetch has its own stream; all other requests share one stream, on which each
+// request or answer is wrapped in a wire.Envelope.
 const (
 	KindAsk Kind = iota
 	KindRead
@@ -44,25 +44,27 @@ const (
 // Events report what happens in this package. A nil func is not called. The funcs are called synchronously, so they
 // must return quickly. No locks are held during the calls.
 type Events struct {
-	// Message is called for each request or answer. The flag is true if it was sent, and false if it was received.
+	// Message is called for each request or answer. The boolean is true for outgoing messages, and false for incoming
+	// ones.
 	Message func(kind Kind, out bool)
-	// Frame is called with the size of each gRPC message. The flag is the same as for Message.
+	// Frame is called with the size of each gRPC message. The boolean is true for outgoing messages.
 	Frame func(out bool, bytes int)
 	// Refused is called when a connection or stream is refused, or a message cannot be decoded. The sender is a node or
 	// a network address, and the text says what is wrong.
 	Refused func(reason, sender, text string)
-	// Up is called when a session starts, with the node's start number and how long the node was down.
+	// Up is called when a session (an established link) with a node starts. It receives the node's start number and how
+	// long the node was down.
 	Up func(node ring.NodeID, start uint64, downtime time.Duration)
 	// Down is called when the session with the node ends.
 	Down func(node ring.NodeID, reason string, cause error)
 	// Failed is called when an attempt to open a session with the node fails.
 	Failed func(node ring.NodeID, cause error)
 	// Overloaded is called when an operation is refused because of overload. Either a queue to the node is full, or the
-	// node has too many operations in progress here.
+	// local server is running too many operations for that node.
 	Overloaded func(node ring.NodeID)
 }
 
-// enveloped reports an envelope, if its kind is known.
+// enveloped calls Message for a sent or received envelope. It ignores envelopes of unknown kinds.
 func (e *Events) enveloped(k wire.Kind, out bool) {
 	if known(k) {
 		e.message(Kind(k-wire.Kind_ASK), out)

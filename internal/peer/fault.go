@@ -13,11 +13,11 @@ import (
 )
 
 // A fault is an error encoded for the wire. Errors keep their meaning when sent: errors.Is and errors.As find the
-// errors listed in this file at both ends. Other errors are sent as text only, because they may be true only at the
-// node that returned them. An example is register.ErrUnreachable: the peer may fail to reach a third node that this
-// node can reach.
+// errors listed in this file at both ends. Other errors are sent as text only, because their meaning may not apply to
+// the receiving node. An example is register.ErrUnreachable: the peer may fail to reach a third node that this node can
+// reach.
 
-// errOtherLife refuses an operation that was addressed to another run of the server's process. It matches
+// errOtherLife is returned for an operation that was addressed to the server before the server restarted. It matches
 // register.ErrUnreachable at both ends.
 var errOtherLife error = &unbegunError{errors.New("it has been restarted")}
 
@@ -46,7 +46,8 @@ func encodeFault(err error) *wire.Fault {
 	return encodePart(err, faultDepth, &parts)
 }
 
-// encodePart encodes err and the errors that it wraps, up to depth levels and *parts errors in total.
+// encodePart encodes err and the errors that it wraps, within two limits. The depth argument limits the nesting, and
+// *parts is the number of errors that may still be encoded.
 func encodePart(err error, depth int, parts *int) *wire.Fault {
 	*parts--
 	for _, s := range sentinels {
@@ -185,7 +186,7 @@ func (e *DownError) Unwrap() error { return e.Cause }
 // Is makes a request that was not sent match register.ErrUnreachable.
 func (e *DownError) Is(target error) bool { return e.Unsent && target == register.ErrUnreachable }
 
-// An unbegunError says why an operation certainly did not begin at the other node.
+// An unbegunError wraps the error of an operation that is guaranteed not to have started at the other node.
 type unbegunError struct {
 	cause error
 }

@@ -127,7 +127,7 @@ func (f *fetched) next() error {
 			return f.session.cutOff(f.ctx, err)
 		}
 		if given.GetNumber() != f.number {
-			return nil // the peer sent this piece for an offset before the last Seek
+			return nil // drop this piece: it was requested before the last Seek
 		}
 		f.rest = given.GetPiece()
 		switch {
@@ -163,8 +163,8 @@ func (f *fetched) Close() error {
 	return nil
 }
 
-// Fetch sends a value: this node's own copy or, if the caller asks for that, the result of a read that this node
-// coordinates.
+// Fetch streams a value to another node. By default it sends this node's own copy. If the request sets Coordinated, it
+// sends the result of a linearizable read instead.
 func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given]) error {
 	return s.stallable(func(dog *watchdog) error {
 		var first *wire.Wanted
@@ -206,9 +206,9 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 	})
 }
 
-// A valueSender sends a value to another node. The receiving node limits how long its reader may pause, so the sender
-// has no timeout. The stream ends when the other node closes the value. If that node hangs, the stream ends with its
-// connection.
+// A valueSender sends a value to another node. It has no timeout, because the receiving node decides how long to wait
+// for a slow reader. The stream ends when the other node closes the value. If that node hangs, its connection times
+// out, which also ends the stream.
 type valueSender struct {
 	*server
 	stream grpc.BidiStreamingServer[wire.Wanted, wire.Given]

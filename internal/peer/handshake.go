@@ -40,8 +40,8 @@ type refusal struct {
 
 func (r *refusal) Error() string { return "refused: " + r.text }
 
-// GRPCStatus carries the refusal to the other end. Some reasons have codes of their own, because the other end acts on
-// them: see Peer.outdated, ErrForeign and ErrExpelled.
+// GRPCStatus converts the refusal to the gRPC status that the refused node receives. Some reasons have codes of their
+// own, because the other end acts on them: see Peer.outdated, ErrForeign and ErrExpelled.
 func (r *refusal) GRPCStatus() *status.Status {
 	switch r.reason {
 	case ReasonStale:
@@ -54,12 +54,12 @@ func (r *refusal) GRPCStatus() *status.Status {
 	return status.New(codes.FailedPrecondition, r.Error())
 }
 
-// handshake returns this node's Hello for another node. The life argument is the start number that the other node must
+// handshake returns this node's Hello for another node. wantStart is the start number that the other node must
 // have, or 0 if any will do. When the server answers a Hello, it passes 0 for both arguments.
-func (p *Peers) handshake(to ring.NodeID, life uint64) *wire.Hello {
+func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 	return &wire.Hello{
 		Version: Version, Cluster: p.config.Cluster, Node: uint32(p.config.Node), Name: p.config.Name, Start: p.config.Start,
-		Release: p.config.Version, To: uint32(to), ToStart: life, Life: p.config.Life, Lineage: true,
+		Release: p.config.Version, To: uint32(to), ToStart: wantStart, Life: p.config.Life, Lineage: true,
 		Past: &wire.Past{Start: p.config.Past.Start, Life: p.config.Past.Life, Mark: p.config.Past.LSN, Epoch: p.config.Past.Epoch},
 	}
 }
@@ -69,7 +69,7 @@ func encodeHandshake(h *wire.Hello) metadata.MD {
 	h.Name, h.Release = shortened(h.GetName()), shortened(h.GetRelease())
 	b, err := proto.Marshal(h)
 	if err != nil {
-		// Only invalid UTF-8 could cause this, and the texts were made valid.
+		// Only invalid UTF-8 could cause this, and the calls to shortened above have replaced any invalid bytes.
 		panic("peer: cannot encode a Hello: " + err.Error())
 	}
 	return metadata.Pairs(handshakeKey, string(b))
@@ -108,7 +108,8 @@ func (p *Peers) identify(h *wire.Hello) error {
 	return nil
 }
 
-// admit checks a Hello, from either end of a stream, and records the progress of its node.
+// admit checks a Hello received from a client or a server. It also records how up to date the sender's data directory
+// is.
 func (p *Peers) admit(h *wire.Hello) error {
 	if err := p.identify(h); err != nil {
 		return err
@@ -143,7 +144,7 @@ func (p *Peers) addressed(h *wire.Hello) error {
 
 func clipped(s string) string { return s[:min(len(s), nameMax)] }
 
-// refused reports err if it is a refusal, and ignores other errors.
+// refused calls Events.Refused if err is a refusal. It ignores other errors.
 func (p *Peers) refused(err error, from string) {
 	if r, is := errors.AsType[*refusal](err); is && p.config.Events.Refused != nil {
 		reason := r.reason

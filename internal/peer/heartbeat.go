@@ -18,12 +18,12 @@ type sentTimes [32]atomic.Int64
 
 // watch sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too long.
 //
-// Silence is counted in ticks, and a late tick counts as 1.5 ticks at most. Without this cap, a suspended or starved
-// process would declare the peer down while the peer's answers were still waiting to be read.
+// Each tick adds the elapsed time to the measured silence, but never more than 1.5 times watchTick. Without this cap, a
+// suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
 //
-// Under load, scheduling delays heartbeats, so watch allows more silence. A heartbeat waits to be scheduled several
-// times on its way, at both ends. So the limit grows with the scheduling delay that watch measures here, and with the
-// round-trip time of earlier heartbeats.
+// Under load, scheduling delays heartbeats, so watch allows more silence. A heartbeat passes through several goroutines
+// on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that watch
+// measures here, and with the round-trip time of earlier heartbeats.
 func (s *session) watch() {
 	ticker := time.NewTicker(watchTick)
 	defer ticker.Stop()

@@ -12,7 +12,7 @@ const (
 	watchTick = 50 * time.Millisecond  // interval between checks for silence
 
 	downAtLast  = 3 * time.Second // silence after which a peer is down, whatever the load
-	waitsOfBeat = 10              // number of scheduling delays in a heartbeat's round trip, over both nodes
+	waitsOfBeat = 10              // how often a heartbeat waits for the scheduler during one round trip
 )
 
 // Connections.
@@ -22,7 +22,7 @@ const (
 	retryFirst     = 25 * time.Millisecond // pause after the first attempt
 	retryMost      = 200 * time.Millisecond
 	handshakeLimit = 5 * time.Second // timeout for a new client's HTTP/2 handshake
-	drainLimit     = 5 * time.Second // time that running operations get to finish when the server stops
+	drainLimit     = 5 * time.Second // how long a stopping server waits for running operations
 	// answerLimit is both the interval and the timeout of the server's keep-alive pings. The server therefore notices a
 	// dead client host within 2*answerLimit.
 	answerLimit = 5 * time.Second
@@ -33,7 +33,7 @@ const (
 	waitingMax   = 4096     // envelopes that wait to be sent
 	waitingBytes = 16 << 20 // total size of the envelopes that wait to be sent
 	pendingMax   = 8192     // operations that wait for their answer
-	handlersMax  = 4096     // operations of one peer that are in progress here
+	handlersMax  = 4096     // operations that this node runs concurrently for one peer
 	answersMax   = 2 * handlersMax
 	// Once the queued answers exceed answersBytes, reads stop returning values inline. The peer must then fetch even
 	// short values on a separate stream.
@@ -53,7 +53,7 @@ const (
 	connectionAhead = 4 << 20   // flow-control window of a whole connection
 )
 
-// Values on streams of their own.
+// Limits for long values, each of which is transferred on its own stream.
 const (
 	streamsMax = 512 // long values in transfer from or to one peer
 	pieceBytes = 64 << 10

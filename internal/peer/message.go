@@ -101,9 +101,8 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	return m, nil
 }
 
-// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. The answer to a plain Look (a
-// request to show the record) also omits the history and the metadata. A Look is plain if it does not ask for the
-// replica's clock.
+// encodeAnswer encodes a replica's answer without the value's bytes or staging ID. For a Look message that did not ask
+// for the replica's clock, it also omits the record's history and metadata.
 func encodeAnswer(a *register.Answer) *wire.Answer {
 	w := &wire.Answer{
 		Reply: uint32(a.Reply), RestsTime: uint64(a.Rests.Time), RestsNode: uint32(a.Rests.Node), Epoch: a.Epoch,
@@ -138,11 +137,11 @@ func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 	return a, nil
 }
 
-// encodeOrder encodes a write that is forwarded to a coordinator, whose start number must equal life. The change is
-// encoded as a record without a ballot.
-func encodeOrder(o *register.Order, life uint64) *wire.Order {
+// encodeOrder encodes a write that is forwarded to a coordinator. The coordinator refuses the write unless its start
+// number equals wantStart. The change is encoded as a record without a ballot.
+func encodeOrder(o *register.Order, wantStart uint64) *wire.Order {
 	return &wire.Order{
-		Start: life, Clock: uint64(o.Clock), LastTime: uint64(o.Entry.Last.Time), LastNode: uint32(o.Entry.Last.Node), Taker: o.Entry.SentBefore,
+		Start: wantStart, Clock: uint64(o.Clock), LastTime: uint64(o.Entry.Last.Time), LastNode: uint32(o.Entry.Last.Node), Taker: o.Entry.SentBefore,
 		Change: encodeRecord(&register.Record{
 			Operation: o.Entry.Operation, Kind: o.Change.Kind, Metadata: o.Change.Metadata, Value: o.Value,
 		}),

@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// An item is one envelope (a request or an answer) that waits to be sent in a batch. After push, all fields but
-// deadline belong to the outbox.
+// An item is one envelope (a request or an answer) that waits to be sent in a batch. After push, the outbox owns all of
+// the item's fields except deadline.
 type item struct {
 	envelope *wire.Envelope
 	deadline time.Time // zero if there is no deadline
@@ -22,13 +22,13 @@ type item struct {
 	gone     bool      // withdrawn before it was taken
 }
 
-// An outbox holds the envelopes that wait for one stream. push never blocks. One goroutine drains the outbox, taking as
-// many envelopes as fit in a batch.
+// An outbox holds the envelopes that are waiting to be sent on one stream. push never blocks. One goroutine drains the
+// outbox, taking as many envelopes as fit in a batch.
 type outbox struct {
 	wake chan struct{} // wakes pump when the outbox changes; capacity 1
 
 	mu           sync.Mutex // guards the fields below
-	queue        []*item    // push keeps it within waitingMax, withdrawn items included
+	queue        []*item    // includes withdrawn items; push limits its length to waitingMax
 	spare        []*item    // reusable buffer for the items left over after a batch; swapped with queue
 	bytes        int        // size of all items in queue; push keeps it within waitingBytes
 	sealed       bool       // new items are ignored; queued items are still sent
@@ -58,7 +58,7 @@ func (o *outbox) push(it *item) error {
 	return nil
 }
 
-// force is like push, but ignores the queue's limits. It is for items whose number is limited by other means. An
+// force is like push, but ignores the queue's limits. The caller must limit the number of such items itself. An
 // envelope that is too long is replaced with an error answer.
 func (o *outbox) force(it *item) {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {

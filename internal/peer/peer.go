@@ -6,29 +6,30 @@
 // under high load, many envelopes share the cost of a system call, a frame and a wake-up. Under low load, an envelope
 // does not wait for others. Answers are batched in the same way, in the order in which they are ready.
 //
-// Values that are too long for an envelope have a stream each (Stage, Fetch), on a separate connection and with flow
-// control. So neither end buffers more than a flow-control window of a value, and small messages do not queue behind
-// long values.
+// A value that is too long for an envelope gets its own flow-controlled stream (Stage, Fetch) on a separate connection.
+// So neither end buffers more than one flow-control window per value, and small messages do not queue behind long
+// values.
 //
 // Heartbeats (Pulse) tell whether the other node is alive. They share the connection of the small operations, but have
 // a stream of their own. They therefore overtake queued operations, and a dedicated goroutine answers them. A session
-// is an established link to a peer. It ends when its connection breaks, or when nothing was received for DownAfter;
-// while the nodes are overloaded, longer silence is allowed. All pending operations then fail at once. New operations
-// fail without waiting until there is a new session. Errors that match register.ErrUnreachable guarantee that the other
-// node did not start the operation. After any other error, the operation may have started.
+// is an established link to a peer. It ends when its connection breaks, or when nothing was received for DownAfter (or
+// longer, if the nodes are overloaded). When a session ends, all pending operations fail at once. New operations fail
+// without waiting until there is a new session. Errors that match register.ErrUnreachable guarantee that the other node
+// did not start the operation. After any other error, the operation may have started.
 //
 // A life is one run of a node's process, and the node's start number counts its lives. A session connects one life of
 // this node to one life of the peer. Each stream begins with a Hello, which names both nodes, the cluster, the version
 // of the wire protocol and the start numbers. A node refuses the stream if any of these is wrong: another cluster, an
-// unknown node, or a start number below one that was seen before. A node with such a start number was most likely
-// restored from an old disk image. The handshake ensures that an envelope reaches only the life that it addresses. No
-// envelope is sent twice.
+// unknown node, or a start number below one that was seen before. A node whose start number has gone backwards was most
+// likely restored from an old disk image. The handshake ensures that an envelope reaches only the life that it
+// addresses. No envelope is sent twice.
 //
 // Each node remembers the furthest progress that it has seen of every other node (KnownProgress). Progress consists of
-// the life's start number and name, the journal's log sequence number, and the ring table's epoch. Every batch and
-// every answer to a heartbeat carries the log sequence number. If a node's data directory is behind the remembered
-// progress, the other nodes refuse the node and tell it why. A node that starts asks the others how much progress they
-// have seen it make (Recall). A node answers Recall even before it serves other requests (Begin).
+// the start number, a random name for that life, the journal's log sequence number, and the ring table's epoch. Every
+// batch and every answer to a heartbeat carries the log sequence number. If a node's data directory is behind the
+// remembered progress, the other nodes refuse the node and tell it why. At startup, a node asks the others what
+// progress they remember for it (Recall). A node answers Recall even while it is starting; it serves other requests
+// only after Begin is called.
 //
 // The package knows nothing about quorums. It retries connection attempts, but never operations.
 //
@@ -106,18 +107,19 @@ type Config struct {
 	Started func(node ring.NodeID) uint64
 	Local   Local
 	LSN     func() uint64 // current log sequence number of the store; may be nil
-	// Heard receives the state that another node reports. It should merge the reported time into this node's clock.
-	// Otherwise a write forwarded by this node could expire on its way to a coordinator whose clock is ahead. May be
-	// nil.
+	// Heard is called with the state that another node reports. The callback should merge the reported time into this
+	// node's clock. Otherwise a write forwarded by this node could expire on its way to a coordinator whose clock is
+	// ahead. May be nil.
 	Heard func(State)
 	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
 	Outdated func(by ring.NodeID, why error)
 	Events   Events
-	// Mistaken is called when a node of another cluster addresses this node as a member of that cluster. May be nil.
+	// Mistaken is called when a node of another cluster mistakes this node for a member of that cluster. It receives
+	// the other node's name. May be nil.
 	Mistaken func(by string)
-	// Inject encodes the trace of ctx; it returns "" if the trace is not being recorded. Extract continues the trace at
-	// the other end. Both may be nil.
+	// Inject encodes the trace context of ctx; it returns "" if the trace is not being recorded. Extract continues the
+	// trace at the other end. Both may be nil.
 	Inject  func(ctx context.Context) string
 	Extract func(ctx context.Context, traceparent string) context.Context
 }
@@ -288,7 +290,8 @@ func (p *Peer) Ready() bool {
 	return s != nil && s.state().Ready
 }
 
-// KeepsLineage reports whether the peer is up and keeps a register.Lineage, which extends the histories of records.
+// KeepsLineage reports whether the peer is up and keeps a register.Lineage, which remembers chosen states that have
+// dropped out of the records' histories.
 func (p *Peer) KeepsLineage() bool {
 	s := p.link.Load().session
 	return s != nil && s.handshake.GetLineage()

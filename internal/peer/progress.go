@@ -21,7 +21,7 @@ import (
 // A Progress tells how up to date a node's data directory is.
 type Progress struct {
 	Start uint64 `json:"start"` // start number of the last life (process run) that served from this directory
-	Life  string `json:"life"`  // random name of that life; empty if an older release ran it
+	Life  string `json:"life"`  // random name of that life; empty if the node was running an older release
 	LSN   uint64 `json:"mark"`  // log sequence number of the store: it only grows
 	Epoch uint64 `json:"epoch"` // epoch of the ring table in the directory
 }
@@ -30,7 +30,7 @@ type Progress struct {
 type KnownProgress struct {
 	Node ring.NodeID `json:"node"`
 	Progress
-	Began uint64 `json:"began"` // log sequence number when the life named in Progress started
+	Began uint64 `json:"began"` // log sequence number at the start of the life that Progress describes
 	At    int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
@@ -50,9 +50,9 @@ func (h KnownProgress) Beyond(p Progress) string {
 	return ""
 }
 
-// h.and(o) merges two progress reports about the same node. Normally the later life wins. The exception is a later life
-// that started at a lower LSN than the earlier life had reached. It must have run from an old copy of the directory, so
-// the earlier life's progress is kept.
+// h.and(o) merges two progress reports about the same node. Normally the later life wins. But if the LSN went backwards
+// between the two lives, the later life must have run from an old copy of the directory. In that case the earlier
+// life's progress is kept.
 func (h KnownProgress) and(o KnownProgress) KnownProgress {
 	first, then := h, o
 	if o.Start < h.Start {
@@ -68,7 +68,8 @@ func (h KnownProgress) and(o KnownProgress) KnownProgress {
 	return then
 }
 
-// Known returns the known progress of all other nodes, sorted by node number. Pass it to New at the next start.
+// Known returns the known progress of all other nodes, sorted by node number. Pass the result as Config.Known after a
+// restart.
 func (p *Peers) Known() []KnownProgress {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -99,9 +100,9 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// judge checks that h comes from its node's newest life. If so, judge records that life and returns "". Otherwise it
-// returns the reason for refusal. knownStart is the highest start number that Config.Started knows. The caller holds
-// mu.
+// judge checks that the handshake h comes from the sender's newest life, and not from an old copy of its directory. If
+// so, judge records that life and returns "". Otherwise it returns the reason for refusal. knownStart is the sender's
+// start number according to Config.Started. The caller holds mu.
 func (p *Peers) judge(h *wire.Hello, knownStart uint64) (why string) {
 	past := h.GetPast()
 	was := p.progress[ring.NodeID(h.GetNode())]

@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A requestStream serves one node's stream of small operations.
+// A requestStream serves the stream on which another node sends its requests in batches. Long values use other streams.
 type requestStream struct {
 	*server
 	from   *wire.Hello
@@ -123,7 +123,7 @@ func (t *requestStream) stop() {
 }
 
 func (t *requestStream) receive() error {
-	var last uint64 // highest log sequence number so far
+	var last uint64 // highest journal position (LSN) that the caller has reported
 	for {
 		batch, err := t.stream.Recv()
 		if err == io.EOF {
@@ -149,7 +149,7 @@ func (t *requestStream) receive() error {
 }
 
 // patient applies backpressure: it blocks while too many answers are queued for the caller. Refusing operations would
-// not bound the queue, because refusals are answers too. The only way is to stop reading new operations.
+// not bound the queue, because refusals are answers too. So the server stops reading new operations instead.
 func (t *requestStream) patient() error {
 	for {
 		if n, _ := t.box.waiting(); n < answersMax {

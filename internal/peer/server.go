@@ -26,8 +26,8 @@ type server struct {
 	works sync.WaitGroup // goroutines that serve streams; gRPC does not wait for them
 }
 
-// Serve answers other nodes until ctx ends. Then it refuses new operations and notifies the peers. It returns once
-// running operations are answered, or after drainLimit. Call it only once. It closes l.
+// Serve answers other nodes until ctx ends. It then refuses new operations and tells the peers that it is stopping. It
+// returns once running operations are answered, or after drainLimit. Call it only once. It closes l.
 func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	s := &server{peers: p}
 	options := append(p.serverOptions(), grpc.StreamInterceptor(s.admit))

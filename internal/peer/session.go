@@ -89,7 +89,7 @@ func (s *session) sendRequests() {
 
 // receiveAnswers delivers the answers to their callers.
 func (s *session) receiveAnswers() {
-	var last uint64 // highest log sequence number so far
+	var last uint64 // highest journal position (LSN) that the peer has reported
 	for {
 		batch, err := s.requests.Recv()
 		if err != nil {
@@ -102,7 +102,7 @@ func (s *session) receiveAnswers() {
 		s.received.Store(true)
 		if lsn := batch.GetMark(); lsn > last {
 			last = lsn
-			s.peer.peers.recordProgress(s.peer.node, lsn, 0) // before any caller relies on the answers
+			s.peer.peers.recordProgress(s.peer.node, lsn, 0) // must happen before the answers are delivered
 		}
 		for _, e := range batch.GetEnvelopes() {
 			s.deliver(e)
@@ -113,8 +113,8 @@ func (s *session) receiveAnswers() {
 	}
 }
 
-// awaitTransfers waits until no long value is in transfer. A node that stops still finishes these transfers, within a
-// time limit of its own.
+// awaitTransfers waits until no long value is in transfer. A peer that is shutting down still finishes these transfers,
+// and the peer limits how long they may take.
 func (s *session) awaitTransfers() {
 	for {
 		if _, streams := s.underWay(); streams == 0 {
@@ -204,7 +204,7 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	if first {
 		s.ending = &ending{reason, cause, time.Now()}
 		// Store the link state while holding the lock. After the unlock, another goroutine may see that this session
-		// has ended and open a new session. Storing any later could overwrite the new session's link state.
+		// has ended and open a new session. A Store call after the unlock could overwrite the new session's link state.
 		p.link.Store(&linkState{
 			since: s.ending.since, cause: cause, start: s.handshake.GetStart(), release: s.handshake.GetRelease(), epoch: s.epoch.Load(),
 		})

@@ -15,9 +15,9 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// Stage sends a value to the peer, which stores it under id. size is the value's length, or -1 if that is unknown.
-// Stage reads the body piece by piece, as fast as the peer accepts it. It may fail with the body's read error, a
-// *DownError or a context error. It also returns errors from the peer's replica, such as register.ErrFull and
+// Stage sends a value to the peer, which stores it under the given ID. The size argument is the value's length, or -1
+// if unknown. Stage reads the body piece by piece, as fast as the peer accepts it. It may fail with the body's read
+// error, a *DownError or a context error. It also returns errors from the peer's replica, such as register.ErrFull and
 // ErrFailed.
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	s, err := p.open()
@@ -88,8 +88,8 @@ func (u *upload) send(piece []byte, last bool) error {
 	return u.err
 }
 
-// keepAlive sends empty pieces at regular intervals, in case reading the body blocks. Clients may pause for minutes,
-// and the peer ends an upload that is silent for too long.
+// keepAlive sends empty pieces at regular intervals, in case reading the body blocks. The client that supplies the body
+// may pause for minutes, but the peer aborts an upload that is silent for too long.
 func (u *upload) keepAlive(over <-chan struct{}) {
 	ticker := time.NewTicker(u.session.peer.peers.stall / 3)
 	defer ticker.Stop()

@@ -66,8 +66,8 @@ func (l *listener) Accept() (net.Conn, error) {
 // preface is what every HTTP/2 client sends first (RFC 9113, section 3.4).
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// A conn checks that the client starts with the HTTP/2 preface. It reports any other client as refused before gRPC
-// closes the connection.
+// A conn checks that the client starts with the HTTP/2 preface. If the client sends anything else, conn calls
+// Events.Refused, and gRPC then closes the connection.
 type conn struct {
 	net.Conn
 	peers    *Peers

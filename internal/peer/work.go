@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
-// A work is one small operation that this node carries out for another node.
+// A work holds the state of one operation that another node has requested on its request stream.
 type work struct {
 	*requestStream
 	envelope *wire.Envelope

@@ -37,10 +37,10 @@ func (p *plan) update(v *View, now time.Time) {
 // pause returns the minimum interval between published tables, for a ring with the given number of partitions.
 func pause(partitions int) time.Duration { return period * time.Duration(max(1, partitions/sizeShare)) }
 
-// Duration returns the shortest time that one node needs for the given number of moves, even if the partitions are
-// empty.
+// Duration returns a lower bound on the time that one node needs for the given number of moves. It counts only the time
+// to publish ring tables, not the time to copy data.
 func Duration(moves, partitions int) time.Duration {
-	return time.Duration(moves/movesAtOnce+1) * 2 * pause(partitions) // one table begins the moves, and one ends them
+	return time.Duration(moves/movesAtOnce+1) * 2 * pause(partitions) // each batch needs two tables: start and end
 }
 
 // A tally counts the progress of a rebalancing.

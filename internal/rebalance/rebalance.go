@@ -7,7 +7,7 @@
 // Every node runs a Rebalancer, and knows from its own view what is left to do. Normally only the live node with the
 // lowest number acts; it is called the deciding node. It asks the others for the progress of their moves, and publishes
 // the next table. If work remains but the table does not change for a while, the next node in line starts deciding too.
-// Several deciding nodes are safe, because publishing is a compare-and-swap on the previous table.
+// It is safe for several nodes to decide at once, because publishing is a compare-and-swap on the previous table.
 package rebalance
 
 import (
@@ -27,7 +27,8 @@ const (
 	askLimit    = 2 * time.Second  // timeout for collecting the progress of moves
 	movesAtOnce = 64               // maximum number of concurrent moves per node
 	goneAfter   = 30 * time.Second // moves stop waiting for a node that has been down this long
-	// After each succession interval without a new table, the next node in line may also publish.
+	// succession is the failover interval. After each such interval without a new table, the next node in line may also
+	// publish.
 	succession = 30 * time.Second
 	planPause  = 10 * time.Second // minimum interval between plans for unchanged members
 	// Rings with more than sizeShare partitions publish tables less often. Their tables are large, and etcd keeps every
@@ -60,7 +61,7 @@ type Member struct {
 type Config struct {
 	Node ring.NodeID
 	// ReplaceAfter is how long a node may be down before others take over its copies. Zero means that they never do.
-	// Only the deciding node's value has an effect.
+	// Only the setting on the deciding node has an effect.
 	ReplaceAfter time.Duration
 	Name         func(ring.NodeID) string
 	// View returns the current view of the cluster. While etcd is unreachable, it returns false, and only v.Table is
@@ -76,20 +77,22 @@ type Config struct {
 type Rebalancer struct {
 	c Config
 
-	mu        sync.Mutex // guards the fields below
-	view      View       // as of the latest step
-	plan      plan
-	seen      map[ring.NodeID]time.Time // when each node was last up, or first seen if it was never up
-	moves     map[int]*move             // by partition
+	mu   sync.Mutex // guards the fields below
+	view View       // as of the latest step
+	plan plan
+	// seen records when each node was last up. For a node that has never been up, it records when the node first
+	// appeared in the view.
+	seen      map[ring.NodeID]time.Time
+	moves     map[int]*move // by partition
 	tally     tally
 	published uint64        // epoch of the latest table that this node has published
 	latest    time.Time     // when Config.View last succeeded; only step uses it
 	tabled    time.Time     // when this node last published a table; only step uses it
 	offline   time.Duration // see Status.Offline
 
-	// The fields below are updated only while this node decides.
+	// The fields below are updated only while this node is the deciding node.
 	obstacles map[ring.NodeID]string // what keeps each node from completing its copies; "" if nothing does
-	arrived   map[copyOf]int64       // keys in each copy of a moving partition
+	arrived   map[copyOf]int64       // number of keys in each copy of a moving partition
 	failure   error                  // why the latest table could not be published
 }
 
@@ -124,7 +127,7 @@ func (r *Rebalancer) Run(ctx context.Context) error {
 	}
 }
 
-// step refreshes the view and the plan. If this node decides, step also publishes the next table.
+// step refreshes the view and the plan. On a deciding node, step also publishes the next table.
 func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	v, known := r.c.View()
 	if !known {
@@ -194,8 +197,8 @@ func (r *Rebalancer) Missing(node ring.NodeID) bool {
 }
 
 // capable reports whether all nodes run a release that can move partitions. A node that runs the first release of
-// estorajed could lose acknowledged writes of a partition that moves. While such a node is a member, moves in progress
-// are rolled back.
+// estorajed could lose acknowledged writes during a move. While such a node is a member, moves in progress are rolled
+// back.
 func (v *View) capable() bool {
 	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.Moves })
 }
@@ -310,7 +313,7 @@ func (r *Rebalancer) ask(ctx context.Context, v View, now time.Time) *ring.Progr
 			asked[node] = true
 		}
 	}
-	up, there := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // nodes missing from v.Members are lost
+	up, there := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, and count as Lost
 	r.mu.Lock()
 	for _, m := range v.Members {
 		up[m.ID], there[m.ID] = m.Up, now.Sub(r.seen[m.ID]) <= goneAfter

@@ -14,7 +14,7 @@ type Status struct {
 	Decides   ring.NodeID // the node that publishes ring tables, in this node's view; 0 if there is none
 	Paused    bool
 	Canceled  bool
-	Left      int           // partitions that are not yet where they should be, including those that move
+	Left      int           // partitions that are not yet where they should be, including those now moving
 	Done      int           // partitions that have finished moving since Left was last 0
 	End       time.Duration // estimated time until all partitions are in place; 0 if unknown
 	Waits     string        // why no further move begins; "" if nothing prevents it
@@ -125,7 +125,7 @@ func (r *Rebalancer) awaits(part int, m *move, now time.Time) string {
 	return text
 }
 
-// waits says why no further move begins although partitions are not where they should be.
+// waits explains why the remaining moves cannot start. It returns "" if nothing blocks them.
 func (r *Rebalancer) waits() string {
 	v := &r.view
 	old := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return m.Moves })

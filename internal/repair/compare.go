@@ -60,8 +60,8 @@ func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeI
 	}
 }
 
-// askForHints asks all nodes that are up whether they have hints for this node, that is, missed writes that they will
-// replay to it. It also returns how long roundPeer has been catching up.
+// askForHints reports whether any reachable node has hints for this node, and so will replay writes that this node
+// missed. It also returns how long roundPeer has been catching up after a restart or disconnection.
 func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up map[ring.NodeID]bool) (hints bool, catching time.Duration) {
 	for node, is := range up {
 		if !is {

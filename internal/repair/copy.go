@@ -17,15 +17,16 @@ var (
 )
 
 // A CopyRepair brings one replica's copy of a key up to date. It reads no clock and sends nothing: the caller asks Step
-// what to do next, does it, and passes the result to that step's method.
+// what to do next, does it, and reports the result through the method listed for that CopyStep.
 //
 // The repair starts with a survey, which asks the replicas for their state of the key. If the answers prove that Paxos
 // has chosen a state, that state is sent to the lagging replica. If not, the key is settled: a new Paxos round chooses
 // a state.
 //
 // A survey expires within seconds, because replicas refuse updates that are based on an old survey. Waiting for the
-// rate limit may take longer than that. So the first survey finds the value's size, and the repair reserves those bytes
-// in the rate limit. If the survey has expired after the wait, it is repeated, and the state is then sent immediately.
+// rate limit may take longer than that. So the first survey finds the value's size, and the repair waits until the rate
+// limit grants that many bytes. If the survey has expired after the wait, it is repeated, and the state is then sent
+// immediately.
 type CopyRepair struct {
 	node ring.NodeID // holder of the copy
 	last ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
@@ -58,7 +59,7 @@ const (
 	AskReplicas                  // send Questions(), call Deliver for each answer, then call Asked
 	SettleKey                    // settle the key in a Paxos round, and call Settled
 	ReserveBytes                 // wait until the rate limit grants Lacking() bytes, and call Reserved
-	ReadValue                    // read the value of Update's record from one of its sources, and call Provide
+	ReadValue                    // read the value from a replica in Update().Sources, and call Provide
 	SendUpdate                   // send Update, and call Answered
 	CopyDone
 )
@@ -94,8 +95,8 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 	return SendUpdate
 }
 
-// Begin starts a survey of the replicas in set. The receiver of the update judges the survey's age by the stamp. The
-// caller must read the current time first, and obtain the stamp afterwards.
+// Begin starts a survey of the given replica set. The stamp is sent with the update, so that the receiver can tell how
+// old the survey is. The caller must read the current time first, and obtain the stamp afterwards.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -127,7 +128,7 @@ func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (proven bool) 
 	return verdict == ring.Won
 }
 
-// Asked ends the wait for answers to Questions.
+// Asked evaluates the answers to Questions(). Call it when no more answers are expected.
 func (c *CopyRepair) Asked() {
 	verdict, _ := c.survey.Verdict()
 	if verdict == ring.Won {
@@ -148,8 +149,8 @@ func (c *CopyRepair) Asked() {
 	}
 }
 
-// compare compares the copy with the chosen state. A tombstone that all replicas are known to hold is treated like a
-// missing record, because its purge is under way. The purging node notifies any replicas that missed the purge.
+// compare compares the copy with the chosen state. A proven tombstone (one that all replicas have confirmed) counts as
+// no record, because it is being purged. If a replica missed the purge, the purging node sends it again.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {

@@ -33,7 +33,8 @@ const (
 	Failed  Result = "error"
 )
 
-// Obstacle is why a damaged copy cannot be repaired until an operator acts, or other nodes come back.
+// Obstacle is the reason why a damaged copy cannot be repaired. It lasts until an operator acts or other nodes come
+// back.
 type Obstacle string
 
 const (
@@ -83,8 +84,8 @@ type Events struct {
 // A Drain is the result of replaying all hints for one replica.
 type Drain struct {
 	Node  ring.NodeID
-	Keys  int   // keys that the replica has now
-	Left  int   // keys that the replica did not take; a later round finds them
+	Keys  int   // keys that are now up to date at the replica
+	Left  int   // keys whose replay failed; a later round finds them
 	Bytes int64 // value bytes transferred
 	Away  bool  // the replica was down rather than just slow
 	Took  time.Duration
@@ -116,5 +117,5 @@ type PeerStatus struct {
 	Node      ring.NodeID
 	Owed      int       // keys that the other node missed, and that this node will send it
 	Differing int       // partitions that differed in the latest round
-	Agreed    time.Time // when a round last found no difference; zero if none has since the node came up
+	Agreed    time.Time // when a round last found no difference; reset to zero when the peer reconnects
 }

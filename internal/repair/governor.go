@@ -3,15 +3,18 @@ package repair
 import "time"
 
 const (
-	speedMax  = 8 // maximum of governor.speed; at this speed, a busy node has an idle node's byte rate
+	// speedMax is the upper limit of governor.speed. At this speed, a busy node may copy as many bytes per second as an
+	// idle node.
+	speedMax  = 8
 	speedStep = 1 // speed increase after each check that finds client latency normal
 	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is to
 	// stay under a factor of 2; the threshold is lower because the governor reacts with a delay.
 	tolerated  = 1.5
 	judgeEvery = 2 * time.Second
-	pauseEvery = 30 * time.Second       // from the beginning of one pause to the next
-	pauseFor   = 2 * time.Second        // long enough for a few hundred client operations
-	pauseCalm  = 500 * time.Millisecond // unmeasured start of a pause, in which running repairs finish
+	pauseEvery = 30 * time.Second // from the beginning of one pause to the next
+	pauseFor   = 2 * time.Second  // long enough for a few hundred client operations
+	// pauseCalm is the first part of a pause. It lets running repairs finish before latency is measured.
+	pauseCalm = 500 * time.Millisecond
 )
 
 // p99s holds the p99 latency of client reads and writes, in that order. 0 means unknown.
@@ -26,7 +29,7 @@ type p99s [2]time.Duration
 type governor struct {
 	p99    func() (reads, writes time.Duration) // returns the latencies since its last call
 	speed  float64                              // multiplier for a busy node's base limits; 0 is treated as 1
-	usual  p99s                                 // baseline p99: the lower measurement of the last two pauses
+	usual  p99s                                 // baseline: the lower of the p99s measured in the last two pauses
 	latest p99s                                 // latency measured in the latest pause
 	judged time.Time                            // when speed was last set
 	paused time.Time                            // when the baseline measurement began; zero outside a pause
@@ -70,8 +73,8 @@ func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Du
 	return limits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
 }
 
-// learn records the p99 of a pause. The lower of the last two measurements becomes the baseline, so one outlier does
-// not count.
+// learn records the p99 latencies measured during a pause. The lower of the last two measurements becomes the baseline,
+// so one outlier does not count.
 func (g *governor) learn(now p99s) {
 	for i := range now {
 		g.usual[i] = now[i]

@@ -27,7 +27,7 @@ type queue struct {
 	drain Drain           // the result so far
 }
 
-// note keeps a hint, or returns false if there is no space for it. Dropping a hint is safe: the replica finds the key
+// note stores a hint, or returns false if there is no space for it. Dropping a hint is safe: the replica finds the key
 // in its next repair round.
 func (h *hints) note(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
@@ -71,7 +71,7 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTries attempts.
 //   - Anything else: the hint is dropped, and a repair round will find the key. If the key's Paxos round found no
-//     quorum, the caller must pause too. Such a failure creates new hints, so without a pause the replay would spin.
+//     quorum, the caller must pause too. A failed Paxos round creates new hints, so the replay would otherwise spin.
 func (h *hints) ended(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:
@@ -125,7 +125,7 @@ func (h *hints) again(node ring.NodeID, k key.Key) bool {
 	return false
 }
 
-// drained removes the replica's queue and returns it if nothing is left in it. Otherwise it returns nil.
+// drained removes and returns the replica's queue, provided that no hints are left. Otherwise it returns nil.
 func (h *hints) drained(node ring.NodeID) *queue {
 	q := h.queues[node]
 	if q == nil || q.taken > 0 || len(q.keys) > 0 {

@@ -15,21 +15,21 @@ import (
 //
 // The other replicas that answer must intersect every quorum that included this node. That guarantees that one of them
 // lists each key that this node acknowledged and then lost. A replica whose own leaf is suspect does not count, because
-// it may have lost the same keys. However, listings from all replicas are always enough: if an acknowledged key is in
-// none of them, a majority has lost it.
+// it may have lost the same keys. However, listings from all replicas are always enough: if no replica lists a key,
+// there is no copy left to restore it from.
 type KeyUnion struct {
 	self  ring.NodeID
 	epoch uint64               // epoch of the replica set
 	own   bool                 // the node itself has listed its keys
 	alone bool                 // there are no other replicas
-	votes ring.Votes           // counts the other nodes that have listed, unless their own leaf is suspect
+	votes ring.Votes           // one vote per listing from another node whose leaf is not suspect
 	still map[ring.NodeID]bool // other nodes that have not listed their keys yet
 	known map[key.Key]bool
 	cut   bool
 	floor register.Time // see Floor
 }
 
-// NewKeyUnion returns an empty union. self is the member of the replica set that has the suspect leaf.
+// NewKeyUnion returns an empty union. The self argument is this node, whose leaf is suspect.
 func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	others := set.Without(self)
 	c := &KeyUnion{self: self, epoch: set.Epoch, votes: others.Votes(), still: map[ring.NodeID]bool{}, known: map[key.Key]bool{}}
@@ -40,7 +40,8 @@ func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	return c
 }
 
-// Take adds a node's listing. A listing from another epoch is an error: it is empty even if the node has keys.
+// Take adds a node's listing. A listing from another epoch is rejected, because such a listing is empty even if the
+// node has keys.
 func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 	if e.Epoch != c.epoch {
 		return errStale
@@ -60,9 +61,9 @@ func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 	return nil
 }
 
-// Floor returns the highest floor among the listings. A node's floor is the time at or below which it refuses ballots
-// and may have purged tombstones. This node must raise its own floor to the returned time before it answers 'no record'
-// for a key.
+// Floor returns the highest floor among the listings. A node refuses ballots at or below its floor, and may have purged
+// tombstones up to that time. This node must raise its own floor to the returned time before it answers 'no record' for
+// a key.
 func (c *KeyUnion) Floor() register.Time { return c.floor }
 
 // Keys returns the keys, sorted, once enough nodes have listed theirs. If truncated is true, a listing did not fit in

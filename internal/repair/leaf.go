@@ -15,8 +15,8 @@ import (
 // every key that this node or another replica lists for the leaf. Then it clears the leaf, which marks it as healthy. A
 // leaf with many keys is processed in pieces.
 //
-// A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and passes the result
-// to that step's method.
+// A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and reports the result
+// through the method listed for that LeafStep.
 type LeafRepair struct {
 	self     ring.NodeID
 	set      ring.Set
@@ -27,7 +27,7 @@ type LeafRepair struct {
 	listed   bool                // all keys of the current piece are known
 	mended   int
 	floor    register.Time // highest floor of the nodes that listed their keys; see Floor
-	raised   bool          // this node's floor has been raised to that highest floor
+	raised   bool          // this node's floor has been raised to LeafRepair.floor
 	over     bool
 	err      error
 }
@@ -43,8 +43,8 @@ const (
 	LeafDone
 )
 
-// NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The caller must read the current time
-// before it asks any node for its keys.
+// NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The given time must have been taken before
+// any node is asked for its keys.
 func NewLeafRepair(s inventory.Suspect, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
 	l := &LeafRepair{self: self, set: set, began: now}
 	l.begin(inventory.Listing{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
@@ -75,7 +75,7 @@ func (l *LeafRepair) Step() LeafStep {
 	return ClearLeaf
 }
 
-// Listing returns the entries to ask for.
+// Listing returns the request for the keys of the current piece.
 func (l *LeafRepair) Listing() inventory.Listing { return l.listings[0] }
 
 // Take records one node's listing.
@@ -87,7 +87,7 @@ func (l *LeafRepair) Enough() bool {
 	return enough
 }
 
-// Listed ends the wait for listings. If any listings are missing, err gives the reason.
+// Listed evaluates the listings. Call it when no more are expected. If any listings are missing, err gives the reason.
 func (l *LeafRepair) Listed(err error) {
 	keys, cut, enough := l.union.Keys()
 	at := l.listings[0]
@@ -120,8 +120,9 @@ func (l *LeafRepair) Mended(failed int) {
 	l.begin()
 }
 
-// Floor returns the time to which this node must raise its floor before it answers 'no record'. A node refuses ballots
-// at or below its floor. The other nodes may have purged tombstones older than the returned time.
+// Floor returns the highest floor among the listings. The other nodes may have purged tombstones up to that time. So
+// before this node reports that a key has no record, it must raise its own floor to match. It then refuses ballots at
+// or below that time.
 func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.

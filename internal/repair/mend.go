@@ -15,7 +15,7 @@ import (
 
 // A sweep is one attempt to repair everything that is damaged on this node.
 type sweep struct {
-	tried, failed int              // number of damaged keys and suspect leaves
+	tried, failed int              // repairs attempted and failed; one per damaged key or suspect leaf
 	damaged       map[key.Key]bool // the damaged keys; at most mendMax
 	blocked       map[Obstacle]int // keys that cannot be repaired for now, counted by cause
 }

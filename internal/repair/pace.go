@@ -16,10 +16,10 @@ const (
 	groupInterval      = 50 * time.Millisecond // time between two groups of keys while the node is busy
 )
 
-// limits are keys and bytes per second.
+// limits holds two rate limits: keys per second and bytes per second.
 type limits struct{ keys, bytes float64 }
 
-// A pace bounds keys and bytes per second. It is not safe for concurrent use.
+// A pace is a rate limiter for both keys and bytes. It is not safe for concurrent use.
 type pace struct {
 	keys, bytes bucket
 }
@@ -71,8 +71,8 @@ func (p *pace) give(keys, bytes float64) {
 }
 
 // pay waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends first; then
-// nothing is reserved. Callers that need bytes wait one after the other, each at the rate in force when its turn comes.
-// So a long value waits for its own bytes, and not for those of values behind it.
+// nothing is reserved. Callers that need bytes queue up. Each caller's wait is computed from the current rate when it
+// reaches the front. So a long value is never delayed by the values queued behind it.
 func (r *Repairer) pay(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
@@ -111,7 +111,7 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 	return r.pace.take(now, keys, float64(bytes), l), false
 }
 
-// join batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key alone costs
+// join batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key on its own costs
 // several times as much CPU time as repairing it in a group. The keys of a group share messages, wake-ups and journal
 // syncs, here and at the other nodes. Groups are small, so they delay client requests only briefly. If ctx ends first,
 // join returns false and gives back what r.pay reserved for the key.

@@ -10,9 +10,10 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// Store is what a repairer needs of this node's disk. It is safe for concurrent use.
+// Store gives a repairer access to this node's disk. It is safe for concurrent use.
 type Store interface {
-	// Digest returns a copy of the leaves of a partition's digest. They reflect all durable records, and no others.
+	// Digest returns a copy of the leaves of a partition's digest. The leaves cover exactly the records that are
+	// durable.
 	Digest(partition int) []uint64
 	// List yields every record in the wanted leaves, in no particular order. A key that is written meanwhile may be
 	// yielded twice, or in an older state.

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// purge purges the tombstones that every replica holds. The first node in a partition's preference order does this for
-// the partition.
+// purge purges the tombstones that every replica holds. For each partition, only the first node in its replica set
+// starts purges.
 func (r *Repairer) purge(ctx context.Context) {
 	visited := map[int]time.Time{} // latest visit of each partition
 	for sleep(ctx, beat) {
@@ -86,7 +86,7 @@ func (r *Repairer) prove(ctx context.Context, k key.Key, set ring.Set) {
 	})
 	proof := s.Proof()
 	if proof == nil || ctx.Err() != nil {
-		return // the key was written meanwhile, or a replica lags behind until a repair round updates it
+		return // the key was written meanwhile, or a replica did not answer or is lagging
 	}
 	var missed error
 	for _, m := range proof {
@@ -109,8 +109,8 @@ func (r *Repairer) tell(ctx context.Context, k key.Key, m register.Message) erro
 	return err
 }
 
-// tellAgain resends undelivered purges to the replicas that are now up. It stops after purgeSweep, so that it does not
-// delay new purges. The remaining retries wait for the next call.
+// tellAgain resends undelivered purges to the replicas that are now up. It runs for at most purgeSweep, so that it does
+// not delay new purges. The remaining retries wait for the next call.
 func (r *Repairer) tellAgain(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, purgeSweep)
 	defer cancel()

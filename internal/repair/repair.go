@@ -16,20 +16,20 @@
 //
 // A difference alone does not show which copy is right. So repair first surveys the key: it asks the replicas for their
 // state (copy.go). A state that a quorum holds is chosen, in the Paxos sense, and may be sent to any replica that lags
-// behind. The update carries the survey's start time (its evidence), so that the receiver can refuse outdated updates.
-// A state that is not known to be chosen is never copied. Instead, the coordinator settles the key: it runs a Paxos
-// round to choose a state.
+// behind. The update carries the survey's start time (Message.Evidence), so that the receiver can refuse outdated
+// updates. A state that is not known to be chosen is never copied. Instead, the coordinator settles the key: it runs a
+// Paxos round to choose a state.
 //
-// The package has two more duties. Each node repairs its own damaged copies (leaf.go, mend.go). And the first node in a
-// partition's preference order checks that every replica holds a tombstone, so that the tombstone may be purged
-// (purge.go). An undelivered purge is retried. Losing or abandoning the retries is safe: a later round notices that the
-// copies differ, and settles the key again.
+// The package has two more duties. Each node repairs its own damaged copies (leaf.go, mend.go). In addition, the first
+// node in each replica set checks that every replica holds a tombstone, so that the tombstone may be purged (purge.go).
+// An undelivered purge is retried. Losing or abandoning the retries is safe: a later round notices that the copies
+// differ, and settles the key again.
 //
-// All repair yields to requests. It is limited in keys and bytes per second, and slower while the node is busy. Purges
-// yield to repairs (pace.go).
+// Client requests take priority over repair. Repair has rate limits for keys and bytes, which are lower while the node
+// is busy. Repairs in turn take priority over purges (pace.go).
 //
-// These types make the decisions: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries and
-// pace. They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
+// The decision logic is in these types: hints, schedule, Comparison, Verification, CopyRepair, LeafRepair, PurgeRetries
+// and pace. They start no goroutine and read no clock, so package simulation can run them too. The rest of the package
 // carries the decisions out. Start reading at Repairer.Run.
 package repair
 
@@ -92,7 +92,7 @@ const (
 	tellTries  = 10                     // retries before a purge is dropped
 	purgeSweep = 2 * time.Second        // time limit for one pass over the purge retries
 
-	listedPerKey = 16 // listed entries that count as one key in the rate limit
+	listedPerKey = 16 // the rate limit charges one key for every listedPerKey entries in a listing
 )
 
 // TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its
@@ -108,9 +108,10 @@ type Config struct {
 	Coordinator Coordinator
 	Clock       Clock
 	Table       func() *ring.Table
-	Hash        func(k key.Key) uint64               // uses the cluster's seed
-	Busy        func() bool                          // reports whether repair must slow down for client requests
-	P99         func() (reads, writes time.Duration) // returns client latencies since the last call, or 0 if unknown
+	Hash        func(k key.Key) uint64 // uses the cluster's seed
+	Busy        func() bool            // reports whether repair must slow down for client requests
+	// P99 returns the client latencies since its last call, or 0 if they are unknown. It may be nil.
+	P99 func() (reads, writes time.Duration)
 	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
 	Jitter     func(most time.Duration) time.Duration
 	Tombstones time.Duration // minimum age for purging a tombstone; defaults to TombstoneAge
@@ -167,8 +168,8 @@ func (r *Repairer) Run(ctx context.Context) error {
 	return all.Wait()
 }
 
-// Missed records a hint: node missed a write to k that other replicas accepted, or may have accepted. It returns
-// quickly.
+// Missed records a hint that the given node missed a write to k. Other replicas accepted that write, or may have. It
+// returns quickly.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 	if node == r.c.Node {
 		return // the local store failed; that is reported elsewhere, and a round finds the key
@@ -208,7 +209,7 @@ func (r *Repairer) Digest() uint64 {
 	return sum
 }
 
-// others returns the nodes that hold partitions together with this one.
+// others returns the nodes that share at least one partition with this node.
 func (r *Repairer) others() []ring.NodeID {
 	known := map[ring.NodeID]bool{}
 	for _, set := range r.c.Table().Sets {
@@ -234,7 +235,7 @@ func (r *Repairer) place(k key.Key) (int, ring.Set) {
 	return p, t.Sets[p]
 }
 
-// at returns the copies of a node, or nil if the node is unknown.
+// at returns the interface for accessing a node's copies, or nil if the node is unknown.
 func (r *Repairer) at(node ring.NodeID) Copies {
 	if node == r.c.Node {
 		return r.c.Replica

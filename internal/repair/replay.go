@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// replay brings replicas that missed writes up to date, as soon as they can be reached. Each replica has a goroutine of
+// replay sends replicas the writes that they missed, as soon as they can be reached. Each replica has a goroutine of
 // its own, so that a slow replica does not delay the others.
 func (r *Repairer) replay(ctx context.Context) {
 	var all sync.WaitGroup

@@ -9,7 +9,8 @@ import (
 )
 
 // A Comparison compares this node's copies with another node's, from the digests down to the entries. It reads no clock
-// and sends nothing: the caller asks Step what to do next, does it, and passes the result to that step's method.
+// and sends nothing: the caller asks Step what to do next, does it, and reports the result through the method listed
+// for that ComparisonStep.
 type Comparison struct {
 	parts    []int        // partitions that both nodes hold
 	bothWays map[int]bool // partitions where keys are examined even if this node's copy is the newer one
@@ -40,8 +41,8 @@ const (
 	ComparisonDone
 )
 
-// NewComparison begins to compare partitions that both nodes hold. In the partitions of bothWays, it also examines keys
-// whose local copy is newer.
+// NewComparison starts a comparison of partitions that both nodes hold. Normally it examines only keys whose copy is
+// newer at the other node. For the partitions in bothWays, it also examines keys whose local copy is newer.
 func NewComparison(parts []int, bothWays map[int]bool) *Comparison {
 	return &Comparison{
 		parts: parts, bothWays: bothWays, divergent: map[int]bool{}, lacking: map[int]int{}, unsure: map[int]bool{}, result: Round{Partitions: len(parts)},
@@ -67,8 +68,8 @@ func (c *Comparison) Step() ComparisonStep {
 	return ComparisonDone
 }
 
-// Inquiry returns the digests to ask for next: one for each partition first, then those of the groups of leaves, then
-// those of the leaves.
+// Inquiry returns the next request for digests. Successive requests narrow down the differences: first to partitions,
+// then to groups of leaves, then to single leaves.
 func (c *Comparison) Inquiry() inventory.Inquiry {
 	switch {
 	case !c.begun:
@@ -83,8 +84,9 @@ func (c *Comparison) Inquiry() inventory.Inquiry {
 func chunk(places []int) []int { return places[:min(len(places), placesAtOnce)] }
 
 // Compare compares both nodes' answers to Inquiry. It also takes the other node's floor: the time below which that node
-// may have purged tombstones. A floor of 0 identifies a node that runs the first release of estorajed. Such nodes do
-// not check the epoch again before they acknowledge a record, so their digests may miss records.
+// may have purged tombstones. A floor of 0 identifies a node that runs the first release of estorajed. Such a node may
+// still acknowledge writes from an earlier epoch after it has sent its digests. So a comparison with it never shows
+// that this node's copies are complete.
 func (c *Comparison) Compare(own, theirs []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
@@ -153,7 +155,7 @@ func (c *Comparison) differ(part, leaf int) {
 	c.listings = append(c.listings, inventory.Listing{Partition: part, Leaves: []int{leaf}})
 }
 
-// Listing returns the entries to ask for next.
+// Listing returns the next request for entries.
 func (c *Comparison) Listing() inventory.Listing { return c.listings[0] }
 
 // Listed compares both nodes' answers to Listing.
@@ -248,8 +250,8 @@ func (c *Comparison) Examined(results []Result) {
 }
 
 // Complete returns the partitions in which this node now has all of the other node's records. The other node may have
-// purged tombstones below the returned floor. So the caller must raise this node's floor before it relies on the
-// result.
+// purged tombstones below the returned floor. So before relying on the result, the caller must raise this node's floor
+// to match.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	for _, p := range c.parts {
 		if !c.unsure[p] {

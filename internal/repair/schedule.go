@@ -20,13 +20,13 @@ type schedule struct {
 	begun    bool // schedule.see has been called
 }
 
-// A turn is the schedule of rounds with one other holder of this node's partitions.
+// A turn holds the scheduling state for one peer that shares partitions with this node.
 type turn struct {
 	up        bool
 	due       time.Time     // time of the next round; meaningless while the node is down
 	wait      time.Duration // current backoff; grows while rounds fail or repair nothing
 	putOff    time.Time     // when the round was first postponed; zero if it is not postponed
-	agreed    time.Time     // when a round last found no difference; zero if none has since the node came up
+	agreed    time.Time     // when a round last found no difference; reset to zero when the peer reconnects
 	differing int           // partitions that differed in the latest round
 	settled   bool          // the latest round ran Paxos for some keys, but copied none
 	// nothingToPull are the partitions that differed in the latest round although this node lacked nothing. Either the
@@ -39,7 +39,7 @@ func newSchedule(jitter func(time.Duration) time.Duration) schedule {
 	return schedule{turns: map[ring.NodeID]*turn{}, jitter: jitter}
 }
 
-// see updates the schedule with the other holders. The map says for each holder whether it can be reached.
+// see updates the schedule's list of peers. The map has an entry for each peer, which is true if the peer is reachable.
 func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 	if !o.begun {
 		o.begun, o.catching = true, now
@@ -98,10 +98,10 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 	return first
 }
 
-// postpone delays the round with node if other work is probably repairing the differences. That is the case if hints
-// (missed writes) are waiting to be replayed to either node. It is also the case if the other node is catching up, and
-// so should run its round first. If both are catching up, the node that returned later goes first. peerBehind is how
-// long the other node has been catching up. No round is put off for longer than putOffMax.
+// postpone delays the round with the given node if other work is probably repairing the differences. That is the case
+// if hints (missed writes) are waiting to be replayed to either node. It is also the case if the other node is catching
+// up, and so should run its round first. If both are catching up, the node that returned later goes first. peerBehind
+// is how long the other node has been catching up. No round is put off for longer than putOffMax.
 func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, peerBehind time.Duration) bool {
 	t, own := o.turns[node], o.behind(now)
 	if !hints && (peerBehind == 0 || own > 0 && own <= peerBehind) {
@@ -134,7 +134,8 @@ func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPul
 		t.agreed, t.wait = now, 0
 		t.due = now.Add(roundPeriod/2 + o.jitter(roundPeriod))
 		o.caughtUp()
-	// Retry soon after progress. A second round in a row that only ran Paxos does not count as progress.
+	// Retry soon after progress. A round that ran Paxos but copied nothing counts as progress, unless the previous
+	// round did the same.
 	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !t.settled):
 		t.wait = 0
 		t.due = now.Add(roundSoon)

@@ -14,8 +14,8 @@ import (
 
 var errMoved = errors.New("no replica still has the version to be copied: the key was written meanwhile")
 
-// repairCopy brings a node's copy up to date. It returns the outcome and the number of bytes transferred. See
-// NewCopyRepair for askLast.
+// repairCopy brings a node's copy up to date. It returns the outcome and the number of bytes transferred. If askLast is
+// not 0, that replica is asked only when the others' answers are inconclusive.
 func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, askLast ring.NodeID) (result Result, bytes int64, err error) {
 	c := NewCopyRepair(node, askLast)
 	for step := c.Step(time.Now()); step != CopyDone; step = c.Step(time.Now()) {
@@ -96,8 +96,8 @@ func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Mess
 	}
 }
 
-// question asks one replica, and merges the answer's timestamps into this node's clock. An answer with a time too far
-// ahead is an error.
+// question asks one replica, and merges the answer's timestamps into this node's clock. It returns an error if a
+// timestamp is too far in the future.
 func (r *Repairer) question(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	to := r.at(m.To)
 	if to == nil {

@@ -10,13 +10,14 @@ import (
 
 // A Verification tracks whether this node has complete copies of the partitions that are moving to it. A partition's
 // next set of holders can take over from the current set only once enough copies are complete (ring.Advance). Each node
-// of the next set compares its copies with a majority of the current set. A node in both sets counts towards that
-// majority. The comparison pulls missing records like any repair round, so it also fills a new node.
+// of the next set compares its copies with a majority of the current set. If the node is also in the current set, it
+// counts itself towards that majority. The comparison pulls missing records like any repair round, so it also fills a
+// new node.
 //
-// A complete copy has every record that was chosen before the move, because a node of that majority has it. Concurrent
-// writes do not break this guarantee. During the move, a write needs a majority of both sets (the joint set). A replica
-// answers only in its current epoch. So once it has answered a comparison in the joint set's epoch, it no longer
-// acknowledges writes from earlier epochs.
+// A complete copy has every record that was chosen before the move, because any majority of the current set includes a
+// node with that record. Concurrent writes do not break this guarantee. During the move, a write needs a majority of
+// both sets (the joint set). A replica serves only requests for its current epoch. So once it has answered a comparison
+// for the joint set's epoch, it no longer acknowledges writes from earlier epochs.
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
@@ -28,9 +29,11 @@ type Verification struct {
 
 // A move is a partition that moves to a set that includes this node.
 type move struct {
-	epoch    uint64 // epoch of the joint set
-	current  []ring.NodeID
-	compared []ring.NodeID // members of the current set whose records this node has; may include this node
+	epoch   uint64 // epoch of the joint set
+	current []ring.NodeID
+	// compared lists the members of the current set from which this node has pulled all records. It includes this node
+	// if this node is in the current set.
+	compared []ring.NodeID
 }
 
 func (m *move) complete() bool { return len(m.compared) > len(m.current)/2 }
@@ -40,7 +43,7 @@ func NewVerification(node ring.NodeID) Verification {
 	return Verification{node: node, moves: map[int]*move{}, asked: map[ring.NodeID]int{}}
 }
 
-// See updates the moves from the ring table. It discards comparisons from a set's earlier epochs.
+// See updates the moves from the ring table. If a partition's epoch has changed, its earlier comparisons are discarded.
 func (v *Verification) See(t *ring.Table) {
 	for part, s := range t.Sets {
 		m := v.moves[part]
@@ -57,8 +60,9 @@ func (v *Verification) See(t *ring.Table) {
 	}
 }
 
-// Next returns the partitions to compare next, and with which node. Nodes take turns, so that a node whose comparisons
-// keep failing cannot block the move. Node 0 means that nothing is left to do, or that no suitable node is up.
+// Next returns the node to compare with next, and the partitions to compare. Nodes take turns, so that a node whose
+// comparisons keep failing cannot block the move. Node 0 means that nothing is left to do, or that no suitable node is
+// up.
 func (v *Verification) Next(up func(ring.NodeID) bool) (node ring.NodeID, parts []int) {
 	with := map[ring.NodeID][]int{}
 	for part, m := range v.moves {
@@ -107,7 +111,7 @@ func (v *Verification) list() (moves []inventory.Move) {
 	return moves
 }
 
-// verify compares this node's copies of moving partitions.
+// verify completes this node's copies of moving partitions by comparing them with those of the current holders.
 func (r *Repairer) verify(ctx context.Context) {
 	for sleep(ctx, beat) {
 		t := r.c.Table()
