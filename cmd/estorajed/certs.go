@@ -16,14 +16,15 @@ import (
 // certsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.
 const certsFolder = "certs"
 
-// A certs command makes certificates: one for each node of -initialCluster, for each NAME=HOST, or for each client.
+// certs is the command 'estorajed certs'. It issues a certificate for each node or client named in its arguments.
+// Without arguments, it issues one for each node of -initialCluster.
 type certs struct {
 	words   []string // positional arguments: NAME=HOST,HOST... for nodes, NAME for clients
 	clients bool
 }
 
 // parseCerts separates the arguments of 'estorajed certs' from the flags. For any other command it returns args
-// unchanged, and nil.
+// unchanged and a nil command.
 func parseCerts(args []string) ([]string, *certs, error) {
 	if len(args) == 0 || args[0] != "certs" {
 		return args, nil, nil
@@ -46,8 +47,8 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 		return refuse(stderr, err)
 	}
 	folder := certsFolder
-	// Only the command line can change the output folder. In the environment or the configuration file, certs names the
-	// folder of a single node.
+	// Only the command line can change the output folder. A "certs" setting from the environment or the configuration
+	// file is ignored here, because it points to one node's own certificates.
 	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" {
 		folder = c.Certificates
 	}
@@ -95,7 +96,7 @@ func (m *certs) holders(c Config) (list []security.Holder, err error) {
 		case m.clients:
 			err = add(name)
 		case !found || hosts == "":
-			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and the address or name that others reach it by; for a client, write -client NAME", shown(word))
+			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", shown(word))
 		default:
 			err = add(name, nodeHosts(name, strings.Split(hosts, ",")...)...)
 		}

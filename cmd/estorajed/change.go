@@ -29,8 +29,8 @@ func planned() []string { return []string{"drain", "undrain", "remove", "weight"
 
 const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
-// parseChange separates a change and its arguments from the flags that say which node to ask. For any other command it
-// returns args unchanged, and nil.
+// parseChange separates a change and its arguments from the flags that select the node. It returns those flags as a
+// 'health' command line, for Parse. For any other command it returns args unchanged and a nil change.
 func parseChange(args []string) ([]string, *change, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {

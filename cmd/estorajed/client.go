@@ -26,17 +26,18 @@ const answerMax = 16 << 20 // maximum size of a node's response, in bytes
 // A client sends the requests of subcommands to nodes.
 type client struct{ tls *tls.Config } // tls is nil for plain HTTP
 
-// client returns a client for the API of the node with this configuration.
+// client returns a client for the API of the node that c describes.
 func (c Config) client() (client, error) {
 	certificates, err := c.certificates()
 	if err != nil || certificates == nil {
 		return client{}, err
 	}
-	// The certificate may not cover the local address that is dialled, so verify a name that it does cover.
+	// Subcommands dial a local address, which the node's certificate might not list. Use one of the certificate's own
+	// host names as the expected server name instead.
 	return client{certificates.Client(certificates.Name())}, nil
 }
 
-// to returns a client for the API of another node.
+// The to method returns a client for the API of another node.
 func (c client) to(n api.Node) client {
 	if n.Scheme != "https" || c.tls == nil {
 		return client{}

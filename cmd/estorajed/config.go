@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// A Config is the checked and typed result of the command line, the environment and the configuration file. Its fields
-// correspond to the rows of the table in flags.go.
+// A Config holds the parsed and validated settings from the command line, the environment and the configuration file.
+// Its fields correspond to the rows of the table in flags.go.
 type Config struct {
 	Command  Command
 	Settings []Setting // every flag as text, with its origin, in the order of the table
@@ -50,7 +50,7 @@ type Config struct {
 	ScrubPeriod    time.Duration
 
 	debug   bool
-	literal bool // DataPath was left unexpanded, because a folder with that literal name holds a node's data
+	literal bool // DataPath was left unexpanded, because the literal path, with its ~ or $NAME, holds a node's data
 }
 
 // A Command is what the daemon is asked to do.
@@ -80,9 +80,9 @@ type Setting struct {
 // if no flag or environment variable identifies the node.
 const installedConfig = "/etc/estorajed/estorajed.yaml"
 
-// Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and the
-// configuration file, if args or environ names one. The command line takes precedence over the environment, the
-// environment over the file, and the file over the defaults.
+// Parse builds a Config from three sources: args (without the program name), environ (as NAME=value pairs), and an
+// optional configuration file. The command line takes precedence over the environment, the environment over the file,
+// and the file over the defaults.
 //
 // With -help or -version the result holds only the Command. Errors are one-line messages for the user, and lead to exit
 // code 2.

@@ -61,7 +61,7 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 	return settingsIn(lines, shown(path.Text))
 }
 
-// settingsIn reads the settings of a file from the pairs of its YAML mapping.
+// settingsIn converts the key-value pairs of a configuration file's YAML mapping to settings.
 func settingsIn(lines *yaml.Node, file string) (settings, error) {
 	found, first := settings{}, map[string]int{}
 	for pair := range slices.Chunk(lines.Content, 2) {
@@ -162,7 +162,7 @@ func readConfigFile(path string) ([]byte, error) {
 	return text, nil
 }
 
-// oneLine removes the library's name and all line breaks from a YAML error.
+// oneLine removes the "yaml: " prefix and all line breaks from a YAML error.
 func oneLine(err error) error {
 	return errors.New(strings.Join(strings.Fields(strings.TrimPrefix(err.Error(), "yaml: ")), " "))
 }

@@ -22,7 +22,7 @@ func (v *view) explain(ctx context.Context, c client, address string, stdout io.
 	if v.json {
 		return writeJSON(stdout, at)
 	}
-	fmt.Fprintf(stdout, "%s belongs to partition %d, by the ring of epoch %d.\n\n", printable(v.key), at.Partition, at.Epoch)
+	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring of epoch %d.\n\n", printable(v.key), at.Partition, at.Epoch)
 	table := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tCOPY\tBYTES\tTYPE\tWRITTEN\tETAG")
 	for _, c := range at.Copies {
@@ -56,7 +56,7 @@ func (v *view) hint(copies []api.Copy) string {
 	return fmt.Sprintf(" Give the key without the server address or a leading slash: try estorajed explain %s", printable(k))
 }
 
-// verdict says what the copies mean for a client that asks for the key.
+// verdict summarizes the state of a key's copies: whether they agree, and whether clients can read the key.
 func verdict(copies []api.Copy) string {
 	states := map[[2]string]int{}
 	known := 0

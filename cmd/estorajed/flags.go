@@ -6,7 +6,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A flag is one row of the flag table, which the table function returns. The table drives the parsing of the command
+// A flag describes one command-line flag. It is one row of the table below. The table drives the parsing of the command
 // line, the environment and the configuration file, and the output of -help and check-config. It also generates the
 // flag list in packaging/README.md, and the configuration, manual page and completions in packaging/deb.
 type flag struct {
@@ -36,9 +36,9 @@ const (
 // Limits of flag values. Package ring defines the limits for partitions and replicas.
 const (
 	minValueSize = 1 << 10 // in bytes; a smaller number most likely means that the user forgot the unit
-	// Two costs grow with the size of a value. A reader keeps a 4-byte checksum in memory for every 64 KiB, which adds
-	// up to 64 KiB for a 1 GiB value. An interrupted upload must start over, and 1 GiB takes about ten seconds at 1
-	// Gbit/s. Larger values would need multipart uploads.
+	// Values are limited to 1 GiB for two reasons. First, a reader keeps a 4-byte checksum in memory for every 64 KiB,
+	// which adds up to 64 KiB for a 1 GiB value. Second, an interrupted upload must start over, and 1 GiB takes about
+	// ten seconds at 1 Gbit/s. Larger values would need multipart uploads.
 	maxValueSize  = 1 << 30
 	maxVoters     = 7 // as etcd recommends
 	day           = 24 * time.Hour
@@ -235,7 +235,8 @@ func allFlags() []flag {
 	return all
 }
 
-// to returns a flag's setter, which calls parseValue on the text and stores the result in a field of the Config.
+// The to function returns a flag's setter. The setter calls parseValue on the text and stores the result in a field of
+// the Config.
 func to[T any](parseValue func(text string) (T, error), field func(*Config) *T) func(*Config, string) error {
 	return func(c *Config, text string) (err error) {
 		*field(c), err = parseValue(text)

@@ -15,8 +15,7 @@ import (
 // failed.
 const healthTimeout = 2 * time.Second
 
-// health asks the node with this configuration whether it is ready, prints the answer in one line, and returns the exit
-// code.
+// health checks whether the node that c describes is ready. It prints the answer in one line and returns the exit code.
 func health(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	said, err := askReady(ctx, c)
 	if err != nil {

@@ -124,8 +124,8 @@ func (c Config) checkAdd() error {
 	return c.setting("add").blame(errors.New("-initialCluster must list this node and at least one node of the cluster to join"))
 }
 
-// typed returns the value to use for a cluster-wide setting. If the node joins with -add and the user has not
-// configured the setting, the result is 0. That makes the node adopt the cluster's value.
+// typed returns the value to use for a cluster-wide setting, which is normally the value passed in. It returns 0 if the
+// node joins with -add and the user has not configured the setting. Zero makes the node adopt the cluster's value.
 func (c Config) typed(name string, value int) int {
 	if c.Add && c.setting(name).rank == byDefault {
 		return 0

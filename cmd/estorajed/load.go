@@ -16,16 +16,16 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 )
 
-// 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It is meant for
-// watching the daemon, not for measuring it.
+// 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It generates
+// traffic for watching the daemon at work; it is not a benchmark.
 const (
 	loadClients  = 8
 	loadPause    = 50 * time.Millisecond // interval between the requests of one client
 	loadKeys     = 2000
 	loadSmall    = 4 << 10   // maximum size of a normal value, in bytes
-	loadLarge    = 512 << 10 // maximum size of a large value, in bytes; one value in loadRare is large
-	loadRare     = 50
-	loadTraced   = 20 // only one request in loadTraced may be traced, to avoid crowding out other traces
+	loadLarge    = 512 << 10 // maximum size of a large value, in bytes
+	loadRare     = 50        // 1/loadRare of the values are large
+	loadTraced   = 20        // only 1/loadTraced of the requests may be traced, to leave room for other traces
 	loadReport   = 10 * time.Second
 	loadPatience = 30 * time.Second
 )
@@ -35,7 +35,7 @@ type generator struct {
 	address       string // base URL: scheme, host and port
 	client        http.Client
 	sent, refused atomic.Int64
-	denied        chan error // receives the error of a 401 or 403
+	denied        chan error // receives an error when the server responds with 401 or 403
 }
 
 // load sends traffic to -host and -port until ctx ends, and periodically prints request and failure counts.

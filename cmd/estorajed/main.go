@@ -1,4 +1,5 @@
-// Command estorajed is one node of a key-value store that speaks HTTP: curl writes, reads and deletes keys.
+// Command estorajed is one node of a key-value store that speaks HTTP. Any HTTP client, such as curl, can write, read
+// and delete keys.
 //
 // main makes a Config from flags, environment and configuration file, builds a node from it, and runs the node until a
 // signal arrives. The run function dispatches the subcommands. flags.go defines all flags, config.go merges their
@@ -22,8 +23,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop) // a second signal ends the process at once
 	environ := os.Environ()
-	// Nodes never speak to each other through a proxy. The embedded etcd would follow HTTP_PROXY, and has no setting to
-	// disable that. The trace exporter reads environ, which was copied before this change, so it can still use a proxy.
+	// Set NO_PROXY, because nodes must connect to each other directly and the embedded etcd has no option to ignore
+	// HTTP_PROXY. The trace exporter can still use a proxy: it reads the original environment, saved above.
 	os.Setenv("NO_PROXY", "*")
 	code := run(ctx, os.Args[1:], environ, os.Stdout, os.Stderr)
 	stop()

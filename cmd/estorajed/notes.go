@@ -9,8 +9,8 @@ import (
 // A Note warns about a setting that is accepted, but may not do what the user expects.
 type Note struct{ Setting, Why string }
 
-// notes lists settings that have no effect or may surprise. Such settings are not errors, because a later version may
-// support them.
+// notes lists settings that have no effect or may surprise the user. Such settings are not errors, because a later
+// version may support them.
 func (c Config) notes(getenv func(string) string) (list []Note) {
 	note := func(name, why string) { list = append(list, Note{"-" + name, why}) }
 	changed := func(name string) bool {
@@ -56,5 +56,5 @@ func (c Config) unreachableMembers() []Note {
 	if inside == 0 || inside == len(c.InitialCluster) {
 		return nil
 	}
-	return []Note{{"-initialCluster", "no other machine can reach " + example + ": give the address that the others know it by"}}
+	return []Note{{"-initialCluster", "no other machine can reach " + example + ": give the address that other nodes use to reach it"}}
 }

@@ -29,9 +29,9 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 	return c, nil
 }
 
-// withDataPath returns c with ~, ~user and $NAME expanded in the path of the data directory. This is needed because no
-// shell expands a path in a configuration file, in a systemd unit, or in -dataPath=~/x. If a folder with the literal
-// name already holds a node's data, the path is left unexpanded.
+// withDataPath returns c with ~, ~user and $NAME expanded in the path of the data directory. The daemon must expand
+// them itself: configuration files and systemd units do not pass through a shell, and shells leave the ~ in
+// -dataPath=~/x alone. If the unexpanded path already holds a node's data, it is used as it is.
 func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)
 	data := c.setting("dataPath")

@@ -27,12 +27,13 @@ type reloader struct {
 // newReloader starts catching SIGHUP, so that the signal no longer kills the process.
 func newReloader(startupConfig Config, read func() (Config, error)) *reloader {
 	r := &reloader{read: read, current: slices.Clone(startupConfig.Settings), hangUps: make(chan os.Signal, 1)}
-	r.attached = !signal.Ignored(syscall.SIGHUP) && hasTerminal() // nohup makes the process ignore the signal
+	r.attached = !signal.Ignored(syscall.SIGHUP) && hasTerminal() // under nohup, SIGHUP is ignored
 	signal.Notify(r.hangUps, syscall.SIGHUP)
 	return r
 }
 
-// run handles signals until ctx ends. If the terminal in which the node was started is closed, run calls stop.
+// run handles signals until ctx ends. A SIGHUP normally reloads the configuration. If the signal means that the node's
+// terminal has just been closed, run calls stop instead.
 func (r *reloader) run(ctx context.Context, stop func()) {
 	const look = time.Second
 	terminal := time.NewTicker(look)
@@ -88,7 +89,7 @@ func (r *reloader) reload() {
 		}
 	}
 	level := hclog.LevelFromString(c.LogLevel)
-	r.logger.SetLevel(min(level, hclog.Info)) // log the messages below even if the new level would hide them
+	r.logger.SetLevel(min(level, hclog.Info)) // log the next two messages even if the new level would hide them
 	r.logger.Info("the configuration was read again", "changed", cmp.Or(strings.Join(taken, ", "), "nothing"))
 	if len(later) > 0 {
 		r.logger.Warn("these settings have changed, too, but they take effect only after a restart", "settings", strings.Join(later, ", "))

@@ -16,15 +16,15 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// A rescue is the last resort after etcd has permanently lost its majority. It creates a new etcd cluster on a
-// surviving node.
+// A rescue is the command 'estorajed rescue', the last resort after etcd has permanently lost its majority. It creates
+// a new etcd cluster on a surviving node.
 type rescue struct {
 	lost []string // names of the nodes whose disks are lost
-	sure bool
+	sure bool     // the user has confirmed with -yes
 }
 
 // parseRescue separates the arguments of 'estorajed rescue' from the flags. For any other command it returns args
-// unchanged, and nil.
+// unchanged and a nil rescue.
 func parseRescue(args []string) ([]string, *rescue, error) {
 	if len(args) == 0 || args[0] != "rescue" {
 		return args, nil, nil

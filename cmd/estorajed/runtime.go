@@ -6,7 +6,7 @@ import (
 	"runtime/metrics"
 )
 
-// tuneRuntime changes two defaults of Go's runtime, unless the environment sets them.
+// tuneRuntime adjusts GOMAXPROCS and GOGC. It leaves each of them alone if it is set in the environment.
 func tuneRuntime(getenv func(string) string) {
 	if runtime.GOMAXPROCS(0) == 1 && getenv("GOMAXPROCS") == "" {
 		runtime.GOMAXPROCS(2) // with GOMAXPROCS=1, a request that waits for the disk would block all others
@@ -16,9 +16,8 @@ func tuneRuntime(getenv func(string) string) {
 	}
 }
 
-// heapRoom is how many bytes may be allocated between two garbage collections, even if the live heap is small. The
-// daemon's live heap is small and bounded, so with Go's default settings the collector would run many times a second
-// under load.
+// heapRoom is the minimum heap growth, in bytes, that the daemon aims for between two garbage collections. The daemon's
+// live heap is small and bounded, so with Go's default settings the collector would run many times a second under load.
 const heapRoom = 64 << 20
 
 // enlargeHeap adjusts the GC percentage after each garbage collection, based on the size of the live heap.

@@ -53,7 +53,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	if directory.Identity != nil {
 		stored = directory.Identity.Name
 	}
-	host, _ := os.Hostname() // on failure host is empty; Named reports that if it needs the host name
+	host, _ := os.Hostname() // the error can be ignored: c.Named rejects an empty host name if it has to use it
 	if c, err = c.Named(stored, host); err != nil {
 		directory.Close()
 		return refuse(stderr, err)
@@ -68,7 +68,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 			return refuse(stderr, c.setting("certs").blame(err))
 		}
 		config.Network = security.NewNetwork(certificates, config.PlainText, func(address string, err error) {
-			logger.Warn("a connection to a port for other nodes was refused", "address", address, "error", err)
+			logger.Warn("a connection to a node-to-node port was refused", "address", address, "error", err)
 		})
 	}
 	config.Serving = func() {
@@ -169,7 +169,7 @@ func refuse(stderr io.Writer, err error) int {
 	return misused
 }
 
-// greet shows a person at a terminal what to try next.
+// greet prints the node's address and a few curl commands to try.
 func greet(stdout io.Writer, address string, c Config) {
 	curl, url := "curl", "http://"+address
 	if c.Certificates != "" {

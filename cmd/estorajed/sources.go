@@ -162,8 +162,9 @@ func fromEnvironment(environ []string) (settings, error) {
 	return found, nil
 }
 
-// serviceLink recognises variables that Kubernetes puts into the environment of every container when a service is
-// called "estorajed" or "estorajed-...": ESTORAJED_PORT=tcp://10.0.0.7:8000 and others. They are not settings.
+// serviceLink reports whether an environment variable comes from Kubernetes and only looks like a setting. If a service
+// is named "estorajed" or "estorajed-...", Kubernetes gives every container variables such as
+// ESTORAJED_PORT=tcp://10.0.0.7:8000.
 func serviceLink(name, text string) bool {
 	address := strings.HasPrefix(text, "tcp://") || strings.HasPrefix(text, "udp://")
 	return strings.HasSuffix(name, "_SERVICE_HOST") || strings.Contains(name, "_SERVICE_PORT") ||

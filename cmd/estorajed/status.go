@@ -67,8 +67,8 @@ func (v *view) status(ctx context.Context, c client, address string, stdout io.W
 	}
 }
 
-// fetchOverview asks a node for the cluster's status. It then asks every other member that is not down for its own
-// status.
+// fetchOverview asks a node for the cluster's status. It then fetches each other member's own status, skipping members
+// that are down.
 func fetchOverview(ctx context.Context, c client, address string, before *overview) (*overview, error) {
 	o := &overview{}
 	if err := c.get(ctx, address, "/_cluster_status", &o.Status); err != nil {

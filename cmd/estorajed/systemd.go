@@ -10,12 +10,11 @@ import (
 	"github.com/estorajed/estorajed/internal/node"
 )
 
-// reportEvery is the interval between reports to systemd. If half the watchdog timeout is shorter, that is used
-// instead.
+// reportEvery is the interval between reports to systemd. The actual interval is capped at half the watchdog timeout.
 const reportEvery = time.Second
 
-// leaveStep is the extra time to request from systemd while a stopping node hands over its partitions. It is enough to
-// wait for one partition to move and then shut down. The drain delay is added separately.
+// leaveStep is the extra time to request from systemd while a stopping node hands over its partitions. It is long
+// enough for one partition to move and for the node to shut down afterwards. The drain delay is added separately.
 const leaveStep = 3 * time.Minute
 
 // report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. If the
@@ -47,8 +46,8 @@ func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	}
 }
 
-// stopping returns the message that tells systemd that the node is shutting down. The message requests the drain delay
-// plus one minute, which may be longer than the unit's TimeoutStopSec.
+// stopping returns the message that tells systemd that the node is shutting down. The message also asks systemd to wait
+// for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
 func stopping(drainDelay time.Duration) string {
 	return daemon.SdNotifyStopping + extension(drainDelay+time.Minute)
 }

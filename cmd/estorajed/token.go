@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// tokenVariable names the environment variable with the token that subcommands send to nodes. There is no flag for the
-// token, because other users can see the flags of a process.
+// tokenVariable is the name of an environment variable. It holds the token that subcommands send to nodes. There is no
+// flag for the token, because other users can see the flags of a process.
 const tokenVariable = envPrefix + "TOKEN"
 
 // authorize adds the token from tokenVariable to a request, if that variable is set.
@@ -35,8 +35,8 @@ func (c Config) tokens() (*security.Tokens, error) {
 // A grant is the command 'estorajed token', which creates a token.
 type grant struct{ token security.Token }
 
-// parseGrant separates the arguments of 'estorajed token' from the flags that say where the token file is. For any
-// other command it returns args unchanged, and nil.
+// parseGrant separates the arguments of 'estorajed token' from the flags that say where the token file is. It returns
+// those flags as a 'health' command line, for Parse. For any other command it returns args unchanged and a nil grant.
 func parseGrant(args []string) ([]string, *grant, error) {
 	if len(args) == 0 || args[0] != "token" {
 		return args, nil, nil

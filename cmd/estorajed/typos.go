@@ -12,7 +12,7 @@ import (
 
 // trimmed strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
 // from pasting. Quotes come from env-files, because Docker does not remove them. Stripping is safe, because no flag
-// value starts or ends with such characters. Paths are the exception; see withDataPath.
+// value starts or ends with such characters. The exception is -dataPath, which withDataPath handles separately.
 func trimmed(text string) string {
 	blank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
 	text = strings.TrimFunc(text, blank)
@@ -36,7 +36,8 @@ func withHyphen(arg string) string {
 	return "-" + strings.TrimLeft(rest, "-")
 }
 
-// oddName names a character that looks like another one, or that is invisible. It returns "" for any other character.
+// oddName returns a description of r, such as "a tab", if r is invisible or easily mistaken for another character. It
+// returns "" for any other character.
 func oddName(r rune) string {
 	switch {
 	case r == '\t':

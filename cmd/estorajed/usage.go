@@ -44,7 +44,7 @@ func thisBuild() build {
 // A binary that 'go install' builds from a remote repository has no other revision information.
 func revisionOf(version string) string {
 	if !strings.HasPrefix(version, "v") {
-		return "" // (devel)
+		return "" // a local build, whose version is "(devel)"
 	}
 	return regexp.MustCompile(`^v.*\d{14}-([0-9a-f]{12})$`).ReplaceAllString(version, "$1")
 }
@@ -132,7 +132,7 @@ func writeConfig(w io.Writer, c Config) {
 	}
 }
 
-// yamlText formats text as a YAML scalar. It quotes everything except booleans and numbers, which may have a unit.
+// yamlText formats text as a YAML scalar. It quotes everything except booleans, numbers, and numbers with a unit.
 func yamlText(text string) string {
 	if regexp.MustCompile(`^([0-9.]+[A-Za-z]*|true|false)$`).MatchString(text) {
 		return text

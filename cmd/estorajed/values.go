@@ -131,7 +131,7 @@ func port(text string) (int, error) {
 	return n, nil
 }
 
-// duration is like time.ParseDuration, but also accepts leading days: 7d, 1d12h.
+// duration is like time.ParseDuration, but also accepts a number of days at the start, as in 7d or 1d12h.
 func duration(text string) (time.Duration, error) {
 	bad := errors.New("write a time as 30s, 15m, 12h or 7d")
 	var days time.Duration

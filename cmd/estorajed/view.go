@@ -25,8 +25,8 @@ const (
 	watchPeriod = 2 * time.Second
 )
 
-// parseView separates the arguments of status or explain from the flags that say which node to ask. For any other
-// command it returns args unchanged, and nil.
+// parseView separates the arguments of status or explain from the flags that select the node. It returns those flags as
+// a 'health' command line, for Parse. For any other command it returns args unchanged and a nil view.
 func parseView(args []string) ([]string, *view, error) {
 	if len(args) == 0 || args[0] != "status" && args[0] != "explain" {
 		return args, nil, nil
@@ -81,7 +81,7 @@ func wordIndex(args []string) int {
 	return -1
 }
 
-// print prints the view, repeatedly with -watch, and returns the exit code.
+// print prints the view and returns the exit code. With -watch, it keeps printing until ctx ends.
 func (v *view) print(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	client, err := c.client()
 	address := ""

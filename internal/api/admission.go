@@ -10,16 +10,16 @@ import (
 // channel.
 type semaphore chan struct{}
 
-// acquire waits for a slot in sem, and then frees the request's previous slot. After AdmitTimeout it refuses the
-// request.
+// acquire waits for a slot in sem, and then frees any slot that the request held in another semaphore. If no slot
+// becomes free within AdmitTimeout, it refuses the request.
 //
-// The refusal is delayed on purpose, because refusing costs nearly as much as serving. Immediate refusals and immediate
-// retries would leave no time to serve requests.
+// The refusal is delayed on purpose, because refusing costs nearly as much as serving. If clients were refused at once
+// and retried at once, the server would spend all its time refusing them.
 //
 // Only a few refusals run at a time. Without that limit, thousands of clients that arrived together would all be
 // refused at once. That burst would occupy the processor until other nodes considered this node dead. Each refused
-// request therefore holds a slot in Server.refusals until its response is written. A request that waits for a refusal
-// slot may still be admitted.
+// request therefore holds a slot in Server.refusals until its response is written. While a request waits to be refused,
+// it is still admitted if a slot in sem becomes free.
 func (x *exchange) acquire(sem *semaphore) error {
 	select {
 	case *sem <- struct{}{}:
@@ -29,7 +29,7 @@ func (x *exchange) acquire(sem *semaphore) error {
 	}
 	patience := time.NewTimer(x.server.limits.AdmitTimeout)
 	defer patience.Stop()
-	var refusals semaphore // stays nil until AdmitTimeout expires, which disables its select case
+	var refusals semaphore // a nil channel disables its select case; set when AdmitTimeout expires
 	for {
 		select {
 		case *sem <- struct{}{}:

@@ -2,23 +2,23 @@
 // into a status, headers and a message.
 //
 // The key is the request's path without its first slash, percent-decoded once and otherwise unchanged: `a`, `a/`,
-// `a//b`, `..` and `a/../b` are five different keys. The router only picks out the reserved names: a first segment that
-// begins with `_`, and `/metrics`. It neither cleans paths nor redirects. Values stream in both directions through one
+// `a//b`, `..` and `a/../b` are five different keys. The router handles only the reserved paths: `/metrics`, and all
+// paths that begin with `/_`. It neither cleans paths nor redirects. Values stream in both directions through one
 // buffer of chunkBytes, so memory per request does not grow with a value's size.
 //
 // Every check that does not need the body runs before the body is requested. A client that sends `Expect: 100-continue`
 // therefore gets 100 only if the server wants the body. Conditions such as If-Match may be checked early too, but the
 // write always checks them again, atomically.
 //
-// Every response carries the trace id in the headers Traceresponse and Server-Timing. Every error except a key's 404 is
-// JSON that says what is wrong, what to do about it and whether anything happened. One function, answerTo (status.go),
-// maps the errors of lower-level packages to status codes. net/http answers malformed requests before any handler runs.
-// conn.go replaces net/http's own error text, so that those responses are JSON too.
+// Every response carries the trace id in the headers Traceresponse and Server-Timing. Error responses have a JSON body,
+// except the 404 for a missing key. The body says what is wrong, what to do about it and whether anything was changed.
+// One function, answerTo (status.go), maps the errors of lower-level packages to status codes. net/http answers
+// malformed requests before any handler runs. conn.go replaces net/http's own error text, so that those responses are
+// JSON too.
 //
-// The package reports what happens through Events; the zero value reports nothing. Each request begins with Started,
-// which may add a trace to the context of all further work. Rejected, Failed and Panicked follow where they apply.
-// Finished comes last, after the last byte was handed to the connection. Config.Trace reads back what Started stored in
-// the context.
+// The package reports what happens through Events; the zero value reports nothing. A request's first event is Started,
+// which may attach a trace to the request's context. Rejected, Failed and Panicked follow where they apply. Finished
+// comes last, after the last byte was handed to the connection. Config.Trace retrieves the trace that Started attached.
 //
 // Where to read next: endpoints.go defines the routes, and exchange.go has the handling common to all requests. read.go
 // and write.go implement the operations on keys.
@@ -46,17 +46,17 @@ import (
 type Keys interface {
 	// Write changes the key if the change's condition holds, and returns once the change is durable. body is nil for a
 	// tombstone. size is the body's length in bytes, or -1 if unknown. Write reads body to its end, and does not use it
-	// after returning. Errors: those of register/errors.go, or the error that body.Read returned (errors.As finds it).
-	// After an error from body.Read, nothing is stored.
+	// after returning. A returned error is either defined in register/errors.go, or is an error from body.Read,
+	// possibly wrapped. After an error from body.Read, nothing is stored.
 	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
-	// Read returns the key's record and, if the record is Present, the value's bytes from the start. The caller closes
-	// body. With eventual=true, the read is eventually consistent and needs only one replica's copy. Every byte is
-	// verified before body returns it; damage gives a *register.DamageError.
+	// Read returns the key's record. If the record holds a value, body reads that value from its start. The caller must
+	// close body. With eventual=true, the read is eventually consistent and needs only one replica's copy. Every byte
+	// is verified before body returns it; damage gives a *register.DamageError.
 	Read(ctx context.Context, k key.Key, eventual bool) (rec register.Record, body io.ReadSeekCloser, err error)
 }
 
-// Config is what a Server is built from. Keys and MaxValueSize are required. If the field that supplies an endpoint's
-// data is nil, the endpoint is disabled. /_health and /_ready are always enabled.
+// Config is what a Server is built from. Keys and MaxValueSize are required. Fields such as Metrics and Status each
+// back an endpoint; leaving one nil disables its endpoint. /_health and /_ready are always enabled.
 type Config struct {
 	Keys         Keys
 	MaxValueSize int64 // bytes; longer bodies get 413
@@ -103,19 +103,19 @@ type Config struct {
 type Limits struct {
 	HeaderTimeout time.Duration // from a request's first byte to the end of its headers
 	IdleTimeout   time.Duration // between two requests of a connection
-	StallTimeout  time.Duration // longest time in which no byte of a body arrives and no byte of a response leaves
+	StallTimeout  time.Duration // how long an upload or download may make no progress at all
 	StopTimeout   time.Duration // grace period for requests in progress when the server stops
 	HeaderBytes   int           // size limit of request line and headers; net/http adds 4 KiB of slack
-	Connections   int           // open connections; further ones wait in the kernel's queue
-	InFlight      int           // concurrent requests on keys; further ones wait
+	Connections   int           // maximum open connections; further ones wait in the kernel's queue
+	InFlight      int           // maximum concurrent requests on keys; further ones wait for a slot
 	// Transfers bounds concurrent transfers of long values. They are counted separately from InFlight, so that they do
 	// not block short requests.
 	Transfers    int
-	Stalled      int           // concurrent stalled clients; further ones are disconnected
-	AdmitTimeout time.Duration // how long a request waits for admission; then it gets 429
-	Refusals     int           // concurrent 429 responses; further requests keep waiting
+	Stalled      int           // maximum clients that are making no progress; further ones are disconnected
+	AdmitTimeout time.Duration // how long a request waits for a slot before it gets 429
+	Refusals     int           // maximum 429 responses being written at once; other timed-out requests keep waiting
 	GuessDelay   time.Duration // delay before a wrong token is refused
-	Guesses      int           // clients that may wait out GuessDelay concurrently; further ones are disconnected
+	Guesses      int           // maximum clients held in GuessDelay at once; further ones are disconnected
 }
 
 const (
@@ -140,8 +140,8 @@ const (
 	stalledAfter    = 10 * time.Second // time without progress after which a client counts as stalled
 	unwantedTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
 
-	lingerTimeout = 500 * time.Millisecond // time for a client that is still sending to read an error response
-	lingerBytes   = 256 << 10              // bytes discarded during lingerTimeout, at most
+	lingerTimeout = 500 * time.Millisecond // delay before closing, so that a refused client can read the error
+	lingerBytes   = 256 << 10              // maximum input to read and discard during that delay
 )
 
 func (l Limits) withDefaults() Limits {
@@ -179,8 +179,8 @@ type Server struct {
 	stalled   semaphore          // clients without progress
 	refusals  semaphore          // 429 responses being written
 	guesses   semaphore          // requests with a wrong token that are waiting out GuessDelay
-	// places limits open connections, and evicts unauthenticated clients when it is full. If Config.Tokens is nil, a
-	// client counts as authenticated once it has completed any required TLS handshake.
+	// The places field limits the number of open connections. At the limit, it evicts unauthenticated clients. If
+	// Config.Tokens is nil, a client counts as authenticated once it has completed any required TLS handshake.
 	places *security.Places
 
 	cutting atomic.Bool // the server is stopping and cuts off unfinished requests

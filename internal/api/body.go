@@ -8,18 +8,19 @@ import (
 	"time"
 )
 
-// A body is a request's body on its way to the store. It withholds the last bytes until it has verified all digests
-// that the client sent. That way, even a reader that stops at the declared length learns of a mismatch.
+// A body is a request's body on its way to the store. Read returns the final bytes only after verifying the client's
+// checksums, such as Content-Digest. A caller therefore sees a mismatch even if it stops after Content-Length bytes and
+// never reads to io.EOF.
 type body struct {
 	source  io.Reader     // nil if the request has no body
 	conn    *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
-	stream  *exchange     // set for an HTTP/2 request, which shares its connection
+	stream  *exchange     // set only for HTTP/2, where deadlines apply to the request, not the connection
 	trailer *http.Header  // the request's trailer; net/http fills it in at the end of the body
 	waited  time.Duration // time spent waiting for the client
 	size    int64         // declared length, or -1 if unknown
 	taken   int64         // bytes read so far
-	digests digests       // to be checked at the end
-	end     error         // io.EOF or an error once the end was reached; every later Read returns it
+	digests digests       // the client's checksums, verified at the end of the body
+	end     error         // sticky error that every later Read returns; io.EOF after a complete body
 }
 
 // open takes over r's body. A body of undeclared length is limited to maxBytes.
@@ -42,7 +43,7 @@ func (b *body) abandon() {
 	}
 	patience := unwantedTimeout
 	if errors.Is(b.end, os.ErrDeadlineExceeded) {
-		patience = 0 // the client has already used up its time
+		patience = 0 // a read has already timed out, so do not wait again
 	}
 	_ = b.conn.SetReadDeadline(time.Now().Add(patience))
 }

@@ -10,7 +10,7 @@ import (
 )
 
 // A byteRange is the single range that a client requested (RFC 9110, section 14). It covers the offsets [first, last].
-// If suffix is true, it covers the end of the value instead, and the last field holds the number of bytes.
+// A suffix range ("bytes=-N") covers the final N bytes instead, and stores N in byteRange.last.
 type byteRange struct {
 	first, last int64
 	suffix      bool
@@ -81,7 +81,8 @@ func position(digits string) (int64, bool) {
 	return n, true
 }
 
-// within returns the part that the range covers in a value of this length, or false if it covers no byte.
+// within applies the range to a value of the given length, and returns the selected part. It returns false if that part
+// is empty.
 func (r byteRange) within(length int64) (span, bool) {
 	if r.suffix {
 		n := min(r.last, length)

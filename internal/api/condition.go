@@ -61,7 +61,8 @@ func (c *condition) conditional() bool {
 }
 
 // pin checks a change's conditions against the current state. It returns the condition that the write itself must check
-// again, atomically. The write cannot compare dates, so pin turns a date into a condition on the current version.
+// again, atomically. Writes compare only versions, not dates, so pin turns If-Unmodified-Since into an If-Match for the
+// current version.
 func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	if !c.Holds(current) {
 		return c.Condition, register.ErrPrecondition
@@ -69,7 +70,7 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	pinned := c.Condition
 	switch {
 	case c.unmodified.IsZero():
-	case !current.Present(): // a missing value has no date to compare; require that it is still missing at the write
+	case !current.Present(): // a missing key has no date to compare, so the write requires it to still be missing
 		pinned.IfNoneMatch = register.Tags{Sent: true, Any: true}
 	case !momentOf(current).notAfter(c.unmodified):
 		return c.Condition, register.ErrPrecondition
@@ -80,7 +81,8 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 }
 
 // tagsOf reads one header: `*`, or a list of entity tags. If allowWeak is true, a weak tag (`W/"..."`) compares like a
-// strong one; otherwise a weak tag matches nothing. Proxies that compress turn our tags into weak ones.
+// strong one; otherwise a weak tag matches nothing. Clients may send weak tags because a proxy that compresses
+// responses marks our tags as weak.
 func tagsOf(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 	lines := h[name]
 	if len(lines) == 0 {
@@ -104,7 +106,8 @@ func tagsOf(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 		}
 		rest = after
 	}
-	// An empty list probably comes from an unset script variable. In If-None-Match it would always hold, so refuse it.
+	// An empty list probably comes from an unset script variable. Refuse it, because an empty If-None-Match would let
+	// every write through.
 	if count == 0 {
 		return register.Tags{}, badTags(name)
 	}
@@ -143,8 +146,8 @@ func cutTag(list string) (t tag, rest string, ok bool) {
 	return t, rest, rest == "" || rest[0] == ','
 }
 
-// version returns the version that the tag names. Only the exact form that ETag has is accepted; any other tag matches
-// nothing.
+// version returns the version that the tag names. The tag must be spelled exactly as in this server's ETag header; any
+// other tag matches nothing.
 func (t tag) version() (register.Stamp, bool) {
 	version, err := register.ParseStamp(t.text)
 	return version, err == nil && version.String() == t.text

@@ -14,7 +14,8 @@ import (
 )
 
 // A listener limits the number of open connections and wraps each in a conn. netutil.LimitListener is not used, because
-// its connections lack CloseWrite. net/http needs CloseWrite so that a client that is still sending can read a refusal.
+// its connections lack CloseWrite. net/http needs CloseWrite to deliver an error response while the client is still
+// sending.
 type listener struct {
 	net.Listener
 	server *Server
@@ -62,23 +63,23 @@ func (l *listener) Close() error {
 }
 
 // A conn is one client's connection. It limits how long a body or a response may make no progress at all (stall.go). It
-// also knows whether a handler is running. A write outside a handler is net/http's answer to a malformed request. The
-// conn replaces that answer (malformed.go). A conn deliberately does not implement io.ReaderFrom: values are verified
-// while they are sent, which rules out sendfile.
+// also replaces net/http's built-in responses to malformed requests (malformed.go). It recognises those responses
+// because they are written while no handler is running. A conn deliberately does not implement io.ReaderFrom: values
+// are verified while they are sent, which rules out sendfile.
 type conn struct {
 	net.Conn // TCP
 	server   *Server
 	tls      *tls.Conn   // wraps Conn; nil for plain text
-	bounded  atomic.Bool // a TLS handshake or close is in progress, so writes use Conn's deadline
+	bounded  atomic.Bool // set during a TLS handshake or close: writes use a fixed deadline, not the stall timeout
 	release  func()      // frees the connection's slot; idempotent
 	serving  atomic.Bool // true from the start of a handler until net/http has flushed its output
 	reading  atomic.Bool // a handler is waiting for more of the request's body
 	refused  atomic.Bool // a request was refused, and the client may still be sending it
-	cut      atomic.Bool // the server has given up on the client
+	cut      atomic.Bool // the server is dropping the client, so Close does not wait for unsent data
 	closed   atomic.Bool
 	known    atomic.Bool // the client is authenticated, or needs no authentication
 
-	// Used only by the goroutine that serves the connection, or on its behalf.
+	// The fields below are used only by the connection's serving goroutine, and by goroutines that work for it.
 	fresh       bool                     // no byte of the first request has arrived yet
 	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
 	peeked      bool                     // the next read must return the byte that was read ahead
@@ -86,7 +87,7 @@ type conn struct {
 	arrived     uint64                   // number of reads from Conn that returned data
 	request     atomic.Pointer[exchange] // the latest request
 	stalled     atomic.Bool              // the connection holds a slot in server.stalled
-	acked       uint64                   // bytes that the client's machine had acknowledged at the last check
+	acked       uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
 
 // rest is called when a connection starts waiting for a request. If the client has not authenticated, the connection is

@@ -32,7 +32,7 @@ func newSum(algorithm string) hash.Hash {
 type digests struct {
 	sums    []sum
 	wanted  []digest
-	trailer bool // more digests are announced for the trailer
+	trailer bool // the client has announced that it will send digests in the HTTP trailer
 }
 
 // A sum is the running hash of the bytes so far.
@@ -47,8 +47,9 @@ type digest struct {
 	want             []byte
 }
 
-// digestsOf reads the expected digests from a request's headers. It ignores an unknown algorithm only if the same
-// header also names a known one. If a client asks for verification, its body must never be stored unverified.
+// digestsOf reads the expected digests from a request's headers. Unknown algorithms are skipped, but a header with no
+// known algorithm is an error. This ensures that a body is never stored unverified when the client asked for
+// verification.
 func digestsOf(r *http.Request) (digests, error) {
 	var d digests
 	for _, field := range digestFields {
@@ -153,9 +154,9 @@ func (d *digests) verify(trailer http.Header) error {
 	return nil
 }
 
-// addTrailer reads the digests in the trailer. It refuses a digest that was not announced, because the matching hash
-// may not have been computed. It also refuses a body whose announced digest is missing, for example because a proxy
-// dropped the trailer.
+// addTrailer reads the digests in the trailer. It refuses a digest that the Trailer header did not announce, because
+// the matching hash may not have been computed. It also refuses a body whose announced digest is missing, for example
+// because a proxy dropped the trailer.
 func (d *digests) addTrailer(trailer http.Header) error {
 	for _, field := range digestFields {
 		lines, there := trailer[field]

@@ -42,7 +42,7 @@ func Routes() []string {
 const endpointMethods = "GET, HEAD, OPTIONS"
 
 // routes registers the endpoints; all other paths go to serveKey. The router must neither redirect nor answer by
-// itself, because it would 'correct' one key's path to another key's.
+// itself, because paths such as /a and /a/ are different keys.
 func (s *Server) routes() *httprouter.Router {
 	r := httprouter.New()
 	r.RedirectTrailingSlash, r.RedirectFixedPath = false, false
@@ -166,7 +166,7 @@ type Copy struct {
 	Node   string `json:"node"`
 	State  string `json:"state"`            // value, deleted, none, damaged or unknown
 	Reason string `json:"reason,omitempty"` // why the state is damaged or unknown
-	ETag   string `json:"etag,omitempty"`   // equal in all copies of one write
+	ETag   string `json:"etag,omitempty"`   // the same on all replicas that hold the same version
 	Bytes  int64  `json:"bytes,omitempty"`
 	Type   string `json:"content_type,omitempty"`
 	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks

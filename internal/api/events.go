@@ -10,16 +10,16 @@ import (
 // Events report what happens to requests. nil functions are not called. Each call comes from the request's own
 // goroutine, so many may run at the same time.
 type Events struct {
-	// Started is called after a request has been read and routed, before any work is done for it. All further work and
-	// events of the request get the returned context. For a request that is too malformed to be read, r holds only the
-	// remote address, and route is RouteMalformed.
+	// Started is called after a request has been read and routed, before any work is done for it. The returned context
+	// is used for the rest of the request, including its later events. For a request that is too malformed to be read,
+	// r holds only the remote address, and route is RouteMalformed.
 	Started func(ctx context.Context, r *http.Request, route string) context.Context
 	// Finished is called when the response's last byte was handed to the connection, or the request was cut off.
 	Finished func(ctx context.Context, s Summary)
-	// Rejected is called when a request is refused. The reason is one of Reasons.
+	// Rejected is called when a request is refused. The reason is one of the Reason constants.
 	Rejected func(ctx context.Context, reason string)
 	// Failed is called when the server aborts a request, or sends a 5xx that does not reveal the full cause. Failed
-	// also reports net/http's own log messages; their context belongs to no request.
+	// also reports net/http's own log messages; for those, ctx is a background context.
 	Failed func(ctx context.Context, err error)
 	// Refused is called when a TLS handshake fails, for example because the client has no trusted certificate.
 	Refused func(client net.Addr, err error)
@@ -29,7 +29,7 @@ type Events struct {
 
 // A Summary is what is known about a request at its end.
 type Summary struct {
-	Route    string // one of Routes
+	Route    string // one of the Route constants
 	Method   string // a method that HTTP defines, or MethodOther
 	Status   int    // the status sent, or a status that says why the response was aborted (see StatusClientGone)
 	BytesIn  int64  // bytes read from the request's body

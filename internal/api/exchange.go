@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/key"
 )
 
-// An endpoint answers a request. answerTo turns a returned error into the response. If a response has already started,
-// the connection is cut instead, so that the client notices the truncation.
+// An endpoint answers a request. If it returns an error, answerTo converts the error to a response. If a response has
+// already started, the connection is cut instead, so that the client notices the truncation.
 type endpoint func(x *exchange) error
 
 // An exchange holds the state of one request and its response. It wraps the ResponseWriter to record the status and
@@ -70,8 +70,8 @@ func (x *exchange) run(do endpoint) {
 	}
 }
 
-// connFor returns the connection that a request has to itself. It returns nil for HTTP/2, where requests share a
-// connection, and in tests that bring their own ResponseWriter.
+// connFor returns a request's connection, if no other request can use it at the same time. It returns nil for HTTP/2,
+// where requests share a connection, and in tests that bring their own ResponseWriter.
 func connFor(r *http.Request) *conn {
 	if c := below(r); c != nil && !c.multiplexed {
 		return c
@@ -81,8 +81,8 @@ func connFor(r *http.Request) *conn {
 
 func (x *exchange) conn() *conn { return connFor(x.request) }
 
-// below returns a request's underlying connection, even for HTTP/2. It returns nil in tests that bring their own
-// ResponseWriter.
+// The below function returns a request's underlying connection, even for HTTP/2. It returns nil in tests that bring
+// their own ResponseWriter.
 func below(r *http.Request) *conn {
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	return c
@@ -90,8 +90,8 @@ func below(r *http.Request) *conn {
 
 // finish turns a panic into a 500 and reports how the request ended. It is deferred by exchange.run.
 func (x *exchange) finish() {
-	defer x.release()             // the slot is held until the answer is written
-	if isMultiplexed(x.request) { // limit the final write, which net/http does after the handler returns
+	defer x.release()             // free the request's semaphore slot only after the response is written
+	if isMultiplexed(x.request) { // set a deadline for net/http's final write, after the handler returns
 		_ = http.NewResponseController(x.ResponseWriter).SetWriteDeadline(time.Now().Add(x.server.limits.StallTimeout))
 	}
 	cause := recover()
@@ -108,8 +108,8 @@ func (x *exchange) finish() {
 	}
 }
 
-// answerPanic answers 500. If a response has already started, it returns the value that makes net/http cut the
-// connection.
+// answerPanic answers 500. If a response has already started, it returns http.ErrAbortHandler instead. The caller
+// panics with that value, which makes net/http abort the response.
 func (x *exchange) answerPanic() any {
 	if x.status != 0 {
 		x.status = http.StatusInternalServerError

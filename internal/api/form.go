@@ -25,7 +25,7 @@ type form struct {
 	end      error
 }
 
-// formBytes limits a form's boundaries and headers, which come on top of the file's length.
+// formBytes is the size allowed for a form's boundaries and headers, in addition to the size of its file.
 const formBytes = 16 << 10
 
 const formType = "multipart/form-data"
@@ -123,7 +123,8 @@ func (f *form) Read(p []byte) (int, error) {
 	return n, f.end
 }
 
-// finish reads the rest of the form, which must hold no further file. Reading to the end also verifies the digests.
+// finish reads the rest of the form, which must hold no further file. Reading to the end also verifies the client's
+// checksums, such as Content-Digest.
 func (f *form) finish() error {
 	if err := f.next(); err != nil {
 		return err

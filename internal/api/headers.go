@@ -22,8 +22,8 @@ func (x *exchange) writeTrace() {
 	}
 }
 
-// appendTraceLines appends the Traceresponse and Server-Timing headers. This node has formatted the traceparent, so it
-// needs no escaping.
+// appendTraceLines appends the Traceresponse and Server-Timing headers. The traceparent needs no escaping, because this
+// node formatted it.
 func appendTraceLines(b []byte, traceparent string) []byte {
 	b = append(append(b, "Traceresponse: "...), traceparent...)
 	b = append(append(b, "\r\nServer-Timing: "+timingPrefix...), traceparent...)
@@ -47,13 +47,13 @@ func (x *exchange) writeHop() {
 	}
 }
 
-// Every response has diagnostic headers, such as the trace and the coordinator. Together with a value's headers, they
-// make more than eight entries. The http.Header map would then grow twice per response, which costs as much as
-// recording all of a node's metrics. The diagnostic headers are therefore kept as raw text in exchange.lines, and the
-// connection inserts them after the status line.
+// Every response has diagnostic headers, such as the trace and the coordinator. For speed, they bypass http.Header:
+// they are kept as raw text in exchange.lines, and the connection inserts them after the status line. Adding them to a
+// value's own headers would push the map past eight entries, the capacity of a small Go map. The map would have to grow
+// twice per response, which costs as much as recording all metrics for the request.
 
-// headerLine adds a diagnostic header to the response. Without a conn, as in some tests, the header goes into
-// http.Header.
+// headerLine adds a diagnostic header to the response. If the request has no connection of its own (HTTP/2, and some
+// tests), the header goes into http.Header instead.
 func (x *exchange) headerLine(name, value string) {
 	if x.conn() == nil {
 		x.Header()[name] = []string{value}
@@ -72,7 +72,7 @@ func (x *exchange) headerLine(name, value string) {
 }
 
 // respond writes net/http's output to the client. The first write of a response begins with the status line; respond
-// inserts x.lines after that line.
+// inserts the diagnostic headers after that line.
 func (c *conn) respond(p []byte) (int, error) {
 	x := c.request.Load()
 	interim := len("HTTP/1.1 1")

@@ -12,8 +12,8 @@ import (
 
 const keyMethods = "GET, HEAD, PUT, POST, DELETE, OPTIONS"
 
-// serveKey answers every request that the router did not match to an endpoint: keys, and reserved names without an
-// endpoint.
+// serveKey answers every request that the router did not match to an endpoint: requests for keys, and for unused
+// reserved names such as /_foo.
 func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) {
 	k, err := key.FromPath(r.URL.EscapedPath())
 	if err == nil {
@@ -30,7 +30,7 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) {
 	s.exchange(w, r, route).run(func(*exchange) error { return err })
 }
 
-// operate waits for admission, and then carries out the operation.
+// operate waits until the concurrency limit admits the request, and then reads, writes or deletes the key.
 func (x *exchange) operate() error {
 	method := x.request.Method
 	if method == http.MethodOptions {
@@ -104,8 +104,8 @@ func strayQuery(query string) error {
 		"?%.64s is not part of the key, and writes accept no query parameter except consistency: a question mark that belongs to the key is written %%3F; nothing was done", query)
 }
 
-// badName returns the route and the error for a path that names no key. Writing to a reserved name is the client's
-// mistake, whether or not the name is an endpoint.
+// badName returns the route and the error for a path that names no key. A PUT or POST to a reserved name gets 400,
+// whether or not an endpoint has that name.
 func (s *Server) badName(r *http.Request, fault error) (route string, err error) {
 	path, ok := errors.AsType[*key.PathError](fault)
 	if !ok || path.Fault != key.Reserved {

@@ -12,7 +12,7 @@ import (
 )
 
 // metadataOf returns the headers that are stored with a value and sent back with it. It ignores the type
-// application/x-www-form-urlencoded, because `curl -d` sends it by default, whatever the bytes are.
+// application/x-www-form-urlencoded, because `curl -d` sends it by default, regardless of the content.
 func metadataOf(h http.Header) ([]register.Field, error) {
 	var fields []register.Field
 	for _, header := range [...]struct{ name, field string }{
@@ -82,8 +82,8 @@ func typeByName(k key.Key) string {
 // endingMax is the length of the longest extension in typesByEnding, including the dot.
 const endingMax = len(".webmanifest")
 
-// typesByEnding follows the registry of IANA (https://www.iana.org/assignments/media-types) and, for scripts, RFC 9239.
-// Text is assumed to be UTF-8. JSON and XML declare their encoding themselves.
+// typesByEnding follows the registry of IANA (https://www.iana.org/assignments/media-types) and, for JavaScript, RFC
+// 9239. Text is assumed to be UTF-8. JSON and XML declare their encoding themselves.
 var typesByEnding = map[string]string{
 	"txt": "text/plain; charset=utf-8", "text": "text/plain; charset=utf-8", "log": "text/plain; charset=utf-8",
 	"md": "text/markdown; charset=utf-8", "csv": "text/csv; charset=utf-8", "ics": "text/calendar; charset=utf-8", "vtt": "text/vtt; charset=utf-8",

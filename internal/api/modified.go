@@ -9,10 +9,10 @@ import (
 
 // A moment is the time at which a value was written, truncated to whole seconds for Last-Modified.
 //
-// The time comes from the value's version, so all nodes agree on it, and it exists for values written by any release.
-// Even if clocks are wrong, a key's versions only increase, so a later version never has an earlier time. It is
-// therefore safe to answer "not modified" when a client sends back the value's Last-Modified date. The exception is
-// when two versions were written within the same second, because the client may have the earlier version.
+// The time comes from the value's version, so all nodes agree on it. Values written by older releases have such a time
+// too. Even if clocks are wrong, a key's versions only increase, so a later version never has an earlier time. It is
+// therefore safe to answer "not modified" when a client sends back the value's Last-Modified date. That answer is not
+// safe if two versions were written within the same second: they share a date, and the client may have the earlier one.
 type moment struct {
 	second time.Time
 	unique bool // no earlier version of the key was written in the same second
@@ -35,7 +35,7 @@ func (m moment) text(now time.Time) string {
 	return m.second.UTC().Format(http.TimeFormat)
 }
 
-// notAfter reports whether it is certain that the value has not been modified since the given date.
+// notAfter reports whether the value is known to be unchanged since the given date.
 func (m moment) notAfter(date time.Time) bool {
 	return m.second.Before(date) || m.unique && m.second.Equal(date)
 }

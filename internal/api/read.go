@@ -25,8 +25,8 @@ func (x *exchange) get(eventual bool) error {
 	if err != nil {
 		return err
 	}
-	// Conditions do not apply to a missing value (RFC 9110, section 13.2.1). The 404 has no body, so that v=$(curl -s
-	// URL) in a shell leaves v empty for a missing key.
+	// Conditions do not apply to a missing value (RFC 9110, section 13.2.1). The 404 has no body, so a script that
+	// captures curl's output gets an empty string for a missing key.
 	if !record.Present() {
 		x.Header()["Content-Length"] = zeroLength
 		x.Header()["Cache-Control"] = noCache
@@ -124,9 +124,9 @@ func unsatisfiable(length int64) error {
 	}
 }
 
-// stream sends length bytes of value. It sends the status only after it has read the first chunk, so that a value which
-// cannot be read gets a proper error response. On a later error the connection is cut, and the client notices the
-// missing bytes.
+// stream sends length bytes of value. It reads the first chunk before sending the status, so that it can still send an
+// error response if the value is unreadable. On a later error the connection is cut, and the client notices the missing
+// bytes.
 func (x *exchange) stream(status int, value io.Reader, length int64) error {
 	if length == 0 {
 		x.WriteHeader(status)
@@ -139,7 +139,8 @@ func (x *exchange) stream(status int, value io.Reader, length int64) error {
 		began := time.Now()
 		_, err := x.Write(chunk)
 		if err == nil && read == length && read > chunkBytes {
-			// Without Flush, net/http would send the rest after the handler has returned, too late to report an error.
+			// Without Flush, net/http would send the last buffered bytes after the handler has returned. An error at
+			// that point could not be reported.
 			err = http.NewResponseController(x.ResponseWriter).Flush()
 		}
 		x.body.waited += time.Since(began)

@@ -8,8 +8,9 @@ import (
 	"github.com/julienschmidt/httprouter"
 )
 
-// Commands that change the cluster have a port of their own (package admin). The API offers only the removal of a node.
-// Removal requires a token with the admin scope. Without a token file, the client must be on the node's own machine.
+// Commands that change the cluster have a port of their own (package admin). The only such command in the public API is
+// removing a node. Removal requires a token with the admin scope. Without a token file, the client must be on the
+// node's own machine.
 
 // remove answers DELETE /_nodes/delete/{node}: the node gives its partitions to the others, and leaves the cluster.
 func (x *exchange) remove(node string) error {

@@ -12,8 +12,9 @@ import (
 
 // Clients may be slow, and may pause. Examples are a database dump that waits for a lock, a media player, and a slow
 // link. The server limits only how long a connection may make no progress at all, and how many clients may be stalled
-// at once. A client counts as stalled once it has made no progress for stalledAfter. It then holds a slot in
-// Server.stalled until its request ends. It gives up its slot in Server.requests, so that it blocks no other request.
+// at once. A client counts as stalled once it has made no progress for stalledAfter. It then holds a slot in the
+// Server.stalled semaphore until its request ends. It gives up its slot in Server.requests, so that it blocks no other
+// request.
 
 // A stallError says that a client was cut off because its connection made no progress.
 type stallError struct {
@@ -107,7 +108,7 @@ func (c *conn) checkProgress(silent time.Duration) error {
 		return &stallError{silent: silent, crowded: true}
 	}
 	if x := c.request.Load(); x != nil && x.held.Load() == &c.server.requests {
-		x.release() // a slot in Server.transfers is not released, so stalled transfers count against that limit
+		x.release() // only Server.requests slots are freed; a stalled transfer keeps its Server.transfers slot
 	}
 	return nil
 }
@@ -121,8 +122,8 @@ func (c *conn) endStall() {
 
 // closeLater closes the connection in the background, once the client has received all data in the kernel's send
 // buffer. It returns false if there is no unsent data, or if the connection cannot be kept open. The caller must then
-// close the connection itself. After a plain close the kernel would give up on a paused client within two minutes, and
-// the end of the value would be lost.
+// close the connection itself. Delaying the close protects clients that pause a download. Once a socket is closed, the
+// kernel discards its unsent data within two minutes, so such a client would lose the end of the value.
 func (c *conn) closeLater() bool {
 	if info := c.info(); info == nil || info.Notsent_bytes == 0 || c.server.cutting.Load() {
 		return false
@@ -167,9 +168,9 @@ func (c *conn) stillSending() bool {
 	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
 }
 
-// drained reports whether the client has acknowledged any bytes since the last call. Waiting for a write would
-// detect progress too late. The kernel accepts more data only after much of its buffer has drained, which can take
-// minutes.
+// drained reports whether the client has acknowledged any bytes since the last call. Acknowledgements reveal progress
+// much sooner than a completed Write does. The kernel accepts more data only after much of its buffer has drained,
+// which can take minutes.
 func (c *conn) drained() bool {
 	info := c.info()
 	if info == nil {

@@ -18,8 +18,8 @@ type answer struct {
 	text       string
 	retryAfter time.Duration     // value of the Retry-After header; 0 omits the header
 	header     map[string]string // further headers
-	reason     string            // one of Reasons if the request was refused
-	fault      bool              // report the cause to the operator
+	reason     string            // a Reason constant if the request was refused, otherwise ""
+	fault      bool              // whether to report the cause to the operator, through Events.Failed
 }
 
 // A refusal is an error that originates in this package. It carries the complete answer for the client.

@@ -43,8 +43,8 @@ func (x *exchange) await(setDeadline func(time.Time) error, step func() (int, er
 	return n, err
 }
 
-// stall counts the client as stalled until the done channel is closed. It returns an error if too many clients stall,
-// or if the stall timeout passes.
+// stall is called when a read or write has stopped making progress. It holds a slot in Server.stalled until the done
+// channel is closed. It returns an error if no slot is free, or if the stall timeout expires.
 func (x *exchange) stall(done <-chan struct{}) *stallError {
 	select {
 	case x.server.stalled <- struct{}{}:

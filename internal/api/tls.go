@@ -11,9 +11,10 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// Stall timeouts (stall.go) are enforced on the TCP connection, below TLS. For HTTP/1.1, the unencrypted bytes also
-// pass through the conn, so that it can replace net/http's error responses. For HTTP/2 net/http needs the *tls.Conn
-// itself, and stream.go watches each request.
+// A conn (this package's wrapper for a client connection) works both below and above TLS. Below TLS, it times out TCP
+// connections that make no progress (stall.go). Above TLS, it sees the plain text of HTTP/1.1, so that it can replace
+// net/http's error responses. HTTP/2 bypasses this upper layer, because net/http needs the *tls.Conn itself. stream.go
+// enforces the timeouts for each HTTP/2 request.
 
 // The records type is the transport below TLS: it reads and writes TLS records on a conn's socket.
 type records struct{ *conn }

@@ -103,10 +103,10 @@ func (x *exchange) checkLength() error {
 	}
 }
 
-// precheckCondition reads the key to check conditions before the write, for two reasons. First, the write itself cannot
-// compare dates. Second, failing early saves the client a long upload. Neither reason applies to a short request
-// without If-Unmodified-Since, so the read is skipped for it. If the early check fails, the client gets 412. If it
-// passes, the write checks the returned condition again.
+// precheckCondition reads the key to check conditions before the write, for two reasons. First, Keys.Write compares
+// only versions, so the date in If-Unmodified-Since must be checked here. Second, failing early saves the client a long
+// upload. The read is skipped if neither reason applies. If the early check fails, the client gets 412. If it passes,
+// the write checks the returned condition again.
 func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	size := x.request.ContentLength
 	short := size == 0 || 0 < size && size <= register.InlineMax && x.request.Header.Get("Expect") == ""

@@ -30,11 +30,11 @@ func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error
 		if holder := PortHolder(bind, port); holder != "" {
 			return nil, fmt.Errorf("-%s %d is in use on %s by %s: stop that process, or give another -%s", flag, port, shown, holder, flag)
 		}
-		return nil, fmt.Errorf("-%s %d is in use on %s: stop what listens there ('ss -tlnp' shows it to root), or give another -%s", flag, port, shown, flag)
+		return nil, fmt.Errorf("-%s %d is in use on %s: stop what listens there (run 'ss -tlnp' as root to find it), or give another -%s", flag, port, shown, flag)
 	case errors.Is(err, syscall.EACCES):
 		return nil, fmt.Errorf("-%s %d needs privileges that this user lacks: give a -%s above 1023", flag, port, flag)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return nil, fmt.Errorf("-bind %s is not an address of this machine: correct it, or -host, which it defaults to; if other machines do reach this node at that address, add -bind '*'", bind)
+		return nil, fmt.Errorf("-bind %s is not an address of this machine: correct -bind or -host (-bind defaults to -host); if other machines do reach this node at that address, add -bind '*'", bind)
 	case errors.As(err, &unknown):
 		return nil, fmt.Errorf("-bind %s cannot be resolved: give an address of this machine, or * for all interfaces", bind)
 	}
@@ -53,8 +53,8 @@ func (e *HeldError) Error() string {
 	return "held by " + e.Holder
 }
 
-// Lock takes an exclusive lock on f, which lasts until f is closed. It does not wait for other processes. Errors:
-// *HeldError, or a file system error.
+// Lock takes an exclusive lock on f, which lasts until f is closed. It does not wait for other processes. It returns a
+// *HeldError if the file is already locked, and any other error unchanged.
 func Lock(f *os.File) error {
 	err := unix.Flock(int(f.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if errors.Is(err, unix.EWOULDBLOCK) {

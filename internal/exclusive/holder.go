@@ -16,7 +16,7 @@ import (
 // PortHolder names the process whose listener conflicts with the given address and port, in the form 'nginx (process
 // 12)'. It returns "" if that process cannot be found, for example because it belongs to another user.
 func PortHolder(bind string, port int) string {
-	wanted, _ := netip.ParseAddr(bind) // invalid if bind is a host name, which may stand for any address
+	wanted, _ := netip.ParseAddr(bind) // a host name yields the zero Addr, which is treated as matching any address
 	for _, table := range []string{"/proc/self/net/tcp", "/proc/self/net/tcp6"} {
 		text, _ := os.ReadFile(table)
 		for line := range strings.Lines(string(text)) {

@@ -42,8 +42,8 @@ type Certificates struct {
 	copies atomic.Pointer[copies]
 }
 
-// copies describes a second set of the certificate files, which etcd reads directly. That set is updated only after the
-// node has validated new files.
+// The copies type describes a copy of the certificate files that is kept for etcd, which reads them from disk. The copy
+// is updated only after the node has validated new files, so etcd never sees rejected ones.
 type copies struct {
 	folder string
 	cas    []byte // the contents of ca.crt at the time Copy was called
@@ -56,7 +56,7 @@ type pair struct {
 	cas   *x509.CertPool
 }
 
-// OpenCertificates reads the certificates of a folder. An error is one line that says what is wrong with which file.
+// OpenCertificates reads the certificates of a folder. Errors are one-line messages that name the file and the problem.
 func OpenCertificates(folder string) (*Certificates, error) {
 	if info, err := os.Stat(folder); err != nil || !info.IsDir() {
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -202,8 +202,9 @@ func (c *Certificates) Expires() time.Time { return c.now.Load().own.Leaf.NotAft
 // Covers returns nil if the certificate is valid for host.
 func (c *Certificates) Covers(host string) error { return c.now.Load().own.Leaf.VerifyHostname(host) }
 
-// CheckNode returns nil if other nodes would accept the certificate for these hosts, for both server and client
-// authentication. From then on, Watch refuses new certificates that other nodes would not accept. Call it before Watch.
+// CheckNode checks that other nodes would accept the certificate. The certificate must cover the given hosts, and allow
+// both server and client authentication. Call CheckNode before Watch, which then applies the same check to reloaded
+// certificates.
 func (c *Certificates) CheckNode(hosts ...string) error {
 	c.hosts = hosts
 	return c.now.Load().checkNode(hosts)
@@ -269,7 +270,8 @@ func (c *Certificates) Client(host string) *tls.Config {
 	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: now.cas, Certificates: []tls.Certificate{now.own}}
 }
 
-// Copy copies the files in use to folder, and returns the paths of the copies. Watch keeps them up to date.
+// Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps them
+// up to date.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {
 	c.copies.Store(&copies{folder, c.now.Load().files[0]})
 	return filepath.Join(folder, caFile), filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile), c.copyFiles()

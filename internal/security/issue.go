@@ -33,8 +33,8 @@ type Holder struct {
 	Hosts []string // a node's DNS names and IP addresses; nil for a client
 }
 
-// Issue makes a certificate for each holder, in folder/NAME. It uses the CA in folder, and makes one if there is none.
-// It replaces existing certificates, but never the CA.
+// Issue makes a certificate for each holder, in folder/NAME. It signs them with the CA stored in that parent folder,
+// and first creates a CA if there is none. It replaces existing certificates, but never the CA.
 func Issue(folder string, holders []Holder) (newCA bool, err error) {
 	ca, newCA, err := openCA(folder)
 	if err != nil {

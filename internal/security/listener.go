@@ -29,7 +29,7 @@ type handshakes struct {
 	shake   func(context.Context, net.Conn) net.Conn
 	ready   chan net.Conn
 	failed  chan error // errors from the underlying Accept
-	places  *Places    // limits the connections that Accept has not returned yet
+	places  *Places    // limits how many connections are in a handshake or waiting for Accept
 	ctx     context.Context
 	cancel  context.CancelFunc
 	running sync.WaitGroup

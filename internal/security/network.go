@@ -18,13 +18,13 @@ type Network struct {
 	certificates *Certificates
 	plainText    bool // also accept plain text, and use it with nodes that have no TLS
 	refused      func(address string, err error)
-	next         atomic.Int64 // earliest time of the next call of n.refused, in Unix nanoseconds
+	next         atomic.Int64 // when the refused callback may next be called, in Unix nanoseconds
 }
 
 const (
 	handshakeLimit = 5 * time.Second
 	handshakesMax  = 1024        // concurrent handshakes per port
-	refusalPause   = time.Second // minimum interval between calls of Network.refused, which any client can trigger
+	refusalPause   = time.Second // minimum time between reports of refused connections; prevents log flooding
 )
 
 // NewNetwork returns a network that uses these certificates. The onRefused callback receives the address and the error
@@ -33,7 +33,7 @@ func NewNetwork(c *Certificates, plainText bool, onRefused func(address string, 
 	return &Network{certificates: c, plainText: plainText, refused: onRefused}
 }
 
-// Dial connects to another node. If that node has no TLS, Dial falls back to plain text if n.plainText allows it.
+// Dial connects to another node. If that node has no TLS and n.plainText is set, Dial falls back to plain text.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil || n == nil {

@@ -21,7 +21,7 @@ type Places struct {
 	evict func(net.Conn)
 
 	mu        sync.Mutex // guards the fields below
-	strangers list.List  // holds stranger values, oldest first
+	strangers list.List  // elements have type stranger; oldest first
 	at        map[net.Conn]*list.Element
 }
 

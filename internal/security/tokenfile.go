@@ -129,7 +129,7 @@ func (v tokenFile) parse() (map[string]*Token, error) {
 		return nil, v.errorf("%s", plainYAML(err))
 	}
 	if err := decoder.Decode(new(yaml.Node)); err != io.EOF {
-		return nil, v.errorf("it has a second document, or a mistake after the first")
+		return nil, v.errorf("it has a second document, or invalid YAML after the first document")
 	}
 	for name, t := range tokens {
 		if t == nil || t.SHA256 == (digest{}) {

@@ -92,7 +92,8 @@ func (t *Tokens) Digest() string {
 // Refused reports whether the newest version of the file was rejected.
 func (t *Tokens) Refused() bool { return t != nil && t.refused.Load() }
 
-// Find returns the entry of a token, or nil. The time that it takes does not depend on the secret.
+// Find returns the token file's entry for a client's token, or nil if the token is not valid. It compares the secret in
+// constant time.
 func (t *Tokens) Find(token string) *Token {
 	rest, prefixed := strings.CutPrefix(token, Prefix)
 	at := max(0, strings.LastIndexByte(rest, '_'))
