@@ -1,10 +1,10 @@
 // Package freeport finds ports for daemons that tests start, stop and start again.
 //
 // Packages are tested in parallel, each in its own process. Another process could therefore take a free port before the
-// daemon starts, or while it restarts. To prevent that, a process claims each port until it exits. The claim is a UDP
-// socket with the same port number, which does not disturb TCP listeners. All ports lie below the ephemeral range,
-// which the kernel uses for outgoing connections (32768 and up). So a client's socket can neither occupy one of them
-// nor accidentally connect to itself.
+// daemon starts, or while it restarts. To prevent that, a process claims each port, and holds the claim for the rest of
+// its life. The claim is a UDP socket with the same port number, which does not disturb TCP listeners. All ports lie
+// below the ephemeral range, which the kernel uses for outgoing connections (32768 and up). So a client never gets one
+// of these ports as its source port, which could block the daemon or connect the client to itself.
 package freeport
 
 import (

@@ -16,7 +16,7 @@ type Balancer struct {
 	Port int
 }
 
-// NewBalancer describes a balancer that listens on Host at the given port, or at a free port if port is 0. Each
+// NewBalancer configures a balancer that listens on Host at the given port, or at a free port if port is 0. Each
 // upstream is the host:port of a node's API. Caddy's own files and its log go to dir. Nothing is started.
 func NewBalancer(binary, caddyfile, dir string, port int, upstreams ...string) (*Balancer, error) {
 	if port == 0 {

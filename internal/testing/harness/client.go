@@ -105,7 +105,8 @@ func (a Answer) TraceID() string {
 }
 
 // Untouched reports whether the answer to a failed write says that nothing was changed. Tests then verify that claim.
-// An 'outcome unknown' answer never counts, even if it quotes a single replica that changed nothing.
+// Untouched is false for an 'outcome unknown' answer, even if that answer quotes one replica's report that nothing was
+// changed.
 func (a Answer) Untouched() bool {
 	return bytes.Contains(a.Body, []byte("; nothing was ")) && !bytes.Contains(a.Body, []byte("outcome unknown"))
 }

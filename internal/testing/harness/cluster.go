@@ -18,8 +18,8 @@ type Cluster struct {
 	Nodes []*Daemon // node_1, node_2...
 }
 
-// NewCluster describes n nodes with free ports; it starts nothing. A node keeps its data in dir/node_1 and its log in
-// dir/node_1.log.
+// NewCluster configures n nodes with free ports, but does not start them. The first node, for example, keeps its data
+// in dir/node_1 and its log in dir/node_1.log.
 func NewCluster(binary, dir string, n int, flags ...string) (*Cluster, error) {
 	ports, err := FreePorts(Hosts(n)...)
 	if err != nil {
@@ -73,12 +73,12 @@ func (c *Cluster) Addresses() (list []string) {
 	return list
 }
 
-// Start launches all nodes, one after the other, and waits until all serve. The slice order lists the nodes' indexes in
-// launch order; nil means the order of c.Nodes. Start returns as soon as one node fails.
-func (c *Cluster) Start(ctx context.Context, order []int) error {
+// Start launches all nodes, one after the other, and waits until all serve. launchOrder lists indexes into c.Nodes; if
+// it is nil, the nodes are launched from first to last. Start returns as soon as one node fails.
+func (c *Cluster) Start(ctx context.Context, launchOrder []int) error {
 	for i := range c.Nodes {
-		if order != nil {
-			i = order[i]
+		if launchOrder != nil {
+			i = launchOrder[i]
 		}
 		if err := c.Nodes[i].Launch(); err != nil {
 			return err

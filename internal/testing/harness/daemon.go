@@ -6,8 +6,9 @@
 //
 // Clients check the product's guarantees in two ways. First, if a key has a single writer, that writer keeps a ledger
 // of acknowledged writes (Account). After a crash, the key must show the last acknowledged write or the one that was in
-// flight. This check needs no search for an order of events. It finds every lost write, torn value and undone delete. A
-// LedgerClient keeps such ledgers, and continues after failed requests.
+// flight. Unlike a linearizability check, this check does not have to search for a valid order of operations. It finds
+// every lost write, torn value and undone delete. A LedgerClient keeps such ledgers, and continues after failed
+// requests.
 //
 // Second, clients of type Witness share their keys. A Historian records their requests and answers, and porcupine
 // checks that this history is linearizable.
@@ -50,10 +51,10 @@ type Daemon struct {
 	Ports    Ports    // constant after New
 	Flags    []string // in addition to the flags for the data directory, the host and the ports
 	Scheme   string   // https, or "" for http
-	Wrap     []string // a command line that wraps the daemon and must exec it, such as prlimit, strace -D
+	Wrap     []string // a command prefix, such as prlimit or strace -D; it must exec the daemon
 }
 
-// New describes a daemon with its data directory in dir/data and its log in dir/log; it starts nothing.
+// New configures a daemon with its data directory in dir/data and its log in dir/log, but does not start it.
 func New(binary, dir string, flags ...string) (*Daemon, error) {
 	ports, err := FreePorts()
 	if err != nil {
@@ -107,7 +108,7 @@ func (d *Daemon) Ready(ctx context.Context) error {
 	return Await(ctx, func() error { return healthy(ctx, d.URL("_ready")) })
 }
 
-// URL is the address of a path that needs no escaping.
+// URL returns the daemon's URL for the given path. It does not escape the path.
 func (d *Daemon) URL(path string) string {
 	return cmp.Or(d.Scheme, "http") + "://" + d.Address() + "/" + path
 }
@@ -123,9 +124,9 @@ const (
 	awaitShare = 50
 )
 
-// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the last error from before
-// that moment, or else the error of its only attempt. The pauses grow over time, because attempts cost the nodes
-// processor time.
+// Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the error of the last attempt
+// that finished in time. If no attempt did, it returns the error of the first attempt. The pauses grow over time,
+// because attempts cost the nodes processor time.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
 	var last error

@@ -40,7 +40,7 @@ type Request struct {
 	Kind         string // get, put, delete, if-match, if-absent
 	Key          string
 	Server       string // host:port
-	What         string // request and answer, with the IDs of values; set by a Witness only
+	What         string // a description of the request and its answer; set only by a Witness
 	Began, Ended time.Time
 	Result       Result
 	Cause        string // why it failed, see CauseOf
@@ -77,7 +77,7 @@ func (h *Historian) Judge(dir string) error {
 	return Judge(all, dir)
 }
 
-// Operations returns the history. Operations with an unknown outcome end after everything else.
+// Operations returns the history. Operations with an unknown outcome get an end time later than all other operations.
 func (h *Historian) Operations() (all []porcupine.Operation, unknown int) {
 	end := time.Since(h.began).Nanoseconds() + 1
 	for _, op := range h.done {
@@ -114,7 +114,7 @@ type version struct {
 }
 
 // Work sends requests until ctx ends. Between requests it waits for a random time of up to maxPause, or up to
-// maxBackoff after a failure. These waits keep the history short enough to be judged.
+// maxBackoff after a failure. These waits keep the history short enough for porcupine to check.
 func (w *Witness) Work(ctx context.Context, maxPause, maxBackoff time.Duration) {
 	for ctx.Err() == nil {
 		wait := maxPause
@@ -282,7 +282,7 @@ func Judge(all []porcupine.Operation, dir string) error {
 	return fmt.Errorf("%w; see %s", err, picture.Name())
 }
 
-// The kinds of operations that writers mix.
+// The kinds of operations in a writer's workload. Mix gives their proportions.
 const (
 	OpPutSmall = iota // up to SmallMax bytes
 	OpPutLarge        // too large to be stored in the journal

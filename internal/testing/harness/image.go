@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The ioctl EXT4_IOC_SHUTDOWN and its flag to skip the flush of the log. They stop a mounted ext4 at once. What was not
-// synced is lost, as in a power cut (fs/ext4/ioctl.c).
+// The ioctl EXT4_IOC_SHUTDOWN stops a mounted ext4 at once. With the flag noLogFlush, it does not flush the journal.
+// What was not synced is lost, as in a power cut (fs/ext4/ioctl.c).
 const (
 	ext4Shutdown = 0x8004587d
 	noLogFlush   = 2

@@ -28,7 +28,7 @@ func (s state) String() string {
 	return "nothing"
 }
 
-// An Account is what the only writer of a key knows about it.
+// An Account tracks the expected state of a key that has a single writer.
 type Account struct {
 	Key   string
 	Tried uint64 // sequence number of the last write that was tried
@@ -54,9 +54,9 @@ type Violation string
 
 func (v Violation) Error() string { return string(v) }
 
-// Check compares the answer to a GET with the states that are allowed. If the answer shows an open write, that write
-// counts as acknowledged from now on: a state that was read must be durable. An answer that is neither a value nor 'not
-// found' is an error, but not a Violation.
+// Check compares the answer to a GET with the allowed states: the acknowledged state and the open writes. If the answer
+// shows an open write, that write counts as acknowledged from now on: a state that was read must be durable. An answer
+// that is neither a value nor 'not found' is an error, but not a Violation.
 func (a *Account) Check(got Answer) error {
 	seen, err := a.seen(got)
 	if err != nil {
@@ -81,8 +81,8 @@ func (a *Account) Forget() {
 	a.Note("restart")
 }
 
-// seen returns the state that an answer shows. For an absent key, it returns an allowed state without a value, if there
-// is one.
+// seen returns the state that an answer shows. A 404 carries no sequence number, so seen matches it to the acknowledged
+// state or to an open delete, if either fits.
 func (a *Account) seen(got Answer) (state, error) {
 	switch got.Status {
 	case http.StatusNotFound:
@@ -150,8 +150,8 @@ func (a *Account) Refuse() {
 	a.open = a.open[:last]
 }
 
-// MakeValue builds a value that identifies itself: it holds the key, the sequence number, and the checksum of a body of
-// the given size.
+// MakeValue builds a self-describing value: a header line, followed by a pseudo-random body of the given size. The
+// header holds the key, the sequence number and the body's checksum.
 func MakeValue(key string, seq uint64, size int) []byte {
 	body := make([]byte, size)
 	source := rand.NewChaCha8(sha256.Sum256(fmt.Appendf(nil, "%d %s", seq, key)))

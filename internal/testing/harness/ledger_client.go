@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// A LedgerClient has many keys of its own. Most are written once and left alone, and a few are written again or
-// deleted. No other client writes them, so each answer can be checked against a ledger of the client's own writes (one
-// Account per key). The client's methods are not safe for concurrent use, except Keys.
+// A LedgerClient is a test client that works on many keys of its own. Most are written once and left alone, and a few
+// are written again or deleted. No other client writes them, so each answer can be checked against a ledger of the
+// client's own writes (one Account per key). The client's methods are not safe for concurrent use, except Keys.
 type LedgerClient struct {
 	clients  []Client // used in turn
 	accounts []*Account

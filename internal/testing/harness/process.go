@@ -125,8 +125,8 @@ func (p *Process) Running() bool {
 	}
 }
 
-// Freeze stops all threads of the process, so nothing that they are about to send gets out. A thread that is blocked in
-// a disk sync cannot be stopped right away, but it stops before that system call returns.
+// Freeze stops all threads of the process, so that it sends nothing more. A thread that is blocked in a disk sync
+// cannot be stopped right away, but it stops before that system call returns.
 func (p *Process) Freeze(ctx context.Context) error {
 	if err := p.Signal(syscall.SIGSTOP); err != nil {
 		return err
@@ -195,8 +195,8 @@ func (p *Process) LogTail() string {
 // A Tracer is an strace that injects errors into a running process.
 type Tracer struct{ cmd *exec.Cmd }
 
-// FailSyncs attaches strace to a process. It takes a comma-separated list of system calls. In each thread, the first
-// such call fails with EIO, and later calls are not affected.
+// FailSyncs attaches strace to a process. The second argument is a comma-separated list of system calls. In each
+// thread, the first use of such a call fails with EIO, and later calls are not affected.
 func FailSyncs(pid int, calls string) (*Tracer, error) {
 	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}

@@ -1,5 +1,5 @@
-// Package history checks that the answers that clients received are linearizable. Each key must behave as if there were
-// a single copy of it.
+// Package history checks that a history of client operations is linearizable. Each key must behave as if there were a
+// single copy of it.
 //
 // A history consists of porcupine's operations, whose Input is an Operation. Porcupine, a linearizability checker,
 // searches for a sequential order of the operations that explains every answer. In that order, operation A precedes
@@ -93,8 +93,8 @@ func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	next = o.Value // 0 for a delete
 	switch o.Result {
 	case Done:
-		// A delete may succeed even if the key has no value. A coordinator that takes over a delete cannot make the
-		// answer 'nothing there' final, so it may write a tombstone instead.
+		// A delete may succeed even if the key has no value. After a takeover, the new coordinator cannot safely answer
+		// 'nothing there', because the earlier attempt might still take effect. So it may write a tombstone instead.
 		return holds && (current == 0 || !o.Created) && (current != 0 || !o.Replaced), next
 	case Absent:
 		return holds && current == 0, current

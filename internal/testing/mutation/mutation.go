@@ -1,7 +1,7 @@
 // Package mutation injects deliberate bugs, to check that a test would catch them.
 //
-// A mutant is a test binary of the product's own code in which one place, or a few, are changed. The go command takes
-// the changed files from an overlay, so the product needs no switch for the bug. If the code to be changed is gone, the
+// A mutant is a test binary built from the product's code with one or a few small changes. The go command takes the
+// changed files from an overlay, so the product needs no switch for the bug. If the code to be changed is gone, the
 // mutant's test fails.
 package mutation
 
@@ -101,8 +101,8 @@ func Build(t *testing.T, pkg string, changes ...Change) string {
 	return binary
 }
 
-// Run runs the named tests of a binary that Build made, in the package's folder and with the given timeout. Run returns
-// the output and whether the binary failed.
+// Run runs the named tests in a binary returned by Build. They run in the package's folder, with the given timeout. Run
+// returns the output and whether the binary failed.
 func Run(t *testing.T, pkg, binary, tests string, timeout time.Duration, args ...string) (out string, failed bool) {
 	t.Helper()
 	const grace = 15 * time.Second // extra time for the binary to report its own timeout

@@ -68,7 +68,7 @@ func retarget(file []byte, targets map[string]map[string]string) ([]byte, error)
 		}
 		var groups []any
 		for target, address := range found {
-			// Discovery by DNS gives a target this label.
+			// Set __meta_dns_name, as Prometheus's DNS discovery would.
 			groups = append(groups, map[string]any{"targets": []string{address}, "labels": map[string]string{"__meta_dns_name": target}})
 		}
 		job["static_configs"] = groups

@@ -22,7 +22,7 @@ type Dashboard struct {
 	Annotations struct{ List []Annotation }
 }
 
-// A Panel shows queries; a collapsed row has panels of its own.
+// A Panel shows the results of queries. A collapsed row is also a Panel, and contains other panels.
 type Panel struct {
 	ID      int
 	Title   string
@@ -35,7 +35,7 @@ type Panel struct {
 type Variable struct {
 	Name       string
 	Type       string
-	Query      any // text, or an object with the text in the field query
+	Query      any // a string, or an object whose field "query" holds the string
 	Regex      string
 	AllValue   string
 	IncludeAll bool
@@ -109,8 +109,8 @@ func (d Dashboard) queries(panels []Panel) (list []Query) {
 // labelValues matches the only function that the dashboards' variables call.
 var labelValues = regexp.MustCompile(`^label_values\((?:(.+), *)?([a-z_]+)\)$`)
 
-// Source returns the selector ("" for all series) and the label whose values the variable offers. isQuery is false if
-// the variable does not query Prometheus.
+// Source returns the arguments of the variable's query, label_values(selector, label). An empty selector means all
+// series. isQuery is false if the variable does not query Prometheus.
 func (v Variable) Source() (selector, label string, isQuery bool, err error) {
 	if v.Type != "query" {
 		return "", "", false, nil
@@ -145,13 +145,13 @@ func (v Variable) All(values []string) string {
 var variableName = regexp.MustCompile(`\$(?:([A-Za-z_]\w*)|\{(\w+)(?::\w+)?\})`)
 
 // Interpolate inserts values for Grafana's variables. It also handles built-in variables such as $__range, for a panel
-// that shows timeRange. An unknown variable is an error, because Grafana would pass it on as it is.
+// that shows timeRange. An unknown variable is an error, because Grafana would send it to Prometheus unexpanded.
 func Interpolate(expr string, values map[string]string, timeRange time.Duration) (string, error) {
 	seconds := func(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
 	own := map[string]string{
 		"__interval":      seconds(scrapeEvery) + "s",
 		"__interval_ms":   strconv.Itoa(int(scrapeEvery.Milliseconds())),
-		"__rate_interval": seconds(4*scrapeEvery) + "s", // four scrapes, unless the interval is longer
+		"__rate_interval": seconds(4*scrapeEvery) + "s", // Grafana's minimum: four scrape intervals
 		"__range":         seconds(timeRange) + "s",
 		"__range_s":       seconds(timeRange),
 		"__range_ms":      strconv.Itoa(int(timeRange.Milliseconds())),

@@ -16,8 +16,8 @@ const (
 	clockLagMax = 50 * time.Millisecond // the longest delay before a node's clock follows a jump
 )
 
-// tryAbsence takes a node away for weeks to a year, and reports whether it did. Only one node is away at a time. Two
-// absent nodes would stop all work until one came back.
+// tryAbsence takes a node offline for between two weeks and about a year, and reports whether it did. Only one node is
+// away at a time. Two absent nodes would stop all work until one came back.
 func (w *world) tryAbsence(n *node) bool {
 	for _, n := range w.nodes {
 		if n.away || n.excluded {

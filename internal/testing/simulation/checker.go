@@ -25,19 +25,19 @@ type checker struct {
 	cold    bool
 
 	records    map[register.Stamp]*register.Record // by version
-	base       map[register.Stamp]register.Stamp   // by version: the version that the record names as its base
+	base       map[register.Stamp]register.Stamp   // by version: the predecessor that the record itself names
 	parent     map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
-	tombstones []register.Record                   // tombstones that a replica accepted as proven, by ballot
-	// holders has a bit set for each ballot and epoch: the nodes that held the ballot durably in that epoch.
+	tombstones []register.Record                   // the proven tombstones, sorted by ballot
+	// holders records which nodes durably held each ballot in each epoch, with one bit per node.
 	holders        map[holding]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
 	newestReturned register.Stamp                    // the newest version that a client was told of
 	knownVersions  []register.Stamp                  // versions of values that clients were told of, for If-Match
 	values         []string                          // contents by value number; number 0 means no value
-	versions       map[int32]register.Stamp          // by value number: the version that clients saw it under
-	damaged        uint16                            // bit set of the nodes whose copy was damaged
-	noEffect       map[register.Stamp]string         // by operation: why its client was told that it had no effect
+	versions       map[int32]register.Stamp          // by value number: the version returned with the value
+	damaged        uint16                            // bitmask of the nodes whose copy was damaged
+	noEffect       map[register.Stamp]string         // by operation: the reason given for a 'no effect' answer
 	blindWrites    map[register.Stamp]bool           // versions that replaced a state that could not be read
 }
 
@@ -79,7 +79,7 @@ func valueOf(content string) register.Value {
 	return register.Value{Length: int64(len(content)), Sum: xxhash.Sum64String(content)}
 }
 
-// base returns the version that a record names as its base; zero stands for 'no record'.
+// base returns the version that a record names as its predecessor. It returns zero if the key had no record before.
 func base(r *register.Record) register.Stamp {
 	if len(r.History) == 0 || r.History[0].Operation.IsZero() {
 		return register.Stamp{}
@@ -88,21 +88,21 @@ func base(r *register.Record) register.Stamp {
 }
 
 // checkSubmitted checks a record that a replica is told to store. At all replicas, a given ballot must carry the same
-// version, and a given version the same content.
+// version, and a given version must have the same content.
 func (w *world) checkSubmitted(n *node, c *checker, r *register.Record) {
 	if v, ok := c.proposed[r.Ballot]; ok && v != r.Version {
 		w.fail("%s: ballot %v is used for both versions %v and %v", c.key, r.Ballot, v, r.Version)
 	}
 	c.proposed[r.Ballot] = r.Version
 	if high := n.durable[c]; r.Ballot.Less(high) {
-		w.fail("%v is told to put ballot %v of %s over %v", n.id, r.Ballot, c.key, high)
+		w.fail("%v is told to store ballot %v of %s, but already holds the higher ballot %v", n.id, r.Ballot, c.key, high)
 	}
 	old, ok := c.records[r.Version]
 	if !ok {
 		record := *r
 		c.records[r.Version], c.base[r.Version], c.parent[r.Version] = &record, base(r), c.purgedBase(r)
 		if !c.parent[r.Version].Less(r.Version) {
-			w.fail("%s: version %v was built on %v", c.key, r.Version, c.parent[r.Version])
+			w.fail("%s: version %v was built on %v, which is not older", c.key, r.Version, c.parent[r.Version])
 		}
 		return
 	}
@@ -140,7 +140,7 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 		return
 	}
 	if r, err := n.store.Head(c.key); err == nil && !n.disk.Crashed() && r.Ballot.Less(m.Record.Ballot) && n.purged[c].Less(m.Record.Ballot) {
-		w.fail("%v has accepted %v of %s, and holds %v", n.id, m.Record.Ballot, c.key, r.Ballot)
+		w.fail("%v has accepted ballot %v of %s, but its store holds the lower ballot %v", n.id, m.Record.Ballot, c.key, r.Ballot)
 	}
 }
 
@@ -151,7 +151,7 @@ func (w *world) checkGone(n *node, c *checker, old *register.Record) {
 	}
 }
 
-// isQuorum reports whether the nodes of a bit set are a quorum of the key's replica set in the given epoch.
+// isQuorum reports whether the nodes in a bitmask are a quorum of the key's replica set in the given epoch.
 func (w *world) isQuorum(c *checker, epoch uint64, nodes uint16) bool {
 	votes := w.tables[epoch-1].Sets[c.part].Votes()
 	for _, n := range w.nodes {
@@ -167,7 +167,7 @@ func (w *world) checkShown(n *node, c *checker, r *register.Record) {
 	w.checkCleared(n, n.store.Leaf(c.key))
 	w.noteDiscards(n)
 	if left := r.Ballot.IsZero() && !n.removing[c].Less(n.durable[c]); r.Ballot.Less(n.durable[c]) && !left {
-		w.fail("%v holds %v of %s durably, and shows %v", n.id, n.durable[c], c.key, r.Ballot)
+		w.fail("%v has durably stored ballot %v of %s, but its store returns the lower ballot %v", n.id, n.durable[c], c.key, r.Ballot)
 	}
 	if !r.Ballot.IsZero() && r.Ballot.Less(n.purged[c]) {
 		w.fail("%v shows %v of %s, although it has purged the tombstone %v", n.id, r.Ballot, c.key, n.purged[c])
@@ -186,7 +186,8 @@ func (w *world) checkServed(n *node, c *checker, r *register.Record, bytes []byt
 	}
 }
 
-// noteProof notes that a replica accepted a tombstone as proven. From now on 'no record' may stand for that tombstone.
+// noteProof notes that a replica accepted a tombstone as proven. The tombstone may now be purged, so an answer of 'no
+// record' may stand for it.
 func (w *world) noteProof(n *node, c *checker, q *register.Request, a *register.Answer) {
 	if q.Message.Phase != register.Purge || a.Reply != register.Accepted {
 		return
@@ -200,9 +201,9 @@ func (w *world) noteProof(n *node, c *checker, q *register.Request, a *register.
 	}
 }
 
-// purgedBase returns the version that a record was really built on. If the record was built on 'no record', that is the
-// last tombstone that may have been purged by then. Such a record names a time, the floor, and all purged tombstones
-// have ballots at or below that time.
+// purgedBase returns the version that a record was really built on. A write that found no record may in fact follow a
+// purged tombstone. Its record names the replicas' floor instead of a predecessor, and all purged tombstones lie at or
+// below that floor. In that case purgedBase returns the newest proven tombstone at or below the floor.
 func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 	if v := base(r); !v.IsZero() || len(r.History) == 0 {
 		return v
@@ -215,9 +216,10 @@ func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 	return version
 }
 
-// resolve returns the version that 'no record' stands for in the answer to an operation. Other versions are returned
-// unchanged. newestSeen is the newest version that any client had been told of when the operation began. So 'no record'
-// stands for the first proven tombstone that equals newestSeen or descends from it.
+// resolve maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands for.
+// Other versions are returned unchanged. newestSeen is the newest version that any client had been told of when the
+// operation began. The answer cannot be older than that, so resolve picks the first proven tombstone that equals
+// newestSeen or descends from it.
 func (c *checker) resolve(newestSeen, version register.Stamp) register.Stamp {
 	if !version.IsZero() || newestSeen.IsZero() {
 		return version
@@ -230,7 +232,8 @@ func (c *checker) resolve(newestSeen, version register.Stamp) register.Stamp {
 	return version
 }
 
-// newestTombstone returns the version of a record. For 'no record' that is the last proven tombstone.
+// newestTombstone returns the version of the newest proven tombstone if r is 'no record'. In all other cases it returns
+// r.Version.
 func (c *checker) newestTombstone(r *register.Record) register.Stamp {
 	if r.Kind == register.None && len(c.tombstones) > 0 {
 		return c.tombstones[len(c.tombstones)-1].Version
@@ -267,7 +270,7 @@ func (w *world) forget(n *node, c *checker) {
 	}
 }
 
-// checkStillChosen checks that the chosen state is not missing from the answers of a majority of the replicas.
+// checkStillChosen fails the run if a majority of the replicas hold neither the chosen state nor a successor of it.
 func (w *world) checkStillChosen(c *checker) {
 	without := 0
 	for _, id := range c.members {
@@ -283,7 +286,7 @@ func (w *world) checkStillChosen(c *checker) {
 		without += count(err == nil && !c.keeps(c.chosen.Version, c.chosen.Ballot, &r))
 	}
 	if without > len(c.members)/2 {
-		w.fail("%s: version %v is chosen, and %d of %d replicas would answer without it", c.key, c.chosen.Version, without, len(c.members))
+		w.fail("%s: version %v is chosen, but %d of %d replicas hold neither it nor a successor", c.key, c.chosen.Version, without, len(c.members))
 	}
 }
 
@@ -324,8 +327,8 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 }
 
 // keeps reports whether the record that a node shows is consistent with the given version. That is the case if the
-// record has that version or descends from it. It is also the case if a blind write, perhaps not chosen yet, replaces
-// that version.
+// record has that version or descends from it. It is also the case if a blind write has replaced that version, even if
+// the blind write is not chosen yet.
 func (c *checker) keeps(version, ballot register.Stamp, shown *register.Record) bool {
 	newest := c.newestTombstone(shown)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)
@@ -356,7 +359,7 @@ func (w *world) checkReturned(c *checker, before, version register.Stamp, what s
 	}
 }
 
-// noteNoEffect notes that a client is told that its write has no effect and never will.
+// noteNoEffect records the promise to a client that its write has not taken effect and never will.
 func (w *world) noteNoEffect(c *checker, operation register.Stamp, why string) {
 	c.noEffect[operation] = why
 	if c.wasApplied(operation) {

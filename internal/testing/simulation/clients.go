@@ -90,7 +90,7 @@ func (w *world) drawIfMatch(a *clientOp) register.Tags {
 	return register.Tags{Sent: true, Versions: []register.Stamp{v}}
 }
 
-// noteVersion records the version that a client saw a value under. All clients must see the same version for that
+// noteVersion records the version that a client received with a value. All clients must see the same version for that
 // value.
 func (w *world) noteVersion(a *clientOp, version register.Stamp, value int32) {
 	c := a.checker

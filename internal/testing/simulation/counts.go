@@ -9,7 +9,8 @@ import (
 type Counts struct {
 	Seeds, Events                                                       int
 	Operations, Reads, Writes, Done, Absent, Refused, NoEffect, Unknown int
-	// Faultless counts the writes in runs without faults. FaultlessOpen counts those whose outcome is unknown.
+	// Faultless counts the writes in runs without faults. FaultlessOpen counts how many of these writes had an unknown
+	// outcome.
 	Faultless, FaultlessOpen int
 	// FinalReads counts the reads after the faults, and FinalRetries counts their retries.
 	FinalReads, FinalRetries int
@@ -109,7 +110,7 @@ func (c *Counts) String() string {
 	}
 	fmt.Fprintf(&b, "%d seeds, %d operations: %d reads, %d writes\n", c.Seeds, c.Operations, c.Reads, c.Writes)
 	fmt.Fprintf(&b, "answers: %d done, %d nothing to delete, %d refused, %d without effect, %d unknown\n", c.Done, c.Absent, c.Refused, c.NoEffect, c.Unknown)
-	fmt.Fprintf(&b, "unknown outcomes of writes: %s with faults, %s without; %d because no history mentions them any more\n",
+	fmt.Fprintf(&b, "unknown outcomes of writes: %s with faults, %s without; %d are unknown because the key's history no longer mentions them\n",
 		share(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), share(c.FaultlessOpen, c.Faultless), c.Lost)
 	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d retries\n", c.FinalReads, c.FinalRetries)
 	fmt.Fprintf(&b, "coordinators: %d turns, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settled, %d stale\n", c.Turns, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)

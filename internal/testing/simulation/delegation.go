@@ -11,7 +11,7 @@ import (
 )
 
 // A handOver identifies one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
-// once, and ignores it if the coordinator has restarted since it was sent.
+// once, and ignores hand-overs that were sent before its last restart.
 type handOver struct {
 	operation register.Stamp
 	turn      int
@@ -97,8 +97,9 @@ func (e *entry) stage(content string) {
 	})
 }
 
-// begin starts the delegation, which offers the write to one coordinator after another until the deadline. A node with
-// a copy sometimes first tries to coordinate the write itself (an optimistic round), even if the key is contended.
+// begin starts the delegation, which offers the write to one coordinator after another until the deadline. If the entry
+// node is a replica, it sometimes starts with an optimistic round. That is, it coordinates the write itself, even if
+// other nodes are writing the key.
 func (e *entry) begin() {
 	e.delegation = register.NewDelegation(e.id)
 	e.on(e.n, e.deadline-e.now, e.timeUp)

@@ -23,21 +23,23 @@
 //   - A write has no effect if its client was told that nothing happened.
 //
 // In some runs partitions move between nodes (moves.go). ring.Advance decides on the tables, and repair.Verification
-// decides when a node's copies are complete. Whenever a new replica set takes over, a majority of that set must hold
-// everything that was chosen.
+// decides when a node's copies are complete. Whenever a partition passes to a new replica set, a majority of that set
+// must hold the newest chosen record of each key.
 //
 // Key files may also vanish, or revert to an older state, without the node's knowledge (tamper.go). The product
 // guarantees nothing about such keys until a scrub (a background check of all key files) has covered them. Until then
-// the simulated node does not answer for them. The scrub marks their leaves as suspect, and repair.LeafRepair repairs
-// the leaves and clears the marks (leaf.go). A run with tampering ends when no leaf is suspect and all digests are
-// equal (settle.go).
+// the simulated node does not answer for them. The scrub marks the digest leaves of these keys as suspect.
+// repair.LeafRepair then repairs the keys and clears the marks (leaf.go). A run with tampering ends when no leaf is
+// suspect and all digests are equal (settle.go).
 //
 // A key may have more damaged copies than the cluster can tolerate. The key is then unreadable until a blind write
-// replaces it: an unconditional write that does not know the previous state. The checker allows a blind write to
-// replace any state that was chosen at a lower ballot. After the faults, unreadable keys are rewritten (unreadable.go).
+// replaces it. A blind write is an unconditional write that proceeds without knowing the previous state. The checker
+// allows a blind write to replace any state that was chosen at a lower ballot. After the faults, unreadable keys are
+// rewritten (unreadable.go).
 //
-// Rare events would hardly ever coincide by chance. Profiles (profile.go) combine them, and a script takes nodes away
-// for a year (absence_test.go). mutants_test.go tests the tests: it injects deliberate bugs, and each must be caught.
+// Rare events would hardly ever coincide by chance. Profiles (profile.go) are presets that make them coincide. In
+// addition, a scripted scenario keeps nodes offline for a year (absence_test.go). mutants_test.go tests the tests: it
+// injects deliberate bugs, and each must be caught.
 //
 // Read world.go first: world.run shows the phases of a run.
 package simulation

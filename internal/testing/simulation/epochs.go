@@ -7,9 +7,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// The ring's table says which nodes hold which partition. Tables with new epochs appear, and nodes learn of them late.
-// In most runs the sets of nodes stay the same, as if each move had been cancelled. See moves.go for runs in which the
-// sets change.
+// The ring's table says which nodes hold which partition. The simulation publishes tables with new epochs, and nodes
+// receive them after a delay. In most runs the replica sets stay the same, as if each move had been cancelled. See
+// moves.go for runs in which the sets change.
 
 // firstTable makes the table with which a run begins.
 func (w *world) firstTable() *ring.Table {
@@ -37,7 +37,7 @@ func (w *world) newEpoch() {
 	w.publish(next)
 }
 
-// publish makes a table the newest. Some nodes hear of it soon; the others have to ask.
+// publish adds t as the newest table. Some nodes hear of it soon; the others have to ask.
 func (w *world) publish(t *ring.Table) {
 	w.tables = append(w.tables, t)
 	w.logf("table %d: %v", t.Epoch, t.Sets)

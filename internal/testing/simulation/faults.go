@@ -60,8 +60,8 @@ func (f fault) String() string {
 	}[f]
 }
 
-// everyFault is the default list of faults. A profile uses it if the profile names no faults. A fault that is listed
-// twice is twice as likely.
+// everyFault is the list of faults for profiles that do not set their own. A fault that is listed twice is twice as
+// likely.
 var everyFault = []fault{crashOne, crashOne, crashAtDisk, crashAll, cutOne, cutOne, cutOne, slowOne, stallOne, stallOne, stallForGood, slowNode, fullOne, jumpOne, jumpOne, awayOne}
 
 // faults injects random faults until world.heal is called or faultsMax is reached.
@@ -149,15 +149,16 @@ func (w *world) resume(n *node) {
 	n.parked = nil
 }
 
-// jump moves a node's wall clock. In some runs a few clocks are so far ahead that the other nodes refuse their messages
-// (skewed). In these runs the other clocks must stay close together. If they did not, the fastest could accept a skewed
-// time and pass it on to the rest. The skewed nodes must also remain a minority.
+// jump moves a node's wall clock. In some runs a few nodes are 'skewed': their clocks are so far ahead that the other
+// nodes refuse their messages. In these runs the other clocks must stay close together. If they did not, the node
+// furthest ahead could accept a skewed timestamp and pass it on to the rest. The skewed nodes must also remain a
+// minority.
 func (w *world) jump(n *node) fault {
 	skewed := 0
 	for _, n := range w.nodes {
 		skewed += count(n.skewed)
 	}
-	sane := (register.MaxAhead - time.Hour) / 2 // two clocks that are off in opposite directions still accept each other
+	sane := (register.MaxAhead - time.Hour) / 2 // keeps any two normal clocks within MaxAhead of each other
 	if w.profile.skewedClocks {
 		sane = time.Hour
 	}
@@ -173,7 +174,8 @@ func (w *world) jump(n *node) fault {
 }
 
 // damageCopy damages a copy of a key on disk. Usually at most a minority of the copies is damaged, but some runs exceed
-// that limit. Runs with tampering never do, because the other keys in the same leaf would stay untrusted forever.
+// that limit. Runs with tampering (tamper.go) never exceed it, because the other keys in the same leaf would stay
+// untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
 	few := w.expendable(n, c)
 	if !few && (w.profile.tampering > 0 || !w.chance(w.profile.majorityDamage)) {

@@ -110,8 +110,8 @@ func (w *world) checkHistory() {
 // A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
 // too slow, so historyOf uses the checker's list of chosen states. An unanswered write that was never chosen is left
 // out, so porcupine cannot use it to explain what other clients saw. A write that was chosen has a known position in
-// the order of states. It is pinned to the earliest time that fits this position: right after it and all operations
-// that saw an earlier state have started.
+// the order of states. The write is pinned to the earliest time that fits this position. By that time the write itself
+// must have started, and so must every operation that saw an earlier state.
 func (w *world) historyOf(c *checker) (list []porcupine.Operation) {
 	earliest := w.earliest(c)
 	for i, a := range w.history {
@@ -132,14 +132,13 @@ func (w *world) historyOf(c *checker) (list []porcupine.Operation) {
 	return list
 }
 
-// chainMax is the factor by which the clients' clock is scaled for porcupine. It exceeds the number of states of a key
-// in one run, so all of them fit between two ticks.
+// chainMax is the factor by which the clients' clock is scaled for porcupine. A key goes through fewer than chainMax
+// states in one run, so each state can get its own time between two ticks.
 const chainMax = 1 << 12
 
-// earliest returns the writes that are among the chosen states, each with the earliest moment at which it may have
-// happened.
+// earliest maps each chosen write to the earliest moment at which it may have taken effect.
 func (w *world) earliest(c *checker) map[*clientOp]int64 {
-	begun := make(map[register.Stamp]int64) // by version: the latest start of an operation that was told of it
+	begun := make(map[register.Stamp]int64) // by version: the latest start time of any operation that returned it
 	for _, a := range w.history {
 		if a.checker == c && a.result != noEffect && a.result != unknownOutcome {
 			begun[a.version] = max(begun[a.version], a.began)

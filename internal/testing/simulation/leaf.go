@@ -71,8 +71,8 @@ func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
 	}
 }
 
-// listKeys has a node and the other replicas list a leaf. It runs the callback once enough replicas have answered, or
-// after listLimit.
+// listKeys collects the keys in a leaf from node n and from the other replicas. It runs the callback once enough
+// replicas have answered, or after listLimit.
 func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 	over := false
 	end := func() {
@@ -103,7 +103,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 							if l.Take(id, e) != nil {
 								w.learn(n)
 							}
-							if l.Enough() && w.percent(50) { // the other replicas may be away
+							if l.Enough() && w.percent(50) { // sometimes do not wait for the rest
 								end()
 							}
 						})
@@ -114,9 +114,9 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 	})
 }
 
-// forgetLostCopies makes the checkers forget the copies that a node acknowledged but then lost in a suspect leaf. By
-// the time the leaf is ready for repair, all operations that counted these acknowledgements have ended. So if other
-// nodes store the same record later, the lost copies must not count towards its quorum.
+// forgetLostCopies tells the invariant checkers that a node has lost the copies in a suspect leaf, although it had
+// acknowledged them. By the time the leaf is ready for repair, all operations that counted these acknowledgements have
+// ended. So if other nodes store the same record later, the lost copies must not count towards its quorum.
 func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
 	marked := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -263,8 +263,8 @@ func (w *world) noteClearedBeforeCrash(n *node) {
 	}
 }
 
-// checkCleared records that a leaf was cleared as soon as the store shows it. The callback of ClearSuspect may come too
-// late for that, because the store runs the callbacks of one batch in any order.
+// checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect
+// could be too late, because the store runs the callbacks of one batch in any order.
 func (w *world) checkCleared(n *node, at inventory.Suspect) {
 	if n.clearing[at] && !n.store.Doubted(at) {
 		n.clearing[at] = false

@@ -32,8 +32,8 @@ func (w *world) newTarget() {
 	w.logf("the target sets are %v", w.target.Sets)
 }
 
-// advance has a node collect the reports of all nodes and publish the next table. Several nodes may do so at the same
-// time.
+// advance makes a node collect the progress reports of all nodes and publish the next table. Several nodes may do so at
+// the same time.
 func (w *world) advance(n *node) {
 	now, target, reports, impatient := w.tableOf(n), w.target, map[ring.NodeID]bool{}, w.percent(20)
 	p := &ring.Progress{Up: func(id ring.NodeID) bool { return reports[id] }, Gone: func(id ring.NodeID) bool { return !reports[id] && impatient }}
@@ -73,7 +73,7 @@ func (w *world) advance(n *node) {
 }
 
 // checkTakeover checks the next holders in a joint set at the moment when they take over. A majority must hold the
-// newest chosen record of each key. And no node that joined may hold anything from before it joined.
+// newest chosen record of each key. Also, each new holder must have discarded any copies that it had before it joined.
 func (w *world) checkTakeover(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {
@@ -98,7 +98,7 @@ func (w *world) checkTakeover(part int, s ring.Set) {
 }
 
 // discardOld makes a node discard its leftover copies of the partitions that it is joining. The node answers no
-// questions about these partitions until it uses the new table.
+// requests for these partitions until it uses the new table.
 func (w *world) discardOld(n *node, t *ring.Table, then func(error)) {
 	left, failed := 1, error(nil)
 	end := func(err error) {
@@ -161,7 +161,7 @@ func (w *world) release(n *node) {
 	}
 }
 
-// verify has a node compare its copies of moving partitions with another node's.
+// verify makes a node compare its copies of moving partitions with those of another node.
 func (w *world) verify(n *node) {
 	if n.verifying {
 		return
@@ -285,7 +285,7 @@ func (w *world) finishMoves() {
 		return
 	}
 	if len(w.profile.sizes) > 1 {
-		w.mute = 0 // a majority of two nodes needs both
+		w.mute = 0 // every node must answer now, because a set of two needs both for a majority
 	}
 	over, limit := false, w.now+settleLimit
 	var again func()

@@ -66,7 +66,8 @@ func (w *world) deliver(from, to *node, do func()) {
 	if w.profile.gossip {
 		heard, tell := from.clock.Time(w.wallClock(from)), do
 		do = func() {
-			// Ignore a sender's clock that is too far ahead. Only timestamps in the message itself can get it refused.
+			// If the sender's clock is too far ahead, ignore it and deliver the message anyway. Only the protocol's own
+			// timestamps can cause a message to be refused.
 			_ = to.clock.Merge(heard, w.wallClock(to))
 			tell()
 		}

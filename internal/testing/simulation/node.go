@@ -24,24 +24,24 @@ type node struct {
 	up           bool
 	life         int           // start number: grows with each start
 	clockOffset  time.Duration // error of its wall clock
-	skipped      time.Duration // the part of world.skipped that its wall clock has followed
-	skewed       bool          // its clock was further ahead than other nodes accept
+	skipped      time.Duration // how far its wall clock has jumped during absences; see absence.go
+	skewed       bool          // its clock jumped so far ahead that other nodes reject its timestamps
 	disk         *disktest.Disk
 	image        image                       // an earlier state of its disk
 	diskLife     int                         // the newest start number on its disk
 	excluded     bool                        // it restarted with an outdated disk, and may never rejoin
 	fullUntil    time.Duration               // its disk has no room until then
 	slowUntil    time.Duration               // its messages and syncs are slow until then
-	diskTable    int                         // the number of the table on its disk
+	diskTable    int                         // the epoch of the ring table on its disk
 	purged       map[*checker]register.Stamp // tombstones that it purged; kept across restarts
 	removing     map[*checker]register.Stamp // ballots of tombstones and damaged copies that it may have removed
 	readFailed   map[string]bool             // files whose read has failed once
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
 	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
-	clearing     map[inventory.Suspect]bool  // suspect leaves that may already be durably marked as trusted
+	clearing     map[inventory.Suspect]bool  // leaves whose suspect mark is being removed, and may be gone already
 	away         bool                        // it reaches no node, and no node reaches it
-	clockStopped bool                        // its wall clock stands still while world.skipped grows
+	clockStopped bool                        // its wall clock does not jump with the others during an absence
 	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards
 	cut          [nodesMax + 1]bool
 	slow         [nodesMax + 1]bool // by node: messages to it are lost (cut) or late (slow)
@@ -59,7 +59,7 @@ type node struct {
 	turns          map[*checker]*turn    // writes that this node coordinates
 	lineage        *coordinator.Lineage
 	begunHandOvers map[handOver]bool // forwarded writes that it has already started
-	table          int               // the number of the table that it serves with
+	table          int               // the epoch of the ring table that it uses
 	learning       bool              // it is fetching a newer table
 	closed         [partCount]bool   // by partition: it is joining the partition, and gives no answers yet
 	moves          repair.Verification
@@ -225,8 +225,8 @@ func (w *world) diskError(n *node, op, name string) error {
 	return nil
 }
 
-// readError makes the read of a key file fail once. It does so for a minority of the copies at most, because a write at
-// that moment treats the copy as damaged.
+// readError makes the read of a key file fail once. A write that meets this error treats the copy as damaged. So
+// readError affects at most a minority of a key's copies.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tampering > 0 || n.readFailed[name] {
@@ -241,8 +241,7 @@ func (w *world) readError(n *node, name string) error {
 	return syscall.EIO
 }
 
-// periodicWork raises a node's ceiling and its floor, the time up to which it refuses all ballots. It also purges the
-// tombstones that are due.
+// periodicWork raises a node's ceiling and floor. It also purges the tombstones that are due.
 func (w *world) periodicWork(n *node) {
 	now := n.clock.Time(w.wallClock(n))
 	n.acceptor.Tick(now)
@@ -259,7 +258,7 @@ func (w *world) periodicWork(n *node) {
 	}
 }
 
-// raise makes a ceiling above t durable and then runs the callback, with an error if the raise failed.
+// raise durably raises the node's ceiling above t, and then passes nil or the error to the callback.
 func (w *world) raise(n *node, t register.Time, then func(error)) {
 	if n.acceptor.Covers(t) {
 		then(nil)
@@ -298,7 +297,7 @@ func (w *world) raise(n *node, t register.Time, then func(error)) {
 }
 
 // stamp takes a new stamp from the node's clock, later than the given time. It runs the callback once the durable
-// ceiling covers the stamp.
+// ceiling is above the stamp.
 func (w *world) stamp(n *node, above register.Time, then func(register.Stamp, error)) {
 	if err := n.clock.Merge(above, w.wallClock(n)); err != nil {
 		w.counts.fault(skewRefused)

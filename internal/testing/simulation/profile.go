@@ -12,6 +12,8 @@ import (
 type profile struct {
 	name string
 
+	// keys is the number of keys that the clients use. cold is the number of extra keys, which are written only once,
+	// before the faults start.
 	nodes, replicas, keys, cold int
 	clients, operations         int           // the number of clients; the number of operations per client
 	think                       time.Duration // the longest pause between two operations of a client
@@ -21,7 +23,7 @@ type profile struct {
 	gossip                bool // all messages carry the sender's time, even where the protocol does not need it
 	drop, duplicate, late int  // rates of lost, duplicated and late messages
 	lateMax               time.Duration
-	sync, syncLate        time.Duration // the longest sync, and the longest slow one
+	sync, syncLate        time.Duration // the maximum durations of a normal sync and of a slow sync
 	slowSync              int           // rate of slow syncs
 	roundLimit            time.Duration
 	// ahead is how far beyond its clock a node raises its ceiling, the durable upper bound on its ballots.
@@ -29,35 +31,35 @@ type profile struct {
 	segment int64 // entries in a journal segment
 	// staged is the rate of values that are staged at the replicas instead of being sent with the accept.
 	staged int
-	// turns is the maximum number of coordinators that one write tries. otherCoordinator is the percentage of these
-	// attempts that go to a random node instead of the first live replica.
+	// turns is the maximum number of coordinators that one write is offered to. otherCoordinator is the chance, in
+	// percent, that a random node is picked as coordinator instead of the first live replica.
 	turns, otherCoordinator int
 	wait                    time.Duration // the longest wait for a coordinator
-	interrupts              int           // rate of proposals that a crash or stall of the coordinator interrupts
+	interrupts              int           // rate of proposals during which the coordinator crashes or stalls
 	crashSoon               int           // rate of crashes shortly after a node has promised or stored something
 	faults                  time.Duration // average time between two faults; 0 disables them
 	list                    []fault       // the faults to choose from; listing one twice makes it twice as likely
-	stall                   time.Duration // the longest stall, except for stalls that last to the end
+	stall                   time.Duration // the longest pause of a node, apart from the fault stallForGood
 	jump                    time.Duration // the largest jump of a wall clock
-	skewedClocks            bool          // some clocks jump further ahead than other nodes accept
+	skewedClocks            bool          // some clocks jump so far ahead that other nodes reject their timestamps
 	repairs                 time.Duration // average time between two repairs of stale copies; 0 disables them
 	// purges is the average time between two attempts to purge a tombstone. mends is the average time between two
-	// repairs of damaged copies. 0 disables either.
+	// repairs of damaged copies. A value of 0 disables that activity.
 	purges, mends time.Duration
 	repairStall   int // rate of repairs and purges that stall before they act
-	// window is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor. The lag is
-	// at most register.Window, which also applies if window is 0.
+	// window is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor.
+	// register.Window is both the maximum lag and the default, used if window is 0.
 	window time.Duration
-	wipes  int           // rate of crashes after which the disk is empty or an older one
+	wipes  int           // rate of crashes after which the disk is wiped or rolled back
 	moves  time.Duration // average time between two steps of partition moves; 0 disables moves
-	sizes  []int         // how many nodes a partition may have, while partitions move
-	epochs time.Duration // average time between two epochs; 0: there is one epoch
+	sizes  []int         // the possible sizes of the replica set that a partition moves to
+	epochs time.Duration // average time between two epochs; if 0, only moves change the epoch
 	// tampering is the rate at which a key's file vanishes or reverts soon after a write. It is also the rate of
 	// crashes after which files are tampered with.
 	tampering      int
 	leaves         int // number of digest leaves that the keys share; if 0, each key has its own
 	damages        int // chance, every 30 ms, that a copy is damaged
-	majorityDamage int // chance that a copy is damaged even if that leaves no intact majority
+	majorityDamage int // chance that damage is allowed even if it leaves a key without an intact majority
 	diskErrors     int // rate of failing disk calls
 	// Most downtimes after a crash last at most downFirst. The others last at most downMax.
 	downFirst, downMax time.Duration
@@ -134,12 +136,12 @@ var profiles = []struct {
 		p.late, p.lateMax, p.faults, p.roundLimit, p.replicas = 100, 150*time.Millisecond, 0, 100*time.Millisecond, 3
 		p.crashSoon, p.interrupts = pick(r, 0, 20), pick(r, 0, 50)
 	}},
-	{"repair", func(r *rand.Rand, p *profile) { // repairs send states that clients are changing
+	{"repair", func(r *rand.Rand, p *profile) { // repairs race with client writes to the same key
 		p.repairs, p.repairStall, p.keys, p.think = pick[time.Duration](r, 3, 10, 30)*time.Millisecond, pick(r, 0, 200), 1, pick[time.Duration](r, 2, 10)*time.Millisecond
 		p.late, p.drop, p.lateMax, p.replicas, p.clients = pick(r, 100, 300), pick(r, 30, 80, 150), 150*time.Millisecond, pick(r, 3, 5), 5
 		p.otherCoordinator, p.roundLimit, p.slowSync, p.faults = 100, 100*time.Millisecond, 0, pick[time.Duration](r, 0, 300)*time.Millisecond
 	}},
-	{"clocks", func(r *rand.Rand, p *profile) { // wall clocks jump by hours, and sometimes further than other nodes accept
+	{"clocks", func(r *rand.Rand, p *profile) { // wall clocks jump by hours, sometimes beyond the allowed skew
 		p.list, p.faults, p.jump = []fault{jumpOne, jumpOne, crashOne, stallOne}, 30*time.Millisecond, 20*time.Hour
 		p.skewedClocks, p.nodes, p.damages, p.wipes = r.IntN(2) == 0, 5+r.IntN(3), 0, 0
 	}},
@@ -253,7 +255,8 @@ var profiles = []struct {
 	}},
 }
 
-// movesProfile makes partitions move. Disks lose no data, so only moves can cause a loss.
+// movesProfile makes partitions move. It disables the faults that destroy durable data, so any data loss must come from
+// a move.
 func movesProfile(r *rand.Rand, p *profile) {
 	ms := time.Millisecond
 	p.moves, p.sizes, p.replicas, p.nodes = pick[time.Duration](r, 30, 100)*ms, []int{3}, 3, 4+r.IntN(2)

@@ -163,8 +163,8 @@ func (p *proposer) ask(m register.Message) {
 	}, func() { p.deliver(m, register.Answer{}, errUnreachable) })
 }
 
-// onTheWire removes what replicas do not send each other: the bytes of values and, in the answer to a Look, everything
-// but ballot, version and kind.
+// onTheWire strips an answer down to what is sent over the network. The value's bytes are always removed. The answer to
+// a Look keeps only the record's ballot, version and kind.
 func onTheWire(m *register.Message, a *register.Answer) {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if m.Phase == register.Look {

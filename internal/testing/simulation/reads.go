@@ -10,7 +10,7 @@ import (
 // Limits of reads, as in package coordinator.
 const (
 	fetchesMax = 4               // maximum attempts of a read if the value keeps changing before it is fetched
-	forwards   = 3               // replicas that a read is forwarded to, one after the other
+	forwards   = 3               // maximum attempts to forward a read to a replica
 	getLimit   = 2 * time.Second // time limit for one forwarded read
 )
 

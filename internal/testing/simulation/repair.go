@@ -13,7 +13,8 @@ import (
 // replicas hold. Each job may stall between gathering information and acting on it.
 //
 // The simulation picks the copies to repair at random. The product finds them through hints (notes about missed writes)
-// and comparison rounds. These affect only how soon a copy is repaired, so they are left to package virtual.
+// and comparison rounds. Hints and rounds affect only how soon a copy is repaired, so package virtual tests them
+// instead.
 
 const (
 	backgroundMax = 150              // maximum number of background jobs of each kind in one run
@@ -89,13 +90,13 @@ func (w *world) background() {
 	}
 }
 
-// repairAny has a node repair a random copy.
+// repairAny makes node n repair a random copy.
 func (w *world) repairAny(n *node) {
 	c := pick(w.rng, w.checkers...)
 	w.repair(n, c, pick(w.rng, c.members...))
 }
 
-// repair has a node bring a replica's copy of a key up to date. In the product, a node repairs its own copy after a
+// repair makes node n update the given holder's copy of a key. In the product, a node repairs its own copy after a
 // comparison round, and another node's copy after a hint.
 func (w *world) repair(n *node, c *checker, holder ring.NodeID) {
 	w.counts.Repairs++

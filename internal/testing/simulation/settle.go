@@ -69,7 +69,7 @@ func (w *world) available(part int) []ring.NodeID {
 	return slices.DeleteFunc(slices.Clone(w.newest().Sets[part].Current), func(id ring.NodeID) bool { return w.node(id).excluded || w.node(id).skewed })
 }
 
-// unsettled names something that is still to be done, or returns "".
+// unsettled returns a reason why the cluster has not converged yet, or "" if it has.
 func (w *world) unsettled() string {
 	for part := range partCount {
 		ids := w.available(part)

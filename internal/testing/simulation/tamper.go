@@ -12,10 +12,10 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// Tampering removes key files at a node, or puts older ones back. The product guarantees nothing about such a key until
-// a scrub (a background check of all key files) has covered its leaf. Until then, requests for the key wait at the
-// simulated node (see node.unscrubbed and node.awaitingScrub). After the scrub, the node must not present the missing
-// or outdated copy as valid.
+// Tampering removes key files at a node, or replaces them with older versions. The product guarantees nothing about
+// such a key until a scrub (a background check of all key files) has covered its leaf. Until then, requests for the key
+// wait at the simulated node (see node.unscrubbed and node.awaitingScrub). After the scrub, the node must not present
+// the missing or outdated copy as valid.
 
 // An oldFile is an earlier version of a key file.
 type oldFile struct {
@@ -88,8 +88,8 @@ func (w *world) files(n *node, c *checker) (paths []string) {
 }
 
 // tamper damages, removes or reverts the file of a key. The arguments ballot and kind describe the record in that file.
-// Tampering makes the node distrust all keys in the same leaf. So tamper acts only if each of them keeps a majority of
-// trusted copies.
+// Tampering makes the node distrust all keys in the same leaf. So tamper acts only if each of these keys keeps a
+// majority of trusted copies.
 func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register.Kind) {
 	if !w.expendable(n, c) {
 		return
@@ -167,8 +167,8 @@ func (w *world) doubtful(n *node, c *checker) bool {
 			return true
 		}
 	}
-	// A record that waits for writeback may have lost its staged bytes. The store finds out only when it writes the
-	// key's file.
+	// If a record's key file is not written yet, its staged bytes may be lost without the store knowing. The store
+	// finds out only when it writes the file.
 	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.Filed(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}
@@ -205,13 +205,13 @@ func (w *world) scrub(n *node) {
 		return
 	}
 	n.scrubbing, n.scrubAgain = true, false
-	// The ballots that the node held when the scrub reached the partition. A key that is written after that moment has
-	// to wait for the next scrub.
+	// This map holds the ballot of each tampered key at the moment when the scrub reaches its partition. A key that is
+	// written after that moment has to wait for the next scrub.
 	var ahead map[*checker]register.Stamp
 	w.runTask(n, n.store.Scrub(func(part int) {
 		ahead = make(map[*checker]register.Stamp)
 		for _, c := range w.checkers {
-			// A record that waits for writeback may still turn out to have lost its bytes.
+			// Skip records whose key file is not written yet: their staged bytes may still turn out to be lost.
 			if n.unscrubbed[c] && c.part == part && n.store.Filed(c.key) {
 				ahead[c] = n.durable[c]
 			}

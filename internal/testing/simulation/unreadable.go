@@ -41,7 +41,7 @@ func (w *world) rewrite(c *checker, limit time.Duration, then func()) {
 	a := w.newOp(49, c, pick(w.rng, put, put, del), nil)
 	a.then = func() {
 		switch {
-		case a.result == done: // 'nothing to delete' does not count: the copies that said so may be damaged on disk
+		case a.result == done: // 'nothing to delete' is not enough: it may leave damaged copies on disk
 			then()
 		case w.now > limit:
 			w.fail("%s cannot be rewritten although all faults are over: %v", c.key, a)

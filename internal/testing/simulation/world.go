@@ -12,7 +12,7 @@ import (
 // Limits of one run.
 const (
 	eventsMax      = 4_000_000        // a run with more events is taken to be stuck
-	linger         = 3 * time.Second  // extra wait for work in flight, after the faults and the longest delay
+	linger         = 3 * time.Second  // margin added to the wait for delayed messages and syncs after the faults
 	endOfTime      = 400 * time.Hour  // limit of simulated time
 	finalReadLimit = 30 * time.Second // time limit for a read after the faults
 	workPeriod     = 1 * time.Second  // interval of a node's periodic work
@@ -21,7 +21,7 @@ const (
 	reserve       = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
 	era           = 1_000_000_000 // seconds since 1970 at which simulated time begins
-	partCount     = 2             // partitions
+	partCount     = 2             // the number of partitions
 )
 
 // A world is one run: a cluster, its clients and all that happens to it.
@@ -35,14 +35,14 @@ type world struct {
 	nodes    []*node       // node number i is nodes[i-1]
 	checkers []*checker    // by key
 	tables   []*ring.Table // the table of epoch i is tables[i-1]
-	target   *ring.Table   // where partitions move to
-	mute     ring.NodeID   // this node ignores requests to compare moving partitions; 0 means no node
+	target   *ring.Table   // the placement that partitions are moving towards
+	mute     ring.NodeID   // a node that ignores requests to compare moving partitions, or 0 for none
 
 	healed        bool // the faults are over
 	activeClients int  // clients that are not done
 	clock         int64
 	history       []*clientOp
-	writes        map[register.Stamp]*clientOp // writes by their operation
+	writes        map[register.Stamp]*clientOp // all writes, indexed by operation ID
 	violation     string                       // the first invariant that was violated
 	counts        Counts
 

@@ -26,7 +26,7 @@ type client struct {
 	*world
 	id   int
 	rng  *rng
-	next uint64                  // number of its next value
+	next uint64                  // counter from which it numbers its values
 	seen map[key.Key]observation // what it last saw of each key
 }
 
@@ -249,7 +249,7 @@ type upload struct {
 	*client
 	rest  []byte
 	pause time.Duration // the longest pause before each Read
-	ends  int           // bytes after which the upload is aborted; negative: never
+	ends  int           // bytes left until the upload is aborted, or -1 if it is not to be aborted
 }
 
 func (c *client) upload(b []byte) io.Reader {

@@ -8,14 +8,14 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// A slowDisk is a simulated disk with latency. If a call finds that the simulated host has crashed, it ends the node's
-// process.
+// A slowDisk is a simulated disk with latency. When a disk call fails with a simulated crash, the slowDisk ends the
+// node's process.
 type slowDisk struct {
 	*disktest.Disk
 	life *life
 }
 
-// begins runs at the start of a disk call, and blocks while the node is frozen.
+// begins is a hook that runs at the start of a disk call, and blocks while the node is frozen.
 func (d *slowDisk) begins() { d.life.stand(d.life.ctx) }
 
 // turns simulates the latency of a sync.
@@ -30,7 +30,8 @@ func (d *slowDisk) turns() {
 	d.life.pause(d.life.rng.within(most))
 }
 
-// ends runs at the end of a disk call. It crashes the node if the node's host has just crashed.
+// ends is a hook that runs at the end of a disk call. If err reports a simulated crash, the hook ends the node's
+// process.
 func (d *slowDisk) ends(err error) error {
 	if errors.Is(err, disktest.ErrCrashed) && d.life.serving.Load() && d.life.machine.crash(d.life, true) {
 		d.life.counts.one("nodes that end at a call to the disk")

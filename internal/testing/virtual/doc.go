@@ -1,20 +1,20 @@
-// Package virtual runs whole clusters of the product's concurrent code under random faults. That code drives the pure
-// state machines, and consists of the coordinators, replicas, repairers and stores. It includes hedged requests,
-// deadlines, takeovers and the staging of values. The stores run on simulated disks.
+// Package virtual runs whole clusters of the product's concurrent code under random faults. That code consists of the
+// coordinators, replicas, repairers and stores, which drive the protocol's state machines. The runs cover hedged
+// requests, deadlines, takeovers and the staging of values. The stores run on simulated disks.
 //
 // Package simulation drives the state machines one event at a time. Here the goroutines run as they do in a node, in a
 // bubble of testing/synctest. Time in the bubble passes only while all goroutines wait, so hours of delays take
 // seconds.
 //
 // An in-memory network connects the nodes (network.go, link.go). Messages are late, lost or duplicated, and links are
-// cut in one direction or both. Nodes notice each other's silence after peer.DownAfter. Nodes are killed or lose their
-// power, also during recovery, and restart from their disks. They freeze for longer than every time limit. Their clocks
-// are skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use different timeouts
+// cut in one direction or both. Nodes notice each other's silence after peer.DownAfter. Nodes are killed or lose power,
+// even during recovery, and restart from their disks. They freeze for longer than every time limit. Their clocks are
+// skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use different timeouts
 // (clients.go, faults.go).
 //
 // Porcupine checks that the clients' history is linearizable. When the faults are over, the cluster must converge:
-// every node can read every key, all copies are equal, nothing is left in staging, and no node is still working
-// (rest.go). No goroutine may leak.
+// every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle (rest.go). No
+// goroutine may leak.
 //
 // The random seed determines each client's load, the faults and their times, and each network path's sequence of random
 // numbers. It does not determine the order in which goroutines run and draw these numbers. So a seed that failed once
@@ -22,6 +22,6 @@
 //
 // Two things differ from a real node. First, a frozen node blocks only when it uses its disk, clock, network or
 // clients. Until then its goroutines keep running, and its timers still fire. Second, a starting node does not ask a
-// majority whether its data directory is up to date. Package node makes that check, but here no disk is ever replaced
-// by an older one.
+// majority whether its data directory is up to date. That check, made by package node, is not needed here, because no
+// disk is ever replaced by an older one.
 package virtual

@@ -29,8 +29,8 @@ type machine struct {
 	full  atomic.Bool          // its disk is full
 	lives atomic.Uint64
 
-	mu    sync.Mutex    // guards the field still
-	still chan struct{} // closed when the node continues; nil while it is not frozen
+	mu    sync.Mutex    // guards the field below
+	still chan struct{} // non-nil while the node is frozen; closed when it resumes
 }
 
 // standStill freezes the node for a while.
@@ -81,7 +81,7 @@ type life struct {
 	work     sync.WaitGroup // the goroutines that life.serve starts
 }
 
-// stand waits while the node is frozen, at most until ctx or the life ends.
+// stand blocks while the node is frozen. It returns early if ctx or the node's process ends.
 func (l *life) stand(ctx context.Context) {
 	l.mu.Lock()
 	gate := l.still

@@ -33,7 +33,7 @@ func (l link) Ready() bool { return l.Up() }
 func (l link) KeepsLineage() bool { return true }
 
 // exchange runs handler at the other node and waits for the answer. The boolean result reports whether the request was
-// sent, in which case handler may have started even if err is not nil. If mayDuplicate is true, the request may arrive
+// sent. If it was, handler may have started even if err is not nil. If mayDuplicate is true, the request may arrive
 // twice. An answer that is lost or no longer awaited is passed to discard, which may be nil.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.stand(ctx)
@@ -152,8 +152,8 @@ func wired(a register.Answer) register.Answer {
 	return a
 }
 
-// crossed returns an error as it comes off the wire. It strips register.ErrUnreachable, because a node that the remote
-// side could not reach may still be reachable from here.
+// crossed returns an error as it comes off the wire. The result no longer matches register.ErrUnreachable. That error
+// is about a third node, which the remote side could not reach but the caller perhaps can.
 func crossed(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err
@@ -216,7 +216,7 @@ type given struct {
 
 func (l link) copied(ctx context.Context, read func(context.Context, *life) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
 	got, _, err := exchange(ctx, l, false, func(ctx context.Context, s *session) given {
-		// The other node keeps the value open until it is closed here, or the session ends.
+		// The other node keeps the value open until the caller closes it, or the session ends.
 		open, cancel := context.WithCancel(s.ctx)
 		stop := context.AfterFunc(ctx, cancel)
 		rec, body, err := read(open, s.to)

@@ -88,7 +88,7 @@ func (y *way) drop(s *session) {
 	}
 }
 
-// reset ends all sessions of a node, as its host does when its process ends.
+// reset ends all sessions of a node, as the kernel does when a process exits.
 func (w *world) reset(of *machine) {
 	for _, y := range w.ways {
 		if s := y.session.Load(); s != nil && (y.from == of || y.to == of) {
@@ -110,7 +110,7 @@ func (y *way) fate() (delay time.Duration, lost bool) {
 	return delay, lost
 }
 
-// travel waits for a message's delay, and reports whether the message arrives.
+// travel simulates the network delay for one message, and reports whether the message arrives.
 func (s *session) travel(y *way, lost string) bool {
 	delay, gone := y.fate()
 	switch {
@@ -126,8 +126,8 @@ func (s *session) travel(y *way, lost string) bool {
 	return true
 }
 
-// flows waits for the delay of one piece of a stream. The piece is never lost, but waits while the path is cut. The
-// result is false if the session ends.
+// flows simulates the network delay for one chunk of a stream. The chunk is never lost, but waits while the path is
+// cut. The result is false if the session ends.
 func (s *session) flows(y *way) bool {
 	delay, _ := y.fate()
 	for s.wait(delay) {

@@ -12,15 +12,15 @@ type profile struct {
 	span                           time.Duration // how long the load lasts
 	think                          time.Duration // the longest pause between two operations of a client
 	kinds                          []history.Kind
-	long                           int // rate of values that have to be staged
+	long                           int // rate of values that are long enough to need staging
 	slow, broken                   int // rates of slow and of aborted uploads
 	hangUp                         int // rate of clients that hang up early
 
-	delay, lateMost   time.Duration // the longest delay of a message, and of a late one
-	late, lost, twice int
+	delay, lateMost   time.Duration // the maximum delays of a normal message and of a late message
+	late, lost, twice int           // rates of late, lost and duplicated messages
 	cutOff            int           // rate at which a value's stream breaks, per chunk
 	reset             int           // rate of forwarded writes during which the connection is lost
-	sync, syncLate    time.Duration // the longest sync, and the longest slow one
+	sync, syncLate    time.Duration // the maximum durations of a normal sync and of a slow sync
 	slowSync          int
 
 	faults     time.Duration // average time between two faults

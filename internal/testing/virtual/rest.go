@@ -14,8 +14,8 @@ import (
 // Time limits for the cluster to converge after the faults.
 const (
 	equalLimit = 5 * time.Minute
-	clearLimit = 15 * time.Minute // to remove values that were staged by nodes that then died
-	lookLimit  = 20 * time.Second // to read one key at one node
+	clearLimit = 15 * time.Minute // for removing staged values that crashed nodes left behind
+	lookLimit  = 20 * time.Second // for reading one key at one node
 )
 
 // rest runs after the faults. It checks that the cluster converges: all keys are readable, all copies are equal and
@@ -36,8 +36,8 @@ func (w *world) rest() {
 	w.until(equalLimit, w.atWork)
 }
 
-// until polls the callback, which describes a remaining problem, until it returns "". The run fails if that takes
-// longer than limit.
+// until polls the callback and returns once its result is "". Any other result describes a remaining problem. The run
+// fails if that takes longer than limit.
 func (w *world) until(limit time.Duration, problem func() string) {
 	began := time.Now()
 	for {
@@ -119,7 +119,7 @@ func (w *world) unclear() string {
 	return ""
 }
 
-// atWork names a node that is still working.
+// atWork returns a description of a node that is still busy.
 func (w *world) atWork() string {
 	for _, s := range w.machines {
 		n := s.life.Load()

@@ -41,7 +41,7 @@ type world struct {
 	machines []*machine
 	rotten   *machine // the only node whose files get corrupted
 	ways     []*way
-	doubts   []atomic.Int64 // the number of unknown outcomes per key slot; see keyAt
+	doubts   []atomic.Int64 // counts unknown outcomes, so that keyAt knows when to switch to a fresh key
 	tick     atomic.Int64   // the clients' shared logical clock
 	over     atomic.Bool    // the faults are over
 
