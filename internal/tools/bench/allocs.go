@@ -8,8 +8,9 @@ import (
 
 const allocConns = 32
 
-// allocs compares how many objects a request allocates in the bare server and in the daemon. Reading the counter also
-// allocates, but that is negligible next to several seconds of requests.
+// allocs compares how many objects a request allocates in the daemon and in the bare server, a minimal HTTP server that
+// serves as the baseline. Reading a server's allocation counter also allocates, but that is negligible next to several
+// seconds of requests.
 func (b *bench) allocs(ctx context.Context) error {
 	bare, err := b.startBare(ctx, sharedKeys)
 	if err != nil {

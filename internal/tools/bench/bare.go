@@ -18,7 +18,7 @@ import (
 )
 
 // serveBare implements 'bench bare', the minimal HTTP server that the daemon is compared with. GET reads a file, and
-// POST discards the body. A second port shows how many objects the server has allocated.
+// POST discards the body. On a second port, /metrics reports how many objects the server has allocated.
 func serveBare(args []string) error {
 	flags := flag.NewFlagSet("bare", flag.ContinueOnError)
 	port := flags.Int("port", 0, "")

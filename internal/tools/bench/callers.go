@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A caller sends one request after the other through a blocking client library. Each caller plays the role of one
-// connection in the epoll-based generator.
+// A caller sends one request after the other through a blocking client library. It is the counterpart of one connection
+// of the default load generator (see load.go), which uses raw sockets.
 type caller struct {
 	load
 	request   func(ctx context.Context, key string) error
@@ -19,8 +19,8 @@ type caller struct {
 	latencies []time.Duration
 }
 
-// runCallers runs the load with l.Conns concurrent callers. newSender(i) returns the function with which caller i sends
-// a request for a key.
+// runCallers runs the load with l.Conns concurrent callers. Caller i sends its requests with the function that
+// newSender(i) returns.
 func (l load) runCallers(ctx context.Context, newSender func(i int) func(ctx context.Context, key string) error) (result, error) {
 	callers := make([]*caller, l.Conns)
 	var sent atomic.Int64

@@ -21,9 +21,9 @@ type operation struct {
 
 // operations returns the kinds of request to measure.
 //
-// The round trips for etcd are derived as follows. Two thirds of the clients talk to a follower, which
-// forwards puts and linearizable reads to the leader. The leader needs one round trip for a put, and one for all
-// linearizable reads that wait at that moment (Raft, section 6.4).
+// The round trips for etcd are derived as follows. Two thirds of the clients talk to a follower, which forwards puts
+// and linearizable reads to the leader. Forwarding costs one round trip. The leader then needs one round trip to its
+// followers, for a put as well as for a linearizable read. Concurrent reads share that round trip (Raft, section 6.4).
 func operations() []operation {
 	const handedOn = float64(nodes-1) / nodes
 	return []operation{
@@ -33,9 +33,10 @@ func operations() []operation {
 	}
 }
 
-// cluster compares three nodes with three members of etcd and with the bare server. All servers keep running, but only
-// one system (a "side") is under load at a time. Unlike HTTP/1.1, etcd's client can multiplex many callers over one
-// connection. So etcd is measured twice: with shared connections, and with one connection per caller.
+// cluster compares three nodes with three members of etcd and with the bare server, a minimal HTTP server. All servers
+// keep running, but only one system (a "side") is under load at a time. Unlike HTTP/1.1, etcd's client can multiplex
+// many callers over one connection. So etcd is measured twice: with shared connections, and with one connection per
+// caller.
 func (b *bench) cluster(ctx context.Context) error {
 	alone, etcd, estorajed := &side{name: "bare", metrics: bareMetrics()}, &side{name: "etcd", metrics: etcdMetrics()}, &side{name: "estorajed", metrics: clusterMetrics()}
 	for _, s := range []*side{alone, etcd, estorajed} {
@@ -111,7 +112,7 @@ func (b *bench) threeNodes(ctx context.Context, name string, flags ...string) (s
 }
 
 const explanation = `All servers share one core. The load generator has another, because etcd's client needs more processor time and must not take it from the servers. One system is under load at a time.
-Every node's metrics are read once a second, and the daemon's spans (1 % of its traces) go to a collector; these observers run beside the generator.
+Every node's metrics are read once a second, and the daemon's spans (1 % of its traces) go to a collector; the scraper and the collector share the generator's core.
 etcd is measured with its Go client in two ways. In "etcd", all callers share one connection per member. In "etcd apart", each caller has its own, so
 that etcd has as many connections as the other systems. Where a cell has four figures, they are for the bare handler, etcd, etcd apart and estorajed.
 
@@ -157,7 +158,7 @@ type showing struct {
 // price returns the mean cost of the given kind per request.
 func (s showing) price(kind int) float64 { return s.costs[kind] / float64(s.requests) }
 
-// match runs the interleaved rounds of one operation.
+// match measures one operation over several rounds. In each round, it puts the sides under load one after the other.
 func (b *bench) match(ctx context.Context, op operation, conns int, sides []*side) ([]showing, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: b.length}
 	for _, s := range sides {
@@ -204,7 +205,7 @@ func speeds(shown []showing) string {
 	for _, values := range []func(showing) float64{
 		func(s showing) float64 { return median(s.p50s) },
 		func(s showing) float64 { return median(s.p99s) },
-		func(s showing) float64 { return median(s.rates) * s.price(cpuMillis) / 10 }, // 1000 ms per second are 100 %
+		func(s showing) float64 { return median(s.rates) * s.price(cpuMillis) / 10 }, // CPU ms per second, as percent
 		func(s showing) float64 { return 100 * median(s.busy) },
 	} {
 		cells = append(cells, each(shown, "%.0f", values))

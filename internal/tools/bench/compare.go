@@ -22,7 +22,8 @@ func (b *bench) get(ctx context.Context) error { return b.compare(ctx, http.Meth
 // post compares writes.
 func (b *bench) post(ctx context.Context) error { return b.compare(ctx, http.MethodPost) }
 
-// compare runs interleaved rounds of one method against the bare server and the daemon, for each number of connections.
+// compare measures one HTTP method on the daemon and on the bare server, a minimal HTTP server that serves as the
+// baseline. It prints one table row for each number of connections.
 func (b *bench) compare(ctx context.Context, method string) error {
 	bare, err := b.startBare(ctx, sharedKeys)
 	if err != nil {
@@ -47,7 +48,7 @@ func (b *bench) compare(ctx context.Context, method string) error {
 	return nil
 }
 
-// duel runs l against the bare server and the daemon in turn, and returns one row of the table.
+// duel runs the load l against the bare server and the daemon in turn, and returns one row of the table.
 func (b *bench) duel(ctx context.Context, l load, bare *bare, d *harness.Daemon) (string, error) {
 	atBare, atDaemon := l, l
 	atBare.Port, atDaemon.Port = bare.port, d.Ports.API
@@ -91,12 +92,12 @@ func (b *bench) duel(ctx context.Context, l load, bare *bare, d *harness.Daemon)
 
 // rounds holds the results of one server.
 type rounds struct {
-	rates, p50s, p99s, busy []float64 // per round; latencies in microseconds
-	requests                int       // in all rounds
+	rates, p50s, p99s, busy []float64 // one element per round; latencies are in microseconds
+	requests                int       // total of all rounds
 	syncs                   float64
 }
 
-// add records one round. It takes the return values of bench.load, and passes an error on.
+// add records one round. Its arguments are the results of bench.load. If err is not nil, add only returns err.
 func (r *rounds) add(got result, err error) error {
 	if err != nil {
 		return err

@@ -10,17 +10,19 @@ import (
 
 // A cpuComparison holds the CPU time per request of several clusters (sides). The first side is the baseline.
 type cpuComparison struct {
-	requests int         // per side and round
+	requests int         // number of requests that each side gets in each round
 	costs    [][]float64 // milliseconds per request, by side and round
 }
 
-// compareCPU loads the sides in turn. In each round, every side gets a load that lasts about as long as length. The
-// comparison must resolve differences of a few percent, so it reduces three sources of error:
+// compareCPU measures each side's CPU time per request. In each round, it puts the sides under load one after the
+// other, each for about loadDuration. The comparison must resolve differences of a few percent, so it reduces three
+// sources of error:
 //
-//   - The machine's speed drifts. So only sides of the same round are compared.
-//   - Some work is periodic, such as checkpoints. So all sides get the same number of requests, which keeps them in step.
+//   - The machine's speed drifts. So only measurements from the same round are compared.
+//   - Some work is periodic, such as checkpoints. So all sides get the same number of requests, and do that
+//     work in the same rounds.
 //   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
-func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rounds int, length time.Duration) (cpuComparison, error) {
+func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round
@@ -28,7 +30,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rou
 		if err != nil {
 			return c, fmt.Errorf("%s: %w", s.name, err)
 		}
-		c.requests = max(c.requests, int(r.rate()*length.Seconds()), l.Conns)
+		c.requests = max(c.requests, int(r.rate()*loadDuration.Seconds()), l.Conns)
 	}
 	l.Count, l.Length = c.requests, 0
 
@@ -56,7 +58,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rou
 	return c, nil
 }
 
-// method describes the rounds, for a table cell.
+// method formats the number of rounds and the requests per round, for a table cell.
 func (c cpuComparison) method() string {
 	return fmt.Sprintf("%d of %d requests", len(c.costs[0]), c.requests)
 }

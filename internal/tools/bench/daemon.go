@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	readyWithin = 2 * time.Minute // with a million keys a start should take seconds
+	readyWithin = 2 * time.Minute // generous: even with a million keys, a start should take only seconds
 	stopWithin  = 2 * time.Minute
 	fillConns   = 64
 	loadSlack   = time.Minute // how far a load may overrun its Length before it is killed

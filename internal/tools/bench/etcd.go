@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// serveEtcd implements 'bench etcd'. It runs one member of the etcd cluster that serves as a baseline. It uses the
+// serveEtcd implements 'bench etcd'. It runs one member of the etcd cluster that serves as a baseline. It uses the etcd
 // version that the daemon embeds, with etcd's default tuning.
 func serveEtcd(args []string) error {
 	cfg := embed.NewConfig()

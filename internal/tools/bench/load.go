@@ -22,7 +22,7 @@ import (
 type load struct {
 	Port     int
 	Hosts    int    // number of consecutive server addresses, starting at 127.0.0.1; 0 means 1
-	Etcd     bool   // the servers are etcd; a POST is a put
+	Etcd     bool   // the servers are etcd members; the method POST stands for etcd's Put
 	Apart    bool   // give each concurrent caller its own connection to etcd
 	Plain    bool   // use Go's HTTP client, without TLS
 	CA       string // path of a CA certificate; if set, use Go's HTTP client with TLS
@@ -33,12 +33,13 @@ type load struct {
 	First    int           // if Keys is 0, the key numbers are First, First+1, ...
 	Count    int           // number of requests; 0 means as many as fit into Length
 	Length   time.Duration // duration of the load; 0 means until Count is reached
-	Value    int           // bytes of a POST's body, and of a GET's answer
+	Value    int           // value size in bytes, sent by a POST and expected by a GET
 	List     bool          // return every latency in result.All
 	Shed     bool          // tolerate refusals due to overload, and send the next request at once
 }
 
-// A result is what the generator measured. All requests that were sent were answered, with the expected status.
+// A result is what the generator measured. There is a result only if every request was answered with an expected
+// status.
 type result struct {
 	Requests int
 	Shed     int // requests that were refused for overload; not counted in Requests
@@ -60,7 +61,7 @@ func (l load) args() []string {
 	}
 }
 
-// generate is 'bench load': it runs a load and prints the result as JSON.
+// generate implements 'bench load': it runs a load and prints the result as JSON.
 func generate(args []string) error {
 	var l load
 	flags := flag.NewFlagSet("load", flag.ContinueOnError)
@@ -109,11 +110,11 @@ const (
 func keyText(n int) string { return fmt.Sprintf("k%0*d", keyDigits, n) }
 
 // A generator runs a load in one thread. It reads and writes the sockets directly and waits for them with epoll, so
-// that it costs less than the servers that it measures.
+// that it uses less CPU time than the servers that it measures.
 type generator struct {
 	load
 	request   []byte // template; send fills in the key's digits
-	digits    int    // offset of these digits in request
+	digits    int    // offset of the key's digits in the template
 	rng       *rand.Rand
 	sent      int
 	shed      int

@@ -25,9 +25,9 @@ func (b *bench) pinned(core int) []string {
 }
 
 // pin pins this process to the core args[0] and then execs the command args[1:]. The new process inherits the affinity
-// of the thread that calls exec. Go would derive GOMAXPROCS from the affinity too, so pin sets GOMAXPROCS to the
-// machine's number of cores. With GOMAXPROCS=1, a system call that waits for the disk would hold up all other
-// goroutines for a while.
+// of the thread that calls exec. A Go program pinned to one core would default to GOMAXPROCS=1. A system call that
+// waits for the disk would then hold up all other goroutines for a while. To avoid this, pin sets GOMAXPROCS to the
+// machine's number of cores.
 func pin(args []string) error {
 	if len(args) < 2 {
 		return errors.New("usage: bench pin CORE COMMAND")

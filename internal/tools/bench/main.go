@@ -1,16 +1,16 @@
-// Command bench compares the daemon with a bare server, and three daemons with etcd, on the same machine at the same
-// time. It prints Markdown.
+// Command bench compares one daemon with a minimal HTTP server (the "bare server"), and a cluster of three daemons with
+// etcd. The compared systems run side by side on one machine. The results are printed as Markdown.
 //
-// Requests per second say little by themselves: machines differ, and one machine differs from one minute to the next.
-// So every round runs the bare server and the daemon one after the other under the same load. Each round yields the
-// ratio of their rates, and the median ratio is reported. The bare server is net/http behind httprouter: GET calls
+// Requests per second say little by themselves: machines differ, and a machine's speed varies from one minute to the
+// next. So every round runs the bare server and the daemon one after the other under the same load. Each round yields
+// the ratio of their rates, and the median ratio is reported. The bare server is net/http behind httprouter: GET calls
 // os.ReadFile, and POST discards the body. It shows the best that these libraries allow; nothing in it is durable,
 // checked or instrumented.
 //
 // A three-node cluster is also compared with three etcd members, of the version that the daemon embeds. Each member is
 // a separate process with default tuning, and receives its load from etcd's Go client. Besides rates, the bench
-// measures what a request costs: processor time, allocations, bytes, syncs and round trips. These figures hold on other
-// machines as well.
+// measures what a request costs: processor time, allocations, bytes, syncs and round trips. Unlike rates, these costs
+// carry over to other machines.
 //
 // The load generator is a process of its own on one core; the servers share another core. The generator, the bare
 // server and etcd are subcommands of this binary: 'bench load', 'bench bare' and 'bench etcd'. 'bench pin' pins a
@@ -45,7 +45,7 @@ func main() {
 	}
 }
 
-// run is the whole program: the bench itself, or one of the processes that the bench starts.
+// run runs the subcommand that args names, or the benchmarks if args names none.
 func run(ctx context.Context, args []string) error {
 	roles := map[string]func([]string) error{"pin": pin, "load": generate, "bare": serveBare, "etcd": serveEtcd, "watch": watch}
 	if len(args) > 0 {
@@ -114,7 +114,7 @@ func parse(args []string) (*bench, error) {
 	flags.IntVar(&b.value, "value", 1<<10, "value size in bytes")
 	flags.IntVar(&b.keyValue, "key-value", 100, "value size in bytes in the part 'keys'")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
-	flags.StringVar(&b.profile, "profile", "", "measure nothing, but write a CPU profile of three nodes under load to this file")
+	flags.StringVar(&b.profile, "profile", "", "write a CPU profile of three nodes under load to this file, instead of running benchmarks")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
 	if err := flags.Parse(args); err != nil {
 		return nil, err

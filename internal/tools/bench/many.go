@@ -9,7 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// The targets for a node with a million keys: startup time after a clean stop and after a kill, and memory.
+// The targets for a node with a million keys: startup time after a clean stop, startup time after a kill, and memory
+// use.
 const (
 	cleanTarget  = 3 * time.Second
 	killedTarget = 5 * time.Second
@@ -18,7 +19,7 @@ const (
 
 const (
 	manyConns  = 128
-	restarts   = 3                // number of clean restarts, and of kills; the median is reported
+	restarts   = 3                // how often each kind of restart is timed; the median is reported
 	killAfter  = 5 * time.Second  // how long the load lasts before the kill
 	readsAfter = 20 * time.Second // how long random reads last before memory is measured again
 )
@@ -31,7 +32,7 @@ func (b *bench) many(ctx context.Context) error {
 	}
 	defer remove(d)
 	defer d.Kill()
-	fmt.Println("| with keys | | target |")
+	fmt.Println("| measurement | | target |")
 	fmt.Println("| --- | ---: | ---: |")
 	if _, err := start(ctx, d); err != nil {
 		return err
@@ -92,7 +93,7 @@ func (b *bench) cleanRestarts(ctx context.Context, d *harness.Daemon) error {
 		return err
 	}
 	if cold {
-		fmt.Printf("| the same, nothing in the page cache | %.2f s | |\n", took.Seconds())
+		fmt.Printf("| start to ready after a clean stop, with an empty page cache | %.2f s | |\n", took.Seconds())
 	}
 	return nil
 }

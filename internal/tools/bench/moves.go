@@ -16,6 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
+// This benchmark measures latency while partitions move, in a large cluster (many keys) and a small one (few keys).
 const (
 	hotKeys     = 200    // keys that receive requests; the small cluster has only these
 	coldKeys    = 10_000 // keys in the large cluster
@@ -24,11 +25,11 @@ const (
 	moveMethods = http.MethodGet + " " + http.MethodPost
 )
 
-// A mover is a cluster of three nodes that a fourth one joins and leaves.
+// A mover is a cluster of three nodes for this benchmark. A fourth node joins it and leaves again.
 type mover struct {
 	*side
 	*bench
-	fourth *struct{ before, now int }             // the fourth node's ID before its latest join, and its last seen ID
+	fourth *struct{ before, now int }             // previous and current ID of the fourth node; each join changes it
 	admin  string                                 // the -admin-port flag, with its value
 	more   func(i int, name, dir string) []string // command line of a node that joins
 }

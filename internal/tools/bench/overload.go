@@ -11,17 +11,17 @@ import (
 
 const (
 	goodputTarget = 0.8              // fraction of the peak rate that must remain under overload
-	crowdedFor    = 10 * time.Second // minimum length of an overload; just connecting all clients takes a while
-	afterwards    = 2 * time.Second  // how long the optimal load runs after an overload
-	bestConns     = 128              // connections at which three nodes on one core are near their peak rate
+	crowdedFor    = 10 * time.Second // minimum duration of an overload; long because the clients take time to connect
+	afterwards    = 2 * time.Second  // how long recovery is measured after an overload
+	bestConns     = 128              // optimal number of clients: three nodes on one core are near their peak rate
 )
 
 // crowds returns the connection counts that overload the cluster. The larger one exceeds the number of requests that
 // the nodes admit at a time.
 func crowds() []int { return []int{10 * bestConns, 75 * bestConns} }
 
-// overload measures the throughput and latency of the requests that three overloaded nodes admit. It uses at least ten
-// times the optimal number of clients. A refused client tries again at once.
+// overload overloads three nodes, and measures the throughput and latency of the requests that they still admit. It
+// uses at least ten times the optimal number of clients. A refused client tries again at once.
 func (b *bench) overload(ctx context.Context) error {
 	s, stop, err := b.threeNodes(ctx, "overload")
 	if err != nil {

@@ -29,7 +29,7 @@ func (b *bench) spawn(ctx context.Context, core int, log string, command ...stri
 	if err != nil {
 		return nil, err
 	}
-	defer file.Close() // the process has its own copy
+	defer file.Close() // the child has its own descriptor for the file
 	args := append(b.pinned(core), command...)
 	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = file, file
@@ -58,7 +58,7 @@ func (p *process) serves(ctx context.Context, url string) error {
 	})
 	if err != nil {
 		said, _ := os.ReadFile(p.log) // best effort: the failure to start is the error to report
-		return fmt.Errorf("%s does not start: %w\n%s", p.cmd.Args, err, said[max(0, len(said)-logShown):])
+		return fmt.Errorf("%s did not start: %w\n%s", p.cmd.Args, err, said[max(0, len(said)-logShown):])
 	}
 	return nil
 }

@@ -18,8 +18,8 @@ const (
 	profileWithin = 10 * time.Second
 )
 
-// record makes three nodes write CPU profiles while they serve the load of the part 'cluster'. It merges the profiles
-// into one file for profile-guided optimization.
+// record makes three nodes write CPU profiles while they serve the same operations as in the 'cluster' benchmark. It
+// merges the profiles into one file for profile-guided optimization.
 func (b *bench) record(ctx context.Context) error {
 	s, stop, err := b.threeNodes(ctx, "profile", "-trace-sample=0.5") // optimize both traced and untraced requests
 	if err != nil {
@@ -33,7 +33,7 @@ func (b *bench) record(ctx context.Context) error {
 		for _, conns := range []int{bestConns / 4, bestConns} {
 			l := s.aimed(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: profiled})
 			if op.method == http.MethodPost {
-				l.Length *= 2 // writes have a lower rate than reads, and each write runs more code
+				l.Length *= 2 // profile writes for longer: there are fewer per second, and they run more code
 			}
 			if _, err := b.load(ctx, l); err != nil {
 				return err

@@ -18,7 +18,7 @@ const (
 	awayWithin = 2 * time.Minute
 )
 
-// away measures how long a node needs to catch up after an absence, and what that costs clients meanwhile.
+// away measures how long a node needs to catch up after an absence, and how much the repair slows down client requests.
 func (b *bench) away(ctx context.Context) error {
 	s, stop, err := b.threeNodes(ctx, "away")
 	if err != nil {
@@ -41,8 +41,8 @@ func (b *bench) away(ctx context.Context) error {
 	return nil
 }
 
-// returns measures and prints one row of the table. In each round the third node restarts twice: once without missing
-// any writes, and once after missing awayWrites.
+// returns benchmarks the return of an absent node, and prints one row of the table. In each round the third node
+// restarts twice: once without missing any writes, and once after missing awayWrites writes.
 func (b *bench) returns(ctx context.Context, s *side, method string) error {
 	var before, started, meanwhile, ratios, own, took []float64
 	easy := s.aimed(load{Method: method, Conns: easyConns, Keys: sharedKeys, Value: b.value, Length: 2 * b.length})
@@ -90,7 +90,8 @@ func (b *bench) returns(ctx context.Context, s *side, method string) error {
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// until repeats a load until all copies are equal. It returns the median of the loads' p99, in ms.
+// until runs a load repeatedly, and stops once all copies are equal. It takes the p99 latency of each run, and returns
+// their median in ms.
 func (b *bench) until(ctx context.Context, s *side, l load) (p99 float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, awayWithin)
 	defer cancel()

@@ -9,7 +9,7 @@ import (
 // status is the offset of the status code in a response.
 const status = len("HTTP/1.1 ")
 
-// anyMethod can be passed to complete as the method, to accept a response with any status.
+// anyMethod is a special method argument that makes complete() accept a response with any status.
 const anyMethod = ""
 
 // turnedAway reports whether buf holds the start of a response that refuses a request for overload: 429 or 503 with
@@ -23,8 +23,8 @@ func turnedAway(buf []byte) bool {
 }
 
 // complete reports whether buf is one whole HTTP/1.1 response with a Content-Length. The status must be 2xx, and a GET
-// must return a value of valueSize bytes; anything else is an error. complete allocates nothing unless it returns an
-// error.
+// must return a value of valueSize bytes; anything else is an error. The function allocates nothing unless it returns
+// an error.
 func complete(buf []byte, method string, valueSize int) (bool, error) {
 	head := bytes.Index(buf, []byte("\r\n\r\n"))
 	if head < 0 {

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// metric reads one metric of a server and adds up its series with the given label. The label is written as in the
-// Prometheus text format, such as result="ok". An empty label matches all series.
+// metric scrapes a server and returns the sum of all series that have the given name and label. The label is written as
+// in the Prometheus text format, such as result="ok". An empty label matches all series.
 func metric(url, name, label string) (float64, error) {
 	text, err := scrape(url)
 	if err != nil {

@@ -30,10 +30,11 @@ func initialCluster(port int) string {
 	return strings.Join(members, ",")
 }
 
-// A side is one of the compared systems: its servers, how to load them, and how to read their costs.
+// A side is one of the systems in a comparison. It holds the servers, the settings for sending them requests, and the
+// metrics that report their resource use ("costs").
 type side struct {
 	name    string
-	aim     load // how to reach the servers; only the fields that side.aimed copies are used
+	aim     load // only the connection settings are set; side.aimed copies them into other loads
 	metrics [kindsOfCost][]series
 	servers []server
 	command func(i int, name, dir string) []string // returns the command that starts the i-th server
@@ -45,20 +46,21 @@ type server struct {
 	metrics string // URL of the server's metrics
 }
 
-// A series is a metric that counts a cost, or a part of it.
+// A series selects a metric by name and label. Each cost is the sum of one or more series.
 type series struct{ name, label string }
 
 // The kinds of cost. The kernel reports processor time; the servers' own metrics report the others.
 const (
 	cpuMillis = iota
 	allocations
-	bytesBetween // sent from node to node
+	bytesBetween // bytes sent from node to node
 	syncs        // syncs of journals
-	roundTrips   // between nodes, to decide or forward requests
+	roundTrips   // round trips between nodes, to reach a quorum or to forward a request
 	kindsOfCost
 )
 
-// etcdMetrics has no series for round trips. Their number follows from etcd's design, see operations.
+// etcdMetrics returns the series that report etcd's costs. There is none for round trips: operations() derives their
+// number from etcd's design.
 func etcdMetrics() [kindsOfCost][]series {
 	return [kindsOfCost][]series{
 		allocations:  {{mallocsMetric, ""}},

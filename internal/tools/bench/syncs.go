@@ -46,7 +46,7 @@ func (b *bench) syncs(ctx context.Context) error {
 	return nil
 }
 
-// counted runs writers against a daemon under strace and returns a row of the table. Daemon and strace may use all
+// counted runs a write load against a daemon under strace and returns a row of the table. Daemon and strace may use all
 // cores; on one core strace would take time from the daemon. Syncs during startup and shutdown are counted too, but
 // they are few.
 func (b *bench) counted(ctx context.Context, what string, l load, options ...string) (string, error) {
@@ -59,8 +59,8 @@ func (b *bench) counted(ctx context.Context, what string, l load, options ...str
 	if err != nil {
 		return "", err
 	}
-	// -D keeps the daemon a direct child of this process. --seccomp-bpf stops the daemon only at the traced calls. -c
-	// prints only a summary table at the end.
+	// With -D, the daemon remains a direct child of this process. With --seccomp-bpf, strace interrupts the daemon only
+	// at the traced calls. With -c, strace prints only a summary table at the end.
 	d.Wrap = append([]string{"strace", "-D", "-f", "--seccomp-bpf", "-c", "-e", "trace=" + syncCalls, "-o", counts}, options...)
 	defer remove(d)
 	defer d.Kill()
@@ -92,8 +92,8 @@ func (b *bench) counted(ctx context.Context, what string, l load, options ...str
 		what, r.rate(), r.P50.Microseconds(), r.P99.Microseconds(), calls/writes, (after-before)/writes), nil
 }
 
-// callCount reads the number of calls from the table of strace -c, which is written a moment after the daemon has
-// ended.
+// callCount reads the number of calls from the summary table of strace -c. It polls, because strace writes the table
+// shortly after the daemon has exited.
 func callCount(ctx context.Context, file string) (calls float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()

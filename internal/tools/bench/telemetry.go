@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// telemetry measures what observation costs. Three clusters run side by side and are loaded in turn; one of them is
-// built without telemetry.
+// telemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn. The first
+// is built without telemetry, the second samples no traces, and the third samples all traces.
 func (b *bench) telemetry(ctx context.Context) error {
 	dir, err := b.folder("unobserved")
 	if err != nil {
@@ -49,7 +49,7 @@ func (b *bench) telemetry(ctx context.Context) error {
 	for _, op := range operations() {
 		length := b.length / 8
 		if op.method == http.MethodPost {
-			length = b.length / 2 // writes are slower, and opening the connections must stay a small part of the load
+			length = b.length / 2 // writes are slower, so they need longer rounds to amortize connection setup
 		}
 		c, err := b.compareCPU(ctx, op, sides, 20*b.rounds, length)
 		if err != nil {
@@ -64,7 +64,8 @@ func (b *bench) telemetry(ctx context.Context) error {
 	return b.scrapes(ctx, sides[1])
 }
 
-// reportSpans prints what became of a side's spans. Spans that are not exported would make traces look cheap.
+// reportSpans prints how many of a side's spans were exported and how many were lost. Lost spans would make tracing
+// look cheaper than it is.
 func (s *side) reportSpans() error {
 	spans := map[string]float64{}
 	for _, server := range s.servers {
@@ -115,7 +116,7 @@ func (b *bench) scrapes(ctx context.Context, s *side) error {
 	return nil
 }
 
-// read reads metrics in that format, uncompressed, and returns their size.
+// read reads metrics in the given format, uncompressed, and returns their size.
 func read(ctx context.Context, url, format string) (size int64, err error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {

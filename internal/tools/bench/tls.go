@@ -16,8 +16,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// tls measures what TLS costs, between nodes and with clients. A cluster with TLS on every port runs beside one
-// without, and both are loaded in turn, with the same client.
+// tls measures what TLS costs, between nodes and with clients. It runs two clusters, one with TLS on every port and one
+// without TLS. The same HTTP client puts them under load in turn.
 func (b *bench) tls(ctx context.Context) error {
 	collector, err := b.startWatch(ctx)
 	if err != nil {

@@ -28,7 +28,7 @@ func watch(args []string) error {
 	var spans, scrapes atomic.Int64
 	mux := http.NewServeMux()
 	mux.HandleFunc("POST /v1/traces", func(w http.ResponseWriter, r *http.Request) {
-		n, _ := io.Copy(io.Discard, r.Body) // the sender counts failures
+		n, _ := io.Copy(io.Discard, r.Body) // the error is ignored, because the sending node counts failed exports
 		spans.Add(n)
 		w.Header().Set("Content-Type", "application/x-protobuf")
 	})
@@ -52,7 +52,7 @@ const (
 	scrapesMetric = "scrapes_total"
 )
 
-// observers is a running 'bench watch'.
+// An observers value represents a running 'bench watch' process.
 type observers struct {
 	*process
 	url string // base URL of the process

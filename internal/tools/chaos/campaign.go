@@ -20,19 +20,21 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// Parameters of the client load. Most clients share a few hot keys, which change with each step. Ledger clients have
-// many rarely written keys of their own, and check each answer against what they wrote.
+// Parameters of the client load. Most clients share a few hot keys. Each step (one injection of faults, and the
+// recovery) uses new hot keys. The remaining clients, called ledger clients, each own many keys that they rarely write.
+// They check each answer against what they wrote.
 const (
 	eraKeys        = 8 // hot keys per step
 	direct         = 1 // clients at each node
 	balanced       = 5 // clients at the balancer
 	ledgerClients  = 3
-	ledgerKeys     = 5000 // limit per client, because at the end every key is read from every node
+	ledgerKeys     = 5000 // most keys per ledger client; limited because the final check reads them all from every node
 	clientPause    = 50 * time.Millisecond
 	clientRest     = time.Second
 	ledgerPause    = 100 * time.Millisecond
 	clientPatience = 10 * time.Second
-	// quiet is the pause between two steps. Idle nodes write their journaled records to key files within a second.
+	// quiet is the pause between two steps. It lets the nodes write their journaled records to key files, which idle
+	// nodes do within a second.
 	quiet = 1200 * time.Millisecond
 )
 
@@ -44,7 +46,8 @@ const (
 	readWithin   = time.Minute      // to read the keys of one step at one node
 	repairWithin = 5 * time.Minute  // from the end of the last fault until all damage is found by a scrub and repaired
 	auditWithin  = 10 * time.Minute // to read all keys at one node
-	// A campaign that lasts at least commonWithin continues until all common faults have occurred.
+	// If the requested duration is at least commonWithin, the campaign runs overtime if necessary, until all required
+	// faults have occurred (see schedule.incomplete).
 	commonWithin = 3 * time.Minute
 )
 
@@ -79,7 +82,7 @@ func (c *campaign) run(ctx context.Context, steps *schedule, lasts time.Duration
 	for n := 0; (time.Since(c.began) < lasts || lasts >= commonWithin && steps.incomplete()) && err == nil && !c.broken(); n++ {
 		err = c.reportViolation(c.runStep(ctx, n, c.keepDamageAtOneNode(ctx, steps.next())))
 	}
-	_ = c.judging.Wait() // campaign.judge reports what it finds
+	_ = c.judging.Wait() // always nil: campaign.judge adds its findings to the report
 	c.report.lasted = time.Since(c.began)
 	if err != nil {
 		return err
@@ -119,8 +122,8 @@ func (c *campaign) start(ctx context.Context) error {
 	return nil
 }
 
-// reportViolation adds err to the report and returns nil if err is a broken promise. It returns any other error
-// unchanged.
+// reportViolation checks whether err is a violation, that is, a broken promise. If so, it adds err to the report and
+// returns nil. It returns any other error unchanged.
 func (c *campaign) reportViolation(err error) error {
 	if v := (violation{}); errors.As(err, &v) {
 		c.reportBroken(err)
@@ -206,7 +209,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 		return broken("%s: no request for a key succeeded for %s", s, seconds(worst))
 	}
 	over := era{n, history, c.seen}
-	c.eras = append(c.eras, era{n, history, nil}) // omits the field seen: a long campaign has too many requests to keep
+	c.eras = append(c.eras, era{n, history, nil}) // without the requests: a long campaign has too many to keep
 	if err := c.readEra(ctx, over); err != nil {
 		return err
 	}

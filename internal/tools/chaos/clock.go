@@ -11,12 +11,12 @@ import (
 	"strings"
 )
 
-// A static Go program cannot be given another wall clock from outside. So the daemon under test is built with an
-// overlay. The go command takes time.Now from a changed copy of Go's own file, and adds a file to the daemon's main
-// package. The added code reads the clock's offset from a file. The product's code does not change, and its binaries
-// have no such switch.
+// The wall clock of a statically linked Go program cannot be faked from outside. So the daemon under test is built with
+// 'go build -overlay'. The overlay patches time.Now in the standard library to add an offset. It also adds code to the
+// daemon's main package that reads this offset from a file. The product's source does not change, and regular binaries
+// have no way to skew their clock.
 
-// clockEnv is the environment variable that names the file with the clock's error.
+// clockEnv is the environment variable that names the file containing the clock's offset.
 const clockEnv = "CHAOS_CLOCK"
 
 const (
@@ -26,16 +26,16 @@ const (
 	soundImports  = "\t\"math/bits\"\n"
 	skewedImports = soundImports + "\t\"sync/atomic\"\n"
 
-	skewVariable = "\n// Skew is by how many seconds the wall clock is wrong.\nvar Skew atomic.Int64\n"
+	skewVariable = "\n// Skew is the offset of the wall clock, in seconds.\nvar Skew atomic.Int64\n"
 )
 
-// follower is the file that is added to the daemon.
+// follower is the source file that the overlay adds to the daemon. Its code keeps the clock's offset up to date.
 //
 //go:embed testdata/follow.go
 var follower []byte
 
-// buildSkewable compiles the daemon, with a clock that can be skewed, into dir and returns the path of the binary. It
-// must be called from within the module.
+// buildSkewable builds a daemon whose clock can be skewed. It writes the binary to dir and returns its path. It must be
+// called from within the module.
 func buildSkewable(ctx context.Context, dir string) (string, error) {
 	goroot, err := ask(ctx, "go", "env", "GOROOT")
 	if err != nil {
@@ -53,7 +53,7 @@ func buildSkewable(ctx context.Context, dir string) (string, error) {
 	text := string(source)
 	for _, c := range []struct{ sound, skewed string }{{soundNow, skewedNow}, {soundImports, skewedImports}} {
 		if n := strings.Count(text, c.sound); n != 1 {
-			return "", fmt.Errorf("%s holds %q %d times, not once: this Go needs another change for a wrong clock", original, c.sound, n)
+			return "", fmt.Errorf("%s contains %q %d times, want once: adapt the clock patch to this Go version", original, c.sound, n)
 		}
 		text = strings.Replace(text, c.sound, c.skewed, 1)
 	}
@@ -71,12 +71,12 @@ func buildSkewable(ctx context.Context, dir string) (string, error) {
 	build := exec.CommandContext(ctx, "go", "build", "-overlay", list, "-o", binary, "github.com/estorajed/estorajed/cmd/estorajed")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
-		return "", fmt.Errorf("build the daemon with a clock that can be put wrong: %w\n%s", err, out)
+		return "", fmt.Errorf("build the daemon with a clock that can be skewed: %w\n%s", err, out)
 	}
 	return binary, nil
 }
 
-// ask returns the one line that a command prints.
+// ask runs a command and returns its output, without surrounding white space.
 func ask(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).Output()
 	if err != nil {

@@ -28,9 +28,10 @@ type keyFile struct {
 	ballot register.Stamp
 }
 
-// keepDamageAtOneNode redirects faults that damage or lose files to the most recently damaged node, until that node is
-// repaired. Damage at two nodes could make keys unavailable. One missing file makes a whole leaf of the digest suspect.
-// If a leaf is suspect at two of three replicas, its keys cannot be served.
+// keepDamageAtOneNode makes sure that only one node has damaged files at a time. While a node has unrepaired damage,
+// any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable,
+// even if it hits different keys. The reason is that one missing file makes a whole leaf of the digest suspect. If a
+// leaf is suspect at two of three replicas, its keys cannot be served.
 func (s *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := s.damage.last; (f.kind == damaged || f.kind == diskLost) && last != nobody && f.nodes[0] != last && s.unrepaired(ctx) != nil {
@@ -40,7 +41,7 @@ func (s *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	return st
 }
 
-// damageFiles damages some files of a node. It picks only files whose record two other nodes also hold, so that a
+// damageFiles damages some files of a node. It picks a file only if two other nodes hold the same record, so that a
 // majority keeps every acknowledged write. Half of the time, it kills the node first.
 func (s *targets) damageFiles(m *member, rng *rand.Rand) error {
 	if rng.IntN(2) == 0 {
@@ -92,10 +93,11 @@ func (s *targets) copies(m *member, f keyFile) (n int) {
 	return n
 }
 
-// filesOf returns the key files of a data directory for one key: values and tombstones, of any generation. fileName
-// identifies the key: it is the name of any of the key's files, on this node or another.
+// filesOf returns all value and tombstone files of one key in a data directory. The key is identified by fileName,
+// which may name any of the key's files on any node.
 func filesOf(dataPath, fileName string) (names []string, err error) {
-	// Match any generation, because generations differ between nodes.
+	// The name of a partition's folder ends in ".g" and a generation number. Match any generation, because the numbers
+	// differ between nodes.
 	for _, folder := range []string{partitionOf(fileName) + ".g*", partitionOf(fileName) + ".g*/deleted"} {
 		paths, err := filepath.Glob(filepath.Join(dataPath, folder, filepath.Base(fileName)))
 		if err != nil {

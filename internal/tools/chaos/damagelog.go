@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A damageLog records the damage to key files so far.
+// A damageLog records which key files this tool has damaged so far.
 type damageLog struct {
 	last  int // the node whose files were damaged last
 	files map[fileLocation]*fileDamage
@@ -47,8 +47,8 @@ func (h *damageLog) add(node int, f keyFile, what string, at time.Time) {
 	h.files[fileLocation{node, f.name}] = &fileDamage{what: what, ballot: f.ballot, at: at}
 }
 
-// of returns a function that reports whether a file of the given node was damaged. For a partition's folder, the
-// function reports whether any file in the folder was damaged.
+// of returns a predicate that reports whether a file of the given node was damaged. Given a partition's folder instead
+// of a file, the predicate reports whether any file in the folder was damaged.
 func (h *damageLog) of(node int) func(name string) bool {
 	return func(name string) bool {
 		for at := range h.files {
@@ -72,9 +72,9 @@ func (h *damageLog) nodes() []int {
 // scrubbedWithin is how long a scrub may take to read everything.
 const scrubbedWithin = 3 * time.Minute
 
-// doubtfulElsewhere reports whether another node may still have undetected damage in the named file's partition. If a
-// file was deleted there, the files of its leaf no longer match the digest, even if the key has been written again.
-// Only a scrub detects that mismatch.
+// doubtfulElsewhere reports whether another node may still have undetected damage in the named file's partition. After
+// a file is deleted, its leaf of the digest no longer matches the files on disk, even if the key is written again. Only
+// a scrub detects that mismatch, so damage more recent than scrubbedWithin counts as undetected.
 func (h *damageLog) doubtfulElsewhere(node int, name string) bool {
 	for at, w := range h.files {
 		if at.node != node && partitionOf(at.name) == partitionOf(name) && time.Since(w.at) < scrubbedWithin {
@@ -111,7 +111,7 @@ func (s *targets) unrepaired(ctx context.Context) error {
 
 const copiesOfKey = 3
 
-var errVanished = errors.New("the node's copy is missing or older than the damaged one, although the key still has files")
+var errVanished = errors.New("the node's copy is missing or older than the damaged one, although the key still exists in the cluster")
 
 // checkRepaired returns nil if a damaged file counts as repaired, which it does in three cases:
 //   - The node has an intact copy of the key that is at least as new as the damaged one.

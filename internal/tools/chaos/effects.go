@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A fault without an effect proves nothing. So the campaign looks for the effect of each fault before it ends the
-// fault. If there is no effect, the bug is in this tool, not in the product.
+// A fault without an effect proves nothing. So before this tool ends a fault, it checks that the fault has taken
+// effect. If there is no effect, the bug is in this tool, not in the product.
 
 const (
 	proofWithin = 5 * time.Second // how long to wait for a fault's effect
@@ -49,7 +49,7 @@ func (s *targets) hasEffect(ctx context.Context, f fault) error {
 	return nil
 }
 
-// refusedPackets matches the number of packets that a rule has dropped.
+// refusedPackets matches the count of dropped packets in the output of nft.
 var refusedPackets = regexp.MustCompile(`counter packets ([0-9]+)`)
 
 // checkDropped returns nil if packets from one node to another were dropped since their link was cut.
@@ -88,7 +88,7 @@ func (m *member) get(ctx context.Context, path string) (status int, header http.
 func (m *member) shows(ctx context.Context, path string, status int, substr string) error {
 	got, _, body, err := m.get(ctx, path)
 	if err == nil && (got != status || !strings.Contains(body, substr)) {
-		err = fmt.Errorf("/%s of %s says %d without %q", path, m, got, substr)
+		err = fmt.Errorf("/%s of %s returned status %d; want status %d and a body that contains %q", path, m, got, status, substr)
 	}
 	return err
 }

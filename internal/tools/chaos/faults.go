@@ -19,15 +19,15 @@ const (
 	refuseWithin = 30 * time.Second // for a node to refuse a data directory that was tampered with
 	startWithin  = 30 * time.Second // from Caddy's start until it answers
 	freezeWithin = 10 * time.Second
-	removeWithin = time.Minute     // until the other nodes have a removed node's partitions, and that node has exited
-	agedFor      = 2 * time.Second // how long a node runs after its directory is copied, before the rollback
+	removeWithin = time.Minute     // for a removed node to hand over its partitions and exit
+	agedFor      = 2 * time.Second // how long a node runs between the backup and the rollback of its directory
 )
 
 // targets holds everything that faults act on.
 type targets struct {
 	members  []*member
 	balancer *harness.Balancer
-	tracers  map[int]*harness.Tracer // by node: the strace that makes its syncs fail
+	tracers  map[int]*harness.Tracer // the strace processes that make syncs fail, by node index
 	damage   *damageLog
 	journal  journalDamage
 	log      func(format string, args ...any) // reports a fault's random details and its outcome
@@ -115,7 +115,7 @@ func (s *targets) heal(ctx context.Context, f fault) error {
 		return nil
 	case diskFull:
 		return errors.Join(first.freeSpace(), s.restartIfAsked(ctx, first))
-	case syncFailed: // restart as after a disk replacement, because the node refuses writes until then
+	case syncFailed: // after a failed sync, the node refuses writes until it is restarted
 		s.tracers[first.number].Detach()
 		first.Kill()
 		return first.Launch()
@@ -231,13 +231,13 @@ func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 }
 
 // restartIfAsked restarts a node if its status asks for a restart. That can happen when its etcd ran out of space and
-// did not shut down completely. While the status says only that etcd is not running, restartIfAsked waits to see
-// whether etcd recovers or the node asks for a restart.
+// did not shut down completely. The status may at first say only that etcd is not running. In that case, restartIfAsked
+// waits until either etcd recovers or the node asks for a restart.
 func (s *targets) restartIfAsked(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
 	asks := false
-	_ = harness.Await(ctx, func() error { // campaign.settle finds any other trouble
+	_ = harness.Await(ctx, func() error { // a timeout is ignored: campaign.settle checks the node's health later
 		asking, cancel := context.WithTimeout(ctx, statusPatience)
 		defer cancel()
 		_, _, body, err := m.get(asking, "_cluster_status")

@@ -9,7 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// finish makes the final checks: all damage is repaired, every node has every key, and every key file is intact.
+// finish makes the final checks: all damage is repaired, every key can be read through every node, and every key file
+// is intact.
 func (c *campaign) finish(ctx context.Context) error {
 	if err := c.settle(ctx); err != nil {
 		return err
@@ -26,7 +27,7 @@ func (c *campaign) finish(ctx context.Context) error {
 			return err
 		}
 	}
-	for _, e := range c.eras { // later steps may have damaged keys that were intact at the end of their own step
+	for _, e := range c.eras { // check each step's keys again, because a later step may have damaged them
 		if err := c.readEra(ctx, e); err != nil {
 			return err
 		}
@@ -100,10 +101,10 @@ func (c *campaign) awaitRepaired(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			return broken("%v after the last fault: %w", repairWithin, left)
+			return broken("repair is still incomplete %v after the last fault: %w", repairWithin, left)
 		}
 	}
-	c.note("%d files were damaged at %d nodes; all were repaired, at the latest %s after the last fault", len(c.damage.files), len(c.damage.nodes()), seconds(time.Since(began)))
+	c.note("%d files were damaged at %d nodes; all were repaired within %s of the last fault", len(c.damage.files), len(c.damage.nodes()), seconds(time.Since(began)))
 	return nil
 }
 
@@ -126,7 +127,7 @@ func (c *campaign) inspect() error {
 	}
 	c.note("%d key files were examined, %d are damaged", total+len(errs), len(errs))
 	if all := c.journal.refused + c.journal.served; all > 0 {
-		c.note("nodes started %d times with a bit flipped in the journal: they refused to serve %d times and served %d times", all, c.journal.refused, c.journal.served)
+		c.note("a node was started %d times with a bit flipped in its journal; it refused to serve in %d cases and served in %d", all, c.journal.refused, c.journal.served)
 	}
 	return errors.Join(errs...)
 }

@@ -21,7 +21,7 @@ func (c *campaign) settle(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return broken("%v after the fault: %w", settleWithin, err)
+		return broken("the cluster is still unhealthy %v after the fault: %w", settleWithin, err)
 	}
 	return nil
 }
@@ -46,7 +46,8 @@ func (c *campaign) awaitHealthy(ctx context.Context) error {
 // statusPatience limits the wait for a node's status.
 const statusPatience = 2 * time.Second
 
-// reportsHealthy returns nil if a node reports the given number of members, all of them ready, and a healthy etcd.
+// reportsHealthy returns nil if the node's status shows a healthy cluster. The cluster must have the given number of
+// members, and all must be ready. No partition may be left to move, and etcd must be healthy.
 func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 	ctx, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()
@@ -100,8 +101,8 @@ func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 	return nil
 }
 
-// unequalCopies returns an error that lists the pairs of nodes whose copies have not been found equal since the last
-// write. It returns nil if there is no such pair.
+// unequalCopies checks that, since the last write, every pair of nodes has compared its copies and found them equal.
+// The error lists the pairs that have not.
 func (c *campaign) unequalCopies(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()

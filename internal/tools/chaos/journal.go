@@ -14,9 +14,9 @@ import (
 )
 
 // A node with a damaged journal must not start as if nothing had happened, because acknowledged writes may be lost.
-// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut.
-// However, the other nodes know that the node's directory once had a newer state. A flipped bit can also be harmless:
-// it may lie in the padding after an entry, or in a segment that a checkpoint covers.
+// Damage to the last batch is a special case, because the node cannot tell it from a write torn by a power cut. The
+// other nodes detect that case: they remember that the node's directory once had a newer state. A flipped bit can also
+// be harmless: it may lie in the padding after an entry, or in a segment that a checkpoint has made obsolete.
 
 // journalDamage records the damage to journals.
 type journalDamage struct {
@@ -24,9 +24,10 @@ type journalDamage struct {
 	refused, served int    // how often a node with a damaged journal refused to start, and how often it served
 }
 
-// damageJournal kills a node and flips a bit of its journal, half of the time in the last batch. It first backs up the
-// whole directory, because restoring only the journal would not be enough. A node that has lost its last batch deletes
-// the staged values that the batch referred to, before the other nodes tell it not to serve.
+// damageJournal kills a node and flips a bit of its journal. Half of the time, it aims at the last batch. Before the
+// flip it backs up the whole data directory, because the next start can change more than the journal. A node that has
+// lost its last batch deletes the staged values that the batch referred to. Only afterwards does it learn from the
+// other nodes that it must not serve.
 func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
@@ -50,11 +51,12 @@ func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) 
 	if err != nil {
 		return err
 	}
-	s.journal.what = fmt.Sprintf("%s, of %d bytes written to %s", what, at.written, at.name)
+	s.journal.what = fmt.Sprintf("%s (within the %d bytes written to %s)", what, at.written, at.name)
 	return nil
 }
 
-// sector is the size to which batches are padded, in bytes. So the last written sector belongs to the last batch.
+// sector is the sector size in bytes. Batches are padded to whole sectors, so the last written sector belongs to the
+// last batch.
 const sector = 512
 
 // startDamaged starts a node whose journal is damaged. If the node refuses to serve, it is restarted from the backup of

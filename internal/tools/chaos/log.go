@@ -24,8 +24,8 @@ func (m *member) newLogLines() (string, error) {
 	return string(b), err
 }
 
-// suspicious returns the unexpected lines of a log: lines with a forbidden word and, unless errorsAllowed is set, error
-// messages. Errors about a file that the campaign damaged, or about its folder, are always allowed.
+// suspicious returns the unexpected lines of a log. A line with a forbidden word is always unexpected. An error message
+// is unexpected unless errorsAllowed is set, or it concerns a file or folder that this tool damaged on purpose.
 func suspicious(log string, errorsAllowed bool, wasDamaged func(name string) bool) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimSpace(line)

@@ -8,11 +8,11 @@
 // A second set of keys is written once or rarely. At the end, these keys are read from every node and compared with the
 // acknowledged writes. By then all damaged files must have been repaired, and every key file is verified.
 //
-// During a step that stays within the product's promises, the cluster must keep answering. Steps marked as 'beyond'
-// exceed those promises. During such a step the cluster may refuse requests, but must not give wrong answers.
+// Most steps inject faults that the product promises to tolerate, so the cluster must keep answering. Steps marked as
+// 'beyond' inject worse faults. During such a step the cluster may refuse requests, but must not give wrong answers.
 //
-// The campaign needs root, because nodes live in network namespaces and on ext4 images. The campaign itself also runs
-// in private namespaces; see runInside.
+// The campaign needs root, because each node runs in a network namespace and keeps its data on a mounted ext4 image.
+// The campaign itself also runs in private namespaces; see runInside.
 package main
 
 import (
@@ -69,7 +69,7 @@ func parse(args []string) (o options, err error) {
 	flags.BoolVar(&o.keep, "keep", false, "keep the logs and disk images even if the campaign passes")
 	flags.StringVar(&o.dir, "dir", "", "where to create the campaign's directory (default: the system's temporary directory)")
 	flags.StringVar(&o.only, "only", "", "run only the steps whose name in the report contains this text")
-	flags.StringVar(&o.daemon, "daemon", "", "daemon binary whose clock can be skewed, kept from an earlier campaign (default: build one)")
+	flags.StringVar(&o.daemon, "daemon", "", "reuse the daemon binary that an earlier campaign built with clock skew support (default: build a new one)")
 	flags.StringVar(&o.caddy, "caddy", "bin/caddy", "Caddy's binary")
 	flags.StringVar(&o.balancedBy, "caddyfile", "packaging/Caddyfile", "the balancer's configuration")
 	if err := flags.Parse(args); err != nil {

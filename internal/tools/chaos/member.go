@@ -36,7 +36,7 @@ func newMembers(binary, dir string, n int) ([]*member, error) {
 		hosts = append(hosts, host(i))
 	}
 	ports := harness.Ports{API: 8000, Peer: 9000, EtcdClient: 2379, EtcdPeer: 2380}
-	// A scrub reads everything within a minute, so scrubbing and repair overlap with all faults.
+	// The scrub period is only one minute, so that scrubbing and repair are active during every fault.
 	cluster := harness.NewClusterAt(hosts, ports, binary, dir, "-log-format=json", "-drain-delay=1s", "-scrub-period=1m", "-partitions=128")
 	var members []*member
 	for i, d := range cluster.Nodes {
@@ -122,7 +122,8 @@ func (m *member) command(ctx context.Context, subcommand string) error {
 	return nil
 }
 
-// join starts the node with -add, as a new member. Later starts omit -add, so that the node refuses an empty directory.
+// join starts the node with -add, as a new member. The flag applies to this start only, because on later starts the
+// node must refuse an empty data directory.
 func (m *member) join() error {
 	flags := m.Flags
 	defer func() { m.Flags = flags }()
@@ -158,7 +159,7 @@ func (m *member) startsWithDirectory(ctx context.Context, dirState string) (serv
 	said := m.Log()[before:]
 	lines := slices.Collect(strings.Lines(said))
 	if n := len(lines); code != misused || n == 0 || !strings.HasPrefix(lines[n-1], "estorajed: ") {
-		return false, broken("%s exited with code %d, want %d and a one-line reason, because its data directory is %s:\n%s", m, code, misused, dirState, said)
+		return false, broken("the data directory of %s is %s; the node exited with code %d, want code %d and a one-line reason:\n%s", m, dirState, code, misused, said)
 	}
 	return false, nil
 }

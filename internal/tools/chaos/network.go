@@ -14,11 +14,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The campaign runs in namespaces of its own. This program starts itself again as the first process of a new PID
-// namespace, with its own network and mounts. When that process exits for any reason, the kernel removes all
-// interfaces, firewall rules, mounts and processes in the namespaces.
+// A campaign (one run of this tool) is isolated in Linux namespaces. This program starts itself again as the first
+// process of a new PID namespace, with its own network and mounts. When that process exits for any reason, the kernel
+// removes all interfaces, firewall rules, mounts and processes in the namespaces.
 
-// insideName is the value of os.Args[0] that tells this program that it runs inside the namespaces.
+// insideName is passed to the child process as os.Args[0], to tell it that it is inside the namespaces.
 const insideName = "chaos-inside"
 
 // runInside runs this program in namespaces of its own, with the given arguments, and returns its exit code.
@@ -59,7 +59,7 @@ func runInside(args []string) (int, error) {
 	return inside.ProcessState.ExitCode(), nil
 }
 
-// address returns where node i listens; nodes count from 0. The balancer and the clients are outside of the nodes'
+// address returns the IP address of node i, counting from 0. The balancer and the clients are outside of the nodes'
 // namespaces.
 func address(i int) string { return fmt.Sprintf("10.0.0.%d", i+1) }
 
@@ -88,8 +88,8 @@ const outside = "10.0.0.254/24"
 // networkNamespace returns the name of a node's network namespace.
 func networkNamespace(i int) string { return fmt.Sprintf("n%d", i+1) }
 
-// makeNetwork makes the network: a namespace for each node, all joined by one bridge. In each namespace a rule drops
-// and counts the packets from the addresses in the nftables set "deaf". The set is empty at first.
+// makeNetwork makes the network: a namespace for each node, all joined by one bridge. Each namespace has an nftables
+// set of addresses named "deaf", which is empty at first. Packets from these addresses are counted and dropped.
 func makeNetwork(nodes int) error {
 	if err := unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts private: %w", err)
@@ -147,7 +147,7 @@ func rules(i int, what string) error { return tool(append(within(i), "nft", what
 // cut drops the packets that the first node sends to the second. Packets in the other direction still arrive.
 func cut(from, to int) error { return rules(to, "add element ip chaos deaf { "+address(from)+" }") }
 
-// join undoes cut: node i receives packets from all nodes again.
+// join reverses the effect of cut(): node i receives packets from all nodes again.
 func join(i int) error { return rules(i, "flush set ip chaos deaf") }
 
 // tool runs an external command. If the command fails, the error includes its output.

@@ -22,7 +22,7 @@ type clientRequest struct {
 // requests to unaffected servers count. The clients request all keys continuously, so a long gap means that the key was
 // unavailable.
 func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
-	last := map[string]time.Time{} // time of the last success, by the directory part of the key
+	last := map[string]time.Time{} // time of each key's last success, indexed by path.Dir(key); see below
 	var longest time.Duration
 	pause := func(place string, until time.Time) {
 		began := from
@@ -36,8 +36,8 @@ func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
 	}
 	inOrder := slices.SortedFunc(slices.Values(seen), func(a, b clientRequest) int { return a.Ended.Compare(b.Ended) })
 	for _, s := range inOrder {
-		// After too many unknown outcomes, clients replace a key with a new one in the same directory. Treat both as
-		// one key.
+		// When too many writes to a key have an unknown outcome, the clients switch to a new key. The two keys differ
+		// only after the last slash, and count as one key here.
 		place := path.Dir(s.Key)
 		if _, known := last[place]; !known {
 			last[place] = time.Time{}
@@ -54,7 +54,7 @@ func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
 	return longest
 }
 
-// A tally summarizes all steps that have the same name.
+// A tally summarizes all steps that injected the same kinds of fault.
 type tally struct {
 	count    int
 	beyond   bool

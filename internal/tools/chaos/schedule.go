@@ -13,7 +13,8 @@ import (
 // A kind is a type of fault.
 type kind string
 
-// Kinds that leave the product able to answer every request: each key loses at most one of its replicas.
+// Kinds of fault that the product must tolerate. It can still answer every request, because each key loses at most one
+// of its replicas.
 const (
 	killed             kind = "kill -9"
 	restarted          kind = "restart"
@@ -58,11 +59,12 @@ func common() []kind {
 	return []kind{killed, paused, isolated, deaf, diskFull, syncFailed, damaged, wiped, skewed}
 }
 
-// beyond returns the kinds that exceed the promise of availability, so that only safety is checked.
+// beyond returns the kinds that exceed the promise of availability. For these, only safety (no wrong answers) is
+// checked.
 func beyond() []kind { return []kind{manyKilled, manyPaused, split, allCutOff, powerCutOfAll} }
 
-// besides returns the kinds that can occur together with a second fault at another node. The second fault is clock skew
-// or another kind from this list. In the latter case, only safety is checked.
+// besides returns the kinds that can be combined with a second fault at another node. If the second fault is clock
+// skew, the cluster must stay available. If it is also from this list, only safety is checked.
 func besides() []kind {
 	return []kind{killed, paused, isolated, deaf, mute, linkCut, diskFull, powerCut}
 }
@@ -118,7 +120,7 @@ func (s step) String() string {
 	}
 	said := fmt.Sprintf("%s, for %v", strings.Join(all, "; "), s.length.Round(100*time.Millisecond))
 	if s.beyond {
-		said += "; only safety counts"
+		said += "; only safety is checked"
 	}
 	return said
 }
@@ -139,8 +141,8 @@ const (
 	lengthMin  = 2 * time.Second
 	lengthMost = 5 * time.Second
 	restMost   = time.Second
-	// skewMost applies in either direction. It keeps any two clocks less than a day apart; at that difference, nodes
-	// would refuse each other's messages.
+	// skewMost is the largest clock skew, forwards or backwards. Any two clocks must stay less than a day apart, or the
+	// nodes would refuse each other's messages.
 	skewMost = 10 * time.Hour
 )
 
@@ -150,7 +152,7 @@ type schedule struct {
 	rng   *rand.Rand
 	nodes int
 	only  string        // if not empty: the name of each step must contain this text
-	part  rotation.Part // the subset of the deck to use; each of its steps is dealt
+	part  rotation.Part // restricts the deck to a subset; the zero value means the whole deck
 	deck  []func() step
 	dealt int
 }
@@ -175,8 +177,8 @@ func (s *schedule) next() step {
 	return st
 }
 
-// incomplete reports whether a required step has not been dealt yet. The common kinds are required. If s.part is set,
-// all steps of that part are required.
+// incomplete reports whether a required step has not been dealt yet. By default, the steps with the common kinds are
+// required. If s.part is set, all steps of that subset are required. If s.only is set, none is.
 func (s *schedule) incomplete() bool {
 	first, others := s.steps()
 	owed := len(first)
@@ -211,7 +213,7 @@ func (s *schedule) steps() (first, others []func() step) {
 	for _, k := range beyond() {
 		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.some(s.nodes))}, beyond: true} })
 	}
-	others = append(others, func() step { // two faulty nodes are a majority of the replicas of some keys
+	others = append(others, func() step { // faults at two nodes, so some keys lose a majority of their replicas
 		nodes := s.some(4)
 		a, b := besides()[s.rng.IntN(len(besides()))], besides()[s.rng.IntN(len(besides()))]
 		return step{faults: []fault{s.fault(a, nodes[:2]), s.fault(b, nodes[2:])}, beyond: true}

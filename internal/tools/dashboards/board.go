@@ -58,7 +58,8 @@ func (b board) build() dashboard.Dashboard {
 	return made
 }
 
-// place lays the panels out from left to right, section by section. The panels of a line have the same height.
+// place lays the panels out from left to right, section by section. Panels that are side by side must have the same
+// height.
 func (b board) place() []dashboard.PanelOrRowPanel {
 	var all []dashboard.PanelOrRowPanel
 	y := uint32(0)
@@ -149,7 +150,7 @@ func texts(values ...string) dashboard.StringOrArrayOfString {
 	return dashboard.StringOrArrayOfString{ArrayOfString: values}
 }
 
-// annotations mark on every graph the events that may explain a change.
+// annotations returns the markers that every graph shows for events such as alerts and restarts.
 func annotations() []cog.Builder[dashboard.AnnotationQuery] {
 	annotation := func(name, colour, title, expr string) cog.Builder[dashboard.AnnotationQuery] {
 		return dashboard.NewAnnotationQueryBuilder().Name(name).IconColor(colour).Datasource(metrics()).

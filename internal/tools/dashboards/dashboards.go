@@ -1,5 +1,5 @@
-// Package dashboards is the source of the dashboards that Grafana reads from dashboards/grafana. Its test compares
-// these files with the source, and regenerates them when run with -rewrite.
+// Package dashboards generates the JSON files that Grafana reads from dashboards/grafana. Its test checks that these
+// files are up to date, and regenerates them when run with -rewrite.
 package dashboards
 
 //lint:file-ignore SA1019 Every Grafana can load or import this dashboard schema; the newer one needs a recent server.

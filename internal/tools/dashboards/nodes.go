@@ -14,7 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/observe"
 )
 
-// Values of nodeState that no node reports about itself. All other values are indexes into observe.States.
+// Panels encode a node's state as a number, normally an index into observe.States. These two extra numbers are for
+// nodes whose own metrics are unavailable.
 const (
 	stateDown  = -1 // no other node can reach the node
 	stateBlind = 99 // other nodes can reach the node, but Prometheus cannot

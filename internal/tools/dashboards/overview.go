@@ -8,8 +8,8 @@ import (
 // keys selects client requests for keys, and excludes status and other operator endpoints.
 const keys = `$nodes,route="/{key}"`
 
-// failed selects answers that count against the service level, as the rules for alerts do. 501 does not count, because
-// no server could have done better.
+// failed selects the responses that count as failures for the service level objective. The alert rules use the same
+// definition. Status 501 is excluded, because it means that the client asked for something unsupported.
 const failed = `code=~"5..",code!="501"`
 
 func overview() board {
@@ -34,7 +34,7 @@ func overview() board {
 					"Nodes that no other node reaches. Normal: 0. If not, start them; their logs say why they exited.",
 					now("", `count(max by (peer) (estorajed_peer_up{$cluster}) == 0)`+orNone)).Thresholds(calm(step{1, "red"})),
 				number(5, "Largest imbalance", units.PercentUnit,
-					"Largest deviation of any node from the share of the ring that its weight and zone call for. Normal: below 10 %. If not, see the dashboard Ring balance.",
+					"Each node has a target share of the ring, based on its weight and zone. This is the largest deviation from that target. Normal: below 10 %. If not, see the dashboard Ring balance.",
 					now("", `max(abs(sum by (instance) (estorajed_ring_partitions{$cluster}) / (sum by (instance) (estorajed_ring_expected_partitions{$cluster}) > 0) - 1))`)).
 					Decimals(0).Thresholds(calm(step{0.1, "orange"})),
 				named(6, "Slowest node", units.Seconds,
@@ -43,7 +43,7 @@ func overview() board {
 					Thresholds(calm(step{0.1, "orange"}, step{0.25, "red"})).NoValue("no requests"),
 			}},
 			{title: "Nodes side by side", panels: panels{
-				nodeTable(10, "Nodes", "One row per node. Sync p99 is the 99th percentile of disk sync time. Missed counts the keys whose writes the node has yet to receive. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
+				nodeTable(10, "Nodes", "One row per node. The column 'Sync p99' is the 99th percentile of disk sync time. The column 'Missed' counts the keys for which the node still lacks a write. Normal: all nodes are serving, with similar values in each column. If a node stands out, click its name to open its Store and disk dashboard.",
 					column{title: "State", unit: units.NoUnit, expr: nodeState(), states: new(nodeStates())},
 					column{title: "Requests", unit: units.RequestsPerSecond, expr: rate("estorajed_http_requests_total", keys, "instance")},
 					column{
@@ -83,7 +83,7 @@ func overview() board {
 					"Time that a node takes to answer a heartbeat, averaged over its peers. Normal: close to the network's round-trip time. If not, that node is short of processor time, or its network is bad.",
 					query("{{peer}}", `avg by (peer) (estorajed_peer_round_trip_seconds{$cluster} and estorajed_peer_up{$cluster} == 1)`)).Span(quarter),
 				graph(14, "Answers too late for the others", units.OpsPerSecond,
-					"Answers from a node that took so long that the coordinator asked another replica instead. Normal: near 0. A node far above the rest has a slow disk, network or processor.",
+					"How often a node answered so late that the coordinator asked another replica instead. Normal: near 0. A node far above the rest has a slow disk, network or processor.",
 					query("{{peer}}", rate("estorajed_coordinator_late_answers_total", "$cluster", "peer"))).Span(quarter),
 			}},
 			{title: "Service", panels: panels{

@@ -32,15 +32,16 @@ const (
 // byNode is the legend of a query with one series per node.
 const byNode = "{{instance}}"
 
-// orNone is appended to an expression to turn an empty result into 0. If no node delivers metrics, there is still no
-// result, because then the value is unknown.
+// orNone is appended to an expression to turn an empty result into 0. The result stays empty if no node delivers
+// metrics, because the value is then unknown rather than 0.
 const orNone = ` or 0 * max(estorajed_ready{$cluster})`
 
 // firing selects the alerts of rules.yml that fire. It filters by name, because the same Prometheus may have unrelated
 // alerts.
 const firing = `ALERTS{alertstate="firing",alertname=~"Estorajed.+"}`
 
-// query is an expression over the time range that is shown. The legend may contain labels, such as {{instance}}.
+// query returns a range query, evaluated over the dashboard's time range. The legend may contain labels, such as
+// {{instance}}.
 func query(legend, expr string) target {
 	return prometheus.NewDataqueryBuilder().Expr(expr).LegendFormat(legend).Range()
 }
@@ -78,7 +79,8 @@ func rare99(histogram, matchers string, by ...string) string {
 	return fmt.Sprintf("histogram_quantile(0.99, %s(increase(%s_bucket{%s}[10m])))", sumBy(append(by, "le")), histogram, matchers)
 }
 
-// quantile uses the classic buckets, which every version of Prometheus has.
+// quantile returns an expression for a histogram's q-quantile. It uses classic buckets rather than native histograms,
+// because every version of Prometheus supports classic buckets.
 func quantile(q, histogram, matchers string, by ...string) string {
 	return fmt.Sprintf("histogram_quantile(%s, %s)", q, rate(histogram+"_bucket", matchers, append(by, "le")...))
 }
@@ -102,12 +104,13 @@ func number(id uint32, title, unit, description string, t target) *stat.PanelBui
 		NoValue("no data")
 }
 
-// named is like the function number, but also shows the name of its node.
+// named is like number(), but also shows which node the figure belongs to.
 func named(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
 	return number(id, title, unit, description, t).TextMode(common.BigValueTextModeValueAndName)
 }
 
-// bars compares nodes. Each node has one bar, in the order of the query's results.
+// bars returns a bar chart with one bar per series, usually one per node. The bars are in the order of the query's
+// results.
 func bars(id uint32, title, unit, description string, targets ...target) *bargauge.PanelBuilder {
 	p := bargauge.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).
 		Span(quarter).Height(7).
@@ -144,7 +147,7 @@ func stacked(id uint32, title, unit, description string, targets ...target) *tim
 		Stacking(common.NewStackingConfigBuilder().Mode(common.StackingModeNormal))
 }
 
-// byCode colours answers by status code: failures are red, and requests that were refused for overload orange.
+// byCode colours answers by status code: failures are red, and requests that were refused for overload are orange.
 func byCode(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
 	for _, of := range []struct{ codes, colour string }{{"/^[23]/", "green"}, {"/^4/", "blue"}, {"429", "orange"}, {"/^5/", "red"}} {
 		p.OverrideByRegexp(of.codes, []dashboard.DynamicConfigValue{{Id: "color", Value: map[string]string{"mode": "shades", "fixedColor": of.colour}}})

@@ -5,7 +5,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/units"
 )
 
-// stuckAfter is the minimum age of a move, in seconds, for the alert EstorajedMoveStuck to fire.
+// stuckAfter is how long a partition must have been moving, in seconds, before the alert EstorajedMoveStuck can fire.
 const stuckAfter = 900
 
 func ringBalance() board {
@@ -28,7 +28,7 @@ func ringBalance() board {
 					now("", `max(estorajed_ring_impaired_partitions{$cluster,state="degraded"} / on (job, instance) (estorajed_ring_size_partitions{$cluster} > 0))`)).
 					Thresholds(calm(step{0.000001, "orange"})),
 				number(3, "Largest imbalance", units.PercentUnit,
-					"Largest deviation of any node from the share of the ring that its weight and zone call for. Normal: below 10 %. If not, partitions have yet to move; the section 'What moves' shows the progress.",
+					"Each node has a target share of the ring, based on its weight and zone. This is the largest deviation from that target. Normal: below 10 %. If not, partitions have yet to move; the section 'What moves' shows the progress.",
 					now("", `max(abs(sum by (instance) (estorajed_ring_partitions{$cluster}) / (sum by (instance) (estorajed_ring_expected_partitions{$cluster}) > 0) - 1))`)).
 					Decimals(0).Thresholds(calm(step{0.1, "orange"})),
 				named(4, "Busiest node", units.PercentUnit,
@@ -40,13 +40,13 @@ func ringBalance() board {
 					now(byNode, `topk(1, sum by (instance) (estorajed_store_value_bytes{$cluster}) / (sum by (instance) (estorajed_ring_partitions{$cluster}) > 0) / on () group_left () (sum(estorajed_store_value_bytes{$cluster}) / sum(estorajed_ring_partitions{$cluster}) > 0))`)).
 					Decimals(0).Thresholds(calm(step{1.5, "orange"})).NoValue("no values"),
 				number(6, "Nodes with an old ring", units.Short,
-					"Nodes whose ring is older than the one that other nodes had a minute ago. Normal: 0, even while partitions move. These nodes are cut off from etcd; see the dashboard Cluster and etcd.",
+					"Nodes whose version of the ring has been out of date for at least a minute. Normal: 0, even while partitions move. Any nodes counted here are cut off from etcd; see the dashboard Cluster and etcd.",
 					now("", `count(max(estorajed_ring_epoch{$cluster} offset 1m) - on () group_right () estorajed_ring_epoch{$cluster} > 0)`+orNone)).
 					Thresholds(calm(step{1, "orange"})),
 			}},
 			{title: "Nodes side by side", panels: panels{
 				bars(10, "Partitions held, against the share", units.PercentUnit,
-					"Partitions that a node holds, relative to the share that its weight and zone call for. Normal: 90 to 110 %. If not, partitions have yet to move; the section 'What moves' shows the progress.",
+					"Partitions that a node holds, relative to its target share, which depends on its weight and zone. Normal: 90 to 110 %. If not, partitions have yet to move; the section 'What moves' shows the progress.",
 					now(byNode, held+" / "+expected)).Max(1.5).Thresholds(from("orange", step{0.9, "blue"}, step{1.1, "orange"})),
 				bars(11, "Work", units.OpsPerSecond,
 					"Reads and writes of copies at each node. Normal: in proportion to the weights. If not, a few keys take most of the requests.",
@@ -66,7 +66,7 @@ func ringBalance() board {
 					"Partitions that are being copied to other nodes. Normal: 0, or a few dozen while there are partitions to move. If partitions should move but none does, 'estorajed status' says why.",
 					now("", `max(estorajed_ring_moving_partitions{$cluster})`)),
 				number(32, "Done in", units.Seconds,
-					"Estimated time until all moves are done, at the pace so far. After that, a drained node can be stopped. Normal: a dash while nothing moves, and until the first partitions have arrived. If the estimate grows, the nodes are busy and are giving client requests priority over moves.",
+					"Estimated time until all moves are done, at the pace so far. A drained node can be stopped once the moves are done. Normal: a dash, which means that nothing is moving or that no move has finished yet. If the estimate grows, the nodes are busy and are giving client requests priority over moves.",
 					now("", `max(estorajed_ring_moves_expected_seconds{$cluster})`)).
 					Mappings([]dashboard.ValueMapping{words(map[string]word{"0": {"-", "transparent"}})}),
 				number(33, "Longest move", units.Seconds,

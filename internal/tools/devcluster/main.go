@@ -1,8 +1,8 @@
 // Command devcluster runs three nodes and a balancer on this machine, for `make cluster`. It prints examples to try,
 // and stops everything at Ctrl-C.
 //
-// Each node has its own loopback address and the default ports, as on three machines. If a node is killed, the others
-// keep running, and the program prints the command that restarts the killed node.
+// Each node has its own loopback address and uses the default ports, as if it ran on its own machine. If a node is
+// killed, the others keep running, and the program prints the command that restarts the killed node.
 package main
 
 import (
@@ -25,7 +25,7 @@ import (
 const (
 	nodes        = 3
 	startTimeout = time.Minute
-	stopTimeout  = time.Minute // a node drains for 3 s, and then writes its files
+	stopTimeout  = time.Minute // a stopping node drains requests for 3 s, then writes its pending key files
 )
 
 func main() {

@@ -12,10 +12,11 @@ import (
 	"github.com/estorajed/estorajed/internal/exclusive"
 )
 
-// The addresses of the nodes are fixed when the cluster is formed. So the data folder keeps the first node's address.
+// The addresses of the nodes are fixed when the cluster is formed. So the first node's address is saved in the data
+// folder, for later runs.
 const (
 	addressFile   = "first-address"
-	formerAddress = "127.0.0.1" // first address of an existing cluster that has no addressFile
+	formerAddress = "127.0.0.1" // the first node's address if a cluster has data but no addressFile
 )
 
 // hosts returns the addresses of the nodes whose data is in dataDir. A new cluster gets consecutive addresses,
@@ -50,10 +51,10 @@ func hosts(dataDir, firstAddr string) ([]string, error) {
 	return list, nil
 }
 
-// move moves a cluster's data out of its old location inside the data folder of `make run`. It refuses to move a
-// running cluster.
+// move moves a cluster's data folder to a new location. The old location is inside the data folder of the single node
+// that `make run` starts. The function refuses to move a running cluster.
 func move(from, to string) error {
-	if at, err := os.Stat(from); err != nil || !at.IsDir() { // a single node keeps a regular file under this name
+	if at, err := os.Stat(from); err != nil || !at.IsDir() { // a regular file at this path belongs to the single node
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {

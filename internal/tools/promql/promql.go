@@ -27,8 +27,8 @@ var foreign = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prometheus)_.+
 // expression, such as $1.
 var variable = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
 
-// Plain replaces Grafana's variables, so that Prometheus accepts the expression. It substitutes window, such as "1m",
-// for duration variables, and the pattern ".+" for all others.
+// Plain replaces Grafana's variables, so that Prometheus accepts the expression. Duration variables become the given
+// window, such as "1m". All other variables become the pattern ".+".
 func Plain(expr, window string) string {
 	return variable.ReplaceAllStringFunc(expr, func(name string) string {
 		if strings.HasPrefix(name, "$__") || strings.HasPrefix(name, "${__") {
@@ -43,7 +43,7 @@ func Parse(expr string) (parser.Expr, error) {
 	return parser.NewParser(parser.Options{}).ParseExpr(Plain(expr, "1m"))
 }
 
-// Metrics returns the names of all metrics in the expression. For a histogram that is the name in the catalogue,
+// Metrics returns the names of all metrics in the expression. Histograms are listed under their name in the catalogue,
 // without _bucket, _sum or _count.
 func Metrics(expr string) ([]string, error) {
 	tree, err := Parse(expr)
@@ -139,7 +139,7 @@ func checkMatcher(m telemetry.Metric, suffix string, matcher *labels.Matcher) er
 	}
 	for _, alternative := range alternatives(positive) {
 		if !slices.ContainsFunc(values, alternative.Matches) {
-			return fmt.Errorf("%s of %s is never %s", matcher.Name, m.FullName(), alternative.Value)
+			return fmt.Errorf("label %s of %s is never %s", matcher.Name, m.FullName(), alternative.Value)
 		}
 	}
 	return nil
@@ -157,8 +157,8 @@ func alternatives(m *labels.Matcher) []*labels.Matcher {
 	return list
 }
 
-// checkBound checks that a matcher on the label le names a bound of the histogram's classic buckets. It refuses whole
-// numbers, because Prometheus 2 stores "1" where Prometheus 3 stores "1.0".
+// checkBound checks a matcher on the "le" label: its value must be the upper bound of one of the histogram's classic
+// buckets. The check refuses whole numbers, because Prometheus 2 stores "1" where Prometheus 3 stores "1.0".
 func checkBound(m telemetry.Metric, matcher *labels.Matcher) error {
 	if matcher.Value == "+Inf" {
 		return nil
