@@ -251,8 +251,8 @@ func doubling(first, factor float64, n int) []float64 {
 }
 
 // foldRequest merges label combinations to keep the number of request series small. It rewrites the indexes of route
-// and method in place. On endpoints such as /_health, HEAD counts as GET, and all other methods count as _OTHER. On
-// other reserved names and for malformed requests, every method counts as _OTHER.
+// and method in place. On endpoints such as /_health, HEAD counts as GET, and all other methods count as _OTHER. For
+// reserved paths that are not endpoints, and for malformed requests, every method counts as _OTHER.
 func foldRequest(at []int) {
 	switch {
 	case at[0] == RouteKey:
@@ -278,7 +278,7 @@ func foldRequestCode(at []int) {
 }
 
 // foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
-// only keys get 3xx. Except on keys, a request whose method counts as _OTHER always fails.
+// only requests for keys can end with 3xx. On all other routes, a request with the method _OTHER cannot end with 2xx.
 func foldDuration(at []int) {
 	foldRequest(at)
 	if at[2] == Class1xx || at[2] == Class3xx && at[0] != RouteKey {
@@ -310,11 +310,12 @@ func foldStore(at []int) {
 	}
 }
 
-// foldCoordinated maps the learn and purge phases, which a coordinator's operations do not have, to "accept".
+// foldCoordinated maps the phases "learn" and "purge" to "accept". They need no series, because a coordinator's
+// operations do not have these phases.
 func foldCoordinated(at []int) { at[0] = min(at[0], PhaseAccept) }
 
-// foldRepaired maps the results that do not fit their cause to "error". The results "mended" and "blocked" apply to
-// damaged copies. The other results apply to copies that merely differ.
+// foldRepaired maps impossible combinations of a repair's cause and result to the result "error". The results "mended"
+// and "blocked" apply to damaged copies. The other results apply to copies that merely differ.
 func foldRepaired(at []int) {
 	damage := at[0] >= RepairDamage
 	if of := at[1] == RepairMended || at[1] == RepairBlocked; of != damage {

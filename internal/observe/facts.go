@@ -209,7 +209,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 	}
 }
 
-// takeover maps the error that made another coordinator take over to an index of the "cause" label.
+// takeover classifies the error that made another coordinator take over. It returns an index of the "cause" label.
 func takeover(cause error) int {
 	switch {
 	case errors.Is(cause, coordinator.ErrLate):
@@ -230,7 +230,7 @@ func doneOr(err error) int {
 	return Done
 }
 
-// A trouble tracks a recurring error, so that only the first failure in a row is logged.
+// A trouble tracks a recurring error, so that only the first of several consecutive failures is logged.
 type trouble struct {
 	on atomic.Bool
 }

@@ -158,8 +158,8 @@ const (
 
 // Values of the "cause" and "result" labels of repaired keys. Only the values that the code refers to are listed.
 const (
-	RepairDamage  = 2 // a cause, followed by the cause "suspect"; the constants below are results
-	RepairMended  = 3
+	RepairDamage  = 2 // index in RepairCauses; only "suspect" has a higher index
+	RepairMended  = 3 // index in RepairResults, as are the constants below
 	RepairBlocked = 4
 	RepairError   = 5
 )
@@ -207,7 +207,7 @@ func kinds() (names []string) {
 	return names
 }
 
-// The labels of the metrics catalogue. Their values come from the reporting package's constants, where it has any.
+// The labels of the metrics catalogue. If the observed package has constants for a label's values, the label uses them.
 var (
 	Routes = label("route", []string{
 		RouteKey: api.RouteKey, RouteMetrics: api.RouteMetrics, RouteHealth: api.RouteHealth, RouteReady: api.RouteReady,

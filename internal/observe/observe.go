@@ -2,8 +2,8 @@
 //
 // It connects package telemetry with the other packages in three ways. It wraps parts, such as the store, in decorators
 // with the same interface. It provides the callbacks in each package's Events struct. It reads a part's Status during a
-// scrape. It never changes a result or an error. It looks up each metric once, at startup. It builds spans only for
-// traces that are kept, that is, sampled for export.
+// scrape. The package never changes a result or an error. It looks up each metric once, at startup. It builds spans
+// only for traces that are kept, that is, sampled for export.
 //
 // Catalogue returns the table of all metrics. Its rows are in rows.go and rows_*.go, its labels in labels.go.
 //
@@ -20,9 +20,9 @@
 // each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. `peer carry` is a
 // forwarded write; its children show the work of the remote coordinator.
 //
-// Some steps usually touch only memory: `store head`, `store read`, `store stage`, and the answering end of `peer ask
-// look` and `peer ask prepare`. They get a span only if they failed or took longer than Config.Quick. Such a span is
-// created after its step has ended, so it has no children.
+// Some steps usually touch only memory: `store head`, `store read`, `store stage`, and the receiver's side of a look or
+// prepare request. They get a span only if they failed or took longer than Config.Quick. Such a span is created after
+// its step has ended, so it has no children.
 //
 // A journal batch serves many writes, so it is a trace of its own, `journal commit`. That span links to each sampled
 // write, and the write's `journal sync` links to the batch.
@@ -56,7 +56,7 @@ type Config struct {
 	// every step gets a span.
 	Quick time.Duration
 
-	Scrub time.Duration // time in which the store should verify all its files; 0 means never
+	Scrub time.Duration // period in which the store should verify all its files; 0 means no scrubbing
 }
 
 // SlowRequest is the default of Config.Slow.
@@ -95,7 +95,8 @@ func New(c Config) *Observer {
 	}
 }
 
-// Trace returns the traceparent and the trace id of ctx. The API includes them in responses and errors, respectively.
+// Trace returns the traceparent and the trace id of ctx. The API puts the traceparent in responses, and the trace id in
+// errors.
 func Trace(ctx context.Context) (traceparent, traceID string) {
 	t := telemetry.TraceOf(ctx)
 	if t.IsZero() {

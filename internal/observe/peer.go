@@ -80,7 +80,8 @@ func direction(out bool) int {
 	return DirectionIn
 }
 
-// troubles remembers why each peer cannot be reached. A reason is logged when it changes, not each time.
+// troubles remembers why each peer cannot be reached. A reason is logged only when it changes, not on every failed
+// attempt.
 type troubles struct {
 	mu    sync.Mutex
 	known map[ring.NodeID]string // at most one entry per node
@@ -117,7 +118,7 @@ type Peer interface {
 	Node() ring.NodeID
 }
 
-// Peer observes the requests to another node. Each gets a duration and a span `peer ...`.
+// Peer observes the requests to another node. Each request is timed and gets a span named `peer ...`.
 func (o *Observer) Peer(next Peer) coordinator.Peer { return &caller{next, o} }
 
 // A caller wraps a Peer to observe outgoing requests.

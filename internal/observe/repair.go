@@ -77,8 +77,8 @@ func (o *Observer) RepairEvents() repair.Events {
 	}
 }
 
-// blockedPause is the shortest time between two log lines about keys that cannot be repaired for the same reason. Such
-// keys are retried repeatedly, and would otherwise flood the log.
+// blockedPause is the minimum time between two log lines about keys that cannot be repaired. It applies to each cause
+// separately. Such keys are retried repeatedly, and would otherwise flood the log.
 const blockedPause = time.Minute
 
 // blocked returns a function that logs keys that cannot be repaired at present, with advice for the operator.
@@ -97,7 +97,7 @@ func (o *Observer) blocked() func(ctx context.Context, k key.Key, err error) {
 	}
 }
 
-// compared returns a callback that counts repair rounds. It logs the rounds that repaired a key or failed to.
+// compared returns a callback that counts repair rounds. It also logs each round that tried to repair a key.
 func (o *Observer) compared() func(ctx context.Context, r repair.Round) {
 	m := o.metrics
 	return func(_ context.Context, r repair.Round) {

@@ -28,13 +28,13 @@ import (
 const slowRate = 1 << 20 // bytes a second
 
 // linesMax bounds the log lines per second about requests that failed or were slow. If the disk is full or a quorum is
-// missing, all requests fail for the same reason. The metrics still count every request. Internal errors are bugs and
-// are always logged.
+// missing, all requests fail for the same reason and would flood the log. The metrics still count every request.
+// Internal errors are bugs and are always logged.
 const linesMax = 100
 
 // Requests returns the functions to which the API reports its requests. Each request is counted, timed, logged and
-// given a trace id. A sampled request also gets a server span. The line has level debug, or a higher one if the request
-// failed or was slow.
+// given a trace id. A sampled request also gets a server span. A request is logged at debug level, or at a higher level
+// if the request failed or was slow.
 func (o *Observer) Requests() api.Events {
 	q := &requests{Observer: o, refusals: rarely{pause: refusalPause}}
 	for status := range q.codes {
@@ -87,7 +87,7 @@ func (r *request) Value(key any) any {
 	return r.Context.Value(key)
 }
 
-// requestOf returns the request that requests.started stored in ctx, or nil if there is none.
+// requestOf returns the request that ctx belongs to, or nil if there is none.
 func requestOf(ctx context.Context) *request {
 	if r, ok := ctx.(*request); ok {
 		return r

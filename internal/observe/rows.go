@@ -65,7 +65,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_ops_total", Unit: "operations", Labels: []telemetry.Label{Ops, Consistency, Results}, Essential: true, Fold: foldOperation, Into: &f.CoordinatorOps,
 			Help: "Operations on keys, by result.",
-			Use:  "The results unavailable, unknown, full, overload, damaged and error are the node's fault. The results ok, not_found and precondition are normal. The result client means that the client disconnected or sent a broken body.",
+			Use:  "The results 'unavailable', 'unknown', 'full', 'overload', 'damaged' and 'error' are the node's fault. The results 'ok', 'not_found' and 'precondition' are normal. The result 'client' means that the client disconnected or sent a broken body.",
 		},
 		{
 			Name: "coordinator_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Ops, Consistency}, Essential: true, Fold: foldOperation,
@@ -91,7 +91,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_overloads_total", Unit: "operations", Labels: []telemetry.Label{Overloads}, Into: &f.CoordinatorOverload,
 			Help: "Operations rejected because too many were in progress, or the queue for their key was too long or too slow.",
-			Use:  "operations: slow the clients down, or use faster machines. turn: too many clients write the same key. patience: always 0.",
+			Use:  "'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. 'patience' is always 0.",
 		},
 		{
 			Name: "coordinator_late_answers_total", Unit: "answers", Labels: []telemetry.Label{Nodes}, Into: &f.CoordinatorLate,
@@ -101,7 +101,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Into: &f.Forwards,
 			Help: "Operations forwarded to another node, because this node has no copy of the key or the key is contended.",
-			Use:  "preferred: the key counts as contended, because it was just written or a write to it changed nothing in the last 10 s. no_copy: clients can save a hop by asking a node that has a copy.",
+			Use:  "'preferred' counts writes of contended keys. A key is contended just after a write, and for 10 s after a write that changed nothing. If 'no_copy' is high, clients can save a hop by asking a node that has a copy.",
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Into: &f.Promises,
@@ -111,7 +111,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_takeovers_total", Unit: "turns", Labels: []telemetry.Label{Takeovers}, Into: &f.Takeovers,
 			Help: "Times that another coordinator took over an unfinished operation.",
-			Use:  "late, lost: the previous coordinator hung or died during the operation. unreachable: it was down, and this node had not noticed yet.",
+			Use:  "'late' and 'lost' mean that the previous coordinator hung or died during the operation. 'unreachable' means that it was down, and this node had not noticed yet.",
 		},
 		{
 			Name: "coordinator_hedges_total", Unit: "messages", Into: &f.Hedges,
@@ -181,7 +181,7 @@ func (f *families) replica() []telemetry.Metric {
 		{
 			Name: "replica_promises", Unit: "keys", Into: &f.ReplicaPromises,
 			Help: "Keys with state held only in memory.",
-			Use:  "Indicates memory use. A promise is dropped once it is so old that the replica refuses all ballots of that age anyway.",
+			Use:  "Indicates memory use. An old Paxos promise is dropped from memory once the replica would refuse ballots of that age even without it.",
 		},
 		{
 			Name: "replica_proven_tombstones", Unit: "keys", Into: &f.ReplicaProven,

@@ -35,7 +35,7 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.Durations(), Into: &f.PeerDuration,
 			Help: "Time from a request to another node until its answer; for a read, until the first byte.",
-			Use:  "Accept requests depend on the peers' journals; look (read) and prepare requests depend on the network. The kinds carry and get are entire writes and reads forwarded to the peer.",
+			Use:  "Accept requests depend on the peers' journals; look (read) and prepare requests depend on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
 		},
 		{
 			Name: "peer_messages_total", Unit: "messages", Labels: []telemetry.Label{Messages, Directions}, Into: &f.PeerMessages,
@@ -55,7 +55,7 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_refusals_total", Unit: "refusals", Labels: []telemetry.Label{Refusals}, Into: &f.PeerRefusals,
 			Help: "Connections, streams and frames that were refused.",
-			Use:  "cluster, node, addressee: an address is wrong; stale: a node runs from an older copy of its directory; version: an upgrade got stuck; garbage: something else talks to the peer port.",
+			Use:  "The reasons 'cluster', 'node' and 'addressee' point to a wrong address. 'stale' means that a node runs from an older copy of its directory. 'version' means that an upgrade got stuck. 'garbage' means that another program connects to the peer port.",
 		},
 		{
 			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{Downs}, Into: &f.PeerDowns,

@@ -25,7 +25,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepaired, Into: &f.RepairKeys,
 			Help: "Keys that repair examined, by cause and result.",
-			Use:  "The results taught (a lagging copy was updated) and settled (a new Paxos round was needed) are normal after an outage. The causes damage and suspect point to a bad disk. For the result blocked, see repair_blocked_keys. If there are many errors, see the log.",
+			Use:  "The results 'taught' (a lagging copy was updated) and 'settled' (a new Paxos round was needed) are normal after an outage. The causes 'damage' and 'suspect' point to a bad disk. For the result 'blocked', see repair_blocked_keys. If there are many errors, see the log.",
 		},
 		{
 			Name: "repair_value_bytes_total", Unit: "bytes", Into: &f.RepairBytes,
@@ -35,7 +35,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_rounds_total", Unit: "rounds", Labels: []telemetry.Label{RepairRounds}, Into: &f.RepairRounds,
 			Help: "Times that this node compared its copies with a peer's.",
-			Use:  "The normal result is equal. If rounds stay divergent, the copies are not converging; see repair_differing_partitions.",
+			Use:  "The normal result is 'equal'. If it stays 'divergent', the copies are not converging; see repair_differing_partitions.",
 		},
 		{
 			Name: "repair_round_duration_seconds", Unit: "seconds", Buckets: doubling(0.01, 4, 10), Into: &f.RepairRoundDuration,
@@ -64,7 +64,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Into: &f.TombstonesProven,
-			Help: "Tombstones found on every replica, and so safe to purge; error means that some replicas were not notified yet.",
+			Help: "Tombstones found on every replica, and so safe to purge; the result 'error' means that some replicas were not notified yet.",
 			Use:  "Lags behind deletes by a minute or more. It slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{

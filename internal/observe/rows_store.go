@@ -11,7 +11,7 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_ops_total", Unit: "operations", Labels: []telemetry.Label{StoreOps, Results}, Fold: foldStore, Into: &f.StoreOps,
 			Help: "Calls to the store, by result.",
-			Use:  "The results full, damaged and error reveal problems before clients notice them.",
+			Use:  "The results 'full', 'damaged' and 'error' reveal problems before clients notice them.",
 		},
 		{
 			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.Durations(), Into: &f.StoreDuration,
@@ -85,7 +85,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_scrub_suspect_leaves_total", Unit: "leaves", Into: &f.ScrubSuspects,
-			Help: "Leaves of digests that the scrub found not to match the files.",
+			Help: "Leaves (parts of a partition) whose files did not match their digest during a scrub.",
 			Use:  "Any increase means that files vanished or were replaced by older versions.",
 		},
 		{

@@ -2,12 +2,12 @@ package ring
 
 import "slices"
 
-// A partition moves from its set {A} to another set {B} through the joint set {A, next B}. The table holds a move's
-// entire state, so any node can continue a move that another node began. Two nodes may even do so at once, because only
-// one successor of a table is ever published.
+// While a partition moves, it has a joint set: Current lists the old holders, and Next lists the new ones. The table
+// holds a move's entire state, so any node can continue a move that another node began. Two nodes may even do so at
+// once, because only one successor of a table is ever published.
 
-// Progress is what the members of moving partitions report. Each report names the epoch of the set that it is about, so
-// an outdated one does no harm.
+// Progress collects the reports that nodes send about their moving partitions. Each report names the epoch of the set
+// that it is about, so an outdated one does no harm.
 type Progress struct {
 	Up   func(NodeID) bool // the node can be reached now
 	Gone func(NodeID) bool // the node has been away for so long that no move waits for it
@@ -23,7 +23,7 @@ type report struct {
 }
 
 // Report notes that a node has adopted the partition's replica set with the given epoch. For a joining node, this
-// implies that it has discarded its earlier copies. hasAll reports whether the node has every record that a majority of
+// implies that it has discarded its earlier copies. hasAll is true if the node has every record that a majority of
 // Current had when the move began.
 func (p *Progress) Report(node NodeID, partition int, epoch uint64, hasAll bool) {
 	if p.reports == nil {
@@ -159,9 +159,9 @@ func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
 	return false
 }
 
-// complete reports whether Next can take over. Every joining node must have reported the joint set, which proves that
-// it has discarded its earlier copies. A leaving node stays until all joining nodes have complete copies, unless it is
-// gone.
+// complete reports whether Next can take over. Every joining node must have reported that it uses the joint set, and so
+// has discarded its earlier copies. If a node is leaving and is not gone (see Progress.Gone), all joining nodes must
+// also have complete copies.
 func (p *Progress) complete(part int, s Set) bool {
 	joins, filled := Without(s.Next, s.Current), true
 	for _, node := range joins {
@@ -178,8 +178,9 @@ func (p *Progress) complete(part int, s Set) bool {
 }
 
 // covered reports whether every record that was committed before the move is on a majority of Next. Such a record is on
-// a majority of Current. In the worst case, that majority includes all leaving nodes. Only the rest of that majority
-// stays and counts towards Next. In addition, every node whose copies are complete has the record.
+// a majority of Current. In the worst case, that majority includes all leaving nodes. So only the other nodes of that
+// majority are certain to be in Next and to have the record. In addition, every node whose copies are complete has the
+// record.
 func (s Set) covered(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {

@@ -10,13 +10,14 @@ import (
 //
 // This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
 // 'Network Flows', 1993, section 9.7). A partition has one place to fill per replica, and supplies one unit of flow for
-// each place. A unit flows through a zone to a node. At most assignment.apart units of one partition may pass through
-// the same zone. Each node must receive share.low units, and receives one more if its share is rounded up. Only
-// assignment.pool shares may be rounded up. A unit costs 0 if the node held the partition before, else 1.
+// each place. A unit flows through a zone to a node. The field assignment.apart limits how many units of one partition
+// may pass through the same zone. Each node receives the whole part of its share (share.low), plus one unit if the
+// share is rounded up. The field assignment.pool limits how many shares are rounded up. A unit costs 0 if the node held
+// the partition before, else 1.
 //
-// A complete flow always exists: the ideal shares form a fractional flow, which implies an integral one. Two simple
-// passes, keep and fill, find most of it. A shortest-path search (search.go) finds the rest, and makes the result
-// optimal.
+// A complete flow always exists: the ideal shares form a fractional flow, so an integral flow exists too. Two greedy
+// passes, the methods keep and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
+// makes the result optimal.
 type assignment struct {
 	places  int     // nodes that each partition gets
 	apart   int     // maximum replicas of one partition in one zone
@@ -43,8 +44,9 @@ func newAssignment(members []Member, zone []int, shares []share) *assignment {
 	return a
 }
 
-// solve fills every place. It first applies all augmenting paths of cost 0. Next, a.fill assigns places greedily; each
-// of its choices costs 1, which is now the minimum. Finally, the search fills the remaining places.
+// solve fills every place. It first applies all augmenting paths of cost 0. Next, a.fill assigns places greedily. Each
+// of its choices costs 1, which is optimal because no path of cost 0 is left. Finally, the search fills the remaining
+// places.
 func (a *assignment) solve() [][]int {
 	a.nodes = make([][]int, len(a.old))
 	a.pool = a.places * len(a.old)
@@ -115,8 +117,8 @@ func (a *assignment) surplus(i int, target []int) int {
 	return worst
 }
 
-// targets rounds the shares to whole numbers. It rounds up the nodes that already hold more than share.low, then those
-// with the largest fractions.
+// targets rounds the shares to whole numbers. Only a limited number of shares can be rounded up. Nodes that already
+// hold more than share.low come first, followed by the nodes with the largest fractions.
 func (a *assignment) targets() []int {
 	target := make([]int, len(a.share))
 	var up []int
@@ -145,7 +147,8 @@ func (a *assignment) roundedUp(n int) int {
 // fill gives each empty place to the node that is furthest below its target. It compares the shortfalls of the zones
 // first, then those of the nodes. A node or zone that needs many places must not wait until the end, when too few
 // partitions are left for it (Gale and Ryser). A hash breaks ties, so that a node shares its partitions with many other
-// nodes rather than always the same few. If the node fails, many nodes take over its load and rebuild its replicas.
+// nodes rather than always the same few. That way, if the node fails, many nodes take over its load and rebuild its
+// replicas.
 func (a *assignment) fill() {
 	target := a.targets()
 	lack := make([]int, len(a.zoneNodes)) // by zone: replicas still needed

@@ -10,13 +10,13 @@
 // is exact, and a table can be read, checked and copied like any other value.
 //
 // Plan makes the target table for a given set of members. Plan is a pure function, so any node can check a plan that it
-// did not make. A Set's Votes tell when an operation has its quorum, even in the middle of a move (Ongaro, 'Consensus:
-// Bridging Theory and Practice', 2014, section 4.3, joint consensus).
+// did not make. Votes counts the answers of a partition's holders (a Set) and reports when they form a quorum, even in
+// the middle of a move (Ongaro, 'Consensus: Bridging Theory and Practice', 2014, section 4.3, joint consensus).
 //
 // Advance makes the intermediate tables that lead to the plan. Each table begins, completes or rolls back moves of
-// single partitions, as far as the nodes' reports allow.
+// single partitions, depending on the progress that the nodes have reported.
 //
-// A Table never changes once it is made. Tables may share their parts.
+// A Table never changes once it is made. Tables may therefore share slices.
 //
 // # Invariants, and why they hold
 //
@@ -24,23 +24,24 @@
 // from the ring (Lamport, 'The Part-Time Parliament', 1998). While a set moves, a quorum needs a majority of Current
 // and a majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum from
 // after it, and with every other quorum during it. A quorum from before and a quorum from after the move may share no
-// node. So a set never changes directly from {A} to {B}: it goes through {A, B}, where both majorities are needed. A
-// node in both Current and Next has a vote in each.
+// node. So a move never switches directly from the old holders to the new ones. It goes through a joint set, where both
+// majorities are needed. A node in both Current and Next has a vote in each.
 //
-// Each epoch has one table. A single transaction makes each table from its predecessor (package cluster). So no two
-// tables have the same epoch, and a higher epoch is a later decision. Each node keeps on disk the newest table that it
-// has seen, and starts with it. Otherwise, a restarted node could use a quorum that the other nodes no longer use.
+// Each epoch has one table. A single etcd transaction makes each table from its predecessor (package cluster). So no
+// two tables have the same epoch, and a higher epoch is a later decision. Each node keeps on disk the newest table that
+// it has seen, and starts with it. Otherwise, a restarted node could use a quorum that the other nodes no longer use.
 //
 // Each set has an epoch, too: the epoch of the table in which its members last changed. Every message to a replica
 // names this epoch, and a replica with another epoch refuses the message (package replica). So a Paxos round uses one
 // set from its first message to its last, and a new table disturbs only partitions whose members changed. The order of
-// the nodes decides which replicas are asked first, not which ones count. So the order may change without a new epoch.
+// the nodes decides which replicas are asked first, not which ones count towards a quorum. So the order may change
+// without a new epoch.
 //
 // Keys stay in their partition. The partition is determined by the key's hash and Q, and neither changes during the
 // life of a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a
 // secret seed, so that no outsider can craft keys that all land in one partition.
 //
 // Plans move as little as possible. Each node gets a number of replicas proportional to its weight, rounded up or down.
-// Existing replicas stay as far as shares and zones allow. The same members give the same plan on every node. The tests
-// check plans by searching for better ones.
+// An existing replica moves only if that is needed to reach those numbers, or to spread a partition across zones. The
+// same members give the same plan on every node. The tests check plans by searching for better ones.
 package ring

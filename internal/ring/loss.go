@@ -7,7 +7,7 @@ import (
 )
 
 // The copies of a node may be gone for good, because its disk is lost. If a majority of the current holders survives,
-// the partition moves as usual. Without such a majority, no quorum can form. A set of two nodes is a special case:
+// the partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case:
 // every committed record is on both, so losing one node loses no data. Such a set shrinks directly to the survivor,
 // without the usual move through a joint set.
 
@@ -68,7 +68,7 @@ func numbers(of []int) string {
 
 // GiveUp accepts the loss of the nodes that are gone, and returns the table that follows t. Each partition that has
 // lost its majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are
-// assigned to the heir node.
+// assigned to the node given as heir, and start out empty.
 func GiveUp(t *Table, gone func(NodeID) bool, heir NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false

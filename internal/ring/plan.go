@@ -37,15 +37,17 @@ type Member struct {
 // members than replicas, each of them holds every partition. The result does not depend on the order of members. Plan
 // follows these rules, the most important first:
 //
-//  1. No node holds a partition twice. No zone holds more replicas of a partition than necessary: one if there are at
-//     least as many zones as replicas, otherwise the smallest number that leaves a place for every replica.
-//  2. Each node's number of replicas is its ideal share, rounded down or up. The ideal share is by weight as far as
-//     rule 1 allows. However large its weight, a node holds each partition at most once. A zone is likewise capped at
-//     its limit, and its nodes divide that amount by weight. The other nodes divide the rest by weight.
+//  1. No node holds a partition twice. No zone holds more replicas of a partition than necessary. The limit per
+//     zone is one if there are at least as many zones as replicas. With fewer zones, it is the lowest limit at which
+//     all replicas still fit.
+//  2. Each node's number of replicas is its ideal share, rounded down or up. The ideal share is proportional to the
+//     node's weight, except where rule 1 caps it. However large its weight, a node holds each partition at most once.
+//     If a zone reaches its limit, its nodes divide the zone's replicas by weight. The nodes that are not capped divide
+//     the remaining replicas by weight.
 //  3. As few replicas move as rules 1 and 2 allow. A replica has moved if its node did not hold the partition before.
-//  4. Each node comes first in the preference order for a share of its partitions. That share is 1/replicas, rounded
-//     down or up to whole partitions. The same holds for every further place in the order. Nodes keep their places as
-//     far as this allows.
+//  4. Positions in the preference order are spread evenly. With three replicas, for example, each node comes first in a
+//     third of its partitions, second in a third, and last in a third, rounded to whole partitions. Nodes keep their
+//     previous positions where this balance allows.
 //
 // Zones take priority over weights, because copies that can be lost together are no safer than a single copy. If the
 // resulting load is too uneven, give the zones similar weights.
@@ -53,7 +55,7 @@ type Member struct {
 // The result is the destination, in which no partition is moving. It may take many tables to get there. Plan starts
 // from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the result
 // is the current table itself. Otherwise the result has the next epoch. A set gets that epoch if its members changed. A
-// set keeps its epoch if only its order changed. The result shares parts with the current table.
+// set keeps its epoch if only its order changed. The result shares slices with the current table.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err

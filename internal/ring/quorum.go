@@ -9,9 +9,9 @@ import (
 // ReplicasMax is the largest number of nodes in Current, and in Next.
 const ReplicasMax = 7
 
-// A Set lists the holders of one partition in preference order. While Next is empty, a quorum is a majority of Current;
-// otherwise it is a majority of each. So a quorum during a move shares a node with every quorum from before the move,
-// and with every quorum from after it.
+// A Set lists the holders of one partition in preference order, which is the order in which they are asked. While Next
+// is empty, a quorum is a majority of Current; otherwise it is a majority of each. So a quorum during a move shares a
+// node with every quorum from before the move, and with every quorum from after it.
 type Set struct {
 	Epoch   uint64   // epoch of the Table that last changed the members; reordering does not count
 	Current []NodeID // 1 to ReplicasMax, no duplicates

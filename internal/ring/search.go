@@ -5,20 +5,21 @@ import "slices"
 // A search finds the cheapest way to assign one more replica to a node. It may move other replicas to make room. The
 // result is a shortest path in the residual network of the flow problem (see assignment).
 //
-// A partition has one place per replica, and a slot is a place that is filled. A node's share is the number of
-// partitions that it should hold, which may be fractional. The pool is a vertex that limits how many shares are rounded
-// up. These are the steps of a path, and their costs:
+// A partition has one place to fill for each of its replicas. A place that has been given to a node is called a slot. A
+// node's share is the number of partitions that it should hold, which may be fractional; share.low is that number
+// rounded down. The pool is a vertex that limits how many shares are rounded up. These are the steps of a path, and
+// their costs:
 //
-//	partition -> node     gives the partition a place at the node         0 if the node is a previous holder, else 1
+//	partition -> node     gives an empty place to the node                0 if the node is a previous holder, else 1
 //	node -> slot          removes the node from a partition               0 if the node is a previous holder, else -1
 //	slot -> node          gives that place to another node of the zone    same as partition -> node
 //	slot -> partition     lets that place go to any zone                  0
 //	node -> pool -> node  rounds one node's share up, the other's down    0
 //
 // A path begins at a partition with an empty place. It ends at a node that holds fewer than share.low partitions, or at
-// the pool while more shares may be rounded up. If every path taken is a shortest one, the flow stays the cheapest of
-// its size (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative cost, so the search
-// terminates. It uses the queue-based Bellman-Ford algorithm.
+// a node whose share can still be rounded up. If every path taken is a shortest one, the flow always has the minimum
+// cost for the number of places filled (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative
+// cost, so the search terminates. The search uses the queue-based Bellman-Ford algorithm.
 //
 // Each search finds shortest paths to many end vertices. It applies all paths that share no partition and no node. Such
 // paths do not affect each other, and applying them cannot create a shorter path.
@@ -51,8 +52,8 @@ func (s *search) node(n int) int    { return len(s.nodes) + n }
 func (s *search) slot(i, k int) int { return len(s.nodes) + len(s.partitions) + i*s.places + k }
 func (s *search) poolVertex() int   { return s.slot(len(s.nodes), 0) }
 
-// augment fills more places by the cheapest paths and returns whether there were any. If zeroCost is set, the paths
-// must cost nothing.
+// augment fills empty places along the cheapest paths, and reports whether it found any path. If zeroCost is set, the
+// paths must cost nothing.
 func (s *search) augment(zeroCost bool) bool {
 	s.free = zeroCost
 	for v := range s.cost {
@@ -201,9 +202,9 @@ func (s *search) followSlot(v, i, k int) {
 	}
 }
 
-// reachZone extends the path through v to every node of a zone, at cost 1, for partition i. If all nodes of the zone
-// can already be reached as cheaply, reachZone skips them. Most calls are skipped, so search time grows with the number
-// of slots, not with partitions times nodes.
+// reachZone relaxes the edges from v to each node of the zone that may take partition i. Each edge costs 1. If all
+// nodes of the zone can already be reached as cheaply, reachZone skips them. Most calls are skipped, so search time
+// grows with the number of slots, not with partitions times nodes.
 func (s *search) reachZone(v, i, zone int) {
 	cost := s.cost[v] + 1
 	if s.worst[zone] <= cost {
@@ -226,7 +227,7 @@ func (s *search) unitCost(i, n int) int {
 }
 
 // apply follows the path back from its end and carries out its steps. It collects all steps before it changes anything,
-// since slots are identified by their position.
+// because a slot is an index into a partition's node list, and removing a node shifts the indexes.
 func (s *search) apply(end int) {
 	type place struct{ partition, node int }
 	var given, taken []place

@@ -27,8 +27,8 @@ func Expected(members []Member, replicas, partitions int) map[NodeID]float64 {
 	return expected
 }
 
-// idealShares divides all replicas of all partitions among the nodes by weight, as far as rule 1 of Plan allows.
-// perZone is the number of replicas of one partition that a zone may hold.
+// idealShares divides all replicas of all partitions among the nodes by weight, within the limits per node and per zone
+// (rule 1 of Plan). perZone is the number of replicas of one partition that a zone may hold.
 //
 // The method is max-min fairness (Bertsekas and Gallager, 'Data Networks', 1992, section 6.5.2). Think of connected
 // vessels that are filled with water. A node is a vessel as wide as its weight, and the water level is the number of
@@ -116,11 +116,12 @@ func (w water) full(weights []uint64, l level) bool {
 	return sum >= w.zone*l.width
 }
 
-// evenShares returns, for each node, how many partitions should put it at the next position of their preference order.
-// That is the number of partitions that have yet to rank the node, divided by the number of unfilled positions.
-func evenShares(left [][]int, nodes, places int) []share {
+// evenShares computes the nodes' shares of one position (first, second, ...) in the partitions' preference orders. For
+// each partition, unranked lists the holders that have no position yet. A node's share is the number of these lists
+// that contain it, divided by the number of unfilled positions.
+func evenShares(unranked [][]int, nodes, places int) []share {
 	held := make([]int, nodes)
-	for _, list := range left {
+	for _, list := range unranked {
 		for _, n := range list {
 			held[n]++
 		}

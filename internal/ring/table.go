@@ -39,7 +39,8 @@ func (t *Table) Names(node NodeID) bool {
 	return slices.ContainsFunc(t.Sets, func(s Set) bool { return s.Holds(node) })
 }
 
-// New returns the table from which a cluster's first table is planned. Its partitions have no holders.
+// New returns an empty table, whose partitions have no holders. A new cluster passes it to Plan to get its first real
+// table.
 func New(partitions int) (*Table, error) {
 	t := &Table{Sets: make([]Set, max(partitions, 0))}
 	if err := t.checkSize(); err != nil {

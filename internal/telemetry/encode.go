@@ -116,8 +116,8 @@ func appendValue(b []byte, v attribute.Value) []byte {
 	return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), valid(v.String()))
 }
 
-// appendMessage appends a message that the callback fill writes. One byte is reserved for the length prefix. If the
-// length needs more bytes, the message is shifted to make room.
+// appendMessage appends a nested protobuf message, whose content is written by the given callback. One byte is reserved
+// for the length prefix. If the length needs more bytes, the message is shifted to make room.
 func appendMessage(b []byte, field protowire.Number, fill func([]byte) []byte) []byte {
 	b = protowire.AppendTag(b, field, protowire.BytesType)
 	start := len(b)

@@ -74,7 +74,8 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Cli
 		}))...)
 		return client, client.Start(ctx)
 	}
-	// "v1/traces is relative to the endpoint; an endpoint for traces alone is used as it is" (OTLP exporter specification)
+	// The OTLP exporter specification says to append v1/traces to a general endpoint, but to use a traces-only endpoint
+	// unchanged.
 	if !fullPath && !strings.HasSuffix(u.Path, "/v1/traces") {
 		u = u.JoinPath("v1/traces")
 	}
@@ -157,7 +158,7 @@ func parseEndpoint(endpoint string) (*url.URL, error) {
 	return u, nil
 }
 
-// first returns the name and value of the first of the given environment variables that is set.
+// first checks the given environment variables in order, and returns the name and value of the first non-empty one.
 func first(getenv func(string) string, names ...string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(getenv(name)); value != "" {

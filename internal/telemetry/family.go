@@ -4,9 +4,9 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// A Family holds the handles of one metric, one for each combination of its label values. All handles exist from the
-// start, so no hot path ever looks up a label. Each series is exported as 0 from the start, unless Metric.Late hides it
-// until its first observation.
+// A Family holds the handles of one metric, one for each combination of its label values. A handle is the counter,
+// gauge or histogram through which code updates one series. All handles exist from the start, so no hot path ever looks
+// up a label. Each series is exported as 0 from the start, unless Metric.Late hides it until its first observation.
 type Family[H any] struct {
 	sizes   []int // number of values of each label, in the order of Metric.Labels
 	handles []H
@@ -29,8 +29,8 @@ func (f *Family[H]) At(at ...int) H {
 	return f.handles[index(f.sizes, at)]
 }
 
-// fill makes a handle for each combination that Metric.Fold leaves unchanged. All others share the handle of the
-// combination that they are folded to.
+// fill creates the handles for all combinations of label values. Combinations that Metric.Fold merges into one series
+// share a handle.
 func (f *Family[H]) fill(m *Metric, handle func(values []string, late bool) H) {
 	f.sizes = append(f.few[:0], m.sizes()...)
 	made := make(map[int]H)
@@ -46,7 +46,7 @@ func (f *Family[H]) fill(m *Metric, handle func(values []string, late bool) H) {
 	})
 }
 
-// index returns the position of a combination in the sequence that the function combinations produces.
+// index converts a combination of label value indexes to a position in Family.handles. The last label changes fastest.
 func index(sizes, at []int) int {
 	i := 0
 	for n, size := range sizes {
@@ -77,7 +77,7 @@ func combinations(sizes []int, do func(at []int)) {
 	}
 }
 
-// A Scraped is a metric whose values are read from a part's Status during a scrape; see Metrics.OnScrape.
+// A Scraped is a metric whose values are read from a component's Status during a scrape; see Metrics.OnScrape.
 type Scraped struct {
 	metric *Metric
 	desc   *prometheus.Desc

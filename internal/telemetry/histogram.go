@@ -20,7 +20,8 @@ type Histogram struct {
 	series *series
 }
 
-// Native buckets are those of schema 3: bucket i ends at 2^(i/8).
+// Prometheus histograms have two kinds of buckets. Classic buckets have explicitly listed bounds. Native buckets grow
+// exponentially, at a resolution called the schema. With schema 3, bucket i ends at 2^(i/8).
 const (
 	nativeSchema = 3
 	perDoubling  = 1 << nativeSchema
@@ -53,7 +54,7 @@ func nativeIndex(v float64) int {
 // cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell.
 // Classic bounds must be far enough apart that no native bucket contains two.
 type scale struct {
-	lowest int       // index of the first native bucket, which serves as the zero bucket for all lower values
+	lowest int       // index of the first native bucket; it also counts lower values, and is the zero bucket
 	splits []float64 // the classic bound inside each native bucket, or +Inf
 	bounds []float64 // upper bounds of the classic buckets
 }
@@ -113,7 +114,7 @@ func newSeries(s *scale, labels []string, late bool) *series {
 	}
 }
 
-// Observe counts v, in the unit of the metric's name, as part of trace t.
+// Observe records v, which must be in the metric's unit. If t is sampled, its id may become an exemplar.
 func (h Histogram) Observe(v float64, t Trace) {
 	s := h.series
 	if !s.used.Load() {
@@ -131,8 +132,8 @@ func (h Histogram) Observe(v float64, t Trace) {
 	}
 }
 
-// exemplarPause is how long an exemplar suppresses later ones, unless their value is higher. An exemplar costs more than
-// observing ten values, and a scrape takes at most one for each bucket.
+// exemplarPause is the minimum time between two exemplars of a series, unless the second has a higher value. Storing an
+// exemplar costs more than ten observations, and a scrape reports only one exemplar per bucket anyway.
 const exemplarPause = time.Second
 
 // exemplify stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls may

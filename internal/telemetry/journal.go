@@ -42,7 +42,8 @@ func (c counting) LevelWrite(level hclog.Level, p []byte) (int, error) {
 	return len(p), nil
 }
 
-// Accept gets messages of every level, because hclog leaves the filtering to the sink.
+// Accept writes one message to the journal. It checks the log level itself, because hclog passes every message to its
+// sinks.
 func (s *journalSink) Accept(name string, level hclog.Level, message string, args ...any) {
 	if level < s.level() {
 		return

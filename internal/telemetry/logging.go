@@ -111,8 +111,8 @@ type patience struct {
 
 const logPatience = time.Second // longest wait for one message
 
-// with runs the given function, which writes one message to the log, and waits for it up to logPatience. While a write
-// remains blocked, all further messages are dropped. Calls must not overlap.
+// The with method runs a function that writes one log message, and waits at most logPatience for it to return. While a
+// write remains blocked, all further messages are dropped. Calls must not overlap.
 func (p *patience) with(write func()) {
 	if p.late != nil {
 		select {

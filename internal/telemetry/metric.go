@@ -10,7 +10,7 @@ const Namespace = "estorajed_"
 
 // A Metric is one row of the catalogue: what is measured, and what an operator does with it.
 type Metric struct {
-	Name      string // <area>_<thing>_<unit>, counters with _total; without the Namespace
+	Name      string // <area>_<thing>_<unit>, without the Namespace prefix; counters end in _total
 	Unit      string // unit of the value; for a counter of things, what it counts
 	Labels    []Label
 	Help      string // one sentence
@@ -19,8 +19,8 @@ type Metric struct {
 
 	Buckets []float64 // upper bounds of a histogram's classic buckets
 
-	// Fold, if set, reduces the number of series. It receives one value index per label, and rewrites in place any
-	// combination that needs no series of its own.
+	// Fold, if set, reduces the number of series. It receives a combination of label values, as one index per label. To
+	// count that combination in another series, Fold overwrites the indexes with those of the other series.
 	Fold func(at []int)
 
 	// Late, if set, reports whether a series is hidden until its first observation. It applies to histograms only.

@@ -16,7 +16,8 @@ import (
 )
 
 // A pipe sends ended spans to the collector, in batches. It queues the spans as bytes, which the garbage collector need
-// not scan. While no span is being added or sent, ended = exported + failed + dropped + waiting.
+// not scan. Every span is accounted for. Unless a span is just being added or sent, the counters satisfy ended =
+// exported + failed + dropped + pending.
 type pipe struct {
 	client   otlptrace.Client
 	header   func(spans []byte) request
@@ -88,7 +89,7 @@ func (p *pipe) add(r *record) {
 	scratch.Put(b)
 }
 
-// append adds an encoded span to the last batch. It returns false if too many spans wait, or after Shutdown.
+// append adds an encoded span to the last batch. It returns false if the queue is full, or after Shutdown.
 func (p *pipe) append(span []byte) bool {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -36,7 +36,7 @@ func grpcWay(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc
 	if u.Port() == "" {
 		address = net.JoinHostPort(u.Hostname(), "443")
 	}
-	// The proxy resolves the name, because this machine may be unable to.
+	// Let the proxy resolve the collector's host name, which may not be resolvable from this machine.
 	return append(options, otlptracegrpc.WithEndpoint("passthrough:///"+address), otlptracegrpc.WithDialOption(
 		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return through(ctx, by, address) }),
 	))

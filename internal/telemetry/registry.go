@@ -62,8 +62,8 @@ func NewMetrics(table []Metric) *Metrics {
 	return m
 }
 
-// register registers one metric and stores its series in row.Into. A scraped metric is not registered here; register
-// returns its description instead.
+// register registers one metric and stores its series in row.Into. For a ScrapedCounter or ScrapedGauge, it returns the
+// descriptor instead, so that the caller can register all of them as one collector.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
 	switch into := row.Into.(type) {
 	case *Counters:

@@ -21,8 +21,8 @@ func sampled(share float64, parentBased bool) sampler {
 }
 
 // newSampler follows OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG as their specification says. If the sampler name
-// is unset or unknown, the sampler keeps the given share of new traces. For a trace that a caller started, it then
-// follows the caller's decision.
+// is unset or unknown, newSampler returns the default sampler. The default keeps the given share of new traces, and
+// follows the caller's decision for a trace that the caller started.
 func newSampler(share float64, getenv func(string) string, warn warner) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
 	usual := sampled(share, true)

@@ -17,8 +17,8 @@ type Span struct {
 	ctx *traced // the context that Open returned
 }
 
-// A record holds a span until it ends, and is then encoded. It takes the place of the SDK's spans, which cost several
-// times as much. Records are reused, so a span's record must be accessed only through Span.lock.
+// A record holds a span's data until the span ends and is encoded. Records replace the OpenTelemetry SDK's spans, which
+// cost several times as much. Records are reused, so a span's record must be accessed only through Span.lock.
 type record struct {
 	tracer     *Tracer
 	at, parent trace.SpanContext
@@ -36,7 +36,7 @@ type record struct {
 
 var records = sync.Pool{New: func() any { return new(record) }}
 
-// An event is something that happened at one moment of a step.
+// An event is something that happened at a point in time during a span.
 type event struct {
 	time       time.Time
 	name       string

@@ -16,7 +16,7 @@ import (
 // request.
 type Trace struct {
 	ID      trace.TraceID
-	Span    trace.SpanID // our current span; if none is kept, the caller's span or a random id
+	Span    trace.SpanID // this node's current span, if it records one; otherwise the caller's span or a random id
 	Sampled bool         // this node or another service keeps the trace
 	Flags   byte         // the caller's trace flags without the sampled bit; passed on
 	State   string       // the caller's tracestate; passed on

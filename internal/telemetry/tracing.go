@@ -46,12 +46,12 @@ type Tracer struct {
 	limits sdktrace.SpanLimits // per-span limits, from OpenTelemetry's environment variables
 }
 
-// askedMax limits the traces per second that are kept at the request of clients.
+// askedMax limits how many traces per second are kept because a client set the sampled flag in its traceparent header.
 const askedMax = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
 // invalid -otlp-endpoint is an error, but an unreachable collector is not. OpenTelemetry's internal errors are logged,
-// at most once per complaintIn interval. Unknown values in OpenTelemetry's own variables are logged and ignored, as its
+// with a rate limit (see complaintIn). Unknown values in OpenTelemetry's own variables are logged and ignored, as its
 // specification demands.
 func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Logger) (*Tracer, error) {
 	if cfg.Getenv == nil {
@@ -130,8 +130,9 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 }
 
 // Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is kept. The
-// arguments are the headers traceparent and tracestate as received, "" for none. Clients can ask for askedMax traces a
-// second; beyond that, the node samples as usual. Unless the trace is kept, Begin allocates only the context.
+// arguments are the headers traceparent and tracestate as received, "" for none. A client's sampled flag is honored for
+// at most askedMax traces a second. Above that rate, the trace is sampled like a new one. Unless the trace is kept,
+// Begin allocates only the context.
 func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) context.Context {
 	return t.begin(ctx, traceparent, tracestate, t.asked.Allow)
 }
@@ -161,8 +162,8 @@ func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, mayF
 	return c
 }
 
-// Root begins a separate trace that is kept, for work that belongs to no single request. Without an endpoint it returns
-// ctx.
+// Root starts a new trace for work that belongs to no single request. The trace is always kept. Without an endpoint it
+// returns ctx.
 func (t *Tracer) Root(ctx context.Context) context.Context {
 	if t.pipe == nil {
 		return ctx
