@@ -22,6 +22,7 @@ type cpuComparison struct {
 //   - Some work is periodic, such as checkpoints. So all sides get the same number of requests, and do that
 //     work in the same rounds.
 //   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
+//     The cost of merely idling between two loads is subtracted, because it would pull all ratios towards 1.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
@@ -33,29 +34,59 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rou
 		c.requests = max(c.requests, int(r.rate()*loadDuration.Seconds()), l.Conns)
 	}
 	l.Count, l.Length = c.requests, 0
+	idle, err := idleCost(ctx, sides[0])
+	if err != nil {
+		return c, err
+	}
 
 	order := make([]int, len(sides))
 	for i := range order {
 		order[i] = i
 	}
-	usedBefore := make([]float64, len(sides))
+	usedBefore, loadEnded := make([]float64, len(sides)), make([]time.Time, len(sides))
 	for round := range rounds + 1 { // the extra round only ends the measurement of the round before it
 		for _, i := range order {
 			used, err := sides[i].cpuMillis()
-			if err == nil {
-				_, err = b.load(ctx, sides[i].aimed(l))
-			}
 			if err != nil {
-				return c, fmt.Errorf("%s: %w", sides[i].name, err)
+				return c, err
 			}
 			if round > 0 {
-				c.costs[i] = append(c.costs[i], (used-usedBefore[i])/float64(c.requests))
+				cost := used - usedBefore[i] - idle*time.Since(loadEnded[i]).Seconds()
+				c.costs[i] = append(c.costs[i], cost/float64(c.requests))
 			}
-			usedBefore[i] = used
+			if _, err := b.load(ctx, sides[i].aimed(l)); err != nil {
+				return c, fmt.Errorf("%s: %w", sides[i].name, err)
+			}
+			usedBefore[i], loadEnded[i] = used, time.Now()
 		}
 		slices.Reverse(order[1:]) // a side should not always run after the same neighbour
 	}
 	return c, nil
+}
+
+// idleSeconds is how long idleCost observes a side. Work left over from a load takes less than half of that time.
+const idleSeconds = 9
+
+// idleCost returns the CPU time that a side uses without requests, in milliseconds per second.
+func idleCost(ctx context.Context, s *side) (float64, error) {
+	var costs []float64
+	for range idleSeconds {
+		before, err := s.cpuMillis()
+		if err != nil {
+			return 0, err
+		}
+		select {
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		case <-time.After(time.Second):
+		}
+		after, err := s.cpuMillis()
+		if err != nil {
+			return 0, err
+		}
+		costs = append(costs, after-before)
+	}
+	return median(costs), nil
 }
 
 // method formats the number of rounds and the requests per round, for a table cell.
