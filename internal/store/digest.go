@@ -147,8 +147,8 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	return nil
 }
 
-// Tombstones yields the tombstones of a partition, in no particular order, with the same guarantees as List. It skips
-// untrusted copies. It does not touch the disk if the partition has no tombstones.
+// Tombstones yields the tombstones of a partition, in no particular order. It skips untrusted copies, and may miss keys
+// that are written meanwhile. It does not touch the disk if the partition has no tombstones.
 func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, ballot register.Stamp) error) error {
 	s.mu.RLock()
 	none := s.m.state.parts[part].Tombstones == 0

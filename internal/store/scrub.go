@@ -42,7 +42,7 @@ const DefaultScrubRate = 32 << 20
 // A Pace sets how fast a scrub goes.
 type Pace struct {
 	Period         time.Duration // the time in which every file is read once
-	BytesPerSecond int64         // limit on reading; if it is too low for Period, a pass takes longer
+	BytesPerSecond int64         // read limit, at least scrubRateMin; if it is too low for Period, a pass takes longer
 }
 
 // A ScrubStatus is the progress of the scrub.
