@@ -70,9 +70,9 @@ const (
 	retryAfter    = 2 * time.Second // retry delay suggested to clients when there is no quorum
 	fetchesMax    = 4               // limit of attempts at a read if the value keeps changing before it is fetched
 
-	contention      = 50 * time.Millisecond // a key counts as contended for this long after a write
-	turnPatience    = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
-	coordinatorsMax = 4                     // most coordinators that may try one write
+	contention         = 50 * time.Millisecond // a key counts as contended for this long after a write
+	assignmentPatience = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
+	coordinatorsMax    = 4                     // most coordinators that may try one write
 	// A remote coordinator stops waiting for the key's turn roundTime before its deadline, so that it has time left for
 	// the write itself.
 	roundTime   = 250 * time.Millisecond

@@ -58,7 +58,7 @@ var (
 )
 
 // A delegation is the state of a write at its entry node, the node that received it from the client. The entry node
-// hands the write to one coordinator after another until one decides it. In this file, a turn is one coordinator's
+// hands the write to one coordinator after another until one decides it. In this file, an assignment is one coordinator's
 // attempt, not the lock on a key. The pure register.Delegation makes the decisions; this type does the I/O and runs the
 // timers.
 type delegation struct {
@@ -68,27 +68,27 @@ type delegation struct {
 	set    ring.Set
 	change register.Change
 	value  register.Value
-	until  time.Time      // no new turn starts after this deadline
-	now    register.Stamp // start of the current turn; that turn's coordinator uses no lower ballot
+	until  time.Time      // no new assignment starts after this deadline
+	now    register.Stamp // start of the current assignment; that assignment's coordinator uses no lower ballot
 
-	turnsOf       []ring.NodeID // nodes that had a turn, in order; the round of tryHere does not count
-	quorumsMissed int           // turns that ended because a quorum was missing
-	latest        error         // why the latest turn ended without a result
+	assignees     []ring.NodeID // nodes that had an assignment, in order; the round of tryHere does not count
+	quorumsMissed int           // assignments that ended because a quorum was missing
+	latest        error         // why the latest assignment ended without a result
 	cause         error         // the most informative reason so far why the write was not applied
 	unknown       error         // why the outcome is unknown
 
 	// The fields below are set once another node works on the write.
-	reports  chan handed     // at most one for each turn
+	reports  chan handed     // at most one for each assignment
 	carrying context.Context // context for the coordinators; ends with the delegation
 	over     context.CancelFunc
 }
 
-// The type handed is the result of one turn: the coordinator's report, or why none came.
+// The type handed is the result of one assignment: the coordinator's report, or why none came.
 type handed struct {
-	turn   int
-	node   ring.NodeID
-	report register.Report
-	err    error
+	assignment int
+	node       ring.NodeID
+	report     register.Report
+	err        error
 }
 
 // delegate hands the write to one coordinator after another until it is decided.
@@ -116,8 +116,8 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 			p.GiveUp(err)
 			break
 		}
-		p.reportTurn(ctx, to)
-		p.turnsOf = append(p.turnsOf, to)
+		p.reportAssignment(ctx, to)
+		p.assignees = append(p.assignees, to)
 		if to == c.node {
 			p.here(ctx)
 		} else {
@@ -143,23 +143,23 @@ func (p *delegation) tryHere(ctx context.Context) {
 		return
 	}
 	defer p.turns.leave(p.k)
-	turn, entry := p.BeginTurn(register.Stamp{})
+	assignment, entry := p.BeginAssignment(register.Stamp{})
 	entry.Optimistic = true
 	report := p.propose(ctx, p.k, register.Order{Entry: entry, Change: p.change, Value: p.value}, p.until)
-	p.Answer(turn, report)
+	p.Answer(assignment, report)
 	if report.Sent {
 		p.unknown = report.Err
 	}
 }
 
-// next chooses the node that has the next turn. The first turn goes to the first live replica in preference order.
-// Later turns go to this node if it holds a copy, because a local report cannot be lost. Then come the other live
+// next chooses the node that has the next assignment. The first assignment goes to the first live replica in preference order.
+// Later assignments go to this node if it holds a copy, because a local report cannot be lost. Then come the other live
 // replicas. If this node has no copy, it comes last.
 func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
-	if len(p.turnsOf) >= coordinatorsMax || p.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(p.until) {
+	if len(p.assignees) >= coordinatorsMax || p.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(p.until) {
 		return 0, false
 	}
-	if len(p.turnsOf) > 0 && p.set.Holds(p.node) && p.ready(p.node) && p.untried(p.node) {
+	if len(p.assignees) > 0 && p.set.Holds(p.node) && p.ready(p.node) && p.untried(p.node) {
 		return p.node, true
 	}
 	for node := range p.set.Members() {
@@ -170,22 +170,22 @@ func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
 	return p.node, p.untried(p.node)
 }
 
-// untried reports whether the node has not had a turn yet.
-func (p *delegation) untried(node ring.NodeID) bool { return !slices.Contains(p.turnsOf, node) }
+// untried reports whether the node has not had an assignment yet.
+func (p *delegation) untried(node ring.NodeID) bool { return !slices.Contains(p.assignees, node) }
 
 // draw moves the clock past all ballots that earlier coordinators may still use.
 func (p *delegation) draw(ctx context.Context) (err error) {
-	if p.Turns() > 0 {
+	if p.Assignments() > 0 {
 		p.now, err = p.clock.Stamp(ctx, p.Passed())
 	}
 	return err
 }
 
-// reportTurn reports to Events which node has the turn now.
-func (p *delegation) reportTurn(ctx context.Context, to ring.NodeID) {
-	if n := len(p.turnsOf); n > 0 {
+// reportAssignment reports to Events which node has the assignment now.
+func (p *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
+	if n := len(p.assignees); n > 0 {
 		if p.events.TakenOver != nil {
-			p.events.TakenOver(ctx, p.turnsOf[n-1], to, p.latest)
+			p.events.TakenOver(ctx, p.assignees[n-1], to, p.latest)
 		}
 		return
 	}
@@ -201,28 +201,28 @@ func (p *delegation) reportTurn(ctx context.Context, to ring.NodeID) {
 // The method "here" coordinates the write at this node. If an earlier coordinator is still at work, a report of success
 // from that coordinator also decides the write.
 func (p *delegation) here(ctx context.Context) {
-	turn, entry := p.BeginTurn(register.Stamp{})
+	assignment, entry := p.BeginAssignment(register.Stamp{})
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value}
 	if p.reports == nil {
-		p.handle(handed{turn, p.node, p.coordinate(ctx, p.k, order, time.Until(p.until), p.until), nil})
+		p.handle(handed{assignment, p.node, p.coordinate(ctx, p.k, order, time.Until(p.until), p.until), nil})
 		return
 	}
 	p.stragglers.Go(func() {
 		stack.Grow()
-		p.reports <- handed{turn, p.node, p.coordinate(p.carrying, p.k, order, time.Until(p.until), p.until), nil}
+		p.reports <- handed{assignment, p.node, p.coordinate(p.carrying, p.k, order, time.Until(p.until), p.until), nil}
 	})
-	p.await(turn, 0)
+	p.await(assignment, 0)
 }
 
 // The method "there" delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
 // write is not cancelled: nobody could tell whether the cancellation came in time.
 func (p *delegation) there(ctx context.Context, to ring.NodeID) {
-	patience := max(min(turnPatience, time.Until(p.until)), time.Millisecond) // 0 would mean no limit
-	turn, entry := p.BeginTurn(register.LastBallot(p.now.Time.Add(patience)))
+	patience := max(min(assignmentPatience, time.Until(p.until)), time.Millisecond) // 0 would mean no limit
+	assignment, entry := p.BeginAssignment(register.LastBallot(p.now.Time.Add(patience)))
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value, Clock: p.now.Time}
 	peer := p.peer(to)
 	if peer == nil {
-		p.handle(handed{turn, to, register.Report{Err: register.ErrUnreachable}, nil})
+		p.handle(handed{assignment, to, register.Report{Err: register.ErrUnreachable}, nil})
 		return
 	}
 	if p.reports == nil {
@@ -232,14 +232,14 @@ func (p *delegation) there(ctx context.Context, to ring.NodeID) {
 	p.stragglers.Go(func() {
 		stack.Grow()
 		report, err := peer.Execute(p.carrying, p.k, order)
-		p.reports <- handed{turn, to, report, err}
+		p.reports <- handed{assignment, to, report, err}
 	})
-	p.await(turn, patience)
+	p.await(assignment, patience)
 }
 
-// await handles reports until the write is decided or the given turn is over. The turn ends when its report arrives or
+// await handles reports until the write is decided or the given assignment is over. The assignment ends when its report arrives or
 // the timeout expires. A timeout of 0 means no limit.
-func (p *delegation) await(turn int, timeout time.Duration) {
+func (p *delegation) await(assignment int, timeout time.Duration) {
 	var late <-chan time.Time
 	if timeout > 0 {
 		timer := time.NewTimer(timeout)
@@ -250,19 +250,19 @@ func (p *delegation) await(turn int, timeout time.Duration) {
 		select {
 		case h := <-p.reports:
 			p.handle(h)
-			if h.turn == turn {
+			if h.assignment == assignment {
 				return
 			}
 		case <-late:
-			p.overdue(fmt.Errorf("%w: %s has not responded for %v", ErrLate, p.name(p.turnsOf[len(p.turnsOf)-1]), timeout.Round(time.Millisecond)))
+			p.overdue(fmt.Errorf("%w: %s has not responded for %v", ErrLate, p.name(p.assignees[len(p.assignees)-1]), timeout.Round(time.Millisecond)))
 			return
 		}
 	}
 }
 
-// handle processes the result of a turn.
+// handle processes the result of an assignment.
 func (p *delegation) handle(h handed) {
-	current := h.turn == p.Turns()
+	current := h.assignment == p.Assignments()
 	if h.err != nil {
 		if current {
 			p.overdue(fmt.Errorf("%w: %s: %w", ErrLost, p.name(h.node), h.err))
@@ -273,7 +273,7 @@ func (p *delegation) handle(h handed) {
 	if errors.Is(h.report.Err, context.Canceled) && h.node != p.node {
 		h.report.Err = register.ErrStopped // this node did not cancel, so the coordinator must be shutting down
 	}
-	p.Answer(h.turn, h.report)
+	p.Answer(h.assignment, h.report)
 	if p.Decided() || !current {
 		return
 	}
@@ -283,7 +283,7 @@ func (p *delegation) handle(h handed) {
 		return
 	}
 	quorum, is := errors.AsType[*register.QuorumError](p.latest)
-	lacking := is && quorum.Answered < quorum.Replicas // the turn failed for lack of replicas, not for lack of time
+	lacking := is && quorum.Answered < quorum.Replicas // the assignment failed for lack of replicas, not for lack of time
 	if lacking {
 		p.quorumsMissed++
 	}

@@ -36,15 +36,15 @@ type Order struct {
 }
 
 // A Delegation is a write at its entry node, the node where it entered the cluster. The entry node delegates the write
-// to one coordinator after the other, itself included, until one has decided it. In this file, a turn is one
+// to one coordinator after the other, itself included, until one has decided it. In this file, an assignment is one
 // coordinator's attempt at the write, not a lock. Like an Operation, a Delegation does no I/O. Its caller, the runner,
 // drives it with this loop:
 //
 //	for !p.Decided() {
-//		turn, entry := p.BeginTurn(lastBallot)
+//		assignment, entry := p.BeginAssignment(lastBallot)
 //		have a coordinator work on the write, and call p.Answer with its report;
 //		or call p.Overdue if a remote coordinator takes too long,
-//		and move the clock past p.Passed() before the next p.BeginTurn;
+//		and move the clock past p.Passed() before the next p.BeginAssignment;
 //		or call p.GiveUp
 //	}
 //
@@ -54,42 +54,42 @@ type Order struct {
 // its promises, earlier coordinators cannot change the state that it found.
 //
 // A success counts from any coordinator, since a write is applied at most once. A refusal counts only from the
-// coordinator of the current turn. An earlier coordinator's refusal may be outdated: a later coordinator may have
+// coordinator of the current assignment. An earlier coordinator's refusal may be outdated: a later coordinator may have
 // applied the write since.
 type Delegation struct {
-	operation Stamp
-	turn      int
-	last      Stamp   // last ballot of the current turn; zero if the entry node itself has the turn
-	passed    Time    // the entry node's clock must pass this time before the next turn
-	sent      bool    // some coordinator may have sent an accept
-	proposed  Outcome // outcome of the first turn's proposal, if that turn was optimistic and failed
-	decided   bool
-	report    Report
+	operation  Stamp
+	assignment int
+	last       Stamp   // last ballot of the current assignment; zero if the entry node itself has the assignment
+	passed     Time    // the entry node's clock must pass this time before the next assignment
+	sent       bool    // some coordinator may have sent an accept
+	proposed   Outcome // outcome of the first assignment's proposal, if that assignment was optimistic and failed
+	decided    bool
+	report     Report
 }
 
 // NewDelegation begins the delegation of a write. Its argument is the write's unique ID, a stamp generated at the entry
 // node.
 func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: operation} }
 
-// BeginTurn begins the next turn and returns what its coordinator must know. lastBallot is the highest ballot that the
+// BeginAssignment begins the next assignment and returns what its coordinator must know. lastBallot is the highest ballot that the
 // coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero if the entry
 // node itself coordinates, because the entry node always waits for its own attempt to finish and so needs no limit.
-func (p *Delegation) BeginTurn(lastBallot Stamp) (turn int, e Entry) {
-	p.turn++
+func (p *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
+	p.assignment++
 	p.last = lastBallot
-	return p.turn, Entry{Operation: p.operation, Last: lastBallot, SentBefore: p.sent}
+	return p.assignment, Entry{Operation: p.operation, Last: lastBallot, SentBefore: p.sent}
 }
 
 // LastBallot is the highest ballot that any node can generate at time t.
 func LastBallot(t Time) Stamp { return Stamp{Time: t, Node: ^ring.NodeID(0)} }
 
-// Turns is how many turns have begun.
-func (p *Delegation) Turns() int { return p.turn }
+// Assignments is how many assignments have begun.
+func (p *Delegation) Assignments() int { return p.assignment }
 
-// Answer processes the report for a turn. That turn may be over already. If the coordinator never began to work, Err
+// Answer processes the report for an assignment. That assignment may be over already. If the coordinator never began to work, Err
 // says why, and Sent is false.
-func (p *Delegation) Answer(turn int, r Report) {
-	current := turn == p.turn
+func (p *Delegation) Answer(assignment int, r Report) {
+	current := assignment == p.assignment
 	switch {
 	case p.decided:
 	case r.answers() && (current || r.Changed):
@@ -104,7 +104,7 @@ func (p *Delegation) Answer(turn int, r Report) {
 		if r.Sent {
 			p.unclear()
 		}
-		if turn == 1 { // only the first turn can be optimistic
+		if assignment == 1 { // only the first assignment can be optimistic
 			p.proposed = r.Outcome
 		}
 		p.report = r
@@ -119,11 +119,11 @@ func (p *Delegation) unclear() {
 	p.passed = max(p.passed, p.last.Time)
 }
 
-// Overdue records that the entry node no longer waits for the remote coordinator of this turn, which may be dead or
+// Overdue records that the entry node no longer waits for the remote coordinator of this assignment, which may be dead or
 // slow.
 func (p *Delegation) Overdue() { p.unclear() }
 
-// Passed is the time that the entry node's clock must have passed before the next turn. The runner may advance the
+// Passed is the time that the entry node's clock must have passed before the next assignment. The runner may advance the
 // clock to that time instead of waiting.
 func (p *Delegation) Passed() Time { return p.passed }
 

@@ -35,38 +35,38 @@ func told(r Report) string {
 	return "nothing there"
 }
 
-// A turn is one coordinator's attempt at the write. Each case starts turns with elsewhere (a remote coordinator) or
+// An assignment is one coordinator's attempt at the write. Each case starts assignments with elsewhere (a remote coordinator) or
 // here (the node that received the write), and then calls Answer, Overdue or GiveUp. A "taker" is a coordinator that is
 // told that an earlier coordinator may have sent an accept.
 func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 	elsewhere := func(p *Delegation, last Time) string {
-		turn, e := p.BeginTurn(LastBallot(last))
-		return fmt.Sprintf("turn %d%s", turn, taker(e))
+		assignment, e := p.BeginAssignment(LastBallot(last))
+		return fmt.Sprintf("assignment %d%s", assignment, taker(e))
 	}
 	here := func(p *Delegation) string {
-		turn, e := p.BeginTurn(Stamp{})
-		return fmt.Sprintf("turn %d%s", turn, taker(e))
+		assignment, e := p.BeginAssignment(Stamp{})
+		return fmt.Sprintf("assignment %d%s", assignment, taker(e))
 	}
 	for _, tc := range []struct {
-		name  string
-		steps func(p *Delegation) []string // returns what each turn's coordinator was told
-		turns string
-		want  string // what the client is told; "" if nothing yet
+		name        string
+		steps       func(p *Delegation) []string // returns what each assignment's coordinator was told
+		assignments string
+		want        string // what the client is told; "" if nothing yet
 	}{
 		{
 			"the first coordinator decides",
 			func(p *Delegation) []string { s := elsewhere(p, 100); p.Answer(1, success); return []string{s} },
-			"turn 1", "done",
+			"assignment 1", "done",
 		},
 		{
 			"a refusal from the current coordinator counts",
 			func(p *Delegation) []string { s := elsewhere(p, 100); p.Answer(1, refusal); return []string{s} },
-			"turn 1", "refused",
+			"assignment 1", "refused",
 		},
 		{
 			"'nothing to delete' from the current coordinator counts",
 			func(p *Delegation) []string { s := here(p); p.Answer(1, nothingTo); return []string{s} },
-			"turn 1", "nothing there",
+			"assignment 1", "nothing there",
 		},
 		{
 			"no takeover is needed if the coordinator gave up before sending an accept",
@@ -75,7 +75,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.Answer(1, tooLate)
 				return []string{a, here(p)}
 			},
-			"turn 1, turn 2", "",
+			"assignment 1, assignment 2", "",
 		},
 		{
 			"a takeover follows a coordinator that sent an accept",
@@ -84,15 +84,15 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.Answer(1, cutShort)
 				return []string{a, elsewhere(p, 200)}
 			},
-			"turn 1, turn 2 as taker", "",
+			"assignment 1, assignment 2 as taker", "",
 		},
 		{
 			"a takeover follows a coordinator that does not answer",
 			func(p *Delegation) []string { a := elsewhere(p, 100); p.Overdue(); return []string{a, here(p)} },
-			"turn 1, turn 2 as taker", "",
+			"assignment 1, assignment 2 as taker", "",
 		},
 		{
-			"once an accept may have been sent, every later turn is a takeover",
+			"once an accept may have been sent, every later assignment is a takeover",
 			func(p *Delegation) []string {
 				a := elsewhere(p, 100)
 				p.Overdue()
@@ -100,7 +100,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.Answer(2, notBegun)
 				return []string{a, b, here(p)}
 			},
-			"turn 1, turn 2 as taker, turn 3 as taker", "",
+			"assignment 1, assignment 2 as taker, assignment 3 as taker", "",
 		},
 		{
 			"a success of an earlier coordinator counts",
@@ -111,7 +111,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.Answer(1, success)
 				return s
 			},
-			"turn 1, turn 2 as taker", "done",
+			"assignment 1, assignment 2 as taker", "done",
 		},
 		{
 			"an earlier coordinator's refusal is ignored, since a later coordinator may have applied the write",
@@ -123,7 +123,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.Answer(1, nothingTo)
 				return s
 			},
-			"turn 1, turn 2 as taker", "",
+			"assignment 1, assignment 2 as taker", "",
 		},
 		{
 			"an earlier coordinator's unknown outcome is ignored",
@@ -134,12 +134,12 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.Answer(1, hopeless)
 				return s
 			},
-			"turn 1, turn 2 as taker", "",
+			"assignment 1, assignment 2 as taker", "",
 		},
 		{
 			"no other coordinator is tried if the history cannot reveal the outcome",
 			func(p *Delegation) []string { s := here(p); p.Answer(1, hopeless); return []string{s} },
-			"turn 1", "unknown",
+			"assignment 1", "unknown",
 		},
 		{
 			"a decision is final",
@@ -150,7 +150,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.GiveUp(ErrOverload)
 				return s
 			},
-			"turn 1", "done",
+			"assignment 1", "done",
 		},
 		{
 			"giving up before any accept reports that nothing happened",
@@ -160,7 +160,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.GiveUp(ErrOverload)
 				return s
 			},
-			"turn 1", "nothing happened",
+			"assignment 1", "nothing happened",
 		},
 		{
 			"giving up after a possible accept reports an unknown outcome",
@@ -170,7 +170,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.GiveUp(ErrOverload)
 				return s
 			},
-			"turn 1", "unknown",
+			"assignment 1", "unknown",
 		},
 		{
 			"the outcome stays unknown even if the last coordinator never started",
@@ -182,18 +182,18 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 				p.GiveUp(ErrOverload)
 				return s
 			},
-			"turn 1, turn 2 as taker", "unknown",
+			"assignment 1, assignment 2 as taker", "unknown",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			p := NewDelegation(bal(0x40, 9))
-			turns := strings.Join(tc.steps(p), ", ")
+			assignments := strings.Join(tc.steps(p), ", ")
 			got := ""
 			if p.Decided() {
 				got = told(p.Report())
 			}
-			if turns != tc.turns || got != tc.want {
-				t.Errorf("got %s with result %q, want %s with result %q", turns, got, tc.turns, tc.want)
+			if assignments != tc.assignments || got != tc.want {
+				t.Errorf("got %s with result %q, want %s with result %q", assignments, got, tc.assignments, tc.want)
 			}
 		})
 	}
@@ -208,22 +208,22 @@ func taker(e Entry) string {
 
 func TestLaterTurnsUseHigherBallots(t *testing.T) {
 	p := NewDelegation(bal(0x40, 9))
-	if _, e := p.BeginTurn(LastBallot(100)); e.Operation != bal(0x40, 9) || e.Last.Time != 100 || p.Passed() != 0 {
+	if _, e := p.BeginAssignment(LastBallot(100)); e.Operation != bal(0x40, 9) || e.Last.Time != 100 || p.Passed() != 0 {
 		t.Fatalf("entry %+v, passed %v", e, p.Passed())
 	}
 	p.Overdue()
 	if p.Passed() != 100 {
-		t.Errorf("Passed() = %v, want the ballot limit of turn 1", p.Passed())
+		t.Errorf("Passed() = %v, want the ballot limit of assignment 1", p.Passed())
 	}
-	p.BeginTurn(LastBallot(300))
+	p.BeginAssignment(LastBallot(300))
 	p.Answer(2, cutShort)
 	if p.Passed() != 300 {
 		t.Errorf("Passed() = %v, want 300: accepts may still be in flight after their coordinator has reported", p.Passed())
 	}
-	p.BeginTurn(LastBallot(200))
+	p.BeginAssignment(LastBallot(200))
 	p.Overdue()
 	if p.Passed() != 300 {
-		t.Errorf("Passed() = %v, want the highest ballot limit of all turns", p.Passed())
+		t.Errorf("Passed() = %v, want the highest ballot limit of all assignments", p.Passed())
 	}
 	highest := Stamp{Time: 200, Node: ^ring.NodeID(0)}
 	if LastBallot(200) != highest || !LastBallot(200).Less(Stamp{Time: 201}) {
@@ -235,7 +235,7 @@ func TestLaterTurnsUseHigherBallots(t *testing.T) {
 // an accept may have been sent.
 func TestSlowCoordinatorStopsAtItsLastBallot(t *testing.T) {
 	p := NewDelegation(bal(0x40, 9))
-	turn, e := p.BeginTurn(LastBallot(0x60))
+	assignment, e := p.BeginAssignment(LastBallot(0x60))
 	o := NewWrite(del, Value{}, e)
 	o.Begin(three, bal(0x50, 9))
 	promise(o, 5, state(Data, 0x21, 0x20, 0x10), state(Data, 0x21, 0x20, 0x10))
@@ -249,8 +249,8 @@ func TestSlowCoordinatorStopsAtItsLastBallot(t *testing.T) {
 	if !o.Decided() || !o.Report().Sent {
 		t.Fatalf("report above the last ballot: %+v; want the write to end with Sent set", o.Report())
 	}
-	p.Answer(turn, o.Report())
-	if _, e := p.BeginTurn(Stamp{}); !e.SentBefore || p.Decided() {
+	p.Answer(assignment, o.Report())
+	if _, e := p.BeginAssignment(Stamp{}); !e.SentBefore || p.Decided() {
 		t.Errorf("the next coordinator is told %+v; want SentBefore and an undecided write", e)
 	}
 }

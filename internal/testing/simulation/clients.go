@@ -166,7 +166,7 @@ func (w *world) succeeded(e *entry, r register.Report) {
 		return
 	}
 	w.checkReturned(c, a.before, a.version, a.kind.String())
-	a.replaced, a.exact = r.Outcome.Replaced, e.delegation.Turns() == 1 && !c.blindWrites[a.version] // unknown after a takeover or a blind write
+	a.replaced, a.exact = r.Outcome.Replaced, e.delegation.Assignments() == 1 && !c.blindWrites[a.version] // unknown after a takeover or a blind write
 	if a.kind != del && a.kind != delIfMatch {
 		w.noteVersion(a, a.version, a.value)
 	}

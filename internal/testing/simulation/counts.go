@@ -17,7 +17,7 @@ type Counts struct {
 	// Lost counts the writes whose outcome no coordinator can determine any more.
 	Lost                                               int
 	Late, Disconnected, NoNode                         int
-	Turns, Takeovers, Overdue, Optimistic              int
+	Assignments, Takeovers, Overdue, Optimistic        int
 	Conflicts, Settles, Stale, Raises, Fetches, Staged int
 	Moves                                              int
 	Proofs, Purges, Mends                              int
@@ -93,7 +93,7 @@ func (c *Counts) Add(o *Counts) {
 func (c *Counts) fields() []*int {
 	return []*int{
 		&c.Seeds, &c.Events, &c.Operations, &c.Reads, &c.Writes, &c.Done, &c.Absent, &c.Refused, &c.NoEffect, &c.Unknown, &c.Faultless,
-		&c.FaultlessOpen, &c.FinalReads, &c.FinalRetries, &c.Lost, &c.Late, &c.Disconnected, &c.NoNode, &c.Turns, &c.Takeovers, &c.Overdue, &c.Optimistic, &c.Conflicts,
+		&c.FaultlessOpen, &c.FinalReads, &c.FinalRetries, &c.Lost, &c.Late, &c.Disconnected, &c.NoNode, &c.Assignments, &c.Takeovers, &c.Overdue, &c.Optimistic, &c.Conflicts,
 		&c.Settles, &c.Stale, &c.Raises, &c.Fetches, &c.Staged, &c.Repairs, &c.Updates, &c.DamageMet, &c.Checkpoints, &c.DiskCalls,
 		&c.Proofs, &c.Purges, &c.Mends, &c.Scrubs, &c.Slices, &c.Listings, &c.Cleared, &c.RefusedClearings, &c.MajorityDamaged, &c.Overwrites, &c.Rewrites, &c.Moves,
 	}
@@ -113,7 +113,7 @@ func (c *Counts) String() string {
 	fmt.Fprintf(&b, "unknown outcomes of writes: %s with faults, %s without; %d are unknown because the key's history no longer mentions them\n",
 		share(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), share(c.FaultlessOpen, c.Faultless), c.Lost)
 	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d retries\n", c.FinalReads, c.FinalRetries)
-	fmt.Fprintf(&b, "coordinators: %d turns, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settled, %d stale\n", c.Turns, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
+	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settled, %d stale\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
 	fmt.Fprintf(&b, "replicas: %d ceilings, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
 		c.Raises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamageMet, c.Checkpoints, c.DiskCalls)
 	fmt.Fprintf(&b, "ring: %d tables in which partitions moved\n", c.Moves)

@@ -13,9 +13,9 @@ import (
 // A handOver identifies one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
 // once, and ignores hand-overs that were sent before its last restart.
 type handOver struct {
-	operation register.Stamp
-	turn      int
-	life      int
+	operation  register.Stamp
+	assignment int
+	life       int
 }
 
 // An entry tracks a write at its entry node, the node that the client contacted. It exists from when the write gets its
@@ -37,8 +37,8 @@ type entry struct {
 }
 
 var (
-	errTurns = errors.New("no other coordinator is left")
-	errTime  = errors.New("the time limit has passed")
+	errAssignments = errors.New("no other coordinator is left")
+	errTime        = errors.New("the time limit has passed")
 )
 
 // startWrite accepts a write at its entry node.
@@ -132,10 +132,10 @@ func (e *entry) delegate() {
 	if e.delegation.Decided() {
 		return
 	}
-	if len(e.tried) >= e.world.profile.turns {
+	if len(e.tried) >= e.world.profile.assignments {
 		cause := e.last
 		if cause == nil {
-			cause = errTurns
+			cause = errAssignments
 		}
 		e.delegation.GiveUp(cause)
 		e.finish()
@@ -149,8 +149,8 @@ func (e *entry) delegate() {
 	}
 	to := e.chooseCoordinator()
 	e.tried = append(e.tried, to.id)
-	e.counts.Turns++
-	if e.delegation.Turns() > 0 {
+	e.counts.Assignments++
+	if e.delegation.Assignments() > 0 {
 		e.counts.Takeovers++
 	}
 	e.waiting = true
@@ -176,9 +176,9 @@ func (e *entry) chooseCoordinator() *node {
 }
 
 func (e *entry) coordinateHere(optimistic bool) {
-	turn, named := e.delegation.BeginTurn(register.Stamp{})
+	assignment, named := e.delegation.BeginAssignment(register.Stamp{})
 	named.Optimistic = optimistic
-	e.logf("%v coordinates %v itself, turn %d", e.n.id, e.id, turn)
+	e.logf("%v coordinates %v itself, assignment %d", e.n.id, e.id, assignment)
 	e.takeTurn(e.n, e.checker, func(leave func()) {
 		if e.delegation.Decided() {
 			leave()
@@ -187,28 +187,28 @@ func (e *entry) coordinateHere(optimistic bool) {
 		e.own = e.coordinate(e.n, e.checker, register.Order{Entry: named, Change: e.change, Value: e.value}, func(r register.Report) {
 			leave()
 			e.own = nil
-			e.reported(turn, r)
+			e.reported(assignment, r)
 		})
-	}, func() { e.reported(turn, register.Report{Err: register.ErrOverload}) })
+	}, func() { e.reported(assignment, register.Report{Err: register.ErrOverload}) })
 }
 
 func (e *entry) handOverTo(to *node) {
 	wait := e.between(e.world.profile.wait/2, e.world.profile.wait)
-	if e.world.profile.turns == 1 {
+	if e.world.profile.assignments == 1 {
 		wait = patience // there is no other coordinator to try
 	}
 	now := e.n.clock.Time(e.wallClock(e.n))
-	turn, named := e.delegation.BeginTurn(register.LastBallot(now.Add(wait)))
+	assignment, named := e.delegation.BeginAssignment(register.LastBallot(now.Add(wait)))
 	order := register.Order{Entry: named, Change: e.change, Value: e.value, Clock: now}
-	name := handOver{e.id, turn, to.life}
-	e.logf("%v hands %v to %v, turn %d, last ballot %v, sent before: %v", e.n.id, e.id, to.id, turn, named.Last.Time, named.SentBefore)
+	name := handOver{e.id, assignment, to.life}
+	e.logf("%v hands %v to %v, assignment %d, last ballot %v, sent before: %v", e.n.id, e.id, to.id, assignment, named.Last.Time, named.SentBefore)
 	back := e.replyTo(e.n)
-	report := func(r register.Report) { back(to, func() { e.reported(turn, r) }) }
+	report := func(r register.Report) { back(to, func() { e.reported(assignment, r) }) }
 	e.send(e.n, to, func() { e.beginHandedOver(to, e.checker, name, order, report) }, func() {
-		e.reported(turn, register.Report{Err: errUnreachable})
+		e.reported(assignment, register.Report{Err: errUnreachable})
 	})
 	e.on(e.n, wait, func() {
-		if e.delegation.Turns() == turn && e.waiting && !e.delegation.Decided() {
+		if e.delegation.Assignments() == assignment && e.waiting && !e.delegation.Decided() {
 			e.waiting = false
 			e.counts.Overdue++
 			e.delegation.Overdue()
@@ -218,17 +218,17 @@ func (e *entry) handOverTo(to *node) {
 }
 
 // reported handles a coordinator's report.
-func (e *entry) reported(turn int, r register.Report) {
+func (e *entry) reported(assignment int, r register.Report) {
 	if e.delegation.Decided() {
 		return
 	}
-	e.logf("%v gets the report on %v, turn %d: changed %v, sent %v, lost %v, version %v, %v", e.n.id, e.id, turn, r.Changed, r.Sent, r.Lost, r.Outcome.Version, r.Err)
-	e.delegation.Answer(turn, r)
+	e.logf("%v gets the report on %v, assignment %d: changed %v, sent %v, lost %v, version %v, %v", e.n.id, e.id, assignment, r.Changed, r.Sent, r.Lost, r.Outcome.Version, r.Err)
+	e.delegation.Answer(assignment, r)
 	if e.delegation.Decided() {
 		e.finish()
 		return
 	}
-	if turn == e.delegation.Turns() && e.waiting {
+	if assignment == e.delegation.Assignments() && e.waiting {
 		e.waiting = false
 		e.last = r.Err
 		e.on(e.n, e.upTo(5*time.Millisecond), e.delegate)

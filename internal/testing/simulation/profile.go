@@ -31,18 +31,18 @@ type profile struct {
 	segment int64 // entries in a journal segment
 	// staged is the rate of values that are staged at the replicas instead of being sent with the accept.
 	staged int
-	// turns is the maximum number of coordinators that one write is offered to. otherCoordinator is the chance, in
+	// assignments is the maximum number of coordinators that one write is offered to. otherCoordinator is the chance, in
 	// percent, that a random node is picked as coordinator instead of the first live replica.
-	turns, otherCoordinator int
-	wait                    time.Duration // the longest wait for a coordinator
-	interrupts              int           // rate of proposals during which the coordinator crashes or stalls
-	crashSoon               int           // rate of crashes shortly after a node has promised or stored something
-	faults                  time.Duration // average time between two faults; 0 disables them
-	list                    []fault       // the faults to choose from; listing one twice makes it twice as likely
-	stall                   time.Duration // the longest pause of a node, apart from the fault stallForGood
-	jump                    time.Duration // the largest jump of a wall clock
-	skewedClocks            bool          // some clocks jump so far ahead that other nodes reject their timestamps
-	repairs                 time.Duration // average time between two repairs of stale copies; 0 disables them
+	assignments, otherCoordinator int
+	wait                          time.Duration // the longest wait for a coordinator
+	interrupts                    int           // rate of proposals during which the coordinator crashes or stalls
+	crashSoon                     int           // rate of crashes shortly after a node has promised or stored something
+	faults                        time.Duration // average time between two faults; 0 disables them
+	list                          []fault       // the faults to choose from; listing one twice makes it twice as likely
+	stall                         time.Duration // the longest pause of a node, apart from the fault stallForGood
+	jump                          time.Duration // the largest jump of a wall clock
+	skewedClocks                  bool          // some clocks jump so far ahead that other nodes reject their timestamps
+	repairs                       time.Duration // average time between two repairs of stale copies; 0 disables them
 	// purges is the average time between two attempts to purge a tombstone. mends is the average time between two
 	// repairs of damaged copies. A value of 0 disables that activity.
 	purges, mends time.Duration
@@ -77,7 +77,7 @@ func defaultProfile(r *rand.Rand) profile {
 		lateMax: pick(r, 150*ms, 2*time.Second, 2*register.Window),
 		sync:    pick[time.Duration](r, 1, 4) * ms, slowSync: pick(r, 0, 10, 100), syncLate: pick(r, 100*ms, 3*time.Second, 2*register.Window),
 		roundLimit: pick[time.Duration](r, 100, 1000) * ms, ahead: pick[time.Duration](r, 300, 6000) * ms, segment: pick[int64](r, 8, 30, 200), staged: pick(r, 0, 0, 200),
-		turns: pick(r, 1, 2, 4, 6), otherCoordinator: pick(r, 0, 30, 100), wait: pick[time.Duration](r, 50, 300, 2000) * ms,
+		assignments: pick(r, 1, 2, 4, 6), otherCoordinator: pick(r, 0, 30, 100), wait: pick[time.Duration](r, 50, 300, 2000) * ms,
 		interrupts: pick(r, 0, 0, 10, 50), crashSoon: pick(r, 0, 0, 2, 10),
 		faults: pick[time.Duration](r, 0, 60, 200, 600, 1500) * ms, list: everyFault,
 		stall: pick(r, 200*ms, 3*time.Second, 3*register.Window), jump: pick(r, time.Second, 30*time.Second, 20*time.Hour),
@@ -117,7 +117,7 @@ var profiles = []struct {
 		p.keys, p.think, p.replicas = 1, pick[time.Duration](r, 2, 10)*time.Millisecond, 3
 	}},
 	{"takeover", func(r *rand.Rand, p *profile) { // coordinators crash or stall during a write
-		p.turns, p.otherCoordinator, p.wait = 3+r.IntN(4), pick(r, 50, 100), pick[time.Duration](r, 15, 40, 120)*time.Millisecond
+		p.assignments, p.otherCoordinator, p.wait = 3+r.IntN(4), pick(r, 50, 100), pick[time.Duration](r, 15, 40, 120)*time.Millisecond
 		p.interrupts, p.drop, p.late, p.lateMax = pick(r, 20, 100, 250), pick(r, 0, 30, 150), pick(r, 0, 60, 200), pick[time.Duration](r, 60, 150, 400)*time.Millisecond
 		p.keys, p.think, p.stall, p.roundLimit = 1, pick[time.Duration](r, 2, 10, 40)*time.Millisecond, pick[time.Duration](r, 60, 150, 400)*time.Millisecond, 100*time.Millisecond
 		p.list, p.replicas, p.nodes = []fault{stallOne, stallOne, crashOne, cutOne}, 3, 4+r.IntN(3)
@@ -126,7 +126,7 @@ var profiles = []struct {
 	// Forwarded writes are duplicated, and arrive late at coordinators that have crashed in the meantime.
 	{"duplicate hand-overs", func(r *rand.Rand, p *profile) {
 		p.duplicate, p.late, p.lateMax, p.drop = 300, 300, pick[time.Duration](r, 100, 400)*time.Millisecond, pick(r, 0, 30)
-		p.turns, p.otherCoordinator, p.wait, p.interrupts, p.faults = 2+r.IntN(3), 100, 2*time.Second, pick(r, 50, 150), 0
+		p.assignments, p.otherCoordinator, p.wait, p.interrupts, p.faults = 2+r.IntN(3), 100, 2*time.Second, pick(r, 50, 150), 0
 		p.keys, p.think, p.replicas, p.roundLimit, p.clients = 1, 2*time.Millisecond, 3, 100*time.Millisecond, 5
 		p.kinds, p.downFirst, p.downMax, p.slowSync = pick(r, kindMixes[0], kindMixes[5]), 15*time.Millisecond, 30*time.Millisecond, 0
 		p.operations = 40 + r.IntN(40)
@@ -186,7 +186,7 @@ var profiles = []struct {
 		p.segment, p.replicas, p.nodes, p.wipes = 8, pick(r, 3, 3, 3, 5, 1), 5+r.IntN(2), 0
 		p.late, p.lateMax, p.drop, p.slowSync, p.syncLate = pick(r, 0, 40, 150), 150*ms, pick(r, 0, 30, 150), pick(r, 0, 100), 100*ms
 		p.think, p.roundLimit, p.stall, p.operations = pick[time.Duration](r, 5, 20, 60)*ms, 100*ms, pick[time.Duration](r, 100, 400)*ms, 40+r.IntN(40)
-		p.turns, p.otherCoordinator, p.wait, p.interrupts = pick(r, 1, 3, 4), pick(r, 0, 50), pick[time.Duration](r, 40, 120, 2000)*ms, pick(r, 0, 20, 100)
+		p.assignments, p.otherCoordinator, p.wait, p.interrupts = pick(r, 1, 3, 4), pick(r, 0, 50), pick[time.Duration](r, 40, 120, 2000)*ms, pick(r, 0, 20, 100)
 		p.purges, p.window, p.repairs = pick[time.Duration](r, 0, 0, 15)*ms, pick[time.Duration](r, 0, 60, 150)*ms, pick[time.Duration](r, 0, 0, 20)*ms
 		p.kinds, p.faults = kindMixes[r.IntN(len(kindMixes))], pick[time.Duration](r, 0, 200)*ms
 		p.list = []fault{stallOne, crashOne, cutOne, slowNode}

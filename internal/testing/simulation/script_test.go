@@ -35,7 +35,7 @@ func newScript(t *testing.T, seed uint64, lost int) *script {
 	r := rand.New(rand.NewPCG(seed, 0x5ca1ab1e))
 	p := drawProfile(r, "calm")
 	p.nodes, p.replicas, p.keys, p.repairStall = 3, 3, scriptKeys, 0
-	p.turns, p.otherCoordinator, p.wait, p.segment = 4, 0, 200*time.Millisecond, 8
+	p.assignments, p.otherCoordinator, p.wait, p.segment = 4, 0, 200*time.Millisecond, 8
 	s := &script{world: worldOf(seed, r, p), t: t}
 	s.healed, s.tracing = true, true
 	for i, n := range s.nodes {

@@ -52,7 +52,7 @@ var mutants = []mutant{
 	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
 `)},
 	{"a coordinator that stops answering is assumed not to have started the write", one(entering, "	if h.err != nil {\n		if current {\n", `	if h.err != nil {
-		p.Answer(h.turn, register.Report{Err: register.ErrUnreachable})
+		p.Answer(h.assignment, register.Report{Err: register.ErrUnreachable})
 		if false {
 `)},
 	{"a client that disconnects ends a write whose accepts were sent", one(carrying, "	if r.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},

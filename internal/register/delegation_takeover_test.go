@@ -5,16 +5,16 @@ import (
 	"testing"
 )
 
-// A turn is one coordinator's attempt at a write. The next coordinator must know whether an accept may have been sent
-// in an earlier turn. If so, it must use higher ballots than that turn could.
-func TestNextCoordinatorKnowsOfEarlierTurn(t *testing.T) {
+// An assignment is one coordinator's attempt at a write. The next coordinator must know whether an accept may have been sent
+// in an earlier assignment. If so, it must use higher ballots than that assignment could.
+func TestNextCoordinatorKnowsOfEarlierAssignment(t *testing.T) {
 	failed := errors.New("no way to the others")
 	unknown := &UnknownError{Cause: failed}
 	operation := Stamp{Time: 5, Node: 1}
 	last := LastBallot(100)
 	for _, tc := range []struct {
 		name   string
-		last   Stamp // highest ballot allowed in the first turn
+		last   Stamp // highest ballot allowed in the first assignment
 		step   func(p *Delegation)
 		taker  bool
 		passed Time
@@ -29,8 +29,8 @@ func TestNextCoordinatorKnowsOfEarlierTurn(t *testing.T) {
 		{"outcome cannot be determined", last, func(p *Delegation) { p.Answer(1, Report{Sent: true, Lost: true, Err: unknown}) }, false, 0, true},
 	} {
 		p := NewDelegation(operation)
-		if turn, e := p.BeginTurn(tc.last); turn != 1 || e.SentBefore || e.Operation != operation || e.Last != tc.last {
-			t.Fatalf("%s: turn %d, %+v", tc.name, turn, e)
+		if assignment, e := p.BeginAssignment(tc.last); assignment != 1 || e.SentBefore || e.Operation != operation || e.Last != tc.last {
+			t.Fatalf("%s: assignment %d, %+v", tc.name, assignment, e)
 		}
 		tc.step(p)
 		if p.Decided() != tc.over || p.Passed() != tc.passed {
@@ -39,8 +39,8 @@ func TestNextCoordinatorKnowsOfEarlierTurn(t *testing.T) {
 		if tc.over {
 			continue
 		}
-		if turn, e := p.BeginTurn(Stamp{}); turn != 2 || e.SentBefore != tc.taker {
-			t.Errorf("%s: turn %d, %+v; want SentBefore = %v", tc.name, turn, e, tc.taker)
+		if assignment, e := p.BeginAssignment(Stamp{}); assignment != 2 || e.SentBefore != tc.taker {
+			t.Errorf("%s: assignment %d, %+v; want SentBefore = %v", tc.name, assignment, e, tc.taker)
 		}
 	}
 }
@@ -57,9 +57,9 @@ func TestOnlySuccessOfEarlierCoordinatorCounts(t *testing.T) {
 		{"outcome cannot be determined", Report{Sent: true, Lost: true, Err: &UnknownError{}}, false},
 	} {
 		p := NewDelegation(Stamp{Time: 5, Node: 1})
-		p.BeginTurn(LastBallot(100))
+		p.BeginAssignment(LastBallot(100))
 		p.Overdue()
-		p.BeginTurn(Stamp{})
+		p.BeginAssignment(Stamp{})
 		p.Answer(1, tc.report)
 		if p.Decided() != tc.counts {
 			t.Errorf("%s: decided %v, want %v", tc.name, p.Decided(), tc.counts)
@@ -71,7 +71,7 @@ func TestGiveUpReportsPossibleWrite(t *testing.T) {
 	failed := errors.New("no time")
 	for _, sent := range []bool{false, true} {
 		p := NewDelegation(Stamp{Time: 5, Node: 1})
-		p.BeginTurn(LastBallot(100))
+		p.BeginAssignment(LastBallot(100))
 		if sent {
 			p.Overdue()
 		}
