@@ -14,14 +14,14 @@ import (
 
 var errStalled = errors.New("the transfer made no progress for too long")
 
-// A watchdog runs a callback if a step of a transfer exceeds the time limit.
+// A watchdog runs a callback if a step of a transfer exceeds the time limit. The callback runs at most once.
 type watchdog struct {
 	timer *time.Timer
 	limit time.Duration
 }
 
-func newWatchdog(limit time.Duration, bite func()) *watchdog {
-	w := &watchdog{timer: time.AfterFunc(limit, bite), limit: limit}
+func newWatchdog(limit time.Duration, onStall func()) *watchdog {
+	w := &watchdog{timer: time.AfterFunc(limit, sync.OnceFunc(onStall)), limit: limit}
 	w.timer.Stop()
 	return w
 }

@@ -8,6 +8,7 @@ import (
 	"runtime"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/cespare/xxhash/v2"
@@ -276,6 +277,23 @@ func TestUploadThatFailedDuringAPauseStopsReading(t *testing.T) {
 	if body.at.Load() == body.length {
 		t.Error("the whole body was read, although the peer had refused it")
 	}
+}
+
+// The server's callback closes a channel, so a second call would crash the node.
+func TestWatchdogFiresOnce(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var calls atomic.Int64
+		dog := newWatchdog(time.Second, func() { calls.Add(1) })
+		for range 2 {
+			_ = dog.during(func() error {
+				<-time.After(time.Minute)
+				return nil
+			})
+		}
+		if calls.Load() != 1 {
+			t.Errorf("the callback ran %d times, want once", calls.Load())
+		}
+	})
 }
 
 func TestAbandonedValueIsClosed(t *testing.T) {
