@@ -62,13 +62,13 @@ func load[T any](d *Dir, name string, dst *T) error {
 	old, err := os.ReadFile(path + copySuffix)
 	if damage == nil {
 		if err != nil || !bytes.Equal(text, old) {
-			return d.unreadable(d.saveCopy(name, text))
+			return d.unwritable(d.saveCopy(name, text))
 		}
 		return nil
 	}
 	if fits, _ := sound(old); err == nil && fits && decode(old, dst) == nil {
 		d.Mended = append(d.Mended, name)
-		return d.unreadable(d.replace(name, old))
+		return d.unwritable(d.replace(name, old))
 	}
 	remedy := "restore the directory from a backup, or give an empty one"
 	if name == HeardFile {

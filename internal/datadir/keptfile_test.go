@@ -72,6 +72,18 @@ func TestDamagedFileIsReadFromItsCopy(t *testing.T) {
 	}
 }
 
+func TestFailedRestoreIsReportedAsWriteError(t *testing.T) {
+	dir, _ := used(t)
+	path := filepath.Join(dir, ViewFile)
+	temp := path + newSuffix // a folder in this place makes the restore fail
+	if err := errors.Join(os.Truncate(path, 1), os.RemoveAll(temp), os.Mkdir(temp, 0o700)); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := reopened(dir); err == nil || !strings.Contains(err.Error(), "cannot be written") {
+		t.Errorf("the error is %v, want it to say that the directory cannot be written", err)
+	}
+}
+
 // The format of the view file must not change, because other releases read the file too.
 func TestViewFileFormatIsStable(t *testing.T) {
 	dir, _ := used(t)
