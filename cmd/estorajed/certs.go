@@ -24,7 +24,7 @@ type certs struct {
 }
 
 // parseCerts separates the arguments of 'estorajed certs' from the flags. For any other command it returns args
-// unchanged and a nil command.
+// unchanged and a nil *certs.
 func parseCerts(args []string) ([]string, *certs, error) {
 	if len(args) == 0 || args[0] != "certs" {
 		return args, nil, nil
@@ -48,7 +48,7 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 	}
 	folder := certsFolder
 	// Only the command line can change the output folder. A "certs" setting from the environment or the configuration
-	// file is ignored here, because it points to one node's own certificates.
+	// file is ignored here, because there it names the folder from which a node loads its certificates.
 	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" {
 		folder = c.Certificates
 	}

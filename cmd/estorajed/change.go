@@ -29,8 +29,9 @@ func planned() []string { return []string{"drain", "undrain", "remove", "weight"
 
 const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
-// parseChange separates a change and its arguments from the flags that select the node. It returns those flags as a
-// 'health' command line, for Parse. For any other command it returns args unchanged and a nil change.
+// parseChange separates a change and its arguments from the flags that select the node. It returns those flags with
+// "health" prepended, so that Parse treats them as flags of the health command. For any other command it returns args
+// unchanged and a nil change.
 func parseChange(args []string) ([]string, *change, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {
@@ -105,7 +106,7 @@ func (ch *change) ask(ctx context.Context, c Config) (string, error) {
 	}
 	status, body, err := client{}.ask(ctx, http.MethodPost, address, path, changeTimeout)
 	if err != nil {
-		return "", fmt.Errorf("%w; give this command the flags of a node on this machine", err)
+		return "", fmt.Errorf("%w; run this command with the flags of a node on this machine", err)
 	}
 	var answer struct{ Status, Error string }
 	switch err := json.Unmarshal(body, &answer); {

@@ -99,7 +99,7 @@ func (c client) get(ctx context.Context, address, path string, into any) error {
 // which environment variable to set.
 func refusalIn(address string, status int, body []byte) error {
 	if bytes.Contains(body, []byte("this port speaks TLS")) {
-		return fmt.Errorf("%s speaks TLS: give this command the node's -certs, or its -config", address)
+		return fmt.Errorf("%s speaks TLS: run this command with the node's -certs or -config flag", address)
 	}
 	if status == http.StatusUnauthorized {
 		return fmt.Errorf("%s requires a valid token: set %s; 'estorajed token' creates tokens", address, tokenVariable)
@@ -121,7 +121,7 @@ func (c Config) askedAddress() (string, error) {
 }
 
 // asked returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is not,
-// it uses the host name as the node's name.
+// it uses this machine's host name as the node's name.
 func (c Config) asked() (Config, error) {
 	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's host may come from its entry in -initialCluster
 		host, _ := os.Hostname()
@@ -142,7 +142,8 @@ func (c Config) localAddress() string {
 	return net.JoinHostPort(host, strconv.Itoa(c.Port))
 }
 
-// printable keeps text on one line and removes characters that could control a terminal.
+// printable replaces non-printable characters with spaces, so that text stays on one line and cannot control a
+// terminal.
 func printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.IsPrint(r) {

@@ -16,7 +16,7 @@ type Config struct {
 	Command  Command
 	Settings []Setting // every flag as text, with its origin, in the order of the table
 
-	Name         string // empty if not configured, until the Named method fills it in
+	Name         string // if no name is configured, Name is empty until Config.Named sets it
 	DataPath     string
 	Host         string // IP address or host name by which peers reach this node
 	Port         int
@@ -50,7 +50,7 @@ type Config struct {
 	ScrubPeriod    time.Duration
 
 	debug   bool
-	literal bool // DataPath was left unexpanded, because the literal path, with its ~ or $NAME, holds a node's data
+	literal bool // ~ and $NAME in DataPath were not expanded, because the unexpanded path holds a node's data
 }
 
 // A Command is what the daemon is asked to do.

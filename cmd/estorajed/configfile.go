@@ -109,9 +109,8 @@ func decoded(b []byte) string {
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(strings.TrimPrefix(text, "\ufeff"))
 }
 
-// findMistake finds the first line of a file that is not a valid setting, and says what is wrong with it. It knows the
-// usual mistakes in typed and pasted text. It runs only on an invalid file, to replace the YAML parser's cryptic
-// message.
+// findMistake finds the first line of a file that is not a valid setting, and says what is wrong with it. It recognizes
+// common typing and copy-paste mistakes. It runs only on an invalid file, to replace the YAML parser's cryptic message.
 func findMistake(text string) (line int, what string) {
 	setting := regexp.MustCompile(`^([A-Za-z-]+)\s*([=:])(\S?)`)
 	reserved := regexp.MustCompile(`^([A-Za-z-]+): +([*&!%@{[][^ ]*)`) // characters that have a meaning in YAML
@@ -128,7 +127,7 @@ func findMistake(text string) (line int, what string) {
 		case strings.Contains(indent, "\t"):
 			return line, "it begins with a tab: begin settings at the start of the line"
 		case oddity(indent) != "":
-			return line, "it begins with an unusual whitespace character" + oddity(indent)
+			return line, "the line begins with an unusual whitespace character" + oddity(indent)
 		case found != nil && found[2] == "=":
 			return line, fmt.Sprintf("write '%s: VALUE', with a colon", found[1])
 		case found != nil && found[3] != "":

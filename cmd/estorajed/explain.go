@@ -22,7 +22,7 @@ func (v *view) explain(ctx context.Context, c client, address string, stdout io.
 	if v.json {
 		return writeJSON(stdout, at)
 	}
-	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring of epoch %d.\n\n", printable(v.key), at.Partition, at.Epoch)
+	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring at epoch %d.\n\n", printable(v.key), at.Partition, at.Epoch)
 	table := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tCOPY\tBYTES\tTYPE\tWRITTEN\tETAG")
 	for _, c := range at.Copies {
@@ -40,8 +40,8 @@ func (v *view) explain(ctx context.Context, c client, address string, stdout io.
 	return nil
 }
 
-// hint suggests the right key if the user seems to have typed a URL or a URL path instead. It returns "" unless every
-// replica reports that it does not have the key.
+// hint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It returns ""
+// unless every replica reports that it does not have the key.
 func (v *view) hint(copies []api.Copy) string {
 	if slices.ContainsFunc(copies, func(c api.Copy) bool { return c.State != "none" }) {
 		return ""
@@ -71,7 +71,7 @@ func verdict(copies []api.Copy) string {
 	case known <= len(copies)/2:
 		return "A majority of the copies is missing: the key cannot be served, except for eventual reads."
 	case len(states) > 1:
-		return "The copies differ: a write is under way, or a node missed one and is being repaired. Reads return the newest version that a majority has."
+		return "The copies differ: a write is under way, or a node missed a write and is being repaired. Reads return the newest version that a majority has."
 	case states[[2]string{"none", ""}] == len(copies):
 		return "No node has this key."
 	case states[[2]string{"none", ""}] > 0:

@@ -7,8 +7,9 @@ import (
 )
 
 // A flag describes one command-line flag. It is one row of the table below. The table drives the parsing of the command
-// line, the environment and the configuration file, and the output of -help and check-config. It also generates the
-// flag list in packaging/README.md, and the configuration, manual page and completions in packaging/deb.
+// line, the environment and the configuration file, and the output of -help and check-config. The flag list in
+// packaging/README.md is generated from the table. So are the configuration file, manual page and completions in
+// packaging/deb.
 type flag struct {
 	name     string
 	hint     string // placeholder for the value in -help; "" marks a boolean flag
@@ -62,14 +63,14 @@ func table() []group {
 			},
 			{
 				configFlag, "FILE", "", "none",
-				"YAML file of settings, named like the flags; unknown names are an error",
+				"YAML file of settings; its keys are flag names, and unknown keys are an error",
 				func(*Config, string) error { return nil },
 			},
 		}},
 		{"Network", []flag{
 			{
 				"host", "HOST", "127.0.0.1", "",
-				"address or name that peers reach this node by",
+				"address or name that peers use to reach this node",
 				to(reachableHost, func(c *Config) *string { return &c.Host }),
 			},
 			{
@@ -84,7 +85,7 @@ func table() []group {
 			},
 			{
 				"certs", "FOLDER", "", "none: plain text",
-				"ca.crt, tls.crt and tls.key, for TLS; 'estorajed certs' creates them; reloaded when they change",
+				"folder with ca.crt, tls.crt and tls.key for TLS, from 'estorajed certs'; changed files are reloaded",
 				to(optional(folder), func(c *Config) *string { return &c.Certificates }),
 			},
 			{
@@ -94,7 +95,7 @@ func table() []group {
 			},
 			{
 				"drain-delay", "TIME", "3s", "",
-				"how long /_ready says 503 before the listener closes",
+				"on shutdown, how long /_ready returns 503 before the listener closes",
 				to(between(duration, 0, maxDrainDelay), func(c *Config) *time.Duration { return &c.DrainDelay }),
 			},
 			{
@@ -106,7 +107,7 @@ func table() []group {
 		{"Access", []flag{
 			{
 				"token-file", "FILE", "", "none, so clients need no token",
-				"hashed tokens of clients, made by 'estorajed token'; read again when it changes",
+				"file of hashed client tokens, written by 'estorajed token'; reloaded when it changes",
 				to(optional(file), func(c *Config) *string { return &c.TokenFile }),
 			},
 			{
@@ -118,12 +119,12 @@ func table() []group {
 		{"Store", []flag{
 			{
 				"max-value-size", "SIZE", "64MiB", "",
-				"larger bodies get 413; at most 1GiB",
+				"maximum size of a value, up to 1GiB; larger request bodies get 413",
 				to(between(size, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
 			},
 			{
 				"partitions", "N", "1024", "",
-				"partitions of the hash space, a power of two; fixed by the first node",
+				"partitions of the hash space, a power of two; fixed when the cluster is created",
 				to(powerOfTwo(ring.PartitionsMax), func(c *Config) *int { return &c.Partitions }),
 			},
 			{
@@ -157,14 +158,14 @@ func table() []group {
 			},
 			{
 				"otlp-endpoint", "URL", "", "none",
-				"where traces go: OTLP over gRPC at port 4317, else over HTTP; the standard OTEL_* variables work too",
+				"where traces go: OTLP over gRPC if the port is 4317, else over HTTP; standard OTEL_* variables work too",
 				to(optional(endpoint), func(c *Config) *string { return &c.OTLPEndpoint }),
 			},
 		}},
 		{"Cluster", []flag{
 			{
 				"initialCluster", "LIST", "", "this node alone",
-				"name=http://host:2380,... as in etcd; https:// is TLS between nodes, with -certs",
+				"name=http://host:2380,... as in etcd; https:// enables TLS between nodes and needs -certs",
 				to(members, func(c *Config) *[]Member { return &c.InitialCluster }),
 			},
 			{
@@ -174,7 +175,7 @@ func table() []group {
 			},
 			{
 				"peer-port", "PORT", "9000", "",
-				"port for the other nodes",
+				"port that other nodes connect to",
 				to(port, func(c *Config) *int { return &c.PeerPort }),
 			},
 			{
@@ -194,12 +195,12 @@ func table() []group {
 			},
 			{
 				"replicas", "N", "3", "",
-				"copies of each key; fewer while there are fewer nodes; fixed by the first node",
+				"copies of each key; fewer while there are fewer nodes; fixed when the cluster is created",
 				to(between(integer, 1, ring.ReplicasMax), func(c *Config) *int { return &c.Replicas }),
 			},
 			{
 				"max-voters", "N", "5", "",
-				"maximum number of nodes that run etcd; fixed by the first node",
+				"maximum number of nodes that run etcd; fixed when the cluster is created",
 				to(between(integer, 1, maxVoters), func(c *Config) *int { return &c.MaxVoters }),
 			},
 			{

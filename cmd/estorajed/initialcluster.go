@@ -44,7 +44,7 @@ func members(text string) ([]Member, error) {
 		list = append(list, m)
 	}
 	if len(list) > ring.NodesMax {
-		return nil, fmt.Errorf("%d nodes; at most %d are possible", len(list), ring.NodesMax)
+		return nil, fmt.Errorf("%d nodes; at most %d are allowed", len(list), ring.NodesMax)
 	}
 	return list, nil
 }
@@ -124,8 +124,8 @@ func (c Config) checkAdd() error {
 	return c.setting("add").blame(errors.New("-initialCluster must list this node and at least one node of the cluster to join"))
 }
 
-// typed returns the value to use for a cluster-wide setting, which is normally the value passed in. It returns 0 if the
-// node joins with -add and the user has not configured the setting. Zero makes the node adopt the cluster's value.
+// typed resolves the named cluster-wide setting. If -add is set and the user has not configured the setting, typed
+// returns 0, which makes the node adopt the cluster's setting. Otherwise it returns value unchanged.
 func (c Config) typed(name string, value int) int {
 	if c.Add && c.setting(name).rank == byDefault {
 		return 0

@@ -25,7 +25,7 @@ const (
 	loadSmall    = 4 << 10   // maximum size of a normal value, in bytes
 	loadLarge    = 512 << 10 // maximum size of a large value, in bytes
 	loadRare     = 50        // 1/loadRare of the values are large
-	loadTraced   = 20        // only 1/loadTraced of the requests may be traced, to leave room for other traces
+	loadTraced   = 20        // at most 1/loadTraced of the requests are traced, to avoid crowding out other traces
 	loadReport   = 10 * time.Second
 	loadPatience = 30 * time.Second
 )
@@ -53,7 +53,7 @@ func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 		address: node.scheme() + net.JoinHostPort(c.Host, strconv.Itoa(c.Port)),
 		client:  http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: loadClients, TLSClientConfig: node.tls}, Timeout: loadPatience},
 	}
-	fmt.Fprintf(stdout, "%d clients read, write and delete keys below load/ at %s, until Ctrl-C\n", loadClients, g.address)
+	fmt.Fprintf(stdout, "%d clients read, write and delete keys with the prefix load/ at %s, until Ctrl-C\n", loadClients, g.address)
 	var clients sync.WaitGroup
 	for range loadClients {
 		clients.Go(func() { g.run(ctx) })

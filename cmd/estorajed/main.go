@@ -119,8 +119,8 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	return serve(ctx, config, read, environ, stdout, stderr)
 }
 
-// checkSecrets reads the tokens and the certificates as the node would. It skips a file that this user may not read,
-// and prints a note.
+// checkSecrets reads the tokens and the certificates as the node would. If the user running the command has no
+// permission to read a file, checkSecrets prints a note and skips that file.
 func (c Config) checkSecrets(stdout io.Writer) error {
 	_, tokens := c.tokens()
 	_, certificates := c.certificates()
@@ -128,7 +128,7 @@ func (c Config) checkSecrets(stdout io.Writer) error {
 		switch {
 		case err == nil:
 		case unix.Access(path, unix.R_OK) == unix.EACCES:
-			fmt.Fprintf(stdout, "# not checked, as this user may not read it: %s\n", printable(path))
+			fmt.Fprintf(stdout, "# not checked, because you have no permission to read the file: %s\n", printable(path))
 		default:
 			return err
 		}

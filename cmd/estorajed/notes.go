@@ -36,7 +36,7 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 	case collector == "":
 		note("trace-sample", "it has no effect without -otlp-endpoint")
 	case getenv("OTEL_TRACES_SAMPLER") != "":
-		note("trace-sample", "it has no effect, as OTEL_TRACES_SAMPLER wins")
+		note("trace-sample", "it has no effect, as OTEL_TRACES_SAMPLER takes precedence")
 	}
 	if c.Certificates == "" && changed("tls") {
 		note("tls", "it has no effect without -certs")

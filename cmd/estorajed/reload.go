@@ -92,7 +92,7 @@ func (r *reloader) reload() {
 	r.logger.SetLevel(min(level, hclog.Info)) // log the next two messages even if the new level would hide them
 	r.logger.Info("the configuration was read again", "changed", cmp.Or(strings.Join(taken, ", "), "nothing"))
 	if len(later) > 0 {
-		r.logger.Warn("these settings have changed, too, but they take effect only after a restart", "settings", strings.Join(later, ", "))
+		r.logger.Warn("some changed settings take effect only after a restart", "settings", strings.Join(later, ", "))
 	}
 	r.logger.SetLevel(level)
 	r.setTraceSample(c.TraceSample)

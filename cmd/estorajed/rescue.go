@@ -50,7 +50,7 @@ func (r *rescue) run(ctx context.Context, c Config, stdout, stderr io.Writer) in
 		fmt.Fprintf(stdout, "nothing was changed yet. Without %s, %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(r.lost, " and "), loss)
 		return failed
 	}
-	fmt.Fprintf(stdout, "this node can start again, without %s; %s.\nOn every other surviving node, remove the folder etcd from its data directory before it starts.\n", strings.Join(r.lost, " and "), loss)
+	fmt.Fprintf(stdout, "this node can start again, without %s; %s.\nOn every other surviving node, remove the 'etcd' folder from the data directory before starting that node.\n", strings.Join(r.lost, " and "), loss)
 	return succeeded
 }
 

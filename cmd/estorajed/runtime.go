@@ -16,8 +16,9 @@ func tuneRuntime(getenv func(string) string) {
 	}
 }
 
-// heapRoom is the minimum heap growth, in bytes, that the daemon aims for between two garbage collections. The daemon's
-// live heap is small and bounded, so with Go's default settings the collector would run many times a second under load.
+// The daemon tries to let the heap grow by at least heapRoom bytes between garbage collections.
+// The daemon's live heap is small and bounded, so with Go's default settings the collector would run many times a
+// second under load.
 const heapRoom = 64 << 20
 
 // enlargeHeap adjusts the GC percentage after each garbage collection, based on the size of the live heap.

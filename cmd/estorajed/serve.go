@@ -53,7 +53,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	if directory.Identity != nil {
 		stored = directory.Identity.Name
 	}
-	host, _ := os.Hostname() // the error can be ignored: c.Named rejects an empty host name if it has to use it
+	host, _ := os.Hostname() // the error can be ignored: if c.Named needs the host name, it rejects an empty one
 	if c, err = c.Named(stored, host); err != nil {
 		directory.Close()
 		return refuse(stderr, err)
@@ -81,7 +81,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	c.warn(logger, getenv)
 	if certificates != nil && !c.secured() {
 		if err := certificates.Covers(c.Host); err != nil {
-			logger.Warn("the certificate is not for -host, so other machines may refuse this node", "host", c.Host, "error", err)
+			logger.Warn("the certificate is not valid for -host, so other machines may refuse this node", "host", c.Host, "error", err)
 		}
 	}
 	logger.Info("starting", "name", c.Name, "address", n.Address(), "data", c.DataPath, "version", build.Version)
@@ -93,7 +93,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	if tokens != nil {
 		go tokens.Watch(ctx, func(count int, err error) {
 			if err != nil {
-				logger.Error("the token file has changed and is refused; the previous tokens stay in use", "error", err)
+				logger.Error("the token file has changed but cannot be loaded; the previous tokens stay in use", "error", err)
 				return
 			}
 			logger.Info("the token file was read again", "tokens", count)
@@ -139,22 +139,22 @@ func (c Config) ofNode(b build) node.Config {
 // warn logs a warning for each setting that may not do what the user intended.
 func (c Config) warn(logger hclog.Logger, getenv func(string) string) {
 	for _, note := range c.notes(getenv) {
-		logger.Warn("a setting may not do what was meant", "setting", note.Setting, "why", note.Why)
+		logger.Warn("a setting may not do what you intended", "setting", note.Setting, "why", note.Why)
 	}
 	if c.Bind == "" && c.setting("bind").rank == byDefault {
-		logger.Warn("listening on all interfaces, as -host is a name; give the address to listen on with -bind", "host", c.Host)
+		logger.Warn("listening on all interfaces, as -host is not an IP address; give the address to listen on with -bind", "host", c.Host)
 	}
 	if a, err := netip.ParseAddr(c.Bind); err == nil && a.IsLoopback() || c.Bind == "localhost" {
 		return
 	}
-	clients, nodes := "anyone who can reach the API may read, write and delete all keys; -token-file limits that", "whoever reaches the ports of peers and etcd may change everything: keep them on a private network, or see 'estorajed certs'"
+	clients, nodes := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access", "anyone who can reach the peer and etcd ports may change everything: keep these ports on a private network, or see 'estorajed certs'"
 	if c.TokenFile != "" {
 		clients = "clients need a token"
 	} else if c.Certificates != "" && c.TLS == tlsMutual {
 		clients = "clients need a certificate"
 	}
 	if c.secured() && c.TLS != tlsOptional {
-		nodes = "the ports of peers and etcd need a certificate"
+		nodes = "connections to the peer and etcd ports need a certificate"
 	}
 	logger.Warn("other machines may reach this node", "api", clients, "between_nodes", nodes)
 }

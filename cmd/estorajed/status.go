@@ -147,9 +147,9 @@ func (o *overview) write(w io.Writer) error {
 	}
 	fmt.Fprintf(w, "%d of %d nodes serve. %s\n", ready, len(o.Members), o.verdict())
 	if open := o.tokens[""]; len(o.tokens) > 1 && len(open) > 0 {
-		fmt.Fprintf(w, "Clients need no token at %s, but they do at other nodes.\n", printable(strings.Join(open, ", ")))
+		fmt.Fprintf(w, "Clients can use %s without a token, but the other nodes require one.\n", printable(strings.Join(open, ", ")))
 	} else if len(o.tokens) > 1 {
-		fmt.Fprintln(w, "The nodes have different token files: copy the latest to all of them.")
+		fmt.Fprintln(w, "The nodes have different token files: copy the latest file to all nodes.")
 	}
 	fmt.Fprintln(w)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -18,7 +18,7 @@ const reportEvery = time.Second
 const leaveStep = 3 * time.Minute
 
 // report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. If the
-// node hangs, Node.Condition blocks. systemd's watchdog then gets no report, and restarts the node.
+// node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node.
 //
 // Handing over partitions before a stop can take a long time. During the handover, every report extends systemd's
 // timeout.

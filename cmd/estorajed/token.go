@@ -36,7 +36,8 @@ func (c Config) tokens() (*security.Tokens, error) {
 type grant struct{ token security.Token }
 
 // parseGrant separates the arguments of 'estorajed token' from the flags that say where the token file is. It returns
-// those flags as a 'health' command line, for Parse. For any other command it returns args unchanged and a nil grant.
+// those flags with "health" prepended, so that Parse treats them as flags of the health command. For any other command
+// it returns args unchanged and a nil grant.
 func parseGrant(args []string) ([]string, *grant, error) {
 	if len(args) == 0 || args[0] != "token" {
 		return args, nil, nil
@@ -64,7 +65,7 @@ func parseGrant(args []string) ([]string, *grant, error) {
 	return append([]string{"health"}, slices.Delete(rest, at, at+1)...), g, nil
 }
 
-// takePrefixes removes every occurrence of a flag from args, and returns the values, which are key prefixes.
+// takePrefixes removes every occurrence of a flag from args, and returns the flag's values. Each value is a key prefix.
 func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 	var others []string
 	for rest := *args; len(rest) > 0; {
@@ -90,10 +91,10 @@ func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 	return prefixes, nil
 }
 
-// add makes the token, prints it, and returns the exit code.
+// add creates the token, adds its hash to the token file, prints the token, and returns the exit code.
 func (g *grant) add(c Config, stdout, stderr io.Writer) int {
 	if c.TokenFile == "" {
-		return refuse(stderr, errors.New("token needs the file that the nodes read: give -token-file FILE"))
+		return refuse(stderr, errors.New("'estorajed token' needs the path of the nodes' token file: give -token-file FILE"))
 	}
 	token, err := security.AddToken(c.TokenFile, g.token)
 	if err != nil {

@@ -22,7 +22,8 @@ type build struct {
 	Go       string
 }
 
-// thisBuild returns version, revision and Go version of the running program. A missing value is reported as "unknown".
+// thisBuild returns the version, revision and Go version of the running program. A missing value is reported as
+// "unknown".
 func thisBuild() build {
 	b := build{Version: version, Revision: revision, Go: runtime.Version()}
 	if info, ok := debug.ReadBuildInfo(); ok {
@@ -60,12 +61,12 @@ func writeHelp(w io.Writer) {
 
 usage: estorajed [flags]                run a node
        estorajed check-config [flags]   print the effective settings and the source of each value
-       estorajed health [flags]         ask the node that runs with these flags whether it serves; exit code 0 or 1
+       estorajed health [flags]         check whether the node running with these flags is ready; exit code 0 or 1
        estorajed status [-watch] [-json] [flags]
                                         show nodes, load, disks, balance, repairs and etcd, as seen by the node with these flags
        estorajed explain KEY [-json] [flags]
                                         show the replicas of a key and the state of each copy
-       estorajed drain NODE [flags]     move a node's partitions to the others without failing requests, so it can be stopped
+       estorajed drain NODE [flags]     move a node's partitions to other nodes so that it can be stopped; no requests fail
        estorajed undrain NODE [flags]   give a drained node its share of the partitions back
        estorajed remove NODE [flags]    drain a node, then remove it from the cluster; a dead node can be removed, too
        estorajed plan COMMAND... [flags]
@@ -73,9 +74,9 @@ usage: estorajed [flags]                run a node
        estorajed forget NODE [-yes] [flags]
                                         go on without a node whose disk is lost, and say which keys are lost with it
        estorajed certs [-client] [NAME=HOST...] [flags]
-                                        make a CA and a certificate for each node, for TLS; run it again to renew them or add a node
+                                        make a CA and a certificate for each node, for TLS; run it again to renew certificates or add a node
        estorajed rescue NODE... [-yes] [flags]
-                                        like forget, when etcd has permanently lost its majority; run it on a stopped surviving node
+                                        like forget, but for when etcd has permanently lost its majority; run it on a stopped surviving node
        estorajed weight NODE NUMBER [flags]
                                         change a node's share of the partitions; 0 restores the node's own -weight
        estorajed pause [flags]          start no new partition moves
@@ -83,7 +84,7 @@ usage: estorajed [flags]                run a node
        estorajed resume [flags]         continue moving partitions after pause or cancel
        estorajed token NAME [-read=PREFIX] [-write=PREFIX] [-metrics] [-admin] [flags]
                                         make a token for a client, print it, and add its hash to -token-file
-       estorajed load [flags]           read, write and delete keys below load/ at -host and -port, until Ctrl-C
+       estorajed load [flags]           read, write and delete keys with the prefix load/ at -host and -port, until Ctrl-C
        estorajed -version
        estorajed -help
 

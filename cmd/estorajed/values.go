@@ -155,7 +155,7 @@ func duration(text string) (time.Duration, error) {
 // units are the units of sizes, each 1024 times the one before.
 func units() []string { return []string{"B", "K", "M", "G", "T"} }
 
-// size reads a number of bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6 or
+// size parses a size in bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6 or
 // 2^20 bytes.
 func size(text string) (int64, error) {
 	bad := errors.New("write a size as 64MiB, 64M or 67108864")
@@ -178,7 +178,7 @@ func size(text string) (int64, error) {
 	return n << (10 * power), nil
 }
 
-// sizeText writes n in the largest unit that gives a whole number.
+// sizeText formats n in the largest unit that gives a whole number.
 func sizeText(n int64) string {
 	power := 0
 	for n != 0 && n%1024 == 0 && power < len(units())-1 {
@@ -212,7 +212,7 @@ func file(text string) (string, error) {
 	return text, nil
 }
 
-// host reads an IP address or a host name.
+// host parses an IP address or a host name.
 func host(text string) (string, error) {
 	if _, err := netip.ParseAddr(text); err == nil {
 		return text, nil
@@ -245,7 +245,7 @@ func hostIn(text string) string {
 	return ": write " + shown(h)
 }
 
-// reachableHost reads a host that others can connect to.
+// reachableHost is like host, but rejects 0.0.0.0 and ::, which other nodes cannot connect to.
 func reachableHost(text string) (string, error) {
 	if a, err := netip.ParseAddr(text); err == nil && a.IsUnspecified() {
 		return "", errors.New("nobody can connect to this address; to listen on all interfaces use -bind")
@@ -253,7 +253,7 @@ func reachableHost(text string) (string, error) {
 	return host(text)
 }
 
-// bindHost reads a host to listen on. The empty host means all interfaces, as in package net.
+// bindHost parses a host to listen on. The empty host means all interfaces, as in package net.
 func bindHost(text string) (string, error) {
 	if text == "" || text == "*" {
 		return "", nil
@@ -261,7 +261,7 @@ func bindHost(text string) (string, error) {
 	return host(text)
 }
 
-// endpoint reads the address to which an OTLP exporter sends: a URL, or host:port.
+// endpoint parses the address of an OTLP collector: a URL, or host:port.
 func endpoint(text string) (string, error) {
 	bad := errors.New("write http://host:4318")
 	if !strings.Contains(text, "://") {
@@ -277,7 +277,7 @@ func endpoint(text string) (string, error) {
 	return text, nil
 }
 
-// hostPort reads host:port. An IPv6 address must be in brackets.
+// hostPort parses host:port. An IPv6 address must be in brackets.
 func hostPort(text string) (string, int, error) {
 	h, p, err := net.SplitHostPort(text)
 	if err != nil {

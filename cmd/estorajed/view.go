@@ -25,8 +25,9 @@ const (
 	watchPeriod = 2 * time.Second
 )
 
-// parseView separates the arguments of status or explain from the flags that select the node. It returns those flags as
-// a 'health' command line, for Parse. For any other command it returns args unchanged and a nil view.
+// parseView separates the arguments of status or explain from the flags that select the node. It returns those flags
+// with "health" prepended, so that Parse treats them as flags of the health command. For any other command it returns
+// args unchanged and a nil view.
 func parseView(args []string) ([]string, *view, error) {
 	if len(args) == 0 || args[0] != "status" && args[0] != "explain" {
 		return args, nil, nil
@@ -57,7 +58,8 @@ func takeSwitch(args *[]string, name string) bool {
 	return len(*args) < before
 }
 
-// keyIndex returns the index of explain's key: the first positional argument, or else the last argument.
+// keyIndex returns the index of the KEY argument of 'estorajed explain'. The key is the first positional argument. If
+// there is none, the key is the last argument.
 func keyIndex(args []string) int {
 	if at := wordIndex(args); at >= 0 {
 		return at

@@ -1,7 +1,7 @@
 // Package admin serves the commands that change the cluster. The API port is open to all clients, so these commands use
 // a separate listener that is reachable only from this machine.
 //
-// Handler has the routes. node/commands.go carries the commands out, and cmd/estorajed/change.go sends them.
+// Handler defines the routes. node/commands.go carries the commands out, and cmd/estorajed/change.go sends them.
 package admin
 
 import (
@@ -16,8 +16,8 @@ import (
 	"time"
 )
 
-// Commands carry out the operator's commands. Each command returns a one-line description of its effect. An error is
-// also a single line, and means that nothing was changed.
+// Commands is the interface through which Handler changes the cluster. Each command method returns a one-line
+// description of its effect. An error is also a single line, and means that nothing was changed.
 type Commands interface {
 	Cluster() string // returns the cluster's id, or "" if it is not known yet
 	Drain(ctx context.Context, node string) (string, error)
@@ -51,7 +51,7 @@ func Serve(ctx context.Context, l net.Listener, c Commands) error {
 	s := &http.Server{Handler: Handler(c), ReadTimeout: timeout, WriteTimeout: 2 * timeout, MaxHeaderBytes: headerBytes}
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
-		return fmt.Errorf("the listener for commands: %w", err)
+		return fmt.Errorf("serving the admin port: %w", err)
 	}
 	return nil
 }
@@ -62,7 +62,7 @@ func Handler(c Commands) http.Handler {
 	add := func(pattern string, do func(r *http.Request) (string, error)) {
 		routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 			if meant := r.URL.Query().Get("cluster"); meant != "" && meant != c.Cluster() {
-				answer(w, "", errors.New("the node on this admin port belongs to another cluster; nothing was changed: give the nodes of each cluster an -admin-port of their own"))
+				answer(w, "", errors.New("the node on this admin port belongs to another cluster; nothing was changed: use a different -admin-port for each cluster"))
 				return
 			}
 			ctx, cancel := context.WithTimeout(r.Context(), timeout)
@@ -110,7 +110,7 @@ func weightOf(r *http.Request) (float64, error) {
 	text := r.URL.Query().Get("weight")
 	weight, err := strconv.ParseFloat(text, 64)
 	if err != nil {
-		return 0, fmt.Errorf("weight=%q is not a number; 0 stands for the node's own weight", text)
+		return 0, fmt.Errorf("weight=%q is not a number; use 0 to restore the node's configured -weight", text)
 	}
 	return weight, nil
 }

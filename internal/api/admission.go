@@ -11,15 +11,15 @@ import (
 type semaphore chan struct{}
 
 // acquire waits for a slot in sem, and then frees any slot that the request held in another semaphore. If no slot
-// becomes free within AdmitTimeout, it refuses the request.
+// becomes free within AdmitTimeout, acquire refuses the request.
 //
-// The refusal is delayed on purpose, because refusing costs nearly as much as serving. If clients were refused at once
-// and retried at once, the server would spend all its time refusing them.
+// The refusal is delayed on purpose, because refusing costs nearly as much as serving. Without the delay, clients that
+// retry immediately would keep the server busy with nothing but refusals.
 //
 // Only a few refusals run at a time. Without that limit, thousands of clients that arrived together would all be
-// refused at once. That burst would occupy the processor until other nodes considered this node dead. Each refused
-// request therefore holds a slot in Server.refusals until its response is written. While a request waits to be refused,
-// it is still admitted if a slot in sem becomes free.
+// refused simultaneously. That burst would occupy the processor until other nodes considered this node dead. Each
+// refused request therefore holds a slot in Server.refusals until its response is written. A request that is waiting
+// for a slot in Server.refusals is still admitted if a slot in sem becomes free first.
 func (x *exchange) acquire(sem *semaphore) error {
 	select {
 	case *sem <- struct{}{}:
@@ -59,8 +59,8 @@ func (x *exchange) release() {
 	}
 }
 
-// acquireTransfer moves a request to the transfers semaphore if its value is long or of unknown length. Such requests
-// have a separate limit, because their duration depends on the client's bandwidth.
+// acquireTransfer moves a request to the transfers semaphore if the value's length is unknown or exceeds
+// register.InlineMax. Such requests have a separate limit, because their duration depends on the client's bandwidth.
 func (x *exchange) acquireTransfer(length int64) error {
 	if 0 <= length && length <= register.InlineMax || x.held.Load() == &x.server.transfers {
 		return nil

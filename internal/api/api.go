@@ -1,14 +1,14 @@
-// Package api is the public HTTP API. It turns a request into one operation on one key, and the operation's outcome
-// into a status, headers and a message.
+// Package api is the public HTTP API. It turns each request into one operation on one key. It then turns the
+// operation's outcome into a status, headers and a message.
 //
 // The key is the request's path without its first slash, percent-decoded once and otherwise unchanged: `a`, `a/`,
 // `a//b`, `..` and `a/../b` are five different keys. The router handles only the reserved paths: `/metrics`, and all
 // paths that begin with `/_`. It neither cleans paths nor redirects. Values stream in both directions through one
-// buffer of chunkBytes, so memory per request does not grow with a value's size.
+// buffer of size chunkBytes, so memory per request does not grow with a value's size.
 //
-// Every check that does not need the body runs before the body is requested. A client that sends `Expect: 100-continue`
-// therefore gets 100 only if the server wants the body. Conditions such as If-Match may be checked early too, but the
-// write always checks them again, atomically.
+// Every check that does not need the body runs before the server starts reading the body. A client that sends
+// `Expect: 100-continue` therefore gets 100 only if the server wants the body. Conditions such as If-Match may be
+// checked early too, but the write always checks them again, atomically.
 //
 // Every response carries the trace id in the headers Traceresponse and Server-Timing. Error responses have a JSON body,
 // except the 404 for a missing key. The body says what is wrong, what to do about it and whether anything was changed.
@@ -44,24 +44,25 @@ import (
 
 // Keys carries out operations on keys. Its methods may run concurrently.
 type Keys interface {
-	// Write changes the key if the change's condition holds, and returns once the change is durable. body is nil for a
-	// tombstone. size is the body's length in bytes, or -1 if unknown. Write reads body to its end, and does not use it
-	// after returning. A returned error is either defined in register/errors.go, or is an error from body.Read,
+	// Write applies change to k if the change's condition holds. It returns once the change is durable. body is nil for
+	// a tombstone. size is the body's length in bytes, or -1 if unknown. Write reads body to its end, and does not use
+	// it after returning. A returned error is either defined in register/errors.go, or is an error from body.Read,
 	// possibly wrapped. After an error from body.Read, nothing is stored.
 	Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error)
 	// Read returns the key's record. If the record holds a value, body reads that value from its start. The caller must
-	// close body. With eventual=true, the read is eventually consistent and needs only one replica's copy. Every byte
-	// is verified before body returns it; damage gives a *register.DamageError.
+	// close body. With eventual=true, the read is eventually consistent and needs only one replica's copy. All data is
+	// verified before body returns it. Damaged data is reported as a *register.DamageError.
 	Read(ctx context.Context, k key.Key, eventual bool) (rec register.Record, body io.ReadSeekCloser, err error)
 }
 
-// Config is what a Server is built from. Keys and MaxValueSize are required. Fields such as Metrics and Status each
-// back an endpoint; leaving one nil disables its endpoint. /_health and /_ready are always enabled.
+// Config is what a Server is built from. Keys and MaxValueSize are required. Some fields, such as Metrics and Status,
+// implement an endpoint. If such a field is nil, its endpoint is disabled. /_health and /_ready are always enabled.
 type Config struct {
 	Keys         Keys
 	MaxValueSize int64 // bytes; longer bodies get 413
 	// Writable returns ErrFull, ErrFailed or ErrStopped if a value of this size would be refused now. A size of -1
-	// means unknown. The server calls it before requesting a body. If Writable is nil, the check is skipped.
+	// means unknown. The server calls Writable before it reads a request body. If Writable is nil, the check is
+	// skipped.
 	Writable func(size int64) error
 	Limits   Limits
 	Events   Events
@@ -80,26 +81,26 @@ type Config struct {
 	// The name is empty if the operation had no coordinator.
 	Hop func(ctx context.Context) (coordinator string, hops int)
 
-	// Health backs /_health. It returns an error if this process should be replaced. If Health is nil, the node is
+	// Health implements /_health. It returns an error if this process should be replaced. If Health is nil, the node is
 	// always healthy.
 	Health func() error
-	// Ready backs /_ready. It returns an error if the node should get no requests now. If Ready is nil, the node is
-	// always ready.
+	// Ready implements /_ready. It returns an error if the node should get no requests now. If Ready is nil, the node
+	// is always ready.
 	Ready func() error
-	// Trouble describes any problem that does not stop the node from serving, for /_ready. It returns "" if there is no
-	// such problem. Trouble may be nil.
+	// Trouble describes any problem that does not stop the node from serving. /_ready includes this text in its
+	// response. Trouble returns "" if there is no such problem. Trouble may be nil.
 	Trouble func() string
 	Metrics http.Handler
 	Nodes   func() []Node                         // for /_nodes_discovery and /_nodes_discovery_plain
 	Locate  func(key.Key) (Placement, error)      // for /_nodes/{key}
 	Copies  func(context.Context, key.Key) []Copy // for /_nodes/{key}?copies=true
 	Status  func() any                            // for /_cluster_status: encoded as JSON
-	// Remove is for DELETE /_nodes/delete/{node}: the node gives its partitions to the others and leaves. Remove
-	// returns a status message, or the reason for a refusal.
+	// Remove implements DELETE /_nodes/delete/{node}. The named node hands its partitions to other nodes and leaves the
+	// cluster. Remove returns a status message, or the reason for a refusal.
 	Remove func(ctx context.Context, node string) (string, error)
 }
 
-// Limits bound the time and memory that clients can use. A zero field means its default.
+// Limits bound the time and memory that clients can use. A field that is zero takes its default value.
 type Limits struct {
 	HeaderTimeout time.Duration // from a request's first byte to the end of its headers
 	IdleTimeout   time.Duration // between two requests of a connection
@@ -115,7 +116,7 @@ type Limits struct {
 	AdmitTimeout time.Duration // how long a request waits for a slot before it gets 429
 	Refusals     int           // maximum 429 responses being written at once; other timed-out requests keep waiting
 	GuessDelay   time.Duration // delay before a wrong token is refused
-	Guesses      int           // maximum clients held in GuessDelay at once; further ones are disconnected
+	Guesses      int           // maximum clients waiting out GuessDelay at once; further ones are disconnected
 }
 
 const (
@@ -168,7 +169,7 @@ func set[T comparable](field *T, value T) {
 	}
 }
 
-// A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener, and enforces the Limits.
+// A Server answers the public HTTP API. It is an http.Handler; Serve runs it on a listener and enforces the Limits.
 type Server struct {
 	config    Config             // constant after New
 	limits    Limits             // constant after New

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// authorize refuses a request that its token does not allow. Without Config.Tokens, everything is allowed. It runs
-// before anything is done for the request, so a refusal does not reveal whether a key exists.
+// authorize returns an error unless the client's token permits the request. If Config.Tokens is nil, every request is
+// permitted. The check runs before the endpoint, so a refusal does not reveal whether a key exists.
 func (x *exchange) authorize() error {
 	c := &x.server.config
 	// Load balancers send no token. If health checks required a token, balancers would consider every node down.
@@ -38,8 +38,9 @@ func unauthorized(text string) *refusal {
 	}
 }
 
-// refuseGuess delays the answer to a wrong token, to slow down guessing. The number of delayed answers is limited, so
-// that guessers cannot occupy all connections. At the limit, refuseGuess answers at once and closes the connection.
+// refuseGuess delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are delayed
+// at a time, so that attackers cannot occupy all connections. At the limit, refuseGuess answers at once and closes the
+// connection.
 func (x *exchange) refuseGuess() error {
 	r := unauthorized("this token is not known here; it may have been revoked")
 	select {

@@ -8,9 +8,9 @@ import (
 	"time"
 )
 
-// A body is a request's body on its way to the store. Read returns the final bytes only after verifying the client's
-// checksums, such as Content-Digest. A caller therefore sees a mismatch even if it stops after Content-Length bytes and
-// never reads to io.EOF.
+// body wraps a request body that is streamed to the store. Read returns the final bytes only after verifying the
+// client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops after
+// Content-Length bytes, without reading to io.EOF.
 type body struct {
 	source  io.Reader     // nil if the request has no body
 	conn    *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
@@ -23,7 +23,7 @@ type body struct {
 	end     error         // sticky error that every later Read returns; io.EOF after a complete body
 }
 
-// open takes over r's body. A body of undeclared length is limited to maxBytes.
+// open sets up b to read from r.Body. A body of undeclared length is limited to maxBytes.
 func (b *body) open(w http.ResponseWriter, r *http.Request, maxBytes int64) {
 	b.source = r.Body
 	b.size = r.ContentLength

@@ -21,8 +21,8 @@ type span struct{ start, length int64 }
 
 // rangeOf reads the Range header. As the RFC allows, it ignores a header that is malformed, lists multiple ranges, or
 // uses a unit other than bytes. The client then gets the whole value with status 200. The header is also ignored if
-// If-Range matches neither the value's strong ETag nor its exact date. Finally, it is ignored for an empty value,
-// because some clients send Range with every request.
+// If-Range matches neither the value's strong ETag nor its exact Last-Modified date. Finally, it is ignored for an
+// empty value, because some clients send Range with every request.
 func rangeOf(h http.Header, record *register.Record) (byteRange, bool) {
 	lines := h["Range"]
 	if len(lines) != 1 || record.Value.Length == 0 || !sameRange(h, record) {

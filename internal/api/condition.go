@@ -8,8 +8,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A condition is what a request requires of the key's state (RFC 9110, section 13.1). If-Unmodified-Since is ignored if
-// If-Match is present. If-Modified-Since is ignored if If-None-Match is present.
+// condition holds a request's precondition headers (RFC 9110, section 13.1). If-Unmodified-Since is ignored if If-Match
+// is present. If-Modified-Since is ignored if If-None-Match is present.
 type condition struct {
 	register.Condition
 	unmodified time.Time // If-Unmodified-Since; zero if not sent
@@ -38,7 +38,7 @@ func conditionOf(h http.Header) (c condition, err error) {
 func conditionOfChange(h http.Header) (condition, error) {
 	const name = "If-None-Match"
 	if lines := h[name]; len(lines) == 1 && strings.Trim(lines[0], " \t") == `"*"` {
-		return condition{}, refuse(http.StatusBadRequest, ReasonBadRequest, `%s: "*" in quotes matches nothing: write * without them; nothing was changed`, name)
+		return condition{}, refuse(http.StatusBadRequest, ReasonBadRequest, `%s: "*" in quotes matches nothing: write * without quotes; nothing was changed`, name)
 	}
 	return conditionOf(h)
 }
@@ -55,14 +55,14 @@ func (c *condition) status(current *register.Record) int {
 	return 0
 }
 
-// conditional reports whether a change has any condition.
+// conditional reports whether c contains a precondition that applies to writes.
 func (c *condition) conditional() bool {
 	return c.IfMatch.Sent || c.IfNoneMatch.Sent || !c.unmodified.IsZero()
 }
 
-// pin checks a change's conditions against the current state. It returns the condition that the write itself must check
-// again, atomically. Writes compare only versions, not dates, so pin turns If-Unmodified-Since into an If-Match for the
-// current version.
+// pin checks a write's preconditions against the key's current record. It returns the condition that the write itself
+// must check again, atomically. Writes compare only versions, not dates, so pin turns If-Unmodified-Since into an
+// If-Match for the current version.
 func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	if !c.Holds(current) {
 		return c.Condition, register.ErrPrecondition
@@ -80,9 +80,9 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	return pinned, nil
 }
 
-// tagsOf reads one header: `*`, or a list of entity tags. If allowWeak is true, a weak tag (`W/"..."`) compares like a
-// strong one; otherwise a weak tag matches nothing. Clients may send weak tags because a proxy that compresses
-// responses marks our tags as weak.
+// tagsOf parses the named header, whose value is either `*` or a list of entity tags. If allowWeak is true, a weak tag
+// (`W/"..."`) compares like a strong one; otherwise a weak tag matches nothing. Clients may send weak tags because a
+// proxy that compresses responses marks our tags as weak.
 func tagsOf(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 	lines := h[name]
 	if len(lines) == 0 {
@@ -116,7 +116,7 @@ func tagsOf(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 
 func badTags(name string) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest,
-		`%s is malformed: give * or a list of entity tags in double quotes, as ETag shows them; nothing was changed`, name)
+		`%s is malformed: give * or a list of entity tags in double quotes, as in the ETag response header; nothing was changed`, name)
 }
 
 // nextTag drops white space and the commas between elements. The RFC allows any number of commas.

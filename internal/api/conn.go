@@ -62,10 +62,10 @@ func (l *listener) Close() error {
 	return l.Listener.Close()
 }
 
-// A conn is one client's connection. It limits how long a body or a response may make no progress at all (stall.go). It
-// also replaces net/http's built-in responses to malformed requests (malformed.go). It recognises those responses
-// because they are written while no handler is running. A conn deliberately does not implement io.ReaderFrom: values
-// are verified while they are sent, which rules out sendfile.
+// A conn is one client's connection. It times out uploads and downloads that stop making progress (stall.go). It also
+// replaces net/http's built-in responses to malformed requests (malformed.go). Anything written while no handler is
+// running is treated as such a response. A conn deliberately does not implement io.ReaderFrom: values are verified
+// while they are sent, which rules out sendfile.
 type conn struct {
 	net.Conn // TCP
 	server   *Server
@@ -79,7 +79,7 @@ type conn struct {
 	closed   atomic.Bool
 	known    atomic.Bool // the client is authenticated, or needs no authentication
 
-	// The fields below are used only by the connection's serving goroutine, and by goroutines that work for it.
+	// The fields below are used only by the connection's serving goroutine and its helper goroutines.
 	fresh       bool                     // no byte of the first request has arrived yet
 	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
 	peeked      bool                     // the next read must return the byte that was read ahead
@@ -90,8 +90,8 @@ type conn struct {
 	acked       uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
 
-// rest is called when a connection starts waiting for a request. If the client has not authenticated, the connection is
-// listed as a "stranger", which may be evicted to make room for a new client.
+// The rest method is called when a connection starts waiting for a request. If the client has not authenticated, the
+// connection is listed as a "stranger", which may be evicted to make room for a new client.
 func (c *conn) rest() {
 	if !c.known.Load() {
 		c.server.places.AddStranger(c)
@@ -120,7 +120,7 @@ func connState(c net.Conn, now http.ConnState) {
 }
 
 // Read skips empty lines before the first request, as RFC 9112 asks (section 2.2). Between two requests net/http skips
-// them itself, but only after a POST. No client is known to send them after other methods.
+// them itself, but only after a POST. No client is known to send empty lines after other methods.
 func (c *conn) Read(p []byte) (int, error) {
 	// net/http uses a one-byte read to detect a disconnect. That read starts before the body's last Read returns, while
 	// c.reading is still set, and must not be treated as a read of the body.
@@ -180,7 +180,7 @@ func (c *conn) linger() {
 	_ = c.SetReadDeadline(time.Now())
 }
 
-// CloseWrite tells the client that nothing more will come. The client may still be sending.
+// CloseWrite shuts down the server's sending side of the connection. The client may still be sending.
 func (c *conn) CloseWrite() error {
 	if c.tls != nil && !c.multiplexed && !c.cut.Load() && !c.server.cutting.Load() {
 		_ = c.tls.CloseWrite() // without close_notify, the client must assume a truncation attack

@@ -13,8 +13,8 @@ import (
 	"github.com/dunglas/httpsfv"
 )
 
-// digestFields are the headers by which a client can have its body verified (RFC 9530). This server treats the two
-// alike, because it stores the body as received, without decoding it.
+// digestFields are the headers that carry the client's checksum of the request body (RFC 9530). This server treats both
+// headers alike, because it stores the body as received, without decoding it.
 var digestFields = [...]string{"Content-Digest", "Repr-Digest"}
 
 // newSum returns the hash for an RFC 9530 algorithm name, or nil if the algorithm is unsupported or insecure.
@@ -35,7 +35,7 @@ type digests struct {
 	trailer bool // the client has announced that it will send digests in the HTTP trailer
 }
 
-// A sum is the running hash of the bytes so far.
+// sum is the running hash of the body bytes read so far.
 type sum struct {
 	algorithm string
 	hash.Hash
@@ -103,7 +103,7 @@ func (d *digests) sum(algorithm string) hash.Hash {
 	return nil
 }
 
-// expect adds the digests of one header, if the client sent it.
+// expect parses one digest header and appends its digests to d.wanted. It does nothing if the header is absent.
 func (d *digests) expect(field string, lines []string) error {
 	if len(lines) == 0 {
 		return nil
@@ -140,7 +140,8 @@ func (d *digests) write(p []byte) {
 	}
 }
 
-// verify compares all digests. Call it after the whole body was hashed and its trailer was read.
+// verify compares each expected digest with the computed hash. Call it after the whole body was hashed and its trailer
+// was read.
 func (d *digests) verify(trailer http.Header) error {
 	if err := d.addTrailer(trailer); err != nil {
 		return err
@@ -165,10 +166,10 @@ func (d *digests) addTrailer(trailer http.Header) error {
 			continue
 		case len(lines) == 0:
 			return refuse(http.StatusBadRequest, ReasonBadRequest,
-				"%s was announced for the trailer and did not come: a proxy may have dropped it; send it as a header; nothing was stored", field)
+				"%s was announced in the Trailer header but did not come after the body: a proxy may have dropped the trailer; send the digest as a header; nothing was stored", field)
 		case !d.trailer:
 			return refuse(http.StatusBadRequest, ReasonBadRequest,
-				"%s came in a trailer that was not announced: send 'Trailer: %s' before the body, or the digest itself as a header; nothing was stored", field, field)
+				"%s came in a trailer that was not announced: send 'Trailer: %s' before the body, or send the digest as a header; nothing was stored", field, field)
 		}
 		if err := d.expect(field, lines); err != nil {
 			return err

@@ -41,8 +41,8 @@ func Routes() []string {
 
 const endpointMethods = "GET, HEAD, OPTIONS"
 
-// routes registers the endpoints; all other paths go to serveKey. The router must neither redirect nor answer by
-// itself, because paths such as /a and /a/ are different keys.
+// routes registers the endpoints; all other paths go to serveKey. The router's automatic responses are disabled. In
+// particular, it must not redirect, because paths such as /a and /a/ are different keys.
 func (s *Server) routes() *httprouter.Router {
 	r := httprouter.New()
 	r.RedirectTrailingSlash, r.RedirectFixedPath = false, false
@@ -153,12 +153,12 @@ type Node struct {
 	Scheme  string      `json:"scheme,omitempty"` // "https", or "" for http
 }
 
-// A Placement says where a key belongs.
+// Placement describes a key's partition and replicas.
 type Placement struct {
 	Partition int    `json:"partition"`
 	Epoch     uint64 `json:"epoch"`
 	Replicas  []Node `json:"replicas"`         // in preference order
-	Copies    []Copy `json:"copies,omitempty"` // in the order of Replicas; only if the client asked for them
+	Copies    []Copy `json:"copies,omitempty"` // in the order of Replicas; set only for ?copies=true
 }
 
 // A Copy describes one replica's copy of a key.

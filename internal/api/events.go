@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Events report what happens to requests. nil functions are not called. Each call comes from the request's own
-// goroutine, so many may run at the same time.
+// Events holds callbacks that report what happens to requests. Any callback may be nil. Each call comes from the
+// request's own goroutine, so many may run at the same time.
 type Events struct {
 	// Started is called after a request has been read and routed, before any work is done for it. The returned context
 	// is used for the rest of the request, including its later events. For a request that is too malformed to be read,
@@ -27,7 +27,7 @@ type Events struct {
 	Panicked func(ctx context.Context, cause any, stack []byte)
 }
 
-// A Summary is what is known about a request at its end.
+// Summary describes a finished request.
 type Summary struct {
 	Route    string // one of the Route constants
 	Method   string // a method that HTTP defines, or MethodOther
@@ -38,8 +38,9 @@ type Summary struct {
 	Waited   time.Duration // part of Elapsed spent waiting for the client to send or receive
 }
 
-// StatusClientGone is reported for a request whose client did not wait for the answer. It is never sent. If the server
-// itself aborts a response, it reports a different status: 408 if the client stalled, 503 if the node stopped.
+// StatusClientGone is reported for a request whose client did not wait for the answer. This status is never sent to a
+// client. If the server itself aborts a response, it reports a different status: 408 if the client stalled, 503 if the
+// node stopped.
 const StatusClientGone = 499
 
 // MethodOther stands for all methods that HTTP does not define.

@@ -70,8 +70,8 @@ func (x *exchange) run(do endpoint) {
 	}
 }
 
-// connFor returns a request's connection, if no other request can use it at the same time. It returns nil for HTTP/2,
-// where requests share a connection, and in tests that bring their own ResponseWriter.
+// connFor returns r's connection if r has exclusive use of it. It returns nil for HTTP/2, where requests share a
+// connection, and in tests that bring their own ResponseWriter.
 func connFor(r *http.Request) *conn {
 	if c := below(r); c != nil && !c.multiplexed {
 		return c
@@ -81,8 +81,8 @@ func connFor(r *http.Request) *conn {
 
 func (x *exchange) conn() *conn { return connFor(x.request) }
 
-// The below function returns a request's underlying connection, even for HTTP/2. It returns nil in tests that bring
-// their own ResponseWriter.
+// below(r) returns the connection on which r arrived, even for HTTP/2. It returns nil in tests that bring their own
+// ResponseWriter.
 func below(r *http.Request) *conn {
 	c, _ := r.Context().Value(connKey{}).(*conn)
 	return c
@@ -108,8 +108,8 @@ func (x *exchange) finish() {
 	}
 }
 
-// answerPanic answers 500. If a response has already started, it returns http.ErrAbortHandler instead. The caller
-// panics with that value, which makes net/http abort the response.
+// answerPanic sends a 500 response. If a response has already started, it returns http.ErrAbortHandler instead. The
+// caller panics with that value, which makes net/http abort the response.
 func (x *exchange) answerPanic() any {
 	if x.status != 0 {
 		x.status = http.StatusInternalServerError
@@ -127,8 +127,8 @@ func (x *exchange) finalStatus() int {
 	return x.status
 }
 
-// fail reports err and answers with it. If the client is gone or a response has started, fail cuts the connection
-// instead.
+// fail reports err through Events and sends the matching error response. If the client is gone or a response has
+// started, fail cuts the connection instead.
 func (x *exchange) fail(err error) {
 	a := answerTo(err)
 	if x.server.cutting.Load() && (a.status == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {

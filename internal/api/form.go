@@ -13,7 +13,8 @@ import (
 )
 
 // A form reads a multipart/form-data POST, as sent by browsers and curl -F. The value to store is the form's only file.
-// Read returns io.EOF only after the whole form was read. So a truncated form, or one with extra parts, stores nothing.
+// Read returns io.EOF only after the whole form was read. Nothing is therefore stored if the form is truncated or has
+// extra parts.
 type form struct {
 	raw      *body
 	parts    *multipart.Reader
@@ -35,7 +36,7 @@ func (x *exchange) isForm() bool {
 	return x.request.Method == http.MethodPost && essence(x.request.Header.Get("Content-Type")) == formType
 }
 
-// openForm reads the form up to its file.
+// openForm parses the form up to the start of the file's contents.
 func (x *exchange) openForm() (*form, error) {
 	_, parameters, err := mime.ParseMediaType(x.request.Header.Get("Content-Type"))
 	if err != nil || parameters["boundary"] == "" {
@@ -55,12 +56,12 @@ func (x *exchange) openForm() (*form, error) {
 
 func badForm(format string, args ...any) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest,
-		"the form cannot be stored: %s; send one file and nothing else (curl -F file=@FILE), or the bytes themselves (curl -T FILE); nothing was stored",
+		"the form cannot be stored: %s; send one file and nothing else (curl -F file=@FILE), or upload the file without a form (curl -T FILE); nothing was stored",
 		fmt.Sprintf(format, args...))
 }
 
-// next moves on to the next file, if there is one. Browsers also send file fields that nobody filled in, with an empty
-// filename and no content. next skips them.
+// next sets f.file to the form's next file, or to nil if there is none. Browsers also send file fields that nobody
+// filled in, with an empty filename and no content. Such fields are skipped.
 func (f *form) next() error {
 	f.file = nil
 	for {
@@ -74,7 +75,7 @@ func (f *form) next() error {
 		}
 		_, parameters, err := mime.ParseMediaType(part.Header.Get("Content-Disposition"))
 		if err != nil {
-			return badForm("a Content-Disposition in it is malformed: %v", err)
+			return badForm("a part's Content-Disposition is malformed: %v", err)
 		}
 		name, isFile := parameters["filename"]
 		if !isFile {
@@ -90,8 +91,8 @@ func (f *form) next() error {
 	}
 }
 
-// decode undoes the part's transfer encoding, which does not belong to the value. Package multipart has already undone
-// quoted-printable.
+// decode sets f.bytes to a reader that decodes the part's Content-Transfer-Encoding, so that the original file is
+// stored. Package multipart decodes quoted-printable itself.
 func (f *form) decode(bytes io.Reader) error {
 	switch encoding := strings.ToLower(f.file.Header.Get("Content-Transfer-Encoding")); encoding {
 	case "", "binary", "8bit", "7bit":
@@ -151,7 +152,7 @@ func (f *form) rootCause(err error) error {
 	return badForm("%v", err)
 }
 
-// A byteLimit lets a limited number of bytes through.
+// byteLimit is a reader that returns errOverLimit once its byte budget is used up.
 type byteLimit struct {
 	io.Reader
 	left int64

@@ -63,8 +63,8 @@ func notAllowed(method, what, allow string) error {
 }
 
 // eventualOf reports whether the query asks for eventual consistency. The only known parameter is "consistency", and it
-// affects only reads. Reads ignore all other parameters. Writes reject them, because a client that writes to /a?1 and
-// /a?2 probably means two different keys.
+// affects only reads. Reads ignore all other parameters. Writes reject unknown parameters, because a client that writes
+// to /a?1 and /a?2 probably means two different keys.
 func eventualOf(u *url.URL, changes bool) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && changes {
@@ -75,7 +75,7 @@ func eventualOf(u *url.URL, changes bool) (bool, error) {
 	query, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
 		return false, refuse(http.StatusBadRequest, ReasonBadRequest,
-			"the query is malformed: %v; a question mark that belongs to the key is written %%3F; nothing was done", err)
+			"the query is malformed: %v; if the key contains a question mark, encode it as %%3F; nothing was done", err)
 	}
 	if changes {
 		for name := range query {
@@ -101,7 +101,7 @@ func eventualOf(u *url.URL, changes bool) (bool, error) {
 
 func strayQuery(query string) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest,
-		"?%.64s is not part of the key, and writes accept no query parameter except consistency: a question mark that belongs to the key is written %%3F; nothing was done", query)
+		"?%.64s is not part of the key, and writes accept no query parameter except consistency: if the key contains a question mark, encode it as %%3F; nothing was done", query)
 }
 
 // badName returns the route and the error for a path that names no key. A PUT or POST to a reserved name gets 400,
@@ -136,7 +136,7 @@ func keyMethod(method string) bool {
 	return false
 }
 
-// answerOptions answers OPTIONS.
+// answerOptions responds with 200 and lists the given methods in the Allow header.
 func (x *exchange) answerOptions(methods string) error {
 	h := x.Header()
 	h["Allow"], h["Content-Length"] = []string{methods}, zeroLength

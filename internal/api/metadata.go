@@ -25,7 +25,7 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 		}
 		if len(value) > fieldBytes {
 			return nil, refuse(http.StatusBadRequest, ReasonBadRequest,
-				"%s is %d bytes; at most %d are kept with a value; nothing was stored", header.name, len(value), fieldBytes)
+				"%s is %d bytes; at most %d bytes are allowed for this header; nothing was stored", header.name, len(value), fieldBytes)
 		}
 		fields = append(fields, register.Field{Name: header.field, Value: value})
 	}
@@ -35,8 +35,8 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 // contentEncoding is the metadata field for the value's encoding, if the client named one.
 const contentEncoding = "content-encoding"
 
-// setValueHeaders sets the response headers that describe a value. Their slices share one backing array, which saves an
-// allocation per header.
+// setValueHeaders sets the response headers that describe a value. The []string entries of these headers share one
+// backing array, which saves an allocation per header.
 func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 	h := x.Header()
 	mediaType := record.MediaType()
@@ -54,7 +54,7 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 	}
 }
 
-// removeValueHeaders removes the headers that describe a value, because an error is sent in its place.
+// removeValueHeaders removes the headers that describe a value. It is called before an error response is sent.
 func removeValueHeaders(h http.Header) {
 	for _, name := range [...]string{
 		"Accept-Ranges", "Cache-Control", "Content-Encoding", "Content-Length", "Content-Range", etag, "Last-Modified", "Repr-Digest", "X-Content-Type-Options",

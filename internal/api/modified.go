@@ -9,10 +9,10 @@ import (
 
 // A moment is the time at which a value was written, truncated to whole seconds for Last-Modified.
 //
-// The time comes from the value's version, so all nodes agree on it. Values written by older releases have such a time
-// too. Even if clocks are wrong, a key's versions only increase, so a later version never has an earlier time. It is
-// therefore safe to answer "not modified" when a client sends back the value's Last-Modified date. That answer is not
-// safe if two versions were written within the same second: they share a date, and the client may have the earlier one.
+// The time comes from the value's version, so all nodes agree on it. Versions written by older releases also contain a
+// time. Even if clocks are wrong, a key's versions only increase, so a later version never has an earlier time. It is
+// therefore safe to answer "not modified" when a client sends back the value's Last-Modified date. The exception is two
+// versions written within the same second: they share a date, and the client may have the earlier version.
 type moment struct {
 	second time.Time
 	unique bool // no earlier version of the key was written in the same second

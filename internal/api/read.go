@@ -34,7 +34,7 @@ func (x *exchange) get(eventual bool) error {
 		return nil
 	}
 	if value == nil {
-		return errors.New("a read returned a value's record without its bytes")
+		return errors.New("the key exists, but Keys.Read returned no reader for its value")
 	}
 	switch condition.status(&record) {
 	case http.StatusPreconditionFailed:
@@ -47,8 +47,8 @@ func (x *exchange) get(eventual bool) error {
 	return x.sendValue(&record, value)
 }
 
-// etag is the header name as the RFC spells it, which is what scripts look for. Use it as a map key directly, because
-// the methods of http.Header would change it to "Etag".
+// etag is the header name in the RFC's capitalization, which client scripts expect. Use the constant as a map key
+// directly, because the methods of http.Header would change it to "Etag".
 const etag = "ETag"
 
 // Header values that are always the same. All responses share them, so nothing may change them.
@@ -101,7 +101,7 @@ func (x *exchange) addDigest(value io.ReadSeeker, length int64) error {
 		return err
 	}
 	sum := newSum(algorithm)
-	err := x.readChunks(value, length, "for its digest", func(chunk []byte, _ int64) error {
+	err := x.readChunks(value, length, "to compute its digest", func(chunk []byte, _ int64) error {
 		sum.Write(chunk)
 		return x.ctx.Err()
 	})
@@ -132,7 +132,7 @@ func (x *exchange) stream(status int, value io.Reader, length int64) error {
 		x.WriteHeader(status)
 		return nil
 	}
-	return x.readChunks(value, length, "to be sent", func(chunk []byte, read int64) error {
+	return x.readChunks(value, length, "to send it", func(chunk []byte, read int64) error {
 		if x.status == 0 {
 			x.WriteHeader(status)
 		}
@@ -159,7 +159,7 @@ func (x *exchange) readChunks(value io.Reader, length int64, purpose string, use
 	for read := int64(0); read < length; {
 		chunk := buffer[:min(chunkBytes, length-read)]
 		if _, err := io.ReadFull(value, chunk); err != nil {
-			return fmt.Errorf("read the value at byte %d of %d %s: %w", read, length, purpose, err)
+			return fmt.Errorf("read the value %s, at byte %d of %d: %w", purpose, read, length, err)
 		}
 		read += int64(len(chunk))
 		if err := use(chunk, read); err != nil {

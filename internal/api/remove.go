@@ -9,13 +9,14 @@ import (
 )
 
 // Commands that change the cluster have a port of their own (package admin). The only such command in the public API is
-// removing a node. Removal requires a token with the admin scope. Without a token file, the client must be on the
-// node's own machine.
+// removing a node. Removal requires a token with the admin scope. Without a token file, the client must be on the same
+// machine as the node that receives the request.
 
-// remove answers DELETE /_nodes/delete/{node}: the node gives its partitions to the others, and leaves the cluster.
+// remove answers DELETE /_nodes/delete/{node}: the named node hands its partitions to the other nodes and leaves the
+// cluster.
 func (x *exchange) remove(node string) error {
 	if x.server.config.Tokens == nil && !x.isLocal() {
-		return refuse(http.StatusForbidden, ReasonBadRequest, "only a client on the node's own machine may do this, without a proxy in between; nothing was done")
+		return refuse(http.StatusForbidden, ReasonBadRequest, "only a client on the node's own machine may request a removal, and it must connect without a proxy; nothing was done")
 	}
 	said, err := x.server.config.Remove(x.ctx, node)
 	if err != nil {

@@ -49,7 +49,7 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, connOf(c))
 }
 
-// begin counts a new request. It returns false once Serve has ended.
+// begin adds a new request to the s.serving wait group. It returns false once Serve has ended.
 func (s *Server) begin() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -10,11 +10,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// Clients may be slow, and may pause. Examples are a database dump that waits for a lock, a media player, and a slow
-// link. The server limits only how long a connection may make no progress at all, and how many clients may be stalled
-// at once. A client counts as stalled once it has made no progress for stalledAfter. It then holds a slot in the
-// Server.stalled semaphore until its request ends. It gives up its slot in Server.requests, so that it blocks no other
-// request.
+// Clients may be slow, and may pause. Examples are a paused media player, a client on a slow link, and a database dump
+// that waits for a lock. The server limits only how long a connection may make no progress at all, and how many clients
+// may be stalled at once. A client counts as stalled once it has made no progress for stalledAfter. It then holds a
+// slot in the Server.stalled semaphore until its request ends. Its slot in Server.requests is released, so that other
+// requests are not blocked.
 
 // A stallError says that a client was cut off because its connection made no progress.
 type stallError struct {

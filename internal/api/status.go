@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// An answer is what a client is told when its request did not succeed.
+// answer describes the error response to a failed request.
 type answer struct {
 	status     int
 	text       string
@@ -50,8 +50,8 @@ const (
 	retryLater = 2 * time.Second // default Retry-After for a missing quorum
 )
 
-// answerTo is the one place that maps outcomes to statuses. The order of the checks matters, because UnknownError and
-// QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap. ErrFull is checked
+// answerTo is the only place that maps errors to HTTP responses. The order of the checks matters, because UnknownError
+// and QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap. ErrFull is checked
 // before QuorumError, so a full disk gets its own status even if it caused the missing quorum.
 func answerTo(err error) answer {
 	if a, ok := errors.AsType[*refusal](err); ok {
@@ -75,22 +75,22 @@ func answerTo(err error) answer {
 	case errors.Is(err, register.ErrPrecondition):
 		return answer{
 			status: http.StatusPreconditionFailed,
-			text:   "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key as it is now; nothing was changed",
+			text:   "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key's current state; nothing was changed",
 		}
 	case errors.Is(err, register.ErrFull):
 		return answer{
 			status: http.StatusInsufficientStorage, reason: ReasonFull,
-			text: "the disk is full, here or at too many of the key's replicas; nothing was written; reads and deletes still work, and writes resume when there is room",
+			text: "the disk is full on this node or on too many of the key's replicas; nothing was written; reads and deletes still work, and writes resume when there is room",
 		}
 	case errors.Is(err, register.ErrUnsettled) && !lacking:
 		return answer{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
-			text: "this node's disk failed while the key was being written: the outcome of that write will be known only once the node was started again; nothing was done now",
+			text: "this node's disk failed during an earlier write of this key: the outcome of that write will be known only once the node was started again; nothing was done for this request",
 		}
 	case errors.Is(err, register.ErrFailed) && !lacking:
 		return answer{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
-			text: "this node's disk failed and it takes no more writes; nothing was written; try another node",
+			text: "this node's disk failed, so the node takes no more writes; nothing was written; try another node",
 		}
 	case errors.Is(err, register.ErrOverload):
 		return answer{
@@ -101,7 +101,7 @@ func answerTo(err error) answer {
 	return answerToNode(err)
 }
 
-// answerToNode maps the errors of an unavailable node or partition.
+// answerToNode handles the errors that answerTo did not match, mainly those caused by an unavailable node or partition.
 func answerToNode(err error) answer {
 	if q, ok := errors.AsType[*register.QuorumError](err); ok {
 		after := q.RetryAfter
@@ -126,21 +126,21 @@ func answerToNode(err error) answer {
 	if n, ok := errors.AsType[*register.NotReadyError](err); ok {
 		return answer{
 			status: http.StatusServiceUnavailable, retryAfter: retrySoon, reason: ReasonNotReady,
-			text: n.Error() + "; nothing was begun; try again in 1s, or another node",
+			text: n.Error() + "; nothing was begun; try again in 1s, or try another node",
 		}
 	}
 	switch {
 	case errors.Is(err, register.ErrStopped):
 		return answer{
 			status: http.StatusServiceUnavailable, retryAfter: retrySoon, reason: ReasonDraining,
-			text: "this node is shutting down; nothing was begun; try again in 1s, or another node",
+			text: "this node is shutting down; nothing was begun; try again in 1s, or try another node",
 		}
 	case errors.Is(err, context.Canceled):
 		return answer{status: StatusClientGone, text: "the client is gone"}
 	case errors.Is(err, context.DeadlineExceeded):
 		return answer{
 			status: http.StatusGatewayTimeout, fault: true,
-			text: "no answer in time; if this was a write its outcome is unknown: read the key before writing again",
+			text: "no answer in time; if this was a write, its outcome is unknown: read the key before writing again",
 		}
 	}
 	return answer{status: http.StatusInternalServerError, fault: true, text: textInternal}
@@ -179,7 +179,7 @@ func answerToStall(e *stallError) answer {
 	}
 }
 
-// cutByStop is the outcome of a request that was unfinished when the node had to stop.
+// cutByStop is reported for a request that was aborted because the node was shutting down.
 var cutByStop = answer{
 	status: http.StatusServiceUnavailable, reason: ReasonDraining, fault: true,
 	text: "the node stopped before the client had finished sending or receiving",

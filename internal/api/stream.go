@@ -10,7 +10,7 @@ import (
 // progress. Each read and write of an HTTP/2 request is therefore timed separately, using the limits described in
 // stall.go.
 
-// framesBytes is how much of a response is written at a time. A client has the whole stall timeout for each such write.
+// framesBytes is the maximum size of one write to an HTTP/2 response. The stall timeout restarts with each write.
 const framesBytes = 16 << 10
 
 // http2 returns the limits for each HTTP/2 connection.

@@ -39,7 +39,7 @@ type secureConn struct{ *conn }
 
 func (c secureConn) ConnectionState() tls.ConnectionState { return c.tls.ConnectionState() }
 
-// connOf unwraps a connection from net/http and returns its conn.
+// connOf returns the *conn that underlies c, or nil if there is none.
 func connOf(c net.Conn) *conn {
 	switch c := c.(type) {
 	case *conn:
@@ -52,7 +52,7 @@ func connOf(c net.Conn) *conn {
 	return nil
 }
 
-// shake runs a client's handshake. On failure it closes the connection and returns nil.
+// shake performs the TLS handshake on an accepted connection. On failure it closes the connection and returns nil.
 func (s *Server) shake(ctx context.Context, accepted net.Conn) net.Conn {
 	c := accepted.(*conn)
 	secured, err := s.secure(ctx, c)
@@ -107,7 +107,7 @@ func (s *Server) admitted(c *conn) {
 	}
 }
 
-// refusePlainText tells a client that speaks plain HTTP what to do instead.
+// refusePlainText answers a plain HTTP request with a 400 that tells the client to use HTTPS.
 func (s *Server) refusePlainText(c *conn) {
 	_, _ = c.Conn.Write(s.refuseMalformed(c.RemoteAddr(), http.StatusBadRequest, "this port speaks TLS: write https:// instead of http://; nothing was done"))
 	c.linger()

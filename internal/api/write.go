@@ -53,11 +53,11 @@ func (x *exchange) precheck(change *register.Change) error {
 	}
 	if x.request.Method == http.MethodPut && essence(h.Get("Content-Type")) == formType {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
-			"PUT stores the body as it is, but this body is a multipart form: send the file itself (curl -T FILE), or the form by POST; nothing was stored")
+			"PUT stores the body as it is, but this body is a multipart form: send the file itself (curl -T FILE), or send the form by POST; nothing was stored")
 	}
 	if len(h["Content-Range"]) > 0 {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
-			"Content-Range: a value is written whole or not at all; nothing was stored")
+			"Content-Range is not supported for writes: send the whole value; nothing was stored")
 	}
 	if x.request.ContentLength > most && !x.isForm() || x.request.ContentLength > most+formBytes {
 		return tooLarge(most)
@@ -87,9 +87,9 @@ func (x *exchange) precheck(change *register.Change) error {
 	return err
 }
 
-// checkLength refuses a body whose end cannot be known. HTTP/1.0 has no chunked encoding. A body without Content-Length
-// would be treated as empty, even though the client may still be sending it. HTTP/1.1 is unambiguous: a request with
-// neither Content-Length nor chunked encoding has no body.
+// checkLength rejects an HTTP/1.0 write that has no Content-Length. HTTP/1.0 has no chunked encoding, so the body would
+// be treated as empty, even though the client may still be sending it. HTTP/1.1 is unambiguous: a request with neither
+// Content-Length nor chunked encoding has no body.
 func (x *exchange) checkLength() error {
 	if _, sent := x.request.Header["Content-Length"]; sent || x.request.ProtoAtLeast(1, 1) {
 		return nil
@@ -123,8 +123,9 @@ func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	return c.pin(&record)
 }
 
-// rootCause returns the error to report for a failed write. An UnknownError is always kept, because the write may have
-// been applied. In other cases an error from the request body is preferred, because err is only a consequence of it.
+// rootCause returns the error to report for a failed write. An UnknownError is always returned unchanged, because the
+// write may have been applied. In other cases an error from the request body is preferred, because err is only a
+// consequence of it.
 func (x *exchange) rootCause(err error) error {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown {
 		return err

@@ -20,24 +20,24 @@ const (
 	prefix       = "/estorajed/"
 	agreed       = prefix + "agreed/"
 	settingsKey  = agreed + "settings"      // JSON of Settings; never changed
-	initialKey   = agreed + "initial"       // JSON: names of the nodes that the cluster began with; never changed
-	numberKey    = agreed + "number"        // highest node number given so far; only grows
+	initialKey   = agreed + "initial"       // JSON: names of the cluster's initial nodes; never changed
+	numberKey    = agreed + "number"        // highest node number assigned so far; only grows
 	memberPrefix = agreed + "members/"      // one key per node name; JSON of Member
 	tableKey     = agreed + "ring"          // ring.Table, encoded
 	wishesKey    = agreed + "wishes"        // JSON of Wishes
 	formerKey    = agreed + "former"        // JSON: names of the nodes that were removed
 	expelledKey  = agreed + "expelled"      // JSON: numbers of the nodes that were removed or replaced
-	rescuedKey   = agreed + "rescued"       // JSON: epoch of the first table after a rescue; see Refound
+	rescuedKey   = agreed + "rescued"       // JSON: ring epoch at which Refound rebuilt etcd
 	candidateKey = agreed + "candidate"     // JSON of candidate
-	alivePrefix  = prefix + "alive/"        // one key per node name, bound to its lease; holds its start count
-	defragKey    = prefix + "defragmenting" // name of the voter that defragments now; bound to its lease
+	alivePrefix  = prefix + "alive/"        // one key per node name, on the node's lease; value: start number
+	defragKey    = prefix + "defragmenting" // name of the voter that is defragmenting; on that voter's lease
 )
 
 // An agreement is a snapshot of the etcd keys under /estorajed/agreed/.
 type agreement map[string]*mvccpb.KeyValue
 
-// newest returns the highest revision of all keys, and the number of keys. If both are the same as before, nothing has
-// changed.
+// newest returns the highest revision of all keys, and the number of keys. If two calls return the same pair, the
+// snapshot did not change between them.
 func (a agreement) newest() (revision int64, keys int) {
 	for _, kv := range a {
 		revision = max(revision, kv.ModRevision)
@@ -45,7 +45,7 @@ func (a agreement) newest() (revision int64, keys int) {
 	return revision, len(a)
 }
 
-// decode decodes a JSON value.
+// decode unmarshals the JSON value of key. It returns errIncomplete if the key is missing.
 func (a agreement) decode(key string, into any) error {
 	kv := a[key]
 	if kv == nil {
@@ -102,7 +102,7 @@ func (a agreement) members() ([]Member, error) {
 // errIncomplete means that the cluster is still being formed.
 var errIncomplete = errors.New("etcd holds no complete view yet")
 
-// view returns the agreement as a View. It fails if something is missing.
+// view returns the agreement as a View. It returns errIncomplete if the ring table or the settings are missing.
 func (a agreement) view() (v View, err error) {
 	table := a[tableKey]
 	if table == nil {
@@ -137,8 +137,8 @@ func encoded(v any) string {
 }
 
 // same returns a condition that makes a transaction fail if the key has changed since it was read. Transactions that
-// use such a condition also compare the cluster's settings, because they hold the cluster's id. This prevents writes to
-// another cluster's etcd that has taken over a voter's address.
+// use such a condition also compare settingsKey, whose value contains the cluster id. That comparison makes the write
+// fail if a voter's address now belongs to another cluster's etcd.
 func (a agreement) same(key string) clientv3.Cmp {
 	kv := a[key]
 	switch {

@@ -21,8 +21,8 @@ import (
 // up. The autopilot removes a voter whose node has left the cluster or is being removed. It also removes a voter that
 // has been down for longer than voterGone, if another node can vote instead.
 //
-// Every node says in its registration whether it votes (Member.Vote). The choice of voters depends only on etcd's
-// state, so a new leader continues the work of the old one.
+// Each node's registration records whether the node is a voter (Member.Vote). The choice of voters depends only on
+// etcd's state, so a new leader continues the work of the old one.
 
 const (
 	votersPeriod = 2 * time.Second
@@ -43,15 +43,15 @@ func memberID(id uint64) string { return strconv.FormatUint(id, 16) }
 
 const noVote = "0"
 
-// An electorate is the input for choosing the voters.
+// electorate is the snapshot of cluster state from which the autopilot chooses voters.
 type electorate struct {
 	etcd    []*pb.Member
 	nodes   []Member // sorted by node number
-	most    int      // largest number of voters
+	most    int      // maximum number of voters
 	pair    bool     // the cluster began with two nodes, and both vote
 	leaving func(Member) bool
-	ready   func(Member) bool     // the node can begin to vote now
-	soon    func(Member) bool     // like the ready field, but also true if the node is down for at most voterGone
+	ready   func(Member) bool     // the node is up and eligible to become a voter
+	soon    func(Member) bool     // the node is eligible, and was last seen alive at most voterGone ago
 	up      func(*pb.Member) bool // the etcd member is healthy
 	gone    func(*pb.Member) bool // the etcd member has been unhealthy for longer than voterGone
 }
@@ -112,8 +112,8 @@ func (e *electorate) next() voterChange {
 	return voterChange{}
 }
 
-// removable picks the voter in list to remove first. It prefers a voter that is down, then the newest node. It returns
-// nil if list is empty, or if the remaining voters would have no quorum.
+// removable chooses which of the voters in list should be removed first. It prefers a voter that is down, then the
+// newest node. It returns nil if list is empty, or if the remaining voters would have no quorum.
 func (e *electorate) removable(list, voters []*pb.Member) *pb.Member {
 	if len(list) == 0 {
 		return nil
@@ -136,7 +136,7 @@ func (e *electorate) removable(list, voters []*pb.Member) *pb.Member {
 	return first
 }
 
-// owner returns the node that a member of etcd belongs to, or nil if that node was removed, or replaced.
+// owner returns the node that runs etcd member v, or nil if that node was removed or replaced.
 func (e *electorate) owner(v *pb.Member) *Member {
 	for i, m := range e.nodes {
 		if m.Vote == memberID(v.ID) || m.Vote == "" && m.Name == v.Name {
@@ -160,8 +160,8 @@ func (e *electorate) wanted(now int) int {
 	return oddAtMost(min(stay, e.most))
 }
 
-// spares returns the nodes that do not vote, are not leaving, and pass the given filter. Nodes in zones with fewer
-// voters come first. Ties go to the lower node number.
+// spares returns the non-voting nodes that pass the given filter and are not leaving. Nodes in zones with fewer voters
+// come first. Ties go to the lower node number.
 func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 	zones := map[string]int{}
 	for _, m := range e.nodes {
@@ -216,7 +216,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	e, err := c.electorate(ctx, etcd, a, p, now)
 	old := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
 	if err != nil || slices.ContainsFunc(e.nodes, old) {
-		return err // also wait while a node runs the first release, which cannot handle voter changes
+		return err // change nothing while a node runs estorajed's first release, which cannot handle voter changes
 	}
 	limited, cancel := withTimeout(ctx)
 	defer cancel()
@@ -243,7 +243,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	return err
 }
 
-// giveUp notes that the candidate did not become a voter in time.
+// giveUp records in p.failed that the candidate did not become a voter in time.
 func (p *autopilot) giveUp(a agreement, now time.Time) {
 	if failed, err := a.candidate(); err == nil && failed.Member == p.learner {
 		p.failed[failed.Node] = now

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// Limits for asking the other voters.
+// Timeouts and size limits for the HTTP requests between voters during bootstrap.
 const (
 	askTimeout     = 2 * time.Second
 	askPause       = 300 * time.Millisecond
@@ -128,7 +128,8 @@ func (b *bootstrap) close() {
 }
 
 // judge checks another voter's answer against this node's configuration. It returns a complaint that describes any
-// mismatch to the operator. The complaint is empty if both voters may start in the same cluster. Errors: *RefusalError.
+// mismatch to the operator. The complaint is empty if both voters may start in the same cluster. judge returns a
+// *RefusalError if the answer shows that this node's etcd has already run with another data directory.
 func (c Config) judge(voters []Initial, other Initial, a answer) (complaint string, err error) {
 	if n := a.newcomer; n != nil {
 		switch {
@@ -159,8 +160,9 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 	return "", nil
 }
 
-// meet asks the other voters until each of them has answered. Meanwhile, the bootstrap server answers their requests.
-// So no new voter starts its etcd before it has heard from every voter that already has etcd data.
+// meet polls the other voters until each has given an answer that matches this node's configuration. Meanwhile, this
+// node's bootstrap server answers their requests. A new voter therefore starts etcd only after hearing from every voter
+// that already has etcd data.
 func (c *Cluster) meet(ctx context.Context) error {
 	client := c.config.newVoterClient()
 	left := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })
@@ -184,8 +186,8 @@ func (c *Cluster) meet(ctx context.Context) error {
 	}
 }
 
-// askAll asks the voters in parallel, and returns a complaint for each, by name: the reason to keep waiting for that
-// voter. The complaint is "" if the voter gave an acceptable answer.
+// askAll queries the voters in parallel and returns a map from voter name to complaint. A complaint is the reason to
+// keep waiting for that voter. The complaint is "" if the voter gave an acceptable answer.
 func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Initial) (map[string]string, error) {
 	var (
 		mu         sync.Mutex

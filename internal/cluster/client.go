@@ -102,7 +102,7 @@ func (c *Cluster) whatIsMissing(err error) string {
 		}
 	}
 	if len(ill) > 0 {
-		return fmt.Sprintf("a majority of the voters: %d of %d answer (not %s)", len(well), len(well)+len(ill), strings.Join(ill, ", "))
+		return fmt.Sprintf("a majority of the voters: %d of %d answer (unhealthy: %s)", len(well), len(well)+len(ill), strings.Join(ill, ", "))
 	}
 	return fmt.Sprintf("etcd: %v", err)
 }

@@ -1,10 +1,10 @@
-// Package cluster keeps what all nodes must agree on: the cluster's settings, its members and their numbers, and the
-// ring table.
+// Package cluster stores the state that all nodes must agree on: the cluster's settings, its members and their numbers,
+// and the ring table.
 //
-// The agreement comes from etcd, which uses Raft (Ongaro and Ousterhout, 'In Search of an Understandable Consensus
-// Algorithm', 2014). etcd runs inside some of the nodes, the voters. All nodes are clients of the voters. etcd holds no
-// user data and is not on the request path. So while it is slow or down, reads and writes go on; only the membership
-// and the ring cannot change. This has three consequences:
+// The nodes reach agreement through etcd, which uses Raft (Ongaro and Ousterhout, 'In Search of an Understandable
+// Consensus Algorithm', 2014). etcd runs inside some of the nodes, the voters. All nodes are clients of the voters.
+// etcd holds no user data and is not on the request path. So while it is slow or down, reads and writes go on; only the
+// membership and the ring cannot change. This has three consequences:
 //
 //   - A restart needs no answer from etcd: Run starts from the cluster state (a View) stored in the data directory.
 //   - If the etcd inside this node fails, the process keeps serving. The supervisor starts etcd again. Status.Trouble
@@ -14,14 +14,14 @@
 // A new cluster forms once, in this order:
 //
 //	meet       new voters contact each other on etcd's peer port, before any of them starts its etcd
-//	agree      the first proposal of settings wins, by a transaction; all other nodes adopt it or refuse to start
-//	register   each node takes a number that no node ever had, and stores its name and address
+//	agree      a transaction stores the first settings proposed; all other nodes adopt them or refuse to start
+//	register   each node takes a node number that was never used before, and stores its name and address
 //	plan       once every node of -initialCluster has registered, the first ring table is created
 //
 // The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
 // with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices that only if another voter
 // happens to answer at that moment. In this package, a voter without files starts its etcd only after every other voter
-// has answered. If an answer shows that this voter has run before, the voter refuses to start.
+// has answered. If an answer shows that the starting voter has run before, it refuses to start.
 //
 // A node can join later: it registers in the same way, and adopts the settings. The next ring table gives it partitions
 // (package rebalance). membership.go says how nodes leave, and how a lost one is replaced. autopilot.go adds and
@@ -62,7 +62,7 @@ type Config struct {
 	Network *security.Network // TLS between nodes; nil means plain text
 	Quota   int64             // size limit of etcd's database, in bytes; 0 selects the default
 	Initial []Initial         // all nodes of the new cluster; empty for a single node
-	Join    bool              // on the first start, join the existing cluster that Initial names
+	Join    bool              // on the first start, join the existing cluster of the nodes in Initial
 	// Wanted holds the settings that this node proposes or expects. Cluster and HashSeed come from the data directory,
 	// and the other fields from the flags.
 	Wanted Settings
@@ -75,7 +75,8 @@ type Config struct {
 	Events  Events
 }
 
-// Events report what an operator may want to know. A nil func is not called. The calls come from many goroutines.
+// Events holds callbacks for events of interest to operators. A nil func is not called. The calls come from many
+// goroutines.
 type Events struct {
 	Log          func(level, message string, fields []any) // a log message of etcd, of level warn or above
 	Failed       func(err error, next time.Duration)       // this node's etcd failed, and restarts after the given delay
@@ -106,8 +107,8 @@ type Member struct {
 	Version        string      `json:"version"`
 	Scheme         string      `json:"scheme,omitempty"`         // URL scheme of the API: "https", or "" for http
 	TLS            bool        `json:"tls,omitempty"`            // the node accepts TLS from other nodes
-	Start          uint64      `json:"start"`                    // how often the node was started with this directory
-	Moves          bool        `json:"moves,omitempty"`          // can move partitions; false in the first release
+	Start          uint64      `json:"start"`                    // number of starts with this data directory
+	Moves          bool        `json:"moves,omitempty"`          // supports partition moves (the first release does not)
 	Joined         bool        `json:"joined,omitempty"`         // the node joined after the cluster was formed
 	EtcdPeerPort   int         `json:"etcd_peer_port,omitempty"` // etcd's peer port, used by the other voters
 	// Vote is the node's etcd member id, or "0" if the node is not a voter. Older releases leave it empty.
@@ -119,7 +120,7 @@ func (m Member) clientURL() string {
 	return "http://" + net.JoinHostPort(m.Host, strconv.Itoa(m.EtcdClientPort))
 }
 
-// A View is all that the nodes have agreed on, at one moment.
+// A View is a snapshot of the cluster state that the nodes have agreed on.
 type View struct {
 	Settings      Settings
 	Members       []Member // sorted by node number
@@ -165,16 +166,16 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	if c.Known != nil {
 		cl.adopt(*c.Known)
 		if name := plainVoter(c.Known.Members); name != "" && c.Network.Strict() {
-			return nil, refuse("%s votes in etcd and, as far as %s knows, has not been started with certificates, so the voters still speak plain text: start with -tls=optional until all have them; remove a node that will not come back", name, c.Name)
+			return nil, refuse("%s votes in etcd and had no certificates when %s last read the cluster state, so the voters do not use TLS yet: start with -tls=optional until all voters have certificates; remove any node that will not come back", name, c.Name)
 		}
 	}
 	voted := hasFiles(c.Dir)
 	votes := isIn(cl.voters, c.Name)
 	if voted && c.joins() {
-		return nil, refuse("-add is for a new node, and the data directory of %s has already started a cluster: start without -add, or give an empty directory", c.Name)
+		return nil, refuse("-add is for a new node, but the data directory of %s was already used to start a cluster: start without -add, or give an empty directory", c.Name)
 	}
 	if !voted && votes && c.Known != nil {
-		cl.etcdFailed(fmt.Errorf("etcd's files are gone from %s: this node goes on without a vote", c.Dir), 0)
+		cl.etcdFailed(fmt.Errorf("etcd's files are gone from %s: this node keeps running, but not as an etcd voter", c.Dir), 0)
 		return cl, nil
 	}
 	if !voted && !votes {

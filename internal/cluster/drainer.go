@@ -12,7 +12,7 @@ import (
 
 // A drainer intercepts all requests to this node's etcd, so that etcd can stop gracefully. It refuses new requests,
 // ends streams, and waits for requests in flight. Without the drainer, etcd would wait for clients to end their
-// watches, which they never do. After a panic in a request, the drainer ends etcd, but not the process.
+// watches, which they never do. After a panic in a request, the drainer stops etcd, and the process keeps running.
 type drainer struct {
 	streams    context.Context // canceled by drainer.shut
 	endStreams context.CancelFunc

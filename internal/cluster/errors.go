@@ -49,10 +49,10 @@ func Unreached(err error) string {
 // retryable reports whether etcd may start again after this error. Two conditions must hold: the cause may go away, and
 // etcd's files are known to be intact.
 //
-// A failed sync is never retryable. Neither is an error that names no operation, because syncs of etcd's write-ahead
-// log return such errors. An operation that changes no data is retryable after any temporary error. A write is
-// retryable only if it failed because the disk was full, since none of its data then reaches the disk. Earlier writes
-// that succeeded are synced before etcd restarts.
+// A failed sync is never retryable. Neither is an error without an operation name (see [operation]), because it
+// may come from a sync of etcd's write-ahead log. An operation that changes no data is retryable after any temporary
+// error. A failed write is retryable only if the disk was full, because the rejected data then never reaches the disk.
+// Earlier writes that succeeded are synced before etcd restarts.
 func retryable(err error) bool {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {

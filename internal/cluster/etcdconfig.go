@@ -16,8 +16,8 @@ import (
 )
 
 // Settings of the embedded etcd. Users never wait for etcd, so its timeouts are long. Short timeouts would cause
-// needless elections whenever user traffic slows the leader down. That would cost more than a delay in replacing a dead
-// leader.
+// needless elections whenever user traffic slows the leader down. Those elections would do more harm than replacing a
+// dead leader slowly.
 const (
 	heartbeat  = 200 * time.Millisecond
 	election   = 2 * time.Second

@@ -142,7 +142,7 @@ func checkSpace(dir string) error {
 		return &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
 	if int64(at.Bavail)*at.Frsize < need {
-		return fmt.Errorf("no space left on the disk of %s: etcd may need %d MiB, and less is free", dir, (need+1<<20-1)>>20)
+		return fmt.Errorf("no space left on the disk of %s: the free space is below the %d MiB that etcd may need", dir, (need+1<<20-1)>>20)
 	}
 	if at.Files > 0 && at.Ffree < marginInodes {
 		return fmt.Errorf("no inodes left on the disk of %s: etcd may need %d, and fewer are free", dir, marginInodes)
@@ -203,8 +203,8 @@ func ReadDatabase(name string) error {
 }
 
 // walkDatabase reads all keys, and so visits every page in use. bbolt also scans the pages when it loads its freelist,
-// but that scan is not a reliable check. It runs in a separate goroutine, so if it panics on a damaged page, the
-// process may still exit successfully first.
+// but that scan is not a reliable check. The scan panics on a damaged page, but in a separate goroutine. The process
+// may exit with status 0 before that panic takes effect.
 func walkDatabase(name string) (err error) {
 	db, err := bbolt.Open(name, 0o600, &bbolt.Options{ReadOnly: true, Timeout: time.Second})
 	if err != nil {

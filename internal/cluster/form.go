@@ -69,7 +69,7 @@ func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
 		return
 	}
 	if c.config.joins() {
-		c.wait("waiting for a node with an etcd of its own: start the cluster, or name a node in -initialCluster that is a member of etcd ('estorajed status' says which are); %s", strings.Join(silent, "; "))
+		c.wait("waiting for a node that runs etcd: start the cluster, or add a member of etcd to -initialCluster ('estorajed status' shows etcd's members); %s", strings.Join(silent, "; "))
 		return
 	}
 	if len(silent) == len(c.voters) {
@@ -125,8 +125,8 @@ func (c *Cluster) takeSteps(ctx context.Context) (View, Member, error) {
 }
 
 // agree proposes this node's settings if etcd holds none yet. If etcd has settings, it compares them with this node's
-// flags. A node that has previously run standalone already has a node number. Such a node starts the counter at
-// numberKey from its own number, so other nodes get higher numbers.
+// flags. A node that has previously run standalone already has a node number. Such a node initializes the node number
+// counter (numberKey) to its own number, so other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	if s, err := a.settings(); err == nil && s.possible() != nil && a[tableKey] == nil && !c.config.joins() {
 		return true, c.replaceSettings(ctx, etcd, a)
@@ -168,7 +168,7 @@ func (c *Cluster) checkSettings(a agreement) error {
 		return err
 	}
 	if c.config.Self.Node != 0 && s.Cluster != c.config.Wanted.Cluster {
-		return refuse("the data directory of %s belongs to the cluster %s, and these nodes form the cluster %s: give an empty directory, or start it where it belongs", c.config.Name, c.config.Wanted.Cluster, s.Cluster)
+		return refuse("the data directory of %s belongs to the cluster %s, but the nodes in -initialCluster form the cluster %s: give an empty directory, or start this node in its original cluster", c.config.Name, c.config.Wanted.Cluster, s.Cluster)
 	}
 	if c.config.joins() {
 		return c.checkJoined(a)
@@ -187,8 +187,8 @@ func (c *Cluster) checkSettings(a agreement) error {
 	return nil
 }
 
-// checkJoined refuses to join a cluster if -initialCluster names none of its nodes. It is most likely the wrong
-// cluster.
+// checkJoined returns a *RefusalError if no member of the contacted cluster is named in -initialCluster. In that case
+// this node has most likely contacted the wrong cluster.
 func (c *Cluster) checkJoined(a agreement) error {
 	members, err := a.members()
 	if err != nil {
@@ -201,7 +201,7 @@ func (c *Cluster) checkJoined(a agreement) error {
 		}
 		there = append(there, m.Name)
 	}
-	return refuse("the cluster at the addresses in -initialCluster has the nodes %s, and the list names none of them: correct the names, or the addresses", strings.Join(there, ", "))
+	return refuse("the cluster at the addresses in -initialCluster has the nodes %s, but -initialCluster names none of them: correct the names, or the addresses", strings.Join(there, ", "))
 }
 
 // plan creates the first ring table, once all nodes have registered.
@@ -210,7 +210,7 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 		return false, nil
 	}
 	if c.config.joins() {
-		c.wait("waiting for the others to form the cluster that this node joins")
+		c.wait("waiting for the other nodes to form the cluster that this node joins")
 		return false, errWaiting
 	}
 	members, err := a.members()
@@ -244,7 +244,7 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 }
 
 // errRaced means that a key changed between the read and the transaction.
-var errRaced = errors.New("etcd changed meanwhile")
+var errRaced = errors.New("the cluster state in etcd changed during the operation")
 
 // weightSteps is the factor that scales members' weights to the integers that the ring planner uses. A smaller factor
 // is used if the largest weight would otherwise exceed ring.WeightMax.

@@ -19,7 +19,7 @@ const (
 )
 
 // ignoredWarnings lists etcd's routine warnings, which no operator can act on because etcd is embedded. One warning
-// advises removing the data directory, which would delete the node's keys, too.
+// advises removing the data directory, which would also delete the user data on this node.
 func ignoredWarnings() []string {
 	return []string{
 		"Running http and grpc server on single port. This is not recommended for production.",

@@ -73,8 +73,8 @@ func (c *Cluster) defragment(ctx context.Context, running *embed.Etcd) {
 	}
 }
 
-// keepRoom makes etcd accept changes again after its database reached the quota. Only the leader's node does that. A
-// lock in etcd could not be used to choose the node, because a full etcd accepts no writes.
+// keepRoom makes etcd accept changes again after its database reached the quota. Only the node that runs etcd's leader
+// frees space. A lock in etcd could not be used to choose the node, because a full etcd accepts no writes.
 func (c *Cluster) keepRoom(ctx context.Context) error {
 	told := false
 	for {

@@ -13,14 +13,14 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A node that leaves gives its partitions to the others first. Its registration ends once no replica set in the ring
+// Before a node leaves, it hands its partitions to other nodes. It is unregistered once no replica set in the ring
 // table includes it, and then the node stops.
 //
 // If a node's data directory is lost, another node takes its place under the same name. The successor gets a new
 // number, so nobody mistakes its copies for the lost ones. The ring table still contains the old number, which is no
 // longer registered. The other nodes treat that number as gone for good, and move its partitions.
 
-// Retire ends the registration of a node that an operator has asked to remove. It fails while the ring table still
+// Retire unregisters a node whose removal an operator has requested. It fails while the ring table still
 // includes the node.
 func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	etcd, err := c.etcd()
@@ -47,7 +47,7 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 
 // succeed registers this node in place of its predecessor, a node of the same name that lost its data directory. It
 // returns errWaiting while the predecessor is alive. The caller, Cluster.register, passes in the conditions and changes
-// of an etcd transaction. This method adds its own and commits the transaction.
+// of an etcd transaction. This method appends further conditions and changes, and commits the transaction.
 func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
 	view, wishes, err := a.wished()
 	if err != nil {
@@ -56,7 +56,7 @@ func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreemen
 	if _, loss := view.giveUp(predecessor.Node); !loss.None() {
 		return refuse("%s cannot be replaced yet: %s; restore its data directory or, if the directory is gone, accept the loss first: estorajed forget %s", predecessor.Name, loss, predecessor.Name)
 	}
-	delete(wishes.Nodes, predecessor.Name) // the wishes applied to the predecessor
+	delete(wishes.Nodes, predecessor.Name) // do not inherit the predecessor's drain, removal or weight
 	if err := c.awaitEnd(ctx, etcd, predecessor.Name); err != nil {
 		return err
 	}
@@ -66,8 +66,8 @@ func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreemen
 	)...)
 }
 
-// awaitEnd returns errWaiting while another node with the given name holds its lease. If repeated calls find the lease
-// for more than twice leaseTime, that node must be renewing it, and awaitEnd returns a *RefusalError.
+// awaitEnd returns errWaiting while another node with the given name holds its lease. If the lease still exists after
+// 2*leaseTime of repeated calls, that node must be renewing it, and awaitEnd returns a *RefusalError.
 func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
@@ -83,9 +83,9 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 	}
 	c.rivalSeen = now
 	if now.Sub(c.rivalSince) > 2*leaseTime {
-		return &RefusalError{What: fmt.Sprintf("%s is alive, and this node has the same name: give this one another name", name), Removed: true}
+		return &RefusalError{What: fmt.Sprintf("%s is alive, and this node has the same name: give this node another name", name), Removed: true}
 	}
-	c.wait("waiting for the earlier %s to be gone, so that this node can replace it: stop it if it still runs; otherwise this takes up to %v", name, leaseTime)
+	c.wait("waiting for the earlier %s to be gone, so that this node can replace it: stop the earlier node if it still runs; once it is down, its lease expires within %v", name, leaseTime)
 	return errWaiting
 }
 
@@ -108,8 +108,8 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 	return loss
 }
 
-// Forget ends the registration of a node whose data directory is gone for good, even if keys are lost with it. If
-// confirmed is false, this is a dry run. It returns what is lost.
+// Forget unregisters a node whose data directory is gone for good, even if keys are lost with it. If
+// confirmed is false, this is a dry run. In both cases Forget returns the resulting data loss.
 func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring.Loss, error) {
 	etcd, err := c.etcd()
 	if err != nil {
@@ -138,7 +138,7 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	return loss, c.unregister(ctx, etcd, a, &view, wishes, name, clientv3.OpPut(tableKey, string(value)))
 }
 
-// unregister ends the registration of a node. It applies any additional changes in the same transaction.
+// unregister deletes a node's registration from etcd. It applies any additional changes in the same transaction.
 func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agreement, v *View, wishes Wishes, name string, changes ...clientv3.Op) error {
 	delete(wishes.Nodes, name)
 	former := with(v.Former, name)
@@ -165,7 +165,8 @@ func with[T cmp.Ordered](list []T, more T) []T {
 	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(list), more))))
 }
 
-// checkMembership refuses this node if it was removed, or if another one has taken its place.
+// checkMembership returns a *RefusalError if this node was removed or replaced. It also does so if a rescue (see
+// refound.go) started from an older ring table than this node has.
 func (c *Cluster) checkMembership(a agreement) error {
 	if a[rescuedKey] != nil {
 		var began uint64
@@ -173,7 +174,7 @@ func (c *Cluster) checkMembership(a agreement) error {
 			return err
 		}
 		if t := c.view().Table; t != nil && t.Epoch+RescueAhead > began && t.Epoch < began {
-			return refuse("%s knows the ring of epoch %d, which is newer than the one that the cluster was rescued with (%d): stop all nodes, and run 'estorajed rescue' here instead", c.config.Name, t.Epoch, began-RescueAhead)
+			return refuse("%s knows the ring of epoch %d, but the cluster was rescued from the older epoch %d: stop all nodes, and run 'estorajed rescue' again on this node", c.config.Name, t.Epoch, began-RescueAhead)
 		}
 	}
 	m, kv, err := a.member(c.config.Name)

@@ -242,7 +242,8 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	}
 }
 
-// votersAmong returns the members that are not learners. It copies their health from the known voters.
+// votersAmong returns the members that are not learners. Each one's health is copied from the entry in known that has
+// the same URL.
 func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 	for _, m := range members {
 		if m.IsLearner {

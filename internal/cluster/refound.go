@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// If a majority of the voters has lost its disks, etcd can never decide anything again. Refound then creates a new etcd
+// If a majority of the voters lose their disks, etcd can never reach a quorum again. Refound then creates a new etcd
 // from one node's stored view. This procedure is called a rescue. The other surviving nodes use the new etcd once the
 // operator has removed their old etcd files.
 

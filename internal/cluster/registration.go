@@ -86,20 +86,20 @@ func (m Member) renewed(self Member) (Member, error) {
 	return self, nil
 }
 
-// foreign refuses a node that registered with a different data directory.
+// foreign returns the *RefusalError for a node that registered with a different data directory.
 func foreign(name string) error {
-	return refuse("this cluster knows %s with another data directory, and this one is empty or another node's: restore its original directory; %s", name, Lost)
+	return refuse("this cluster knows %s with another data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, Lost)
 }
 
-// Lost is the advice that error messages give in case a node's newest data directory is lost.
-const Lost = "if that is lost, start the node with -add and an empty directory: it then rejoins under its old name"
+// Lost is appended to error messages. It says what to do if a node's current data directory cannot be restored.
+const Lost = "if that directory is lost, start the node with -add and an empty directory: the node then rejoins under its old name"
 
 // confirm checks that the cluster settings in etcd match this node's stored settings. It also checks that this node is
 // still registered, with its current data directory. Then it updates the registration.
 func (c *Cluster) confirm(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	s, err := a.settings()
 	if errors.Is(err, errIncomplete) {
-		return false, errOtherCluster // etcd has no settings, so it is another cluster's
+		return false, errOtherCluster // etcd has no settings, so it belongs to another cluster
 	}
 	if err != nil {
 		return false, err

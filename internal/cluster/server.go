@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/etcd/server/v3/embed"
 )
 
-// How long a stop may take.
+// Time limits for stopping etcd.
 const (
 	stopLimit     = 10 * time.Second
 	transferLimit = 1500 * time.Millisecond // longest wait for the leadership transfer; counts towards stopLimit
@@ -121,7 +121,7 @@ func (s *server) start() {
 	}()
 }
 
-// onStart records that etcd has started. If etcd then ends without being asked to, that is a failure.
+// onStart records that etcd has started. If etcd later stops on its own, the server treats that as a failure.
 func (s *server) onStart(etcd *embed.Etcd) {
 	s.mu.Lock()
 	s.state.etcd = etcd
@@ -159,8 +159,8 @@ func (s *server) closeLostListeners() {
 	}
 }
 
-// onFatal is called where etcd would end the process, or panic. If etcd has already failed and is being closed, a
-// further error may mean that its files are not durable. onFatal records such an error for the supervisor.
+// onFatal is called when etcd would otherwise exit the process or panic. If etcd has already failed and is being
+// closed, a further error may mean that its files are not durable. onFatal records such an error for the supervisor.
 func (s *server) onFatal(err error) {
 	s.mu.Lock()
 	if s.state.err != nil && s.state.doubt == nil && !retryable(err) {

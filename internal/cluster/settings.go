@@ -30,8 +30,8 @@ func (s Settings) possible() error {
 	return nil
 }
 
-// compare refuses flags that differ from the cluster's settings. It skips zero fields of fromFlags, which stand for
-// unset flags.
+// compare returns a *RefusalError if fromFlags differs from the cluster's settings s. It skips zero fields of
+// fromFlags, which stand for unset flags.
 func (s Settings) compare(fromFlags Settings) error {
 	for _, f := range []struct {
 		flag        string
@@ -48,7 +48,7 @@ func (s Settings) compare(fromFlags Settings) error {
 	return nil
 }
 
-// check finds the mistakes in c that can be found without asking other nodes.
+// check validates c as far as possible without asking other nodes.
 func (c Config) check() error {
 	at := slices.IndexFunc(c.Initial, func(i Initial) bool { return i.Name == c.Name })
 	if len(c.Initial) > 0 && at < 0 {

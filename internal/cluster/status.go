@@ -43,8 +43,8 @@ type Status struct {
 // startTime is how long etcd may take to find a leader.
 const startTime = 10 * time.Second
 
-// Trouble describes in one line any problem that blocks or threatens membership and ring changes, and its remedy. It
-// returns "" if there is none.
+// Trouble describes any problem that blocks or threatens changes to the membership and the ring. The result is one line
+// that includes the remedy, or "" if there is no problem.
 func (s Status) Trouble() string {
 	var well, ill []string
 	for _, v := range s.Voters {
@@ -68,7 +68,7 @@ func (s Status) Trouble() string {
 	case len(s.Voters) > 0 && !s.HasLeader:
 		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start them, or repair the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
 	case s.Full:
-		parts = append(parts, "etcd's file reached its quota: the node of etcd's leader makes room, and logs the reason if that fails")
+		parts = append(parts, "etcd's file reached its quota: the node that runs etcd's leader makes room, and logs the reason if that fails")
 	case !s.Connected && s.LastError != nil:
 		parts = append(parts, fmt.Sprintf("etcd cannot be watched for changes (%v): check the voters and the network", s.LastError))
 	}
@@ -96,7 +96,7 @@ type state struct {
 	leaseless     bool // the lease is lost, and Events.LeaseLost has already been called
 	replicas      int
 	primary       int
-	expected      float64 // this node's fair share of partitions, as primary or as another replica
+	expected      float64 // this node's fair share of partitions, as primary or non-primary replica
 }
 
 // Status returns the current status.
@@ -163,7 +163,7 @@ func (c *Cluster) adopt(v View) {
 	c.state.view, c.state.primary, c.state.replicas, c.state.expected = v, primary, replicas, expected
 }
 
-// countHeld counts the partitions that node holds as primary, and those that it holds as another replica.
+// countHeld counts the partitions that node holds as primary, and those that it holds as a non-primary replica.
 func countHeld(t *ring.Table, node ring.NodeID) (primary, replicas int) {
 	if t == nil {
 		return 0, 0

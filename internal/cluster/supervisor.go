@@ -30,8 +30,9 @@ const (
 //   - All files are synced before each start. They may hold data that the last etcd wrote but did not sync, and the new
 //     etcd would treat that data as durable.
 //   - Nothing else may hold locks on the files. When etcd fails while it serves, some of its goroutines may run
-//     forever. Those that hold the write-ahead log (WAL) may still vote, and those that hold the database may still
-//     write to it. So before each start, the supervisor checks that nobody holds these locks.
+//     forever. While they hold the lock on the write-ahead log (WAL), they may still vote. While they hold the lock on
+//     the database, they may still write to it. So before each start, the supervisor checks that nobody holds these
+//     locks.
 //   - The files must not have been replaced since the node started or etcd last ran. An operator who replaces them must
 //     restart the node, which then asks its peers whether its data directory is an outdated copy.
 //   - Some failures are never retried: damaged files, a panic, an interrupted first start, and removal from etcd's
@@ -40,7 +41,7 @@ type supervisor struct {
 	cluster  *Cluster
 	joins    string                                       // etcd's member list, set only when joining a running cluster; see candidate
 	expelled atomic.Bool                                  // etcd was removed from the cluster, or failed to join it
-	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls its callback once etcd has started
+	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls up() once etcd has started
 
 	ctx    context.Context // canceled by supervisor.stop
 	cancel context.CancelFunc
@@ -211,9 +212,9 @@ func (s *supervisor) checkLeftovers() failure {
 	case name != "" && lastErr == nil:
 		return failure{fmt.Errorf("%s is locked by another process: stop that process", name), true}
 	case name != "":
-		return failure{fmt.Errorf("%s is locked by what is left of the etcd that failed (%w): if the lock persists, start the node again", name, lastErr), true}
+		return failure{fmt.Errorf("%s is locked by leftover goroutines of the failed etcd (%w): if the lock persists, start the node again", name, lastErr), true}
 	case !slices.Equal(files, left):
-		return failure{err: fmt.Errorf("the files in %s are not those that were there when this node was started, or when its etcd failed", dir)}
+		return failure{err: fmt.Errorf("the files in %s are not those expected: they were replaced after this node started or after its etcd last failed", dir)}
 	}
 	return failure{}
 }

@@ -14,7 +14,7 @@ import (
 )
 
 // errNotMember means that this node's etcd stopped because it was removed from the etcd cluster.
-var errNotMember = errors.New("etcd ended by itself: this node is not among its members any more")
+var errNotMember = errors.New("etcd ended by itself: this node is no longer an etcd member")
 
 // own returns the supervisor of this node's etcd, or nil if the node does not vote.
 func (c *Cluster) own() *supervisor { return c.supervisor.Load() }
@@ -107,7 +107,8 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 	return nil
 }
 
-// ceaseToVote removes the files of this node's etcd, once the other voters confirm its removal from etcd's members.
+// ceaseToVote removes the files of this node's etcd, once the voters confirm that this node is no longer an etcd
+// member.
 func (c *Cluster) ceaseToVote(ctx context.Context, etcd *clientv3.Client, own *supervisor) error {
 	member, err := findMember(ctx, etcd, own.member())
 	if err != nil {

@@ -92,7 +92,7 @@ func selfAmong(list []Initial, name string) Initial {
 // address is where the node's etcd listens for the other voters, as host:port.
 func (i Initial) address() string { return net.JoinHostPort(i.Host, strconv.Itoa(i.Port)) }
 
-// peerURL is the same address as a URL for etcd. etcd speaks TLS with a voter whose URL begins with https.
+// peerURL returns i.address() in URL form. etcd speaks TLS with a voter whose URL begins with https.
 func (i Initial) peerURL(secured bool) string {
 	if secured {
 		return "https://" + i.address()
@@ -109,7 +109,8 @@ func hostPorts(urls []string) (list []string) {
 	return list
 }
 
-// addresses returns Initial in a form that can be compared: name=host:port, sorted. With TLS it is name=https://host:port.
+// addresses returns c.Initial as a sorted list, for comparison between nodes. Each entry is name=host:port or, with
+// TLS, name=https://host:port.
 func (c Config) addresses() []string {
 	var list []string
 	for _, i := range c.Initial {

@@ -18,7 +18,7 @@ import (
 const watchPeriod = time.Minute
 
 // Run keeps this node's registration and lease up to date, reports every change, and maintains etcd, until ctx ends. It
-// retries failed etcd operations. Only a *RefusalError ends it earlier, because no retry would help.
+// retries failed etcd operations. It returns early only with a *RefusalError, which no retry can fix.
 func (c *Cluster) Run(ctx context.Context) error {
 	c.own().start()
 	if c.config.Known != nil && len(c.monitor.urls()) == 0 {
@@ -163,7 +163,7 @@ func (c *Cluster) watchOnce(ctx context.Context) error {
 		}
 	}
 	if ctx.Err() == nil {
-		return errors.New("watch: it was closed")
+		return errors.New("watch: closed unexpectedly")
 	}
 	return nil
 }
@@ -194,7 +194,7 @@ func (c *Cluster) secured(members []Member) bool {
 	return c.config.Network != nil && plainVoter(members) == ""
 }
 
-// plainVoter names a voter that has not been started with certificates yet, or "" if there is none.
+// plainVoter returns the name of a voter that has not been started with certificates yet, or "" if there is none.
 func plainVoter(members []Member) string {
 	for _, m := range members {
 		if !m.TLS && m.Vote != noVote {
@@ -212,7 +212,7 @@ func (c *Cluster) publish(a agreement) error {
 		return err
 	}
 	if known := c.view(); known.Table != nil && v.Table.Epoch < known.Table.Epoch {
-		return fmt.Errorf("etcd holds the ring table of epoch %d; this node has that of epoch %d already", v.Table.Epoch, known.Table.Epoch)
+		return fmt.Errorf("etcd holds the ring table of epoch %d, but this node already has the newer epoch %d", v.Table.Epoch, known.Table.Epoch)
 	}
 	if err := c.checkMembership(a); err != nil {
 		return err

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Wishes are what operators have asked for: drains, removals, weights, and a hold on moves. etcd stores them, and
-// package rebalance carries them out.
+// Wishes are what operators have asked for: drains, removals, weights, and pausing or canceling partition moves. etcd
+// stores them, and package rebalance carries them out.
 type Wishes struct {
 	Hold  Hold            `json:"hold,omitempty"`
 	Nodes map[string]Wish `json:"nodes,omitempty"` // keyed by node name
@@ -30,11 +30,11 @@ const (
 type Wish struct {
 	Drain  bool `json:"drain,omitempty"`  // move all partitions off the node
 	Remove bool `json:"remove,omitempty"` // drain the node, then end its membership
-	// Start, if not 0, makes the drain temporary: it holds the node's start count (Member.Start) at the time of the
-	// request, and the drain ends when the node restarts. If Start is 0, the drain persists across restarts.
+	// Start, if not 0, makes the drain end when the node restarts. Its value is the node's Member.Start at the time of
+	// the request. If Start is 0, the drain persists across restarts.
 	Start uint64 `json:"start,omitempty"`
 
-	Weight float64 `json:"weight,omitempty"` // overrides the node's -weight, unless it is 0
+	Weight float64 `json:"weight,omitempty"` // if not 0, overrides the node's -weight flag
 	// The Instead field records the value that the node's -weight flag had when Weight was set. The override applies
 	// only while the flag still has that value.
 	Instead float64 `json:"instead,omitempty"`

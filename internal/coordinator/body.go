@@ -11,9 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// A resumingBody reads a value from one replica, and continues at another one if the first fails in mid-stream. The
-// reason may be a damaged copy or a lost connection. The bytes of a version are the same everywhere, so the next
-// replica continues where the last one ended.
+// A resumingBody reads a value from one replica, and switches to another replica if the stream fails. A damaged copy or
+// a lost connection can cause such a failure. The bytes of a version are the same everywhere, so the next replica
+// continues where the last one ended.
 type resumingBody struct {
 	*Coordinator
 	ctx     context.Context

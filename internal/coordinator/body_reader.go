@@ -18,7 +18,7 @@ type bodyReader struct {
 
 	at       int  // index of the chunk to read next
 	offset   int  // read position within that chunk
-	detached bool // the replica has finished, or the spread no longer waits for it
+	detached bool // the replica has finished, or the write no longer waits for it
 	done     bool // Stage has returned
 	value    register.Value
 	err      error
@@ -53,7 +53,8 @@ func (t *bodyReader) finish(value register.Value, err error) (unwanted bool) {
 	return unwanted
 }
 
-// staged reports whether the replica has staged the value. If the write has failed, that value must be dropped.
+// staged reports whether the replica has staged the value. If so, and staging as a whole has failed, the caller must
+// unstage the value.
 func (t *bodyReader) staged() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()

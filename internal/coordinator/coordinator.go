@@ -1,13 +1,14 @@
 // Package coordinator runs client operations. It sends the messages of an operation to the key's replicas, and collects
 // their answers until the outcome is known.
 //
-// The decisions are made elsewhere. The pure register.Operation decides what an operation does, the ring decides which
-// replicas hold the key, and each replica decides its answers. This package does the I/O between them:
+// The decisions are made elsewhere. register.Operation, a state machine without I/O, decides what an operation does.
+// The ring decides which replicas hold the key, and each replica decides its answers. This package does the I/O between
+// them:
 //
 //  1. It stages the bytes of a new value at the replicas, before anything else.
 //  2. It makes a write wait for its key's turn, a per-key lock, so that a node coordinates one write of a key at a
 //     time.
-//  3. It sends the operation's messages, delivers the answers, and reports when time is up.
+//  3. It sends the messages of the register.Operation, and passes answers and timeouts back to it.
 //
 // If this node is the key's only replica, an operation runs on its caller's goroutine from end to end. A read of such a
 // key needs no operation at all: a record is chosen as soon as the only copy is durable.
@@ -17,23 +18,25 @@
 //
 // # Forwarding
 //
-// A request may enter the cluster at any node, its entry node. If that node holds a copy, it coordinates the request
-// itself. Otherwise it forwards the request to a live replica. There is one hop at most: Execute and Get, which serve
-// forwarded requests, never forward again.
+// Any node can receive a client's request, and is then called the request's entry node. If that node holds a copy, it
+// coordinates the request itself. Otherwise it forwards the request to a live replica. There is one hop at most:
+// Execute and Get, which serve forwarded requests, never forward again.
 //
 // Writes of a contended key go to the first live replica in the key's preference order. They queue there instead of
-// competing with their ballots. If the key does not seem contended, another replica that receives a write coordinates
-// it itself. But contention may begin at any moment, so that replica tries just one round (the optimistic round). If
-// that round fails, the first replica takes the write over. The first replica remembers the key's recent states
-// (Lineage), so it can tell whether that round's proposal was applied, even if many writes have followed.
+// competing with their ballots. If the key does not seem contended, whichever replica receives a write coordinates it.
+// But contention may begin at any moment, so a replica other than the first tries just one round (the optimistic
+// round). If that round fails, the first replica takes the write over. The first replica remembers the key's recent
+// states (Lineage), so it can tell whether the optimistic round's proposal was applied, even if many writes have
+// followed.
 //
 // # Takeover
 //
-// The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node gives
-// the coordinator a ballot limit, the last ballot, and waits for a report. If none comes in time, or the connection is
-// lost, the entry node moves its clock past that ballot. Then it delegates the write to the next coordinator, most
-// often itself. The new coordinator first finds out what the earlier one may have done. So the death of a coordinator
-// costs a pause, not an unknown outcome. A late report of success still counts, whichever coordinator sends it.
+// The entry node, not the coordinator, is responsible for a write's outcome (register.Delegation). The entry node sets
+// the highest ballot that the coordinator may use (register.Entry.Last), and waits for a report. If no report comes in
+// time, or the connection is lost, the entry node moves its clock past that ballot. Then it delegates the write to the
+// next coordinator, which is usually the entry node itself. The new coordinator first finds out what the earlier one
+// may have done. So a coordinator's crash delays the write, but does not make its outcome unknown. The entry node
+// accepts a late report of success, even from a replaced coordinator.
 //
 // # The nearest majority
 //
@@ -68,17 +71,17 @@ const (
 	Patience      = 5 * time.Second // default time limit of an operation, once its body is staged
 	roundLimit    = 1 * time.Second // time limit of one phase; then a new round begins
 	retryAfter    = 2 * time.Second // retry delay suggested to clients when there is no quorum
-	fetchesMax    = 4               // limit of attempts at a read if the value keeps changing before it is fetched
+	fetchesMax    = 4               // maximum read attempts if the value keeps changing before it is fetched
 
 	contention         = 50 * time.Millisecond // a key counts as contended for this long after a write
 	assignmentPatience = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
-	coordinatorsMax    = 4                     // most coordinators that may try one write
-	// A remote coordinator stops waiting for the key's turn roundTime before its deadline, so that it has time left for
-	// the write itself.
+	coordinatorsMax    = 4                     // maximum number of coordinators that may try one write
+	// roundTime is the time that a remote coordinator reserves for the write itself. The coordinator stops waiting for
+	// the key's turn when only this much time is left.
 	roundTime   = 250 * time.Millisecond
 	askPatience = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
-	slowFor = 1 * time.Second // after a replica was late, it is asked last for this long
+	slowFor = 1 * time.Second // how long a replica is asked last after a late answer
 )
 
 // Config has the dependencies and limits of a Coordinator.
@@ -92,7 +95,8 @@ type Config struct {
 	Table func() *ring.Table            // the newest ring table that this node knows
 	Hash  func(k key.Key) uint64        // hashes a key with the cluster's seed
 	Name  func(node ring.NodeID) string // names a node in error messages; defaults to the node's number
-	// Behind is called when a replica knows a newer epoch of the ring. It must be quick, and may be nil.
+	// Behind is called when a replica reports a newer ring epoch than this node has. Behind must be quick, and may be
+	// nil.
 	Behind func(epoch uint64)
 	// Outdated reports whether this node is stuck with an old ring table, because it cannot write the newest one to
 	// disk. In that case this node forwards requests, provided that another node can coordinate them. Outdated must be
@@ -197,8 +201,8 @@ func (c *Coordinator) overload(ctx context.Context, where string) error {
 }
 
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
-// for the key's turn. If no other node can take the write over, o.Entry.Operation is still zero, and is generated once
-// the write has its turn.
+// for the key's turn. The operation id (o.Entry.Operation) is zero if no other node can take the write over. In that
+// case propose generates the id after the turn is acquired.
 func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, until time.Time) register.Report {
 	urgent := o.Entry.SentBefore // refusing this write for overload would leave its outcome unknown
 	if err := c.take(ctx, k, maxWait, urgent); err != nil {
@@ -208,7 +212,7 @@ func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Orde
 	return c.propose(ctx, k, o, until)
 }
 
-// propose runs the rounds of a write that has the key's turn.
+// propose runs the rounds of a write. The caller must hold the key's turn.
 func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, until time.Time) register.Report {
 	if o.Entry.Operation.IsZero() {
 		id, err := c.clock.Stamp(ctx, 0)
@@ -289,5 +293,6 @@ func (c *Coordinator) Status() Status {
 	return Status{Operations: int(c.running.Load()), Limit: int(c.limit), Turns: keys, Waiting: waiting}
 }
 
-// Wait waits for messages that are still in flight after their operation has ended. Each takes Patience at most.
+// Wait waits for messages that are still in flight after their operation has ended. Each message times out within
+// Patience.
 func (c *Coordinator) Wait() { c.stragglers.Wait() }

@@ -9,8 +9,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Events are callbacks that report what a coordinator does. Each may be nil. They run on the operation's goroutine,
-// outside of all locks, and must be quick. ctx is the operation's context.
+// Events are callbacks that report what a coordinator does. Each may be nil. They run on the operation's goroutine with
+// no mutex held, and must be quick. ctx is the operation's context.
 type Events struct {
 	// Overloaded: an operation was refused. limitName is OverloadOperations or OverloadTurn.
 	Overloaded func(ctx context.Context, limitName string)

@@ -17,7 +17,7 @@ const membersMax = 2 * ring.ReplicasMax
 type fan struct {
 	replies   chan reply         // incoming answers, including late ones from earlier rounds
 	asking    context.Context    // context of Look and Prepare requests; ends with the operation
-	over      context.CancelFunc // cancels the context above
+	over      context.CancelFunc // cancels fan.asking
 	expire    *time.Timer        // fires at the operation's deadline
 	timer     *time.Timer        // fires when held-back messages are due, and again when the round times out
 	agreed    bool               // no answer in this phase has been an error, a refusal or a damaged copy
@@ -29,7 +29,7 @@ type fan struct {
 	fewExchanges [membersMax / 2]exchange // backing array for exchanges, to save an allocation
 }
 
-// A reply is the answer to one message, or the error if there is none.
+// A reply holds the answer to one message, or the error that prevented an answer.
 type reply struct {
 	message register.Message
 	answer  register.Answer
@@ -44,7 +44,7 @@ type exchange struct {
 	waiting bool           // the answer is still to come
 	asked   time.Time      // when the message was sent
 	late    bool           // no answer came in time
-	version register.Stamp // the version that the replica showed or accepted
+	version register.Stamp // the version that the replica reported or accepted
 	err     error
 }
 
@@ -61,7 +61,7 @@ func (o *opened) close() {
 	}
 }
 
-// open returns the fan, and makes it when it is first needed.
+// open returns r.fan, creating it on first use.
 func (r *proposer) open(ctx context.Context) *fan {
 	if r.fan == nil {
 		f := &fan{replies: make(chan reply), expire: time.NewTimer(time.Until(r.until))}
@@ -153,7 +153,8 @@ func (r *proposer) replies() <-chan reply {
 	return r.fan.replies
 }
 
-// expired fires at the operation's deadline. An operation that has asked only this node has no deadline.
+// expired returns a channel that fires at the operation's deadline. The channel is nil, so no deadline applies, if the
+// operation has asked only this node.
 func (r *proposer) expired() <-chan time.Time {
 	if r.fan == nil {
 		return nil

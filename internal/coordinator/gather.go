@@ -52,7 +52,7 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 		}
 	}
 	if r.op.Idle() && phase == register.Look && f.agreed {
-		r.release(ctx) // the states differ: the other replicas may decide the read before the next round begins
+		r.release(ctx) // the records differ; answers from more replicas may make another round unnecessary
 	}
 	f.held = f.held[:0]
 	return nil
@@ -77,8 +77,8 @@ func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 	}
 }
 
-// late marks the replicas that have not yet answered in the given round as slow. Operations ask these replicas last
-// until the time roundStart + slowFor.
+// late marks a replica as slow if it has not yet answered in the given round. Operations ask such a replica last until
+// roundStart + slowFor.
 func (r *proposer) late(ctx context.Context, round uint32, roundStart time.Time) {
 	for i := range r.fan.exchanges {
 		if h := &r.fan.exchanges[i]; h.waiting && h.round == round {
@@ -91,10 +91,10 @@ func (r *proposer) late(ctx context.Context, round uint32, roundStart time.Time)
 	}
 }
 
-// dispatch sends the messages of a phase. In the first round, it may hold back those that a majority does not need.
-// Messages to replicas that are known to be down fail at once. If this node's own replica will answer promptly,
-// dispatch does not send the message for that replica, but returns it along with true. The caller then asks the local
-// replica while the other messages are in flight.
+// dispatch sends the messages of a phase. In the first round, it may send only enough messages for a majority, and hold
+// back the rest. Messages to replicas that are known to be down fail at once. If the local replica is expected to
+// answer promptly, dispatch returns that replica's message unsent, with prompt set to true. The caller then asks the
+// local replica while the other messages are in flight.
 func (r *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (own register.Message, prompt bool) {
 	var order, down [membersMax]uint8
 	n, downs := r.rank(out, now, &order, &down)
@@ -142,8 +142,8 @@ func (r *proposer) fail(ctx context.Context, out []register.Message, down []uint
 }
 
 // rank sorts the messages into sending order: this node first, then replicas that have not been slow recently, then the
-// others. It writes the sorted message indexes to sendOrder, except that messages for replicas that are down go to
-// downIndexes. It returns the number of indexes in each array.
+// others. It writes each message's index to sendOrder, or to downIndexes if the message's replica is down. It returns
+// the number of indexes in each array.
 func (r *proposer) rank(out []register.Message, now time.Time, sendOrder, downIndexes *[membersMax]uint8) (n, downs int) {
 	var tardy [membersMax]uint8
 	slow := 0

@@ -51,16 +51,16 @@ type Peer interface {
 	Get(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
 	// Up reports whether the node was heard from recently, so that it is worth asking.
 	Up() bool
-	// Ready reports whether the node also coordinates operations. A draining node still answers for its copies, but
-	// coordinates nothing new.
+	// Ready reports whether the node is up and willing to coordinate operations. A draining node still acts as a
+	// replica, but coordinates no new operations.
 	Ready() bool
 	// KeepsLineage reports whether the node remembers the earlier states of hot keys in a Lineage. Nodes of the first
 	// release do not.
 	KeepsLineage() bool
 }
 
-// Clock generates this node's stamps. Each stamp is later than the time passed to Stamp. It also lies below the node's
-// ceiling, so that no stamp repeats after a restart.
+// Clock generates this node's stamps. Each stamp is later than the time passed to Stamp. Each stamp also lies below a
+// durable upper bound (the node's ceiling), so that none repeats after a restart.
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
 	// Merge advances the clock to a time received from another node. It fails if that time is too far ahead.

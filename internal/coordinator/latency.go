@@ -34,7 +34,7 @@ func (u *latency) late() time.Duration {
 	return min(max(time.Duration(u.mean.Load()+4*u.deviation.Load()), lateLeast), lateMost)
 }
 
-// slow remembers which nodes were late with an answer a moment ago. Two nodes may map to the same entry. That is
+// The type slow remembers which nodes recently answered late. Two nodes may map to the same entry. That is
 // harmless, because the entries only affect the order in which replicas are asked.
 type slow struct {
 	until [256]atomic.Int64 // nanoseconds since 1970
@@ -42,7 +42,7 @@ type slow struct {
 
 func (s *slow) at(node ring.NodeID) *atomic.Int64 { return &s.until[int(node)%len(s.until)] }
 
-// The method "is" reports whether the node was late a moment ago.
+// The method "is" reports whether the node is still marked as slow.
 func (s *slow) is(node ring.NodeID, now time.Time) bool {
 	until := s.at(node).Load()
 	return until > 0 && now.UnixNano() < until

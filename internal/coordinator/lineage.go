@@ -13,8 +13,8 @@ const lineageMax = 28 << 10
 // back than the history in the key's record.
 //
 // A coordinator that takes over a write must find out whether an earlier attempt was applied. Dozens of writes may have
-// followed that attempt, and a history names only the last eight. The lineage is in memory only, and covers only what
-// this coordinator has seen. If the search hits a gap in the lineage, the write's outcome is unknown.
+// followed that attempt, and a record's history lists only the last eight. The lineage is in memory only, and covers
+// only what this coordinator has seen. If the search hits a gap in the lineage, the write's outcome is unknown.
 //
 // The zero Lineage is empty. It is safe for concurrent use.
 type Lineage struct {
@@ -25,8 +25,8 @@ type Lineage struct {
 }
 
 // Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least
-// HistoryDepth/2 times shortly before the record's ballot, that is, within the default time limit of an operation
-// (Patience).
+// HistoryDepth/2 times in the period just before the record's ballot. The length of that period is Patience, an
+// operation's default time limit.
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History

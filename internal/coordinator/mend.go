@@ -41,7 +41,7 @@ func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 			if quorum, is := errors.AsType[*register.QuorumError](err); is {
 				err = quorum.Cause
 			}
-			// This node's own copy is not asked, and does not count.
+			// This node's own copy took no part in the round, so leave it out of the error's replica counts.
 			return register.Found{}, c.lacking(k, r.set.Without(c.node), err, r.exchanges())
 		}
 		found := register.Found{Epoch: r.set.Epoch, Record: rec, Floor: op.Floor()}

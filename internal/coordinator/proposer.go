@@ -23,15 +23,15 @@ type proposer struct {
 	fan *fan     // made when other nodes are first asked
 }
 
-// run drives the operation until it is decided. An error means that nothing has happened: ctx ended, or no ballot could
-// be generated. The operation itself reports all other failures.
+// run drives the operation until it is decided. An error means that no accept was sent: ctx ended, no ballot could be
+// generated, or the ring table is outdated. All other failures are recorded in r.op.
 func (r *proposer) run(ctx context.Context) error {
 	for !r.op.Decided() {
 		if err := r.begin(ctx); err != nil {
 			if !r.op.Sent() {
 				return err
 			}
-			r.op.Expire() // this ends the operation, which reports whether its outcome is known
+			r.op.Expire() // end the operation; r.op.Outcome then tells whether the result is known
 		}
 		if err := r.exchange(ctx); err != nil {
 			return err
@@ -130,7 +130,7 @@ func (r *proposer) phase(ctx context.Context, out []register.Message) error {
 	return nil
 }
 
-// deliver tells the operation the answer to a message, or that there is none.
+// deliver passes a replica's answer, or its failure to answer, to the operation.
 func (r *proposer) deliver(ctx context.Context, d reply) {
 	m := &d.message
 	if m.To != r.node && d.err == nil {

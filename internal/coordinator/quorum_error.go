@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// account fills in the details of the *register.QuorumError of a decided operation. The register.Operation itself does
-// not know the partition, or why replicas gave no answer.
+// account adds details to the operation's error if that error is a *register.QuorumError. The register.Operation itself
+// does not know the partition, or why replicas gave no answer.
 func (r *proposer) account() {
 	_, err := r.op.Outcome()
 	quorum, is := errors.AsType[*register.QuorumError](err)

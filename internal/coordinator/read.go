@@ -37,8 +37,9 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 	return c.forward(ctx, k, set)
 }
 
-// readOnlyCopy reads a key whose only replica is this node. For any other key, isOnlyCopy is false. isOnlyCopy is also
-// false if the ring changed during the read, because the new replicas may never accept the record.
+// readOnlyCopy reads a key whose only replica is this node. It returns isOnlyCopy == false for any other key. It does
+// the same if the key's replica set changed during the read, because the new replicas may never accept the record that
+// was read.
 func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isOnlyCopy bool, err error) {
 	_, set := c.place(k)
 	if !c.mine(set) {
@@ -78,7 +79,8 @@ func (c *Coordinator) forward(ctx context.Context, k key.Key, set ring.Set) (reg
 	return c.read(ctx, k, set)
 }
 
-// reportRead reports to Events which node is asked for a read now, and which node, if any, was asked before and failed.
+// reportRead emits the Forwarded or TakenOver event for a read. The parameter "to" is the next node to ask, and "from"
+// is the node that just failed, or 0.
 func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, cause error) {
 	switch {
 	case from != 0 && c.events.TakenOver != nil:
@@ -112,7 +114,7 @@ func (c *Coordinator) read(ctx context.Context, k key.Key, set ring.Set) (regist
 
 var errMoved = errors.New("no replica could supply the value: it is unreadable, or is being replaced faster than it can be read")
 
-// read runs the operation and finds the bytes of the state that it returns. The error is errMoved if no
+// read runs the operation, and then opens the value of the resulting record. The error is errMoved if no
 // replica can supply the bytes.
 func (r *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser, error) {
 	defer r.close()
@@ -158,7 +160,7 @@ func (r *proposer) elsewhere(ctx context.Context, version register.Stamp) (regis
 	return register.Record{}, nil, missing
 }
 
-// showed reports whether the replica showed or accepted that version.
+// showed reports whether the node's latest answer reported or accepted the given version.
 func (r *proposer) showed(node ring.NodeID, version register.Stamp) bool {
 	for _, h := range r.fan.exchanges {
 		if h.node == node {
@@ -225,7 +227,8 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 	if !late.Stop() && err == nil {
 		err = context.DeadlineExceeded // the answer came at the last moment, and the timeout has cancelled its body
 	}
-	// The client's next write must get a version above the one that it sees here. A time too far ahead is ignored.
+	// The client's next write must get a higher version than rec. Merge fails if the ballot's time is too far ahead,
+	// but the read goes on.
 	_ = c.clock.Merge(rec.Ballot.Time)
 	if err != nil || body == nil {
 		if body != nil {

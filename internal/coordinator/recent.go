@@ -8,7 +8,7 @@ import (
 
 const (
 	recentEnough = 100 // fewest operations from which a p99 is computed
-	recentParts  = 8   // buckets per doubling of the duration; a result is at most an eighth too low
+	recentParts  = 8   // buckets per doubling of the duration; p99 underestimates by at most 1/8
 )
 
 // recent is a histogram of operation latencies since the last call of p99.

@@ -25,7 +25,7 @@ func (c *Coordinator) Execute(ctx context.Context, k key.Key, o register.Order) 
 
 // errExpired says that a delegated write (a register.Order) arrived after its deadline, Entry.Last, or too close to it.
 // The order was in transit for too long, or the two nodes' clocks are far apart. The report carries this node's clock,
-// so that the entry node's next order will have a last ballot that is high enough.
+// so that the entry node can set Entry.Last high enough in its next order.
 var errExpired = errors.New("the forwarded write arrived after its deadline or too close to it")
 
 func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) register.Report {
@@ -79,8 +79,8 @@ func (c *Coordinator) Get(ctx context.Context, k key.Key) (register.Record, io.R
 	return c.read(ctx, k, set)
 }
 
-// Settle proposes the newest state of k again to all reachable replicas, so that this state is chosen. Afterwards they
-// hold the same state, unless another write intervenes. Errors: *register.QuorumError, context errors.
+// Settle proposes the newest state of k again to all reachable replicas, so that this state is chosen. Afterwards those
+// replicas hold the same state, unless another write intervenes. Errors: *register.QuorumError, context errors.
 func (c *Coordinator) Settle(ctx context.Context, k key.Key) error {
 	r := proposer{Coordinator: c, k: k, op: register.NewSettle(), until: time.Now().Add(c.patience), all: true}
 	defer r.close()

@@ -28,8 +28,8 @@ const (
 )
 
 // A spread stages one body at several replicas at once. The body is read chunk by chunk into a window, from which each
-// replica reads at its own pace. The window advances once every replica has read the window's oldest chunk. Replicas
-// that were dropped for being slow do not count.
+// replica reads at its own pace. The window advances once every replica has read the window's oldest chunk. It does not
+// wait for replicas that were dropped for being slow.
 type spread struct {
 	id     register.Stamp
 	window [windowChunks]*[chunk]byte // each chunk is allocated when it is first needed
@@ -67,7 +67,7 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 	if errors.Is(err, errNoMajority) {
 		err = c.lacking(k, set, s.cause(), s.exchanges())
 	}
-	cancel() // replicas that have not staged the value by now are not waited for
+	cancel() // abort staging at the replicas that have not finished
 	s.detach(err)
 	if err == nil {
 		return value, nil
@@ -80,7 +80,7 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 	return register.Value{}, err
 }
 
-// pump reads the body to its end, into the window.
+// pump reads the whole body into the window, chunk by chunk.
 func (s *spread) pump(ctx context.Context, body io.Reader, size int64) (register.Value, error) {
 	value, sum := register.Value{Stage: s.id}, xxhash.New()
 	for last := false; !last; {
@@ -234,8 +234,8 @@ func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
 
 var errDiffers = errors.New("the staged bytes differ from those that were sent")
 
-// judge counts the replicas that have staged a value with the expected length and checksum, and reports whether others
-// are still staging.
+// judge returns the quorum verdict, and whether any replica is still staging. A replica counts towards the quorum once
+// it has staged a value with the expected length and checksum.
 func (s *spread) judge(value register.Value) (v ring.Verdict, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -64,8 +64,8 @@ func (c *Coordinator) inline(ctx context.Context, id register.Stamp, body io.Rea
 }
 
 // unstage drops the staged value of a finished write. If maybeUsed is set, accepts that refer to the value may still be
-// in flight, so unstage first gives them time to arrive. A replica that has accepted the value keeps it, because the
-// value no longer counts as staged there.
+// in flight, so unstage first gives them time to arrive. Unstaging has no effect on a replica that has already accepted
+// the value.
 func (c *Coordinator) unstage(set ring.Set, value register.Value, maybeUsed bool) {
 	switch {
 	case value.Stage.IsZero():

@@ -14,8 +14,8 @@ import (
 const turnMax = 1024
 
 // turns is a set of per-key locks. It runs the writes of one key at this node one at a time, in order of arrival.
-// Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key: Paxos takes care
-// of that.
+// Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key: Paxos resolves
+// those conflicts.
 type turns struct {
 	mu      sync.Mutex                  // guards the fields below
 	queues  map[key.Key][]chan struct{} // the queue of waiting writes for each key that is being written
@@ -54,8 +54,8 @@ func (t *turns) try(k key.Key) bool {
 	return !taken
 }
 
-// queue takes the turn if it is free, and returns nil, nil. Otherwise it joins the queue and returns a channel, which
-// is closed when the turn comes.
+// queue takes the turn and returns (nil, nil) if the turn is free. Otherwise it joins the queue and returns a channel,
+// which is closed when the turn comes.
 func (t *turns) queue(k key.Key, urgent bool) (chan struct{}, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

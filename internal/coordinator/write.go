@@ -58,9 +58,8 @@ var (
 )
 
 // A delegation is the state of a write at its entry node, the node that received it from the client. The entry node
-// hands the write to one coordinator after another until one decides it. In this file, an assignment is one coordinator's
-// attempt, not the lock on a key. The pure register.Delegation makes the decisions; this type does the I/O and runs the
-// timers.
+// hands the write to one coordinator after another until one decides it. Each coordinator's attempt is called an
+// assignment. The embedded register.Delegation makes the decisions; this type does the I/O and runs the timers.
 type delegation struct {
 	*Coordinator
 	*register.Delegation
@@ -71,8 +70,8 @@ type delegation struct {
 	until  time.Time      // no new assignment starts after this deadline
 	now    register.Stamp // start of the current assignment; that assignment's coordinator uses no lower ballot
 
-	assignees     []ring.NodeID // nodes that had an assignment, in order; the round of tryHere does not count
-	quorumsMissed int           // assignments that ended because a quorum was missing
+	assignees     []ring.NodeID // nodes that had an assignment, in order; excludes the attempt made by tryHere
+	quorumsMissed int           // number of assignments that failed for lack of a quorum
 	latest        error         // why the latest assignment ended without a result
 	cause         error         // the most informative reason so far why the write was not applied
 	unknown       error         // why the outcome is unknown
@@ -127,10 +126,10 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return p.Report()
 }
 
-// tryHere makes one optimistic round at this node, if it holds a copy and nobody else seems to be writing the key. If
+// tryHere runs one optimistic round locally, if this node holds a copy and nobody else seems to be writing the key. If
 // the round fails, the first live replica takes over. To find out whether the round was applied, that replica must
-// remember the key's recent states (see Lineage). So tryHere does nothing if that replica runs a release without this
-// feature.
+// remember the key's recent states (see Lineage). So tryHere does nothing if that replica runs a release without
+// Lineage.
 func (p *delegation) tryHere(ctx context.Context) {
 	first, ok := p.next(ctx)
 	if !ok || first == p.node || !p.set.Holds(p.node) || !p.ready(p.node) {
@@ -152,9 +151,9 @@ func (p *delegation) tryHere(ctx context.Context) {
 	}
 }
 
-// next chooses the node that has the next assignment. The first assignment goes to the first live replica in preference order.
-// Later assignments go to this node if it holds a copy, because a local report cannot be lost. Then come the other live
-// replicas. If this node has no copy, it comes last.
+// next chooses the coordinator for the next assignment. The first assignment goes to the first live replica in
+// preference order. After that, this node is preferred if it holds a copy, because a local report cannot be lost. Then
+// come the other live replicas. If this node has no copy, it comes last.
 func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
 	if len(p.assignees) >= coordinatorsMax || p.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(p.until) {
 		return 0, false
@@ -181,7 +180,7 @@ func (p *delegation) draw(ctx context.Context) (err error) {
 	return err
 }
 
-// reportAssignment reports to Events which node has the assignment now.
+// reportAssignment emits the Forwarded or TakenOver event for a new assignment.
 func (p *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
 	if n := len(p.assignees); n > 0 {
 		if p.events.TakenOver != nil {
@@ -237,8 +236,8 @@ func (p *delegation) there(ctx context.Context, to ring.NodeID) {
 	p.await(assignment, patience)
 }
 
-// await handles reports until the write is decided or the given assignment is over. The assignment ends when its report arrives or
-// the timeout expires. A timeout of 0 means no limit.
+// await handles reports until the write is decided or the given assignment is over. An assignment is over when its
+// report arrives or the timeout expires. A timeout of 0 means no limit.
 func (p *delegation) await(assignment int, timeout time.Duration) {
 	var late <-chan time.Time
 	if timeout > 0 {

@@ -1,7 +1,8 @@
 // Package datadir opens a node's data directory, and keeps the node's own small files there.
 //
-// The identity says whose directory it is (identity.go). The other small files hold the last known cluster state and
-// the progress of the other nodes (keptfile.go). The store and etcd have their own files in the same directory.
+// The identity file records which node and cluster own the directory (identity.go). The other small files hold the last
+// known cluster state and how up to date the other nodes' data was (keptfile.go). The store and etcd have their own
+// files in the same directory.
 package datadir
 
 import (
@@ -52,11 +53,11 @@ func (d *Dir) Errorf(format string, args ...any) error {
 func Open(path string) (*Dir, error) {
 	d := &Dir{Path: path}
 	if err := makeFolders(filepath.Clean(path)); err != nil {
-		return nil, d.Errorf("cannot be made: %v: give a directory that this user may write to", err)
+		return nil, d.Errorf("cannot be created: %v: give a directory that is writable by the user running estorajed", err)
 	}
 	lock, err := os.OpenFile(filepath.Join(path, lockName), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
-		return nil, d.Errorf("cannot be used: %v: give a directory that this user may read and write", err)
+		return nil, d.Errorf("cannot be used: %v: give a directory that is readable and writable by the user running estorajed", err)
 	}
 	if err := exclusive.Lock(lock); err != nil {
 		lock.Close()
@@ -78,11 +79,11 @@ func Open(path string) (*Dir, error) {
 	return d, nil
 }
 
-// Close unlocks the directory for other processes.
+// Close releases the lock on the directory.
 func (d *Dir) Close() { d.lock.Close() }
 
 // mustBeEmpty returns an error unless the directory is empty. It is called when the identity file is missing, to check
-// that the directory really is new. lost+found does not count, because it belongs to the file system.
+// that the directory really is new. It ignores lost+found, which belongs to the file system.
 func (d *Dir) mustBeEmpty() error {
 	entries, err := os.ReadDir(d.Path)
 	if err != nil {
@@ -93,7 +94,7 @@ func (d *Dir) mustBeEmpty() error {
 			if d.hasCopy(identityName) {
 				return d.lost(identityName)
 			}
-			return d.Errorf("holds %q but no file %q, so it is not estorajed's: give an empty directory", name, identityName)
+			return d.Errorf("holds %q but no file %q, so it is not an estorajed data directory: give an empty directory", name, identityName)
 		}
 	}
 	d.forget(identityName)
@@ -109,7 +110,7 @@ func (d *Dir) lost(name string) error {
 	if d.hasCopy(name) {
 		return d.Errorf("has lost its file %[1]s, but a backup copy exists: copy %[1]s%[2]s there to %[1]s", name, copySuffix)
 	}
-	return d.Errorf("has lost its file %s: restore the directory from one backup, or give an empty one", name)
+	return d.Errorf("has lost its file %s: restore the whole directory from a single backup, or give an empty directory", name)
 }
 
 func (d *Dir) hasCopy(name string) bool {

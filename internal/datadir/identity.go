@@ -23,17 +23,17 @@ const identityName = "identity"
 // no free space.
 const identitySize = 4 << 10
 
-// identityFormat is the version of the data directory as a whole.
+// identityFormat is the format version of the data directory as a whole.
 const identityFormat = 1
 
-// An Identity says whose data directory this is. It is stored as JSON and always replaced as a whole.
+// An Identity records which node and cluster own a data directory. It is stored as JSON and always replaced as a whole.
 type Identity struct {
 	Format    int         `json:"format"`
 	Directory string      `json:"directory"` // the directory's random ID: 32 hexadecimal digits
-	Cluster   string      `json:"cluster"`   // the cluster's random ID; while Node is 0, just this node's proposal
+	Cluster   string      `json:"cluster"`   // the cluster's random ID; provisional while Node == 0
 	Name      string      `json:"name"`
 	Node      ring.NodeID `json:"node"`     // 0 until the cluster has assigned a number
-	Start     uint64      `json:"start"`    // how often the node was started with this directory
+	Start     uint64      `json:"start"`    // how many times the node was started with this directory
 	Life      string      `json:"life"`     // the latest start's random ID: 32 hexadecimal digits
 	Served    Served      `json:"served"`   // the last run in which the node took part in the cluster
 	LaidOut   bool        `json:"laid_out"` // the store was initialized, so missing files mean data loss
@@ -61,7 +61,7 @@ func (d *Dir) read() (*Identity, error) {
 		return nil, err
 	}
 	if id.Format != identityFormat {
-		return nil, d.Errorf("has format %d, and this build knows format %d: run the build that wrote it", id.Format, identityFormat)
+		return nil, d.Errorf("has format %d, but this build supports only format %d: run the build that wrote the directory", id.Format, identityFormat)
 	}
 	return id, nil
 }
@@ -100,7 +100,7 @@ func (d *Dir) Begin(s Settings) error {
 		{"max-voters", id.MaxVoters, s.MaxVoters},
 	} {
 		if c.want != 0 && c.stored != c.want {
-			return d.Errorf("belongs to a cluster with -%s %d, not %d: it is fixed when the cluster is created, so start with -%s %d", c.flag, c.stored, c.want, c.flag, c.stored)
+			return d.Errorf("belongs to a cluster with -%s %d, not %d: this setting is fixed when the cluster is created, so start with -%s %d", c.flag, c.stored, c.want, c.flag, c.stored)
 		}
 	}
 	if id.Directory == "" { // written by a version without cluster support
@@ -141,7 +141,7 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 	// number.
 	if id.Node != 0 {
 		return d.Errorf(
-			"is node %d of cluster %s, but etcd says node %d of cluster %s: restore etcd's files, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,
+			"belongs to node %d of cluster %s, but etcd identifies this node as node %d of cluster %s: restore etcd's files, or give empty directories to all nodes", id.Node, id.Cluster, node, cluster,
 		)
 	}
 	id.Cluster, id.HashSeed, id.Node = cluster, hashSeed, node

@@ -28,7 +28,7 @@ const (
 // The small files other than the identity file.
 const (
 	ViewFile  = "cluster" // holds a View
-	HeardFile = "heard"   // holds the last known progress of the other nodes; optional
+	HeardFile = "heard"   // records how up to date the other nodes' data was; optional
 )
 
 // Load reads one of the small files other than the identity file. If an optional file is missing, Load leaves *dst
@@ -70,9 +70,9 @@ func load[T any](d *Dir, name string, dst *T) error {
 		d.Mended = append(d.Mended, name)
 		return d.unwritable(d.replace(name, old))
 	}
-	remedy := "restore the directory from a backup, or give an empty one"
+	remedy := "restore the directory from a backup, or give an empty directory"
 	if name == HeardFile {
-		remedy = "remove that file; the node then only forgets the progress of the other nodes"
+		remedy = "remove that file; it only records how up to date the other nodes were"
 	}
 	return d.Errorf("has a damaged file %s (%s): %s", name, damage, remedy)
 }
@@ -95,7 +95,7 @@ func (d *Dir) unreadable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return d.Errorf("cannot be read: %v: let this user read it", err)
+	return d.Errorf("cannot be read: %v: grant read access to the user running estorajed", err)
 }
 
 // Save durably replaces one of the small files other than the identity file. Errors: *Error.
@@ -121,7 +121,7 @@ func (d *Dir) unwritable(err error) error {
 	if err == nil {
 		return nil
 	}
-	return d.Errorf("cannot be written: %v: make room, or let this user write there", err)
+	return d.Errorf("cannot be written: %v: free some disk space, or grant write access to the user running estorajed", err)
 }
 
 // replace durably replaces a file. The old file is kept as NAME.new, so that the next write can reuse its blocks, even
@@ -137,7 +137,7 @@ func (d *Dir) replace(name string, text []byte) error {
 	return syncFolder(d.Path)
 }
 
-// saveCopy overwrites the copy in place, which works even if the disk is full. The checksum reveals a partial write.
+// saveCopy overwrites NAME.copy in place, which works even if the disk is full. The checksum reveals a partial write.
 func (d *Dir) saveCopy(name string, text []byte) error {
 	path := filepath.Join(d.Path, name+copySuffix)
 	_, missing := os.Lstat(path)

@@ -6,9 +6,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A View is this node's latest copy of the agreed cluster state. With a View, the node serves after a restart even if
-// etcd has no quorum. Its fields are those of cluster.View, so that the two types are convertible. Settings and Member
-// are type parameters, because this package and package cluster do not import each other.
+// A View is this node's latest copy of the agreed cluster state. A stored View lets the node serve requests after a
+// restart even if etcd has no quorum. Its fields are those of cluster.View, so that the two types are convertible.
+// Settings and Member are type parameters, because this package and package cluster do not import each other.
 type View[Settings, Member any] struct {
 	Settings      Settings
 	Members       []Member

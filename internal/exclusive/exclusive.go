@@ -30,11 +30,11 @@ func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error
 		if holder := PortHolder(bind, port); holder != "" {
 			return nil, fmt.Errorf("-%s %d is in use on %s by %s: stop that process, or give another -%s", flag, port, shown, holder, flag)
 		}
-		return nil, fmt.Errorf("-%s %d is in use on %s: stop what listens there (run 'ss -tlnp' as root to find it), or give another -%s", flag, port, shown, flag)
+		return nil, fmt.Errorf("-%s %d is in use on %s: stop the process that listens on that port (run 'ss -tlnp' as root to find it), or give another -%s", flag, port, shown, flag)
 	case errors.Is(err, syscall.EACCES):
-		return nil, fmt.Errorf("-%s %d needs privileges that this user lacks: give a -%s above 1023", flag, port, flag)
+		return nil, fmt.Errorf("-%s %d needs privileges that this process lacks: give a -%s above 1023", flag, port, flag)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
-		return nil, fmt.Errorf("-bind %s is not an address of this machine: correct -bind or -host (-bind defaults to -host); if other machines do reach this node at that address, add -bind '*'", bind)
+		return nil, fmt.Errorf("-bind %s is not an address of this machine: correct -bind or -host (-bind defaults to -host); if that address is forwarded to this machine (for example by NAT), add -bind '*'", bind)
 	case errors.As(err, &unknown):
 		return nil, fmt.Errorf("-bind %s cannot be resolved: give an address of this machine, or * for all interfaces", bind)
 	}

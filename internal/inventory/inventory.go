@@ -21,8 +21,8 @@ type Entry struct {
 	Damaged bool // the copy is not trusted; the other fields may be empty or out of date
 }
 
-// A Suspect is a leaf of a partition whose files do not match its digest, although each file is intact. So a file is
-// missing, or older than it should be, but the digest does not reveal which file.
+// A Suspect identifies a leaf (one hash in a partition's digest) that does not match the key files that it covers. Each
+// existing file is intact, so some file must be missing or outdated. The hash does not reveal which one.
 type Suspect struct {
 	Partition, Leaf int
 }
@@ -47,17 +47,17 @@ const Fan = 16
 
 // Digests answer an Inquiry.
 type Digests struct {
-	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if no values are returned
+	Epoch  uint64   // the Inquiry's epoch, or the responder's table epoch if it rejects the Inquiry's epoch
 	Values []uint64 // in the order of the places
-	Owed   int      // number of keys that the responder has yet to send because the requester missed writes
+	Owed   int      // number of keys whose writes the requester missed; the responder will send them
 	// Catching is how long the responder has been catching up on missed writes, in whole milliseconds. It is 0 if the
 	// responder is not catching up.
 	Catching time.Duration
-	// Floor is the time up to which the responder may have purged tombstones. It is read after the digests. Nodes of
-	// the first release do not set it.
+	// Floor is the time up to which the responder may have purged tombstones. The responder reads its floor after
+	// computing the digests. Nodes of the first release do not set it.
 	Floor register.Time
-	// Moves lists the moving partitions that the responder will hold after the move. Obstacle says why the responder's
-	// copies of some of those partitions are incomplete, if known. Both are set only for an Inquiry without places.
+	// Moves lists the moving partitions that the responder will hold after the move. Obstacle is the reason, if known,
+	// why the responder has not caught up with some of them. Both fields are set only for an Inquiry without places.
 	Moves    []Move
 	Obstacle string
 }
@@ -65,13 +65,13 @@ type Digests struct {
 // A Move describes a moving partition that the responder will hold after the move.
 type Move struct {
 	Partition int
-	Epoch     uint64 // epoch of the joint set
+	Epoch     uint64 // epoch of the joint replica set (current and next holders)
 	Complete  bool   // the node has everything that was chosen before the move
 	Keys      int64  // number of keys that the node holds in the partition
 }
 
 // A Listing asks for the entries in some leaves of a partition. It may divide those entries into slices by key hash,
-// and ask for just one slice. A node lists the entries only if the partition's set has been the same since Epoch.
+// and ask for just one slice. A node lists the entries only if the partition's replica set has not changed since Epoch.
 type Listing struct {
 	Epoch         uint64 // epoch of the partition's replica set, as the requester knows it
 	Partition     int
@@ -81,13 +81,13 @@ type Listing struct {
 
 // Entries answer a Listing.
 type Entries struct {
-	Epoch uint64 // the Listing's epoch, or the responder's table epoch if nothing is listed
+	Epoch uint64 // the Listing's epoch, or the responder's table epoch if it rejects the Listing
 	List  []Entry
 	Cut   bool // the entries do not fit in one answer: ask for fewer
 
-	Doubted bool // the responder may itself have lost entries of these leaves
-	// Floor is the time up to which the responder may have purged tombstones. It is read after the entries. A key
-	// without an entry may have had a tombstone below the floor, which was purged.
+	Doubted bool // a requested leaf is suspect at the responder, so List may be incomplete
+	// Floor is the time up to which the responder may have purged tombstones. The responder reads its floor after
+	// listing the entries. A key may be missing from List because its tombstone lay below the floor and was purged.
 	Floor register.Time
 }
 

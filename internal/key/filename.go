@@ -82,11 +82,11 @@ func FoldedName(k Key) string {
 // the file.
 func Tells(name string) bool { return strings.HasPrefix(name, readable) }
 
-// FromFileName is the inverse of FileName. For a hashed name, which does not contain the key, it returns false. A name
-// that FileName cannot produce is an error, so each readable name matches exactly one key.
+// FromFileName is the inverse of FileName. For a hashed name, which does not contain the key, it sets known to
+// false. A name that FileName cannot produce is an error, so each "k-" name matches exactly one key.
 func FromFileName(name string) (k Key, known bool, err error) {
 	if len(name) > nameMax {
-		return "", false, fmt.Errorf("%.32q... is not a valid key file name: %d bytes, at most %d are possible", name, len(name), nameMax)
+		return "", false, fmt.Errorf("%.32q... is not a valid key file name: it has %d bytes, at most %d are allowed", name, len(name), nameMax)
 	}
 	if digits, ok := strings.CutPrefix(name, hashed); ok {
 		return "", false, checkHashed(name, digits)

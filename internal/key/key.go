@@ -72,7 +72,7 @@ func (e *PathError) Error() string {
 	case TooLong:
 		return fmt.Sprintf("key is %d bytes; at most %d are allowed", e.Length, Max)
 	case Reserved:
-		return fmt.Sprintf("key is reserved: a first path segment that starts with _, here %.32q, belongs to the daemon, as does /%s", e.Text, metrics)
+		return fmt.Sprintf("key is reserved: the daemon uses /%s and all paths whose first segment starts with _ (here %.32q)", metrics, e.Text)
 	}
 	return "no key"
 }
@@ -81,8 +81,9 @@ func (e *PathError) Error() string {
 const metrics = "metrics"
 
 // FromPath reads the key from a URL's path as it was sent (url.URL.EscapedPath). The key is everything after the first
-// slash, with its percent-escapes decoded once. Nothing is cleaned: "a", "a/", "a//b" and "a/../b" are four keys, a
-// plus sign is a plus sign, and /a%2Fb is /a/b. A key without escapes shares the path's memory. Errors: *PathError.
+// slash, with its percent-escapes decoded once. The path is not normalized: "a", "a/", "a//b" and "a/../b" are four
+// different keys. A plus sign is not decoded to a space. The paths /a%2Fb and /a/b name the same key. A key without
+// escapes shares the path's memory. Errors: *PathError.
 func FromPath(escaped string) (Key, error) {
 	raw, ok := strings.CutPrefix(escaped, "/")
 	if !ok {
@@ -125,7 +126,7 @@ func countEscapes(s string) (int, error) {
 	return n, nil
 }
 
-// unescape decodes s to length bytes. The escapes in s must be valid.
+// unescape percent-decodes s; length is the size of the result. The escapes in s must be valid.
 func unescape(s string, length int) string {
 	var b strings.Builder
 	b.Grow(length)

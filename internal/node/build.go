@@ -38,10 +38,11 @@ type parts struct {
 // busy reports whether repair should give way to other operations.
 func (p *parts) busy() bool { return p.coord.Status().Operations > 0 }
 
-// seams wraps the interfaces between the parts with metrics, traces and logs. The build tag 'unobserved' disables that.
+// seams adds metrics, traces and logs to calls between components. The build tag 'unobserved' disables this
+// instrumentation.
 type seams struct{ *observe.Observer }
 
-// observe makes the observer for all parts.
+// observe creates the observer that all components share.
 func (n *Node) observe() {
 	n.observer = seams{observe.New(observe.Config{
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
@@ -69,8 +70,8 @@ func (n *Node) serveHTTP() (*api.Server, error) {
 	})
 }
 
-// build creates all of the node's components from the store upwards, and wraps them with metrics, traces and logs. It
-// must be called at most once.
+// build creates all of the node's components, starting with the store, and instruments them with metrics, traces and
+// logs. It must be called at most once.
 func (n *Node) build(view *cluster.View) (err error) {
 	n.hashSeed.Store(view.Settings.HashSeed)
 	n.view.Store(view)
@@ -79,7 +80,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		FS: n.fs, SyncEach: n.fs.SyncEach(), Existing: n.identity.LaidOut, Partitions: len(view.Table.Sets), Locate: n.locate, Events: o.StoreEvents(),
 	})
 	if errors.Is(err, fs.ErrPermission) {
-		err = fmt.Errorf("%w: let this user read and write everything in the directory (chown -R)", err)
+		err = fmt.Errorf("%w: give the user running estorajed read and write access to everything in the directory (chown -R)", err)
 	}
 	if err != nil {
 		return n.config.Directory.Errorf("cannot be recovered: %s", err.Error())

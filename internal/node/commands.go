@@ -16,19 +16,19 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// commands implements admin.Commands. Most commands only store a wish in etcd (cluster.Wishes), and the Rebalancer
-// carries it out.
+// commands implements admin.Commands. Most commands only store the operator's request in etcd (cluster.Wishes), and the
+// Rebalancer carries it out.
 type commands struct{ *Node }
 
-// follow returns a hint on how to watch or resume the moves. Commands append the hint to their answers.
+// follow returns a hint on how to watch or resume partition moves. Commands append the hint to their answers.
 func (n *Node) follow() string {
 	if n.cluster.Wishes().Hold != "" {
-		return "; however, nothing moves yet, as moves are on hold: 'estorajed resume' lets them go on"
+		return "; however, nothing moves yet: moves are on hold until you run 'estorajed resume'"
 	}
 	return "; 'estorajed status' shows the progress"
 }
 
-// listenAdmin opens the port for commands. The node starts even if the port is taken, since several nodes may run on
+// listenAdmin opens the admin port. The node starts even if the port is taken, since several nodes may run on
 // one machine.
 func (n *Node) listenAdmin(ctx context.Context) {
 	if n.config.AdminPort == 0 {
@@ -43,7 +43,7 @@ func (n *Node) listenAdmin(ctx context.Context) {
 	n.adminListener = l
 }
 
-// serveAdmin answers on the port for commands, if it is open.
+// serveAdmin serves commands on the admin port, if that port is open.
 func (n *Node) serveAdmin(ctx context.Context) error {
 	if n.adminListener == nil {
 		<-ctx.Done()
@@ -68,7 +68,7 @@ func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (
 	if err != nil {
 		return "", err
 	}
-	return node + " gives its partitions to the other nodes" + n.follow(), nil
+	return node + " will hand over its partitions to the other nodes" + n.follow(), nil
 }
 
 func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start uint64, replicas int) error {
@@ -78,7 +78,7 @@ func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start ui
 		return err
 	}
 	if wish.Remove && start == 0 {
-		return fmt.Errorf("%s is being removed, so it is already being drained; 'estorajed undrain %s' ends the removal; nothing was changed", node, node)
+		return fmt.Errorf("%s is being removed, so it is already being drained; 'estorajed undrain %s' cancels the removal; nothing was changed", node, node)
 	}
 	if !w.Drains(m) || start == 0 { // a temporary drain must not replace a permanent one
 		wish.Drain, wish.Start = true, start
@@ -99,7 +99,7 @@ func capable(members []cluster.Member) error {
 // enough returns an error if a change leaves too few nodes to keep the current number of copies of each key.
 func enough(before, after []ring.Member, replicas int) error {
 	if left := holders(after); left < min(replicas, holders(before)) {
-		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left for them; nothing was changed", min(replicas, holders(before)), left)
+		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left to hold those copies; nothing was changed", min(replicas, holders(before)), left)
 	}
 	return nil
 }
@@ -124,7 +124,7 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	said := node + " gives its partitions to the other nodes, and then leaves the cluster and stops"
+	said := node + " will hand over its partitions to the other nodes, and then leave the cluster and stop"
 	if copies > 0 {
 		said += fmt.Sprintf("; each key then has %d copies", copies)
 	}
@@ -163,16 +163,16 @@ func (c commands) Forget(ctx context.Context, node string, confirmed bool) (stri
 		return "", err
 	}
 	if !c.lost(m.Node) {
-		return "", fmt.Errorf("%s was reachable in the last %v: this is only for a node whose data directory is gone for good; nothing was changed", node, lostAfter)
+		return "", fmt.Errorf("%s was reachable in the last %v: 'estorajed forget' is only for a node whose data directory is gone for good; nothing was changed", node, lostAfter)
 	}
 	loss, err := c.cluster.Forget(ctx, node, confirmed)
 	switch {
 	case err != nil:
 		return "", err
 	case !confirmed:
-		return "", fmt.Errorf("nothing was changed yet; without %s: %s%s; to accept that, and to give up its data directory: estorajed forget %s -yes", node, loss, c.lossWithOthers(view, m.Node), node)
+		return "", fmt.Errorf("nothing was changed yet; without %s: %s%s; to accept this outcome and abandon the node's data directory, run: estorajed forget %s -yes", node, loss, c.lossWithOthers(view, m.Node), node)
 	}
-	c.logger.Warn("a node was given up", "node", node, "lost", loss.String())
+	c.logger.Warn("a node was removed from the cluster by 'estorajed forget'", "node", node, "lost", loss.String())
 	return fmt.Sprintf("%s is no longer a member; %s%s", node, loss, c.follow()), nil
 }
 
@@ -214,9 +214,9 @@ func (c commands) Weigh(ctx context.Context, node string, weight float64) (strin
 		now, err = askWeight(w, members, node, weight)
 		return err
 	})
-	said := fmt.Sprintf("%s has the weight %s until it is started with another one", node, strconv.FormatFloat(now, 'f', -1, 64))
+	said := fmt.Sprintf("%s has the weight %s until it is restarted with a changed -weight", node, strconv.FormatFloat(now, 'f', -1, 64))
 	if weight == 0 {
-		said = fmt.Sprintf("%s has its own weight again, %s", node, strconv.FormatFloat(now, 'f', -1, 64))
+		said = fmt.Sprintf("%s uses its configured weight of %s again", node, strconv.FormatFloat(now, 'f', -1, 64))
 	}
 	return said + c.follow(), err
 }
@@ -228,7 +228,7 @@ func askWeight(w *cluster.Wishes, members []cluster.Member, node string, weight 
 		return 0, err
 	}
 	if !(weight >= 0 && weight <= cluster.WeightMax) { // negated so that NaN is refused, too
-		return 0, fmt.Errorf("a weight is more than 0 and at most %.0f; 0 stands for the node's own; nothing was changed", cluster.WeightMax)
+		return 0, fmt.Errorf("the weight must be more than 0 and at most %.0f, or 0 to restore the node's configured weight; nothing was changed", cluster.WeightMax)
 	}
 	if wish.Weight, wish.Instead = weight, m.Weight; weight == 0 {
 		wish.Instead = 0
@@ -238,11 +238,11 @@ func askWeight(w *cluster.Wishes, members []cluster.Member, node string, weight 
 }
 
 func (c commands) Pause(ctx context.Context) (string, error) {
-	return "no moves begin until 'estorajed resume', and any in progress are completed", c.hold(ctx, "pause", cluster.Paused)
+	return "no new moves will begin until you run 'estorajed resume'; moves in progress will be completed", c.hold(ctx, "pause", cluster.Paused)
 }
 
 func (c commands) Cancel(ctx context.Context) (string, error) {
-	return "no moves begin until 'estorajed resume', and any in progress are rolled back", c.hold(ctx, "cancel", cluster.Canceled)
+	return "no new moves will begin until you run 'estorajed resume'; moves in progress will be rolled back", c.hold(ctx, "cancel", cluster.Canceled)
 }
 
 func (c commands) Resume(ctx context.Context) (string, error) {
@@ -256,7 +256,7 @@ func (c commands) hold(ctx context.Context, what string, hold cluster.Hold) erro
 	})
 }
 
-// wishFor returns the current wish for the named node, and the node's registration.
+// wishFor returns the current wish for the named node, and the node's entry in members.
 func wishFor(w *cluster.Wishes, members []cluster.Member, node string) (cluster.Wish, cluster.Member, error) {
 	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == node })
 	if at < 0 {

@@ -25,7 +25,7 @@ func (n *Node) Condition() string {
 	why := ""
 	switch {
 	case n.Leaving():
-		why = fmt.Sprintf("gives its partitions to the other nodes before it stops, %d are left", n.held())
+		why = fmt.Sprintf("handing over partitions to the other nodes before stopping; %d are left", n.held())
 	case state == observe.States.Values[observe.StateStarting]:
 		if why = n.awaited(); n.parts.Load() == nil {
 			state = "forming"
@@ -65,7 +65,7 @@ func (n *Node) ready() error {
 		return why
 	}
 	if failed := n.parts.Load().store.Status().Failed; failed != nil {
-		return fmt.Errorf("%w: %w; move this data directory to a healthy disk and start the node there; the others go on without this node", register.ErrFailed, failed)
+		return fmt.Errorf("%w: %w; move this data directory to a healthy disk and start the node there; meanwhile the other nodes continue without this one", register.ErrFailed, failed)
 	}
 	return nil
 }

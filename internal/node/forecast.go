@@ -122,7 +122,7 @@ func (f *forecast) text(name func(ring.NodeID) string) string {
 	}
 	size := fmt.Sprintf("about %d MB", (bytes+999_999)/1_000_000)
 	if !f.sized {
-		size = "of a size that this node does not know"
+		size = "of unknown size"
 	}
 	slices.Sort(names)
 	return fmt.Sprintf("copy %d partitions, %s, to %s, in about %v at rest and up to %v under load; each key keeps %d or more copies that can be reached",

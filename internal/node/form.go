@@ -25,7 +25,7 @@ func (n *Node) recall() (*cluster.View, error) {
 	}
 	if known.Settings.Cluster != n.identity.Cluster {
 		return nil, n.config.Directory.Errorf(
-			"belongs to cluster %s, but its file %s belongs to cluster %s: restore the directory from one backup, or give an empty one",
+			"belongs to cluster %s, but its file %s belongs to cluster %s: restore the whole directory from a single backup, or give an empty directory",
 			n.identity.Cluster, datadir.ViewFile, known.Settings.Cluster,
 		)
 	}
@@ -63,10 +63,10 @@ func (n *Node) compare(known *cluster.View) error {
 		)
 	case len(strangers) > 0 && len(fellows) == 0:
 		return n.config.Directory.Errorf(
-			"belongs to the cluster of %s, and -initialCluster names none of its other nodes, but %s instead: give the directory that belongs to that list, or correct the list", names(known.Members), more,
+			"belongs to the cluster of %s, and -initialCluster names none of its other nodes, but %s instead: give the data directory of the intended cluster, or correct -initialCluster", names(known.Members), more,
 		)
 	case len(strangers) > 0:
-		n.logger.Warn("-initialCluster names nodes that the cluster does not have; the membership is unchanged, and they join when they are started with -add", "strangers", more, "members", names(known.Members))
+		n.logger.Warn("-initialCluster names nodes that are not members; the membership is unchanged; to add those nodes, start them with -add", "strangers", more, "members", names(known.Members))
 		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !member(i.Name) })
 	case given > 0 && given < len(known.Members):
 		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; this node uses the members stored in its data directory", "given", given, "members", len(known.Members))
@@ -94,7 +94,7 @@ func (n *Node) clusterConfig(known *cluster.View) cluster.Config {
 	}
 }
 
-// self describes this node as the other members should know it.
+// self returns the member record that this node publishes to the cluster.
 func (n *Node) self() cluster.Member {
 	c := n.config
 	scheme := ""
@@ -130,7 +130,7 @@ func (n *Node) form(ctx context.Context) error {
 	return n.build(&view)
 }
 
-// Timing of the log lines of a waiting node.
+// When tellWaiting logs its first line, and how often it logs after that.
 const (
 	tellFirst = 2 * time.Second // a cluster usually forms within this time if all its nodes are up
 	tellEvery = 5 * time.Second

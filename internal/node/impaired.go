@@ -10,13 +10,13 @@ import (
 )
 
 // An impairment caches the number of partitions with unreachable replicas. Counting them in a large ring takes
-// milliseconds, too long for each metrics scrape. So the counts are updated only when the table or the unreachable
-// nodes change.
+// milliseconds, too long for each metrics scrape. So the counts are updated only when the ring table or the set of
+// unreachable nodes changes.
 type impairment struct {
 	mu                    sync.Mutex // guards the fields below
 	table                 *ring.Table
 	missing               []ring.NodeID
-	degraded, unavailable int // partitions, as ring.Table.Impaired counts them
+	degraded, unavailable int // cached results of ring.Table.Impaired
 }
 
 func (i *impairment) of(table *ring.Table, missing []ring.NodeID) (degraded, unavailable int) {
@@ -29,8 +29,8 @@ func (i *impairment) of(table *ring.Table, missing []ring.NodeID) (degraded, una
 	return i.degraded, i.unavailable
 }
 
-// impaired counts the partitions with replicas that this node cannot reach. It returns zeros while the starting node is
-// still connecting to its peers.
+// impaired counts the partitions with replicas that this node cannot reach. It returns zeros while this node is still
+// starting and connecting to its peers.
 func (n *Node) impaired() (degraded, unavailable int) {
 	select {
 	case <-n.peersMet:
@@ -56,7 +56,7 @@ func (n *Node) trouble() string {
 	if !n.config.Tokens.Refused() {
 		return said
 	}
-	tokens := "the token file has changed and is refused, so the previous tokens stay in use; the node cannot restart with this file: see the log"
+	tokens := "the changed token file was refused, so the previous tokens stay in use; the node cannot restart with this file: see the log"
 	if said == "" {
 		return tokens
 	}
@@ -77,7 +77,7 @@ func (n *Node) clusterTrouble() string {
 		names = append(names, n.nameOf(id))
 	}
 	slices.Sort(names)
-	keys := fmt.Sprintf("the keys of %d of %d partitions cannot be served, except for eventual reads, as a majority of their nodes does not answer (not %s): start them, or repair the network",
+	keys := fmt.Sprintf("the keys of %d of %d partitions cannot be served (except for eventual reads), because too few of their replicas are reachable (not %s): start them, or repair the network",
 		unavailable, len(n.table().Sets), strings.Join(names, ", "))
 	if said == "" {
 		return keys

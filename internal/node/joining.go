@@ -13,9 +13,9 @@ import (
 )
 
 // A node "joins" a partition when the partition starts moving to it. If the node held the partition in the past, it may
-// still have stale copies of the keys. These could resurrect a deleted value whose tombstone was purged. So the node
-// discards these copies before it uses the new ring table. Until then it refuses replica requests for the partition. A
-// node that leaves a partition discards its copies once all live nodes use the new table.
+// still have stale copies of the keys. Those copies could resurrect a deleted value whose tombstone was purged. So the
+// node discards these copies before it uses the new ring table. Until then it refuses replica requests for the
+// partition. A node that leaves a partition discards its copies once all live nodes use the new table.
 
 const (
 	discardsAtOnce = 64              // concurrent discards share syncs of the journal
@@ -25,7 +25,7 @@ const (
 
 // epoch returns the epoch of the key's partition, or 0 while this node refuses requests for that partition. The result
 // is never lower than the epoch at which the store last discarded the partition. That holds even if the node crashed
-// between the discard and saving the new ring table.
+// after the discard but before it saved the new ring table.
 func (n *Node) epoch(k key.Key) uint64 {
 	_, part := n.locate(k)
 	if joining := n.tables.joining.Load(); joining != nil && slices.Contains(*joining, part) {
@@ -34,7 +34,7 @@ func (n *Node) epoch(k key.Key) uint64 {
 	return max(n.table().Sets[part].Epoch, n.parts.Load().store.Generation(part))
 }
 
-// joins returns the partitions that this node joins in t and has not yet cleared of stale copies.
+// joins returns the partitions that this node joins in t, except those whose stale copies were already discarded.
 func (n *Node) joins(t *ring.Table) (parts []int) {
 	p := n.parts.Load()
 	if p == nil {
@@ -70,7 +70,7 @@ func (n *Node) discardEarlier(t *ring.Table) error {
 		return slices.Contains(parts, part)
 	})
 	if err != nil {
-		return fmt.Errorf("discard earlier copies of partitions that this node joins: %w", err)
+		return fmt.Errorf("discard stale copies in partitions that are moving to this node: %w", err)
 	}
 	n.logger.Info("joining partitions", "partitions", len(parts), "epoch", t.Epoch)
 	return nil
@@ -84,7 +84,7 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()
 		var err error
-		// Skip the discards if a newer view is waiting to be saved, because Node.adopt then does them.
+		// Skip the discards if a newer view is waiting to be saved, because Node.adopt will discard the copies.
 		if latest := n.tables.latest; latest == nil || latest == n.view.Load() {
 			if err = n.discardEarlier(n.table()); err == nil {
 				n.joined()

@@ -4,11 +4,11 @@
 // coordinator, api. Package observe instruments each layer.
 //
 // The caller locks the data directory (package datadir), so no other process writes there. The node first binds its
-// ports, so that a busy port is reported at once. Then it checks that the directory is its own, and not another node's.
+// ports, so that a busy port is reported at once. Then it checks that the directory does not belong to another node.
 // At shutdown, the parts stop in reverse order, starting with the API (run.go).
 //
-// On its first start a node does not know its cluster, not even the seed for hashing keys. The store cannot open
-// without that seed. The API opens anyway, so that it can report what the node is waiting for (readiness.go).
+// On its first start a node does not know its cluster's settings, including the seed for hashing keys. The store cannot
+// open without that seed. The API opens anyway, so that it can report what the node is waiting for (readiness.go).
 // Everything else is built once the cluster has formed (form.go). The node then stores the agreed settings, members and
 // ring table in its data directory. Later starts use this stored view, so they need no etcd quorum. Once etcd is
 // available, the node learns of any changes. Each change goes to disk before the node uses it. So a restart never
@@ -42,7 +42,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Config is what a node is built from. All fields are required unless they say otherwise.
+// Config configures a Node. A field is required unless its comment says otherwise.
 type Config struct {
 	Directory *datadir.Dir // opened by the caller; Open calls Directory.Begin
 	Settings  datadir.Settings
@@ -59,7 +59,7 @@ type Config struct {
 	Zone           string            // may be ""
 	Weight         float64
 	DrainDelay     time.Duration // time between reporting "not ready" and closing the listener
-	DrainOnStop    bool          // the other nodes take over the partitions before this one stops
+	DrainOnStop    bool          // move this node's partitions to other nodes before stopping
 	StallTimeout   time.Duration // a client is disconnected after this long without progress; 0 selects the default
 	Version        string
 	Revision       string
@@ -74,7 +74,7 @@ type Config struct {
 
 	MaxValueSize int64         // bytes
 	ReplaceAfter time.Duration // a node's partitions move to other nodes after it has been down this long
-	ScrubPeriod  time.Duration // a background check for damage reads every file once per period
+	ScrubPeriod  time.Duration // every file is checked for damage once per ScrubPeriod
 	TraceSample  float64
 	OTLPEndpoint string // may be ""
 	Getenv       func(string) string
@@ -109,7 +109,7 @@ type Node struct {
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
 	peersMet        chan struct{}                // closed once all peers are connected, or the wait for them has timed out
-	unconfirmed     chan struct{}                // closed to refuse requests that wait for startup; see readiness
+	unconfirmed     chan struct{}                // once closed, requests fail instead of awaiting startup
 	markUnconfirmed func()                       // closes n.unconfirmed; idempotent
 	refusal         atomic.Pointer[string]       // if not nil, why requests are refused even though n.parts is set
 	halting         context.Context              // ends, with a cause, when the node must stop serving
@@ -117,12 +117,12 @@ type Node struct {
 	tables          tables
 	impairment      impairment
 	disowned        atomic.Bool // another node has said that this one was removed
-	leaving         atomic.Bool // the node gives its partitions away before it stops
+	leaving         atomic.Bool // true while giveAway waits for partitions to move to other nodes
 }
 
-// Open binds the ports, including etcd's. If the node has been in its cluster before, Open also recovers the store and
-// builds all parts. The node neither serves nor sends requests until Run is called. Open's errors are one-line messages
-// for the user.
+// Open binds the ports, including etcd's. If the node joined its cluster in an earlier run, Open also recovers the
+// store and builds all parts. The node neither serves nor sends requests until Run is called. Open's errors are
+// one-line messages for the user.
 func Open(ctx context.Context, c Config) (_ *Node, err error) {
 	n := &Node{config: c, logger: c.Logger, peersMet: make(chan struct{}), unconfirmed: make(chan struct{})}
 	n.markUnconfirmed = sync.OnceFunc(func() { close(n.unconfirmed) })
@@ -152,7 +152,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 		return nil, c.Directory.Errorf("cannot be opened: %v", err)
 	}
 	if n.fs.SyncEach() {
-		n.logger.Warn("syncfs is not known to report all errors here: each file and folder is synced by itself", "kind", n.fs.Kind())
+		n.logger.Warn("syncfs may not report all errors on this system, so each file and folder is synced individually", "kind", n.fs.Kind())
 	}
 	n.tracer, err = telemetry.NewTracer(ctx, telemetry.TraceConfig{
 		Endpoint: c.OTLPEndpoint, Sample: c.TraceSample, Node: c.Settings.Name, Cluster: n.clusterName(),
@@ -182,7 +182,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 func (n *Node) reportMended() {
 	d := n.config.Directory
 	for _, name := range d.Mended {
-		n.logger.Warn("a small file of the data directory was damaged and was restored from its copy: check the disk", "file", name)
+		n.logger.Warn("a metadata file in the data directory was damaged and was restored from its backup copy: check the disk", "file", name)
 	}
 	d.Mended = nil
 }
@@ -227,5 +227,5 @@ func (n *Node) release() {
 	n.config.Directory.Close()
 }
 
-// SetTraceSample changes the share of traces that are kept; see Config.TraceSample.
+// SetTraceSample changes the fraction of traces that are sampled; see Config.TraceSample.
 func (n *Node) SetTraceSample(share float64) { n.tracer.SetSample(share) }

@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// local is what this node offers its peers: its replica, its coordinator, and what it knows of the ring.
+// local implements peer.Local. It serves requests from peers using this node's replica, coordinator and ring table.
 type local struct {
 	*replica.Replica
 	coord *coordinator.Coordinator
@@ -46,8 +46,8 @@ func (l local) Digests(_ context.Context, from ring.NodeID, i inventory.Inquiry)
 	return l.node.digests(from, i), nil
 }
 
-// digests answers a node's request for this node's digests. For partitions that move to this node, it adds how many
-// keys have arrived.
+// digests answers a node's request for this node's digests. For partitions that move to this node, the answer includes
+// the number of keys received so far.
 func (n *Node) digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
 	p := n.parts.Load()
 	d := p.repair.Digests(from, i)
@@ -96,7 +96,7 @@ func (n *Node) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 	return p.Read(ctx, k)
 }
 
-// The type distant adapts a peer connection to repair.Peer.
+// distant adapts a peer connection to repair.Peer.
 type distant struct {
 	coordinator.Peer
 	wire *peer.Peer

@@ -13,8 +13,8 @@ import (
 // its cluster, so that it can say what the node waits for. Requests for keys are refused until there is a coordinator.
 // A restarted node has a coordinator at once, but needs a moment to connect to its peers. During that moment requests
 // wait instead of failing, because a load balancer that has not noticed the restart may still send them here. If the
-// check for an outdated data directory (rollback.go) takes longer than unconfirmedAfter, requests are refused instead
-// of waiting.
+// check for an outdated data directory (rollback.go) takes longer than unconfirmedAfter, requests stop waiting and are
+// refused.
 type readiness struct{ *Node }
 
 func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {

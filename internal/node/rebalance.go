@@ -30,7 +30,7 @@ func (n *Node) rebalanced() (v rebalance.View, known bool) {
 	}
 	for i, m := range wishes.Planned(view.Members) {
 		of := view.Members[i]
-		// A dead node that is being removed must not block moves, even if its release is too old to support them.
+		// A dead node that is being removed must not block moves, even if its software is too old to support moves.
 		lost := wishes.Nodes[of.Name].Remove && n.lost(m.ID)
 		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], Moves: of.Moves || lost})
 	}
@@ -49,7 +49,7 @@ func (n *Node) lost(id ring.NodeID) bool {
 	return false
 }
 
-// askMoves asks a node about the partitions that move to it.
+// askMoves asks the given node for the progress of the partitions that are moving to that node.
 func (n *Node) askMoves(ctx context.Context, node ring.NodeID) (inventory.Digests, error) {
 	if node == n.identity.Node {
 		return n.digests(node, inventory.Inquiry{}), nil
@@ -103,8 +103,8 @@ const (
 	moveLimit  = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
 )
 
-// giveAway drains this node, and waits until other nodes have taken over its partitions or the moves stall. The drain
-// ends when the node starts again.
+// giveAway drains this node, and waits until other nodes have taken over its partitions or the moves stall. The node
+// stays marked as drained until its next start.
 func (n *Node) giveAway(ctx context.Context) {
 	if n.parts.Load() == nil {
 		return
@@ -127,11 +127,11 @@ func (n *Node) giveAway(ctx context.Context) {
 			left, since = now, time.Now()
 		}
 		if at := n.parts.Load().rebalancer.Status(); time.Since(since) > leaveTimeout(at, n.identity.Node) {
-			n.logger.Warn("the other nodes take over no more partitions, so this node stops with the rest", "partitions", left, "why", at.Waits)
+			n.logger.Warn("the drain is making no progress, so this node stops and keeps its remaining partitions", "partitions", left, "why", at.Waits)
 			return
 		}
 	}
-	n.logger.Info("all partitions are with the other nodes", "took", time.Since(began).Round(time.Millisecond).String())
+	n.logger.Info("all partitions have moved to other nodes", "took", time.Since(began).Round(time.Millisecond).String())
 }
 
 // leaveTimeout returns how long a stopping node waits for the next of its partitions to finish moving away.

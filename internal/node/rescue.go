@@ -14,9 +14,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Rescue lets the cluster go on without nodes whose disks are lost, after etcd has lost its majority for good. It works
-// on the data directory of a stopped node, and creates a new etcd from the cluster state stored there. If confirmed is
-// false, this is a dry run. Rescue returns the resulting data loss.
+// Rescue recovers a cluster whose etcd has permanently lost its majority. It removes the nodes named in lost, whose
+// disks are gone. Rescue works on the data directory of a stopped node, and creates a new etcd from the cluster state
+// stored there. If confirmed is false, this is a dry run. Rescue returns the resulting data loss.
 func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.Loss, error) {
 	n := &Node{config: c, logger: c.Logger, identity: c.Directory.Identity}
 	if n.identity == nil || n.identity.Node == 0 {
@@ -33,11 +33,11 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 		}
 	}
 	if known.Quorate(lost, n.identity.Name) {
-		return ring.Loss{}, fmt.Errorf("etcd can go on without %s, so this is not needed: start this node, and then use 'estorajed forget'; nothing was changed", strings.Join(lost, " and "))
+		return ring.Loss{}, fmt.Errorf("etcd can go on without %s, so no rescue is needed: start this node, and then use 'estorajed forget'; nothing was changed", strings.Join(lost, " and "))
 	}
 	for _, m := range known.Members {
 		if slices.Contains(lost, m.Name) && answers(ctx, m) {
-			return ring.Loss{}, fmt.Errorf("%s is not lost, as something answers at %s: stop it for good first; nothing was changed", m.Name, m.Host)
+			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop that node permanently first; nothing was changed", m.Name, m.Host)
 		}
 	}
 	after, loss := known.Without(lost)

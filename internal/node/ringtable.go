@@ -19,8 +19,8 @@ import (
 // never goes back to an older table.
 //
 // A node that cannot write the table goes on with the old one. It still answers for partitions that have not changed.
-// But as soon as others use a newer table, it must not coordinate requests, because replicas would refuse many of its
-// messages. So it lets other nodes coordinate; see outdatedTable.
+// But as soon as other nodes use a newer table, this node must not coordinate requests, because replicas would refuse
+// many of its messages. So it lets other nodes coordinate; see outdatedTable.
 
 // tables holds the state for fetching and storing new ring tables.
 type tables struct {
@@ -59,8 +59,8 @@ func (n *Node) changed(v cluster.View) {
 	})
 }
 
-// adopt changes the view. The node uses the new view once it is on disk. If the write fails, adopt logs the error, and
-// the next change builds on the unwritten view.
+// adopt applies change to the latest view and saves the result. The node uses the new view once it is on disk. If the
+// write fails, adopt logs the error, and the next change builds on the unwritten view.
 func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 	t := &n.tables
 	t.mu.Lock()
@@ -81,7 +81,7 @@ func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 	}
 	if err != nil {
 		if t.unwritten.Swap(&err) == nil {
-			n.logger.Error("the change of the cluster cannot be written to disk, so this node keeps its previous view", "epoch", t.latest.Table.Epoch, "error", err)
+			n.logger.Error("the updated cluster view cannot be written to disk, so this node keeps its previous view", "epoch", t.latest.Table.Epoch, "error", err)
 		}
 		return err
 	}
@@ -136,11 +136,11 @@ func (n *Node) outdatedTable() error {
 	if why == nil || newer == nil || newer.epoch <= epoch || time.Since(newer.at) > newerCounts {
 		return nil
 	}
-	return fmt.Errorf("others use a newer ring table than that of epoch %d, and it cannot be written here: %w", epoch, *why)
+	return fmt.Errorf("others use a newer ring table, but this node stays at epoch %d because the new table cannot be written to its disk: %w", epoch, *why)
 }
 
-// behind notes that another node uses the ring table of the given epoch. If this node's table is older, it begins to
-// fetch the newer one, because etcd's report may be late. It also retries a failed write of the view.
+// behind is called on learning that another node uses the ring table of the given epoch. If this node's table is older,
+// behind starts to fetch the newer one, because etcd's report may be late. It also retries a failed write of the view.
 func (n *Node) behind(epoch uint64) {
 	t, view := &n.tables, n.view.Load()
 	if view == nil {

@@ -22,9 +22,9 @@ import (
 // If a node's directory were replaced by an older copy, the node would answer as if it had never acknowledged the later
 // writes. The node cannot detect such a rollback from its own files, but the other nodes can. Each node stores the last
 // known progress of every other node (peer.KnownProgress). Progress includes the start number, the log sequence number
-// and the ring epoch. A starting node first asks the others for its own last known progress. It takes part in the
-// cluster only when a majority, itself included, knows of no progress beyond what the directory holds. This wait costs
-// little, since the node could not serve without a majority anyway.
+// and the ring epoch. A starting node first asks its peers what progress they have recorded for it. It waits for
+// answers from a majority, counting itself. It takes part in the cluster only if no answer is ahead of its directory.
+// The wait costs little, since the node could not serve without a majority anyway.
 //
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
@@ -50,7 +50,7 @@ func (n *Node) storedProgress(lsn, epoch uint64) peer.Progress {
 	return peer.Progress{Start: n.identity.Served.Start, Life: n.identity.Served.Life, LSN: lsn, Epoch: epoch}
 }
 
-// takePart lets the other nodes check the directory, and then makes this node take part in the cluster.
+// takePart runs the rollback check. If the check passes, this node starts to take part in the cluster.
 func (n *Node) takePart(ctx context.Context) error {
 	for view := n.view.Load(); view != nil; {
 		var err error
@@ -69,13 +69,13 @@ func (n *Node) takePart(ctx context.Context) error {
 type recollection struct {
 	by       cluster.Member
 	progress []peer.KnownProgress
-	err      error // this node was expelled, or its directory belongs to another cluster
+	err      error // non-nil if this node was expelled, or its directory belongs to another cluster
 }
 
-// checkRollback asks the peers for this node's last known progress, and waits for a majority. It fails if a peer knows
-// of more progress than the directory has. If the membership changed while this node was down, checkRollback may return
-// the newer view instead, and the caller repeats the check with it. Errors: *datadir.Error; *cluster.RefusalError if
-// this node was removed; ctx.Err().
+// checkRollback asks the peers for this node's last known progress, and waits for a majority. It fails if a peer has
+// recorded progress that is ahead of this node's data directory. If the membership changed while this node was down,
+// checkRollback may stop early and return the newer view. The caller then repeats the check with that view. Errors:
+// *datadir.Error; *cluster.RefusalError if this node was removed; ctx.Err().
 func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
 	members := n.witnesses(view)
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
@@ -116,7 +116,7 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 		case <-reminder.C:
 			n.waits(silent, quiet, grace != nil)
 			n.markUnconfirmed()
-			n.logger.Warn("waiting for other nodes to say whether this directory is the newest", "missing", reasons(silent, quiet), "majority", grace != nil)
+			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", reasons(silent, quiet), "majority", grace != nil)
 			reminder.Reset(tellEvery)
 			if grace == nil {
 				all.Go(func() { n.lookUp(asking, members, latest) })
@@ -134,7 +134,7 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 // A lookup is a result of Node.lookUp: either the members have changed, or this node was removed.
 type lookup struct {
 	view *cluster.View
-	err  error // this node is no longer a member
+	err  error // non-nil if this node is no longer a member
 }
 
 // lookUp reads the members from etcd. It sends a result only if the members to ask (see Node.witnesses) have changed,
@@ -155,13 +155,13 @@ func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- l
 	}
 }
 
-// A silence is what is known about a node that has not answered.
+// silence holds the result of the latest attempt to reach a peer that has not answered.
 type silence struct {
 	listens atomic.Bool // its port is open
 	why     atomic.Pointer[string]
 }
 
-// reasons lists the nodes that have not answered, each with its reason.
+// reasons lists the nodes that have not answered, each with the reason why the last attempt failed.
 func reasons(silent []cluster.Member, quiet map[ring.NodeID]*silence) string {
 	var list []string
 	for _, m := range silent {
@@ -175,11 +175,11 @@ func reasons(silent []cluster.Member, quiet map[ring.NodeID]*silence) string {
 }
 
 // waits sets the message that clients and /_ready get during the rollback check. The message lists the nodes that have
-// not answered, and depends on whether a majority has.
+// not answered. Its wording depends on whether a majority has already answered.
 func (n *Node) waits(silent []cluster.Member, quiet map[ring.NodeID]*silence, majority bool) {
-	why := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's directory is the newest; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", reasons(silent, quiet))
+	why := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", reasons(silent, quiet))
 	if majority {
-		why = fmt.Sprintf("waiting, for %v at most, for %s to say whether this node's directory is the newest, as they may be starting", recallStart, reasons(silent, quiet))
+		why = fmt.Sprintf("waiting up to %v for %s to say whether this node's data directory is up to date; they may still be starting", recallStart, reasons(silent, quiet))
 	}
 	n.refusal.Store(&why)
 }
@@ -297,7 +297,7 @@ func (n *Node) older(by, why string) error {
 
 // expelled returns the error for a node that is no longer a member.
 func expelled(by string) error {
-	return &cluster.RefusalError{Removed: true, What: by + " knows that this node was removed from the cluster, or replaced: its data directory is not needed any more"}
+	return &cluster.RefusalError{Removed: true, What: by + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
 }
 
 // outdated stops this node when a peer reports that this node's directory was rolled back. That can happen if the peer
@@ -309,7 +309,7 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 		if n.disowned.Swap(true) {
 			return
 		}
-		n.logger.Error("another node says that this one was removed or replaced; after 'estorajed rescue' on that node, only one of the two nodes may keep running", "node", n.nameOf(by))
+		n.logger.Error("another node says that this one was removed or replaced; if 'estorajed rescue' was run on that node, stop either that node or this one", "node", n.nameOf(by))
 		return
 	}
 	err := n.older(n.nameOf(by), why.Error())
@@ -321,9 +321,9 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 
 const mistakeLimit = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
 
-// awaitMistake delays the first start of a single-node cluster. This node may really be a member of an existing
-// cluster, and have lost its disk. The delay gives that cluster's nodes time to connect and reveal the mistake (see
-// Node.mistaken). A node on a loopback address without -initialCluster does not wait.
+// awaitMistake delays the first start of a single-node cluster. This node may in fact be part of an existing cluster,
+// and look new only because it lost its disk. The delay gives that cluster's nodes time to connect and reveal the
+// mistake (see Node.mistaken). A node on a loopback address without -initialCluster does not wait.
 func (n *Node) awaitMistake(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
 	inside := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
@@ -349,8 +349,8 @@ func (n *Node) mistaken(by string) {
 		return
 	}
 	what := fmt.Sprintf(
-		"%s has no keys and is alone, but %.64q of another cluster considers it a member: if it has lost its disk, start it with -add, an empty directory, and %.64q in -initialCluster; "+
-			"if it is meant to be new, remove it from that cluster first", n.identity.Name, by, by,
+		"this node (%s) is an empty single-node cluster, but node %.64q of another cluster considers it a member: if this node has lost its disk, start it with -add, an empty directory, and %.64q in -initialCluster; "+
+			"if this node should start a new cluster, remove it from the other cluster first", n.identity.Name, by, by,
 	)
 	n.refusal.Store(&what)
 	n.halt(&cluster.RefusalError{What: what})

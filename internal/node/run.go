@@ -67,7 +67,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	n.meet(ctx)
 	n.awaitMistake(ctx)
 	if n.halting.Err() != nil {
-		return nil // n.peersMet stays open, so client requests that wait for it will be refused
+		return nil // n.peersMet stays open, so the client requests blocked on it will be refused
 	}
 	close(n.peersMet)
 	if ctx.Err() != nil {
@@ -112,7 +112,7 @@ func (n *Node) watchCertificates(ctx context.Context) error {
 			}
 			n.logger.Info("new certificates are in use", "expires", expires)
 			if c.CAsChanged() {
-				n.logger.Warn("etcd reads the CAs only when it starts: restart each node before any node gets a certificate of a new CA")
+				n.logger.Warn("etcd reads the CAs only when it starts: restart each node before any node gets a certificate from a new CA")
 			}
 		})
 	}
@@ -141,8 +141,8 @@ func (n *Node) drain(api *task) {
 	n.state.Store(observe.StateStopping)
 }
 
-// disconnect waits for the coordinator's background work, and closes the connections to other nodes. It waits for
-// fetches of the ring table last, because any heartbeat can start a fetch while the connections are open.
+// disconnect waits for the coordinator's background work, and closes the connections to other nodes. Only then does it
+// wait for ring table fetches, because any heartbeat can start a fetch while the connections are open.
 func (n *Node) disconnect() {
 	if p := n.parts.Load(); p != nil {
 		p.coord.Wait()
@@ -156,7 +156,7 @@ func (n *Node) runStore(ctx context.Context) error {
 	s := n.parts.Load().store
 	err := s.Run(ctx)
 	if left := s.Status().Pending; left > 0 {
-		n.logger.Warn("keys were left in the journal without their files; the next start writes them", "keys", left)
+		n.logger.Warn("some writes are still only in the journal; their key files will be written at the next start", "keys", left)
 	}
 	return err
 }

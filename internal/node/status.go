@@ -21,7 +21,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Status is the answer of /_cluster_status: the cluster as this node sees it.
+// A Status is the response body of /_cluster_status: the cluster as this node sees it.
 type Status struct {
 	Cluster     string     `json:"cluster"`
 	Node        string     `json:"node"` // the node that answers
@@ -66,7 +66,7 @@ type PeerCopies struct {
 	AgreedSeconds float64 `json:"agreed_seconds,omitempty"`
 }
 
-// Etcd is the state of etcd, as the node that answers sees it.
+// Etcd is the state of etcd, as seen by the answering node.
 type Etcd struct {
 	Votes     bool    `json:"votes"` // the answering node is a voter
 	Voters    []Voter `json:"voters"`
@@ -96,7 +96,7 @@ type Member struct {
 	Leaves      bool    `json:"leaves,omitempty"`  // the node is being removed from the cluster
 	Zone        string  `json:"zone,omitempty"`
 	Version     string  `json:"version"`
-	Start       uint64  `json:"start"`           // how often the node was started with its data directory
+	Start       uint64  `json:"start"`           // number of starts with the current data directory
 	Epoch       uint64  `json:"epoch,omitempty"` // epoch of the node's ring table
 
 	Partitions int      `json:"partitions"`                    // partitions that the node holds
@@ -169,7 +169,7 @@ func (n *Node) placement(k key.Key) (api.Placement, error) {
 // copyLimit bounds the time for asking all replicas what they hold.
 const copyLimit = 2 * time.Second
 
-// copies asks each replica of k what it holds, and changes nothing.
+// copies asks each replica of k for its record of k. It does not modify any replica.
 func (n *Node) copies(ctx context.Context, k key.Key) []api.Copy {
 	ctx, cancel := context.WithTimeout(ctx, copyLimit)
 	defer cancel()

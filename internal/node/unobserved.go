@@ -19,7 +19,7 @@ import (
 
 // This build leaves out the metrics, traces and logs around the node's components, so that their cost can be measured.
 // Only the benchmark uses this build. The message below warns anybody who runs it by accident.
-var _, _ = fmt.Fprintln(os.Stderr, "THIS BUILD OBSERVES NOTHING: it has no metrics, traces and log lines of requests, and is for measurements only")
+var _, _ = fmt.Fprintln(os.Stderr, "THIS BUILD OBSERVES NOTHING: requests produce no metrics, traces or log lines; use this build only for benchmarks")
 
 func (seams) Keys(next api.Keys) api.Keys                           { return next }
 func (seams) Requests() api.Events                                  { return api.Events{} }

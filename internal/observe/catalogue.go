@@ -15,7 +15,7 @@ type Build struct {
 	Revision string
 }
 
-// Metrics are the handles of all metrics, and the registry behind them.
+// Metrics holds the metrics registry and a handle for each metric.
 type Metrics struct {
 	*telemetry.Metrics
 	families
@@ -35,7 +35,7 @@ func Catalogue() []telemetry.Metric {
 	return append(new(families).table(Build{Version: "version", Revision: "revision"}), telemetry.Own()...)
 }
 
-// KeyRequests returns the number of requests for keys answered so far.
+// KeyRequests returns how many key requests this node has answered.
 func (m *Metrics) KeyRequests() uint64 {
 	sum := 0.0
 	for method := range Methods.Values {
@@ -228,7 +228,7 @@ type families struct {
 	BuildInfo telemetry.Gauges // version, revision, Go version
 }
 
-// table returns the rows of all metrics, each tied to its field.
+// table returns one catalogue row per metric. Each row refers to that metric's field in f.
 func (f *families) table(build Build) []telemetry.Metric {
 	var rows []telemetry.Metric
 	for _, area := range [][]telemetry.Metric{f.http(), f.coordinator(), f.register(), f.replica(), f.store(), f.journal(), f.cache(), f.peer(), f.repair(), f.cluster(), f.rebalance(), f.disk(), f.node(build)} {
@@ -251,8 +251,8 @@ func doubling(first, factor float64, n int) []float64 {
 }
 
 // foldRequest merges label combinations to keep the number of request series small. It rewrites the indexes of route
-// and method in place. On endpoints such as /_health, HEAD counts as GET, and all other methods count as _OTHER. For
-// reserved paths that are not endpoints, and for malformed requests, every method counts as _OTHER.
+// and method in place. On endpoints such as /_health, GET and HEAD are recorded as GET, and all other methods as
+// _OTHER. For reserved paths that are not endpoints, and for malformed requests, every method is recorded as _OTHER.
 func foldRequest(at []int) {
 	switch {
 	case at[0] == RouteKey:
@@ -263,8 +263,8 @@ func foldRequest(at []int) {
 	}
 }
 
-// foldRequestCode is like foldRequest, for metrics with a status code. On routes other than keys, unusual codes count
-// as "other".
+// foldRequestCode is like foldRequest, for metrics with a status code. On routes other than RouteKey, unusual codes are
+// recorded as "other".
 func foldRequestCode(at []int) {
 	foldRequest(at)
 	if at[0] == RouteKey {
@@ -278,7 +278,7 @@ func foldRequestCode(at []int) {
 }
 
 // foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
-// only requests for keys can end with 3xx. On all other routes, a request with the method _OTHER cannot end with 2xx.
+// only RouteKey can return 3xx. On all other routes, a request with the method _OTHER cannot end with 2xx.
 func foldDuration(at []int) {
 	foldRequest(at)
 	if at[2] == Class1xx || at[2] == Class3xx && at[0] != RouteKey {
@@ -295,14 +295,14 @@ func lateDuration(at []int) bool {
 	return at[0] != RouteKey || at[1] == MethodHead || at[1] == MethodOther || at[2] != Class2xx
 }
 
-// foldOperation counts all writes as linearizable, because only a get can be eventually consistent.
+// foldOperation labels all writes as linearizable, because only a get can be eventually consistent.
 func foldOperation(at []int) {
 	if at[0] != OpGet {
 		at[1] = Linearizable
 	}
 }
 
-// foldStore maps the results that the store never returns to "error".
+// foldStore substitutes ResultError for the results that the store never returns.
 func foldStore(at []int) {
 	switch at[1] {
 	case ResultPrecondition, ResultUnknown, ResultOverload:
@@ -310,8 +310,8 @@ func foldStore(at []int) {
 	}
 }
 
-// foldCoordinated maps the phases "learn" and "purge" to "accept". They need no series, because a coordinator's
-// operations do not have these phases.
+// foldCoordinated maps the phases "learn" and "purge" to "accept". A coordinator's operations never include "learn" or
+// "purge", so these two need no series.
 func foldCoordinated(at []int) { at[0] = min(at[0], PhaseAccept) }
 
 // foldRepaired maps impossible combinations of a repair's cause and result to the result "error". The results "mended"

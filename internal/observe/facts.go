@@ -16,7 +16,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// StoreEvents returns callbacks that count the store's events and log what an operator may have to act on.
+// StoreEvents returns callbacks that count the store's events and log those that may need an operator's attention.
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics
 	hits, misses := m.CacheHits.At(), m.CacheMisses.At()
@@ -209,7 +209,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 	}
 }
 
-// takeover classifies the error that made another coordinator take over. It returns an index of the "cause" label.
+// takeover classifies the error that made another coordinator take over. It returns an index into Takeovers.Values.
 func takeover(cause error) int {
 	switch {
 	case errors.Is(cause, coordinator.ErrLate):
@@ -230,10 +230,10 @@ func doneOr(err error) int {
 	return Done
 }
 
-// A trouble tracks a recurring error, so that only the first of several consecutive failures is logged.
+// trouble tracks a recurring error, so that only the first of several consecutive failures is logged.
 type trouble struct {
 	on atomic.Bool
 }
 
-// began reports whether err is the first error after a success.
+// began records an attempt's result. It reports whether err starts a new series of failures.
 func (t *trouble) began(err error) bool { return !t.on.Swap(err != nil) && err != nil }

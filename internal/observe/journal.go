@@ -30,9 +30,9 @@ func (o *Observer) synced() func(store.Synced) {
 	}
 }
 
-// drawCommit creates the spans of one batch after it has ended. The batch gets the span `journal commit`, which links
-// to each sampled write. Each sampled write gets a child `journal sync`, which links to the commit. drawCommit returns
-// the commit's trace, or the zero Trace if no write is sampled.
+// drawCommit creates the spans for a journal batch that has already finished. The batch gets the span `journal commit`,
+// which links to each sampled write. Each sampled write gets a child `journal sync`, which links to the commit.
+// drawCommit returns the commit's trace, or the zero Trace if no write is sampled.
 func (o *Observer) drawCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {

@@ -159,7 +159,7 @@ const (
 // Values of the "cause" and "result" labels of repaired keys. Only the values that the code refers to are listed.
 const (
 	RepairDamage  = 2 // index in RepairCauses; only "suspect" has a higher index
-	RepairMended  = 3 // index in RepairResults, as are the constants below
+	RepairMended  = 3 // this and the constants below are indexes in RepairResults
 	RepairBlocked = 4
 	RepairError   = 5
 )
@@ -170,14 +170,14 @@ const (
 	BlockedSilent
 )
 
-// Values of the "result" label of repair rounds and of the partitions that they compare.
+// Values of the "result" label in RepairRounds and RepairPartitions.
 const (
 	RepairEqual = iota
 	RepairDivergent
 	RepairFailed
 )
 
-// Values of the "state" label.
+// Values of the "state" label of the node.
 const (
 	StateStarting = iota
 	StateServing
@@ -207,7 +207,7 @@ func kinds() (names []string) {
 	return names
 }
 
-// The labels of the metrics catalogue. If the observed package has constants for a label's values, the label uses them.
+// The labels of the metrics catalogue. Label values reuse the constants of the instrumented package where possible.
 var (
 	Routes = label("route", []string{
 		RouteKey: api.RouteKey, RouteMetrics: api.RouteMetrics, RouteHealth: api.RouteHealth, RouteReady: api.RouteReady,

@@ -3,18 +3,18 @@
 // It connects package telemetry with the other packages in three ways. It wraps parts, such as the store, in decorators
 // with the same interface. It provides the callbacks in each package's Events struct. It reads a part's Status during a
 // scrape. The package never changes a result or an error. It looks up each metric once, at startup. It builds spans
-// only for traces that are kept, that is, sampled for export.
+// only for traces that are sampled for export.
 //
 // Catalogue returns the table of all metrics. Its rows are in rows.go and rows_*.go, its labels in labels.go.
 //
 // The trace of a write has these spans:
 //
-//	PUT /{key}              the request, to the last byte of its answer
+//	PUT /{key}              the request, until the last byte of the response
 //	  coordinate put        the operation; events for quorums, conflicts, retries
 //	    store stage         receiving the body, if that was slow
 //	    store head          looking up the key's record, if that was slow
 //	    store put           until the write was durable
-//	      journal sync      the batch that contained its entry
+//	      journal sync      the journal batch that contained the write
 //
 // Work on other nodes belongs to the same trace. Each request to another node has two spans of the same name, one at
 // each end: `peer ask prepare`, `peer ask accept`, `peer stage`, `peer get` or `peer carry`. `peer carry` is a
@@ -24,8 +24,8 @@
 // prepare request. They get a span only if they failed or took longer than Config.Quick. Such a span is created after
 // its step has ended, so it has no children.
 //
-// A journal batch serves many writes, so it is a trace of its own, `journal commit`. That span links to each sampled
-// write, and the write's `journal sync` links to the batch.
+// A journal batch serves many writes, so it gets its own trace, with the root span `journal commit`. That span links to
+// each sampled write, and the write's `journal sync` links to the batch.
 package observe
 
 import (
@@ -42,7 +42,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Config is what an Observer is built from. Metrics, Tracer, Logger and Hash are required.
+// Config configures an Observer. Metrics, Tracer, Logger and Hash are required.
 type Config struct {
 	Metrics *Metrics
 	Tracer  *telemetry.Tracer
@@ -52,8 +52,8 @@ type Config struct {
 	NameOf  func(ring.NodeID) string // returns another node's name; if nil, the node ID is used
 	Slow    time.Duration            // requests that take longer are logged; 0 means SlowRequest
 
-	// Quick is the duration up to which an in-memory step gets no span. Zero means QuickLook. If Quick is negative,
-	// every step gets a span.
+	// Quick is a threshold: a successful in-memory step gets a span only if it takes longer than Quick. Zero means
+	// QuickLook. If Quick is negative, every step gets a span.
 	Quick time.Duration
 
 	Scrub time.Duration // period in which the store should verify all its files; 0 means no scrubbing
@@ -62,10 +62,10 @@ type Config struct {
 // SlowRequest is the default of Config.Slow.
 const SlowRequest = time.Second
 
-// QuickLook is the default of Config.Quick: ten times as long as a look-up in memory takes.
+// QuickLook is the default of Config.Quick: ten times the duration of an in-memory lookup.
 const QuickLook = 100 * time.Microsecond
 
-// An Observer observes the parts of one node.
+// An Observer records metrics, traces and logs for the components of one node.
 type Observer struct {
 	metrics *Metrics
 	tracer  *telemetry.Tracer
@@ -79,7 +79,7 @@ type Observer struct {
 	late    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts the node's late answers
 }
 
-// New makes an observer; it starts nothing.
+// New returns an Observer. It starts no goroutines.
 func New(c Config) *Observer {
 	if c.Slow == 0 {
 		c.Slow = SlowRequest
@@ -119,7 +119,7 @@ func (o *Observer) Hop(ctx context.Context) (coordinator string, hops int) {
 	return o.name(r.coordinator), 1
 }
 
-// coordinated notes which node coordinates the request's operation from now on. 0 stands for this node.
+// coordinated records the current coordinator of the request in ctx. If by == 0, the coordinator is this node.
 func coordinated(ctx context.Context, by ring.NodeID) {
 	if r := requestOf(ctx); r != nil {
 		r.coordinated, r.coordinator = true, by

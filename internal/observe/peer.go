@@ -18,7 +18,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Inject returns the traceparent with which another node continues ctx's trace, or "" if the trace is not sampled.
+// Inject returns the traceparent of ctx, so that another node can continue the trace. It returns "" if the trace is not
+// sampled.
 func Inject(ctx context.Context) string {
 	if t := telemetry.TraceOf(ctx); t.Sampled {
 		return t.Traceparent()
@@ -26,7 +27,7 @@ func Inject(ctx context.Context) string {
 	return ""
 }
 
-// Extract continues a trace that Inject has passed on from another node.
+// Extract continues another node's trace. traceparent is the result of Inject on that node.
 func (o *Observer) Extract(ctx context.Context, traceparent string) context.Context {
 	return o.tracer.Continue(ctx, traceparent)
 }
@@ -118,10 +119,11 @@ type Peer interface {
 	Node() ring.NodeID
 }
 
-// Peer observes the requests to another node. Each request is timed and gets a span named `peer ...`.
+// Peer returns a wrapper around next that instruments outgoing requests. Each request is timed and gets a span named
+// `peer ...`.
 func (o *Observer) Peer(next Peer) coordinator.Peer { return &caller{next, o} }
 
-// A caller wraps a Peer to observe outgoing requests.
+// caller wraps a Peer to instrument outgoing requests.
 type caller struct {
 	Peer
 	o *Observer
@@ -165,7 +167,7 @@ func (c *caller) Ask(ctx context.Context, k key.Key, m register.Message) (regist
 	return a, err
 }
 
-// endAnswer ends the span of an Ask with its answer. attr identifies the node or the key.
+// endAnswer records the result of an Ask call in span, and ends the span. attr identifies the node or the key.
 func endAnswer(span telemetry.Span, a *register.Answer, err error, attr attribute.KeyValue) {
 	if err != nil {
 		end(span, resultOf(err), err, attr)
@@ -216,11 +218,11 @@ func (c *caller) Execute(ctx context.Context, k key.Key, order register.Order) (
 	return report, err
 }
 
-// Local observes the requests that this node receives from its peers. Each gets a span `peer ...` in the trace of the
-// requesting node.
+// Local returns a wrapper around next that instruments incoming peer requests. Each request gets a span `peer ...` in
+// the trace of the requesting node.
 func (o *Observer) Local(next peer.Local) peer.Local { return &answering{next, o} }
 
-// answering wraps a peer.Local to observe incoming requests.
+// answering wraps a peer.Local to instrument incoming requests.
 type answering struct {
 	peer.Local
 	o *Observer

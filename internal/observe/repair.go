@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// RepairEvents returns callbacks that count repairs and log what an operator may have to act on. The repair of each key
-// is a trace of its own, `repair key`.
+// RepairEvents returns callbacks that count repairs and log events that may need an operator's attention. Each key
+// repair gets its own trace, with the root span `repair key`.
 func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
 	stored, dropped, listed, moved := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
@@ -34,7 +34,7 @@ func (o *Observer) RepairEvents() repair.Events {
 			}
 		},
 		Drained: func(d repair.Drain) {
-			level := hclog.Debug // the peer was only slow
+			level := hclog.Debug // if !d.Away, the peer was slow rather than down
 			if d.Away {
 				level = hclog.Info
 			}
@@ -81,7 +81,7 @@ func (o *Observer) RepairEvents() repair.Events {
 // separately. Such keys are retried repeatedly, and would otherwise flood the log.
 const blockedPause = time.Minute
 
-// blocked returns a function that logs keys that cannot be repaired at present, with advice for the operator.
+// blocked returns a function that logs a key whose repair is blocked. The log line includes advice for the operator.
 func (o *Observer) blocked() func(ctx context.Context, k key.Key, err error) {
 	hints := map[repair.Obstacle]string{
 		repair.ObstacleDamaged: "another copy is also damaged, so neither can be repaired; reads and conditional writes of the key fail with 503 " +

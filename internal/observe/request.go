@@ -22,9 +22,9 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// slowRate gives large requests extra time. A request counts as slow only if it takes longer than Config.Slow plus the
-// time to transfer its bytes at this rate. Time spent waiting for the client does not count, because a slow connection
-// is not the node's fault.
+// slowRate raises the slow-request threshold for large requests. A request counts as slow only if it takes longer than
+// Config.Slow plus the time to transfer its bytes at this rate. Time spent waiting for the client is excluded,
+// because a slow connection is not the node's fault.
 const slowRate = 1 << 20 // bytes a second
 
 // linesMax bounds the log lines per second about requests that failed or were slow. If the disk is full or a quorum is
@@ -32,7 +32,7 @@ const slowRate = 1 << 20 // bytes a second
 // Internal errors are bugs and are always logged.
 const linesMax = 100
 
-// Requests returns the functions to which the API reports its requests. Each request is counted, timed, logged and
+// Requests returns the callbacks that instrument the API's requests. Each request is counted, timed, logged and
 // given a trace id. A sampled request also gets a server span. A request is logged at debug level, or at a higher level
 // if the request failed or was slow.
 func (o *Observer) Requests() api.Events {
@@ -65,7 +65,7 @@ type requests struct {
 // anybody could flood the log.
 const refusalPause = 10 * time.Second
 
-// A request is the context of all work for one request, together with what is known about the request so far.
+// request is a context.Context that also holds the telemetry state of one HTTP request.
 type request struct {
 	context.Context
 	of    *http.Request
@@ -148,7 +148,7 @@ func (q *requests) finished(ctx context.Context, s api.Summary) {
 
 func class(status int) int { return min(max(status/100-1, Class1xx), Class5xx) }
 
-// log writes the request's log line, unless its level is off.
+// log writes the request's log line, unless the line's log level is disabled.
 func (q *requests) log(ctx context.Context, state *request, s api.Summary, slow bool) {
 	level := hclog.Debug
 	switch {
@@ -270,7 +270,8 @@ func (q *requests) rejected(ctx context.Context, reason string) {
 	}
 }
 
-// failed keeps the cause for the request's log line. An error of net/http that belongs to no request gets its own line.
+// failed saves err for the request's log line. If ctx has no request, as with some net/http errors, err is logged
+// immediately.
 func (q *requests) failed(ctx context.Context, err error) {
 	if state := requestOf(ctx); state != nil {
 		state.cause = err
@@ -290,7 +291,7 @@ func (q *requests) panicked(ctx context.Context, cause any, stack []byte) {
 	q.logger.Error("panic in a request", fields(ctx, "cause", cause, "stack", string(stack))...)
 }
 
-// A budget limits the log lines of one kind per second.
+// budget limits one kind of log message to linesMax lines per second.
 type budget struct {
 	second atomic.Int64
 	taken  atomic.Int64

@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// resultOf maps err to an index of the "result" label. Errors wrap their causes, so the order of the checks
+// resultOf maps err to an index into Results.Values. Errors wrap their causes, so the order of the checks
 // matters. The API uses the same order to choose a status code.
 func resultOf(err error) int {
 	if err == nil {
@@ -89,7 +89,7 @@ func (o *Observer) looked(ctx context.Context, name string, start stopwatch, too
 	return span
 }
 
-// An upload is a request's body on its way to the store. It remembers read errors, so that they are blamed on the
+// upload wraps the request body of a write. It remembers read errors, so that they are blamed on the
 // client rather than the node. For an unsampled write, this wrapper is the observer's only allocation.
 type upload struct {
 	from io.Reader
@@ -143,7 +143,7 @@ func (d *download) Close() error {
 	return err
 }
 
-// follow ends the span of a read when its body is closed, or at once if there is no body. The caller must use the
+// follow wraps body so that closing it ends span. If body is nil, follow ends span immediately. The caller must use the
 // returned body.
 func follow(span telemetry.Span, body io.ReadSeekCloser, result int, err error) io.ReadSeekCloser {
 	if !span.Recording() {

@@ -19,7 +19,7 @@ func (f *families) http() []telemetry.Metric {
 		{
 			Name: "http_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Routes, Methods, CodeClasses}, Essential: true, Fold: foldDuration,
 			Buckets: telemetry.Durations(), Late: lateDuration, Into: &f.HTTPDuration,
-			Help: "Time from the request's header to the last byte of its answer.",
+			Help: "Time from receiving the request header to sending the last byte of the response.",
 			Use:  "Watch p50, p99 and p99.9 by route and method. Exemplars link to traces.",
 		},
 		{
@@ -34,13 +34,13 @@ func (f *families) http() []telemetry.Metric {
 		},
 		{
 			Name: "http_response_body_bytes", Unit: "bytes", Labels: bodies, Buckets: sizes(), Into: &f.HTTPResponseBytes,
-			Help: "Bytes sent of each non-empty response body.",
+			Help: "Bytes sent per non-empty response body.",
 			Use:  "The rate of the sum is the outgoing bandwidth.",
 		},
 		{
 			Name: "http_requests_rejected_total", Unit: "requests", Labels: []telemetry.Label{Rejections}, Into: &f.HTTPRejected,
 			Help: "Requests that were refused before any work was done for them.",
-			Use:  "overload: slow the clients down, or use faster machines. bad_key, bad_request, too_large: a client sends invalid requests. unauthorized: a client has no valid token. forbidden: the token does not allow the request.",
+			Use:  "If the reason is 'overload', slow the clients down or use faster machines. 'bad_key', 'bad_request' and 'too_large' mean that a client sends invalid requests. 'unauthorized' means that a client has no valid token. 'forbidden' means that the token does not allow the request.",
 		},
 		{
 			Name: "http_slow_requests_total", Unit: "requests", Labels: []telemetry.Label{Routes}, Into: &f.HTTPSlow,
@@ -54,7 +54,7 @@ func (f *families) http() []telemetry.Metric {
 		},
 		{
 			Name: "http_token_file_refused", Unit: "0 or 1", Into: &f.TokensRefused,
-			Help: "1 while the token file is invalid, so that its last valid version is still in use.",
+			Help: "1 while the token file is invalid; the node keeps using the last valid version.",
 			Use:  "If 1, revoked tokens may still work. The log names the invalid line.",
 		},
 	}
@@ -75,7 +75,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_quorum_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Fold: foldCoordinated, Buckets: telemetry.Durations(), Into: &f.QuorumDuration,
-			Help: "Time from the start of a Paxos phase to the answer that decided it.",
+			Help: "Time from the start of a Paxos phase until enough replicas had answered to decide the phase.",
 			Use:  "The accept phase depends on the replicas' journals. The prepare and look (read) phases depend on the network.",
 		},
 		{
@@ -91,7 +91,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_overloads_total", Unit: "operations", Labels: []telemetry.Label{Overloads}, Into: &f.CoordinatorOverload,
 			Help: "Operations rejected because too many were in progress, or the queue for their key was too long or too slow.",
-			Use:  "'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. 'patience' is always 0.",
+			Use:  "The label value 'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. The count for 'patience' is always 0.",
 		},
 		{
 			Name: "coordinator_late_answers_total", Unit: "answers", Labels: []telemetry.Label{Nodes}, Into: &f.CoordinatorLate,
@@ -101,7 +101,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Into: &f.Forwards,
 			Help: "Operations forwarded to another node, because this node has no copy of the key or the key is contended.",
-			Use:  "'preferred' counts writes of contended keys. A key is contended just after a write, and for 10 s after a write that changed nothing. If 'no_copy' is high, clients can save a hop by asking a node that has a copy.",
+			Use:  "The label value 'preferred' marks writes of contended keys. A key is treated as contended briefly after any write, and for 10 s after a write that changed nothing. If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy.",
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Into: &f.Promises,
@@ -111,11 +111,11 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_takeovers_total", Unit: "turns", Labels: []telemetry.Label{Takeovers}, Into: &f.Takeovers,
 			Help: "Times that another coordinator took over an unfinished operation.",
-			Use:  "'late' and 'lost' mean that the previous coordinator hung or died during the operation. 'unreachable' means that it was down, and this node had not noticed yet.",
+			Use:  "The causes 'late' and 'lost' mean that the previous coordinator hung or died during the operation. 'unreachable' means that it was down, and this node had not noticed yet.",
 		},
 		{
 			Name: "coordinator_hedges_total", Unit: "messages", Into: &f.Hedges,
-			Help: "Messages sent to additional replicas because the nearest majority was late, incomplete or in disagreement.",
+			Help: "Messages sent to additional replicas because the replicas that were asked first answered late, failed or disagreed.",
 			Use:  "A steady rate while no node is down means that a replica is slow.",
 		},
 		{
@@ -160,7 +160,7 @@ func (f *families) register() []telemetry.Metric {
 		},
 		{
 			Name: "register_overwrites_total", Unit: "writes", Into: &f.RegisterOverwrites,
-			Help: "Writes that replaced an unreadable value, because too many copies of the key were damaged.",
+			Help: "Writes that replaced a value that had too many damaged copies to be read.",
 			Use:  "The old value is lost, unless it survives in quarantine/ or in an older copy. Check the disks.",
 		},
 	}
@@ -170,7 +170,7 @@ func (f *families) replica() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "replica_wait_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Buckets: telemetry.Durations(), Into: &f.ReplicaWait,
-			Help: "Time that messages waited while another message for the same key used the disk.",
+			Help: "Time that messages waited for the disk I/O of another message for the same key.",
 			Use:  "High values mean many concurrent requests for the same keys.",
 		},
 		{
@@ -180,12 +180,12 @@ func (f *families) replica() []telemetry.Metric {
 		},
 		{
 			Name: "replica_promises", Unit: "keys", Into: &f.ReplicaPromises,
-			Help: "Keys with state held only in memory.",
-			Use:  "Indicates memory use. An old Paxos promise is dropped from memory once the replica would refuse ballots of that age even without it.",
+			Help: "Keys for which the replica holds in-memory Paxos state, such as a promise.",
+			Use:  "Indicates memory use. The replica refuses all ballots older than a cutoff time, so it can drop the promises from before that time.",
 		},
 		{
 			Name: "replica_proven_tombstones", Unit: "keys", Into: &f.ReplicaProven,
-			Help: "Tombstones that every replica is known to hold, to be removed once they are old enough.",
+			Help: "Tombstones that every replica is known to hold; they are removed once they are old enough.",
 			Use:  "If it grows for minutes, some node's clock is far ahead.",
 		},
 		{
@@ -195,8 +195,8 @@ func (f *families) replica() []telemetry.Metric {
 		},
 		{
 			Name: "replica_fetches_total", Unit: "values", Labels: []telemetry.Label{DoneFailed}, Into: &f.ReplicaFetches,
-			Help: "Attempts to fetch a value from another replica, because the copy here had another version.",
-			Use:  "Rises after outages and together with register_settles_total. error: the replicas that have the value could not deliver it.",
+			Help: "Attempts to fetch a value from another replica, because the local copy did not have the required version.",
+			Use:  "Rises after outages, and when register_settles_total rises. The result 'error' means that the replicas that have the value could not deliver it.",
 		},
 		{
 			Name: "replica_ceiling_raises_total", Unit: "raises", Labels: []telemetry.Label{DoneFailed}, Into: &f.CeilingRaises,
@@ -216,7 +216,7 @@ func (f *families) cluster() []telemetry.Metric {
 		{
 			Name: "cluster_members", Unit: "nodes", Into: &f.ClusterMembers,
 			Help: "Cluster members known to this node.",
-			Use:  "Should be the same on all nodes. Discovery may list fewer nodes.",
+			Use:  "Should be the same on all nodes. /_nodes_discovery may list fewer nodes.",
 		},
 		{
 			Name: "cluster_voters", Unit: "nodes", Into: &f.ClusterVoters,
@@ -225,7 +225,7 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_healthy_voters", Unit: "nodes", Essential: true, Into: &f.ClusterHealthyVoters,
-			Help: "Voters that answer this node and know a leader.",
+			Help: "Voters that answer this node and report that etcd has a leader.",
 			Use:  "If it is less than a majority of cluster_voters, start the missing voters. Keys are still served.",
 		},
 		{
@@ -235,12 +235,12 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "cluster_has_leader", Unit: "0 or 1", Essential: true, Into: &f.ClusterHasLeader,
-			Help: "1 while some voter that answers this node knows a leader.",
+			Help: "1 while at least one reachable voter reports that etcd has a leader.",
 			Use:  "If it stays 0 for more than a few seconds, the voters have no majority. Keys are still served, but the cluster cannot be changed.",
 		},
 		{
 			Name: "cluster_connected", Unit: "0 or 1", Essential: true, Into: &f.ClusterConnected,
-			Help: "1 while this node has read the cluster's state from etcd and watches it for changes.",
+			Help: "1 if this node has loaded the cluster state from etcd and is watching for changes.",
 			Use:  "If 0, the node uses the last cluster state that it saw. /_cluster_status and the log give the cause.",
 		},
 		{
@@ -280,13 +280,13 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_size_partitions", Unit: "partitions", Into: &f.RingSize,
-			Help: "Partitions of the whole ring, as this node knows it.",
+			Help: "Total number of partitions in this node's ring table.",
 			Use:  "Divide ring_impaired_partitions by this number to get the share of keys that are degraded or unavailable.",
 		},
 		{
 			Name: "ring_partitions", Unit: "partitions", Labels: []telemetry.Label{Roles}, Essential: true, Into: &f.RingPartitions,
 			Help: "Partitions that this node holds, as primary (first in preference order) or as another replica.",
-			Use:  "The primaries of all nodes add up to -partitions. Each node's share depends on its -weight.",
+			Use:  "Summed over all nodes, the number of primary partitions equals -partitions. Each node's share depends on its -weight.",
 		},
 		{
 			Name: "ring_expected_partitions", Unit: "partitions", Labels: []telemetry.Label{Roles}, Into: &f.RingExpected,
@@ -295,8 +295,8 @@ func (f *families) cluster() []telemetry.Metric {
 		},
 		{
 			Name: "ring_impaired_partitions", Unit: "partitions", Labels: []telemetry.Label{Impairments}, Essential: true, Into: &f.RingImpaired,
-			Help: "Partitions of the whole ring with replicas that this node sees as down; degraded ones still have a majority, unavailable ones do not.",
-			Use:  "unavailable: their keys cannot be read or written, so start the nodes that are down; degraded: one more failure may cost the majority.",
+			Help: "Partitions, cluster-wide, with a replica that this node sees as down; the state is 'degraded' if a majority is still up, and 'unavailable' otherwise.",
+			Use:  "Keys in unavailable partitions cannot be read or written, so start the nodes that are down. A degraded partition may become unavailable if one more node fails.",
 		},
 	}
 }
@@ -316,7 +316,7 @@ func (f *families) rebalance() []telemetry.Metric {
 		{
 			Name: "ring_moves_total", Unit: "moves", Labels: []telemetry.Label{MoveResults}, Into: &f.RingMoves,
 			Help: "Partition moves that have ended, as seen by this node.",
-			Use:  "If taken_back rises, moves are being rolled back because their target nodes go down.",
+			Use:  "If the count for 'taken_back' rises, moves are being rolled back because their target nodes go down.",
 		},
 		{
 			Name: "ring_oldest_move_seconds", Unit: "seconds", Essential: true, Into: &f.RingOldestMove,
@@ -325,7 +325,7 @@ func (f *families) rebalance() []telemetry.Metric {
 		},
 		{
 			Name: "ring_moves_expected_seconds", Unit: "seconds", Into: &f.RingMovesEnd,
-			Help: "Estimated time until all partitions are in place; 0 if they are, or if there is no estimate.",
+			Help: "Estimated time until all partitions are on their target nodes; 0 if nothing has to move or there is no estimate.",
 			Use:  "Shows how soon a draining node can be stopped.",
 		},
 		{

@@ -10,7 +10,7 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_up", Unit: "0 or 1", Labels: peer, Essential: true, Into: &f.PeerUp,
 			Help: "1 while the peer answers this node's heartbeats.",
-			Use:  "If all nodes report 0 for a peer, it is down. If only one node does, check the network between that node and the peer.",
+			Use:  "If all nodes report 0 for a peer, that peer is down. If only one node does, check the network between that node and the peer.",
 		},
 		{
 			Name: "peer_round_trip_seconds", Unit: "seconds", Labels: peer, Into: &f.PeerRoundTrip,
@@ -34,8 +34,8 @@ func (f *families) peer() []telemetry.Metric {
 		},
 		{
 			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.Durations(), Into: &f.PeerDuration,
-			Help: "Time from a request to another node until its answer; for a read, until the first byte.",
-			Use:  "Accept requests depend on the peers' journals; look (read) and prepare requests depend on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
+			Help: "Time that another node took to answer a request; a read is timed to its first byte.",
+			Use:  "The latency of 'accept' depends on the peers' journals. The latency of 'look' (read) and 'prepare' depends on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
 		},
 		{
 			Name: "peer_messages_total", Unit: "messages", Labels: []telemetry.Label{Messages, Directions}, Into: &f.PeerMessages,
@@ -55,16 +55,16 @@ func (f *families) peer() []telemetry.Metric {
 		{
 			Name: "peer_refusals_total", Unit: "refusals", Labels: []telemetry.Label{Refusals}, Into: &f.PeerRefusals,
 			Help: "Connections, streams and frames that were refused.",
-			Use:  "The reasons 'cluster', 'node' and 'addressee' point to a wrong address. 'stale' means that a node runs from an older copy of its directory. 'version' means that an upgrade got stuck. 'garbage' means that another program connects to the peer port.",
+			Use:  "The reasons 'cluster', 'node' and 'addressee' point to a wrong address. 'stale' means that a node runs from an outdated copy of its data directory. 'version' means that an upgrade got stuck. 'garbage' means that another program connects to the peer port.",
 		},
 		{
 			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{Downs}, Into: &f.PeerDowns,
-			Help: "Times that another node went down, as seen from here.",
-			Use:  "silent: the peer or the network hangs. broken: the connection broke, usually because the peer's process ended. stopped: the peer announced its shutdown.",
+			Help: "Times that this node saw a peer go down.",
+			Use:  "The reason 'silent' means that the peer or the network hangs. 'broken' means that the connection broke, usually because the peer's process ended. 'stopped' means that the peer announced its shutdown.",
 		},
 		{
 			Name: "peer_overloads_total", Unit: "messages", Into: &f.PeerOverloads,
-			Help: "Messages that were refused because too many were pending to or from one peer.",
+			Help: "Incoming and outgoing messages that were refused because a per-peer limit on pending messages was reached.",
 			Use:  "Rises when a node cannot keep up with its peers' requests.",
 		},
 	}

@@ -14,7 +14,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_hints_dropped_total", Unit: "keys", Into: &f.HintsDropped,
-			Help: "Hints that were dropped for lack of room; comparing digests finds these keys instead.",
+			Help: "Hints that were dropped for lack of room; repair finds the affected keys later by comparing digests.",
 			Use:  "Rises when a node misses too many writes, for example in a long outage. That node will take longer to catch up.",
 		},
 		{
@@ -45,16 +45,16 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_partitions_compared_total", Unit: "partitions", Labels: []telemetry.Label{RepairPartitions}, Into: &f.RepairPartitions,
 			Help: "Partitions whose digests were compared with another node's.",
-			Use:  "divergent: the digests differed in two comparisons, one second apart.",
+			Use:  "The result 'divergent' means that the digests differed in two comparisons, one second apart.",
 		},
 		{
 			Name: "repair_listed_entries_total", Unit: "entries", Into: &f.RepairListed,
-			Help: "Entries that other nodes listed because digests differed.",
+			Help: "Per-key entries fetched from peers to find out which keys caused a digest mismatch.",
 			Use:  "Does not rise while the copies agree.",
 		},
 		{
 			Name: "repair_differing_partitions", Unit: "partitions", Labels: peer, Essential: true, Into: &f.RepairDiffering,
-			Help: "Partitions whose copies differed from the other node's when they were last compared.",
+			Help: "Partitions that differed between this node and the peer in the last comparison.",
 			Use:  "If it stays above 0 long after an outage, repair is not making progress.",
 		},
 		{
@@ -64,7 +64,7 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_tombstones_proven_total", Unit: "keys", Labels: []telemetry.Label{DoneFailed}, Into: &f.TombstonesProven,
-			Help: "Tombstones found on every replica, and so safe to purge; the result 'error' means that some replicas were not notified yet.",
+			Help: "Tombstones that are safe to purge because every replica holds them; the result 'error' means that some replicas have not yet been notified of this.",
 			Use:  "Lags behind deletes by a minute or more. It slows down while copies are being repaired, and stops while a node is down.",
 		},
 		{
@@ -75,7 +75,7 @@ func (f *families) repair() []telemetry.Metric {
 		{
 			Name: "repair_blocked_keys", Unit: "keys", Labels: []telemetry.Label{RepairObstacles}, Essential: true, Into: &f.RepairBlockedKeys,
 			Help: "Keys whose damaged copy cannot be repaired now, because other replicas are also damaged or do not answer.",
-			Use:  "Requests for these keys most likely fail with 503. silent: start the nodes that the log names. damaged: overwrite the keys; see the runbook.",
+			Use:  "Requests for these keys most likely fail with 503. If the cause is 'silent', start the nodes named in the log. If the cause is 'damaged', overwrite the keys; see the runbook.",
 		},
 		{
 			Name: "repair_catching_up", Unit: "0 or 1", Into: &f.RepairCatching,
@@ -84,8 +84,8 @@ func (f *families) repair() []telemetry.Metric {
 		},
 		{
 			Name: "repair_speed_ratio", Unit: "ratio", Into: &f.RepairSpeed,
-			Help: "How fast repair may copy while clients are served, as a multiple of 90 keys or 4 MiB a second.",
-			Use:  "Ranges from 1 to 8, and grows while the clients' p99 latency stays near normal. If it stays 1 during a long repair, either repair already slows clients down, or there are too few requests to measure.",
+			Help: "Rate limit of repair while clients are being served, as a multiple of the base rate (90 keys or 4 MiB per second).",
+			Use:  "Ranges from 1 to 8, and grows while the clients' p99 latency stays near normal. If it stays 1 during a long repair, either repair already slows clients down, or there are too few requests to measure the latency.",
 		},
 	}
 }

@@ -15,22 +15,22 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.Durations(), Into: &f.StoreDuration,
-			Help: "Duration of a store call; a put is timed until it is durable, a read until its first byte.",
+			Help: "Duration of a store call; a put is timed until it is durable, and a read is timed to its first byte.",
 			Use:  "Put latency depends on journal_sync_duration_seconds. Read latency depends on the page cache.",
 		},
 		{
 			Name: "store_keys", Unit: "keys", Essential: true, Into: &f.StoreKeys,
-			Help: "Keys that have a value here.",
+			Help: "Keys that have a value on this node.",
 			Use:  "Use it with disk_free_inodes to plan capacity.",
 		},
 		{
 			Name: "store_tombstones", Unit: "keys", Into: &f.StoreTombstones,
-			Help: "Deleted keys whose tombstone is still kept here.",
+			Help: "Deleted keys whose tombstone is still kept on this node.",
 			Use:  "Each tombstone uses an inode. It can be removed only when every replica is known to hold it.",
 		},
 		{
 			Name: "store_value_bytes", Unit: "bytes", Essential: true, Into: &f.StoreValueBytes,
-			Help: "Sum of the lengths of all values here.",
+			Help: "Total size of all values on this node.",
 			Use:  "Compare with the used part of disk_size_bytes to see the storage overhead.",
 		},
 		{
@@ -50,7 +50,7 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_staging_files", Unit: "files", Into: &f.StagingFiles,
-			Help: "Large values that are being uploaded, or wait for their write to be decided.",
+			Help: "Large values in staging: either the upload is in progress, or the outcome of the write is still open.",
 			Use:  "High values point to slow uploads.",
 		},
 		{
@@ -60,8 +60,8 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_damaged_files", Unit: "files", Essential: true, Into: &f.StoreDamaged,
-			Help: "Copies here that are known to be damaged and wait for repair.",
-			Use:  "Above 0, the disk is failing or files were tampered with. The log names the files, and they are kept in quarantine/.",
+			Help: "Local copies that are known to be damaged and are awaiting repair.",
+			Use:  "A value above 0 means that the disk is failing or files were tampered with. The log names the files, and they are kept in quarantine/.",
 		},
 		{
 			Name: "store_damages_total", Unit: "files", Labels: []telemetry.Label{DetectedBy}, Into: &f.StoreDamages,
@@ -71,12 +71,12 @@ func (f *families) store() []telemetry.Metric {
 		{
 			Name: "store_suspect_leaves", Unit: "leaves", Into: &f.StoreSuspects,
 			Help: "Leaves (parts of a partition) whose files do not match their digest, because files vanished or reverted to older versions.",
-			Use:  "Above 0, something other than the node has changed the data directory. It returns to 0 once repair has fetched the keys from other nodes.",
+			Use:  "A value above 0 means that something other than the node has changed the data directory. The value returns to 0 once repair has fetched the keys from other nodes.",
 		},
 		{
 			Name: "store_scrub_files_total", Unit: "files", Labels: []telemetry.Label{DoneFailed}, Into: &f.ScrubFiles,
 			Help: "Key files that the scrub (a background check) has read, by whether they were intact.",
-			Use:  "error: the log names the files; check the disk.",
+			Use:  "If the result is 'error', check the disk. The log names the affected files.",
 		},
 		{
 			Name: "store_scrub_bytes_total", Unit: "bytes", Into: &f.ScrubBytes,
@@ -90,13 +90,13 @@ func (f *families) store() []telemetry.Metric {
 		},
 		{
 			Name: "store_scrub_strays_total", Unit: "files", Into: &f.ScrubStrays,
-			Help: "Files that the scrub found among the key files, and that belong to no key.",
-			Use:  "The log names them; they are left alone.",
+			Help: "Stray files that the scrub found among the key files; a stray file belongs to no key.",
+			Use:  "The log names these files. The node does not touch them.",
 		},
 		{
 			Name: "store_scrub_passes_total", Unit: "passes", Labels: []telemetry.Label{DoneFailed}, Into: &f.ScrubPasses,
 			Help: "Completed scrub passes, and errors that interrupted a pass.",
-			Use:  "error: the log says why.",
+			Use:  "If the result is 'error', see the log for the cause.",
 		},
 		{
 			Name: "store_scrub_progress_ratio", Unit: "ratio", Into: &f.ScrubProgress,
@@ -245,7 +245,7 @@ func (f *families) disk() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
 			Name: "disk_size_bytes", Unit: "bytes", Essential: true, Into: &f.DiskSize,
-			Help: "Size of the file system under the data directory.",
+			Help: "Size of the file system that holds the data directory.",
 			Use:  "Divide disk_free_bytes by this number to get the free share.",
 		},
 		{
@@ -260,7 +260,7 @@ func (f *families) disk() []telemetry.Metric {
 		},
 		{
 			Name: "disk_inodes", Unit: "inodes", Into: &f.DiskInodes,
-			Help: "Inodes of the file system; 0 where it does not count them.",
+			Help: "Total number of inodes; 0 if the file system does not report it.",
 			Use:  "Every key uses one inode.",
 		},
 		{
@@ -270,7 +270,7 @@ func (f *families) disk() []telemetry.Metric {
 		},
 		{
 			Name: "disk_reserve_inodes", Unit: "inodes", Into: &f.DiskReserveInodes,
-			Help: "Free inodes below which writes are refused with 507.",
+			Help: "Minimum number of free inodes; with fewer, writes are refused with 507.",
 			Use:  "Subtract it from disk_free_inodes to get the inodes left for writes.",
 		},
 		{

@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Status holds the functions that a scrape calls to read the state of a node's parts. Nil functions are skipped.
+// Status holds the functions that a scrape calls to read the state of a node's components. Nil functions are skipped.
 type Status struct {
 	Store       func() store.Status
 	Replica     func() replica.Status
@@ -61,7 +61,7 @@ func (o *Observer) Scrape(parts Status) {
 	}
 	if read := parts.Cluster; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.ofCluster(s, read()) })
-		m.Include(telemetry.OfEtcd(prometheus.DefaultGatherer)) // etcd's code registers its metrics there
+		m.Include(telemetry.OfEtcd(prometheus.DefaultGatherer)) // etcd's code uses the default Prometheus registry
 	}
 	if read := parts.Rebalancer; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {

@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// Store wraps this node's store. Calls are counted, timed and traced with a span `store ...`.
+// Store returns a wrapper around next that counts, times and traces calls. Spans are named "store <operation>".
 func (o *Observer) Store(next replica.Store) replica.Store {
 	return &disk{o, next}
 }
@@ -117,7 +117,7 @@ func (d *disk) Clear(ctx context.Context, k key.Key) error {
 	return err
 }
 
-// Ceiling only reads memory, so it is not observed.
+// Ceiling only reads memory, so it is not instrumented.
 func (d *disk) Ceiling() register.Time { return d.next.Ceiling() }
 
 func (d *disk) RaiseCeiling(ctx context.Context, t register.Time) error {

@@ -39,7 +39,7 @@ func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelo
 	c.deadline, _ = ctx.Deadline()
 	if err = s.enter(c); err == nil {
 		if err = s.box.push(&c.item); err != nil && !s.leave(c) {
-			err = (<-c.done).err // the session ended at the same moment
+			err = (<-c.done).err // the session ended concurrently and failed the call
 		}
 	}
 	if err != nil {
@@ -54,7 +54,7 @@ func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelo
 	case <-ctx.Done():
 	}
 	if !s.leave(c) {
-		r := <-c.done // the result came at the same moment
+		r := <-c.done // the result arrived just as ctx ended
 		return r.answer, !isUnsent(r.err), r.err
 	}
 	if sent = !s.box.withdraw(&c.item); sent {
@@ -89,8 +89,8 @@ func (s *session) number() uint64 {
 	return s.last
 }
 
-// leave unregisters the call. It returns false if it is too late, because a result has been or is about to be sent on
-// c.done.
+// leave unregisters the call. It returns false if the call was already unregistered. In that case, c.done has a result
+// or will soon get one.
 func (s *session) leave(c *call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()

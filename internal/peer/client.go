@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// do runs one operation on the peer. Errors: *DownError, register.ErrOverload, context errors, and the peer's own
-// errors. If the boolean result is false, the peer did not start the operation.
+// do runs one operation on the peer. It may return a *DownError, register.ErrOverload, a context error, or an error
+// sent by the peer. If sent is false, the peer did not start the operation.
 func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	if err := ctx.Err(); err != nil {
 		return nil, false, err
@@ -28,8 +28,8 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 	return answer, true, decodeFault(answer.GetFault())
 }
 
-// Ask returns the peer's answer to one message about k. An error means that there is no answer. Errors: *DownError;
-// register.ErrOverload; context errors; the error of the peer's replica. If a Paxos accept fails and it is certain that
+// Ask sends m to the peer's replica of k and returns the answer. It may instead fail with a *DownError,
+// register.ErrOverload, a context error, or an error from that replica. If a Paxos accept fails and it is certain that
 // the peer will never write the record, the error is wrapped in a *register.NothingError.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
@@ -52,11 +52,11 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 // misread reports an undecodable answer to Events.Refused, and returns err with the peer's ID added.
 func (p *Peer) misread(err error) error {
 	p.peers.refused(&refusal{ReasonMalformed, err.Error()}, p.node.String())
-	return fmt.Errorf("answer of %v: %w", p.node, err)
+	return fmt.Errorf("invalid answer from %v: %w", p.node, err)
 }
 
-// Read returns the peer's own copy and, if the record is Present, its value. The caller closes body, which stays
-// readable after ctx has ended.
+// Read returns the peer's local record of k and, if the record is Present, a reader for the value. The caller must
+// close the reader, which stays readable after ctx has ended.
 func (p *Peer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	return p.copied(ctx, k, wire.Kind_READ)
 }
@@ -106,9 +106,9 @@ func (p *Peer) Unstage(v register.Value) {
 	}
 }
 
-// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. If Report.Sent is
-// false and Report.Err matches register.ErrUnreachable, ErrOverload or ErrStopped, the write is guaranteed not to have
-// started. If Execute itself returns an error, no report arrived: the write may have started, and may still be in
+// Execute delegates a write to the peer, which coordinates it, and returns the coordinator's report. The write is
+// guaranteed not to have started if Report.Sent is false and Report.Err matches register.ErrUnreachable, ErrOverload or
+// ErrStopped. If Execute itself returns an error, no report arrived: the write may have started, and may still be in
 // progress.
 func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
 	answer, sent, err := p.execute(ctx, k, &o)
@@ -116,11 +116,11 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 	case err == nil:
 		return decodeReport(answer.GetReport()), nil
 	case sent:
-		return register.Report{}, fmt.Errorf("coordinate at %v: %w", p.node, err)
+		return register.Report{}, fmt.Errorf("forwarding a write to %v: %w", p.node, err)
 	case ctx.Err() != nil:
 		err = &unbegunError{err}
 	}
-	return register.Report{Err: fmt.Errorf("coordinate at %v: %w", p.node, err)}, nil
+	return register.Report{Err: fmt.Errorf("forwarding a write to %v: %w", p.node, err)}, nil
 }
 
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
@@ -129,7 +129,7 @@ func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire
 	life := p.link.Load().start
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, life)})
 	if err == nil && answer.GetReport() == nil {
-		err = p.misread(broken("an answer without a report"))
+		err = p.misread(broken("the coordinator's report is missing"))
 	}
 	return answer, sent, err
 }

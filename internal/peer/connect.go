@@ -64,7 +64,8 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 	return s, err
 }
 
-// outdated calls Config.Outdated if the peer refused this node for being removed or for having a stale data directory.
+// outdated calls Config.Outdated if the peer refused the connection because this node was removed or its data directory
+// is stale.
 func (p *Peer) outdated(err error) {
 	report := p.peers.config.Outdated
 	switch code := status.Code(err); {
@@ -82,7 +83,7 @@ func (s *session) withHandshake(ctx context.Context, wantStart uint64) context.C
 	return metadata.NewOutgoingContext(ctx, encodeHandshake(s.peer.peers.handshake(s.peer.node, wantStart)))
 }
 
-// checkServer checks the handshake message (Hello) of the node that answered.
+// checkServer checks the handshake message (Hello) that the server sent in its response header.
 func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 	h, err := decodeHandshake(header)
 	if err == nil {
@@ -97,7 +98,8 @@ func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 	return h, err
 }
 
-// run keeps a session up until ctx ends, or until the other node leaves the cluster.
+// run connects to the peer, and reconnects whenever the session ends. It returns when ctx ends or the peer leaves the
+// cluster.
 func (p *Peer) run(ctx context.Context) {
 	defer p.peers.ended(p)
 	pause, limit := retryFirst, attemptFirst

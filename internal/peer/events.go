@@ -41,16 +41,16 @@ const (
 	DownStopped = "stopped" // the peer said that it is stopping
 )
 
-// Events report what happens in this package. A nil func is not called. The funcs are called synchronously, so they
-// must return quickly. No locks are held during the calls.
+// Events holds callbacks that report what happens in this package. Nil callbacks are skipped. Callbacks run
+// synchronously, so they must return quickly. No locks are held during the calls.
 type Events struct {
 	// Message is called for each request or answer. The boolean is true for outgoing messages, and false for incoming
 	// ones.
 	Message func(kind Kind, out bool)
 	// Frame is called with the size of each gRPC message. The boolean is true for outgoing messages.
 	Frame func(out bool, bytes int)
-	// Refused is called when a connection or stream is refused, or a message cannot be decoded. The sender is a node or
-	// a network address, and the text says what is wrong.
+	// Refused is called when a connection or stream is refused, or a message cannot be decoded. The sender argument is
+	// a node ID or a network address, and text describes the problem.
 	Refused func(reason, sender, text string)
 	// Up is called when a session (an established link) with a node starts. It receives the node's start number and how
 	// long the node was down.

@@ -12,16 +12,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A fault is an error encoded for the wire. Errors keep their meaning when sent: errors.Is and errors.As find the
-// errors listed in this file at both ends. Other errors are sent as text only, because their meaning may not apply to
-// the receiving node. An example is register.ErrUnreachable: the peer may fail to reach a third node that this node can
-// reach.
+// A fault is an error encoded for the wire. The errors listed in sentinels and encodePart survive encoding, so
+// errors.Is and errors.As also match them on the receiving node. Other errors are sent as text only, because their
+// meaning may not apply to the receiving node. An example is register.ErrUnreachable: the peer may fail to reach a
+// third node that this node can reach.
 
-// errOtherLife is returned for an operation that was addressed to the server before the server restarted. It matches
-// register.ErrUnreachable at both ends.
-var errOtherLife error = &unbegunError{errors.New("it has been restarted")}
+// errOtherLife is returned if an operation is addressed to an earlier run of the server's process. It matches
+// register.ErrUnreachable on both client and server.
+var errOtherLife error = &unbegunError{errors.New("the target node has been restarted")}
 
-// sentinels are the errors that are compared as values.
+// sentinels maps wire codes to the errors that are compared with ==.
 var sentinels = [...]struct {
 	code wire.Fault_Code
 	err  error
@@ -104,7 +104,7 @@ func hasCode(causes []*wire.Fault) bool {
 	return false
 }
 
-// shortened returns at most faultText bytes of s, as valid UTF-8, which protobuf requires.
+// shortened returns s truncated to faultText bytes. It replaces invalid UTF-8, which protobuf would reject.
 func shortened(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), faultText)], "?")
 }
@@ -178,12 +178,12 @@ type DownError struct {
 }
 
 func (e *DownError) Error() string {
-	return fmt.Sprintf("%v is down for %v: %v", e.Node, time.Since(e.Since).Round(time.Millisecond), e.Cause)
+	return fmt.Sprintf("%v has been down for %v: %v", e.Node, time.Since(e.Since).Round(time.Millisecond), e.Cause)
 }
 
 func (e *DownError) Unwrap() error { return e.Cause }
 
-// Is makes a request that was not sent match register.ErrUnreachable.
+// Is makes e match register.ErrUnreachable if the request was not sent.
 func (e *DownError) Is(target error) bool { return e.Unsent && target == register.ErrUnreachable }
 
 // An unbegunError wraps the error of an operation that is guaranteed not to have started at the other node.

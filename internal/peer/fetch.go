@@ -59,7 +59,7 @@ type fetched struct {
 	flows   bool   // the peer was asked to stream from the current offset
 	number  uint32 // sequence number of the latest request; pieces for earlier requests are dropped
 	rest    []byte // unread part of the last piece
-	err     error  // first error from Read; all later calls return it too
+	err     error  // first error from Read; later Reads return the same error
 	closed  bool
 }
 
@@ -100,7 +100,7 @@ func (f *fetched) Read(b []byte) (int, error) {
 	}
 	for len(f.rest) == 0 {
 		if err := f.next(); err != nil {
-			f.err = fmt.Errorf("value from %v, at byte %d of %d: %w", f.session.peer.node, f.at, f.length, err)
+			f.err = fmt.Errorf("reading a value from %v, at byte %d of %d: %w", f.session.peer.node, f.at, f.length, err)
 			return 0, f.err
 		}
 	}
@@ -110,7 +110,7 @@ func (f *fetched) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-var errShut = errors.New("the value was closed")
+var errShut = errors.New("the value's reader is closed")
 
 // next waits for the next piece. If necessary, it first asks the peer to stream from the current offset.
 func (f *fetched) next() error {
@@ -136,7 +136,7 @@ func (f *fetched) next() error {
 		case len(f.rest) == 0:
 			return io.ErrUnexpectedEOF
 		case int64(len(f.rest)) > f.length-f.at:
-			return f.session.peer.misread(broken("more bytes than the value has"))
+			return f.session.peer.misread(broken("the received data exceeds the value's length"))
 		}
 		return nil
 	})
@@ -207,7 +207,7 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 }
 
 // A valueSender sends a value to another node. It has no timeout, because the receiving node decides how long to wait
-// for a slow reader. The stream ends when the other node closes the value. If that node hangs, its connection times
+// for a slow reader. The stream ends when the other node closes its reader. If that node hangs, its connection times
 // out, which also ends the stream.
 type valueSender struct {
 	*server

@@ -17,13 +17,13 @@ import (
 const (
 	ReasonGarbage   = "garbage"   // the client does not speak HTTP/2
 	ReasonMalformed = "malformed" // the handshake message (Hello) is missing, or a message cannot be decoded
-	ReasonOversized = "oversized" // a frame above the limit
-	ReasonVersion   = "version"   // another version of the wire protocol
-	ReasonCluster   = "cluster"   // a node of another cluster
-	ReasonNode      = "node"      // a node that is not known, or that claims this node's number
-	ReasonAddressee = "addressee" // meant for another node
-	ReasonLife      = "life"      // meant for another life (process run) of this node
-	ReasonStale     = "stale"     // the sender's life or data directory is older than one seen before
+	ReasonOversized = "oversized" // a frame exceeds frameMax
+	ReasonVersion   = "version"   // the sender uses a different version of the wire protocol
+	ReasonCluster   = "cluster"   // the sender belongs to another cluster
+	ReasonNode      = "node"      // the sender is unknown, or uses this node's ID
+	ReasonAddressee = "addressee" // the connection reached the wrong node
+	ReasonLife      = "life"      // the stream is addressed to another run of this node's process
+	ReasonStale     = "stale"     // the sender's start number or data directory is out of date
 )
 
 // reasonExpelled means that the sender was removed from the cluster. Events.Refused reports it as ReasonNode.
@@ -94,16 +94,16 @@ func (p *Peers) identify(h *wire.Hello) error {
 	_, member := p.config.Address(node)
 	switch {
 	case h.GetVersion() != Version:
-		return &refusal{ReasonVersion, fmt.Sprintf("it speaks version %d of the wire protocol, but %v speaks %d", h.GetVersion(), p.config.Node, Version)}
+		return &refusal{ReasonVersion, fmt.Sprintf("the sender speaks version %d of the wire protocol, but %v speaks %d", h.GetVersion(), p.config.Node, Version)}
 	case h.GetCluster() != p.config.Cluster:
 		if ring.NodeID(h.GetTo()) == p.config.Node && p.config.Mistaken != nil {
 			p.config.Mistaken(h.GetName())
 		}
-		return &refusal{ReasonCluster, fmt.Sprintf("it belongs to cluster %s, but %v belongs to %s", clipped(h.GetCluster()), p.config.Node, p.config.Cluster)}
+		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", clipped(h.GetCluster()), p.config.Node, p.config.Cluster)}
 	case !member && p.config.Expelled != nil && p.config.Expelled(node):
 		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", node)}
 	case node == p.config.Node || !member && (p.config.Left == nil || !p.config.Left(node)):
-		return &refusal{ReasonNode, fmt.Sprintf("%v is not known to %v as another member", node, p.config.Node)}
+		return &refusal{ReasonNode, fmt.Sprintf("%v does not recognize %v as one of its peers", p.config.Node, node)}
 	}
 	return nil
 }
@@ -123,7 +123,7 @@ func (p *Peers) admit(h *wire.Hello) error {
 	why, to := p.judge(h, known), p.peers[node]
 	p.mu.Unlock()
 	if why != "" {
-		return &refusal{ReasonStale, fmt.Sprintf("the directory of %s is an older copy, or a second process runs from a copy of it: %s", h.GetName(), why)}
+		return &refusal{ReasonStale, fmt.Sprintf("the data directory of %s is an older copy, or a second process is using a copy of that directory: %s", h.GetName(), why)}
 	}
 	if to != nil {
 		to.outlived(h.GetStart())
@@ -131,13 +131,14 @@ func (p *Peers) admit(h *wire.Hello) error {
 	return nil
 }
 
-// addressed checks that a caller's Hello is meant for this life of this node.
+// addressed checks that a caller's Hello names this node. If the Hello asks for a start number, that number must equal
+// Config.Start.
 func (p *Peers) addressed(h *wire.Hello) error {
 	if to := ring.NodeID(h.GetTo()); to != p.config.Node {
-		return &refusal{ReasonAddressee, fmt.Sprintf("it is trying to reach %v, but this is %v: its address for that node is wrong", to, p.config.Node)}
+		return &refusal{ReasonAddressee, fmt.Sprintf("the caller has the wrong address for %v: it reached %v instead", to, p.config.Node)}
 	}
 	if life := h.GetToStart(); life != 0 && life != p.config.Start {
-		return &refusal{ReasonLife, fmt.Sprintf("it is trying to reach start %d of %v, but this is start %d", life, p.config.Node, p.config.Start)}
+		return &refusal{ReasonLife, fmt.Sprintf("the caller expects %v to have start number %d, but the actual start number is %d", p.config.Node, life, p.config.Start)}
 	}
 	return nil
 }

@@ -18,12 +18,12 @@ type sentTimes [32]atomic.Int64
 
 // watch sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too long.
 //
-// Each tick adds the elapsed time to the measured silence, but never more than 1.5 times watchTick. Without this cap, a
+// Each tick adds the elapsed time, capped at 1.5*watchTick, to the measured silence. Without this cap, a
 // suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
 //
 // Under load, scheduling delays heartbeats, so watch allows more silence. A heartbeat passes through several goroutines
 // on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that watch
-// measures here, and with the round-trip time of earlier heartbeats.
+// measures on this node, and with the round-trip time of earlier heartbeats.
 func (s *session) watch() {
 	ticker := time.NewTicker(watchTick)
 	defer ticker.Stop()
@@ -40,13 +40,13 @@ func (s *session) watch() {
 			silence = 0
 		}
 		if silence >= downAfter(delay, time.Duration(s.rtt.Load())) {
-			s.end(DownSilent, fmt.Errorf("nothing was received from it for %v", silence.Round(watchTick)))
+			s.end(DownSilent, fmt.Errorf("nothing was received from the peer for %v", silence.Round(watchTick)))
 		}
 		if now.Sub(latestBeat) >= BeatEvery-watchTick/2 {
 			latestBeat = now
 			number++
 			s.sentAt[number%uint64(len(s.sentAt))].Store(now.UnixNano())
-			_ = s.heartbeats.Send(&wire.Beat{Number: number}) // receiveHeartbeats gets the same error from Recv
+			_ = s.heartbeats.Send(&wire.Beat{Number: number}) // receiveHeartbeats handles a broken stream
 		}
 		select {
 		case <-ticker.C:
@@ -59,7 +59,7 @@ func (s *session) watch() {
 	}
 }
 
-// downAfter returns how long a node may be silent before it counts as down, given the scheduling delay and the
+// downAfter returns how long a node may be silent before it is declared down, given the scheduling delay and the
 // round-trip time of heartbeats.
 func downAfter(delay, trip time.Duration) time.Duration {
 	return min(DownAfter+waitsOfBeat*delay+trip, downAtLast)
@@ -105,7 +105,7 @@ func (s *session) state() State {
 	return State{Ready: s.ready.Load(), Epoch: s.epoch.Load(), Name: name}
 }
 
-// state returns this node's state for its peers.
+// state returns the state that this node reports to its peers.
 func (p *Peers) state() *wire.State {
 	s := p.config.Local.State()
 	return &wire.State{Ready: s.Ready, Epoch: s.Epoch, Clock: uint64(s.Clock), Name: s.Name, Mark: p.lsn()}

@@ -13,15 +13,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Package repair uses the requests in this file to compare the copies of two nodes. Digests returns hashes that
-// summarize a node's copies, and List returns one entry per key. If the two nodes disagree about a partition's replica
-// set, the answer has neither digests nor entries.
+// Package repair uses the requests in this file to compare the copies of keys that two nodes hold. Digests returns
+// hashes that summarize a node's copies, and List returns one entry per key. If the two nodes disagree about a
+// partition's replica set, the answer has neither digests nor entries.
 
 // Digests returns digests of the peer's copies.
 func (p *Peer) Digests(ctx context.Context, s inventory.Inquiry) (inventory.Digests, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeInquiry(&s)})
 	if err != nil {
-		return inventory.Digests{}, fmt.Errorf("digests of %v: %w", p.node, err)
+		return inventory.Digests{}, fmt.Errorf("requesting digests from %v: %w", p.node, err)
 	}
 	d, err := decodeDigests(answer.GetDigests())
 	if err != nil {
@@ -30,11 +30,11 @@ func (p *Peer) Digests(ctx context.Context, s inventory.Inquiry) (inventory.Dige
 	return d, nil
 }
 
-// List returns an entry for each of the peer's keys that l selects.
+// List returns one entry for each key on the peer that matches the listing request l.
 func (p *Peer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_LIST, Listing: encodeListing(&l)})
 	if err != nil {
-		return inventory.Entries{}, fmt.Errorf("list at %v: %w", p.node, err)
+		return inventory.Entries{}, fmt.Errorf("listing keys at %v: %w", p.node, err)
 	}
 	e, err := decodeEntries(answer.GetEntries())
 	if err != nil {
@@ -94,7 +94,7 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 		return inventory.Digests{}, broken("the digests are missing or exceed the limit")
 	}
 	if len(w.GetMoves()) > ring.PartitionsMax {
-		return inventory.Digests{}, broken("more moves than there are partitions")
+		return inventory.Digests{}, broken("the answer lists more moves than there are partitions")
 	}
 	d := inventory.Digests{
 		Epoch: w.GetEpoch(), Values: w.GetValues(), Owed: int(min(w.GetOwed(), countMost)),
@@ -107,7 +107,7 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 	return d, nil
 }
 
-// countMost caps the numbers received from other nodes, so that no conversion overflows.
+// countMost caps the numbers received from other nodes, so that type conversions do not overflow.
 const countMost = 1 << 31
 
 func encodeListing(l *inventory.Listing) *wire.Listing {
@@ -116,7 +116,7 @@ func encodeListing(l *inventory.Listing) *wire.Listing {
 
 func decodeListing(w *wire.Listing) (inventory.Listing, error) {
 	if len(w.GetLeaves()) > leavesMax {
-		return inventory.Listing{}, broken("more leaves than a partition has")
+		return inventory.Listing{}, broken("the request lists more leaves than a partition has")
 	}
 	return inventory.Listing{
 		Epoch: w.GetEpoch(), Partition: int(w.GetPartition()), Leaves: places(w.GetLeaves()), Slice: w.GetSlice(), Slices: w.GetSlices(),

@@ -8,11 +8,11 @@ const Version = 1
 // Heartbeats.
 const (
 	BeatEvery = 200 * time.Millisecond // interval between heartbeats
-	DownAfter = 700 * time.Millisecond // silence after which a peer is down, if there is no scheduling delay
+	DownAfter = 700 * time.Millisecond // a peer is declared down after this much silence; load extends the limit
 	watchTick = 50 * time.Millisecond  // interval between checks for silence
 
-	downAtLast  = 3 * time.Second // silence after which a peer is down, whatever the load
-	waitsOfBeat = 10              // how often a heartbeat waits for the scheduler during one round trip
+	downAtLast  = 3 * time.Second // a peer is declared down after this much silence, regardless of load
+	waitsOfBeat = 10              // number of times that a heartbeat waits for the scheduler during one round trip
 )
 
 // Connections.
@@ -23,8 +23,8 @@ const (
 	retryMost      = 200 * time.Millisecond
 	handshakeLimit = 5 * time.Second // timeout for a new client's HTTP/2 handshake
 	drainLimit     = 5 * time.Second // how long a stopping server waits for running operations
-	// answerLimit is both the interval and the timeout of the server's keep-alive pings. The server therefore notices a
-	// dead client host within 2*answerLimit.
+	// answerLimit is both the interval and the timeout of the server's keep-alive pings. If a client's host dies, the
+	// server therefore notices within 2*answerLimit.
 	answerLimit = 5 * time.Second
 )
 
@@ -40,9 +40,9 @@ const (
 	answersBytes    = 8 << 20
 	batchEnvelopes  = 512 // envelopes in one batch
 	batchBytes      = 512 << 10
-	envelopeMax     = 2 << 20         // bytes of one envelope: a ring table, or a value with its metadata
+	envelopeMax     = 2 << 20         // bytes in one envelope; must fit a ring table, or a value with its metadata
 	frameMax        = 4 << 20         // bytes of one message on the wire; larger ones are refused
-	timeoutMost     = 5 * time.Minute // upper bound for the timeout that a caller sends
+	timeoutMost     = 5 * time.Minute // upper bound for the timeout in an incoming request
 	handshakeMax    = 4 << 10
 	nameMax         = 256 // maximum length of another cluster's id when quoted in an error
 	streamWindow    = 256 << 10
@@ -55,7 +55,7 @@ const (
 
 // Limits for long values, each of which is transferred on its own stream.
 const (
-	streamsMax = 512 // long values in transfer from or to one peer
+	streamsMax = 512 // concurrent transfers of long values per peer
 	pieceBytes = 64 << 10
 	stallLimit = 30 * time.Second // timeout for a Stage or Fetch that makes no progress
 )

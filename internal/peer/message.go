@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// These functions convert the types of package register to messages and back. Decoding trusts nothing: whatever a
-// message holds, the result is a value that package register can handle, or errBroken.
+// These functions convert the types of package register to messages and back. The decoders validate their input. They
+// return either errBroken or a value that package register can handle.
 
 var errBroken = errors.New("the envelope is broken")
 
@@ -21,8 +21,8 @@ func stamp(time uint64, node uint32) register.Stamp {
 	return register.Stamp{Time: register.Time(time), Node: ring.NodeID(node)}
 }
 
-// encodeRecord encodes a record with its value. It includes the value's bytes if they are in memory, or else the ID
-// under which they are staged.
+// encodeRecord encodes a record with its value. If the value's bytes are in memory, it includes them. Otherwise it
+// includes their staging ID.
 func encodeRecord(r *register.Record) *wire.Record {
 	return &wire.Record{
 		Fields: r.AppendFields(make([]byte, 0, fieldsGuess)), Inline: r.Value.Inline,
@@ -40,7 +40,7 @@ func decodeRecord(w *wire.Record) (*register.Record, error) {
 	}
 	if w.Inline != nil {
 		if int64(len(w.Inline)) != r.Value.Length {
-			return nil, broken("a value is not as long as its record says")
+			return nil, broken("a value's length differs from the length in its record")
 		}
 		r.Value.Inline = w.Inline
 	}
@@ -93,7 +93,7 @@ func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 		return m, broken("accept and learn messages must carry a record, and other messages must not")
 	}
 	if len(a.GetSources()) > ring.NodesMax {
-		return m, broken("more sources than there can be nodes")
+		return m, broken("a message lists more source nodes than a cluster can have")
 	}
 	for _, node := range a.GetSources() {
 		m.Sources = append(m.Sources, ring.NodeID(node))
@@ -110,7 +110,7 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 	}
 	if a.Record.Kind != register.None || !a.Record.Ballot.IsZero() {
 		record := a.Record
-		// The requesting node only compares ballots. A reader gets the full record later, with the value's bytes.
+		// The sender of such a Look only compares ballots. If it then reads the value, it also gets the full record.
 		if a.Reply == register.Shown && a.Clock == 0 {
 			record.History, record.Metadata = nil, nil
 		}
@@ -155,7 +155,7 @@ func decodeOrder(w *wire.Order) (o register.Order, err error) {
 		return o, err
 	}
 	if r.Kind == register.None {
-		return o, broken("an order that changes nothing")
+		return o, broken("a forwarded write is neither a put nor a delete")
 	}
 	o = register.Order{
 		Entry:  register.Entry{Operation: r.Operation, Last: stamp(w.GetLastTime(), w.GetLastNode()), SentBefore: w.GetTaker()},
@@ -185,7 +185,7 @@ func decodeTags(w *wire.Tags) (t register.Tags, err error) {
 		return t, nil
 	}
 	if len(w.GetTimes()) != len(w.GetNodes()) {
-		return t, broken("a condition has different numbers of version times and version nodes")
+		return t, broken("a precondition's Times and Nodes lists differ in length")
 	}
 	t = register.Tags{Sent: true, Any: w.GetAny()}
 	for i, time := range w.GetTimes() {

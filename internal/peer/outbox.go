@@ -40,8 +40,8 @@ func newOutbox() *outbox { return &outbox{wake: make(chan struct{}, 1)} }
 
 var errTooLong = fmt.Errorf("an envelope of more than %d bytes cannot be sent", envelopeMax)
 
-// push queues an item. A sealed or closed outbox ignores it. Errors: register.ErrOverload if the queue is full,
-// errTooLong.
+// push queues an item. A sealed or closed outbox ignores it. push returns register.ErrOverload if the queue is full,
+// and errTooLong if the envelope exceeds envelopeMax.
 func (o *outbox) push(it *item) error {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {
 		return errTooLong
@@ -58,7 +58,7 @@ func (o *outbox) push(it *item) error {
 	return nil
 }
 
-// force is like push, but ignores the queue's limits. The caller must limit the number of such items itself. An
+// force is like push, but ignores the queue's limits. The caller must limit the number of forced items. An
 // envelope that is too long is replaced with an error answer.
 func (o *outbox) force(it *item) {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {
@@ -160,7 +160,7 @@ func (o *outbox) take() (batch *wire.Batch, open bool) {
 
 // pump sends the queued items, batch after batch. It returns when sending fails, the done channel is closed, or the
 // outbox is closed. It also returns once a sealed outbox is empty. Before it takes a batch, it yields the processor to
-// other goroutines, as they may add items. If no other goroutine can run, yielding costs nothing.
+// other goroutines, so that they can add items to the batch. If no other goroutine can run, yielding costs nothing.
 func (o *outbox) pump(done <-chan struct{}, send func(*wire.Batch) error) error {
 	for {
 		select {

@@ -19,14 +19,14 @@
 //
 // A life is one run of a node's process, and the node's start number counts its lives. A session connects one life of
 // this node to one life of the peer. Each stream begins with a Hello, which names both nodes, the cluster, the version
-// of the wire protocol and the start numbers. A node refuses the stream if any of these is wrong: another cluster, an
-// unknown node, or a start number below one that was seen before. A node whose start number has gone backwards was most
-// likely restored from an old disk image. The handshake ensures that an envelope reaches only the life that it
-// addresses. No envelope is sent twice.
+// of the wire protocol and the start numbers. A node refuses the stream if any of these is wrong. For example, the
+// sender may be unknown, belong to another cluster, or have a lower start number than before. A node whose start number
+// has gone backwards was most likely restored from an old disk image. The handshake ensures that an envelope addressed
+// to one life of a node never reaches another life. No envelope is sent twice.
 //
-// Each node remembers the furthest progress that it has seen of every other node (KnownProgress). Progress consists of
-// the start number, a random name for that life, the journal's log sequence number, and the ring table's epoch. Every
-// batch and every answer to a heartbeat carries the log sequence number. If a node's data directory is behind the
+// For each peer, a node remembers the furthest progress that the peer has reported (KnownProgress). Progress consists
+// of the start number, a random name for that life, the journal's log sequence number, and the ring table's epoch.
+// Every batch and every answer to a heartbeat carries the log sequence number. If a node's data directory is behind the
 // remembered progress, the other nodes refuse the node and tell it why. At startup, a node asks the others what
 // progress they remember for it (Recall). A node answers Recall even while it is starting; it serves other requests
 // only after Begin is called.
@@ -69,8 +69,8 @@ type Local interface {
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	Unstage(v register.Value)
-	// Prompt reports whether Ask can most likely answer m without waiting. If withValue is set, the value must be
-	// readable without waiting, too.
+	// Prompt reports whether Ask is likely to answer m without blocking. If withValue is set, Prompt returns true only
+	// if the value can also be read without blocking.
 	Prompt(k key.Key, m register.Message, withValue bool) bool
 	// Execute coordinates a write that entered the cluster at another node. ctx ends when that node gives up, or when
 	// its connection breaks.
@@ -78,7 +78,7 @@ type Local interface {
 	// Get coordinates a linearizable read.
 	Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	State() State
-	// Table is the node's ring table in its encoded form.
+	// Table returns the node's ring table in its encoded form.
 	Table() []byte
 	// Digests and List describe this node's copies to another node. Each answer fits in an envelope.
 	Digests(ctx context.Context, from ring.NodeID, s inventory.Inquiry) (inventory.Digests, error)
@@ -95,8 +95,8 @@ type Config struct {
 	Life    string          // random name of this life; only tests may leave it empty
 	Past    Progress        // progress of this node's data directory at startup
 	Known   []KnownProgress // result of Peers.Known before the restart
-	Waits   bool            // if set, the server answers only Recall until Begin is called
-	// Address returns a member's peer address. It is called again for each connection to or from that member.
+	Waits   bool            // if set, the server serves only Recall requests before Begin is called
+	// Address returns a member's peer address. It is called for every incoming and outgoing connection.
 	Address func(node ring.NodeID) (hostPort string, known bool)
 	Dial    func(ctx context.Context, address string) (net.Conn, error) // defaults to TCP
 	// Left reports whether node has just left the cluster and may still send requests. May be nil.
@@ -108,8 +108,8 @@ type Config struct {
 	Local   Local
 	LSN     func() uint64 // current log sequence number of the store; may be nil
 	// Heard is called with the state that another node reports. The callback should merge the reported time into this
-	// node's clock. Otherwise a write forwarded by this node could expire on its way to a coordinator whose clock is
-	// ahead. May be nil.
+	// node's clock. Otherwise a coordinator whose clock is ahead could treat a write forwarded by this node as expired.
+	// May be nil.
 	Heard func(State)
 	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
@@ -143,7 +143,7 @@ type Peers struct {
 	closed         bool
 }
 
-// New makes the peers of a node. It opens no connections: Peers.To connects to each node on first use.
+// New returns the Peers for this node. It opens no connections: Peers.To connects to each node on first use.
 func New(c Config) *Peers {
 	p := &Peers{
 		config: c, stall: stallLimit, drain: drainLimit, draining: make(chan struct{}), begun: make(chan struct{}),
@@ -168,8 +168,8 @@ func (p *Peers) lsn() uint64 {
 	return p.config.LSN()
 }
 
-// To returns the client for another node, or nil if node is this node or not a known member. From the first call on, a
-// connection to that node is kept up until Close.
+// To returns the client for another node, or nil if node is this node or not a known member. The first call for a node
+// starts a loop that stays connected to that node until Close.
 func (p *Peers) To(node ring.NodeID) *Peer {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -204,7 +204,7 @@ func (p *Peers) ended(of *Peer) {
 var (
 	errNotYet   = errors.New("not connected yet")
 	errClosed   = errors.New("this node is stopping")
-	errNoMember = errors.New("it is not a member any more")
+	errNoMember = errors.New("the peer is not a member any more")
 )
 
 // Close ends all connections that this node has made. Pending operations fail.
@@ -284,20 +284,20 @@ func (p *Peer) Node() ring.NodeID { return p.node }
 // Up reports whether there is a session with the peer.
 func (p *Peer) Up() bool { return p.link.Load().session != nil }
 
-// Ready reports whether the peer is up and last said that it takes requests.
+// Ready reports whether the peer is up and, according to its latest State, accepts requests.
 func (p *Peer) Ready() bool {
 	s := p.link.Load().session
 	return s != nil && s.state().Ready
 }
 
-// KeepsLineage reports whether the peer is up and keeps a register.Lineage, which remembers chosen states that have
-// dropped out of the records' histories.
+// KeepsLineage reports whether the peer is up and keeps a register.Lineage. A Lineage remembers a key's earlier chosen
+// states after they have been dropped from Record.History.
 func (p *Peer) KeepsLineage() bool {
 	s := p.link.Load().session
 	return s != nil && s.handshake.GetLineage()
 }
 
-// down is the error of an operation that was not sent because there is no session.
+// down returns the error for an operation that was not sent because there is no session.
 func (st *linkState) down(node ring.NodeID) *DownError {
 	return &DownError{Node: node, Since: st.since, Cause: st.cause, Unsent: true}
 }

@@ -18,10 +18,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A Progress tells how up to date a node's data directory is.
+// A Progress tells how up to date a node's data directory is. A life is one run of the node's process. The start number
+// counts the lives.
 type Progress struct {
-	Start uint64 `json:"start"` // start number of the last life (process run) that served from this directory
-	Life  string `json:"life"`  // random name of that life; empty if the node was running an older release
+	Start uint64 `json:"start"` // start number of the last life that served from this directory
+	Life  string `json:"life"`  // random ID of that life; empty if the node was running an older release
 	LSN   uint64 `json:"mark"`  // log sequence number of the store: it only grows
 	Epoch uint64 `json:"epoch"` // epoch of the ring table in the directory
 }
@@ -39,9 +40,9 @@ type KnownProgress struct {
 func (h KnownProgress) Beyond(p Progress) string {
 	switch {
 	case h.Start > p.Start:
-		return fmt.Sprintf("it was last used by start %d of the node, but the later start %d was already seen", p.Start, h.Start)
+		return fmt.Sprintf("the directory was last used with start number %d, but start %d was already seen", p.Start, h.Start)
 	case h.Start == p.Start && h.Life != p.Life && h.Life != "" && p.Life != "":
-		return fmt.Sprintf("start %d was already seen, but it ran from another copy of the directory", h.Start)
+		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", h.Start)
 	case h.LSN > p.LSN:
 		return fmt.Sprintf("its journal ends at %#x, but the later position %#x was already seen", p.LSN, h.LSN)
 	case h.Epoch > p.Epoch:
@@ -50,9 +51,9 @@ func (h KnownProgress) Beyond(p Progress) string {
 	return ""
 }
 
-// h.and(o) merges two progress reports about the same node. Normally the later life wins. But if the LSN went backwards
-// between the two lives, the later life must have run from an old copy of the directory. In that case the earlier
-// life's progress is kept.
+// The method "and" merges two progress reports about the same node. Normally the later life wins. But if the LSN went
+// backwards between the two lives, the later life must have run from an old copy of the directory. In that case the
+// earlier life's progress is kept.
 func (h KnownProgress) and(o KnownProgress) KnownProgress {
 	first, then := h, o
 	if o.Start < h.Start {
@@ -102,15 +103,15 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 
 // judge checks that the handshake h comes from the sender's newest life, and not from an old copy of its directory. If
 // so, judge records that life and returns "". Otherwise it returns the reason for refusal. knownStart is the sender's
-// start number according to Config.Started. The caller holds mu.
+// highest known start number, from Config.Started. The caller holds mu.
 func (p *Peers) judge(h *wire.Hello, knownStart uint64) (why string) {
 	past := h.GetPast()
 	was := p.progress[ring.NodeID(h.GetNode())]
 	switch {
 	case h.GetStart() < max(was.Start, knownStart):
-		return fmt.Sprintf("it has start number %d, but the later start %d was already seen", h.GetStart(), max(was.Start, knownStart))
+		return fmt.Sprintf("the process has start number %d, but start %d was already seen", h.GetStart(), max(was.Start, knownStart))
 	case h.GetStart() == was.Start && h.GetLife() != was.Life && h.GetLife() != "" && was.Life != "":
-		return fmt.Sprintf("start %d was already seen, but it ran from another copy of the directory", was.Start)
+		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", was.Start)
 	case h.GetStart() == was.Start:
 		return ""
 	case past != nil:
@@ -124,15 +125,15 @@ func (p *Peers) judge(h *wire.Hello, knownStart uint64) (why string) {
 	return ""
 }
 
-// ErrForeign means that the node that answers belongs to another cluster.
+// ErrForeign means that the remote node belongs to another cluster.
 var ErrForeign = errors.New("it belongs to another cluster")
 
 // ErrExpelled means that this node was removed from the cluster, or replaced.
 var ErrExpelled = errors.New("this node is no longer a member")
 
 // Recall asks the node at address what it knows about the progress of other nodes. Neither node needs to have called
-// Begin. If the other node's release does not track progress, the result is empty. Errors: ErrForeign, ErrExpelled; any
-// other error means that there was no answer.
+// Begin. If the other node's release does not track progress, the result is empty. A rejected request returns
+// ErrForeign or ErrExpelled. Treat any other error as no answer.
 func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([]KnownProgress, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, p.dialOptions()...)
 	if err != nil {

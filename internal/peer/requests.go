@@ -30,8 +30,8 @@ type requestStream struct {
 	cause   error         // why the server ends the stream
 }
 
-// Talk serves the caller's operations until the caller closes the stream. If this node stops, Talk refuses new
-// operations and tells the caller, which then closes the stream.
+// Talk serves the operations of a remote node (the caller) until that node closes the stream. When this node begins to
+// shut down, Talk refuses new operations and notifies the caller. The caller then closes the stream.
 func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) error {
 	t := &requestStream{
 		server: s, from: caller(stream.Context()), stream: stream, box: newOutbox(),
@@ -46,7 +46,7 @@ func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) e
 	err := t.serve()
 	t.stop()
 	if err != nil {
-		cancel() // a caller that has gone needs no answers
+		cancel() // the stream has failed, so abort the running operations
 		t.box.close()
 	}
 	t.works.Wait()
@@ -137,7 +137,7 @@ func (t *requestStream) receive() error {
 			t.peers.recordProgress(ring.NodeID(t.from.GetNode()), lsn, 0)
 		}
 		if n := len(batch.GetEnvelopes()); n > batchEnvelopes {
-			return &refusal{ReasonMalformed, fmt.Sprintf("a batch of %d envelopes; at most %d are allowed", n, batchEnvelopes)}
+			return &refusal{ReasonMalformed, fmt.Sprintf("the batch has %d envelopes; at most %d are allowed", n, batchEnvelopes)}
 		}
 		for _, e := range batch.GetEnvelopes() {
 			t.begin(e)
@@ -205,7 +205,7 @@ func (t *requestStream) traced(e *wire.Envelope) context.Context {
 	return t.peers.extract(t.ctx, e.GetTraceparent())
 }
 
-// admit returns why new operations are refused, or nil.
+// admit returns register.ErrStopped if the stream refuses new operations.
 func (t *requestStream) admit() error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -215,7 +215,7 @@ func (t *requestStream) admit() error {
 	return nil
 }
 
-// count registers an operation. It fails if too many operations are running, or if the node is stopping.
+// count adds w to t.running. It fails if the stream is stopping, too many operations are running, or w's ID is in use.
 func (t *requestStream) count(w *work) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

@@ -26,7 +26,7 @@ type session struct {
 	requests   wire.Peer_TalkClient
 	heartbeats wire.Peer_PulseClient
 	box        *outbox
-	ctx        context.Context // parent context of its streams
+	ctx        context.Context // parent context of the session's streams
 	cancel     context.CancelFunc
 	over       chan struct{} // closed when the session has ended
 
@@ -83,7 +83,7 @@ func (s *session) sendRequests() {
 		return s.requests.Send(b)
 	})
 	if err == nil {
-		_ = s.requests.CloseSend() // receiveAnswers gets the same error from Recv
+		_ = s.requests.CloseSend() // if the stream has failed, Recv in receiveAnswers reports the error
 	}
 }
 
@@ -219,8 +219,8 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// outlived ends the session if the peer has restarted with a higher start number. Answers from the peer's previous
-// process must be ignored from then on.
+// outlived ends the session if start exceeds the start number in the session's handshake, which means that the peer has
+// restarted. Answers from the peer's previous process must be ignored from then on.
 func (p *Peer) outlived(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)

@@ -22,7 +22,7 @@ import (
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	s, err := p.open()
 	if err != nil {
-		return register.Value{}, fmt.Errorf("stage at %v: %w", p.node, err)
+		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.node, err)
 	}
 	defer s.shut()
 	ctx, cancel := context.WithCancelCause(ctx)
@@ -31,7 +31,7 @@ func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, siz
 	p.peers.config.Events.message(KindStage, true)
 	v, err := u.run(id, body, size)
 	if err != nil {
-		return register.Value{}, fmt.Errorf("stage at %v: %w", p.node, err)
+		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.node, err)
 	}
 	p.peers.config.Events.message(KindStage, false)
 	return v, nil
@@ -73,7 +73,7 @@ func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.
 	}
 }
 
-// send sends a piece. An empty piece only says that more will follow.
+// send sends one piece of the value. An empty piece with last == false is a keepalive.
 func (u *upload) send(piece []byte, last bool) error {
 	u.mu.Lock()
 	defer u.mu.Unlock()

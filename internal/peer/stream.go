@@ -33,7 +33,7 @@ func (w *watchdog) during(do func() error) error {
 	return do()
 }
 
-// cutOff returns the reason why a transfer ended early, given the context and the error of its stream.
+// cutOff returns the reason why a transfer ended early. ctx and err come from the transfer's stream.
 func (s *session) cutOff(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)

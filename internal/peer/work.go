@@ -22,7 +22,7 @@ type work struct {
 
 // atOnce tries to run the operation directly on the goroutine that reads the stream. It does so only for operations
 // that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, atOnce returns
-// false, and the caller carries it out in a goroutine of its own.
+// false, and requestStream.begin runs the operation in a new goroutine.
 func (w *work) atOnce() bool {
 	e, local := w.envelope, w.peers.config.Local
 	if e.GetKind() != wire.Kind_ASK || e.GetAsk().GetPhase() > uint32(register.Prepare) {
@@ -125,7 +125,7 @@ func (w *work) do() (*wire.Envelope, error) {
 		return w.list()
 	case wire.Kind_ASK, wire.Kind_READ, wire.Kind_CARRY, wire.Kind_GET:
 	default:
-		return nil, fmt.Errorf("operations of kind %d are not known to %v", e.GetKind(), w.peers.config.Node)
+		return nil, fmt.Errorf("operation kind %d is not supported by %v", e.GetKind(), w.peers.config.Node)
 	}
 	k, err := decodeKey(e.GetKey())
 	if err != nil {
@@ -180,7 +180,7 @@ func (w *work) copied(rec register.Record, body io.ReadSeekCloser, err error) (*
 	if rec.Value.Inline == nil {
 		rec.Value.Inline = make([]byte, rec.Value.Length)
 		if _, err := io.ReadFull(body, rec.Value.Inline); err != nil {
-			return nil, fmt.Errorf("read the value at %v: %w", w.peers.config.Node, err)
+			return nil, fmt.Errorf("read the value on %v: %w", w.peers.config.Node, err)
 		}
 	}
 	rec.Value.Stage = register.Stamp{}

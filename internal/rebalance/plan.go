@@ -9,8 +9,8 @@ import (
 
 // A plan is the target placement of the partitions. It is recomputed when the members change. It is also recomputed
 // periodically during moves, since another node may follow a different plan. Replanning is safe, because each new plan
-// builds on the moves that were already started. Planning a large ring takes seconds, so there are pauses between
-// plans.
+// builds on the moves that were already started. Planning a large ring takes seconds, so periodic replanning is
+// rate-limited.
 type plan struct {
 	table    *ring.Table // nil if the members allow no valid placement
 	failure  error       // why table is nil
@@ -40,10 +40,10 @@ func pause(partitions int) time.Duration { return period * time.Duration(max(1, 
 // Duration returns a lower bound on the time that one node needs for the given number of moves. It counts only the time
 // to publish ring tables, not the time to copy data.
 func Duration(moves, partitions int) time.Duration {
-	return time.Duration(moves/movesAtOnce+1) * 2 * pause(partitions) // each batch needs two tables: start and end
+	return time.Duration(moves/movesAtOnce+1) * 2 * pause(partitions) // one table starts a batch, another ends it
 }
 
-// A tally counts the progress of a rebalancing.
+// A tally tracks the progress of a rebalancing.
 type tally struct {
 	left      int       // partitions that are not where they should be
 	most      int       // highest value of tally.left since it was last 0

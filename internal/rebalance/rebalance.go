@@ -6,8 +6,9 @@
 //
 // Every node runs a Rebalancer, and knows from its own view what is left to do. Normally only the live node with the
 // lowest number acts; it is called the deciding node. It asks the others for the progress of their moves, and publishes
-// the next table. If work remains but the table does not change for a while, the next node in line starts deciding too.
-// It is safe for several nodes to decide at once, because publishing is a compare-and-swap on the previous table.
+// the next table. If work remains but the table does not change for a while, the live node with the next higher number
+// starts deciding too. It is safe for several nodes to decide at once, because publishing is a compare-and-swap on the
+// previous table.
 package rebalance
 
 import (
@@ -27,8 +28,8 @@ const (
 	askLimit    = 2 * time.Second  // timeout for collecting the progress of moves
 	movesAtOnce = 64               // maximum number of concurrent moves per node
 	goneAfter   = 30 * time.Second // moves stop waiting for a node that has been down this long
-	// succession is the failover interval. After each such interval without a new table, the next node in line may also
-	// publish.
+	// succession is the failover interval. After each such interval without a new table, one more live node may
+	// publish, in order of node number.
 	succession = 30 * time.Second
 	planPause  = 10 * time.Second // minimum interval between plans for unchanged members
 	// Rings with more than sizeShare partitions publish tables less often. Their tables are large, and etcd keeps every
@@ -60,12 +61,12 @@ type Member struct {
 // Config is what a Rebalancer needs. Fields are required unless their comments say otherwise.
 type Config struct {
 	Node ring.NodeID
-	// ReplaceAfter is how long a node may be down before others take over its copies. Zero means that they never do.
+	// ReplaceAfter is how long a node may be down before others take over its copies. Zero disables this takeover.
 	// Only the setting on the deciding node has an effect.
 	ReplaceAfter time.Duration
 	Name         func(ring.NodeID) string
-	// View returns the current view of the cluster. While etcd is unreachable, it returns false, and only v.Table is
-	// used.
+	// View returns the current view of the cluster. While etcd is unreachable, known is false, and the Rebalancer uses
+	// only v.Table.
 	View func() (v View, known bool)
 	// Ask returns a node's progress report on the partitions that are moving to it.
 	Ask func(ctx context.Context, node ring.NodeID) (inventory.Digests, error)
@@ -73,7 +74,7 @@ type Config struct {
 	Publish func(ctx context.Context, prev, next *ring.Table) error
 }
 
-// A Rebalancer is safe for concurrent use. New makes it, and Run runs it.
+// A Rebalancer plans and drives partition moves. Create it with New, then call Run. It is safe for concurrent use.
 type Rebalancer struct {
 	c Config
 
@@ -91,7 +92,7 @@ type Rebalancer struct {
 	offline   time.Duration // see Status.Offline
 
 	// The fields below are updated only while this node is the deciding node.
-	obstacles map[ring.NodeID]string // what keeps each node from completing its copies; "" if nothing does
+	obstacles map[ring.NodeID]string // why each node cannot finish copying; "" if it is not blocked
 	arrived   map[copyOf]int64       // number of keys in each copy of a moving partition
 	failure   error                  // why the latest table could not be published
 }
@@ -134,12 +135,12 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 		r.seeOffline(v.Table, now)
 		return
 	}
-	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so restart the others' downtime clocks
+	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so measure downtimes from now
 		clear(r.seen)
 	}
 	r.latest = now
 	r.replaceMissing(&v, now)
-	p := r.plan // only this goroutine changes it
+	p := r.plan // no lock needed: only this goroutine writes r.plan
 	p.update(&v, now)
 	r.mu.Lock()
 	r.plan, r.offline = p, 0
@@ -189,7 +190,7 @@ func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
 	}
 }
 
-// Missing reports whether a node has been down for so long that others take its copies over.
+// Missing reports whether a node has been down for so long that other nodes take over its copies.
 func (r *Rebalancer) Missing(node ring.NodeID) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -305,7 +306,7 @@ func (r *Rebalancer) decides(now time.Time) bool {
 	return false
 }
 
-// ask collects the progress of all moves from the nodes in their next sets.
+// ask requests a progress report from every live node that is in Set.Next of a moving partition.
 func (r *Rebalancer) ask(ctx context.Context, v View, now time.Time) *ring.Progress {
 	asked := map[ring.NodeID]bool{}
 	for _, s := range v.Table.Sets {
@@ -313,7 +314,7 @@ func (r *Rebalancer) ask(ctx context.Context, v View, now time.Time) *ring.Progr
 			asked[node] = true
 		}
 	}
-	up, there := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, and count as Lost
+	up, there := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, so Lost returns true
 	r.mu.Lock()
 	for _, m := range v.Members {
 		up[m.ID], there[m.ID] = m.Up, now.Sub(r.seen[m.ID]) <= goneAfter

@@ -17,11 +17,11 @@ type Status struct {
 	Left      int           // partitions that are not yet where they should be, including those now moving
 	Done      int           // partitions that have finished moving since Left was last 0
 	End       time.Duration // estimated time until all partitions are in place; 0 if unknown
-	Waits     string        // why no further move begins; "" if nothing prevents it
+	Waits     string        // why new moves cannot start; "" if they are not blocked
 	Moves     []Move        // moves in progress, sorted by partition
 	Completed uint64        // moves completed since this node started
 	TakenBack uint64        // moves rolled back since this node started
-	Offline   time.Duration // how long this node has been without etcd; 0 while connected
+	Offline   time.Duration // how long etcd has been unreachable from this node; 0 while connected
 }
 
 // Oldest is the age of the oldest move; 0 if there is none.
@@ -104,7 +104,7 @@ func (r *Rebalancer) awaits(part int, m *move, now time.Time) string {
 	for _, n := range ring.Without(s.Next, s.Current) {
 		switch obstacle := r.obstacles[n]; {
 		case !r.member(n).Up:
-			return fmt.Sprintf("%s is down; the move is taken back after %v", r.c.Name(n), goneAfter)
+			return fmt.Sprintf("%s is down; the move will be rolled back once the node has been down for %v", r.c.Name(n), goneAfter)
 		case obstacle != "":
 			return fmt.Sprintf("%s cannot complete its copies yet: %s", r.c.Name(n), obstacle)
 		}
@@ -153,7 +153,7 @@ func (r *Rebalancer) waits() string {
 			return r.names(down) + " must be up before all partitions can move"
 		}
 		if joins := ring.Without(r.plan.table.Sets[part].Current, s.Current); len(joins) > 0 && !slices.ContainsFunc(joins, func(n ring.NodeID) bool { return r.member(n).Up }) {
-			return r.names(joins) + " should take partitions, but is down; they move once it is back"
+			return r.names(joins) + " should take partitions, but is down; the moves will start when the node is back"
 		}
 		wanted := r.plan.table.Sets[part].Current
 		if down := slices.DeleteFunc(slices.Clone(wanted), func(n ring.NodeID) bool { return r.member(n).Up }); len(down) > (len(wanted)-1)/2 {

@@ -9,17 +9,17 @@ import (
 // Window is how long an acceptor remembers a promise that was not followed by an accept. Older ballots are refused.
 const Window = 10 * time.Second
 
-// MaxPromises is how many keys an acceptor remembers promises for. When it reaches this limit, it forgets its older
-// promises early, without waiting for Window, and from then on refuses their ballots.
+// MaxPromises limits the number of keys for which an acceptor remembers promises. At this limit, the acceptor forgets
+// its older promises before Window has passed. From then on it refuses their ballots.
 const MaxPromises = 1 << 16
 
-// An Acceptor holds what one replica must remember to answer for its keys: its promises, and the accepts that are being
-// made durable. The records themselves are on disk, and the acceptor does no I/O. Its caller, the runner, calls
-// Request.Step, carries out each Step and reports the result. A request that changes a key's state first takes the
-// key's turn, a per-key lock.
+// An Acceptor holds what one replica must remember to answer requests for its keys: its promises, and the accepts that
+// are being made durable. The records themselves are on disk, and the acceptor does no I/O. Its caller, the runner,
+// calls Request.Step, carries out each Step and reports the result. A request that changes a key's state first takes
+// the key's turn, a per-key lock.
 //
-// Promises are not synced to disk. Instead, two timestamps let the acceptor honor the promises that were lost in a
-// restart or forgotten:
+// Promises are not synced to disk. Instead, two timestamps let the acceptor honor promises that it has forgotten,
+// deliberately or in a restart:
 //   - The ceiling is durable. Every promise, every accept and every ballot that this node generates lies below it.
 //   - The floor is in memory. It rises with time, but never above the ceiling. Nothing at or below the floor is
 //     promised or accepted.
@@ -29,11 +29,11 @@ const MaxPromises = 1 << 16
 // record with the promised ballot is durable, because it can read that ballot from the disk. If that record is damaged
 // later, the field Acceptor.top still provides an upper bound for the lost ballot.
 //
-// An Acceptor is not safe for concurrent use: the runner guards it.
+// An Acceptor is not safe for concurrent use: the runner must serialize calls.
 type Acceptor struct {
 	floor   Time
 	ceiling Time
-	top     Stamp           // upper bound of all ballots stored here, including those before the last restart
+	top     Stamp           // upper bound of all ballots that this replica has ever stored
 	cells   map[string]cell // per-key state; at most Acceptor.limit entries, plus keys that are currently locked
 	limit   int
 	marks   map[string]mark // tombstones that every replica is known to hold, by key; at most MaxProven
@@ -43,20 +43,20 @@ type Acceptor struct {
 	mended uint64 // number of repairs started so far
 }
 
-// A cell is what the acceptor knows of one key beyond what the disk shows.
+// A cell is the acceptor's in-memory state for one key.
 type cell struct {
-	promised Stamp // lower ballots are not accepted; only higher ones are promised
+	promised Stamp // an accept needs at least this ballot; a prepare needs a higher one
 	accepted Stamp // ballot of the newest durable record, or zero if there is none; valid only if known is set
 	known    bool
 	// If the copy is damaged, the field lost is an upper bound of the ballots that the copy had accepted. The replica
 	// treats this bound as a promised ballot. The field is zero if the copy is intact.
 	lost    Stamp
 	writing Stamp // ballot of the record that is being made durable, or zero
-	turn    bool  // a request holds the key's turn: it reads or writes the disk
-	forget  bool  // the copy was discarded during this turn, so the request's result must not be cached
+	turn    bool  // a request has locked the key for disk I/O
+	forget  bool  // the copy was discarded while the key was locked; do not cache the lock holder's result
 }
 
-// NewAcceptor makes the acceptor of a node that has just started: floor and clock begin at the durable ceiling.
+// NewAcceptor makes the acceptor of a node that has just started. The floor begins at the durable ceiling.
 func NewAcceptor(ceiling Time) *Acceptor {
 	return &Acceptor{floor: ceiling, ceiling: ceiling, top: Stamp{Time: ceiling}, cells: map[string]cell{}, limit: MaxPromises, marks: map[string]mark{}, mends: map[string]uint64{}}
 }
@@ -67,7 +67,7 @@ func (a *Acceptor) Floor() Time { return a.floor }
 // Ceiling is the highest ceiling that the acceptor knows to be durable.
 func (a *Acceptor) Ceiling() Time { return a.ceiling }
 
-// Promises is how many keys have state held only in memory.
+// Promises returns the number of keys that have an in-memory cell.
 func (a *Acceptor) Promises() int { return len(a.cells) }
 
 // Covers reports whether t lies below the durable ceiling. This node promises, accepts and issues only stamps below the
@@ -77,8 +77,8 @@ func (a *Acceptor) Covers(t Time) bool { return t < a.ceiling }
 // Free reports whether a prepare at time t can proceed at once, without waiting for the key's turn or a higher ceiling.
 func (a *Acceptor) Free(k string, t Time) bool { return !a.cells[k].turn && a.Covers(t) }
 
-// Promised is the highest ballot that the acceptor remembers as promised for k, or zero. Promises are forgotten once a
-// record at their ballot is durable, or the floor has passed them.
+// Promised is the highest ballot that the acceptor remembers as promised for k, or zero. A promise is forgotten once a
+// record with its ballot is durable, or once the floor has passed that ballot.
 func (a *Acceptor) Promised(k string) Stamp { return a.cells[k].promised }
 
 // Raised records that a ceiling has become durable.
@@ -91,7 +91,7 @@ func (a *Acceptor) Tick(now Time) {
 	}
 }
 
-// Raise lifts the floor, at most to the ceiling, and forgets the promises that the floor now covers.
+// Raise lifts the floor, at most to the ceiling, and forgets the promises at or below the new floor.
 func (a *Acceptor) Raise(floor Time) {
 	floor = min(floor, a.ceiling)
 	if floor <= a.floor {
@@ -108,17 +108,17 @@ func (a *Acceptor) Raise(floor Time) {
 // under returns the floor as a ballot. No node generates a ballot equal to it.
 func (a *Acceptor) under() Stamp { return Stamp{Time: a.floor} }
 
-// miss records that a key's copy is damaged. The disk no longer shows what was accepted, but all of it lies at or below
-// a.top. So the replica treats a.top as a promised ballot, and from then on accepts only higher ballots. Like any
-// promise, this one is forgotten once the floor has passed it. The next request then promises a.top again, which may be
-// higher by then.
+// miss records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of them
+// exceeds a.top. So the replica treats a.top as a promised ballot, and from then on accepts only higher ballots. Like
+// any promise, this one is forgotten once the floor has passed it. The next request then promises a.top again, which
+// may be higher by then.
 func (a *Acceptor) miss(c cell) cell {
 	c.lost, c.promised = a.top, highest(c.promised, a.top)
 	c.accepted, c.known = Stamp{}, false
 	return c
 }
 
-// give takes the key's turn for one request. If too many keys are remembered, the floor rises above the older half of
+// The method give locks the key for one request. If a.cells is full, it first raises the floor above the older half of
 // the promises.
 func (a *Acceptor) give(k string, c cell) {
 	if _, there := a.cells[k]; !there && len(a.cells) >= a.limit {
@@ -128,8 +128,8 @@ func (a *Acceptor) give(k string, c cell) {
 	a.cells[k] = c
 }
 
-// back releases the key's turn. It drops the cell if the cell's promise is redundant, that is, no higher than the floor
-// or the ballot of the durable record.
+// The method back unlocks the key. It drops the cell if the cell's promise is redundant, that is, no higher than the
+// floor or the ballot of the durable record.
 func (a *Acceptor) back(k string, c cell) {
 	if a.cells[k].forget {
 		c.accepted, c.known, c.lost = Stamp{}, false, Stamp{}

@@ -14,7 +14,7 @@ type Time uint64
 
 const counterBits = 16
 
-// While hybrid time is ahead of the wall clock, its counter advances by one for every 32 ns of real time. One counter
+// While hybrid time is ahead of the wall clock, the counter advances by one for every 32 ns of real time. One counter
 // step represents 15 ns (1 ms / 65536), so hybrid time runs at just under half speed until the wall clock catches up.
 const slowly = 32 * time.Nanosecond
 
@@ -30,7 +30,7 @@ func (t Time) Wall() time.Time { return time.UnixMilli(int64(t >> counterBits)) 
 // Add moves t by d, in whole milliseconds.
 func (t Time) Add(d time.Duration) Time { return t + Time(d.Milliseconds())<<counterBits }
 
-// MaxAhead is how far another node's time may be ahead of this node's wall clock. Messages from further ahead are
+// MaxAhead is how far another node's time may be ahead of this node's wall clock. Messages beyond this limit are
 // refused: one bad clock must not drag all other clocks forward.
 const MaxAhead = 24 * time.Hour
 
@@ -43,7 +43,7 @@ const MaxAhead = 24 * time.Hour
 // wall clock has caught up. Hybrid time must not stand still, because it drives Acceptor.Floor, and tombstones are
 // purged only as that floor rises.
 //
-// A Clock is not safe for concurrent use: its owner guards it.
+// A Clock is not safe for concurrent use: its owner must serialize calls.
 type Clock struct {
 	node ring.NodeID
 	last Time      // latest time generated or received
@@ -86,12 +86,12 @@ func (c *Clock) Merge(heard Time, wall time.Time) error {
 	return nil
 }
 
-// A SkewError says that a message came from a node whose clock runs too far ahead of this one's.
+// A SkewError says that a message came from a node whose clock runs too far ahead of the local clock.
 type SkewError struct {
 	Ahead time.Duration
 }
 
 func (e *SkewError) Error() string {
-	return fmt.Sprintf("the sender's clock is %v ahead of this node's, more than the %v that are allowed: correct the clocks",
+	return fmt.Sprintf("the sender's clock is %v ahead of this node's clock (the limit is %v): correct the clocks",
 		e.Ahead.Round(time.Second), MaxAhead)
 }

@@ -28,7 +28,8 @@ func (c Condition) Holds(current *Record) bool {
 	return !c.IfNoneMatch.Sent || !c.IfNoneMatch.match(current)
 }
 
-// A Change is what a client wants to do to a key: store a new value or delete the old one, if a condition holds.
+// A Change is what a client wants to do to a key: store a new value or delete the old one. The change is applied only
+// if Condition holds.
 type Change struct {
 	Kind      Kind // Data or Tombstone
 	Metadata  []Field

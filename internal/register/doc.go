@@ -1,8 +1,9 @@
 // Package register is the replication protocol: each key is a register that several replicas hold, without a log and
 // without a leader.
 //
-// Each key runs Paxos on its own, in the form of Rystsov ('CASPaxos: Replicated State Machines without logs', 2018).
-// The state of a key at one replica is one accepted Record. A write takes two phases, each at a majority:
+// Each key runs Paxos on its own, in the variant described by Rystsov ('CASPaxos: Replicated State Machines without
+// logs', 2018). The state of a key at one replica is one accepted Record. A write takes two phases, each of which needs
+// a majority:
 //
 //  1. Prepare collects promises. Each promise carries the replica's record, so the coordinator finds the newest one.
 //  2. The coordinator applies the change to that record. Accept then stores the new record.
@@ -12,13 +13,13 @@
 //
 // # Terms
 //
-//   - A Stamp is a hybrid logical time and a node number. Stamps serve as ballots, as versions and as the names of
+//   - A Stamp is a hybrid logical time and a node number. Stamps serve as ballots, as versions and as the IDs of
 //     writes. Stamps increase with time, but safety does not depend on accurate clocks. To draw a stamp is to generate
 //     a new one.
 //   - A record's version is the ballot of its write's first proposal. Clients see the version as the ETag. Retries,
 //     repairs and settling raise a record's ballot but keep its version.
-//   - A record's operation is the unique name of its write. The node where the write entered the cluster (the entry
-//     node) draws this name, before any ballot for that write.
+//   - A record's operation is the unique ID of its write. The node where the write entered the cluster (the entry
+//     node) draws this ID before any ballot for that write.
 //   - A record's history lists the last eight states that the record replaced. Each state has a higher version than the
 //     states before it.
 //   - An epoch identifies the set of replicas that hold a key (ring.Set). Every message names its epoch, and a replica
@@ -31,8 +32,8 @@
 //   - To teach a replica is to send it a record that is known to be chosen (Learn). Such a message is a lesson.
 //   - A tombstone is the record of a delete. It is proven once every replica is known to hold it. Only a proven
 //     tombstone may be purged, that is, removed from the disks.
-//   - To mend a copy is to replace a damaged copy with what the other replicas decide. An undamaged copy is called
-//     sound.
+//   - To mend a damaged copy is to replace it with the result of a Paxos round among the other replicas. An undamaged
+//     copy is called sound.
 //
 // # Takeover
 //
@@ -41,7 +42,7 @@
 // the entry node delegates the write again, to another node or to itself. Each later coordinator uses ballots above
 // those of its predecessors, so they cannot change the state that it finds. The later coordinator completes the write,
 // or proves that the write was never applied and never will be, or reports that the outcome is unknown. To recognize an
-// earlier attempt, it searches the newest record and its history for the write's unique name (Record.Operation). So a
+// earlier attempt, it searches the newest record and its history for the write's unique ID (Record.Operation). So a
 // write is applied at most once.
 //
 // An entry node that holds a copy may begin with one optimistic round of its own (Entry.Optimistic). If that round
@@ -52,8 +53,8 @@
 // The package is pure: it has no goroutine, clock, disk or network. Four state machines take events and return what to
 // do next:
 //
-//   - Delegation is a write at its entry node. It decides which coordinator works on the write next, and whose report
-//     counts.
+//   - Delegation is a write at its entry node. It decides which coordinator works on the write next, and which report
+//     is final.
 //   - Operation is a client's read or write at its coordinator, or the round of a mend. It decides which replicas to
 //     ask, and evaluates their answers.
 //   - Request is one message from an Operation, as a replica processes it. Acceptor is what the replica must remember
@@ -68,31 +69,31 @@
 // Chosen records persist. A record is chosen once a majority has accepted it at the same ballot. While a partition
 // moves, this takes a majority of the old set and a majority of the new set (ring.Set). Every record that is accepted
 // at a higher ballot is that record or descends from it. This is Lamport's P2c ('Paxos Made Simple', 2001, 2.2): a
-// round builds its proposal on the newest record in a majority of promises, and a promise refuses all lower ballots.
-// Two conditions must hold:
+// round builds its proposal on the newest record in a majority of promises, and a replica that has promised a ballot
+// refuses all lower ones. Two conditions must hold:
 //
-//   - A replica's answers are durable and in order. So requests for one key run one at a time, except for looks
-//     (Request). A replica shows or acknowledges nothing before it is on stable storage.
-//   - Ballots are unique. So after a restart, a node only draws ballots above its durable ceiling (Clock).
+//   - A replica's answers are durable and in order. So requests for one key run one at a time, except for looks (see
+//     [Request]). A replica shows or acknowledges a record only once the record is on stable storage.
+//   - Ballots are unique. So after a restart, a node only draws ballots above its durable ceiling (see [Clock]).
 //
 // Promises need not be synced to disk. A replica that restarts has forgotten its promises. Its new floor is its old
 // ceiling, which lies above all of those promises, and the replica refuses every ballot that is not above its floor. An
 // acceptor also forgets old promises as time passes, or when it holds too many. Before it forgets such a promise, it
-// raises its floor above that promise (Acceptor).
+// raises its floor above that promise (see [Acceptor]).
 //
 // Reads return chosen records. If a majority shows the same ballot, the record is chosen, and its proposer has seen
-// whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. A write
-// whose condition fails counts as a read, too. The condition is checked against the newest state that the quorum
+// whatever was chosen at a lower ballot. If the answers differ, the read settles the newest record itself. The same
+// rules apply to a write whose condition fails. The condition is checked against the newest state that the quorum
 // showed, never against an older state, even a chosen one.
 //
 // Writes are applied at most once. As in RIFL (Lee and others, 'Implementing Linearizability at Large Scale and Low
-// Latency', SOSP 2015), each write has a unique name, and its completion is recorded with the object. Here the name is
+// Latency', SOSP 2015), each write has a unique ID, and its completion is recorded with the object. Here the ID is
 // the stamp Record.Operation. It appears in the write's own record and in the histories of the next eight records. This
 // stamp is generated first, so it is lower than any version that the write can get. Suppose that a history reaches back
 // to a version below the stamp, but does not contain the stamp. Then the write was not applied. Nor will it be applied
 // later: no earlier coordinator prepares above its last ballot, and the later coordinator uses only higher ballots
-// (Delegation). The predecessor of a chosen state never changes. So a coordinator may extend a history with what it
-// remembers of earlier chosen records (Lineage).
+// (see [Delegation]). The predecessor of a chosen state never changes. So a coordinator may extend a history with what
+// it remembers of earlier chosen records (see [Lineage]).
 //
 // Teaching is safe. A replica may store a record that is known to be chosen, whatever the replica has promised. Any
 // round at a higher ballot has seen this record, or a descendant, at some replica of its majority. A record that is not
@@ -104,8 +105,8 @@
 // consists of an answer from every replica of the set, saying that it durably holds a record at exactly ballot t. All
 // answers come from the same epoch, in which the partition does not move. Each replica reads its copy first, then its
 // clock, and reports both. Let P be the latest of these clock readings. Each replica is then told of the proof. If it
-// still holds T in that epoch, it marks T as proven. It purges T once its floor has passed P and the purge has the
-// key's turn (Acceptor.Due).
+// still holds T in that epoch, it marks T as proven. Once its floor has passed P, it locks the key and purges T (see
+// [Acceptor.Due]).
 //
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
@@ -123,12 +124,12 @@
 //     survey's start time. It is also why the proof needs an answer from every replica, and why P is the latest of
 //     their clock readings.
 //   - By any message of another epoch, in which a different set may hold the key without a tombstone. This cannot
-//     happen: a message or a proof, even one that a replica has already recorded, is valid in one epoch only, and a
-//     partition must have finished moving before a proof starts.
-//   - From the store of i itself. The purge has the key's turn, so it comes after all queued writes of that key. The
+//     happen, because messages and proofs are valid in one epoch only. That includes proofs that a replica has already
+//     recorded. Also, a partition must have finished moving before a proof starts.
+//   - From the store of i itself. The purge holds the key's lock, so it comes after all queued writes of that key. The
 //     purge is a journal entry, so a replay that finds V and T finds the purge after them. A checkpoint drops that
-//     entry only after the files are gone (package store). A staged value counts only if a journal entry names it. A
-//     file that was quarantined as damaged is never used again.
+//     entry only after the files are gone (package store). A staged value (bytes uploaded ahead of their record) is
+//     used only if a journal entry refers to it. A file that was quarantined as damaged is never used again.
 //   - From a disk that comes back empty or with older contents. Such a node is refused before it answers anything. For
 //     a disk that corrupts data, see the next section.
 //
@@ -139,37 +140,38 @@
 //   - An unproven tombstone is a different state. A replica that shows no record may have missed writes, and the
 //     tombstone may be newer than those writes.
 //
-// Records at or below the floor may have been purged. So 'no record' counts as a version as high as the highest floor
+// Records at or below the floor may have been purged. So the version of 'no record' is defined as the highest floor
 // in the quorum. A write on top of 'no record' puts that version into its history. Otherwise a later search for a
 // purged write would conclude that the write was never applied.
 //
 // # Damaged copies
 //
 // A replica does not answer from a damaged copy, since it may have acknowledged a newer record than any other replica
-// shows. Instead it runs a round among the other replicas and stores the outcome (NewMend). The round needs a majority
-// of the n-1 others, which is n/2 rounded up. Such a majority shares a replica with every majority of n that the
-// damaged copy was part of. That shared replica is never the damaged one. Consider any other round whose majority
-// included the damaged copy:
+// shows. Instead it runs a round among the other replicas and stores the outcome (NewMend). With n replicas, the round
+// needs a majority of the n-1 others, that is, ceil(n/2) replicas. Such a majority shares a replica with every majority
+// of n that the damaged copy was part of. That shared replica is never the damaged one. Consider any other round whose
+// majority included the damaged copy:
 //
-//   - If its ballot is below the mend's, the mend sees its record at the shared replica, or that replica refuses the
-//     rest of the round.
-//   - If its ballot is above the mend's, that round sees the mend's record.
+//   - If that round's ballot is below the mend's, the shared replica either shows that round's record to the mend or
+//     refuses that round's remaining messages.
+//   - If that round's ballot is above the mend's, that round sees the mend's record.
 //
 // Merely reading the same replicas would not be enough: an accept that the damaged copy has acknowledged may still be
 // on its way to them.
 //
-// The outcome replaces only the damaged copy that the mend began with. Another record may have been stored since, and
-// been damaged too. That record may have been newer than the outcome: a tombstone, for example, that the other replicas
-// have purged since. So a mend is valid only for the damaged copy that it found (Acceptor.mends), and only in its
-// epoch. While the copy stays damaged, no new tombstone of this key can be proven: a proof needs an answer from every
-// replica, and a damaged copy gives none.
+// A mend's outcome replaces only the damaged copy that the mend began with. Another record may have been stored since,
+// and been damaged too. That record may have been newer than the outcome: a tombstone, for example, that the other
+// replicas have purged since. So a mend is valid only for the damaged copy that it found (Acceptor.mends), and only in
+// the epoch of its round. While the copy stays damaged, no new tombstone of this key can be proven: a proof needs an
+// answer from every replica, and a damaged copy gives none.
 //
 // The outcome may be 'no record'. The mended replica then first raises its floor, durably, to the highest floor of the
 // replicas that showed no record. Whatever they have purged lies below that floor.
 //
-// If a file vanishes, the digest shows which leaf has changed, but not which key is missing. So the whole leaf is
-// suspect. The node and a majority of the other replicas list their keys of that leaf (package repair, KeyUnion). Every
-// key on any of the lists is mended. A key on none of the lists becomes 'no record' without a round, for two reasons:
+// A partition's digest consists of leaves, each a hash over a subset of the keys. If a key's file vanishes, the digest
+// shows which leaf has changed, but not which key is missing. So the whole leaf is suspect. The node and a majority of
+// the other replicas list their keys of that leaf (package repair, KeyUnion). Every key on any of the lists is mended.
+// A key on none of the lists becomes 'no record' without a round, for two reasons:
 //
 //   - The lost copy cannot have been part of the quorum for a record that still exists. Such a quorum would include one
 //     of the other replicas that sent a list, so the key would be on that list. The lists are requested only after
@@ -180,13 +182,13 @@
 //
 // Sometimes so many copies are damaged that the sound ones do not form a majority. Then nobody can tell what was
 // acknowledged, and no operation that depends on the old state gets an answer. But an unconditional put or delete does
-// not depend on the old state, so it may replace whatever was there.
+// not depend on the old state, so it may replace whatever was there. Such a write is called blind.
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below Acceptor.top; everything stored earlier lies
-// below the ceiling at that start. When first asked, the damaged replica promises this bound (Acceptor.miss). From then
-// on it can truthfully promise and accept any ballot above the bound. It behaves like any other replica, except that it
-// shows the bound instead of a record.
+// below the ceiling that the node read at startup. When first asked, the damaged replica promises this bound
+// (Acceptor.miss). From then on it can truthfully promise and accept any ballot above the bound. It behaves like any
+// other replica, except that it shows the bound instead of a record.
 //
 // This is still Paxos. The replicas that promised the blind write's ballot accept nothing more from rounds at lower
 // ballots. A round at a higher ballot shares a replica with every majority that could accept the blind record. There
@@ -204,10 +206,11 @@
 //
 //   - No acknowledged write is lost, except those that the blind write replaces anyway. The blind write is ordered
 //     after the old state, whether or not that state is known. An accept that is still on its way to the sound replicas
-//     may yet complete its write, and the client is told of success. That write then comes right before the blind one.
-//   - Other writes are applied at most once. If a write's attempts lie at or below the bound, the blind write may or
-//     may not have replaced that write. The write's coordinator finds that the history does not reach back far enough,
-//     and reports an unknown outcome. An attempt above the bound was not replaced.
+//     may yet complete its write, and the client then receives a success response. That write then comes right before
+//     the blind one.
+//   - Other writes are applied at most once. If the ballots of a write's attempts lie at or below the bound, the blind
+//     write may or may not have replaced that write. The write's coordinator finds that the history does not reach back
+//     far enough, and reports an unknown outcome. An attempt above the bound was not replaced.
 //   - The blind write itself is applied at most once, even if its accepts were interrupted, or another coordinator
 //     takes over. Each attempt uses a ballot above the bounds that the damaged replicas reported at the time. A retry
 //     collects new bounds. If it finds an earlier attempt whose ballot lies above all the new bounds, it completes that
@@ -215,11 +218,11 @@
 //     so the coordinator may try again. Otherwise the outcome is unknown, even if an attempt is found: a lost record
 //     may have replaced it.
 //   - No deleted key returns. Each replica that answered for the proof of a tombstone had stored that tombstone, so its
-//     bound is at least as high. No round builds on an older record, or settles one. A blind delete leaves a tombstone,
-//     which needs the same proof.
+//     bound is at least the tombstone's ballot. No round builds on an older record, or settles one. A blind delete
+//     leaves a tombstone, which needs the same proof.
 //
-// Sound copies are preferred. Promises from damaged replicas count only if a sound majority is out of reach, or did not
-// answer within the time limit of a round. A damaged copy that accepts a new record is sound from then on, and a mend
-// in progress no longer counts (Acceptor.mends). Mends use no promises from damaged replicas, since a mend must find an
-// existing state.
+// Sound copies are preferred. Promises from damaged replicas are used only if the sound replicas cannot form a
+// majority, or have not formed one when the round times out. A damaged copy that accepts a new record is sound from
+// then on, and the outcome of any mend in progress is discarded (Acceptor.mends). Mends use no promises from damaged
+// replicas, since a mend must find an existing state.
 package register

@@ -16,14 +16,14 @@ var (
 	// ErrFailed: a sync or write of the store failed. The store takes no more writes until the node is replaced or
 	// repaired.
 	ErrFailed = errors.New("the store takes no writes because its disk failed")
-	// ErrUnsettled: a write of the key was in progress when the disk failed. Its state here is unknown until the node
-	// restarts. ErrUnsettled is always accompanied by ErrFailed.
+	// ErrUnsettled: a write of the key was in progress when the disk failed. The key's state on this node is unknown
+	// until the node restarts. ErrUnsettled is always accompanied by ErrFailed.
 	ErrUnsettled = errors.New("a write of the key was interrupted when the disk failed")
 	// ErrOverload: too many operations are in progress; nothing was started.
 	ErrOverload = errors.New("too many operations are under way")
 	// ErrNoBytes: a replica lacks the bytes of a record's value, and none of the replicas in Message.Sources supplied
 	// them.
-	ErrNoBytes = errors.New("the bytes of the value are not here")
+	ErrNoBytes = errors.New("the replica does not have the value's bytes")
 	// ErrUnreachable: the node cannot be reached now; nothing was started there.
 	ErrUnreachable = errors.New("the node cannot be reached")
 	// ErrStopped: the node is shutting down; nothing was started.
@@ -35,7 +35,7 @@ type NotReadyError struct {
 	Why string
 }
 
-func (e *NotReadyError) Error() string { return "this node does not serve yet: " + e.Why }
+func (e *NotReadyError) Error() string { return "this node is not serving requests yet: " + e.Why }
 
 // An UnknownError says that a write was started but its outcome is unknown. It may have been applied, or may be applied
 // later.
@@ -54,7 +54,7 @@ type QuorumError struct {
 	Partition  int
 	Answered   int
 	Replicas   int
-	Damaged    int    // replicas that did not answer because their copies are damaged; 0 if nobody counted them
+	Damaged    int    // replicas that did not answer because their copies are damaged; 0 if not counted
 	Detail     string // which replicas did not answer, and why; set by package coordinator; may be empty
 	RetryAfter time.Duration
 	Cause      error // error of the replica that failed last; may be nil

@@ -5,16 +5,16 @@ import (
 )
 
 // NewMend starts a mend: the Paxos round that decides what replaces a damaged copy on this node (self). It asks only
-// the other replicas, since this node has no record to show. Any majority of the others overlaps every quorum that this
-// node may have been part of. While the partition moves, this holds for both the current and the next replica set. So
-// if a round at a lower ballot ever succeeds, the mend is certain to have seen that round's record.
+// the other replicas, since this node cannot read its own record. Any majority of the others overlaps every quorum that
+// this node may have been part of. While the partition moves, this overlap holds for both the current and the next
+// replica set. So if a round at a lower ballot ever succeeds, the mend is certain to have seen that round's record.
 //
 // Merely reading the other copies would not be enough. This node may have acknowledged an accept and then lost the
 // record, while the same accept is still on its way to another replica. That replica could then complete the write.
 //
-// Once the operation is decided, State returns the record to install, at the round's own ballot. If there is no record,
-// Floor returns the highest floor of the replicas that promised. A replica's floor is the time up to which it may have
-// purged tombstones.
+// Once the operation is decided, State returns the record to install. That record carries the mend's ballot. If there
+// is no record, Floor returns the highest floor of the replicas that promised. A replica's floor is the time up to
+// which it may have purged tombstones.
 func NewMend(self ring.NodeID) *Operation { return &Operation{task: task{mends: self}} }
 
 // Floor is the highest floor among the answers that decided the operation. It is set only if the operation found no
@@ -40,9 +40,9 @@ func (q *Request) Gathered(f Found) {
 }
 
 // install replaces a damaged copy, in two steps. First it registers the mend, releases the key's lock and asks the
-// caller to run the round. This ensures that the round's ballot is generated after the damage was found. Second, it
-// stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile may have been
-// damaged as well, and the outcome must not replace it because the outcome may be older.
+// caller to run the round. This order ensures that the round's ballot is generated after the damage was found. Second,
+// it stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile may be newer
+// than the outcome. It must not be replaced, even if it is now damaged too.
 func (q *Request) install(c cell) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged
@@ -58,7 +58,7 @@ func (q *Request) install(c cell) Step {
 	case q.a.mends[q.Key] != q.mend:
 		q.leave(c)
 		return q.refuse(c.accepted)
-	case q.Message.Record == nil: // whatever the others have purged lies below their floors
+	case q.Message.Record == nil: // adopt the other replicas' highest floor, which covers all that they have purged
 		q.a.Raise(q.Message.Evidence)
 		return q.await(ClearRecord)
 	}

@@ -9,7 +9,7 @@ type Phase uint8
 
 // The phases. Look asks for the accepted state; the replica promises nothing. Prepare and Accept are the two phases of
 // a Paxos round. Learn delivers a record that is known to be chosen. Purge says that every replica holds the key's
-// tombstone. A node sends the last two phases only to itself: Unlink removes a tombstone that a Purge has announced,
+// tombstone. A node sends the last two phases only to itself: Unlink removes a tombstone named by an earlier Purge,
 // and Mend replaces a damaged copy.
 const (
 	Look Phase = iota + 1
@@ -41,12 +41,12 @@ type Message struct {
 	Ballot Stamp   // the ballot to promise (Prepare), or the tombstone's ballot (Purge, Unlink)
 	Record *Record // the record to store, including its ballot (Accept, Learn); read-only
 	// Evidence is a hybrid time. Its meaning depends on the phase:
-	//   - Learn, and a Survey's Look: the sender's survey of the replicas began at or after this time.
+	//   - Learn, or a Look sent by a Survey: the sender's survey of the replicas began at or after this time.
 	//   - Purge: the tombstone may be removed once the replica's floor (see Answer.Floor) has passed this time.
-	//   - Mend that found no record: this time is the highest floor of the other replicas.
+	//   - Mend that found no record: the highest floor of the other replicas.
 	Evidence Time
-	// Sources lists the replicas that hold the record's version (Accept, Learn). A receiver that lacks the value's bytes
-	// fetches them from a source.
+	// Sources lists the replicas that hold the record's version (Accept, Learn). A receiver that lacks the value's
+	// bytes fetches them from a source.
 	Sources []ring.NodeID
 }
 
@@ -66,11 +66,11 @@ type Reply uint8
 
 // The replies. Shown answers a Look and promises nothing. After Refused, nothing has changed at the replica.
 const (
-	Refused  Reply = iota + 1 // a higher ballot or the floor rules the request out
+	Refused  Reply = iota + 1 // rejected because of a higher ballot or the replica's floor
 	Stale                     // the replica's epoch differs; it may have stored the record before its epoch changed
 	Shown                     // Record is the newest durable state
 	Promised                  // like Shown, and the replica refuses lower ballots from now on
-	Accepted                  // the record, or one at least as new, is durable here
+	Accepted                  // the record, or one at least as new, is durable at the replica
 )
 
 func (r Reply) String() string {

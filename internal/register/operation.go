@@ -12,13 +12,13 @@ import (
 const (
 	roundsMax      = 64                   // rounds before the operation gives up
 	roundsForTable = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
-	looksMax       = 2                    // retries of a read that finds differing states, before it proposes
+	looksMax       = 2                    // retries before a read that finds differing states starts a Paxos round
 	pauseFirst     = 2 * time.Millisecond // longest pause after the first round; doubles with each round
-	doublings      = 5                    // how often the pause doubles
+	doublings      = 5                    // maximum number of times that the pause doubles
 )
 
-// An Entry identifies a write. It also carries what the entry node, which received the write from the client, knows
-// about the attempts of earlier coordinators.
+// An Entry identifies a write. It also describes the attempts of earlier coordinators. It comes from the entry node,
+// which received the write from the client.
 type Entry struct {
 	Operation Stamp // unique ID of the write, generated at the entry node before any of the write's ballots
 	// Last is the highest ballot that the coordinator may use: a later coordinator uses higher ballots. Zero means no
@@ -42,8 +42,8 @@ type Entry struct {
 //	}
 //	return op.Outcome()
 //
-// Each round uses one Set. If the ring changes during an operation, the next round uses the new set. This file holds
-// the rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is specific to writes and
+// Each round uses one Set. If the ring changes during an operation, the next round uses the new set. This file starts
+// and ends rounds. tally.go evaluates the answers of a phase. write.go and read.go hold what is specific to writes and
 // reads.
 //
 // To look is to ask the replicas for their states without requesting promises. To settle a state is to propose it again
@@ -79,7 +79,7 @@ type roundState struct {
 	rounds   int // rounds begun so far
 	ballot   Stamp
 	refused  bool  // a replica refused in this round
-	rests    Stamp // highest ballot that a refusal named; the next ballot must lie above it
+	rests    Stamp // highest Answer.Rests of any refusal; the next ballot must lie above it
 	cause    error // the latest replica error, or errLast
 	answered int   // replicas that showed their state in the latest phase
 	quorums  int   // phases that reached their quorum
@@ -88,7 +88,7 @@ type roundState struct {
 // phaseState holds the messages and answers of the current phase.
 type phaseState struct {
 	tally
-	round  uint32 // number of the phase, which its messages carry
+	round  uint32 // incremented for each phase; sent as Message.Round
 	outbox []Message
 	out    bool // the runner has already fetched these messages by calling Outbox
 
@@ -98,8 +98,8 @@ type phaseState struct {
 // latestProposal describes the record of the latest accept phase.
 type latestProposal struct {
 	proposal  *Record
-	proposals int           // rounds that reached the accept phase, with a new record or a settled one
-	sources   []ring.NodeID // replicas that have the value's bytes, if the proposal settles a found state
+	proposals int           // rounds that reached the accept phase, to write a new record or to settle a state
+	sources   []ring.NodeID // replicas that have the value's bytes, if the proposal settles an existing state
 	settling  bool          // the proposal repeats a state found at the replicas, to make it chosen
 	blind     bool          // the proposal replaces a state lost in damaged copies
 	then      end           // the outcome, once the proposal is accepted
@@ -131,14 +131,14 @@ type end struct {
 // Decided reports whether the operation is over.
 func (o *Operation) Decided() bool { return o.stage == decided }
 
-// Outcome returns a decided write's result for the client. ErrPrecondition comes with the version that failed the
-// condition. Other errors are *UnknownError and *QuorumError, whose Partition the caller must fill in. If the key has a
-// single replica, Outcome may return that replica's error.
+// Outcome returns a decided write's result for the client. With ErrPrecondition, Outcome.Version is the version that
+// failed the condition. Other errors are *UnknownError and *QuorumError. The caller must fill in QuorumError.Partition.
+// If the key has a single replica, Outcome may return that replica's error.
 func (o *Operation) Outcome() (Outcome, error) { return o.end.outcome, o.end.err }
 
 // State returns the chosen state on which the result of a decided operation is based. For a read, that is the key's
-// state. If the operation proposed nothing, the record is as a replica showed it, and may be incomplete. The errors are
-// the same as for Outcome.
+// state. If the operation proposed nothing, the record comes from a replica's answer and may be incomplete (see
+// Answer.Record). The errors are the same as for Outcome.
 func (o *Operation) State() (Record, error) {
 	if o.end.record == nil {
 		return Record{}, o.end.err
@@ -195,7 +195,7 @@ func (o *Operation) Pause() time.Duration {
 // NeedsBallot reports whether the next round proposes something. Its ballot must then lie above o.Rests().
 func (o *Operation) NeedsBallot() bool { return !o.look }
 
-// Rests is the highest ballot that a refusal has named.
+// Rests returns the highest ballot reported in any Refused answer.
 func (o *Operation) Rests() Stamp { return o.rests }
 
 // Begin starts a round with the replicas of set. The ballot must be newly generated; it is ignored if the round needs
@@ -223,9 +223,9 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 	}
 }
 
-var errOlderTable = errors.New("its ring table is outdated")
+var errOlderTable = errors.New("a replica's ring table is outdated")
 
-var errLast = errors.New("the coordinator was too slow, another one may have taken over")
+var errLast = errors.New("the coordinator was too slow; another coordinator may have taken over")
 
 // enter begins a phase and addresses m to every replica.
 func (o *Operation) enter(s stage, m Message) {
@@ -254,8 +254,8 @@ func (o *Operation) Outbox() []Message {
 	return o.outbox
 }
 
-// Deliver processes a replica's answer to a message of the given round. Only the first answer of a replica in the
-// current round counts.
+// Deliver processes a replica's answer to a message of the given round. It ignores all but each replica's first answer
+// in the current round.
 func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	if o.stage == decided || round != o.round || o.seen(from) {
 		return
@@ -327,7 +327,7 @@ func (o *Operation) without(from ring.NodeID) {
 	o.refuseVote(from)
 	switch {
 	case o.refused && o.votes.Verdict() == ring.Lost:
-		o.failRound() // at a higher ballot, the undamaged copies may still suffice
+		o.failRound() // a retry at a higher ballot may still get a quorum of undamaged copies
 	case o.won():
 		o.decide()
 	case o.verdict() != ring.Lost:
@@ -398,6 +398,6 @@ func (o *Operation) finish(e end) {
 
 func (o *Operation) alone() bool { return Alone(o.set) }
 
-// Alone reports whether set has a single replica. Whatever is durable there is chosen, and reading it needs no
-// operation.
+// Alone reports whether set has a single replica. A record that is durable on that replica is chosen, so it can be read
+// without an Operation.
 func Alone(set ring.Set) bool { return len(set.Current) == 1 && len(set.Next) == 0 }

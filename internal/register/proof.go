@@ -6,8 +6,8 @@ import (
 )
 
 // MaxProven is how many proven tombstones an acceptor remembers. A tombstone is proven once every replica is known to
-// hold it, and a proof is the Purge message that says so. Once it remembers MaxProven tombstones, the acceptor refuses
-// further proofs, and repair will send them again.
+// hold it. A proof is the Purge message that announces this. At the limit, the acceptor refuses proofs for other keys,
+// and repair sends them again later.
 const MaxProven = 1 << 16
 
 // A mark records that every replica of the key durably held a tombstone. The tombstone is due for removal once
@@ -37,10 +37,10 @@ func (a *Acceptor) unmark(k string, ballot Stamp) {
 	}
 }
 
-// Proven is how many proven tombstones are still here.
+// Proven returns the number of proven tombstones that this acceptor has not removed yet.
 func (a *Acceptor) Proven() int { return len(a.marks) }
 
-// Due returns a request to remove each tombstone that is due, but at most maxCount requests. The caller must carry out
+// Due returns up to maxCount Unlink requests, one for each tombstone that is due for removal. The caller must carry out
 // each request or call its Fail method. It calls Fail, for example, if the key's epoch no longer matches the epoch in
 // the request.
 func (a *Acceptor) Due(maxCount int) []Request {

@@ -1,11 +1,11 @@
 package register
 
-// NewRead begins a read. The read first looks: it asks a majority of the replicas for their states, without requesting
-// promises. If all of them show the same ballot, the state is chosen, and the read ends without generating a ballot or
-// writing anything. If they differ, most likely a write is in flight, and the read looks again. If they still differ,
-// the read settles the newest state: it proposes that state again at a new ballot, to make it chosen. If that round is
-// refused, the read goes back to looking. It does not simply propose again, because concurrent readers could then
-// preempt each other forever.
+// NewRead begins a read. The read starts with a Look phase: it asks a majority of the replicas for their states,
+// without requesting promises. If all of them show the same ballot, the state is chosen, and the read ends without
+// generating a ballot or writing anything. If the ballots differ, a write is probably in flight, so the read repeats
+// the Look phase. If the ballots still differ, the read settles the newest state: it proposes that state again at a new
+// ballot, to make it chosen. If that round is refused, the read returns to the Look phase. It does not simply propose
+// again, because concurrent readers could then preempt each other forever.
 func NewRead() *Operation { return &Operation{look: true} }
 
 // NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards
@@ -60,12 +60,12 @@ func (o *Operation) settle(newest *Record, e end) {
 	o.settling = true
 }
 
-// propose sends the accepts of this round.
+// propose starts this round's accept phase for r. If r is accepted, e is the outcome.
 func (o *Operation) propose(r Record, e end) {
 	if o.proposal == nil {
 		o.proposal = &o.oneRecord
 	} else {
-		o.proposal = new(Record) // an earlier proposal may still be on its way
+		o.proposal = new(Record) // messages in flight may still point to the previous proposal
 	}
 	*o.proposal, o.settling, o.blind = r, false, false
 	o.proposals++

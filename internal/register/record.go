@@ -9,11 +9,11 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Kind is what a record says about its key.
+// Kind tells whether a record holds a value, a tombstone or nothing.
 type Kind uint8
 
-// The zero Kind means no record at all. A tombstone is a delete that was accepted. The protocol treats these as
-// different states.
+// The zero Kind means no record at all. A tombstone is a delete that was accepted. The protocol treats None and
+// Tombstone as different states.
 const (
 	None Kind = iota
 	Data
@@ -36,7 +36,7 @@ const InlineMax = 64 << 10
 // accept that comes too late finds no bytes and is refused.
 const StageLife = 2 * time.Minute
 
-// A Past is a state that a record replaced: its version, and the operation that wrote it.
+// A Past identifies an earlier state of a key by its version and by the operation that wrote it.
 type Past struct {
 	Version   Stamp
 	Operation Stamp
@@ -55,7 +55,7 @@ const ContentType = "content-type"
 type Value struct {
 	Length int64
 	Sum    uint64 // xxhash64 of all bytes
-	Inline []byte // the bytes, if available here; only if Length <= InlineMax; never changed once set
+	Inline []byte // the bytes, if Length <= InlineMax and this node has them; immutable once set
 	// Stage is the ID under which each replica keeps the staged bytes until the record is accepted. Inline values do
 	// not use it.
 	Stage Stamp

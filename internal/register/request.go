@@ -3,8 +3,8 @@ package register
 // A Step is what must happen before a request can be answered.
 type Step uint8
 
-// The steps. After each step except Done, the caller calls Request.Step again. For LoadRecord and the steps listed
-// below it, the caller first reports the step's result to the request.
+// The steps. After each step except Done, the caller calls Request.Step again. For LoadRecord and the steps below it,
+// the caller must first report the result through one of the listed methods.
 //
 // A key's turn is a per-key lock. The ceiling is a time, kept on disk, that lies above every ballot promised or
 // accepted here. The floor is a time at or below which the acceptor refuses all ballots.
@@ -14,15 +14,15 @@ const (
 	RaiseCeiling             // persist a ceiling above the message's Time, then call Acceptor.Raised
 	LoadRecord               // read the key's newest durable record, then call Loaded, Unreadable or Fail
 	StoreRecord              // make the message's record durable, then call Stored or Fail
-	UnlinkRecord             // durably remove the tombstone of the message's ballot, then call Stored or Fail
+	UnlinkRecord             // durably remove the tombstone at Message.Ballot, then call Stored or Fail
 	GatherRecord             // run a repair round (NewMend) for the key, then call Gathered or Fail
 	ClearRecord              // durably discard the damaged copy, which leaves no record, then call Stored or Fail
 )
 
 // A Request tracks one message while an acceptor processes it. Except for Looks, requests for the same key run one at a
 // time: while one request reads the key's record or makes an accept durable, the others wait. So promises and
-// acknowledgements are always based on the newest durable state. If the process crashes, only the request and the
-// acceptor are lost.
+// acknowledgements are always based on the newest durable state. A crash loses only in-memory state: the Request and
+// the Acceptor.
 type Request struct {
 	Key     string
 	Message Message
@@ -32,7 +32,7 @@ type Request struct {
 	todo   Step // the step whose result the caller has yet to report, or Done
 	loaded bool // answer.Record is what the disk holds
 	stored bool
-	mend   uint64 // sequence number of a Mend; 0 until the Mend requests its round
+	mend   uint64 // sequence number of a Mend; 0 until Step has returned GatherRecord
 	found  bool   // Gathered has reported what a Mend must install
 	done   bool
 	answer Answer
@@ -43,8 +43,8 @@ func (a *Acceptor) Begin(k string, m Message) Request {
 	return Request{Key: k, Message: m, a: a}
 }
 
-// Step returns what must happen next. It repeats a step until the caller has carried it out. A finished request always
-// returns Done.
+// Step returns what must happen next. It keeps returning the same step until the caller has carried it out. A finished
+// request always returns Done.
 func (q *Request) Step() Step {
 	step := q.next()
 	if q.Message.Now && (step == AwaitTurn || step == RaiseCeiling) {
@@ -84,8 +84,8 @@ func (q *Request) Loaded(newest Record) {
 // Unreadable reports that the key's copy is damaged, and returns whether the request continues. If not, the request is
 // over without an answer, because a damaged copy must never be reported as absent. These requests continue:
 //   - A Mend, which repairs the copy.
-//   - A prepare for a change that does not depend on the old state (Anew). The replica can promise ballots above
-//     everything that it may have accepted.
+//   - A prepare for a change that does not depend on the old state (Anew). The replica can still promise a ballot
+//     higher than any that it may have accepted.
 //   - An accept after such a promise.
 func (q *Request) Unreadable() bool {
 	goesOn := q.Message.Phase == Mend
@@ -107,8 +107,8 @@ func (q *Request) Unreadable() bool {
 func (q *Request) Stored() { q.stored, q.todo = true, Done }
 
 // Fail reports that the step failed or was given up. The request is over without an answer. If a record was being
-// stored, it may or may not be durable. The next request reads the disk to find out. If the disk cannot tell either,
-// that request gets no answer (ErrUnsettled).
+// stored, it may or may not be durable. The next request reads the disk to find out. If the store cannot determine the
+// outcome either, that request gets no answer (ErrUnsettled).
 func (q *Request) Fail() {
 	writing := q.todo >= StoreRecord && q.todo != GatherRecord
 	q.done, q.answer = true, Answer{}
@@ -143,11 +143,11 @@ func (q *Request) enter() Step {
 	return q.await(LoadRecord)
 }
 
-// The method against returns the lower bound for the message's ballot. An accept may equal it; a prepare must be
-// higher.
+// The method against returns the lower bound for the message's ballot. The ballot of an Accept may equal the bound. The
+// ballot of a Prepare must exceed it.
 func (q *Request) against(c cell) Stamp {
 	if q.Message.Phase != Prepare && q.Message.Phase != Accept {
-		return Stamp{} // a chosen record may be stored whatever the replica has promised
+		return Stamp{} // a chosen record may be stored regardless of the replica's promises
 	}
 	return highest(q.a.under(), c.promised, c.writing, c.accepted)
 }
@@ -156,7 +156,7 @@ func (q *Request) against(c cell) Stamp {
 // raise the floor to Message.Evidence, so for a Mend the ceiling must lie above that time instead.
 func (q *Request) covered() bool {
 	switch q.Message.Phase {
-	case Prepare, Accept, Learn: // after a restart, the floor begins at the ceiling, which must lie above everything stored
+	case Prepare, Accept, Learn: // a restart turns the ceiling into the floor, which must exceed all stored ballots
 		return q.a.Covers(q.Message.ballot().Time)
 	case Mend:
 		return q.a.Covers(q.Message.Evidence)
@@ -221,8 +221,8 @@ func (q *Request) accept(c cell) Step {
 	return q.write(c)
 }
 
-// write asks the caller to make the message's record durable. The record replaces whatever is here, even a tombstone
-// that is about to be purged or a damaged copy.
+// write asks the caller to make the message's record durable. The record replaces whatever is here, even a damaged copy
+// or a tombstone that is about to be purged.
 func (q *Request) write(c cell) Step {
 	delete(q.a.marks, q.Key)
 	delete(q.a.mends, q.Key)
@@ -232,7 +232,7 @@ func (q *Request) write(c cell) Step {
 	return q.await(StoreRecord)
 }
 
-// learn stores a record that is known to be chosen, whatever the replica has promised. Message.Evidence is the start
+// learn stores a record that is known to be chosen, regardless of the replica's promises. Message.Evidence is the start
 // time of the survey that found the record. If that time is below the floor, learn refuses, because a newer tombstone
 // may have been purged here in the meantime.
 //
@@ -275,7 +275,7 @@ func (q *Request) leave(c cell) {
 	q.a.back(q.Key, c)
 }
 
-// end drops what the acceptor keeps for this request.
+// end removes this request's entry, if any, from Acceptor.marks or Acceptor.mends.
 func (q *Request) end() {
 	if q.Message.Phase == Unlink {
 		q.a.unmark(q.Key, q.Message.Ballot)

@@ -12,7 +12,7 @@ import (
 )
 
 // A Stamp identifies one event in the cluster: a hybrid time, and the number of the node that generated the stamp.
-// Stamps serve as ballots, as versions and as names of operations. No node generates the same stamp twice. The zero
+// Stamps serve as ballots, as versions and as operation IDs. No node generates the same stamp twice. The zero
 // Stamp lies below all others.
 type Stamp struct {
 	Time Time

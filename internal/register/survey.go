@@ -38,9 +38,9 @@ func (s *Survey) Outbox() []Message {
 	return out
 }
 
-// Deliver records an answer and reports whether it counts. Only the first answer of a replica counts. An answer is also
-// ignored if its clock lies below the survey's start time. Such a replica has not advanced its clock, or does not
-// report it, so a proof based on its answer could let a tombstone be purged too early.
+// Deliver records an answer and returns false if the answer was ignored. Only the first valid answer from each replica
+// is used. An answer is also ignored if its clock lies below the survey's start time. Such a replica has not advanced
+// its clock, or does not report it, so a proof based on its answer could let a tombstone be purged too early.
 func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	if a.Reply != Shown || a.Clock < s.began || s.response(from) != nil || !s.set.Holds(from) {
 		return false
@@ -70,8 +70,9 @@ func (s *Survey) response(node ring.NodeID) *response {
 }
 
 // Verdict reports whether the newest state among the answers is known to be chosen. Won means chosen. Lost means that
-// the state should be proposed again (NewSettle). Open means that too few replicas have answered. If the key has no
-// record, or only a tombstone that all replicas are known to hold, the state is the zero Record.
+// the state should be proposed again (NewSettle). Open means that too few replicas have answered. Verdict also returns
+// the newest state. It returns the zero Record if the key has no record, or only a tombstone that all replicas are
+// known to hold.
 func (s *Survey) Verdict() (ring.Verdict, Record) {
 	all, none := s.set.Votes(), s.set.Votes()
 	var newest Record
@@ -112,9 +113,9 @@ func (s *Survey) proven(ballot Stamp) bool {
 	return slices.ContainsFunc(s.responses, func(t response) bool { return t.Proven && t.Record.Ballot == ballot })
 }
 
-// CatchUp returns the message by which a replica learns the chosen state. The replica need not have answered. isBehind
-// is false if the replica showed the chosen state, or if no state is known to be chosen. The caller may fill in
-// Record.Value.Inline.
+// CatchUp returns a Learn message that carries the chosen state to the given replica. That replica need not have
+// answered the survey. isBehind is false if the replica showed the chosen state, or if no state is known to be chosen.
+// The caller may fill in Record.Value.Inline.
 func (s *Survey) CatchUp(node ring.NodeID) (m Message, isBehind bool) {
 	v, chosen := s.Verdict()
 	if t := s.response(node); v != ring.Won || chosen.Ballot.IsZero() || t != nil && t.Record.Ballot == chosen.Ballot {
@@ -129,8 +130,8 @@ func (s *Survey) CatchUp(node ring.NodeID) (m Message, isBehind bool) {
 	return m, true
 }
 
-// Proof returns one Purge message per replica, announcing that all replicas hold the key's tombstone. It returns none
-// unless all replicas showed a tombstone at the same ballot, in an epoch in which the partition does not move. A
+// Proof returns one Purge message per replica, announcing that all replicas hold the key's tombstone. It returns nil
+// while the partition is moving. It also returns nil unless all replicas showed a tombstone at the same ballot. A
 // majority would not be enough: a replica without the tombstone may still hold the deleted value.
 func (s *Survey) Proof() []Message {
 	if len(s.set.Next) > 0 || len(s.responses) == 0 || !s.Complete() {

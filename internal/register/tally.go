@@ -7,7 +7,7 @@ type tally struct {
 	set       ring.Set
 	votes     ring.Votes
 	promises  ring.Votes // like votes, but also counts promises from damaged copies
-	gone      Stamp      // upper bound of the ballots that damaged copies have lost
+	gone      Stamp      // upper bound of the ballots that the damaged copies had accepted
 	responses []response // answers from undamaged copies that showed their state
 	failed    int        // replicas that refused, or gave no answer
 	none      Record     // always zero; a pointer to it represents 'no record'
@@ -37,7 +37,8 @@ func (t *tally) add(from ring.NodeID, answer Answer) {
 	t.ack(from)
 }
 
-// addDamaged records the promise of a damaged copy. The promise counts only if there are too few undamaged copies.
+// addDamaged records the promise of a damaged copy. The promise counts towards a quorum only if there are too few
+// undamaged copies.
 func (t *tally) addDamaged(from ring.NodeID, answer Answer) {
 	if !answer.Rests.IsZero() {
 		t.promises.Ack(from)
@@ -64,8 +65,8 @@ func (t *tally) replicas() (n int) {
 	return n
 }
 
-// verdict reports whether the phase has its quorum. Promises from damaged copies count only once the undamaged copies
-// cannot form a quorum.
+// verdict reports whether the phase has its quorum. It includes promises from damaged copies only if the undamaged
+// copies can no longer form a quorum.
 func (t *tally) verdict() ring.Verdict {
 	if v := t.votes.Verdict(); v != ring.Lost {
 		return v
@@ -83,9 +84,9 @@ func (t *tally) seen(from ring.NodeID) bool {
 	return false
 }
 
-// agreed finds a state that a quorum of the answers shows. It returns the state's index in responses, or -1 for 'no
-// record'. A tombstone that every replica is known to hold (Answer.Proven) counts as 'no record'. Any other tombstone
-// is a separate state.
+// agreed finds a state on which a quorum of the replicas agrees. It returns the state's index in responses, or -1 for
+// 'no record'. A tombstone that every replica is known to hold (Answer.Proven) counts as 'no record'. Any other
+// tombstone is a separate state.
 func (t *tally) agreed() (int, bool) {
 	none := t.set.Votes()
 	for i := range t.responses {
@@ -118,7 +119,7 @@ func (t *tally) chosen(i int) *Record {
 }
 
 // newest returns the record with the highest ballot among the answers, or the zero Record. It also returns the highest
-// Answer.Floor among them.
+// Answer.Floor among the answers.
 func (t *tally) newest() (newest *Record, floor Stamp) {
 	newest = &t.none
 	for i := range t.responses {

@@ -6,22 +6,22 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// NewWrite begins a write. The write applies the given change if its condition holds. The Value describes the bytes to
-// store.
+// NewWrite begins a write. The write applies the change if change.Condition holds. The value argument describes the
+// bytes to store.
 func NewWrite(change Change, value Value, entry Entry) *Operation {
 	return &Operation{task: task{write: true, change: change, value: value, entry: entry}}
 }
 
-// A Lineage knows chosen states that have dropped out of the records' histories.
+// A Lineage remembers chosen states that are too old to appear in Record.History.
 type Lineage interface {
 	// Predecessor returns the state that the given one replaced.
 	Predecessor(state Past) (before Past, known bool)
 }
 
-// UseLineage lets a write search for its earlier attempts beyond the end of a history.
+// UseLineage lets a write search for its earlier attempts among states that are too old for Record.History.
 func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
 
-// anew reports whether the write may replace unreadable copies. It may if its change has no condition on the old state.
+// anew reports whether the write may replace unreadable copies. Only an unconditional write may do so.
 func (o *Operation) anew() bool {
 	return o.write && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
 }
@@ -52,12 +52,12 @@ func (o *Operation) decide() {
 	}
 }
 
-var errGone = errors.New("too many copies are damaged to tell whether the write was applied")
+var errGone = errors.New("cannot tell whether the write was applied: too many copies are damaged")
 
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. Its argument is an
 // upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
-// attempt lies at or below that bound. Clients may have read that attempt, so writing again could apply the change
-// twice. In this case the write ends with an unknown outcome instead.
+// attempt's version is at or below that bound. Clients may have read that attempt, so writing again could apply the
+// change twice. In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lost Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {
 		o.lose(errGone)
@@ -68,8 +68,8 @@ func (o *Operation) overwrite(lost Stamp) {
 }
 
 // nothingToDelete reports whether the write is a delete and the key certainly has no value. The answer 'no record' is
-// not enough if this delete's tombstone may have reached a replica. The round has no record to settle, so that
-// tombstone could still be chosen later. In that case the delete writes a tombstone as usual.
+// not enough if a tombstone from an earlier attempt of this delete may have reached a replica. The round has no record
+// to settle, so that tombstone could still be chosen later. In that case the delete writes a tombstone as usual.
 func (o *Operation) nothingToDelete(newest *Record) bool {
 	unsettled := newest.Ballot.IsZero() && (o.sent || o.entry.SentBefore)
 	return o.change.Kind == Tombstone && !newest.Present() && !unsettled
@@ -77,13 +77,13 @@ func (o *Operation) nothingToDelete(newest *Record) bool {
 
 func (o *Operation) settleRead(newest *Record, floor Stamp) {
 	if newest.Ballot.IsZero() {
-		o.finish(end{record: newest, floor: floor.Time}) // a majority of 'no record' means absent
+		o.finish(end{record: newest, floor: floor.Time}) // a quorum has no record, so the key is absent
 		return
 	}
 	o.settle(newest, end{})
 }
 
-var errLost = errors.New("other writes have followed, and the key's history is too short to tell whether this write was applied")
+var errLost = errors.New("cannot tell whether the write was applied: the key was written again, and its history is too short")
 
 // lose ends a write whose outcome can no longer be determined.
 func (o *Operation) lose(why error) {
@@ -91,9 +91,9 @@ func (o *Operation) lose(why error) {
 	o.end.lost = true
 }
 
-// trace looks for an earlier attempt of this same write, by this coordinator or an earlier one, before the change is
-// evaluated. This is necessary because an interrupted attempt may have reached a minority of the replicas, and another
-// round may complete that attempt.
+// trace runs before the change is evaluated. It looks for an earlier attempt of this write, made by any coordinator.
+// This is necessary because an interrupted attempt may have reached a minority of the replicas, and another round may
+// complete that attempt.
 //
 // trace either decides the operation, or proves that no attempt was applied or ever will be. In the second case
 // notApplied is true, and the change may be evaluated. If the last attempt was based on the state that is still the
@@ -120,7 +120,7 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, notApplie
 	case top.Less(first):
 		return Stamp{}, true // even the newest version predates this write, so the history cannot contain it
 	case !none && complete:
-		return Stamp{}, true // the history reaches back to before this write, and does not name it
+		return Stamp{}, true // the history starts before this write and does not contain it
 	case !tried && !o.entry.SentBefore:
 		return Stamp{}, true // nobody has sent an accept
 	default:
@@ -181,7 +181,8 @@ func (o *Operation) refuse(newest *Record, err error) {
 }
 
 // build proposes the change on top of the newest state. If an earlier attempt built on the same state, the caller
-// passes that attempt's version, and otherwise a zero version. hasValue says that the key has a value, or may have one.
+// passes that attempt's version, and otherwise a zero version. hasValue is true if the key has a value, or may have
+// one.
 func (o *Operation) build(newest *Record, floor, version Stamp, hasValue bool) {
 	o.base = newest.Version
 	if version.IsZero() {
@@ -201,8 +202,8 @@ func (o *Operation) build(newest *Record, floor, version Stamp, hasValue bool) {
 	o.propose(r, o.success(version))
 }
 
-// attempts tracks the proposals of a write's own record. Settling a state that the write found does not count as an
-// attempt.
+// attempts tracks a write's attempts, which are the proposals of its new record. Settling a state that the write found
+// does not count as an attempt.
 type attempts struct {
 	sent  bool      // Outbox has returned an attempt, so it may have reached a replica
 	first Stamp     // version of the first attempt that was sent
@@ -245,8 +246,8 @@ func (o *Operation) success(version Stamp) end {
 	return e
 }
 
-// whole returns a copy of r, a record of this same write, and adds the value's bytes if they are available here. This
-// saves the replicas from fetching the bytes.
+// whole returns a copy of r with the value's bytes attached, if this node has them. The replicas then need not fetch
+// the bytes. r must be a record of this write.
 func (o *Operation) whole(r *Record) *Record {
 	own := *r
 	if own.Kind == Data {
@@ -255,8 +256,8 @@ func (o *Operation) whole(r *Record) *Record {
 	return &own
 }
 
-// extend returns the history of a record that replaces r. Where there is no record, earlier ones may have been purged
-// or lost, all at or below the floor. So 'no record' counts as a version as high as the floor.
+// extend returns the history of a record that replaces r. If r is the zero Record, earlier records may have been purged
+// or lost. Their versions were all at or below floor, so the history gets a single entry whose Version is floor.
 func (r *Record) extend(floor Stamp) []Past {
 	if r.Ballot.IsZero() {
 		return []Past{{Version: floor}}

@@ -93,7 +93,7 @@ func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.
 		e.List = append(e.List, x)
 		return nil
 	})
-	for leaf := range wanted { // check only now, because Store.List may have found files missing
+	for leaf := range wanted { // check only now, because Store.List may have detected missing files
 		e.Doubted = e.Doubted || r.c.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.c.Clock.Floor()

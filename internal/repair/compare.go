@@ -60,8 +60,8 @@ func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeI
 	}
 }
 
-// askForHints reports whether any reachable node has hints for this node, and so will replay writes that this node
-// missed. It also returns how long roundPeer has been catching up after a restart or disconnection.
+// askForHints reports whether any reachable peer has hints for this node. Such a peer will replay writes that this node
+// missed. askForHints also returns how long roundPeer has been catching up after a restart or disconnection.
 func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up map[ring.NodeID]bool) (hints bool, catching time.Duration) {
 	for node, is := range up {
 		if !is {
@@ -119,11 +119,11 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 	return ctx.Err()
 }
 
-// An olderTable says that the other node does not know the ring's latest change yet. Its value is the epoch of that
-// node's table.
+// olderTable is the error returned when the other node's ring table is out of date. Its value is the epoch of that
+// table.
 type olderTable uint64
 
-func (olderTable) Error() string { return "the other node does not know the ring's latest change yet" }
+func (olderTable) Error() string { return "the other node has not received the latest ring table yet" }
 
 // unchanged returns the partitions whose replica sets have not changed since the given epoch.
 func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {

@@ -25,8 +25,8 @@ var (
 //
 // A survey expires within seconds, because replicas refuse updates that are based on an old survey. Waiting for the
 // rate limit may take longer than that. So the first survey finds the value's size, and the repair waits until the rate
-// limit grants that many bytes. If the survey has expired after the wait, it is repeated, and the state is then sent
-// immediately.
+// limit grants that many bytes. If the survey expires during the wait, the survey is repeated, and the state is then
+// sent immediately.
 type CopyRepair struct {
 	node ring.NodeID // holder of the copy
 	last ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
@@ -60,7 +60,7 @@ const (
 	SettleKey                    // settle the key in a Paxos round, and call Settled
 	ReserveBytes                 // wait until the rate limit grants Lacking() bytes, and call Reserved
 	ReadValue                    // read the value from a replica in Update().Sources, and call Provide
-	SendUpdate                   // send Update, and call Answered
+	SendUpdate                   // send Update(), and call Answered
 	CopyDone
 )
 
@@ -96,7 +96,7 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 }
 
 // Begin starts a survey of the given replica set. The stamp is sent with the update, so that the receiver can tell how
-// old the survey is. The caller must read the current time first, and obtain the stamp afterwards.
+// old the survey is. The caller must read the wall-clock time (now) before it generates the stamp.
 func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	if !set.Holds(c.node) {
 		c.result = Sound
@@ -150,7 +150,7 @@ func (c *CopyRepair) Asked() {
 }
 
 // compare compares the copy with the chosen state. A proven tombstone (one that all replicas have confirmed) counts as
-// no record, because it is being purged. If a replica missed the purge, the purging node sends it again.
+// no record, because it is being purged. If a replica missed the purge, the purging node resends the Purge message.
 func (c *CopyRepair) compare() {
 	m, behind := c.survey.CatchUp(c.node)
 	if !behind {
@@ -168,7 +168,7 @@ func (c *CopyRepair) Settled(err error) {
 	}
 }
 
-// Lacking returns how many bytes are still to be reserved in the rate limit.
+// Lacking returns how many more bytes the caller must reserve from the rate limiter.
 func (c *CopyRepair) Lacking() int64 {
 	if !c.lacks {
 		return 0

@@ -58,7 +58,7 @@ func ObstacleOf(err error) Obstacle {
 // and must be quick.
 type Events struct {
 	// Hinted is called when a replica misses a write. The key is normally queued as a hint, to be replayed later. The
-	// flag is false if the hint was dropped because the queue is full.
+	// argument kept is false if the hint was dropped because the queue is full.
 	Hinted func(node ring.NodeID, kept bool)
 	// Drained is called when no hints are left for a replica.
 	Drained func(d Drain)
@@ -96,7 +96,7 @@ type Round struct {
 	Node       ring.NodeID
 	Partitions int // partitions compared
 	Divergent  int // partitions that still differed after the wait for writes in flight
-	Lacking    int // keys that this node seemed to lack
+	Lacking    int // keys that the listings showed as missing or outdated on this node
 	Taught     int // keys brought up to date here
 	Settled    int
 	Failed     int // keys whose repair failed
@@ -106,16 +106,16 @@ type Round struct {
 
 // Status is the state of a repairer at one moment.
 type Status struct {
-	Catching bool             // this node was away, and has not caught up with the others yet
+	Catching bool             // this node has not caught up yet after a restart or disconnection
 	Blocked  map[Obstacle]int // damaged keys that the latest attempt could not repair, counted by cause
 	Speed    float64          // current multiplier for the rate limits of a busy node; see governor
 	Peers    []PeerStatus
 }
 
-// A PeerStatus compares this node's copies with those of another holder.
+// A PeerStatus describes how this node's copies differ from those of one peer.
 type PeerStatus struct {
 	Node      ring.NodeID
-	Owed      int       // keys that the other node missed, and that this node will send it
+	Owed      int       // number of hints that this node has yet to replay to the peer
 	Differing int       // partitions that differed in the latest round
 	Agreed    time.Time // when a round last found no difference; reset to zero when the peer reconnects
 }

@@ -74,7 +74,7 @@ func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Du
 }
 
 // learn records the p99 latencies measured during a pause. The lower of the last two measurements becomes the baseline,
-// so one outlier does not count.
+// so a single latency spike cannot raise it.
 func (g *governor) learn(now p99s) {
 	for i := range now {
 		g.usual[i] = now[i]
@@ -100,5 +100,5 @@ func (g *governor) slowdown() (worst float64) {
 	return worst
 }
 
-// idle reports whether nothing was repaired for a while.
+// idle reports whether more than pauseEvery+pauseFor has passed since the governor last evaluated latency.
 func (g *governor) idle(now time.Time) bool { return now.Sub(g.judged) > pauseEvery+pauseFor }

@@ -10,19 +10,19 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// hints records, for each other replica, the keys whose writes it missed. Each such key is one hint. The type is not
-// safe for concurrent use.
+// hints records, for each other replica, the keys for which that replica missed a write. Each such key is one hint. The
+// type is not safe for concurrent use.
 type hints struct {
 	queues map[ring.NodeID]*queue
 }
 
-// A queue holds the keys that one replica missed, oldest first and without duplicates.
+// A queue holds the hints for one replica, oldest first and without duplicates.
 type queue struct {
 	keys  []key.Key // keys that are still to be replayed
 	known map[key.Key]bool
 	bytes int
 	taken int             // keys that are being replayed
-	tries map[key.Key]int // refusal count of each key that is queued or being replayed
+	tries map[key.Key]int // refused or late updates so far, for each key that is queued or being replayed
 	began time.Time       // when the replay began
 	drain Drain           // the result so far
 }
@@ -135,7 +135,7 @@ func (h *hints) drained(node ring.NodeID) *queue {
 	return q
 }
 
-// owed returns how many keys the replica still lacks.
+// owed returns the number of hints for the replica that are queued or being replayed.
 func (h *hints) owed(node ring.NodeID) int {
 	if q := h.queues[node]; q != nil {
 		return len(q.keys) + q.taken

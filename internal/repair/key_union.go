@@ -13,14 +13,14 @@ import (
 // if this node's files do not match it. The result is the union of the keys listed by this node and by the other
 // replicas.
 //
-// The other replicas that answer must intersect every quorum that included this node. That guarantees that one of them
-// lists each key that this node acknowledged and then lost. A replica whose own leaf is suspect does not count, because
-// it may have lost the same keys. However, listings from all replicas are always enough: if no replica lists a key,
-// there is no copy left to restore it from.
+// The other replicas that answer must intersect every quorum that included this node. So if this node acknowledged a
+// key and then lost it, at least one of them lists that key. A replica whose own leaf is suspect does not help to meet
+// this condition, because it may have lost the same keys. However, listings from all replicas are always enough: if no
+// replica lists a key, there is no copy left to restore it from.
 type KeyUnion struct {
 	self  ring.NodeID
 	epoch uint64               // epoch of the replica set
-	own   bool                 // the node itself has listed its keys
+	own   bool                 // this node has listed its keys
 	alone bool                 // there are no other replicas
 	votes ring.Votes           // one vote per listing from another node whose leaf is not suspect
 	still map[ring.NodeID]bool // other nodes that have not listed their keys yet

@@ -11,9 +11,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A LeafRepair repairs a suspect leaf: a part of a partition's digest that this node's files do not match. It repairs
-// every key that this node or another replica lists for the leaf. Then it clears the leaf, which marks it as healthy. A
-// leaf with many keys is processed in pieces.
+// A LeafRepair repairs a suspect leaf. A leaf is one hash in a partition's digest, and is suspect if it does not match
+// this node's files. The LeafRepair repairs every key that this node or another replica lists for the leaf. Then it
+// marks the leaf as healthy (ClearLeaf). A leaf with many keys is processed in pieces.
 //
 // A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and reports the result
 // through the method listed for that LeafStep.
@@ -43,8 +43,8 @@ const (
 	LeafDone
 )
 
-// NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The given time must have been taken before
-// any node is asked for its keys.
+// NewLeafRepair starts the repair of leaf s on this node, whose ID is self. The caller must read the start time (now)
+// before it asks any node for keys.
 func NewLeafRepair(s inventory.Suspect, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
 	l := &LeafRepair{self: self, set: set, began: now}
 	l.begin(inventory.Listing{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
@@ -136,10 +136,10 @@ func (l *LeafRepair) Raised(err error) {
 // Began returns the repair's start time, taken before any node was asked.
 func (l *LeafRepair) Began() time.Time { return l.began }
 
-// Cleared records the result of clearing the leaf.
+// Cleared records the result of Store.ClearSuspect.
 func (l *LeafRepair) Cleared(err error) { l.end(err) }
 
 func (l *LeafRepair) end(err error) { l.over, l.err = true, err }
 
-// Result returns how many keys were repaired, and an error if the leaf was not cleared.
+// Result returns how many keys were repaired, and an error if the leaf is still suspect.
 func (l *LeafRepair) Result() (mended int, err error) { return l.mended, l.err }

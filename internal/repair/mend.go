@@ -102,8 +102,8 @@ func (r *Repairer) mendKeys(ctx context.Context, w *sweep, keys []key.Key, cause
 	return len(keys), failed
 }
 
-// mendLeaf repairs the keys of a suspect leaf (a part of the digest that the files do not match). It then marks the
-// leaf as healthy.
+// mendLeaf repairs the keys of a suspect leaf (a hash in the digest that does not match this node's files). It then
+// marks the leaf as healthy.
 func (r *Repairer) mendLeaf(ctx context.Context, w *sweep, s inventory.Suspect) error {
 	t := r.c.Table()
 	l := NewLeafRepair(s, r.c.Node, t.Sets[s.Partition], time.Now())

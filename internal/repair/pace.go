@@ -29,7 +29,7 @@ func (p *pace) take(now time.Time, keys, bytes float64, l limits) time.Duration 
 	return max(p.keys.take(now, keys, l.keys), p.bytes.take(now, bytes, l.bytes))
 }
 
-// tight reports whether a limit is used up, so that callers wait.
+// tight reports whether either bucket has run out of tokens, which makes callers wait.
 func (p *pace) tight() bool { return p.keys.level < 0 || p.bytes.level < 0 }
 
 // Duration estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the upper
@@ -71,8 +71,8 @@ func (p *pace) give(keys, bytes float64) {
 }
 
 // pay waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends first; then
-// nothing is reserved. Callers that need bytes queue up. Each caller's wait is computed from the current rate when it
-// reaches the front. So a long value is never delayed by the values queued behind it.
+// nothing is reserved. Callers that need bytes queue up. When a caller reaches the front of the queue, its wait is
+// computed from the current rate. So a long value is never delayed by the values queued behind it.
 func (r *Repairer) pay(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
@@ -127,8 +127,8 @@ func (r *Repairer) join(ctx context.Context) bool {
 	return false
 }
 
-// payForPurge works like r.pay, but for a purge. Purges queue one at a time, so repairs get most of the budget. While
-// there is nothing to repair, purges get all of it.
+// payForPurge works like r.pay, but for a purge. Only one purge at a time may wait in r.pay, so repairs get most of the
+// budget. While there is nothing to repair, purges get all of it.
 func (r *Repairer) payForPurge(ctx context.Context) bool {
 	select {
 	case r.purging <- struct{}{}:

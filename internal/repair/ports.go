@@ -12,18 +12,19 @@ import (
 
 // Store gives a repairer access to this node's disk. It is safe for concurrent use.
 type Store interface {
-	// Digest returns a copy of the leaves of a partition's digest. The leaves cover exactly the records that are
-	// durable.
+	// Digest returns a copy of the leaves of a partition's digest. The leaves cover all durable records and no pending
+	// ones.
 	Digest(partition int) []uint64
-	// List yields every record in the wanted leaves, in no particular order. A key that is written meanwhile may be
-	// yielded twice, or in an older state.
+	// List yields every record in the wanted leaves, in no particular order. A key that is written during the call may
+	// be yielded twice, or in an older state.
 	List(ctx context.Context, partition int, wanted func(leaf int) bool, yield func(e inventory.Entry) error) error
 	// Tombstones yields the tombstones of a partition, in no particular order. It costs next to nothing if there are
 	// none.
 	Tombstones(ctx context.Context, partition int, yield func(k key.Key, ballot register.Stamp) error) error
 	// Damaged yields the keys whose copies are known to be damaged.
 	Damaged(yield func(k key.Key) bool)
-	// Suspects returns the suspect leaves (those that the files do not match) that are due for repair from other nodes.
+	// Suspects returns the suspect leaves that are due for repair from other nodes. A leaf is suspect if its hash does
+	// not match this node's files.
 	Suspects() []inventory.Suspect
 	// Doubted reports whether a leaf is suspect, even if Suspects does not return it yet.
 	Doubted(s inventory.Suspect) bool

@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// purge purges the tombstones that every replica holds. For each partition, only the first node in its replica set
+// purge purges the tombstones that every replica holds. For each partition, only the first node of the replica set
 // starts purges.
 func (r *Repairer) purge(ctx context.Context) {
 	visited := map[int]time.Time{} // latest visit of each partition
@@ -102,8 +102,8 @@ func (r *Repairer) prove(ctx context.Context, k key.Key, set ring.Set) {
 	}
 }
 
-// tell sends a purge message to one replica. A refusal counts as delivered: it means that the replica holds a different
-// state.
+// tell sends a purge message to one replica. It returns nil even if the replica refuses, because the message was
+// delivered. A refusal usually means that the replica holds a different state.
 func (r *Repairer) tell(ctx context.Context, k key.Key, m register.Message) error {
 	_, err := r.question(ctx, k, m)
 	return err

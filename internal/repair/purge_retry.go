@@ -44,8 +44,8 @@ func (u PurgeRetries) Keep(now time.Time, k key.Key, m register.Message) {
 	}
 }
 
-// Due returns the purges that are due, sorted. It drops a purge if the key's replica set has a new epoch, because the
-// new replicas are not known to hold the tombstone.
+// Due returns the purges that are due, sorted by key and replica. It drops a purge if the key's replica set has a new
+// epoch, because the new replicas are not known to hold the tombstone.
 func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []PurgeRetry) {
 	for at, t := range u {
 		switch {

@@ -3,13 +3,13 @@
 // A write is acknowledged when a majority of the replicas has it. So copies differ whenever a replica was down or slow.
 // Such differences are found in two ways:
 //
-//   - Hints. A coordinator notes which replicas did not take a write. As soon as such a replica is up again, it is
-//     sent those keys (replay.go). Hints are kept in memory, and their number is limited. They make repair quick, but
-//     correctness does not depend on them.
-//   - Rounds. Each node compares the digests of its copies with those of every other holder. It compares one value for
-//     each partition first, then the leaves of partitions that differ, then the entries of leaves that differ
-//     (round.go, compare.go). Where nothing differs, only digests are sent. A node pulls only what it lacks itself; the
-//     other node does the same.
+//   - Hints. A coordinator notes which replicas missed a write. As soon as such a replica is up again, repair sends it
+//     the affected records (replay.go). Hints are kept in memory, and their number is limited. They make repair quick,
+//     but correctness does not depend on them.
+//   - Rounds. Each node compares the digests of its copies with those of every other holder. It compares one hash per
+//     partition first, then the leaves of partitions that differ, then the entries of leaves that differ (round.go,
+//     compare.go). Where nothing differs, only digests are sent. A node pulls only what it lacks itself; the other node
+//     does the same.
 //
 // While a partition moves, its future holders compare their copies immediately, and report when their copies are
 // complete (verify.go).
@@ -21,7 +21,7 @@
 // Paxos round to choose a state.
 //
 // The package has two more duties. Each node repairs its own damaged copies (leaf.go, mend.go). In addition, the first
-// node in each replica set checks that every replica holds a tombstone, so that the tombstone may be purged (purge.go).
+// node in each replica set starts the purge of each tombstone, after checking that every replica holds it (purge.go).
 // An undelivered purge is retried. Losing or abandoning the retries is safe: a later round notices that the copies
 // differ, and settles the key again.
 //
@@ -123,7 +123,7 @@ type Repairer struct {
 	c     Config
 	lists chan struct{} // limits the concurrent listings served to other nodes
 
-	paying  chan struct{} // semaphore of 1, held while waiting for bytes in the rate limit
+	paying  chan struct{} // semaphore of 1, held while a caller waits for the byte rate limit
 	purging chan struct{} // semaphore of 1, held while a purge waits for the rate limit
 
 	mu           sync.Mutex // guards the fields below
@@ -168,8 +168,8 @@ func (r *Repairer) Run(ctx context.Context) error {
 	return all.Wait()
 }
 
-// Missed records a hint that the given node missed a write to k. Other replicas accepted that write, or may have. It
-// returns quickly.
+// Missed records a hint: the given node missed a write to k that other replicas may have accepted. Missed returns
+// quickly.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 	if node == r.c.Node {
 		return // the local store failed; that is reported elsewhere, and a round finds the key

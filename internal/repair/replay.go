@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// replay sends replicas the writes that they missed, as soon as they can be reached. Each replica has a goroutine of
+// replay sends missed writes to each replica as soon as that replica is reachable. Each replica has a goroutine of
 // its own, so that a slow replica does not delay the others.
 func (r *Repairer) replay(ctx context.Context) {
 	var all sync.WaitGroup
@@ -53,8 +53,8 @@ func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 	return list
 }
 
-// replayTo works through one replica's hints, which are the keys whose writes it missed. It stops when no hints are
-// left, the replica goes down, or replayKey asks for a pause.
+// replayTo replays one replica's hints. Each hint is a key for which the replica missed a write. replayTo stops when no
+// hints are left, the replica goes down, or replayKey asks for a pause.
 func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
 	for off := false; !off && r.up(node) && ctx.Err() == nil; {
 		r.mu.Lock()

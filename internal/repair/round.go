@@ -23,7 +23,7 @@ type Comparison struct {
 	partOf   []int     // partOf[i] is the partition of keys[i]
 
 	divergent map[int]bool  // partitions with leaves that differ
-	lacking   map[int]int   // keys that this node seems to lack, by partition
+	lacking   map[int]int   // number of keys listed as newer at the other node, by partition
 	unsure    map[int]bool  // partitions where this node may still lack something that the other one has
 	floor     register.Time // highest floor that the other node reported; see Compare
 	result    Round
@@ -85,8 +85,8 @@ func chunk(places []int) []int { return places[:min(len(places), placesAtOnce)] 
 
 // Compare compares both nodes' answers to Inquiry. It also takes the other node's floor: the time below which that node
 // may have purged tombstones. A floor of 0 identifies a node that runs the first release of estorajed. Such a node may
-// still acknowledge writes from an earlier epoch after it has sent its digests. So a comparison with it never shows
-// that this node's copies are complete.
+// still acknowledge writes from an earlier epoch after it has sent its digests. So a comparison with such a node never
+// proves that this node's copies are complete.
 func (c *Comparison) Compare(own, theirs []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
@@ -167,7 +167,7 @@ func (c *Comparison) Listed(own, theirs inventory.Entries) {
 	if own.Cut || theirs.Cut {
 		if l.Slices >= slicesMax {
 			c.unsure[l.Partition] = true
-			c.result.Failed++ // a listing split this finely cannot overflow, so one answer is wrong
+			c.result.Failed++ // a listing split this finely cannot overflow, so one node answered wrongly
 			return
 		}
 		halves := l.Halves()
@@ -230,7 +230,7 @@ func differences(own, theirs []inventory.Entry) (lacking, newerHere []key.Key, d
 	return lacking, newerHere, damaged
 }
 
-// Keys returns the keys whose copies may lag behind here.
+// Keys returns the keys whose local copies may need repair.
 func (c *Comparison) Keys() []key.Key { return c.keys }
 
 // Examined records the outcome of repairing each key, in the order of Keys().
@@ -261,7 +261,7 @@ func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	return parts, c.floor
 }
 
-// nothingToPull returns the partitions that differ although this node lacks nothing that the other one has.
+// nothingToPull returns the differing partitions in which the other node has no record that this node needs.
 func (c *Comparison) nothingToPull() map[int]bool {
 	list := map[int]bool{}
 	for p := range c.divergent {

@@ -11,11 +11,11 @@ import (
 type schedule struct {
 	turns  map[ring.NodeID]*turn
 	jitter func(time.Duration) time.Duration
-	// catching is when this node began to catch up with the others, or zero if it has caught up. Catching up begins
-	// when the node starts, and restarts whenever the node cannot reach a majority. It ends when the copies agree with
-	// those of all other nodes that are up. Meanwhile the others postpone their rounds with this node, because it has
-	// nothing that they lack. If two nodes are catching up, the one that came back later fetches its missing keys
-	// first.
+	// The field catching is the time when this node began to catch up with the others, or zero if it has caught up.
+	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
+	// copies agree with those of all other nodes that are up. Meanwhile the others postpone their rounds with this
+	// node, because it has nothing that they lack. If two nodes are catching up, the one that came back later fetches
+	// its missing keys first.
 	catching time.Time
 	begun    bool // schedule.see has been called
 }
@@ -23,15 +23,15 @@ type schedule struct {
 // A turn holds the scheduling state for one peer that shares partitions with this node.
 type turn struct {
 	up        bool
-	due       time.Time     // time of the next round; meaningless while the node is down
+	due       time.Time     // time of the next round; meaningless while the peer is down
 	wait      time.Duration // current backoff; grows while rounds fail or repair nothing
 	putOff    time.Time     // when the round was first postponed; zero if it is not postponed
 	agreed    time.Time     // when a round last found no difference; reset to zero when the peer reconnects
 	differing int           // partitions that differed in the latest round
 	settled   bool          // the latest round ran Paxos for some keys, but copied none
-	// nothingToPull are the partitions that differed in the latest round although this node lacked nothing. Either the
-	// other node has yet to fetch its missing keys, or this node holds newer states that were never chosen. The next
-	// round examines the keys that are newer here.
+	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. Either
+	// the other node has yet to fetch its missing keys, or this node holds newer states that were never chosen. The
+	// next round examines the keys that are newer here.
 	nothingToPull map[int]bool
 }
 
@@ -87,7 +87,7 @@ func (o *schedule) behind(now time.Time) time.Duration {
 	return max(now.Sub(o.catching), time.Millisecond)
 }
 
-// next returns the node whose round has been due for longest, or 0 if none is due.
+// next returns the peer whose round is most overdue, or 0 if no round is due.
 func (o *schedule) next(now time.Time) ring.NodeID {
 	first := ring.NodeID(0)
 	for node, t := range o.turns {
@@ -100,8 +100,8 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 
 // postpone delays the round with the given node if other work is probably repairing the differences. That is the case
 // if hints (missed writes) are waiting to be replayed to either node. It is also the case if the other node is catching
-// up, and so should run its round first. If both are catching up, the node that returned later goes first. peerBehind
-// is how long the other node has been catching up. No round is put off for longer than putOffMax.
+// up, because that node should run its round first. If both are catching up, the node that returned later goes first.
+// peerBehind is how long the other node has been catching up. No round is put off for longer than putOffMax.
 func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, peerBehind time.Duration) bool {
 	t, own := o.turns[node], o.behind(now)
 	if !hints && (peerBehind == 0 || own > 0 && own <= peerBehind) {
@@ -134,8 +134,7 @@ func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPul
 		t.agreed, t.wait = now, 0
 		t.due = now.Add(roundPeriod/2 + o.jitter(roundPeriod))
 		o.caughtUp()
-	// Retry soon after progress. A round that ran Paxos but copied nothing counts as progress, unless the previous
-	// round did the same.
+	// Retry soon after progress. A round that ran Paxos but copied nothing counts as progress, but not twice in a row.
 	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !t.settled):
 		t.wait = 0
 		t.due = now.Add(roundSoon)
@@ -145,8 +144,8 @@ func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPul
 	}
 }
 
-// caughtUp marks this node as caught up once its copies agree with those of all nodes that are up. Together with this
-// node, they must form a majority.
+// caughtUp marks this node as caught up once its copies agree with those of all reachable peers. Those peers and this
+// node together must form a majority.
 func (o *schedule) caughtUp() {
 	reached := 1
 	for _, t := range o.turns {

@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-var errMoved = errors.New("no replica still has the version to be copied: the key was written meanwhile")
+var errMoved = errors.New("the key was overwritten during the repair, so the version to be copied is no longer available")
 
 // repairCopy brings a node's copy up to date. It returns the outcome and the number of bytes transferred. If askLast is
 // not 0, that replica is asked only when the others' answers are inconclusive.
@@ -71,7 +71,7 @@ func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step 
 }
 
 // ask sends questions to several replicas at once. onAnswer receives each answer, and reports whether the answers so
-// far are enough. Once they are, the remaining replicas get at most lookGrace to answer.
+// far are enough. After it returns true, the remaining replicas get at most lookGrace to answer.
 func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Message, onAnswer func(from ring.NodeID, a register.Answer) (enough bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

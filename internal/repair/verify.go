@@ -10,9 +10,9 @@ import (
 
 // A Verification tracks whether this node has complete copies of the partitions that are moving to it. A partition's
 // next set of holders can take over from the current set only once enough copies are complete (ring.Advance). Each node
-// of the next set compares its copies with a majority of the current set. If the node is also in the current set, it
-// counts itself towards that majority. The comparison pulls missing records like any repair round, so it also fills a
-// new node.
+// of the next set compares its copies with a majority of the current set. If the node is also in the current set, its
+// own copies count towards that majority. The comparison pulls missing records like any repair round, so it also
+// transfers the data to a new node.
 //
 // A complete copy has every record that was chosen before the move, because any majority of the current set includes a
 // node with that record. Concurrent writes do not break this guarantee. During the move, a write needs a majority of
@@ -27,7 +27,7 @@ type Verification struct {
 	count int                 // number of times that Next has picked a node
 }
 
-// A move is a partition that moves to a set that includes this node.
+// A move tracks one moving partition whose next replica set includes this node.
 type move struct {
 	epoch   uint64 // epoch of the joint set
 	current []ring.NodeID
@@ -38,7 +38,7 @@ type move struct {
 
 func (m *move) complete() bool { return len(m.compared) > len(m.current)/2 }
 
-// NewVerification returns the state of a node that has compared nothing since its start.
+// NewVerification returns a Verification for the given node, with no comparisons recorded.
 func NewVerification(node ring.NodeID) Verification {
 	return Verification{node: node, moves: map[int]*move{}, asked: map[ring.NodeID]int{}}
 }
@@ -61,8 +61,8 @@ func (v *Verification) See(t *ring.Table) {
 }
 
 // Next returns the node to compare with next, and the partitions to compare. Nodes take turns, so that a node whose
-// comparisons keep failing cannot block the move. Node 0 means that nothing is left to do, or that no suitable node is
-// up.
+// comparisons keep failing cannot block the move. Next returns node 0 if nothing is left to do, or if no suitable node
+// is up.
 func (v *Verification) Next(up func(ring.NodeID) bool) (node ring.NodeID, parts []int) {
 	with := map[ring.NodeID][]int{}
 	for part, m := range v.moves {
@@ -103,7 +103,7 @@ func (v *Verification) Complete(part int) (epoch uint64, complete bool) {
 	return 0, false
 }
 
-// list returns the partitions that move to a set that includes this node.
+// list returns the moving partitions whose next replica set includes this node.
 func (v *Verification) list() (moves []inventory.Move) {
 	for part, m := range v.moves {
 		moves = append(moves, inventory.Move{Partition: part, Epoch: m.epoch, Complete: m.complete()})

@@ -12,8 +12,8 @@ import (
 // Run does the replica's background work until ctx ends. It keeps the ceiling ahead of the clock. It raises the floor
 // (see Floor), and removes the tombstones that are ready to be purged.
 //
-// The replica also works without Run, but requests then wait for each new ceiling, promises are forgotten late, and
-// tombstones are never removed.
+// The replica also works without Run, but requests then wait for each new ceiling, old promises stay in memory longer,
+// and tombstones are never removed.
 func (r *Replica) Run(ctx context.Context) error {
 	var purges sync.WaitGroup
 	defer purges.Wait()
@@ -26,7 +26,7 @@ func (r *Replica) Run(ctx context.Context) error {
 		case <-beat.C:
 			r.beat(ctx)
 			if !r.purging.Swap(true) {
-				purges.Go(func() { r.purge(ctx) }) // in a goroutine of its own: the ceiling must not wait for purges
+				purges.Go(func() { r.purge(ctx) }) // in the background, so that purges do not delay r.beat
 			}
 		}
 	}
@@ -91,8 +91,8 @@ func (r *Replica) Floor() register.Time {
 	return r.acceptor.Floor()
 }
 
-// Rise raises the floor to that of another node. It first makes a higher ceiling durable, so that a restart cannot
-// lower the floor. Errors: *register.SkewError; those of the store or ctx.
+// Rise raises this replica's floor to the given floor, which comes from another node. It first makes a higher ceiling
+// durable, so that a restart cannot lower the floor. Errors: *register.SkewError; those of the store or ctx.
 func (r *Replica) Rise(ctx context.Context, floor register.Time) error {
 	if err := r.Merge(floor); err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Store is what a replica needs of this node's disk. All methods are safe for concurrent use.
+// Store is the local storage that a replica uses. All methods are safe for concurrent use.
 type Store interface {
 	// Head returns the newest record of k that is durable here; its Value.Inline may be nil. The zero Record means that
 	// there is none. Errors: *register.DamageError; register.ErrUnsettled.
@@ -21,27 +21,27 @@ type Store interface {
 	// unknown or absent. inMemory reports whether Head (or Read, if withValue is set) can probably answer without
 	// reading the disk.
 	Glance(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
-	// Stage takes a value's bytes from body, before it is known whether any write will use them. Values of up to
+	// Stage reads a value from body, so that a later write can use it. Values of up to
 	// register.InlineMax are returned inline. Longer ones are written to disk under id and synced. size is the expected
 	// length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, those of body (wrapped with %w).
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	// Unstage drops a staged value. It does nothing if the value is inline or was accepted.
 	Unstage(v register.Value)
 	// Put makes rec the only version of its key. It returns when rec is on stable storage. The caller ensures that the
-	// ballots of each key increase. If rec's value is neither inline nor staged, the copy here must have the same
-	// version, and Put keeps its bytes. If the versions differ, Put returns a *register.NothingError that wraps
-	// register.ErrNoBytes. epoch is the replica set's epoch when the record was accepted. If the partition's copies
-	// were discarded in a later epoch, Put refuses.
+	// ballots of each key increase. If rec's value is neither inline nor staged, Put reuses the local copy's bytes. In
+	// that case, the local copy's Version must equal rec.Version. If the versions differ, Put returns a
+	// *register.NothingError that wraps register.ErrNoBytes. epoch is the replica set's epoch when the record was
+	// accepted. If the partition's copies were discarded in a later epoch, Put refuses.
 	//
-	// Once the record is queued, Put ignores the cancellation of ctx. These errors say that nothing was written:
-	// register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. After any other error, such as
+	// Once the record is queued, Put ignores the cancellation of ctx. The following errors guarantee that nothing was
+	// written: register.ErrFull, register.ErrFailed, register.ErrStopped, those of ctx. After any other error, such as
 	// *register.UnknownError from a failed sync, the record may or may not have been written.
 	Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error
 	// Purge removes the tombstone with the given ballot if it is the newest record of k; otherwise it does nothing.
-	// Once Purge has removed it, there is no record of k, even after a restart. It returns the same errors as Put.
+	// Once Purge has removed it, there is no record of k, even after a restart. Purge returns the same errors as Put.
 	Purge(ctx context.Context, k key.Key, ballot register.Stamp) error
 	// Clear discards the damaged copy of k. Once Clear has returned, there is no record of k. If the copy is not
-	// damaged, Clear does nothing and returns an error. It returns the same errors as Put.
+	// damaged, Clear does nothing and returns an error. Its other errors are the same as Put's.
 	Clear(ctx context.Context, k key.Key) error
 	// Ceiling returns a time, kept on disk, that lies above every ballot that this node has promised or generated.
 	// RaiseCeiling increases that time, and returns once the new value is durable.
@@ -52,17 +52,17 @@ type Store interface {
 // Events are callbacks that report what a replica does. A nil function is not called. The functions are called on the
 // goroutine that handles the request, outside the replica's lock, and must be quick.
 type Events struct {
-	// Refused: a prepare, accept or learn was refused, because the replica has seen a higher ballot or the request is
-	// too old (see Replica.Floor).
+	// Refused is called when the replica refuses a prepare, accept or learn message. Either the replica has seen a
+	// higher ballot, or the request is too old (see Replica.Floor).
 	Refused func(ctx context.Context, phase register.Phase, rests register.Stamp)
-	// Stale: a message's epoch differs from this node's epoch for the key.
+	// Stale is called when a message's epoch differs from this node's epoch for the key.
 	Stale func(ctx context.Context, have, got uint64)
-	// Waited: a request waited while other requests of its key read the disk or were made durable.
+	// Waited is called after a request has waited for the disk I/O of another request for the same key.
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
-	// Fetched: the replica tried to fetch a value from another node, because the local copy had another version.
+	// Fetched is called after each attempt to fetch a missing value from another node.
 	Fetched func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error)
-	// Raised: the replica tried to make a higher ceiling durable. onDemand reports whether a request waited for the
-	// ceiling.
+	// Raised is called after each attempt to persist a higher ceiling. onDemand reports whether a request waited for
+	// the ceiling.
 	Raised func(ceiling register.Time, took time.Duration, onDemand bool, err error)
 }
 
@@ -72,7 +72,7 @@ type Status struct {
 	Ahead    time.Duration // how far the hybrid clock is ahead of the wall clock
 	Floor    register.Time
 	Ceiling  register.Time
-	Proven   int // tombstones that every replica is known to hold, not removed yet
+	Proven   int // tombstones that all replicas have confirmed and that await purging
 	Promises int // keys with state held only in memory
 	Waiting  int // requests that are queued behind another request for the same key
 }

@@ -45,7 +45,7 @@ func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 	_ = r.process(ctx, k, q, nil, nil)
 }
 
-// stored calls q.Stored if err, the result of a store operation, is nil. It returns err without any
+// stored handles the result of a store operation. It calls q.Stored if err is nil. It returns err without any
 // *register.UnknownError wrapper.
 func stored(q *register.Request, err error) error {
 	if err == nil {

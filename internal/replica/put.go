@@ -15,7 +15,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// put stores the message's record. If the copy here lacks the value's bytes, put fetches them from another replica.
+// put stores the message's record. If the local copy lacks the value's bytes, put fetches them from another replica.
 func (r *Replica) put(ctx context.Context, k key.Key, q *register.Request) error {
 	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
 	if errors.Is(err, register.ErrNoBytes) && r.fetch != nil {
@@ -94,7 +94,7 @@ func (r *Replica) bytesFrom(ctx context.Context, from ring.NodeID, k key.Key, re
 		return register.Value{}, err
 	}
 	if there.Version != rec.Version || body == nil {
-		return register.Value{}, fmt.Errorf("its copy has version %v", there.Version)
+		return register.Value{}, fmt.Errorf("that node's copy has version %v", there.Version)
 	}
 	value, err := r.takeIn(ctx, rec, body)
 	if err != nil {

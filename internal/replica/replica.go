@@ -1,14 +1,14 @@
 // Package replica serves requests for the copies of keys that this node holds.
 //
-// Each key is a register that several replicas hold (package register). This package is one such replica. It applies
-// the rules of register.Acceptor to each message from a local or remote coordinator, and carries out the resulting
-// steps on the store. Its answers only reflect state that is on stable storage. All rules are in package register: who
-// may promise or accept what, and which request must wait. So a simulation can run the same rules without goroutines, a
-// real clock or a real disk.
+// Each key is a register that several replicas hold (package register). This package implements one such replica. It
+// applies the rules of register.Acceptor to each message from a local or remote coordinator, and carries out the
+// resulting steps on the store. Its answers only reflect state that is on stable storage. All rules are in package
+// register: who may promise or accept what, and which request must wait. So a simulation can run the same rules without
+// goroutines, a real clock or a real disk.
 //
-// A message may carry a record without the value's bytes. Usually the local copy has the same version, so the bytes are
-// here already. If not, the replica fetches the bytes from another replica that has the version, verifies them and
-// stores them.
+// A message may carry a record without the value's bytes. Usually the local copy already has that record's version, and
+// therefore its bytes. If not, the replica fetches the bytes from another replica that has the version, verifies them
+// and stores them.
 //
 // The package also keeps the node's hybrid clock, because the clock and the acceptor share the ceiling. The ceiling is
 // a time, kept on disk, that lies above every ballot that the node has promised or generated. Run keeps the ceiling a
@@ -40,7 +40,7 @@ const (
 	purgers    = 64               // tombstones removed at the same time; they share syncs
 	ahead      = 6 * time.Second  // how far ahead of the clock a new ceiling is set
 	reserve    = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
-	heartbeat  = 1 * time.Second  // interval of Run
+	heartbeat  = 1 * time.Second  // interval between ticks of Run
 	raiseLimit = 10 * time.Second // timeout when Run raises the ceiling
 )
 
@@ -48,8 +48,8 @@ const (
 type Config struct {
 	Node  ring.NodeID // this node's number
 	Store Store
-	// Epoch returns the epoch of the set that holds the key, in the ring as this node knows it. While it returns 0, the
-	// replica answers nothing about the key.
+	// Epoch returns the epoch of the key's replica set, according to this node's ring table. While it returns 0, the
+	// replica serves no requests for the key.
 	Epoch func(k key.Key) uint64
 	// Behind is called when a message names a newer epoch than this node knows. It must be quick, and may be nil.
 	Behind func(epoch uint64)
@@ -113,17 +113,17 @@ func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (regis
 	return r.ask(ctx, k, m, nil)
 }
 
-// Open answers a Look, as Ask does, and returns the bytes of the shown record if that record is Present. The caller
-// closes body. The same rules hold as for Ask: the record is durable, and the floor in the answer was read after the
-// record.
+// Open is like Ask for a Look message. If the record in the answer is Present, Open also returns its value as body. The
+// caller closes body. As with Ask, the record is durable, and the replica reads the record before it reads the answer's
+// floor.
 func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error) {
 	a, err = r.ask(ctx, k, m, &body)
 	return a, body, err
 }
 
 // Prompt reports whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine of
-// its own. This requires the record to be in memory. If withValue is set, the value must be in memory too. A Prepare
-// must not have to wait for the key's turn or a higher ceiling.
+// its own. This requires the record to be in memory. If withValue is set, the value must be in memory too. For a
+// Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
 func (r *Replica) Prompt(k key.Key, m register.Message, withValue bool) bool {
 	if m.Phase > register.Prepare || m.Evidence != 0 { // a Survey's Look may have to raise the ceiling first
 		return false
@@ -136,14 +136,14 @@ func (r *Replica) Prompt(k key.Key, m register.Message, withValue bool) bool {
 	return r.acceptor.Free(string(k), m.Ballot.Time)
 }
 
-// Fresh reports whether the copy here is being written, or was written within the given duration. It does not read the
-// disk.
+// Fresh reports whether the local copy of k is being written, or was written within the given duration. It does not
+// read the disk.
 func (r *Replica) Fresh(k key.Key, within time.Duration) bool {
 	ballot, _ := r.store.Glance(k, false)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.acceptor.Promised(string(k)).IsZero() {
-		return true // a write is in progress; it counts however long ago it started, since disks may be slow
+		return true // a write is in progress; ignore its age, since disks may be slow
 	}
 	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(within)
 }
@@ -163,7 +163,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)
 	}
 	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied
-	// the partition without this record, so the answer must not count.
+	// the partition without this record, so the answer must not count towards a quorum.
 	if now := r.epoch(k); now != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()
@@ -194,7 +194,7 @@ func (r *Replica) stale(ctx context.Context, have, got uint64) register.Answer {
 	return register.Answer{Reply: register.Stale, Epoch: have}
 }
 
-var errReplaced = errors.New("the key's replicas have changed, so the tombstone must be proven again")
+var errReplaced = errors.New("the key's replicas have changed, so all replicas must confirm the tombstone again before it is purged")
 
 // process carries out the request's steps. For a Mend request, it calls gather to run the Paxos round that repairs the
 // damaged copy.

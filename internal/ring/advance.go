@@ -10,8 +10,8 @@ import "slices"
 // that it is about, so an outdated one does no harm.
 type Progress struct {
 	Up   func(NodeID) bool // the node can be reached now
-	Gone func(NodeID) bool // the node has been away for so long that no move waits for it
-	Lost func(NodeID) bool // the node's copies are gone for good; a nil func means that no node is lost
+	Gone func(NodeID) bool // the node has been unreachable for so long that no move waits for it
+	Lost func(NodeID) bool // the node's copies are permanently lost; a nil func means that no node is lost
 
 	reports map[report]bool // the value is true if the node's copies are complete
 }
@@ -33,8 +33,8 @@ func (p *Progress) Report(node NodeID, partition int, epoch uint64, hasAll bool)
 }
 
 // Advance returns the next table on the way from the current table to the target. It returns the current table if there
-// is nothing to do yet. One table may begin, complete and roll back many moves. A move exchanges at most one node for
-// another. maxMoves limits the concurrent moves that one node takes part in.
+// is nothing to do yet. A single call may change many partitions, by beginning, completing or rolling back their moves.
+// A move exchanges at most one node for another. maxMoves limits the concurrent moves that one node takes part in.
 func Advance(current, target *Table, p *Progress, maxMoves int) *Table {
 	next := &Table{Epoch: current.Epoch + 1, Sets: slices.Clone(current.Sets)}
 	moves := map[NodeID]int{}
@@ -95,7 +95,7 @@ func (p *Progress) step(part int, s Set, wanted []NodeID) Set {
 	}
 	switch {
 	case len(s.Next) == 0 && SameNodes(s.Current, wanted):
-		return Set{Current: wanted} // perhaps in another order
+		return Set{Current: wanted} // at most the order changes
 	case len(s.Next) == 0:
 		return p.begin(s, wanted)
 	case p.abandoned(s, wanted):
@@ -159,9 +159,9 @@ func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
 	return false
 }
 
-// complete reports whether Next can take over. Every joining node must have reported that it uses the joint set, and so
-// has discarded its earlier copies. If a node is leaving and is not gone (see Progress.Gone), all joining nodes must
-// also have complete copies.
+// complete reports whether Next can take over. Every joining node must have reported that it uses the joint set. That
+// report implies that the node has discarded its earlier copies. If a node is leaving and is not gone (see
+// Progress.Gone), all joining nodes must also have complete copies.
 func (p *Progress) complete(part int, s Set) bool {
 	joins, filled := Without(s.Next, s.Current), true
 	for _, node := range joins {

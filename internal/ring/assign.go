@@ -11,7 +11,7 @@ import (
 // This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
 // 'Network Flows', 1993, section 9.7). A partition has one place to fill per replica, and supplies one unit of flow for
 // each place. A unit flows through a zone to a node. The field assignment.apart limits how many units of one partition
-// may pass through the same zone. Each node receives the whole part of its share (share.low), plus one unit if the
+// may pass through the same zone. Each node receives the integer part of its share (share.low), plus one unit if the
 // share is rounded up. The field assignment.pool limits how many shares are rounded up. A unit costs 0 if the node held
 // the partition before, else 1.
 //
@@ -19,9 +19,9 @@ import (
 // passes, the methods keep and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
 // makes the result optimal.
 type assignment struct {
-	places  int     // nodes that each partition gets
+	places  int     // number of nodes per partition
 	apart   int     // maximum replicas of one partition in one zone
-	old     [][]int // by partition: the previous nodes, which cost nothing
+	old     [][]int // by partition: its previous holders; keeping one costs 0
 	allowed [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
 	// The ID of each node. Ties are broken by ID, not by index, so that the next plan breaks them in the same way.
 	id        []NodeID
@@ -62,7 +62,7 @@ func (a *assignment) solve() [][]int {
 	}
 	for _, list := range a.nodes {
 		if len(list) != a.places {
-			panic("ring: shares that cannot be assigned")
+			panic("ring: the nodes' shares cannot be assigned to the partitions")
 		}
 	}
 	return a.nodes
@@ -145,8 +145,8 @@ func (a *assignment) roundedUp(n int) int {
 }
 
 // fill gives each empty place to the node that is furthest below its target. It compares the shortfalls of the zones
-// first, then those of the nodes. A node or zone that needs many places must not wait until the end, when too few
-// partitions are left for it (Gale and Ryser). A hash breaks ties, so that a node shares its partitions with many other
+// first, then those of the nodes. A node or zone that needs many places must be served early, or too few partitions
+// will be left for it (Gale and Ryser). A hash breaks ties, so that a node has partitions in common with many other
 // nodes rather than always the same few. That way, if the node fails, many nodes take over its load and rebuild its
 // replicas.
 func (a *assignment) fill() {
@@ -191,7 +191,7 @@ func (a *assignment) needs(m, n, i int, target, lack []int) int {
 	)
 }
 
-// allows reports whether partition i may use n. It ignores whether the partition is full.
+// allows reports whether partition i may add node n. It ignores whether the partition is full.
 func (a *assignment) allows(i, n int) bool {
 	return !slices.Contains(a.nodes[i], n) && (a.allowed == nil || slices.Contains(a.allowed[i], n))
 }

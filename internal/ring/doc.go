@@ -13,35 +13,36 @@
 // did not make. Votes counts the answers of a partition's holders (a Set) and reports when they form a quorum, even in
 // the middle of a move (Ongaro, 'Consensus: Bridging Theory and Practice', 2014, section 4.3, joint consensus).
 //
-// Advance makes the intermediate tables that lead to the plan. Each table begins, completes or rolls back moves of
-// single partitions, depending on the progress that the nodes have reported.
+// Advance makes the intermediate tables that lead to the plan. In each step, it begins, completes or rolls back
+// partition moves, based on the progress that the nodes have reported.
 //
 // A Table never changes once it is made. Tables may therefore share slices.
 //
 // # Invariants, and why they hold
 //
 // Quorums intersect. Any two majorities of one set share a node, and Paxos (package register) needs no other guarantee
-// from the ring (Lamport, 'The Part-Time Parliament', 1998). While a set moves, a quorum needs a majority of Current
-// and a majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum from
-// after it, and with every other quorum during it. A quorum from before and a quorum from after the move may share no
-// node. So a move never switches directly from the old holders to the new ones. It goes through a joint set, where both
-// majorities are needed. A node in both Current and Next has a vote in each.
+// from the ring (Lamport, 'The Part-Time Parliament', 1998). While a partition moves, a quorum needs a majority of
+// Current and a majority of Next. Such a quorum shares a node with every quorum from before the move, with every quorum
+// from after it, and with every other quorum during it. A quorum from before and a quorum from after the move may share
+// no node. So a move never switches directly from the old holders to the new ones. It goes through a joint set, where
+// both majorities are needed. A node in both Current and Next has a vote in each.
 //
 // Each epoch has one table. A single etcd transaction makes each table from its predecessor (package cluster). So no
-// two tables have the same epoch, and a higher epoch is a later decision. Each node keeps on disk the newest table that
-// it has seen, and starts with it. Otherwise, a restarted node could use a quorum that the other nodes no longer use.
+// two tables have the same epoch, and a higher epoch is a later decision. Each node persists the newest table that it
+// has seen, and loads that table at startup. Otherwise, a restarted node could use a quorum that the other nodes no
+// longer use.
 //
-// Each set has an epoch, too: the epoch of the table in which its members last changed. Every message to a replica
-// names this epoch, and a replica with another epoch refuses the message (package replica). So a Paxos round uses one
-// set from its first message to its last, and a new table disturbs only partitions whose members changed. The order of
-// the nodes decides which replicas are asked first, not which ones count towards a quorum. So the order may change
-// without a new epoch.
+// Each set has an epoch, too: the epoch of the table in which the set's members last changed. Every message to a
+// replica names this epoch, and a replica with a different epoch for the set refuses the message (package replica). So
+// a Paxos round uses one set from its first message to its last, and a new table disturbs only partitions whose members
+// changed. The order of the nodes decides which replicas are asked first, not which ones count towards a quorum. So the
+// order may change without a new epoch.
 //
 // Keys stay in their partition. The partition is determined by the key's hash and Q, and neither changes during the
 // life of a cluster. So only a new table can move a key, together with all other keys of its partition. The hash has a
 // secret seed, so that no outsider can craft keys that all land in one partition.
 //
-// Plans move as little as possible. Each node gets a number of replicas proportional to its weight, rounded up or down.
-// An existing replica moves only if that is needed to reach those numbers, or to spread a partition across zones. The
-// same members give the same plan on every node. The tests check plans by searching for better ones.
+// Plans move as few replicas as possible. Each node gets a number of replicas proportional to its weight, rounded up or
+// down. An existing replica moves only if that is needed to reach those numbers, or to spread a partition across zones.
+// The same members give the same plan on every node. The tests check plans by searching for better ones.
 package ring

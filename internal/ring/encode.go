@@ -83,7 +83,7 @@ func (t *Table) nodes() []NodeID {
 
 var errCut = errors.New("ring table is cut short")
 
-// Decode reads what Encode wrote and refuses everything else, so the result is a valid table. It does not keep b.
+// Decode parses the output of Encode and rejects any other input, so the result is a valid table. It does not retain b.
 func Decode(b []byte) (*Table, error) {
 	version, n := binary.Uvarint(b)
 	if n <= 0 || len(b) < sumSize {
@@ -131,7 +131,7 @@ func (d *decoder) number(what string, limit uint64) uint64 {
 	}
 	d.rest = d.rest[n:]
 	if v > limit {
-		d.err = fmt.Errorf("ring table: %s is %d; at most %d is possible", what, v, limit)
+		d.err = fmt.Errorf("ring table: %s is %d; at most %d is allowed", what, v, limit)
 		return 0
 	}
 	return v

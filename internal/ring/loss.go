@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// The copies of a node may be gone for good, because its disk is lost. If a majority of the current holders survives,
+// A node that loses its disk loses its copies permanently. If a majority of a partition's current holders survives,
 // the partition moves as usual. If no majority survives, no quorum can form. A set of two nodes is a special case:
 // every committed record is on both, so losing one node loses no data. Such a set shrinks directly to the survivor,
 // without the usual move through a joint set.
@@ -22,7 +22,7 @@ func (s Set) Survives(gone func(NodeID) bool) bool {
 	return left > len(s.Current)/2 || left == 1 && len(s.Current) == 2
 }
 
-// shrunk drops the nodes that are gone from a set that has lost its quorum. It returns false if the set still has a
+// shrunk reduces a set that has lost its quorum to its surviving nodes. It returns false if the set still has a
 // quorum, or if records could be lost.
 func (s Set) shrunk(gone func(NodeID) bool) (Set, bool) {
 	left := s.survivors(gone)
@@ -35,7 +35,7 @@ func (s Set) shrunk(gone func(NodeID) bool) (Set, bool) {
 // A Loss lists the partitions that lose records.
 type Loss struct {
 	Gone   []int // no copy is left: all keys are lost
-	Behind []int // some copies are left, which may lack the newest writes
+	Behind []int // some copies are left, but they may lack the newest writes
 }
 
 // None reports whether nothing is lost.

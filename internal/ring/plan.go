@@ -10,11 +10,11 @@ import (
 // WeightMax is the largest weight of a member.
 const WeightMax = 1 << 20
 
-// State is where a member stands between joining and leaving.
+// State is a member's lifecycle state.
 type State uint8
 
-// Only an active member holds data. A draining member is giving its partitions away. A removed member is gone, with
-// everything that it held.
+// Plan assigns partitions only to active members. A draining member is giving its partitions away. A removed member is
+// gone, with everything that it held.
 const (
 	Active State = iota
 	Draining
@@ -34,7 +34,7 @@ type Member struct {
 }
 
 // Plan makes the target table for the members, with the given number of replicas of each partition. If there are fewer
-// members than replicas, each of them holds every partition. The result does not depend on the order of members. Plan
+// members than replicas, each member holds every partition. The result does not depend on the order of members. Plan
 // follows these rules, the most important first:
 //
 //  1. No node holds a partition twice. No zone holds more replicas of a partition than necessary. The limit per
@@ -52,10 +52,10 @@ type Member struct {
 // Zones take priority over weights, because copies that can be lost together are no safer than a single copy. If the
 // resulting load is too uneven, give the zones similar weights.
 //
-// The result is the destination, in which no partition is moving. It may take many tables to get there. Plan starts
-// from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the result
-// is the current table itself. Otherwise the result has the next epoch. A set gets that epoch if its members changed. A
-// set keeps its epoch if only its order changed. The result shares slices with the current table.
+// The result is the final placement, in which no partition is moving. Reaching it may take many calls of Advance. Plan
+// starts from each partition's Current nodes, or from Next if the partition is moving. If nothing needs to change, the
+// result is the current table itself. Otherwise the result has the next epoch. A set gets that epoch if its members
+// changed. A set keeps its epoch if only its order changed. The result shares slices with the current table.
 func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err
@@ -86,7 +86,7 @@ func holders(members []Member) ([]Member, error) {
 	}
 	members = slices.DeleteFunc(members, func(m Member) bool { return m.State != Active || m.Weight == 0 })
 	if len(members) == 0 {
-		return nil, errors.New("no member can hold data: each is draining, removed, or of weight 0")
+		return nil, errors.New("no member can hold data: each one is draining, was removed, or has weight 0")
 	}
 	if len(members) > NodesMax {
 		return nil, fmt.Errorf("%d members would hold data; at most %d are allowed", len(members), NodesMax)
@@ -150,7 +150,7 @@ func (p *planner) place() {
 // assignment problem, which picks one node for each partition. evenShares computes the nodes' shares for that
 // assignment.
 func (p *planner) order() {
-	apart := make([]int, len(p.members)) // no two nodes share a zone here
+	apart := make([]int, len(p.members)) // zones do not affect the order, so give each node its own zone
 	for n := range apart {
 		apart[n] = n
 	}

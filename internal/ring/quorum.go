@@ -10,10 +10,10 @@ import (
 const ReplicasMax = 7
 
 // A Set lists the holders of one partition in preference order, which is the order in which they are asked. While Next
-// is empty, a quorum is a majority of Current; otherwise it is a majority of each. So a quorum during a move shares a
-// node with every quorum from before the move, and with every quorum from after it.
+// is empty, a quorum is a majority of Current; otherwise it is a majority of Current plus a majority of Next. So a
+// quorum during a move shares a node with every quorum from before the move, and with every quorum from after it.
 type Set struct {
-	Epoch   uint64   // epoch of the Table that last changed the members; reordering does not count
+	Epoch   uint64   // epoch of the Table that last changed the members; reordering them keeps the epoch
 	Current []NodeID // 1 to ReplicasMax, no duplicates
 	Next    []NodeID // empty unless the partition is moving; same limits as Current
 }
@@ -87,8 +87,8 @@ func (v Verdict) String() string {
 	return [...]string{"open", "won", "lost"}[v]
 }
 
-// Votes holds the answers of a set's members to one question. It is a value: copies are independent, and nothing is
-// allocated.
+// Votes holds the answers of a set's members to one question. It is a value type: copies are independent, and it does
+// not allocate.
 type Votes struct {
 	set      Set
 	acks     uint16 // bit i stands for Current[i], and bit ReplicasMax+i for Next[i]
@@ -98,13 +98,13 @@ type Votes struct {
 // Votes begins a vote in which nobody has answered.
 func (s Set) Votes() Votes { return Votes{set: s} }
 
-// Ack notes that node said yes. Only a node's first answer counts. A node outside the set has no vote.
+// Ack notes that node said yes. It does nothing if node has already answered. A node outside the set has no vote.
 func (v *Votes) Ack(node NodeID) { v.acks |= v.bits(node) &^ v.refusals }
 
-// Refuse notes that node said no. As with Ack, only the first answer of a member counts.
+// Refuse notes that node said no. Like Ack, it ignores repeated answers and nodes outside the set.
 func (v *Votes) Refuse(node NodeID) { v.refusals |= v.bits(node) &^ v.acks }
 
-// bits returns the bits of node: one bit, or two if the node is in both Current and Next.
+// bits returns node's mask for v.acks and v.refusals: one bit, or two if the node is in both Current and Next.
 func (v *Votes) bits(node NodeID) uint16 {
 	var mask uint16
 	if i := slices.Index(v.set.Current, node); i >= 0 {

@@ -21,8 +21,9 @@ import "slices"
 // cost for the number of places filled (Ahuja, Magnanti and Orlin, section 9.7). Such a flow has no cycle of negative
 // cost, so the search terminates. The search uses the queue-based Bellman-Ford algorithm.
 //
-// Each search finds shortest paths to many end vertices. It applies all paths that share no partition and no node. Such
-// paths do not affect each other, and applying them cannot create a shorter path.
+// Each search finds shortest paths to many end vertices. It applies a path only if the path has no partition or node
+// in common with one already applied. Such paths do not affect each other, and applying them cannot create a shorter
+// path.
 type search struct {
 	*assignment
 	free bool // take only steps that cost nothing
@@ -203,8 +204,8 @@ func (s *search) followSlot(v, i, k int) {
 }
 
 // reachZone relaxes the edges from v to each node of the zone that may take partition i. Each edge costs 1. If all
-// nodes of the zone can already be reached as cheaply, reachZone skips them. Most calls are skipped, so search time
-// grows with the number of slots, not with partitions times nodes.
+// nodes of the zone can already be reached for s.cost[v]+1 or less, reachZone returns early. Most calls do, so search
+// time grows with the number of slots, not with partitions times nodes.
 func (s *search) reachZone(v, i, zone int) {
 	cost := s.cost[v] + 1
 	if s.worst[zone] <= cost {

@@ -12,7 +12,7 @@ func newShare(n, d uint64) share {
 }
 
 // Expected returns each member's ideal number of partitions, before Plan rounds it. Members that get nothing have no
-// entry. If Plan refuses the members, the result is nil.
+// entry. If Plan would reject the member list, the result is nil.
 func Expected(members []Member, replicas, partitions int) map[NodeID]float64 {
 	active, err := holders(members)
 	if err != nil {
@@ -116,7 +116,7 @@ func (w water) full(weights []uint64, l level) bool {
 	return sum >= w.zone*l.width
 }
 
-// evenShares computes the nodes' shares of one position (first, second, ...) in the partitions' preference orders. For
+// evenShares computes how often each node should take the next unfilled position in a partition's preference order. For
 // each partition, unranked lists the holders that have no position yet. A node's share is the number of these lists
 // that contain it, divided by the number of unfilled positions.
 func evenShares(unranked [][]int, nodes, places int) []share {

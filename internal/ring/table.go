@@ -8,8 +8,8 @@ import (
 	"strconv"
 )
 
-// A NodeID is a node's number in its cluster. A node gets it when it becomes a member, and no other node ever gets the
-// same number. The zero value means no node.
+// A NodeID is a node's number in its cluster. The number is assigned when the node joins, and no other node ever gets
+// the same number. The zero value means no node.
 type NodeID uint32
 
 // String formats the number for display and logs: n1, n2, ...
@@ -28,8 +28,8 @@ type Table struct {
 	Sets  []Set  // by partition; the length is a power of two
 }
 
-// StandsSince reports whether a partition's set is unchanged since the given epoch. It is false if t is older than the
-// epoch.
+// StandsSince reports whether a partition's set is unchanged since the given epoch.
+// It returns false if t.Epoch < epoch.
 func (t *Table) StandsSince(partition int, epoch uint64) bool {
 	return t.Sets[partition].Epoch <= epoch && epoch <= t.Epoch
 }
@@ -49,7 +49,7 @@ func New(partitions int) (*Table, error) {
 	return t, nil
 }
 
-// Partition returns the partition of a hash, which is the hash's top bits. partitions is a power of two.
+// Partition returns the top bits of hash as a partition number. partitions must be a power of two.
 func Partition(hash uint64, partitions int) int {
 	top, _ := bits.Mul64(hash, uint64(partitions))
 	return int(top)

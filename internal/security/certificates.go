@@ -25,7 +25,7 @@ import (
 
 // The names of the files in a certificate folder.
 const (
-	caFile          = "ca.crt" // one or more CAs whose certificates are trusted
+	caFile          = "ca.crt" // the certificates of one or more trusted CAs
 	certificateFile = "tls.crt"
 	keyFile         = "tls.key"
 )
@@ -42,8 +42,8 @@ type Certificates struct {
 	copies atomic.Pointer[copies]
 }
 
-// The copies type describes a copy of the certificate files that is kept for etcd, which reads them from disk. The copy
-// is updated only after the node has validated new files, so etcd never sees rejected ones.
+// The copies type describes etcd's copy of the certificate files. etcd needs this copy because it reads certificates
+// from disk. The copy is updated only after the node has validated new files, so etcd never sees rejected ones.
 type copies struct {
 	folder string
 	cas    []byte // the contents of ca.crt at the time Copy was called
@@ -56,7 +56,7 @@ type pair struct {
 	cas   *x509.CertPool
 }
 
-// OpenCertificates reads the certificates of a folder. Errors are one-line messages that name the file and the problem.
+// OpenCertificates reads the certificates in a folder. Errors are one-line messages that name the file and the problem.
 func OpenCertificates(folder string) (*Certificates, error) {
 	if info, err := os.Stat(folder); err != nil || !info.IsDir() {
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
@@ -91,7 +91,7 @@ func readFolder(folder string) (files [3][]byte, err error) {
 		case errors.Is(err, fs.ErrNotExist):
 			return files, fmt.Errorf("%s is missing; the folder must contain %s, %s and %s", name, caFile, certificateFile, keyFile)
 		case errors.Is(err, fs.ErrPermission):
-			return files, fmt.Errorf("%s cannot be read by the user of this process: change the file's owner with chown", name)
+			return files, fmt.Errorf("%s cannot be read by the user that runs this process: change the file's owner with chown", name)
 		case err != nil:
 			return files, fmt.Errorf("%s: %w", name, cause(err))
 		}
@@ -213,7 +213,7 @@ func (c *Certificates) CheckNode(hosts ...string) error {
 func (p *pair) checkNode(hosts []string) error {
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if err := p.verify(p.own.Leaf, p.own.Certificate[1:], usage, time.Now()); err != nil {
-			return fmt.Errorf("%s must be valid for servers and for clients, as a node is both: %w", certificateFile, err)
+			return fmt.Errorf("%s must be valid for servers and for clients, as a node acts as both: %w", certificateFile, err)
 		}
 	}
 	for _, host := range hosts {

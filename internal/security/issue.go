@@ -33,8 +33,8 @@ type Holder struct {
 	Hosts []string // a node's DNS names and IP addresses; nil for a client
 }
 
-// Issue makes a certificate for each holder, in folder/NAME. It signs them with the CA stored in that parent folder,
-// and first creates a CA if there is none. It replaces existing certificates, but never the CA.
+// Issue makes a certificate for each holder, in the subfolder folder/<Holder.Name>. It signs them with the CA stored
+// directly in folder, and first creates a CA if there is none. It replaces existing certificates, but never the CA.
 func Issue(folder string, holders []Holder) (newCA bool, err error) {
 	ca, newCA, err := openCA(folder)
 	if err != nil {
@@ -64,7 +64,7 @@ func openCA(folder string) (a *authority, isNew bool, err error) {
 		a, err = newCA(folder)
 		return a, true, err
 	case missing1 || missing2:
-		return nil, false, fmt.Errorf("%s has only one of %s and %s, and both are needed to sign: nothing was changed; run this where the CA was made, or in an empty folder to create a new CA", folder, caFile, caKeyFile)
+		return nil, false, fmt.Errorf("%s has only one of %s and %s, and both are needed to sign: nothing was changed; use the folder in which the CA was made, or use an empty folder to create a new CA", folder, caFile, caKeyFile)
 	case err1 != nil || err2 != nil:
 		return nil, false, errors.Join(err1, err2)
 	}

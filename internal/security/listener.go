@@ -13,7 +13,7 @@ import (
 
 // Handshakes returns a listener that calls handshakeFunc on each connection before Accept returns it. Up to
 // maxConcurrent handshakes run at once, so a slow client does not delay others. To reject a connection, handshakeFunc
-// closes it and returns nil. It must return promptly when its context ends or its connection is closed.
+// closes it and returns nil. handshakeFunc must return promptly when its context ends or its connection is closed.
 func Handshakes(l net.Listener, maxConcurrent int, handshakeFunc func(context.Context, net.Conn) net.Conn) net.Listener {
 	h := &handshakes{
 		Listener: l, shake: handshakeFunc, ready: make(chan net.Conn), failed: make(chan error),

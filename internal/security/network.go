@@ -84,7 +84,7 @@ func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 	})
 }
 
-var errPlainText = errors.New("the other side speaks plain text: it may have no certificates, or http:// in its -initialCluster")
+var errPlainText = errors.New("the other side speaks plain text: it may have no certificates, or its -initialCluster may use http://")
 
 func (n *Network) shake(ctx context.Context, c net.Conn, config *tls.Config) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Close() })()

@@ -14,8 +14,8 @@ const (
 
 // Places limits the number of open connections on one port. Each connection occupies one slot, called a place. A
 // stranger is a connection whose client has not authenticated yet. If all places are taken, a new connection evicts the
-// oldest stranger. This keeps anyone from locking out other clients just by holding connections open. The methods may
-// run concurrently.
+// oldest stranger. Eviction prevents an unauthenticated client from locking out others just by holding connections
+// open. The methods may run concurrently.
 type Places struct {
 	taken chan struct{} // semaphore with one slot per connection
 	evict func(net.Conn)
@@ -30,7 +30,7 @@ type stranger struct {
 	since time.Time
 }
 
-// NewPlaces returns Places with the given capacity. The evict callback must close its connection immediately. The
+// NewPlaces returns Places with the given capacity. The evict callback must close the given connection immediately. The
 // connection's handler then calls Leave.
 func NewPlaces(most int, evict func(net.Conn)) *Places {
 	return &Places{taken: make(chan struct{}, most), evict: evict, at: map[net.Conn]*list.Element{}}

@@ -75,9 +75,9 @@ func (d *digest) UnmarshalYAML(n *yaml.Node) error {
 func (t *Token) Valid() error {
 	switch {
 	case !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(t.Name):
-		return fmt.Errorf("the name %.70q of a token is not 1 to 63 characters from A-Z a-z 0-9 . _ -", t.Name)
+		return fmt.Errorf("the name %.70q is invalid: a token name is 1 to 63 characters from A-Z a-z 0-9 . _ -", t.Name)
 	case slices.ContainsFunc(append(slices.Clone(t.Read), t.Write...), func(p string) bool { return strings.HasPrefix(p, "/") }):
-		return fmt.Errorf("the token %s has a prefix that begins with a slash: keys have no leading slash, so write orders/ for /orders/", t.Name)
+		return fmt.Errorf("the token %s has a prefix that begins with a slash: keys have no leading slash, so write orders/ instead of /orders/", t.Name)
 	case len(t.Read)+len(t.Write) == 0 && !t.Metrics && !t.Admin:
 		return fmt.Errorf("the token %s has no permissions: give it read, write, metrics or admin", t.Name)
 	}
@@ -108,7 +108,7 @@ func readTokenFile(path string) tokenFile {
 	case errors.Is(err, fs.ErrNotExist):
 		v.fault = "there is no such file; 'estorajed token' makes it"
 	case errors.Is(err, fs.ErrPermission):
-		v.fault = "this user may not read it"
+		v.fault = "the user that runs this process may not read it"
 	case err != nil:
 		v.fault = errors.Unwrap(err).Error()
 	case len(v.text) > fileBytes:

@@ -52,7 +52,7 @@ func (t *Tokens) take() error {
 }
 
 // Watch reloads the file when it changes, until ctx ends. After each change it reports the number of valid tokens. If
-// it refuses the new version, err says why, and the previous version stays in use.
+// the new file is rejected, err says why, and the previous version stays in use.
 func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) {
 	look := time.NewTicker(reread)
 	defer look.Stop()
@@ -111,7 +111,8 @@ func (t *Tokens) Find(token string) *Token {
 	return entry
 }
 
-// Bearer returns the token of a request's Authorization headers (RFC 6750). There must be exactly one such header.
+// Bearer returns the bearer token in a request's Authorization header (RFC 6750). There must be exactly one such
+// header.
 func Bearer(authorization []string) (token string, given bool) {
 	if len(authorization) != 1 {
 		return "", false

@@ -23,7 +23,7 @@ import (
 //
 // A write updates both the digest and the files, so it does not change the difference between them. A difference that
 // the audit finds can therefore be corrected later, despite further writes. The difference remains valid until the
-// partition is discarded or the leaf is no longer suspect.
+// partition is discarded or the leaf's suspect status is cleared.
 type audit struct {
 	s      *Store
 	part   int
@@ -39,7 +39,7 @@ type audit struct {
 	newer       map[uint64]bool   // keys that have entries newer than their initial state
 	bad         map[uint64]bool   // keys that have an unreadable file
 	discarded   bool              // the partition was discarded
-	recount     bool              // the partition's tally was corrected meanwhile
+	recount     bool              // the partition's tally was corrected during the audit
 	provisional bool              // the result assumes that the queued entries become durable
 	unsure      [leafCount]bool   // leaves for which this audit is inconclusive
 
@@ -186,7 +186,7 @@ func (a *audit) look(f listedFile, readValues bool, pace func(bytes int64) error
 		a.s.mu.Unlock()
 	} else if seen.rec.Kind != register.None {
 		a.s.mu.Lock()
-		// If a key has both a value file and a tombstone file, only the value counts, because it is read first.
+		// If a key has both a value file and a tombstone file, the value file is read first and takes precedence.
 		if _, counted := a.shares[hash]; !counted {
 			a.shares[hash] = shareOf(hash, journal.PriorOf(&seen.rec), false)
 		}
@@ -284,7 +284,7 @@ func (a *audit) differences() (off [leafCount]uint64, current bool) {
 }
 
 // surplus returns the partition's tally minus the tally computed from its files. The audit must cover all leaves. ok is
-// false if a file's damage is not recorded in the journal yet, or if the tally was corrected meanwhile. The
+// false if a file's damage is not recorded in the journal yet, or if the tally was corrected during the audit. The
 // preconditions of audit.differences apply.
 func (a *audit) surplus() (off journal.Tally, ok bool) {
 	off = a.tally
@@ -302,8 +302,8 @@ func (a *audit) surplus() (off journal.Tally, ok bool) {
 	return off, !a.recount
 }
 
-// assumeDurable treats queued entries as if they were already durable. Each entry is about to remove an old record from
-// the digest, and the audit must account for that record. The caller holds the store's lock.
+// assumeDurable treats queued entries as if they were already durable. An entry for a key will remove the key's
+// previous record from the digest, so the audit must account for that record. The caller holds the store's lock.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
 		a.provisional = a.provisional || it.OfKey() && it.Part == a.part
@@ -311,9 +311,9 @@ func (a *audit) assumeDurable(items []*item) {
 	}
 }
 
-// stale checks the keys of a suspect leaf that are trusted because they were rewritten after it became suspect. It
-// returns the hashes of keys whose files lack the latest write. It skips keys written during the audit: their records
-// are still in memory, or a later audit will check them. The preconditions of audit.differences apply.
+// stale returns the hashes of a suspect leaf's trusted keys whose files lack the latest write. A key is trusted if it
+// was rewritten after the leaf became suspect. stale skips keys written during the audit: their records are still in
+// memory, or a later audit will check them. The preconditions of audit.differences apply.
 func (a *audit) stale(leaf int) (hashes []uint64) {
 	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if u == nil || a.unsure[leaf] {

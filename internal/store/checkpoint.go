@@ -18,7 +18,7 @@ const (
 	phaseWaiting        // waiting for the batch in flight; later batches go to the next segment
 	phaseFiling         // waiting until all records of the old segments are written to their key files
 	phaseSyncing        // those files are being made durable
-	phaseSaving         // the store's state as of the switch to the new segment is being saved
+	phaseSaving         // the snapshot (checkpointer.state) is being saved
 	phaseDropping       // the old segments are being removed
 )
 
@@ -32,11 +32,11 @@ type checkpointer struct {
 	began time.Time // when the first step began; stepTurn sets it for Events
 	busy  bool      // the step of this phase is being carried out
 	asked bool      // a checkpoint was requested although the segment is not full
-	// fileFailed is true if a key file could not be written. Writeback then also handles files that the checkpoint does
-	// not need, because deletes may free space.
+	// fileFailed is true if a key file could not be written. nextFile then stops limiting writeback to the files that
+	// the checkpoint waits for, because other pending jobs may delete files and free space.
 	fileFailed bool
 	next       uint64        // ID of the segment being created
-	state      snapshot      // the store's state as of the switch to the new segment
+	state      snapshot      // snapshot taken when the journal switched to the new segment
 	dropped    journal.Place // the end of the last segment that was dropped
 }
 
@@ -55,7 +55,8 @@ func (m *machine) askCheckpoint() {
 	}
 }
 
-// stepTurn carries out one step of a checkpoint.
+// stepTurn runs the next checkpoint step, if one is due. It returns whether a step ran, and how long to pause before
+// the next call.
 func (s *Store) stepTurn() (bool, time.Duration) {
 	s.mu.Lock()
 	st, ok := s.m.nextStep()
@@ -107,7 +108,7 @@ func (m *machine) nextStep() (step, bool) {
 	return st, true
 }
 
-// carryOut carries out one step of a checkpoint.
+// carryOut performs the disk I/O of one checkpoint step.
 func (s *Store) carryOut(st step) error {
 	switch st.phase {
 	case phaseCreating:
@@ -119,7 +120,7 @@ func (s *Store) carryOut(st step) error {
 	case phaseDropping:
 		return s.dropSegments(st.drop)
 	}
-	return fmt.Errorf("a checkpoint has no step %v", st.phase)
+	return fmt.Errorf("unexpected checkpoint phase %q", st.phase)
 }
 
 // createSegment creates a segment's file and allocates its space. The file and its space are durable before the first
@@ -180,9 +181,9 @@ func (s *Store) finishStep(st step, err error) {
 	took := time.Since(s.m.check.began)
 	s.mu.Unlock()
 	notify(s.journalWork)
-	notify(s.fileWork) // a checkpoint may wait for files
+	notify(s.fileWork) // the checkpoint may now be waiting for key files to be written
 	if err != nil && !retryable(err) && !errors.Is(err, register.ErrFailed) {
-		err = s.fail(fmt.Errorf("checkpoint, %v: %w", st.phase, err))
+		err = s.fail(fmt.Errorf("checkpoint failed in phase %q: %w", st.phase, err))
 	}
 	if f := s.cfg.Events.Checkpointed; f != nil && (err != nil || st.phase == phaseDropping) {
 		f(took, err)

@@ -35,7 +35,7 @@ func (s *Store) journalTurn() func() (more bool, pause time.Duration) {
 	}
 }
 
-// nextBatch returns waiting entries as one batch, unless another batch is in flight.
+// nextBatch returns queued entries as one batch, unless another batch is in flight.
 func (m *machine) nextBatch() (*batch, bool) {
 	if m.flight != nil || len(m.queue) == 0 || m.failed != nil {
 		return nil, false
@@ -99,7 +99,7 @@ func (s *Store) writeBatch(b *batch, buf []byte) (Synced, error) {
 	return ev, err
 }
 
-// finishBatch updates the state after a batch and answers the batch's writers.
+// finishBatch records the result of writeBatch, and sends that result to each caller with an entry in the batch.
 func (s *Store) finishBatch(b *batch, length int64, failure error) {
 	if failure != nil {
 		s.mu.Lock()
@@ -135,7 +135,7 @@ func (s *Store) finishBatch(b *batch, length int64, failure error) {
 		if f := s.cfg.Events.Durable; f != nil {
 			f(it.ctx, b.header.Number, it.waited)
 		}
-		it.ctx = nil // frees the request's memory: the item may wait long for its key file
+		it.ctx = nil // release the request's memory, because the item lives until its key file is written
 		it.done <- nil
 	}
 	notify(s.fileWork)
@@ -153,7 +153,7 @@ func (s *Store) invalidate(it *item) {
 		st := s.stripe(it.hash)
 		st.seq++
 		st.memo = nil
-		// Do not cache the new record yet. cacheWritten does that once the key file is written, which saves cache
+		// Do not cache the new record yet. cacheWritten does that once the key file is written, which means fewer cache
 		// updates for frequently written keys.
 		if s.cache != nil {
 			s.cache.Invalidate(it.Key)
@@ -172,7 +172,7 @@ func (s *Store) invalidate(it *item) {
 }
 
 // batchDone records that the batch in flight is durable. The length argument is the batch's size in the journal, in
-// bytes. From here on its records may be read and acknowledged.
+// bytes. After this call, the batch's records may be read and acknowledged.
 func (m *machine) batchDone(length int64) {
 	b := m.flight
 	m.flight = nil

@@ -16,8 +16,8 @@ type Config struct {
 	Partitions int
 	// Locate returns a key's hash and its partition. Neither result may ever change for a given key.
 	Locate func(key.Key) (hash uint64, partition int)
-	// Existing means that the directory was initialized before. If parts of it are missing, Open fails instead of
-	// creating a new store.
+	// Existing means that the directory was initialized before. If the checkpoint, keys/ or journal/ is missing, Open
+	// fails instead of creating a new store.
 	Existing bool
 	// SyncEach syncs each file and folder individually, for file systems whose syncfs is not known to work.
 	SyncEach bool
@@ -25,13 +25,14 @@ type Config struct {
 	// Salt returns the seed for the journal checksums of a new store. If Salt is nil, the seed is random.
 	Salt func() uint32
 
-	// SegmentBytes is the size of a journal segment at which a checkpoint begins. Writes wait until the checkpoint has
-	// created the next segment. If SegmentBytes is zero, it is derived from the size of the disk.
+	// SegmentBytes limits the size of a journal segment. When a segment reaches this size, a checkpoint begins. Writes
+	// wait until the checkpoint has created the next segment. If SegmentBytes is zero, it is derived from the size of
+	// the disk.
 	SegmentBytes   int64
-	SegmentEntries int64         // number of entries in a segment at which a checkpoint begins
+	SegmentEntries int64         // a checkpoint also begins when a segment holds this many entries
 	BatchBytes     int64         // size limit of a journal batch; the last entry may exceed it
 	CacheBytes     int64         // size of the cache of small values; negative disables it
-	FileWriters    int           // goroutines that write key files
+	FileWriters    int           // number of goroutines that write key files
 	IdleCheckpoint time.Duration // a checkpoint empties the journal after this long without a write
 
 	Clock func() time.Time // measures the age of suspect leaves and staged values; defaults to time.Now
@@ -81,8 +82,8 @@ func (c Config) withDefaults() Config {
 }
 
 // segmentBytesFor chooses the size of segments by the size of the disk. Larger segments take more space, but make
-// checkpoints less frequent. That saves I/O, because all updates of a key between two checkpoints may share one write
-// of its file.
+// checkpoints less frequent. Fewer checkpoints mean less I/O, because a key's file needs only one write per checkpoint,
+// however often the key changes.
 func segmentBytesFor(fs vfs.FS) int64 {
 	usage, err := fs.Usage()
 	if err != nil {
@@ -101,29 +102,29 @@ func (c *Config) segmentSize() int64 { return c.SegmentBytes + 2*c.BatchBytes }
 type Events struct {
 	// Synced: a batch of the journal has become durable, or its write or sync has failed.
 	Synced func(Synced)
-	// Durable: the journal entry of one call is durable. The callback receives the number of the entry's batch, and how
-	// long the entry waited for that batch to start.
+	// Durable: the journal entry written by a method call, such as a Put, is durable. The callback receives the number
+	// of the entry's batch, and how long the entry waited for that batch to start.
 	Durable func(ctx context.Context, batch uint64, queued time.Duration)
 	// Filed: a background write of a key file has succeeded or failed.
 	Filed func(bytes int64, took time.Duration, err error)
-	// Checkpointed: one checkpoint ended, or failed. The duration is measured from the creation of the new segment to
-	// the removal of the old ones.
+	// Checkpointed: a checkpoint has completed, or one of its steps has failed. The duration is measured from the
+	// creation of the new segment to the removal of the old ones.
 	Checkpointed func(took time.Duration, err error)
 	// Recovered: Open has replayed the journal.
 	Recovered func(Recovered)
-	// Unclaimed: staged values were removed, because no write claimed them in time.
+	// Unclaimed: staged values were removed, because they expired before any record referred to them.
 	Unclaimed func(files int, bytes int64)
-	// Damaged: a copy cannot be trusted; foundBy is "read" or "scrub".
+	// Damaged: a key file was found to be damaged; foundBy is "read" or "scrub".
 	Damaged func(ctx context.Context, file, what, foundBy string)
-	// Suspected: a scrub found that the files of a leaf do not match their digest. Files have vanished or were replaced
-	// by older versions.
+	// Suspected: a scrub found that a leaf of a partition's digest does not match the key files that it covers. Files
+	// have vanished or were replaced by older versions.
 	Suspected func(folder string, leaf int)
 	// Stray: a scrub found an unexpected file in a partition's folder, and left it alone.
 	Stray func(file string)
 	// Scrubbed: a scrub read a file; damage is nil if the file is intact.
 	Scrubbed func(bytes int64, damage error)
-	// ScrubPassed: all files have been read once. ScrubFailed: an error other than a damaged file interrupted the
-	// scrub, which will retry.
+	// ScrubPassed: a scrub has completed a pass over all files. ScrubFailed: an error other than a damaged file
+	// interrupted the scrub, which will retry.
 	ScrubPassed func(ScrubStatus)
 	ScrubFailed func(err error)
 	// Failed: a sync failed, or the disk gave another error, and the store takes no more writes. Reported once.
@@ -155,8 +156,8 @@ type Recovered struct {
 	Entries  int
 	Bytes    int64 // bytes read from the journal
 	Torn     int64 // bytes of an unfinished batch that recovery discarded
-	Pending  int   // keys whose files are to be written again
+	Pending  int   // number of keys whose files must be rewritten from the journal
 	Staged   int   // staged values removed because no durable record referred to them
-	Spare    bool  // the checkpoint was damaged, and its copy was used
+	Spare    bool  // the checkpoint was damaged, so its backup copy was used
 	Took     time.Duration
 }

@@ -12,14 +12,13 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A read that finds a damaged copy reports it at once and queues it for markTurn, which runs in the background. If no
-// write of the key is pending, markTurn verifies the file again. It then writes a mark: a journal entry that declares
-// the copy damaged. Until the mark is durable, each read detects the damage itself. Afterwards the mark makes reads
-// fail, whatever happens to the file.
+// A read that finds a damaged copy reports the damage at once and queues the file for markTurn, which runs in the
+// background. If no write of the key is pending, markTurn verifies the file again. If the file is still damaged,
+// markTurn writes a mark: a journal entry that declares the copy damaged. Until the mark is durable, each read detects
+// the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
 //
 // After the mark is durable, the file moves to the quarantine folder. The move is an ordinary writeback job: it never
-// overlaps another job of the key, and a newer entry supersedes it. A copy that passes the second verification is not
-// marked.
+// runs concurrently with another job for the same key. A newer journal entry for the key supersedes the job.
 
 // foundMax is the maximum number of damaged files that wait for markTurn. Further files are not queued; a later read
 // will find their damage again.
@@ -31,7 +30,8 @@ type finding struct {
 	name string
 }
 
-// damage reports a damaged copy once, no matter how many reads find it.
+// damage returns err unchanged. If err is a *register.DamageError, it also calls Events.Damaged and queues the file for
+// markTurn. It skips both steps if the file is already queued or marked.
 func (s *Store) damage(ctx context.Context, k key.Key, err error) error {
 	var d *register.DamageError
 	if !errors.As(err, &d) {
@@ -40,7 +40,7 @@ func (s *Store) damage(ctx context.Context, k key.Key, err error) error {
 	s.mu.Lock()
 	_, known := s.found[d.Where]
 	_, marked := s.m.state.doubts.marks[k]
-	known = known || marked // this read began before the mark
+	known = known || marked // the key may have been marked after this read began
 	if !known && len(s.found) < foundMax {
 		s.found[d.Where] = &finding{key: k, name: d.Where}
 		s.toMark = append(s.toMark, s.found[d.Where])
@@ -53,7 +53,7 @@ func (s *Store) damage(ctx context.Context, k key.Key, err error) error {
 	return err
 }
 
-// markTurn journals a mark for one of the copies that reads found damaged. It returns false if there is none.
+// markTurn journals a mark for one of the copies that reads found damaged. It returns false if no copy is queued.
 func (s *Store) markTurn(ctx context.Context, write func(context.Context, *item) error) bool {
 	s.mu.Lock()
 	if len(s.toMark) == 0 {
@@ -73,7 +73,7 @@ func (s *Store) markTurn(ctx context.Context, write func(context.Context, *item)
 	return true
 }
 
-// errSound means that the copy is no longer damaged, or that a write of it is pending.
+// errSound means that the copy is no longer damaged, or that a write to its key is pending.
 var errSound = errors.New("the copy is not damaged, or is no longer damaged")
 
 // markFor returns the item that marks the copy of a key as damaged. If there are too many marks already, the key's
@@ -95,8 +95,8 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// learnDamage verifies the copy that is to be marked. It first reads the write counter of the key's hash bucket, and
-// returns that value as seq. The caller uses seq to detect a concurrent write.
+// learnDamage checks that a copy is still damaged before it is marked, and returns errSound if not. The result seq is
+// the key's stripe.seq from before the check. The caller uses seq to detect a concurrent write.
 func (s *Store) learnDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

@@ -14,7 +14,8 @@ import (
 // leafCount is the number of leaves of one partition's digest; a power of two.
 const leafCount = 256
 
-// A partition is the summary of one partition that the store keeps in memory. It reflects exactly the durable entries.
+// partition is the in-memory summary of one partition's records. It covers all synced journal entries and no pending
+// ones.
 type partition struct {
 	gen uint32 // generation number in the name of the partition's folder; rises with each discard
 	journal.Tally
@@ -67,7 +68,8 @@ func mix(hash uint64, ballot register.Stamp) uint64 {
 	return x ^ x>>31
 }
 
-// Digest returns a copy of the leaves of a partition's digest. They reflect exactly the durable journal entries.
+// Digest returns a copy of the leaves of a partition's digest. They cover all synced journal entries and no pending
+// ones.
 func (s *Store) Digest(part int) []uint64 {
 	s.mu.RLock()
 	leaves := s.m.state.parts[part].leaves()
@@ -75,7 +77,7 @@ func (s *Store) Digest(part int) []uint64 {
 	return leaves[:]
 }
 
-// Empty reports whether the store holds no record of a partition.
+// Empty reports whether the store has no records in the given partition.
 func (s *Store) Empty(part int) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -90,10 +92,10 @@ func (s *Store) Tally(part int) journal.Tally {
 	return s.m.state.parts[part].Tally
 }
 
-// List yields every record of the wanted leaves of a partition, in no particular order, whether or not its file is
-// written yet. If a key is written meanwhile, List may yield it twice or in an older state. It misses no record that
-// exists throughout the call. List reads no values, and holds no lock while it reads or yields. Errors come from the
-// disk, ctx or yield.
+// List yields a partition's records from the leaves for which wanted returns true, in no particular order. It includes
+// records whose key files are not written yet. If a key is written meanwhile, List may yield it twice or in an older
+// state. A record that exists throughout the call is always yielded. List does not read values. It holds no lock during
+// disk I/O or calls to yield. Errors come from the disk, ctx or yield.
 func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, yield func(e inventory.Entry) error) error {
 	shown := make(map[key.Key]bool)
 	a, err := s.audit(part, wanted)
@@ -196,7 +198,8 @@ func (s *Store) entryOf(k key.Key, rec *register.Record) inventory.Entry {
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: doubted}
 }
 
-// remembered returns the records that are in memory, and the copies that are marked as damaged.
+// remembered returns the audited entries that are known without reading a file: records that await writeback, and
+// copies marked as damaged.
 func (a *audit) remembered() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()

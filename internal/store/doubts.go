@@ -14,12 +14,12 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// doubts lists the copies that are not trusted: damaged ones, and those that may be older than what was acknowledged.
-// Reads of such a copy fail until its key is written again.
+// doubts lists the copies that are not trusted: damaged ones, and those that may be older than the last acknowledged
+// write. Reads of such a copy fail until its key is written again.
 //
-// There are two kinds of doubt. A mark records that one key's copy is damaged. A suspicion covers all keys of a leaf
-// whose files do not match the digest. Each leaf is the XOR of one hash per record. That hash is called the record's
-// share.
+// There are two kinds of doubt. A mark records that one key's copy is damaged. A suspicion records that a digest leaf
+// does not match its key files, and applies to all keys in that leaf. Each leaf is the XOR of one hash per record. That
+// hash is called the record's share.
 //
 // Doubts must survive a restart, so they are part of the snapshot. Each doubt begins and ends with a journal entry. A
 // replay applies these entries in their original order, and the checkpoint saves the result. Damaged files are moved to
@@ -34,8 +34,8 @@ type doubts struct {
 
 const (
 	marksMax = 4096 // maximum number of damaged copies that are marked individually
-	// trustsMax limits the total number of keys in suspect leaves that are trusted because they were rewritten. At this
-	// limit, the store refuses writes that would replace an untrusted copy.
+	// A key in a suspect leaf becomes trusted again when it is rewritten. trustsMax limits the total number of such
+	// keys. At this limit, the store refuses writes that would replace an untrusted copy.
 	trustsMax = 1 << 20
 	staleMax  = 4 << 10 // maximum number of keys in one Recheck entry
 )
@@ -53,11 +53,11 @@ type mark struct {
 // A suspicion holds the state of one suspect leaf.
 type suspicion struct {
 	trusted trusted
-	since   time.Time // when the leaf last became suspect or was rechecked, in this process
+	since   time.Time // when the leaf became suspect or was last rechecked; reset at startup
 	segment uint64    // journal segment of the leaf's latest Suspect or Recheck entry; 0 if loaded from the checkpoint
 }
 
-// trusted holds the keys of a suspect leaf that have been written since it became suspect. It maps the hash of each key
+// trusted holds the keys that have been written since their leaf became suspect. It maps the hash of each key
 // to the record's share of the digest, which is 0 if the record was removed. If the key's file yields a different
 // share, the file was changed outside the store.
 type trusted map[uint64]uint64
@@ -80,17 +80,18 @@ func (d *doubts) of(part int, hash uint64, k key.Key) string {
 		return ""
 	}
 	if _, marked := d.marks[k]; marked {
-		return "it was found damaged and has not been rewritten since"
+		return "the key's file was found damaged and has not been rewritten since"
 	}
 	if u := d.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]; u != nil {
 		if _, ok := u.trusted[hash]; !ok {
-			return "files of its leaf vanished or reverted to older versions, and the key has not been rewritten since"
+			return "files in the same digest leaf as this key vanished or reverted to older versions, and the key has not been rewritten since"
 		}
 	}
 	return ""
 }
 
-// knowsShare reports whether the store knows the share of the copy that the item replaces.
+// knowsShare reports whether the store knows what the key's old copy contributes to the digest. The old copy is the one
+// that the item replaces.
 func (d *doubts) knowsShare(it *item) bool {
 	m, marked := d.marks[it.Key]
 	if marked {
@@ -129,7 +130,8 @@ func (d *doubts) suspect(at inventory.Suspect, inMemory trusted, segment uint64)
 	}
 }
 
-// recheck revokes the trust in some keys of a suspect leaf. Keys whose records are in memory stay trusted.
+// recheck makes the keys with the given hashes untrusted again in a suspect leaf. Keys whose records are in memory stay
+// trusted.
 func (d *doubts) recheck(at inventory.Suspect, hashes []uint64, inMemory trusted, segment uint64) {
 	u := d.suspects[at]
 	if u == nil {
@@ -149,7 +151,7 @@ func (d *doubts) forget(u *suspicion, hash uint64) {
 	d.trustedKeys += len(u.trusted)
 }
 
-// clear ends the suspicion about a leaf. The leaf has just been recomputed from the files, leaving out unreadable
+// clear removes a leaf from d.suspects. The leaf has just been recomputed from the files, leaving out unreadable
 // copies. So the share of every marked copy in the leaf is now known.
 func (d *doubts) clear(at inventory.Suspect) {
 	if u := d.suspects[at]; u != nil {
@@ -220,34 +222,34 @@ func (s *Store) Doubted(at inventory.Suspect) bool {
 // wait.
 //
 // The wait is needed because this node may have acknowledged a record and then lost it. The record may still be queued
-// at another node, invisible to listings. A record stays queued for at most a coordinator's timeout.
+// at another node, which would not list it yet. A record stays queued for at most a coordinator's timeout.
 const clearAfter = 6 * time.Second
 
 var (
-	errTooSoon   = errors.New("the other nodes were asked for the leaf's keys too early: a write may still have been on its way to them")
-	errReplay    = errors.New("the journal still holds writes to the leaf from before it became suspect: a checkpoint is under way")
-	errUncounted = errors.New("the partition's records cannot be counted now: a damaged file is still to be marked, or another leaf was just cleared")
-	errChanged   = errors.New("files of the leaf have changed since they were repaired")
+	errTooSoon   = errors.New("the suspect leaf's keys were listed too early: the lists from other nodes may omit writes that were still in flight")
+	errReplay    = errors.New("the suspect leaf cannot be cleared until a checkpoint has dropped the leaf's older writes from the journal")
+	errUncounted = errors.New("the partition's records cannot be counted now: damage to a file is not recorded in the journal yet, or another suspect leaf was cleared during the count")
+	errChanged   = errors.New("key files in the suspect leaf have changed since they were repaired")
 )
 
-// errDiscarded means that the partition was discarded, or that its leaf is no longer suspect.
+// errDiscarded means that the partition was discarded, or that the leaf being cleared is no longer suspect.
 var errDiscarded = errors.New("the partition was discarded meanwhile")
 
 // ClearSuspect makes a suspect leaf trusted again. The caller must first ask other nodes to list the leaf's keys, and
-// repair all those keys. listedAt must be a time before the first of those requests was sent.
+// repair all those keys. listedAt must be a time before the first listing request was sent.
 //
 // ClearSuspect checks that every file of the leaf was rewritten after the leaf became suspect, and still holds its
 // latest write. If so, ClearSuspect recomputes the leaf's digest from the files. Otherwise the mismatching keys become
 // untrusted again. Lost files also make the partition's record counts (journal.Tally) wrong. The counts are corrected
 // when the partition's last suspect leaf is cleared.
 //
-// ClearSuspect returns the errors above, the errors of Put, and disk errors.
+// ClearSuspect may return errTooSoon, errReplay, errUncounted, errChanged, any error of Put, or a disk error.
 func (s *Store) ClearSuspect(ctx context.Context, at inventory.Suspect, listedAt time.Time) error {
 	return s.clearSuspect(ctx, at, listedAt, s.write)
 }
 
 func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed time.Time, write func(context.Context, *item) error) error {
-	last := s.isLast(at) // for the last suspect leaf, the whole partition is counted
+	last := s.isLast(at) // clearing the last suspect leaf also recounts all records of the partition
 	a, err := s.audit(at.Partition, func(leaf int) bool { return last || leaf == at.Leaf })
 	if err != nil {
 		return err
@@ -309,8 +311,8 @@ func (s *Store) clearance(a *audit, at inventory.Suspect, lastSuspect bool, list
 	return cleared, nil
 }
 
-// recheckOf returns the entry that revokes the trust in the stale keys of a suspect leaf. A key is stale if its file
-// does not hold its latest write.
+// recheckOf returns the Recheck entry that makes a suspect leaf's stale keys untrusted again. A key is stale if its
+// file does not hold its latest write.
 func recheckOf(at inventory.Suspect, stale []uint64) journal.Entry {
 	return journal.Entry{Kind: journal.Recheck, Part: at.Partition, Leaf: at.Leaf, Hashes: stale[:min(len(stale), staleMax)]}
 }

@@ -52,7 +52,7 @@ func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, e
 	}
 	t, err := keyfile.ReadTrailer(f)
 	if err == nil && t.Key != k {
-		err = fmt.Errorf("it holds the key %q", string(t.Key))
+		err = fmt.Errorf("the file belongs to a different key, %q", string(t.Key))
 	}
 	if err != nil {
 		f.Close()
@@ -66,7 +66,7 @@ func (s *Store) openFresh(name string, k key.Key) (*openFile, error) {
 	f, err := s.openFile(name, k, true)
 	if f != nil && strings.Contains(name, "/"+deletedDir+"/") != (f.Rec.Kind == register.Tombstone) {
 		f.Close()
-		return nil, &register.DamageError{Where: name, What: fmt.Sprintf("it holds a %v", f.Rec.Kind)}
+		return nil, &register.DamageError{Where: name, What: fmt.Sprintf("the file is in the wrong folder for a %v", f.Rec.Kind)}
 	}
 	return f, err
 }
@@ -96,8 +96,8 @@ func (s *Store) verify(name string, k key.Key, pace func(bytes int64) error) (re
 	return f.Rec, err
 }
 
-// checkAll reads every block and returns an error for the first damaged one. After each block it calls pace, if not
-// nil, with the number of bytes that it read.
+// checkAll reads every block and returns an error for the first damaged one. If pace is not nil, checkAll calls it
+// after each block with the number of bytes read.
 func (f *openFile) checkAll(pace func(bytes int64) error) error {
 	buf := make([]byte, keyfile.BlockSize)
 	for i := range f.Blocks {
@@ -115,7 +115,7 @@ func (f *openFile) checkAll(pace func(bytes int64) error) error {
 	return nil
 }
 
-// block reads one block into buf. Errors: *register.DamageError.
+// block reads one block into buf. It returns a *register.DamageError if the block is damaged.
 func (f *openFile) block(i int, buf []byte) ([]byte, error) {
 	b, err := f.ReadBlock(f.File, i, buf)
 	if err != nil {
@@ -145,7 +145,7 @@ func Examine(files vfs.FS, name string) (key.Key, register.Record, error) {
 		return "", register.Record{}, &register.DamageError{Where: name, What: err.Error()}
 	}
 	if base := path.Base(name); base != key.FileName(t.Key) && base != key.FoldedName(t.Key) {
-		return t.Key, t.Rec, &register.DamageError{Where: name, What: "it holds another key"}
+		return t.Key, t.Rec, &register.DamageError{Where: name, What: "the file's name does not match the key stored in the file"}
 	}
 	return t.Key, t.Rec, (&openFile{File: f, Trailer: t, name: name}).checkAll(nil)
 }
@@ -176,7 +176,7 @@ type fileBody struct {
 	buf    *[keyfile.BlockSize]byte // from the store's pool, nil until the first read
 }
 
-// Read reads from at most one block per call. Errors: *register.DamageError.
+// Read reads from at most one block per call. It returns a *register.DamageError if the block is damaged.
 func (b *fileBody) Read(p []byte) (int, error) {
 	if b.at >= b.Rec.Value.Length {
 		return 0, io.EOF

@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/keyfile"
 )
 
-// The data directory, below its root:
+// Layout of the data directory:
 //
 //	checkpoint                  digests, generations and the first live segment
 //	checkpoint.copy             a copy of the checkpoint
@@ -21,7 +21,7 @@ import (
 //	folded                      an empty marker file; exists if the file system is case-insensitive (see detectFolding)
 //	journal/0000000000000001    segments
 //	keys/p0311.g7/k-NAME        values of partition 311, generation 7
-//	keys/p0311.g7/deleted/k-NAME  its tombstones
+//	keys/p0311.g7/deleted/k-NAME  tombstones of the same partition
 //	keys/p0311.g7/tkNAME        a temporary file, to be renamed
 //	staging/                    large values: u-ID until a record refers to them, then s-ID
 //	quarantine/                 files that were found damaged
@@ -90,12 +90,12 @@ func isOwn(name string) bool {
 func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.String() }
 
 // stagePath returns the path of a record's staged value. The file is already a complete key file, and only needs to be
-// renamed. The id is unique: it is either newly generated or, for a value copied from the local key file, the record's
-// ballot. So a delayed removal can never delete a newer file of the same name.
+// renamed. The id is normally newly generated. For a value copied from the local key file, the id is the record's
+// ballot. In both cases it is unique, so a delayed removal can never delete a newer file of the same name.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
-// tempOf returns the temporary file in which a key's file is written. It is in the target's folder, and no other key
-// uses it.
+// tempOf returns the temporary path at which a key file is written before it is renamed to target. The path is in the
+// same folder as target, and no other key uses it.
 func tempOf(target string) string {
 	i := strings.LastIndexByte(target, '/') + 1
 	return target[:i] + "t" + target[i:i+1] + target[i+2:]
@@ -110,8 +110,8 @@ func (s *Store) removeFile(name string) error {
 	return nil
 }
 
-// dropEmpty removes a folder of tombstones if it is empty; the system refuses if it is not. This saves inodes: an empty
-// folder in every partition would use more of them than the tombstones themselves.
+// dropEmpty removes a folder of tombstones if it is empty. It relies on Remove failing for a non-empty folder. Keeping
+// an empty folder in every partition would use more inodes than the tombstones themselves.
 func (s *Store) dropEmpty(folder string) {
 	if s.fs.Remove(folder) == nil {
 		s.dirty.add(parent(folder))
@@ -119,7 +119,7 @@ func (s *Store) dropEmpty(folder string) {
 }
 
 // errMissing reports that a file or folder is missing from an initialized data directory.
-var errMissing = errors.New("a part of the data directory is missing: restore it from a backup, or start with an empty directory")
+var errMissing = errors.New("a part of the data directory is missing: restore the data directory from a backup, or start with an empty directory")
 
 // layOut creates the folders that are missing. keys/ and journal/ may be missing only if there was never a checkpoint.
 func (s *Store) layOut() error {
@@ -162,7 +162,7 @@ func (s *Store) lostCheckpoint() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", checkpointName, errMissing)
 	}
-	return fmt.Errorf("the file %[1]s is missing, but its copy exists: copy %[2]s there to %[1]s", checkpointName, checkpointCopy)
+	return fmt.Errorf("the file %[1]s is missing from the data directory, but a backup copy exists: copy %[2]s there to %[1]s", checkpointName, checkpointCopy)
 }
 
 func (s *Store) firstCheckpoint() (snapshot, error) {
@@ -200,12 +200,12 @@ func (s *Store) firstCheckpoint() (snapshot, error) {
 }
 
 // Some file systems treat 'Foo' and 'foo' as the same name. This applies to macOS and Windows, even inside a container,
-// and is an option of ext4 and XFS. On such a file system, the file of a key with a capital letter is named after the
-// key's hash.
+// and is an option of ext4 and XFS. On such a file system, keys that contain a capital letter get a file name derived
+// from the key's hash.
 
 // detectFolding finds out whether the file system ignores case, and renames key files to the matching naming scheme.
 // Files may follow the wrong scheme if the directory was copied from another file system, or written by a release
-// without this check. The file foldedName records that the directory uses case-insensitive names.
+// without this check. A marker file (foldedName) records that the directory uses case-insensitive names.
 func (s *Store) detectFolding() error {
 	_, err := s.fs.List(strings.ToUpper(journal.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {

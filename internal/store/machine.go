@@ -20,7 +20,7 @@ import (
 // concurrent use: the store's lock guards it.
 type machine struct {
 	limits limits
-	state  snapshot // reflects exactly the durable entries
+	state  snapshot // covers all synced journal entries and no pending ones
 	// A partition's generation is a number that rises whenever its records are discarded. gens holds, per partition,
 	// the generation to put into new entries. While a discard is queued, this generation is higher than the durable one
 	// in machine.state.
@@ -36,7 +36,7 @@ type machine struct {
 	lsn     atomic.Uint64 // see Store.LSN
 
 	files  []key.Key  // keys with a durable record whose key file is still to be written, oldest first
-	filing int        // files being written
+	filing int        // number of key files being written
 	sweeps []sweepJob // obsolete files and folders to remove
 
 	segments []*segment // live segments, oldest first; batches go to the last
@@ -48,7 +48,7 @@ type machine struct {
 	entries      int64 // entries in segments
 	check        checkpointer
 
-	failed error // why writing ended: the first failed sync or other disk error; never cleared
+	failed error // the first sync failure or other disk error that stopped all writes; never cleared
 }
 
 // limits holds the size limits of the journal, which also limit memory use and recovery time.
@@ -61,7 +61,7 @@ type limits struct {
 // A slot is the pending state of one key.
 type slot struct {
 	last     *item // the newest submitted item; nil once it is durable and its key file is written
-	unsynced int   // items submitted whose journal entry is not durable yet
+	unsynced int   // number of submitted items whose journal entry is not durable yet
 	durable  *item // the newest durable item, which serves reads; nil once its key file is written
 	filing   *item // the item whose file is being written
 	enqueued bool  // the key is in machine.files
@@ -71,7 +71,7 @@ type slot struct {
 type item struct {
 	journal.Entry
 	hash             uint64
-	segment          uint64 // the segment that holds it, once durable
+	segment          uint64 // ID of the journal segment that holds the item; set once the item is durable
 	mayHaveOtherFile bool   // the key may have a file of the other kind (value or tombstone) to remove
 	// recovered is true if this item, or one that it replaces, was replayed from the journal. In that case, a crash may
 	// have left the key's files in any state.
@@ -93,7 +93,7 @@ type segment struct {
 	id      uint64
 	end     int64 // length of the valid part, in bytes
 	entries int64
-	unfiled int // records that still need a key file; superseded records do not count
+	unfiled int // number of records that still need a key file, excluding superseded records
 }
 
 // A batch is one group commit. The Store writes and syncs its entries, then calls batchDone or batchFailed.
@@ -124,8 +124,9 @@ func newMachine(l limits, s snapshot) *machine {
 	return m
 }
 
-// submit queues an entry. If the entry concerns a key, item.Prior describes the record that it replaces. The caller
-// reads that record from the key's file. If a newer record of the key is pending, submit overrides item.Prior with it.
+// submit queues an entry. If the entry concerns a key, item.Prior describes the key's previous record, which the caller
+// has read from the key's file. If a newer record of the key is pending, submit sets item.Prior to the pending record
+// instead.
 func (m *machine) submit(it *item) {
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.Mark:
@@ -290,8 +291,8 @@ func (m *machine) inMemory(part, leaf int) trusted {
 // their files were lost, and the recomputed digest would then be wrong.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
-// pending reports whether the newest record of k is not in its file yet. In that case, the record that a new write
-// replaces is known without reading the file.
+// pending reports whether the newest record of k is not in its file yet. In that case, a new write can take its
+// item.Prior from memory instead of reading the file.
 func (m *machine) pending(k key.Key) bool {
 	s := m.slots[k]
 	return s != nil && s.last != nil
@@ -317,8 +318,8 @@ func (m *machine) unsettled(k key.Key) error {
 	return fmt.Errorf("%w: %w: %w", register.ErrUnsettled, register.ErrFailed, m.failed)
 }
 
-// holds reports whether k's newest record is the tombstone with the given ballot. onDisk is the state of k's file,
-// which is used only if no record is pending.
+// holds reports whether k's newest record is the tombstone with the given ballot. onDisk describes the record in k's
+// file. It is ignored if a record of k is pending.
 func (m *machine) holds(k key.Key, ballot register.Stamp, onDisk journal.Prior) bool {
 	if s := m.slots[k]; s != nil && s.last != nil {
 		onDisk = journal.PriorOf(&s.last.Rec)
@@ -346,7 +347,7 @@ func (m *machine) fail(err error) {
 	}
 }
 
-// refuse removes and returns the entries that no batch has taken.
+// refuse empties the queue and returns its items. It does not affect the batch in flight.
 func (m *machine) refuse() []*item {
 	refused := m.queue
 	m.queue = nil

@@ -120,7 +120,7 @@ func (s *Store) placeStaged(job fileJob, target string) error {
 		return err
 	}
 	if placed, err := s.isPlaced(job, target); placed || err != nil {
-		return err // an earlier run renamed the file, or the target cannot be read now
+		return err // the file was already renamed, or checking the target failed
 	}
 	return s.placeEmpty(job, target)
 }
@@ -147,8 +147,8 @@ func (s *Store) makeFolderDurable(job fileJob) error {
 }
 
 // isPlaced reports whether the staged file was already renamed to target. It is called only when the staged file is
-// gone. If target is damaged, isPlaced assumes that the rename happened. Reads will report the damage, and the store
-// can keep running.
+// gone. If target is damaged, isPlaced assumes that the rename happened, so that the store can keep running. Reads will
+// report the damage.
 func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	file, err := s.openFile(target, job.key, false)
 	if isDamage(err) {
@@ -161,8 +161,8 @@ func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
 	return file.Rec.Ballot == job.item.Rec.Ballot, nil
 }
 
-// isRenamed reports whether an earlier run has already renamed the item's staged file to its place. If so, the key file
-// belongs to the item, even if it is damaged.
+// isRenamed reports whether the item's staged file became the key file before the last restart. If so, the key file is
+// the item's new file, and must not be quarantined as the old damaged copy.
 func (s *Store) isRenamed(it *item) bool {
 	if it.Kind != journal.Staged || !it.recovered {
 		return false
@@ -188,7 +188,7 @@ func (s *Store) placeEmpty(job fileJob, target string) error {
 }
 
 // trailerRoom is the buffer space, in bytes, for the metadata that follows the value in a key file. It is enough for
-// most records, and does not include the key.
+// most records. Space for the key is added separately.
 const trailerRoom = 450
 
 // placeInline writes the file of a record whose value is in memory.
@@ -211,7 +211,7 @@ func (s *Store) placeInline(job fileJob, target string) error {
 //
 // overwrite returns false if the caller must replace the file instead:
 //   - There is no file yet.
-//   - The file has a hashed name, so a torn file could not be traced to its key.
+//   - The file's name is hashed. If a crash tore the contents, the name would not reveal the key.
 //   - The file is large, so a reader may be streaming it block by block.
 //   - The file cannot be opened or written, for example because of a bad block under the old contents. A new file may
 //     work.
@@ -248,12 +248,12 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 const folderTries = 100
 
 // replace writes a temporary file beside the target and renames it. One common folder for temporary files would be
-// slow: ext4 puts the files of a folder into one region of the disk. The search for free blocks there costs more than
-// the rest of the write.
+// slow: ext4 puts the files of a folder into one region of the disk. Searching that region for free blocks would cost
+// more than the rest of the write.
 func (s *Store) replace(target string, b []byte) error {
 	temp := tempOf(target)
 	f, err := s.fs.Create(temp)
-	if errors.Is(err, fs.ErrExist) { // left by a run that ended before the rename
+	if errors.Is(err, fs.ErrExist) { // left by a process that ended before the rename
 		if err := s.removeFile(temp); err != nil {
 			return err
 		}

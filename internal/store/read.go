@@ -17,7 +17,7 @@ import (
 //
 // Their retry rules differ. Keys are hashed into buckets called stripes, and each write raises its stripe's sequence
 // number. Head retries after any write to the key's stripe, because writers rely on Head for the exact record that they
-// replace. Read retries only if the write may explain a damaged, missing or outdated file.
+// replace. Read retries after such a write only if the file appeared damaged, missing or outdated.
 
 // Head returns the newest record of k that is durable here, or the zero Record if there is none. Value.Inline may be
 // nil. Errors: *register.DamageError; register.ErrUnsettled.
@@ -53,7 +53,7 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 		switch {
 		case err != nil:
 			return register.Record{}, v.seq, s.damage(ctx, k, err)
-		// The file is outdated, but the digest includes the record that was last written to it. Return that record.
+		// The file is outdated. Return the record that it should hold, because the digest includes that record.
 		case outdated && allowUntrusted:
 			return register.Record{Ballot: v.least.Ballot, Kind: v.least.Kind, Value: register.Value{Length: v.least.Length}}, v.seq, nil
 		case outdated:
@@ -63,9 +63,9 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 	}
 }
 
-// Read returns the newest record of k that is durable here. If it is Present, Read also returns the value's bytes,
-// which the caller must close. Errors: register.ErrUnsettled; *register.DamageError, from Read or from the body. Each
-// block is checked before any byte of it is returned.
+// Read returns the newest record of k that is durable here. If the record has a value, Read also returns a reader for
+// that value, which the caller must close. Errors: register.ErrUnsettled; *register.DamageError, from Read or from the
+// reader. The reader verifies each block's checksum before returning bytes from it.
 func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	for {
 		v, err := s.view(k)
@@ -140,7 +140,7 @@ func (s *Store) checkTrusted(v *view) error {
 
 // overlapped reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
 // have been half written, or may have moved between the value and tombstone folders. No retry is needed if rec is at
-// least as new as the records that v knows of.
+// least as new as both v.least and v.unfiled.
 func (s *Store) overlapped(v *view, rec *register.Record, err error) bool {
 	sound := rec.Kind != register.None && !rec.Ballot.Less(v.least.Ballot) && (v.unfiled == nil || !rec.Ballot.Less(v.unfiled.Rec.Ballot))
 	if err == nil && sound || err != nil && !isDamage(err) {
@@ -281,9 +281,9 @@ func (s *Store) remember(v *view, rec *register.Record) {
 	}
 }
 
-// cacheWritten caches a record when its file is written and the record is about to leave the writeback queue. Until
-// then, reads are answered from that queue, and the cache has no entry for the key. A key that was just written is
-// often read again, and each further write needs the record that it replaces. The caller holds mu for writing.
+// cacheWritten caches a record whose key file has just been written. Until now, reads got the record from the writeback
+// queue, and the cache had no entry for the key. Caching pays off because a newly written key is often read soon. The
+// key's next write needs this record, too. The caller holds mu for writing.
 func (s *Store) cacheWritten(job fileJob) {
 	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // a replayed item may be stale
 		return

@@ -81,8 +81,8 @@ func split(ids []uint64, first uint64) (old, live []uint64) {
 	return ids[:at], ids[at:]
 }
 
-// consecutive checks that no live segment is missing. Segments are created one after the other, and only a checkpoint
-// drops them.
+// consecutive checks that none of the segments to be replayed is missing. Segments are created one after the other, and
+// only a checkpoint drops them.
 func consecutive(live []uint64, first uint64) error {
 	for i := range max(len(live), 1) {
 		if want := first + uint64(i); i >= len(live) || live[i] != want {
@@ -174,8 +174,8 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 	m.apply(it)
 }
 
-// begin creates the segment for this run and removes what recovery no longer needs. The removal must come after the
-// replay.
+// begin creates the journal segment that this process will append to, and removes what recovery no longer needs. The
+// removal must come after the replay.
 func (s *Store) begin(next uint64, old []uint64, got *Recovered) error {
 	m := s.m
 	last := m.current()
@@ -203,8 +203,8 @@ func (s *Store) begin(next uint64, old []uint64, got *Recovered) error {
 // recovered returns the journal position that determines the log sequence number (LSN) after a replay. It is the end of
 // the last entry, or the start of the first segment if the journal is empty.
 //
-// Empty segments do not count, because every start creates one. If they counted, a node restored from an old backup
-// could raise its LSN just by restarting. Other nodes would then miss the rollback.
+// Empty segments are ignored, because every start creates one. Otherwise a node restored from an old backup could raise
+// its LSN just by restarting. Other nodes would then fail to detect the rollback.
 func (m *machine) recovered() journal.Place {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {
@@ -239,7 +239,7 @@ func (s *Store) clearStaging(got *Recovered) error {
 	return nil
 }
 
-// sweepOldFolders queues the removal of the folders of older generations.
+// sweepOldFolders queues the removal of the folders left by discarded partitions.
 func (s *Store) sweepOldFolders() error {
 	names, err := s.fs.List(keysDir)
 	if err != nil {

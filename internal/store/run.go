@@ -13,10 +13,10 @@ import (
 // Timing and limits of the store's background goroutines.
 const (
 	retryPause    = 500 * time.Millisecond // pause before a retryable operation is tried again
-	restAfter     = 100 * time.Millisecond // idle time of the journal after which writeback starts
+	restAfter     = 100 * time.Millisecond // writeback starts once the journal has been idle this long
 	housekeep     = time.Second            // interval between rounds of housekeeping
 	drainPatience = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
-	bufferKept    = 2 * defaultBatchBytes  // bytes; a larger batch buffer is freed after its batch
+	bufferKept    = 2 * defaultBatchBytes  // size in bytes of the largest batch buffer kept for reuse
 	membersKept   = 128                    // maximum number of callers listed in a Synced event
 )
 
@@ -68,7 +68,7 @@ func (s *Store) loop(ctx context.Context, work chan struct{}, turn func() (more 
 }
 
 // drain refuses new writes and waits until all files are written and the journal is empty. It gives up if the store has
-// failed or after drainPatience. In that case, records whose key files were not written remain in the journal.
+// failed or drainPatience has elapsed. In both cases, records whose key files were not written remain in the journal.
 func (s *Store) drain() {
 	s.mu.Lock()
 	s.stopped = true
@@ -97,7 +97,7 @@ func (s *Store) notifyAll() {
 	notify(s.stepWork)
 }
 
-// wakeWriters makes all writers that wait for room in the journal try again. The caller holds mu.
+// wakeWriters wakes all writers that are waiting for room in the journal. The caller holds mu.
 func (s *Store) wakeWriters() {
 	if !s.writersWait {
 		return
@@ -180,8 +180,8 @@ func (s *Store) closeJournal() {
 	}
 }
 
-// Abandon closes a store that was opened but on which Run will never be called. It removes the journal segment that was
-// created for this run. Otherwise a node in a restart loop would fill its disk.
+// Abandon closes an open store without running it. It removes the empty journal segment that Open created. Otherwise a
+// node in a restart loop would fill its disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
 	cur := s.m.current()

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// The scrub reads every key file once per period and compares the files with the digest. It reads from the disk, not
-// from the page cache. So it finds damaged and missing files while other nodes still have their records.
+// The scrub reads every key file once per Pace.Period and compares the files with the digest. It reads from the disk,
+// not from the page cache. So it finds damaged and missing files early, while other nodes still have good copies.
 //
 // The scrub goes through the partitions one after the other, one range of leaves at a time. Such a range is called a
 // slice, and covers a few thousand files. Each slice is checked by one audit (see audit.go). Working in slices limits
@@ -36,7 +36,7 @@ const (
 	progressMagic = "estorajed scrub 1"
 )
 
-// DefaultScrubRate is the default limit on what a scrub reads, in bytes a second.
+// DefaultScrubRate is the default limit on a scrub's read rate, in bytes per second.
 const DefaultScrubRate = 32 << 20
 
 // A Pace sets how fast a scrub goes.
@@ -48,12 +48,12 @@ type Pace struct {
 // A ScrubStatus is the progress of the scrub.
 type ScrubStatus struct {
 	Started  time.Time // when the latest pass began; zero if none has begun
-	Finished time.Time // when the last pass ended; zero if none has ended
+	Finished time.Time // when the latest complete pass ended; zero if there is none
 	Done     float64   // fraction of the partitions scrubbed in this pass; 1 when the pass is complete
 	Files    int64     // files read in this pass
 	Bytes    int64     // bytes read in this pass
 	Damaged  int64     // files found damaged
-	Suspects int64     // leaves found to have lost files, or to have outdated ones
+	Suspects int64     // leaves with missing or outdated files
 	Strays   int64     // unexpected files: not key files, or in the wrong partition's folder
 }
 
@@ -127,10 +127,10 @@ func (c *scrubber) advance() (passDone bool) {
 	return c.part >= c.s.cfg.Partitions
 }
 
-// report counts and journals what the audit found out about one file.
+// report adds the audit's result for one file to c.status, and journals any damage.
 func (c *scrubber) report(ctx context.Context, seen *fileReport, pace func(bytes int64) error) error {
 	events := &c.s.cfg.Events
-	if seen.stray && c.leaf == 0 { // every slice of a partition sees the strays; count them once
+	if seen.stray && c.leaf == 0 { // every slice of a partition sees the same stray files; count them once
 		c.status.Strays++
 		if events.Stray != nil {
 			events.Stray(seen.path)
@@ -162,8 +162,8 @@ func (c *scrubber) report(ctx context.Context, seen *fileReport, pace func(bytes
 func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err error) {
 	s := c.s
 	damage, _ := errors.AsType[*register.DamageError](seen.damage)
-	// If the file's key is unknown, no copy can be marked. The damage is still detected: the audit cannot count the
-	// file, so its leaf will not match the digest.
+	// If the file's key is unknown, no copy can be marked. The damage is still detected: the audit leaves the file out
+	// of the hashes that it computes, so one leaf will not match the digest.
 	if seen.key == "" {
 		if c.leaf > 0 {
 			return false, nil
@@ -198,7 +198,7 @@ func (c *scrubber) compare(ctx context.Context) error {
 	s, a := c.s, c.slice
 	s.mu.Lock()
 	off, current := a.differences()
-	var changed []int // suspect leaves with files that have changed since they were written
+	var changed []int // suspect leaves in which a repaired key has lost its latest write
 	for at := range s.m.state.doubts.suspects {
 		if current && at.Partition == a.part && a.wanted(at.Leaf) && len(a.stale(at.Leaf)) > 0 {
 			changed = append(changed, at.Leaf)
@@ -228,7 +228,7 @@ func (c *scrubber) compare(ctx context.Context) error {
 	return c.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
-// suspect journals the entry that the callback returns for a leaf. The callback runs at queueing time, so it sees the
+// suspect journals the entry returned by decide(leaf). That call is made when the entry is queued, so it sees the
 // latest state.
 func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
 	err := c.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
@@ -255,8 +255,8 @@ func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
 
-// recheck returns the entry that makes some keys of a suspect leaf untrusted again: the keys whose files have changed
-// since they were repaired (see audit.stale).
+// recheck returns the entry that marks repaired keys of a suspect leaf as untrusted again. The entry lists the keys
+// whose files lack the latest write (see audit.stale).
 func (a *audit) recheck(leaf int) (journal.Entry, error) {
 	_, current := a.differences()
 	stale := a.stale(leaf)

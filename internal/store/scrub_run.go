@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-// This file runs the scrub: it sets the pace, starts one pass after the other, and saves the progress for the next
-// start.
+// This file runs the scrub: it sets the pace, starts one pass after the other, and saves the progress so that it
+// survives a restart.
 
-// Scrub reads all key files repeatedly, at the given pace, until ctx ends. It continues where the last run of the
-// process stopped.
+// Scrub reads all key files repeatedly, at the given pace, until ctx ends. After a restart, it resumes from the saved
+// progress.
 func (s *Store) Scrub(ctx context.Context, pace Pace) error {
 	c := &scrubber{s: s, write: s.write}
 	c.load()
@@ -92,7 +92,7 @@ func (c *scrubber) pass(ctx context.Context, spend func(bytes int64) error) erro
 // A pacer spreads reading over time.
 type pacer struct {
 	free    time.Time // when reading may resume
-	rate    float64   // bytes a second
+	rate    float64   // bytes per second
 	planned time.Time // when rate was computed
 }
 
@@ -105,7 +105,7 @@ func (p *pacer) spend(now time.Time, bytes int64) time.Duration {
 	return p.free.Sub(now)
 }
 
-// rate returns how many bytes a second a pass should read.
+// rate returns the read rate for a pass, in bytes per second.
 func (p Pace) rate(bytes, files int64) float64 {
 	planned := float64(bytes+files*fileCost) / (p.Period.Seconds() * scrubShare)
 	return max(min(planned, float64(p.BytesPerSecond)), scrubRateMin)
@@ -147,7 +147,7 @@ func (c *scrubber) publish() {
 	c.s.mu.Unlock()
 }
 
-// progressLine is the format of the progress file. A checksum follows it.
+// progressLine is the format of the progress file's first line. The second line is a checksum.
 const progressLine = progressMagic + " started %d finished %d over %t partition %d leaf %d files %d bytes %d damaged %d suspects %d strays %d\n"
 
 // save writes the progress to a file. All damage found so far is already in the journal. If the file is lost or torn,
@@ -163,8 +163,7 @@ func (c *scrubber) save() error {
 	return nil
 }
 
-// load restores the progress of the last run. If there is none, or it cannot be read, the scrub starts from the
-// beginning.
+// load restores the saved progress. If there is none, or it cannot be read, the scrub starts from the beginning.
 func (c *scrubber) load() {
 	b, err := c.s.readFile(progressName)
 	if errors.Is(err, fs.ErrNotExist) || err != nil {

@@ -36,9 +36,9 @@ func (s *snapshot) clone() snapshot {
 	return snapshot{first: s.first, salt: s.salt, ceiling: s.ceiling, parts: parts, doubts: s.doubts.clone()}
 }
 
-// saveCheckpoint durably replaces the checkpoint, and then its copy. The copy is kept because the store cannot start
-// without a checkpoint. Old segments are dropped only after both files are written. So recovery can always start from
-// either file.
+// saveCheckpoint durably replaces the checkpoint file, and then its backup copy. The copy is kept because the store
+// cannot start without a checkpoint. Old segments are dropped only after both files are written. So recovery can always
+// start from either file.
 func (s *Store) saveCheckpoint(state *snapshot) error {
 	b := state.encode()
 	for _, name := range []string{checkpointName, checkpointCopy} {
@@ -104,13 +104,13 @@ func (s *Store) loadCheckpoint(got *Recovered) (snapshot, error) {
 		return snapshot{}, err
 	}
 	if len(state.parts) != s.cfg.Partitions {
-		return snapshot{}, fmt.Errorf("the data directory has %d partitions, not %d: -partitions is fixed when the cluster is created", len(state.parts), s.cfg.Partitions)
+		return snapshot{}, fmt.Errorf("the data directory has %d partitions, not %d as configured: -partitions is fixed when the cluster is created", len(state.parts), s.cfg.Partitions)
 	}
 	return state, nil
 }
 
-// mendCopy makes the checkpoint's copy equal to the checkpoint. If the disk is full, it leaves that to the next
-// checkpoint.
+// mendCopy rewrites the backup copy if it differs from the checkpoint file. A full disk is not an error: the next
+// checkpoint will write the copy.
 func (s *Store) mendCopy(checkpoint []byte) error {
 	if b, err := s.readFile(checkpointCopy); err == nil && bytes.Equal(b, checkpoint) {
 		return nil
@@ -145,7 +145,7 @@ const (
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
 	sparseMagic = checkpointKind + "4\n"
 	// denseMost is the largest number of partitions for which checkpoints use the dense format, which stores all
-	// leaves. The first release supports only that format, and no more partitions than this. Larger rings use the
+	// leaves. The first release supports only that format, and at most denseMost partitions. Larger rings use the
 	// sparse format.
 	denseMost = 1 << 14
 )
@@ -278,7 +278,7 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 	return s, err
 }
 
-// decodeDoubts decodes what append wrote. The caller has already verified the checkpoint's checksum.
+// decodeDoubts decodes the output of doubts.append. The caller has already verified the checkpoint's checksum.
 func decodeDoubts(b []byte, parts int) (doubts, error) {
 	d := newDoubts()
 	le := binary.LittleEndian

@@ -8,9 +8,9 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// The reserve is the disk space that stays free for deletes, checkpoints and writeback. It is 5% of the disk (at most
-// reserveBytesMax), plus the size of one journal segment. A partition's folder is created only when its first key is
-// written. So if inodes are scarce, the reserve includes one inode for each missing folder.
+// The reserve is the disk space that stays free for deletes, checkpoints and pending key file writes. It is 5% of the
+// disk (at most reserveBytesMax), plus the size of one journal segment. A partition's folder is created only when its
+// first key is written. So if inodes are scarce, the reserve includes one inode for each missing folder.
 const (
 	reserveShare     = 20
 	reserveBytesMax  = 1 << 30
@@ -60,8 +60,8 @@ func (sp *space) look() error {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	sp.usage = u
-	// Other programs may use the disk too. Budget only a quarter of the available space, so that the next query comes
-	// early enough to notice them.
+	// Other programs may use the disk too. Budget only a quarter of the available space, so that the next query detects
+	// their writes in time.
 	sp.bytes = (u.Free - u.ReserveBytes) / 4
 	sp.inodes = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {
@@ -71,7 +71,7 @@ func (sp *space) look() error {
 	return nil
 }
 
-// reserve reserves space for the given bytes and new files. It fails if the disk is full.
+// The reserve method claims space for the given number of bytes and new files. It fails if the disk is full.
 func (sp *space) reserve(bytes, files int64) error {
 	bytes += files * fileCost
 	if sp.spend(bytes, files) {
@@ -97,7 +97,7 @@ func (sp *space) spend(bytes, files int64) bool {
 	return true
 }
 
-// fits returns an error if a file of that size would not fit.
+// fits returns an error if a file of the given size would not fit.
 func (sp *space) fits(size int64) error {
 	if sp.check(size+fileCost, 1) == nil {
 		return nil

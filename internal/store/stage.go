@@ -27,10 +27,10 @@ type stagedValue struct {
 	since  time.Time
 }
 
-// Stage reads a value's bytes from body before the write is decided. Values of up to register.InlineMax bytes are
+// Stage reads a value's bytes from body before any record refers to them. Values of up to register.InlineMax bytes are
 // returned inline. Longer ones are written to the disk under id and synced. The size argument is only a hint: the
-// expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, or the error of body; after an
-// error, no file is left behind.
+// expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, or an error from reading body. After
+// an error, no file is left behind.
 func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	head, whole, err := readHead(body, size)
 	if err != nil {
@@ -135,7 +135,7 @@ func (s *Store) fill(ctx context.Context, f vfs.File, body io.Reader) (*stagedVa
 }
 
 // Unstage removes a staged value that no record refers to. It does nothing if the value is inline or if Put has already
-// claimed it.
+// taken ownership of it.
 func (s *Store) Unstage(v register.Value) {
 	if !v.Stage.IsZero() {
 		s.unstage(v.Stage)
@@ -227,7 +227,7 @@ func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, n
 }
 
 // reuseBytes handles a record that is proposed again without its value. It takes the value's bytes from the local copy,
-// which must have the same version. A small value becomes inline; a large one is staged again.
+// whose Version must equal it.Rec.Version. A small value becomes inline; a large one is staged again.
 func (s *Store) reuseBytes(ctx context.Context, it *item) (*stagedValue, error) {
 	cur, body, err := s.Read(ctx, it.Key)
 	if damage, is := errors.AsType[*register.DamageError](err); is {

@@ -20,7 +20,7 @@ import (
 // step never runs if the simulated process ends first. Methods that would block take a callback instead, and call it as
 // soon as the result is known.
 //
-// It is not safe for concurrent use. To simulate a crash, drop the Stepped and open its disk again.
+// A Stepped is not safe for concurrent use. To simulate a crash, drop the Stepped and open its disk again.
 type Stepped struct {
 	s       *Store
 	queued  []call // waiting for their results, oldest first
@@ -61,7 +61,7 @@ func (d *Stepped) Each(part int, yield func(e inventory.Entry) error) error {
 	return d.s.List(context.Background(), part, func(int) bool { return true }, yield)
 }
 
-// Failed returns why the store takes no more writes; nil while it takes them.
+// Failed returns the error that made the store refuse writes, or nil if the store has not failed.
 func (d *Stepped) Failed() error { return d.s.m.failed }
 
 // Put works like Store.Put.
@@ -141,8 +141,8 @@ func (d *Stepped) report() {
 	}
 }
 
-// Batch takes the queued items as one batch of the journal. The returned function writes the batch and makes it
-// durable. Only one batch can be under way.
+// Batch collects the queued items into one journal batch. The returned function writes the batch and makes it durable.
+// Only one batch can be under way.
 func (d *Stepped) Batch() (do func(), ok bool) {
 	b, ok := d.s.m.nextBatch()
 	if !ok {
@@ -156,7 +156,7 @@ func (d *Stepped) Batch() (do func(), ok bool) {
 	}, true
 }
 
-// File takes the next key file to be written; the returned function writes it.
+// File dequeues the next key file to be written; the returned function writes it.
 func (d *Stepped) File() (do func(), ok bool) {
 	job, ok := d.s.m.nextFile(false)
 	if !ok {
@@ -168,8 +168,8 @@ func (d *Stepped) File() (do func(), ok bool) {
 	}, true
 }
 
-// Checkpoint takes the next step of a checkpoint, if one is due. The returned function carries the step out and reports
-// whether the checkpoint is complete.
+// Checkpoint selects the next step of a checkpoint, if one is due. The returned function carries the step out and
+// reports whether the checkpoint is complete.
 func (d *Stepped) Checkpoint() (do func() (over bool), ok bool) {
 	st, ok := d.s.m.nextStep()
 	if !ok {
@@ -183,7 +183,7 @@ func (d *Stepped) Checkpoint() (do func() (over bool), ok bool) {
 	}, true
 }
 
-// AskCheckpoint requests a checkpoint although the journal is not full.
+// AskCheckpoint requests a checkpoint even if the journal is not full.
 func (d *Stepped) AskCheckpoint() { d.s.m.askCheckpoint() }
 
 // Sweep removes one obsolete file or folder. It returns false if there was none.
@@ -194,7 +194,8 @@ func (d *Stepped) Sweep() bool {
 }
 
 // A Task is a long operation of a Stepped: a scrub, a listing, or a ClearSuspect call. It pauses before it lists a
-// folder or opens a file, and while it waits for its own journal entry. Anything may happen during a pause.
+// folder or opens a file, and while it waits for its own journal entry. The simulation may run any other step during a
+// pause.
 type Task struct {
 	d       *Stepped
 	next    func() (struct{}, bool)
@@ -223,7 +224,7 @@ func (t *Task) Step() bool {
 	return more
 }
 
-// Stop abandons the work. A Task that is dropped before it is done must be stopped.
+// Stop abandons the work. Call it before dropping an unfinished Task.
 func (t *Task) Stop() {
 	t.stopped = true
 	t.end()
@@ -281,8 +282,9 @@ func (c pausingFS) Walk(dir string, yield func(name string) error) error {
 	return c.FS.Walk(dir, yield)
 }
 
-// Scrub makes one pass of the scrub. It calls beforeSlice before each slice (range of leaves), and afterSlice once the
-// slice's findings are durable. afterSlice receives a function that reports whether the check of a leaf was conclusive.
+// Scrub returns a Task that runs one scrub pass. It calls beforeSlice before each slice (range of leaves), and
+// afterSlice once the slice's findings are durable. afterSlice receives a function that reports whether the check of a
+// leaf was conclusive.
 func (d *Stepped) Scrub(beforeSlice func(part int), afterSlice func(part int, conclusive func(leaf int) bool), done func(error)) *Task {
 	return d.task(func(t *Task) error {
 		c := &scrubber{s: d.s, write: t.write}

@@ -16,9 +16,9 @@
 // segment and waits until every record of the old segments has been written to its key file. Then it syncs the whole
 // file system once, saves the partitions' digests and drops the old segments.
 //
-// Recovery replays the journal over the files. For each key the higher ballot wins, so replaying twice changes nothing.
-// A crash may leave a key file torn. The journal still holds its record, which is served from memory until the file is
-// rewritten. Leftovers in the staging folder are cleared only after the replay.
+// Recovery applies the journal's entries to the key files. For each key the higher ballot wins, so replaying twice
+// changes nothing. A crash may leave a key file torn. The journal still holds that file's record, which is served from
+// memory until the file is rewritten. Leftovers in the staging folder are cleared only after the replay.
 //
 // The name of a partition's folder ends in a generation number (7 in keys/p0311.g7). To discard a partition, the store
 // journals an entry that raises this number. Older generations are ignored, so discarded records cannot reappear
@@ -71,7 +71,7 @@ type Store struct {
 	dirty     dirtyFolders // used only if Config.SyncEach is set
 	blocks    blockPool
 	evictions atomic.Int64 // number of cache evictions
-	waiters   sync.Pool    // holds the chan error values reused by write
+	waiters   sync.Pool    // result channels (chan error) that Store.write reuses
 	folds     bool         // the file system is case-insensitive; set by open, then constant
 	syncing   sync.Mutex   // held while the whole file system is synced
 
@@ -107,7 +107,7 @@ type Store struct {
 }
 
 // Open recovers the store of a data directory, or initializes an empty directory. Writes wait until Run is called.
-// Errors: *journal.Error, and others that say what is wrong with the directory and what to do.
+// A damaged journal causes a *journal.Error. Other errors say what is wrong with the directory and how to fix it.
 func Open(cfg Config) (*Store, error) {
 	s, err := open(cfg)
 	if err != nil {
@@ -171,7 +171,7 @@ func (s *Store) hash(k key.Key) uint64 {
 
 func (s *Store) stripe(hash uint64) *stripe { return &s.stripes[hash%stripeCount] }
 
-// notify sends a signal to a channel of capacity 1, unless one is waiting there already.
+// notify sends a signal to a channel of capacity 1, unless the channel is already full.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:
@@ -180,12 +180,12 @@ func notify(c chan struct{}) {
 }
 
 // LSN is the log sequence number: the place in the journal where the last durable entry ends. It increases with every
-// durable write, and a restart does not reset it. It falls only if an older copy of the data directory is put in place.
-// So a node that has seen a higher LSN can detect the rollback.
+// durable write, and a restart does not reset it. It decreases only if the data directory is replaced with an older
+// copy. A peer that has seen a higher LSN from this node can therefore detect the rollback.
 //
 // Entries are appended within a segment, and segment numbers rise and are never reused. A torn end of the journal was
 // never durable, so no LSN included it. A restart with an empty journal does not lower the LSN either. The LSN is then
-// the start of the segment that follows the dropped ones.
+// the start of the segment that follows those dropped by the last checkpoint.
 func (s *Store) LSN() uint64 { return s.m.lsn.Load() }
 
 // Ceiling returns a durable upper bound on the time of every ballot that this node has promised, accepted or issued.
@@ -204,7 +204,7 @@ type Status struct {
 	JournalBytes   int64 // bytes in live segments
 	JournalLimit   int64 // size at which writes wait for the checkpoint
 	JournalEntries int64 // entries in live segments
-	JournalQueue   int   // entries that wait for their batch
+	JournalQueue   int   // entries waiting to be written to the journal
 	Segments       int
 	Pending        int // keys whose files are still to be written
 	Staged         int // staged values that no record refers to yet
@@ -220,13 +220,13 @@ type Status struct {
 
 	Usage  Usage
 	Full   bool  // free space is below the reserve: writes get ErrFull
-	Failed error // the failed sync or other disk error that ended writing, or nil
+	Failed error // the failed sync or other disk error that made the store refuse writes, or nil
 
 	CheckpointAge time.Duration // time since the last checkpoint was saved
 	SyncsFiles    bool          // each file is synced individually, because syncfs is not trusted on this file system
 }
 
-// Usage is how full the file system under the data directory is.
+// Usage describes the free and reserved space of the data directory's file system.
 type Usage struct {
 	vfs.Usage
 	ReserveBytes  int64 // writes are refused if Free is below this

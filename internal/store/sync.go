@@ -33,7 +33,7 @@ type filedRecord struct {
 	part int
 }
 
-// note records that the item's file was written or removed.
+// The method recent.note records that the item's file was written or removed.
 func (r *recent) note(it *item) {
 	if it.Kind == journal.Purge || it.Kind == journal.Mark {
 		delete(r.since, it.hash)
@@ -46,8 +46,8 @@ func (r *recent) note(it *item) {
 	r.since[it.hash] = filedRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
-// The method recent.of returns the record that was last written to the key's file. A file that holds an older record is
-// outdated. It returns the zero Prior if the file was not written recently.
+// The method recent.of returns the record that was last written to the key's file. It returns the zero Prior if the
+// file was not written recently. The file is outdated if its record is older than the returned one.
 func (r *recent) of(hash uint64) journal.Prior {
 	if f, ok := r.since[hash]; ok {
 		return f.Prior
@@ -112,18 +112,18 @@ func (s *Store) syncPartition(part int) error {
 	return s.syncAll()
 }
 
-// outdated returns the error for a copy whose file is missing, or older than what was last written there. It also
-// requests a checkpoint, whose sync reveals the cause. If the disk lost the write, the sync fails, and the next start
-// recovers the record from the journal. If the sync succeeds, the file was changed outside the store.
+// outdated returns the error for a copy whose file is missing or lacks the latest write. It also requests a checkpoint,
+// whose sync reveals the cause. If the disk lost the write, the sync fails, and the next start recovers the record from
+// the journal. If the sync succeeds, the file was changed outside the store.
 func (s *Store) outdated(folder string, k key.Key) error {
 	s.mu.Lock()
 	s.m.askCheckpoint()
 	s.mu.Unlock()
 	notify(s.stepWork)
-	return &register.DamageError{Where: s.keyPath(folder, k, register.Data), What: "the file is missing, or older than its last write"}
+	return &register.DamageError{Where: s.keyPath(folder, k, register.Data), What: "the file is missing, or does not contain the latest write"}
 }
 
-// dirtyFolders are the folders whose entries a checkpoint must sync. They are tracked only if syncfs is not trusted.
+// dirtyFolders are the folders whose entries a checkpoint must sync. They are tracked only if Config.SyncEach is set.
 type dirtyFolders struct {
 	each bool
 	mu   sync.Mutex

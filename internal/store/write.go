@@ -13,17 +13,17 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// Put makes rec the only version of its key. It returns when the journal entry is on stable storage, and takes effect
-// at that moment. Once the entry is queued, Put no longer gives up when ctx ends. The caller ensures that the ballots
-// of a key rise.
+// Put stores rec as the record of k, replacing any previous record. It returns when the journal entry is on stable
+// storage, and takes effect at that moment. Once the entry is queued, Put no longer gives up when ctx ends. The caller
+// must ensure that successive records of a key have increasing ballots.
 //
-// If the value is neither inline nor staged, Put reuses the local copy's bytes. That copy must have the same version.
-// The epoch argument is the epoch of the replica set that accepted the record. Put refuses the record if the partition
-// was discarded in a later epoch.
+// If the value is neither inline nor staged, Put reuses the local copy's bytes. The local copy's Version must equal
+// rec.Version. The epoch argument is the epoch of the replica set that accepted the record. Put refuses the record if
+// the partition was discarded in a later epoch.
 //
 // A *register.NothingError means that nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
-// ErrFailed, ErrStopped, ErrOverload, the error of ctx, or a problem with the value's bytes. A *register.UnknownError
-// means that the sync failed, so the record may or may not be on the disk.
+// ErrFailed, ErrStopped, ErrOverload, ctx.Err(), or a problem with the value's bytes. A *register.UnknownError means
+// that the sync failed, so the record may or may not be on the disk.
 func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
 	it, err := s.entryFor(ctx, k, epoch, rec)
 	if err != nil {
@@ -68,7 +68,7 @@ func (s *Store) entryFor(ctx context.Context, k key.Key, epoch uint64, rec regis
 	return it, nil
 }
 
-// reserve reserves the space that a record's file will need. On a full disk a small value may still replace another
+// reserve reserves the space that a record's file will need. On a full disk, a small value may still replace another
 // small value, because it is written into the existing file.
 func (s *Store) reserve(ctx context.Context, k key.Key, rec *register.Record) error {
 	length := int64(len(rec.Value.Inline))
@@ -86,7 +86,7 @@ func (s *Store) reserve(ctx context.Context, k key.Key, rec *register.Record) er
 	return nil
 }
 
-// blocks is the number of disk blocks that a small value takes, at most.
+// blocks returns the maximum number of disk blocks that a small value takes.
 func blocks(length int64) int64 { return (length + fileCost - 1) / fileCost }
 
 // write queues an item once the journal has room, and waits until the item is durable.
@@ -161,7 +161,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 		}
 	}
 	if it.OfKey() && it.Damaged && s.m.state.doubts.trustedKeys >= trustsMax {
-		return nil, fmt.Errorf("%w: too many damaged copies were rewritten before their leaves were repaired", register.ErrOverload)
+		return nil, fmt.Errorf("%w: this node cannot overwrite more damaged copies until background repair catches up", register.ErrOverload)
 	}
 	if s.cfg.Events.Durable != nil {
 		it.queued = time.Now()
@@ -170,13 +170,13 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	return nil, nil
 }
 
-// errEarlierEpoch refuses a record that was accepted before the partition's records were discarded. Storing the record
-// could resurrect a key that has since been deleted and purged.
+// errEarlierEpoch is returned for a record that was accepted before the partition's records were discarded. Storing the
+// record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// learnPrior finds the durable state that a new record replaces. It also returns the write counter of the key's stripe,
-// for submit. It reads even an untrusted copy, because the digest must track what the files hold. If the file is
-// unreadable, only the record's kind is known: the folder shows whether it is a value or a tombstone.
+// learnPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. It
+// reads even an untrusted copy, because the digest must track what the files hold. If the file is unreadable, only the
+// record's kind is known: the folder shows whether it is a value or a tombstone.
 func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
@@ -208,8 +208,8 @@ func (s *Store) giveUp(it *item, cause error) error {
 	return &register.NothingError{Cause: cause}
 }
 
-// Writable returns an error if a value of that size would be refused now. A size of -1 means unknown. For a small value
-// only Put can tell whether the disk is too full, because the value may fit into the key's existing file.
+// Writable returns an error if a value of the given size would be refused now. A size of -1 means unknown. For a small
+// value, only Put can tell whether the disk is too full, because the value may fit into the key's existing file.
 func (s *Store) Writable(size int64) error {
 	s.mu.RLock()
 	err := s.writable()
@@ -231,8 +231,9 @@ func (s *Store) writable() error {
 	return nil
 }
 
-// A purge removes a key's record. It is journalled like a put. Once the entry is durable, reads find no record, and the
-// key's files are removed later. Until a checkpoint has made their removal durable, recovery replays the entry.
+// A purge removes a key's record. It is journalled like a put. Once the entry is durable, reads find no record,
+// although the key's files are removed only later. Until a checkpoint has made the removal durable, recovery replays
+// the entry.
 //
 // A purge names the tombstone that it removes. It is submitted only while this tombstone is the key's newest record, so
 // it never removes anything else. In a replay, a purge replaces the key's earlier entries, and later entries replace
@@ -260,18 +261,18 @@ func ignore(err error) error {
 	return err
 }
 
-// purgeFor returns the item that purges the tombstone with the given ballot. With a zero ballot the item drops a
-// damaged copy.
+// purgeFor returns the item that purges the tombstone with the given ballot. If ballot is zero, the item drops a
+// damaged copy instead.
 func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Purge, Key: k}, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
 	it.decide = func() (journal.Entry, error) {
-		if s.m.gens[it.Part] != s.m.state.parts[it.Part].gen { // a discard is queued before the item
+		if s.m.gens[it.Part] != s.m.state.parts[it.Part].gen { // a discard is queued ahead of this item
 			return it.Entry, errNothingToPurge
 		}
 		if ballot.IsZero() {
 			if pending := s.m.pending(k) && s.m.slots[k].last.Kind != journal.Mark; pending || !it.Damaged {
-				return it.Entry, errSound // the caller of Clear must not believe that the copy is gone
+				return it.Entry, errSound // Clear must fail, because the copy is not removed
 			}
 			return it.Entry, nil
 		}
@@ -313,8 +314,8 @@ func (s *Store) unlink(job fileJob) error {
 	return nil
 }
 
-// diskError wraps err with the operation. A full disk becomes register.ErrFull. A lack of descriptors or memory becomes
-// register.ErrOverload. Neither means that the disk is broken.
+// diskError prefixes err with a description of the failed operation. A full disk becomes register.ErrFull. A lack of
+// descriptors or memory becomes register.ErrOverload. Neither means that the disk is broken.
 func diskError(doing string, err error) error {
 	switch {
 	case isFull(err):

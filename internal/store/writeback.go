@@ -31,7 +31,7 @@ func (s *Store) fileTurn() (bool, time.Duration) {
 	if !due {
 		return s.sweepTurn()
 	}
-	notify(s.fileWork) // another writer may take the next file
+	notify(s.fileWork) // another worker may take the next file
 	start := time.Now()
 	err := s.writeFile(job)
 	s.finishFile(job, err)
@@ -56,14 +56,14 @@ func (m *machine) crowded() bool {
 	return int64(len(m.slots)) > m.limits.segmentEntries/4 || m.unfiledBytes > m.limits.segmentBytes/4
 }
 
-// nextFile returns the record whose file has waited longest.
+// nextFile returns the job for the key that has waited longest for writeback.
 //
 // While a checkpoint is waiting for key files, nextFile returns only those files. The checkpoint must end before the
-// journal fills again, or all writes stop. Deferring the other files also saves writes of hot keys. This restriction is
-// lifted if pending records take too much memory (see crowded), or if a file write has failed (see
-// checkpointer.fileFailed).
+// journal fills again, or all writes stop. Deferring the other files also means fewer file writes for hot keys. The
+// other files are not deferred if pending records take too much memory (see crowded), or if a file write has failed
+// (see checkpointer.fileFailed).
 //
-// On a full disk deletions come first, because they free space for the other files.
+// On a full disk, deletions come first, because they free space for the other files.
 func (m *machine) nextFile(full bool) (fileJob, bool) {
 	if full {
 		m.deletionFirst()
@@ -234,7 +234,7 @@ func (m *machine) nextSweep() (sweepJob, bool) {
 // sweepAgain requeues an unfinished sweep.
 func (m *machine) sweepAgain(job sweepJob) { m.sweeps = append(m.sweeps, job) }
 
-// sweptAtOnce is how many files a sweep removes before it yields to writeback.
+// sweptAtOnce is the number of files that a sweep removes before it yields to writeback.
 const sweptAtOnce = 256
 
 // sweep carries out a sweepJob, or a part of it.
@@ -271,4 +271,4 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 	return false, nil
 }
 
-var errEnough = errors.New("the limit of files for one sweep is reached")
+var errEnough = errors.New("the sweep reached its file limit")

@@ -6,10 +6,10 @@
 // instead of being absent.
 //
 // The traces follow W3C Trace Context. Every request has a trace id: its caller's, or a new one. The node that receives
-// a request decides whether the trace is kept, that is, sampled for export. A trace that is not kept costs only an id
-// and a context. Spans are exported by OTLP if an endpoint is configured, through a queue that never delays a request.
+// a request decides whether the trace is sampled for export. An unsampled trace costs only an id and a context. Spans
+// are exported by OTLP if an endpoint is configured, through a queue that never delays a request.
 //
 // Log lines are written by go-hclog, as text or JSON, and carry the same trace ids.
 //
-// This package imports no other package of the daemon. Package observe connects it to the rest.
+// This package imports no other package of the daemon. Package observe connects it to the other packages.
 package telemetry

@@ -20,7 +20,7 @@ import (
 // attribute, which costs five times as much. The encoded bytes are attached to a message as unknown protobuf fields,
 // which the SDK's client sends unchanged.
 
-// A request is what the SDK's client sends.
+// A request is the payload of one OTLP export call.
 type request = []*otlp.ResourceSpans
 
 // spansField is the protobuf field number of ScopeSpans.spans.
@@ -49,7 +49,7 @@ func appendSpan(b []byte, r *record) []byte {
 		b = appendBytes(b, 4, id[:])
 	}
 	b = appendString(b, 5, r.name)
-	b = appendNumber(b, 6, uint64(r.kind)) // trace.SpanKind has the numbers of the protocol
+	b = appendNumber(b, 6, uint64(r.kind)) // trace.SpanKind uses the same numbers as OTLP
 	b = appendTime(b, 7, r.start)
 	b = appendTime(b, 8, r.end)
 	b = appendAttributes(b, 9, r.attributes)
@@ -82,7 +82,7 @@ func appendContext(b []byte, c trace.SpanContext) []byte {
 	return appendBytes(appendBytes(b, 1, of[:]), 2, id[:])
 }
 
-// appendFlags appends the flags of c, and whether the parent is on another node.
+// appendFlags appends the trace flags of c, plus a flag that says whether the parent span is remote.
 func appendFlags(b []byte, field protowire.Number, c, parent trace.SpanContext) []byte {
 	flags := uint32(c.TraceFlags()) | uint32(otlp.SpanFlags_SPAN_FLAGS_CONTEXT_HAS_IS_REMOTE_MASK)
 	if parent.IsRemote() {
@@ -101,7 +101,7 @@ func appendAttributes(b []byte, field protowire.Number, list []attribute.KeyValu
 	return b
 }
 
-// appendValue appends a value of one of the four types that the product uses. A value of another type becomes text.
+// appendValue appends an attribute value. Types other than bool, int64, float64 and string are encoded as strings.
 func appendValue(b []byte, v attribute.Value) []byte {
 	switch v.Type() {
 	case attribute.BOOL:

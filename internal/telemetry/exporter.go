@@ -29,7 +29,7 @@ const (
 )
 
 // about returns the OpenTelemetry resource, which describes this process in every export. OTEL_RESOURCE_ATTRIBUTES and
-// OTEL_SERVICE_NAME take precedence.
+// OTEL_SERVICE_NAME override the attributes set here.
 func about(cfg TraceConfig) (*resource.Resource, error) {
 	own := []attribute.KeyValue{
 		semconv.ServiceName("estorajed"),
@@ -49,8 +49,8 @@ func about(cfg TraceConfig) (*resource.Resource, error) {
 	return r, nil
 }
 
-// newClient starts the client for the collector that flags and environment configure. It returns nil if no collector is
-// configured.
+// newClient starts the client for the trace collector, as configured by flags and environment variables. It returns nil
+// if no collector is configured.
 func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Client, error) {
 	if disabled(cfg.Getenv, warn) {
 		return nil, nil
@@ -132,7 +132,7 @@ func collectorURL(cfg TraceConfig, warn warner) (u *url.URL, fullPath bool, err 
 	return nil, false, nil
 }
 
-// grpcPort is the port that IANA assigns to collectors for gRPC. HTTP uses 4318.
+// grpcPort is the port that IANA assigns to OTLP over gRPC. OTLP over HTTP uses 4318.
 const grpcPort = "4317"
 
 // protocolOf guesses the protocol from an endpoint. An endpoint with a path speaks HTTP, because gRPC has no paths.
@@ -143,7 +143,7 @@ func protocolOf(endpoint *url.URL) string {
 	return "http/protobuf"
 }
 
-// parseEndpoint parses a URL or a bare host:port, which implies http://.
+// parseEndpoint parses a URL or a bare host:port. The scheme defaults to http.
 func parseEndpoint(endpoint string) (*url.URL, error) {
 	if !strings.Contains(endpoint, "://") {
 		endpoint = "http://" + endpoint

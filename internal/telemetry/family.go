@@ -13,15 +13,16 @@ type Family[H any] struct {
 	few     [3]int // backing array of the sizes slice; saves a cache miss in Family.At
 }
 
-// The kinds of families that are updated as events happen, rather than during a scrape.
+// These families are updated as events happen, rather than during a scrape.
 type (
 	Counters   = Family[prometheus.Counter]
 	Gauges     = Family[prometheus.Gauge]
 	Histograms = Family[Histogram]
 )
 
-// At returns the handle for one series. It takes the index of one value for each label, in the order of Metric.Labels.
-// An index out of range or a wrong number of indexes is a programming error and panics.
+// At returns the handle for one series. It takes one argument per label, in the order of Metric.Labels. Each argument
+// is an index into that label's Values. An index out of range or a wrong number of indexes is a programming error and
+// panics.
 func (f *Family[H]) At(at ...int) H {
 	if len(at) != len(f.sizes) {
 		panic("telemetry: Family.At was called with the wrong number of labels")
@@ -59,7 +60,7 @@ func index(sizes, at []int) int {
 }
 
 // combinations calls the given function for every combination of label value indexes. The last label changes fastest.
-// Without labels there is one call.
+// If there are no labels, it calls the function once.
 func combinations(sizes []int, do func(at []int)) {
 	at := make([]int, len(sizes))
 	for {

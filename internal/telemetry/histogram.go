@@ -10,8 +10,8 @@ import (
 	dto "github.com/prometheus/client_model/go"
 )
 
-// A Histogram observes values. If a value's trace is sampled, the trace id can be attached to the value's bucket as an
-// exemplar.
+// A Histogram records the distribution of observed values. If a value's trace is sampled, the trace id can be attached
+// to the value's bucket as an exemplar.
 //
 // Each request observes about thirty values, so Observe must be cheap. client_golang counts classic and native buckets
 // separately, and keeps the native buckets in a map. This type uses a single array of counters, and derives both kinds
@@ -54,13 +54,13 @@ func nativeIndex(v float64) int {
 // cells, 2i and 2i+1. If a classic bound falls inside the bucket, values above that bound go to the second cell.
 // Classic bounds must be far enough apart that no native bucket contains two.
 type scale struct {
-	lowest int       // index of the first native bucket; it also counts lower values, and is the zero bucket
+	lowest int       // index of the first native bucket, which serves as the zero bucket for all lower values
 	splits []float64 // the classic bound inside each native bucket, or +Inf
 	bounds []float64 // upper bounds of the classic buckets
 }
 
-// The native buckets range from 1/256 of the lowest classic bound to 4096 times the highest. The last one also counts
-// all higher values.
+// The native buckets range from 1/256 of the lowest classic bound to 4096 times the highest. Higher values go into the
+// last native bucket.
 const (
 	doublingsBelow = 8
 	doublingsAbove = 12
@@ -91,11 +91,11 @@ func (s *scale) cell(v float64) int {
 	return 2 * i
 }
 
-// A series is one combination of a histogram's label values.
+// A series holds a histogram's data for one combination of label values.
 type series struct {
-	// Observe uses these fields. They are adjacent because cache misses dominate the cost of Observe.
+	// These fields are used by Histogram.Observe. They are adjacent because cache misses dominate the cost of Observe.
 	sum   atomic.Uint64 // the bits of a float64
-	used  atomic.Bool   // a value was observed
+	used  atomic.Bool   // true once a value has been observed
 	cells []atomic.Uint64
 	scale
 
@@ -133,7 +133,7 @@ func (h Histogram) Observe(v float64, t Trace) {
 }
 
 // exemplarPause is the minimum time between two exemplars of a series, unless the second has a higher value. Storing an
-// exemplar costs more than ten observations, and a scrape reports only one exemplar per bucket anyway.
+// exemplar is slower than ten calls to Observe, and a scrape reports only one exemplar per bucket anyway.
 const exemplarPause = time.Second
 
 // exemplify stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls may
@@ -207,7 +207,7 @@ func (m withClassic) Write(to *dto.Metric) error {
 	return err
 }
 
-// histograms is the collector of one metric.
+// histograms is the prometheus.Collector for all series of one histogram metric.
 type histograms struct {
 	desc *prometheus.Desc
 	all  []*series

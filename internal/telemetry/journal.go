@@ -34,7 +34,7 @@ func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, l *lines
 	return logger
 }
 
-// counting is a log output that counts messages and discards them. The journalSink does the writing.
+// Type counting is a log output that counts messages and discards them. The journalSink does the writing.
 type counting struct{ *lines }
 
 func (c counting) LevelWrite(level hclog.Level, p []byte) (int, error) {
@@ -58,7 +58,8 @@ func (s *journalSink) Accept(name string, level hclog.Level, message string, arg
 	})
 }
 
-// journalFields gives each argument a name that the journal accepts: trace_id becomes TRACE_ID.
+// journalFields converts a message's key-value arguments to journal fields with valid names. For example, trace_id
+// becomes TRACE_ID.
 func journalFields(args []any) map[string]string {
 	fields := map[string]string{"SYSLOG_IDENTIFIER": "estorajed"}
 	for i := 0; i+1 < len(args); i += 2 {

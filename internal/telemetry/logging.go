@@ -18,11 +18,11 @@ import (
 type LogConfig struct {
 	Level  string    // -log-level: trace, debug, info, warn, error or off
 	Format string    // -log-format: text or json
-	Output io.Writer // the standard error stream, in the daemon
+	Output io.Writer // log destination; the daemon uses standard error
 	Getenv func(string) string
 
-	// Journal sends the entries if Output is systemd's journal. If Journal is nil, lines are written to Output with a
-	// priority prefix instead.
+	// Journal is used to send log entries when Output is systemd's journal. If this field is nil, lines are written to
+	// Output with a priority prefix instead.
 	Journal JournalSender
 }
 
@@ -60,7 +60,7 @@ func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 	return logger, nil
 }
 
-// lines receives hclog's output: one finished message per call, under hclog's own lock.
+// Type lines receives hclog's output: one formatted message per call, under hclog's own lock.
 type lines struct {
 	to      io.Writer
 	journal bool
@@ -93,7 +93,8 @@ func (l *lines) prefixed(level hclog.Level, p []byte) []byte {
 	if !l.journal {
 		return bytes.Clone(p)
 	}
-	// "<N> before a line is its priority" (sd-daemon(3)). A message of several lines needs the prefix on each line.
+	// The prefix <N> sets a line's priority; see sd-daemon(3). A message of several lines needs the prefix on each
+	// line.
 	var text bytes.Buffer
 	for line := range bytes.Lines(p) {
 		fmt.Fprintf(&text, "<%d>%s", priorities[indexOf(level)], line)
@@ -101,11 +102,11 @@ func (l *lines) prefixed(level hclog.Level, p []byte) []byte {
 	return text.Bytes()
 }
 
-// patience puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks, and
-// so does a pipe that nobody reads.
+// Type patience puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks,
+// and so does a pipe that nobody reads.
 type patience struct {
 	late    chan struct{}      // closed when the blocked message has been written; nil if none is blocked
-	dropped int                // messages dropped since that message blocked
+	dropped int                // number of messages dropped while the output was blocked
 	lost    func(messages int) // called with the number of dropped messages once the log works again
 }
 

@@ -11,7 +11,7 @@ const Namespace = "estorajed_"
 // A Metric is one row of the catalogue: what is measured, and what an operator does with it.
 type Metric struct {
 	Name      string // <area>_<thing>_<unit>, without the Namespace prefix; counters end in _total
-	Unit      string // unit of the value; for a counter of things, what it counts
+	Unit      string // unit of the value; for a count, the thing counted, such as requests
 	Labels    []Label
 	Help      string // one sentence
 	Use       string // when to look at the metric, and what to conclude
@@ -20,7 +20,7 @@ type Metric struct {
 	Buckets []float64 // upper bounds of a histogram's classic buckets
 
 	// Fold, if set, reduces the number of series. It receives a combination of label values, as one index per label. To
-	// count that combination in another series, Fold overwrites the indexes with those of the other series.
+	// merge that combination into another series, Fold overwrites the indexes with those of the target series.
 	Fold func(at []int)
 
 	// Late, if set, reports whether a series is hidden until its first observation. It applies to histograms only.
@@ -64,7 +64,7 @@ func (m *Metric) labelNames() []string {
 
 func (m *Metric) values(at []int) []string {
 	if len(at) != len(m.Labels) {
-		panic(fmt.Sprintf("telemetry: %s has %d labels, not %d", m.Name, len(m.Labels), len(at)))
+		panic(fmt.Sprintf("telemetry: %s has %d labels, but %d label values were given", m.Name, len(m.Labels), len(at)))
 	}
 	values := make([]string, len(at))
 	for i, l := range m.Labels {
@@ -85,7 +85,7 @@ func (m *Metric) folded(at []int) []int {
 // ByPeer reports whether the metric has one series for each peer.
 func (m *Metric) ByPeer() bool { return len(m.Labels) == 1 && m.Labels[0].Values == nil }
 
-// Series returns how many time series the metric has from the start. A classic histogram's buckets, sums and counts are
+// Series returns how many time series the metric exports at startup. A classic histogram's buckets, sums and counts are
 // included. For a metric with the "peer" label, it returns the number per peer.
 func (m *Metric) Series() int {
 	if m.ByPeer() {
@@ -107,14 +107,14 @@ func (m *Metric) Series() int {
 // (methods, status codes), the last value stands for all that are not listed. Keys, addresses and raw paths are never
 // labels.
 //
-// The values of the "peer" label are few, but known only at run time. So this label has no values here, and only
-// scraped metrics use it.
+// The values of the "peer" label are few, but known only at run time. So its Values field is nil, and only
+// ScrapedCounter and ScrapedGauge metrics use it.
 type Label struct {
 	Name   string
 	Values []string
 }
 
-// Position is the index of value in the label. A value that is not listed gets the last index.
+// Position returns the index of value in l.Values. A value that is not listed gets the last index.
 func (l Label) Position(value string) int {
 	for i, v := range l.Values {
 		if v == value {

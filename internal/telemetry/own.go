@@ -1,19 +1,19 @@
 package telemetry
 
-// Own returns the catalogue rows of the metrics that this package counts itself.
+// Own returns the catalogue rows of this package's own metrics.
 func Own() []Metric { return new(Metrics).table() }
 
 func (m *Metrics) table() []Metric {
 	return []Metric{
 		{
 			Name: "telemetry_spans_total", Unit: "spans", Labels: []Label{SpanResults}, Into: &m.Spans,
-			Help: "Spans that ended, and what became of them: exported, failed to be exported, or dropped because the queue was full.",
-			Use:  "failed or dropped: the collector is unreachable or too slow. Requests are not affected.",
+			Help: "Spans, by result. Each span is counted as ended, and again as exported, failed (export error) or dropped (queue full).",
+			Use:  "If the count of failed or dropped spans grows, the collector is unreachable or too slow. Requests are not affected.",
 		},
 		{
 			Name: "telemetry_span_queue_length", Unit: "spans", Into: &m.SpanQueue,
 			Help: "Spans that wait to be exported.",
-			Use:  "New spans are dropped when it reaches telemetry_span_queue_capacity.",
+			Use:  "New spans are dropped when the queue length reaches telemetry_span_queue_capacity.",
 		},
 		{
 			Name: "telemetry_span_queue_capacity", Unit: "spans", Into: &m.SpanQueueLimit,
@@ -27,7 +27,7 @@ func (m *Metrics) table() []Metric {
 		},
 		{
 			Name: "telemetry_last_export_success_timestamp_seconds", Unit: "seconds", Into: &m.ExportSuccess,
-			Help: "When spans were last exported, in seconds since 1970; 0 for never.",
+			Help: "When spans were last exported, in seconds since 1970; 0 before the first successful export.",
 			Use:  "If it stops advancing while telemetry_spans_total grows, traces are being lost.",
 		},
 		{
@@ -61,8 +61,8 @@ const (
 	LevelError
 )
 
-// Durations returns the usual bucket bounds for latencies, in seconds. They range from the time of a cached read to
-// longer than any client waits.
+// Durations returns the usual bucket bounds for latencies, in seconds. The lowest is about the duration of a cached
+// read. The highest is longer than clients are expected to wait.
 func Durations() []float64 {
 	return []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 }

@@ -15,9 +15,9 @@ import (
 	"go.opentelemetry.io/otel/exporters/otlp/otlptrace"
 )
 
-// A pipe sends ended spans to the collector, in batches. It queues the spans as bytes, which the garbage collector need
-// not scan. Every span is accounted for. Unless a span is just being added or sent, the counters satisfy ended =
-// exported + failed + dropped + pending.
+// A pipe sends finished spans to the OTLP collector, in batches. It queues the spans as bytes, which the garbage
+// collector need not scan. The counters satisfy ended = exported + failed + dropped + pending, except while add or send
+// is updating them.
 type pipe struct {
 	client   otlptrace.Client
 	header   func(spans []byte) request
@@ -40,7 +40,7 @@ type pipe struct {
 
 	mu      sync.Mutex // guards the fields below
 	batches []batch    // all but the last are full
-	pending int        // spans that wait or are being sent
+	pending int        // number of spans that are queued or being sent
 	spare   []byte     // buffer of the last batch sent, kept for reuse
 	closed  bool
 }
@@ -144,7 +144,7 @@ func (p *pipe) run() {
 	}
 }
 
-// send sends one batch. Failures are always counted, but their logging is rate-limited.
+// send sends one batch. Every failure is added to p.failed, but log lines about failures are rate-limited.
 func (p *pipe) send(b batch) {
 	ctx, cancel := context.WithTimeout(p.abort, p.limit)
 	defer cancel()
@@ -220,7 +220,7 @@ type complaints struct {
 	skipped int
 }
 
-// Handle logs err, unless another error was logged within the pause.
+// Handle logs err, unless another error was logged less than c.pause ago.
 func (c *complaints) Handle(err error) {
 	c.mu.Lock()
 	now := time.Now()

@@ -15,8 +15,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// proxies returns a function that selects the proxy for a URL from HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The exporters
-// would normally select it themselves, but the daemon disables proxies for its whole process.
+// proxies returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The
+// exporters would normally select it themselves, but the daemon disables proxies for its whole process.
 func proxies(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	_, plain := first(getenv, "HTTP_PROXY", "http_proxy")
 	_, secure := first(getenv, "HTTPS_PROXY", "https_proxy")
@@ -24,7 +24,7 @@ func proxies(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	return (&httpproxy.Config{HTTPProxy: plain, HTTPSProxy: secure, NoProxy: none}).ProxyFunc()
 }
 
-// grpcWay returns the options by which gRPC reaches the collector, through a proxy if there is one. Like gRPC itself,
+// grpcWay returns the gRPC options for connecting to the collector, through a proxy if there is one. Like gRPC itself,
 // it always uses HTTPS_PROXY, even for a collector without TLS.
 func grpcWay(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc.Option {
 	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpointURL(u.String())}
@@ -81,7 +81,7 @@ func through(ctx context.Context, proxy *url.URL, address string) (_ net.Conn, e
 		return nil, err
 	}
 	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the proxy %s answers %s", proxy.Host, answer.Status)
+		return nil, fmt.Errorf("the proxy %s answered the CONNECT request with %s", proxy.Host, answer.Status)
 	}
 	return tunnel{conn, reader}, nil
 }

@@ -20,12 +20,12 @@ const (
 	scrapeTimeout = 10 * time.Second
 )
 
-// fine matches the fine-grained Go runtime histograms that are not exported. They add many series, and help only the
-// runtime's developers.
+// fine matches the fine-grained Go runtime histograms, which the registry omits. They add many series, and help only
+// the runtime's developers.
 var fine = regexp.MustCompile(`^/gc/heap/.*-by-size:|^/sched/pauses/(stopping/|total/other:)`)
 
-// Metrics holds a registry and the metrics of this package itself. Each Metrics has a registry of its own, so that two
-// nodes can live in one process.
+// Metrics holds a registry and this package's own metrics. Each Metrics has a registry of its own, so that two nodes
+// can live in one process.
 type Metrics struct {
 	Spans          Counters // result
 	SpanQueue      ScrapedGauge
@@ -62,8 +62,8 @@ func NewMetrics(table []Metric) *Metrics {
 	return m
 }
 
-// register registers one metric and stores its series in row.Into. For a ScrapedCounter or ScrapedGauge, it returns the
-// descriptor instead, so that the caller can register all of them as one collector.
+// register registers one metric and stores its series in row.Into. For a ScrapedCounter or ScrapedGauge, it skips the
+// registration and returns the descriptor. The caller registers all such metrics as one collector.
 func (m *Metrics) register(row *Metric) *prometheus.Desc {
 	switch into := row.Into.(type) {
 	case *Counters:
@@ -118,7 +118,7 @@ func (m *Metrics) Gather() ([]*dto.MetricFamily, error) {
 }
 
 // Handler answers scrapes in the form that the scraper asks for: text, OpenMetrics (with exemplars) or protobuf (with
-// native histograms). One gathering runs at a time. Scrapes that arrive meanwhile share its result.
+// native histograms). The handler runs one Gather call at a time. Scrapes that arrive meanwhile share its result.
 func (m *Metrics) Handler() http.Handler {
 	return promhttp.HandlerFor(m, promhttp.HandlerOpts{
 		ErrorHandling:       promhttp.ContinueOnError,
@@ -130,7 +130,7 @@ func (m *Metrics) Handler() http.Handler {
 	})
 }
 
-// scraped is the collector of all metrics that are read only during scrapes.
+// scraped is the collector of all metrics whose values come from OnScrape functions.
 type scraped struct {
 	metrics *Metrics
 	descs   []*prometheus.Desc
@@ -151,9 +151,9 @@ func (s scraped) Collect(to chan<- prometheus.Metric) {
 	}
 }
 
-// OfEtcd selects etcd's own metrics from a registry that etcd's code shares with others. The metrics of the Go runtime
-// and the process are left out, because our registry serves them already. The etcd_debugging_ metrics are also left
-// out, because etcd does not keep them stable.
+// OfEtcd selects etcd's own metrics from a registry that etcd's code shares with other libraries. The metrics of the Go
+// runtime and the process are left out, because our registry serves them already. The etcd_debugging_ metrics are also
+// left out, because etcd does not keep them stable.
 func OfEtcd(shared prometheus.Gatherer) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		all, err := shared.Gather()

@@ -11,18 +11,18 @@ import (
 type sampler struct {
 	share       float64 // fraction of new traces to keep
 	bound       uint64  // a trace is kept if 63 bits of its id, read as a number, are below this bound
-	parentBased bool    // whether to follow the caller's sampling decision
+	parentBased bool    // whether to follow the remote caller's sampling decision
 }
 
-// sampled returns a sampler that keeps the given share of the traces. As in the OpenTelemetry SDK, the choice depends
-// on the trace id, so services with the same share keep the same traces.
+// sampled returns a sampler that keeps the given fraction of traces. As in the OpenTelemetry SDK, the choice depends on
+// the trace id, so services with the same fraction keep the same traces.
 func sampled(share float64, parentBased bool) sampler {
 	return sampler{share, uint64(share * (1 << 63)), parentBased}
 }
 
-// newSampler follows OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG as their specification says. If the sampler name
-// is unset or unknown, newSampler returns the default sampler. The default keeps the given share of new traces, and
-// follows the caller's decision for a trace that the caller started.
+// newSampler builds a sampler from OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG, as OpenTelemetry specifies. If the
+// sampler name is unset or unknown, newSampler returns the default sampler. The default keeps the given fraction of new
+// traces, and follows the remote caller's decision for a trace that came with a request.
 func newSampler(share float64, getenv func(string) string, warn warner) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
 	usual := sampled(share, true)

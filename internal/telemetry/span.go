@@ -11,8 +11,8 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// A Span is a step of a trace that is being recorded. The zero Span records nothing and accepts every call. A Span is
-// safe for concurrent use.
+// A Span is a step of a trace that is being recorded. The zero Span is safe to use and records nothing. A Span is safe
+// for concurrent use.
 type Span struct {
 	ctx *traced // the context that Open returned
 }
@@ -51,7 +51,7 @@ type Opening struct {
 	Links []trace.SpanContext // retained by Open, not copied
 }
 
-// Start begins a span as a step of ctx's trace, if the trace is sampled. Otherwise it returns ctx and the zero Span.
+// Start begins a span in ctx's trace, if the trace is sampled. Otherwise it returns ctx and the zero Span.
 func (t *Tracer) Start(ctx context.Context, name string) (context.Context, Span) {
 	return t.Open(ctx, name, Opening{})
 }
@@ -75,7 +75,7 @@ func (t *Tracer) Open(ctx context.Context, name string, o Opening) (context.Cont
 	return inner, Span{inner}
 }
 
-// SpanOf returns the current span of ctx, or the zero Span if its trace is not sampled.
+// SpanOf returns the current span of ctx, or the zero Span if ctx's trace is not sampled.
 func SpanOf(ctx context.Context) Span {
 	if c := traceOf(ctx); c != nil && c.own {
 		return Span{c}
@@ -86,7 +86,8 @@ func SpanOf(ctx context.Context) Span {
 // Recording reports whether s is recorded. Check this before building attributes.
 func (s Span) Recording() bool { return s.ctx != nil }
 
-// Context returns the span context, which other spans use to link to s. It is invalid for the zero Span.
+// Context returns the span context, which other spans use to link to s. For the zero Span, it returns an invalid
+// SpanContext.
 func (s Span) Context() trace.SpanContext {
 	if s.ctx == nil {
 		return trace.SpanContext{}
@@ -158,7 +159,7 @@ func (s Span) Event(name string, attributes ...attribute.KeyValue) {
 	e.dropped = len(attributes) - len(e.attributes)
 }
 
-// Fail marks the span as failed with err. Its parent is not affected.
+// Fail marks the span as failed with err. The parent span is not affected.
 func (s Span) Fail(kind string, err error) {
 	if r := s.lock(); r != nil {
 		defer s.unlock()

@@ -11,15 +11,15 @@ import (
 	"go.opentelemetry.io/otel/trace"
 )
 
-// A Trace identifies a request in its response, in log lines, in exemplars and in messages to other nodes. Every
-// request has a Trace, whether or not its spans are kept for export. The zero Trace stands for work that belongs to no
-// request.
+// A Trace identifies a request. It appears in the response, in log lines, in exemplars and in messages to other nodes.
+// Every request has a Trace, whether or not its spans are kept for export. The zero Trace stands for work that belongs
+// to no request.
 type Trace struct {
 	ID      trace.TraceID
 	Span    trace.SpanID // this node's current span, if it records one; otherwise the caller's span or a random id
 	Sampled bool         // this node or another service keeps the trace
-	Flags   byte         // the caller's trace flags without the sampled bit; passed on
-	State   string       // the caller's tracestate; passed on
+	Flags   byte         // the caller's trace flags without the sampled bit; propagated unchanged
+	State   string       // the caller's tracestate; propagated unchanged
 }
 
 // IsZero reports whether t has no trace id.
@@ -47,7 +47,8 @@ func (t Trace) flags() trace.TraceFlags { return trace.TraceFlags(t.Flags).WithS
 
 const traceparentLength = len("00-0123456789abcdef0123456789abcdef-0123456789abcdef-00")
 
-// parseTraceparent parses the header according to W3C Trace Context, section 3.2. A malformed header counts as missing.
+// parseTraceparent parses the header according to W3C Trace Context, section 3.2. A malformed header is treated as
+// missing.
 func parseTraceparent(header string) (Trace, bool) {
 	if len(header) < traceparentLength || header[2] != '-' || header[35] != '-' || header[52] != '-' {
 		return Trace{}, false
@@ -149,7 +150,7 @@ func (c *traced) Value(key any) any {
 // withTrace returns a child of ctx that carries t.
 func withTrace(ctx context.Context, t Trace) context.Context { return &traced{Context: ctx, trace: t} }
 
-// traceOf returns what withTrace put into ctx, or nil.
+// traceOf returns the nearest *traced among ctx and its ancestors, or nil.
 func traceOf(ctx context.Context) *traced {
 	if c, ok := ctx.(*traced); ok {
 		return c
@@ -158,7 +159,7 @@ func traceOf(ctx context.Context) *traced {
 	return c
 }
 
-// TraceOf returns the trace that ctx belongs to, with our current span.
+// TraceOf returns the trace that ctx belongs to, or the zero Trace. The Span field identifies ctx's current span.
 func TraceOf(ctx context.Context) Trace {
 	if c := traceOf(ctx); c != nil {
 		return c.trace

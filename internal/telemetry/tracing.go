@@ -33,8 +33,8 @@ type TraceConfig struct {
 // A warner reports an environment variable with an invalid value, and lists the valid values.
 type warner func(setting, value, known string)
 
-// A Tracer gives every request a trace, and records the spans of the traces that are kept (sampled). Without an
-// endpoint it keeps no trace and uses neither memory nor goroutines.
+// A Tracer gives every request a trace, and records the spans of the traces that are kept (sampled). Without an export
+// endpoint, a Tracer keeps no trace and uses neither memory nor goroutines.
 type Tracer struct {
 	sampler atomic.Pointer[sampler]
 	getenv  func(string) string
@@ -51,8 +51,8 @@ const askedMax = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
 // invalid -otlp-endpoint is an error, but an unreachable collector is not. OpenTelemetry's internal errors are logged,
-// with a rate limit (see complaintIn). Unknown values in OpenTelemetry's own variables are logged and ignored, as its
-// specification demands.
+// with a rate limit (see complaintIn). Unknown values in OTEL_* environment variables are logged and ignored, as the
+// OpenTelemetry specification requires.
 func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Logger) (*Tracer, error) {
 	if cfg.Getenv == nil {
 		cfg.Getenv = os.Getenv
@@ -82,8 +82,8 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 // export starts sending the spans of kept traces through the given client.
 func (t *Tracer) export(to otlptrace.Client, cfg TraceConfig, m *Metrics, logger hclog.Logger, queue int) error {
 	complain := &complaints{logger: logger, pause: complaintIn}
-	// OpenTelemetry has one error handler for the whole process. If several nodes share the process, the last one gets
-	// the errors.
+	// OpenTelemetry has one error handler for the whole process. If several nodes share the process, the node that set
+	// the handler last logs the errors.
 	otel.SetErrorHandler(complain)
 	about, err := about(cfg)
 	if err != nil {
@@ -95,7 +95,7 @@ func (t *Tracer) export(to otlptrace.Client, cfg TraceConfig, m *Metrics, logger
 	return nil
 }
 
-// limits reads the limits of a span from OpenTelemetry's variables. A negative number means no limit.
+// limits reads the limits of a span from OpenTelemetry's environment variables. A negative number means no limit.
 func limits() sdktrace.SpanLimits {
 	l := sdktrace.NewSpanLimits()
 	for _, limit := range []*int{&l.AttributeValueLengthLimit, &l.AttributeCountLimit, &l.EventCountLimit, &l.LinkCountLimit, &l.AttributePerEventCountLimit} {
@@ -129,10 +129,10 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 	return t.pipe.Shutdown(ctx)
 }
 
-// Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is kept. The
-// arguments are the headers traceparent and tracestate as received, "" for none. A client's sampled flag is honored for
-// at most askedMax traces a second. Above that rate, the trace is sampled like a new one. Unless the trace is kept,
-// Begin allocates only the context.
+// Begin continues the trace that a request came with, or begins a new one, and decides whether the trace is kept.
+// traceparent and tracestate are the request's header values, or "" if a header is missing. A client's sampled flag is
+// honored for at most askedMax traces a second. Above that rate, the trace is sampled like a new one. Unless the trace
+// is kept, Begin allocates only the context.
 func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) context.Context {
 	return t.begin(ctx, traceparent, tracestate, t.asked.Allow)
 }
@@ -157,13 +157,13 @@ func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, mayF
 	tr.Sampled = t.sampler.Load().keeps(tr, caller && (!tr.Sampled || mayFollow()))
 	c := &traced{Context: ctx, trace: tr, caller: caller}
 	if tr.Sampled && tracestate != "" {
-		c.state, _ = trace.ParseTraceState(tr.State) // "it must be discarded" if it is malformed (W3C Trace Context, section 3.3)
+		c.state, _ = trace.ParseTraceState(tr.State) // a malformed tracestate is discarded (W3C Trace Context, section 3.3)
 	}
 	return c
 }
 
-// Root starts a new trace for work that belongs to no single request. The trace is always kept. Without an endpoint it
-// returns ctx.
+// Root starts a new trace for work that belongs to no single request. The trace is always kept. If no export endpoint
+// is configured, Root returns ctx unchanged.
 func (t *Tracer) Root(ctx context.Context) context.Context {
 	if t.pipe == nil {
 		return ctx

@@ -1,8 +1,8 @@
 // Package valueio has helpers for streaming a value's bytes. Every such stream, whether from disk, network or memory,
 // follows two rules.
 //
-// First, only io.EOF ends a value, so a body that was cut off is never stored as a shorter value. Second, a seek may go
-// beyond the end of a value, but not before its start.
+// First, only io.EOF marks the end of a value. Any other error is a failure, so a truncated request body is never
+// stored as a shorter value. Second, a seek may go beyond the end of a value, but not before its start.
 package valueio
 
 import (
@@ -10,8 +10,9 @@ import (
 	"io"
 )
 
-// Fill reads until b is full or r ends. Unlike io.ReadFull, it distinguishes a short last block from a reader that
-// fails with io.ErrUnexpectedEOF.
+// Fill reads from r until b is full or r returns an error. On io.EOF, it returns last == true and a nil error.
+// Unlike io.ReadFull, it returns io.ErrUnexpectedEOF only if r does. The caller can therefore tell a short last block
+// from a truncated stream.
 func Fill(r io.Reader, b []byte) (n int, last bool, err error) {
 	for n < len(b) && err == nil {
 		var m int

@@ -1,3 +1,3 @@
 // Package wire holds the messages between nodes: peer.proto defines them, and 'make proto' generates the code. Package
-// peer gives them their meaning.
+// peer sends and handles the messages.
 package wire

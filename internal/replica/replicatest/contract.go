@@ -22,7 +22,7 @@ import (
 func Run(t *testing.T, newStore func(t *testing.T) replica.Store) {
 	for name, check := range map[string]func(s *suite){
 		"a record reads back as it was put":        (*suite).shown,
-		"values of all lengths come back":          (*suite).lengths,
+		"values of all lengths read back":          (*suite).lengths,
 		"a tombstone is not the same as no record": (*suite).tombstones,
 		"an unstaged value leaves no trace":        (*suite).unstaged,
 		"a record without its bytes is refused":    (*suite).noBytes,
@@ -118,7 +118,7 @@ func (s *suite) expect(k key.Key, r register.Record, value string) {
 	}
 }
 
-// same compares two records, except for where their values' bytes are stored.
+// same reports whether two records are equal. It ignores where their values are stored.
 func same(a, b register.Record) bool {
 	return bytes.Equal(a.AppendFields(nil), b.AppendFields(nil))
 }
@@ -204,7 +204,7 @@ func (s *suite) brokenBody() {
 	for _, n := range []int{0, 10, 2 * register.InlineMax} {
 		body := io.MultiReader(strings.NewReader(strings.Repeat("x", n)), iotest.ErrReader(broken))
 		if _, err := s.store.Stage(s.Context(), s.stamp(), body, -1); !errors.Is(err, broken) {
-			s.Errorf("after %d bytes: %v, want an error that wraps %v", n, err, broken)
+			s.Errorf("Stage of a body that fails after %d bytes returned %v, want an error that wraps %v", n, err, broken)
 		}
 	}
 }
@@ -256,7 +256,7 @@ func (s *suite) ceiling() {
 			s.Fatal(err)
 		}
 		if c := s.store.Ceiling(); c < t || c < 20 && t > 10 {
-			s.Errorf("ceiling %d after it was raised to %d", c, t)
+			s.Errorf("Ceiling() = %d after RaiseCeiling(%d), want at least the highest value so far", c, t)
 		}
 	}
 }
@@ -291,7 +291,7 @@ func (s *suite) concurrent() {
 				body.Close()
 				if at := slices.IndexFunc(records[i], func(r register.Record) bool { return same(r, rec) }); at < 0 || err != nil ||
 					string(b) != strings.Repeat(fmt.Sprint(at%10), 100+at) {
-					s.Errorf("record %v of %q comes with %d bytes (%v)", rec.Ballot, k, len(b), err)
+					s.Errorf("record %v of %q does not match any write: read %d bytes (error: %v)", rec.Ballot, k, len(b), err)
 				}
 			}
 		})

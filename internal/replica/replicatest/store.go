@@ -26,7 +26,7 @@ type Call struct {
 
 // Store is an in-memory replica.Store. The zero Store is empty. It is safe for concurrent use.
 type Store struct {
-	// Before is an optional hook that runs before a call takes effect. The call is in progress while the hook blocks.
+	// Before is an optional hook that runs before a call takes effect. The hook can block to delay the call.
 	// If the hook returns an error, the call returns that error and has no effect. The field must not change once the
 	// store is in use.
 	Before func(ctx context.Context, c Call) error
@@ -212,7 +212,7 @@ func (s *Store) put(k key.Key, rec register.Record) error {
 		if old.record.Version != rec.Version || s.damaged[k] {
 			return fmt.Errorf("version %v: %w", rec.Version, register.ErrNoBytes)
 		}
-		b = old.bytes // the stored version at a higher ballot: keep its bytes
+		b = old.bytes // rec has the same version as old, so reuse old's bytes
 	}
 	rec.Value.Stage = register.Stamp{}
 	if s.copies == nil {

@@ -1,12 +1,12 @@
-// Package disk implements vfs.FS with system calls: it is the real file system below a data directory.
+// Package disk implements vfs.FS on the real file system, rooted at a data directory.
 //
-// Files are plain descriptors without the runtime's poller, which does not help with regular files. This saves two
-// system calls for each key file that is opened and closed.
+// Files are raw descriptors that bypass the Go runtime's poller, because regular files do not benefit from it.
+// Bypassing the poller saves two system calls for each key file that is opened and closed.
 //
 // An FS holds a descriptor of the data directory, opened before the first write. All names are resolved relative to
 // that descriptor, so the FS keeps using the same directory even if another one is moved or mounted over its path.
-// SyncAll uses this descriptor, too. The kernel reports a failed writeback to every descriptor that was open when it
-// happened, so no failure is missed.
+// SyncAll uses this descriptor, too. The kernel reports a failed writeback to every descriptor that was open at the
+// time of the failure, so SyncAll misses none.
 package disk
 
 import (
@@ -26,7 +26,7 @@ const (
 	folderMode = 0o700
 )
 
-// FS is the file system below one directory. Make it with Open.
+// FS is a file system rooted at one directory. Create an FS with Open.
 type FS struct {
 	root string
 	fd   int // descriptor of root
@@ -50,7 +50,7 @@ func trusted(magic int64) (kind string, ok bool) {
 	return fmt.Sprintf("%#x", magic), false
 }
 
-// Open opens the file system below the directory root, which must exist.
+// Open returns an FS for the directory named by root, which must exist.
 func Open(root string) (*FS, error) {
 	fd, err := unix.Open(root, unix.O_RDONLY|unix.O_DIRECTORY|unix.O_CLOEXEC, 0)
 	if err != nil {
@@ -75,7 +75,8 @@ func Open(root string) (*FS, error) {
 }
 
 // reportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback errors
-// since 5.8, and errors of the file system's journal since 5.17. A release that cannot be parsed counts as old.
+// since 5.8, and errors of the file system's journal since 5.17. If release cannot be parsed, reportsErrors returns
+// false.
 func reportsErrors(release string) bool {
 	var major, minor int
 	if n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor); n < 2 {
@@ -166,7 +167,7 @@ func (d *FS) List(dir string) ([]string, error) {
 	return f.Readdirnames(-1)
 }
 
-// walkNames is how many names are read at once.
+// walkNames is the number of directory entries that Walk reads at a time.
 const walkNames = 1024
 
 // Walk yields the names in a folder one by one.

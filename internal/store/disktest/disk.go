@@ -1,6 +1,6 @@
 // Package disktest is a simulated disk for tests of the store. It gives only the guarantees of vfs.FS.
 //
-// After a power cut, what was not synced may be lost, torn at sector boundaries, reordered or turned to garbage. The
+// After a power cut, unsynced data may be lost, torn at sector boundaries, reordered or turned to garbage. The
 // entries of folders and the contents of files reach the disk independently. One seeded generator chooses all faults,
 // so a run can be repeated. Real file systems show these faults: see Pillai and others, 'All File Systems Are Not
 // Created Equal' (OSDI 2014).
@@ -19,7 +19,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// ErrCrashed is the error of every call after the disk's host has crashed.
+// ErrCrashed is returned by every file system call after the simulated machine has crashed.
 var ErrCrashed = errors.New("the simulated host has crashed")
 
 // A Disk is a simulated disk, together with the page cache of its host (the simulated machine). It is safe for
@@ -73,9 +73,9 @@ func (d *Disk) Crashed() bool {
 	return d.dead
 }
 
-// Inject makes each call ask f whether to fail, and with which error. A nil f ends the injection. The operations are
-// create, open, update, rename, remove, mkdir, list, syncdir, syncall, usage, read, write, size, truncate, allocate,
-// sync and close.
+// Inject installs a hook that runs before each file system call. If f returns an error, the call fails with that error.
+// A nil f removes the hook. The values of op are create, open, update, rename, remove, mkdir, list, syncdir, syncall,
+// usage, read, write, size, truncate, allocate, sync and close.
 func (d *Disk) Inject(f func(op, name string) error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -89,7 +89,7 @@ func (d *Disk) SetUsage(u vfs.Usage) {
 	d.usage = u
 }
 
-// Calls returns the number of calls so far.
+// Calls returns the number of file system calls so far.
 func (d *Disk) Calls() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -115,7 +115,7 @@ func (d *Disk) Kill() *Disk {
 	}
 }
 
-// Cut cuts the power and returns the disk that the host finds afterwards.
+// Cut simulates a power cut and returns the disk as it is after the reboot.
 func (d *Disk) Cut() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
@@ -137,7 +137,7 @@ func (d *Disk) Cut() *Disk {
 		}
 		if d.dirty[node] || len(node.lost) > 0 {
 			node.tear(d.rng)
-			delete(d.dirty, node) // torn only once, even if it has several names
+			delete(d.dirty, node) // tear each inode only once, even if it has several names
 		}
 		n.durable[name], n.entries[name] = node, node
 	}
@@ -203,8 +203,8 @@ func (d *Disk) enter(op, name string) error {
 	return err
 }
 
-// begin works like enter, but also reports whether the host crashes in this very call. Only then may the call do a part
-// of its work. The caller holds mu.
+// begin works like enter, but also reports whether the host crashes during this file system call. A call interrupted by
+// the crash may take partial effect; later calls have no effect. The caller holds mu.
 func (d *Disk) begin(op, name string) (crashesNow bool, err error) {
 	d.calls++
 	if d.fuse > 0 && !d.dead {
@@ -239,7 +239,8 @@ func (d *Disk) find(op, name string) (*inode, error) {
 
 // settle makes the entries of a folder durable. The caller holds mu.
 func (d *Disk) settle(dir string) {
-	// Earlier changes to the same names become durable, too. Otherwise they could later undo what is durable now.
+	// Earlier changes to the same names become durable, too. If they stayed pending, applying them later could undo the
+	// changes synced here.
 	along := make([]bool, len(d.pending))
 	names := make(map[string]bool)
 	for i, c := range slices.Backward(d.pending) {

@@ -11,8 +11,8 @@ const sectorSize = 512
 
 type sector = [sectorSize]byte
 
-// An inode is a file's contents, or a folder. A sector that is not in the map is zero. Sectors are never changed in
-// place.
+// An inode is a file's contents, or a folder. A sector that is missing from inode.sectors reads as zeros. Sectors are
+// never changed in place.
 type inode struct {
 	folder  bool
 	size    int64
@@ -38,8 +38,8 @@ func (n *inode) sync() {
 	clear(n.touched)
 }
 
-// fail simulates a failed sync, which writes all, some or none of the dirty sectors. No later sync writes what was lost
-// (Rebello and others, 'Can Applications Recover from fsync Failures?', 2020).
+// fail simulates a failed sync, which writes all, some or none of the dirty sectors. Later syncs do not retry the
+// unwritten sectors (Rebello and others, 'Can Applications Recover from fsync Failures?', 2020).
 func (n *inode) fail(rng *rand.Rand) {
 	share := rng.IntN(3) // 0: nothing is written; 1: about half of the sectors; 2: everything
 	for _, i := range slices.Sorted(maps.Keys(n.touched)) {

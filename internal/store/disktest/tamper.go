@@ -60,8 +60,8 @@ func (d *Disk) Vanish(name string) bool {
 	return true
 }
 
-// Plant durably writes a file without going through the store, as an operator might by hand. It returns false if there
-// is no such folder.
+// Plant durably writes a file without going through the store, as an operator might by hand. It returns false if the
+// parent folder does not exist.
 func (d *Disk) Plant(name string, b []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()

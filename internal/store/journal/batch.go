@@ -34,12 +34,12 @@ const offsetBits = 32
 // LSN returns the log sequence number of the place. A later place has a higher number.
 func (p Place) LSN() uint64 { return p.Segment<<offsetBits | uint64(p.Offset) }
 
-// A Header says where a batch belongs, and what was durable when the batch was written.
+// A Header records a batch's position, and how far the journal had been synced when the batch was written.
 type Header struct {
 	At      Place
 	Durable Place  // everything before this place had been synced
 	Before  Place  // where the valid part of the previous segment ends
-	Number  uint64 // sequence number of the batch; restarts with the process
+	Number  uint64 // sequence number of the batch; numbering begins again at each process start
 }
 
 // EncodeBatch writes a batch of entries into buf[:0]. The checksum is seeded with the store's random salt and covers
@@ -98,7 +98,7 @@ func decodeBatch(b []byte, at Place, salt uint32) (got Batch, size int64, ok boo
 	return Batch{h, int(le.Uint32(b[20:])), b[batchHeader:whole]}, size, true
 }
 
-// A Batch is a batch that was read from a segment file.
+// A Batch holds the header and the encoded entries of one batch read from a segment file.
 type Batch struct {
 	Header
 	count int // number of entries

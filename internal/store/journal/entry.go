@@ -18,13 +18,13 @@ const (
 	Put     Kind = 1 // a record, followed by the bytes of its value, if any
 	Staged  Kind = 2 // a record whose value is in a synced file in the staging folder
 	Discard Kind = 3 // discards the partition's records; later records carry the new generation number Gen
-	Ceiling Kind = 4 // raises the upper bound on the time of the ballots that this node may promise or accept
+	Ceiling Kind = 4 // raises the ceiling: the highest ballot time that this node may promise or accept
 	Purge   Kind = 5 // removes the key's record; Prior is a tombstone that is safe to drop, or a damaged copy
 	Mark    Kind = 6 // the key's copy, described by Prior, is damaged
-	// Recheck lists repaired keys of a suspect leaf whose files have changed again. These keys are no longer trusted.
+	// Recheck lists keys in a suspect leaf that are no longer trusted, because their files changed after repair.
 	Recheck Kind = 9
-	// Suspect records that the files of a leaf do not match its digest. Kind 7 belongs to an obsolete format and is not
-	// decoded.
+	// Suspect records that a digest leaf does not match the key files that it covers. Kind 7 belongs to an obsolete
+	// format and is not decoded.
 	Suspect Kind = 10
 	// ClearSuspect records that a suspect leaf was recomputed from its files and is trusted again. Delta corrects the
 	// digest, and Surplus corrects the partition's record counts.

@@ -14,12 +14,12 @@ type Prior struct {
 	Length int64
 }
 
-// PriorOf returns rec as a Prior, for the record that will replace it.
+// PriorOf returns the Prior that describes rec.
 func PriorOf(rec *register.Record) Prior {
 	return Prior{rec.Ballot, rec.Kind, rec.Value.Length}
 }
 
-// Append stores its flag argument in this bit of the byte that encodes the Kind.
+// flagged is the bit that Append sets in the encoded Kind if its flag argument is true.
 const flagged = 0x80
 
 // Append appends the encoded Prior and a flag, whose meaning the caller defines.

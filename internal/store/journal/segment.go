@@ -11,7 +11,7 @@ import (
 // An Error means that the journal lost entries that had been durable. Acknowledged writes may be lost, and it is
 // unknown which ones.
 type Error struct {
-	File   string // the segment, below the data directory
+	File   string // path of the segment, relative to the data directory
 	Offset int64  // offset of the first byte that cannot be trusted
 	What   string
 }
@@ -21,10 +21,10 @@ func (e *Error) Error() string {
 		"restore the data directory from a backup, or start with an empty one", e.File, e.Offset, e.What)
 }
 
-// Dir is the folder of the segments, below the data directory.
+// Dir is the folder of the segments, relative to the data directory.
 const Dir = "journal"
 
-// FileName returns the path of a segment, below the data directory.
+// FileName returns the path of a segment, relative to the data directory.
 func FileName(id uint64) string { return fmt.Sprintf("%s/%016x", Dir, id) }
 
 // ParseFileName parses a segment's name, the last element of its path.
@@ -133,7 +133,7 @@ func Trim(segments []Segment) error {
 		s := &segments[i]
 		for _, later := range segments[i:] {
 			if later.claimed.Segment == s.ID && later.claimed.Offset > s.End {
-				return &Error{FileName(s.ID), s.End, "a later batch records that the data at this offset was durable"}
+				return &Error{FileName(s.ID), s.End, "the data at this offset is invalid, but a later batch shows that it had been synced"}
 			}
 		}
 		if i == 0 || len(s.Chain) == 0 {
@@ -146,13 +146,14 @@ func Trim(segments []Segment) error {
 	return nil
 }
 
-// trimEarlier truncates the earlier segments at the given place, which a later segment recorded as the journal's end.
+// trimEarlier truncates the earlier segments at the position end, which is Header.Before of the following segment's
+// first batch.
 func trimEarlier(earlier []Segment, end Place) error {
 	for i := range earlier {
 		s := &earlier[i]
 		switch {
 		case s.ID == end.Segment && s.End < end.Offset:
-			return &Error{FileName(s.ID), s.End, "the next segment records that data beyond this offset was durable"}
+			return &Error{FileName(s.ID), s.End, "the valid data ends at this offset, but the next segment shows that more had been synced"}
 		case s.ID == end.Segment && s.End > end.Offset:
 			s.Chain = slices.DeleteFunc(s.Chain, func(b Batch) bool { return b.At.Offset >= end.Offset })
 			s.End = end.Offset

@@ -23,7 +23,7 @@ const BlockSize = 64 << 10
 //
 //	estoraje1 value     length 00000000000000001024 trailer 00000096 ballot TIME-NODE version TIME-NODE crc 1a2b3c4d
 //
-// The crc is CRC-32C over the trailer and the footer up to the crc.
+// The crc is CRC-32C over all bytes from the start of the trailer up to, but excluding, the crc's digits.
 const (
 	footerMagic = "\nestoraje1 "
 	footerSize  = len(footerMagic) + 9 + len(" length ") + 20 + len(" trailer ") + 8 +
@@ -141,8 +141,8 @@ func readFull(f io.ReaderAt, b []byte, at int64) error {
 	return fmt.Errorf("read %d bytes at %d: %w", len(b), at, err)
 }
 
-// ReadBlock reads one block of the value into buf and checks it. buf must have room for a block, or for the whole
-// value.
+// ReadBlock reads one block of the value into buf and checks it. buf must have room for BlockSize bytes, or for the
+// whole value if that is shorter.
 func (t *Trailer) ReadBlock(f io.ReaderAt, block int, buf []byte) ([]byte, error) {
 	at := int64(block) * BlockSize
 	b := buf[:min(BlockSize, t.Rec.Value.Length-at)]
@@ -190,7 +190,7 @@ func parseTrailer(b []byte, size int64) (Trailer, error) {
 	}
 	blocks := make([]uint32, blockCount(rec.Value.Length))
 	if len(rest) != 4*len(blocks) || rec.Value.Length+int64(len(b)+footerSize) != size {
-		return Trailer{}, fmt.Errorf("the trailer does not match a value of %d bytes", rec.Value.Length)
+		return Trailer{}, fmt.Errorf("the trailer gives a value length of %d bytes, which does not match the file's size or the number of block checksums", rec.Value.Length)
 	}
 	for i := range blocks {
 		blocks[i] = binary.LittleEndian.Uint32(rest[4*i:])

@@ -5,14 +5,14 @@ package vfs
 
 import "io"
 
-// FS is the file system below a data directory. Names are relative to the directory, with slashes. Errors wrap those of
-// the system (fs.ErrNotExist, fs.ErrExist, syscall.ENOSPC, ...). It is safe for concurrent use.
+// FS is the file system below a data directory. Names are relative to the directory, with slashes. Errors wrap the
+// operating system's errors (fs.ErrNotExist, fs.ErrExist, syscall.ENOSPC, ...). An FS is safe for concurrent use.
 type FS interface {
 	// Create creates a file for reading and writing. It returns fs.ErrExist if the name is taken.
 	Create(name string) (File, error)
 	// Open opens a file for reading.
 	Open(name string) (File, error)
-	// Update opens a file for reading and writing.
+	// Update opens an existing file for reading and writing.
 	Update(name string) (File, error)
 	// Rename atomically gives a file a new name, and replaces any file of that name. The change is durable after
 	// SyncDir of both folders, or SyncAll.
@@ -39,7 +39,7 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	Size() (int64, error)
-	// Allocate reserves space for size bytes and sets the size; the bytes are zero.
+	// Allocate reserves space for size bytes and extends the file to that size with zeros.
 	Allocate(size int64) error
 	// Truncate shortens the file to size bytes.
 	Truncate(size int64) error

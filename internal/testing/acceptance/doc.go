@@ -2,5 +2,5 @@
 // do what clients and operators do.
 //
 // Tests behind the build tag 'system' need root and the tools of a Debian machine (`make test-system`). The others need
-// Go, coreutils and the Caddy that the Makefile builds.
+// Go, coreutils and the Caddy binary that the Makefile builds.
 package acceptance

@@ -1,10 +1,10 @@
 // Package freeport finds ports for daemons that tests start, stop and start again.
 //
 // Packages are tested in parallel, each in its own process. Another process could therefore take a free port before the
-// daemon starts, or while it restarts. To prevent that, a process claims each port, and holds the claim for the rest of
-// its life. The claim is a UDP socket with the same port number, which does not disturb TCP listeners. All ports lie
-// below the ephemeral range, which the kernel uses for outgoing connections (32768 and up). So a client never gets one
-// of these ports as its source port, which could block the daemon or connect the client to itself.
+// daemon starts, or while it restarts. To prevent that, a process claims each port, and holds the claim until it exits.
+// The claim is a UDP socket with the same port number, which does not disturb TCP listeners. All ports lie below the
+// ephemeral range, which the kernel uses for outgoing connections (32768 and up). So a client never gets one of these
+// ports as its source port. If it did, it could keep the daemon from listening, or connect to itself.
 package freeport
 
 import (
@@ -27,7 +27,8 @@ var claims struct {
 	held []net.PacketConn
 }
 
-// Free finds n ports that are free on all of the hosts. No other process is given them while this process lives.
+// Free finds n ports that are free on all of the hosts. Calls to Free in other processes skip these ports until this
+// process exits.
 func Free(n int, hosts ...string) (found []int, err error) {
 	for range n * tries {
 		if len(found) == n {
@@ -39,13 +40,13 @@ func Free(n int, hosts ...string) (found []int, err error) {
 		}
 	}
 	if len(found) < n {
-		return nil, fmt.Errorf("%d of %d free ports found on %v", len(found), n, hosts)
+		return nil, fmt.Errorf("found only %d of the %d requested free ports on %v", len(found), n, hosts)
 	}
 	return found, nil
 }
 
-// claimed tries to claim the port for this process, and reports whether that succeeded. A port that turns out not to be
-// free stays claimed: there are enough ports.
+// claimed tries to claim the port for this process, and reports whether that succeeded. The claim is kept even if the
+// TCP port turns out to be in use, because ports are plentiful.
 func claimed(port int) bool {
 	claim, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {

@@ -17,7 +17,7 @@ type Balancer struct {
 }
 
 // NewBalancer configures a balancer that listens on Host at the given port, or at a free port if port is 0. Each
-// upstream is the host:port of a node's API. Caddy's own files and its log go to dir. Nothing is started.
+// upstream is the host:port of a node's API. Caddy's own files and its log go to dir. NewBalancer does not start Caddy.
 func NewBalancer(binary, caddyfile, dir string, port int, upstreams ...string) (*Balancer, error) {
 	if port == 0 {
 		found, err := freeport.Free(1, Host)

@@ -20,7 +20,7 @@ const RequestPatience = 30 * time.Second
 // A Client speaks HTTP to one daemon, or to the balancer. It is safe for use by many goroutines.
 type Client struct {
 	HTTP *http.Client
-	Host string // with the port
+	Host string // host:port
 }
 
 // NewClient returns a client that keeps up to conns idle connections open.
@@ -56,7 +56,7 @@ func (c Client) Do(ctx context.Context, method, key string, body io.Reader, head
 	return c.send(ctx, method, url.URL{Path: "/" + key}, body, header...)
 }
 
-// send works like the method Do, for any path and query.
+// send is like [Client.Do], but accepts any path and query.
 func (c Client) send(ctx context.Context, method string, target url.URL, body io.Reader, header ...string) (Answer, error) {
 	target.Scheme, target.Host = "http", c.Host
 	req, err := http.NewRequestWithContext(ctx, method, target.String(), body)
@@ -82,7 +82,7 @@ func (c Client) Get(ctx context.Context, key string) (Answer, error) {
 	return c.Do(ctx, http.MethodGet, key, nil)
 }
 
-// GetEventual reads with eventual consistency, so a single copy may answer.
+// GetEventual reads with eventual consistency, so a single replica may answer.
 func (c Client) GetEventual(ctx context.Context, key string) (Answer, error) {
 	return c.send(ctx, http.MethodGet, url.URL{Path: "/" + key, RawQuery: "consistency=eventual"}, nil)
 }
@@ -113,7 +113,7 @@ func (a Answer) Untouched() bool {
 
 var digits = regexp.MustCompile("[0-9]+")
 
-// CauseOf names why a request failed, so that failures can be counted by cause. It returns "" for a success.
+// CauseOf describes why a request failed, so that failures can be counted by cause. It returns "" for a success.
 func CauseOf(got Answer, err error) string {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):

@@ -65,7 +65,7 @@ func Hosts(n int) (list []string) {
 	return list
 }
 
-// Addresses are where the nodes serve their API.
+// Addresses returns the host:port of each node's API.
 func (c *Cluster) Addresses() (list []string) {
 	for _, d := range c.Nodes {
 		list = append(list, d.Address())
@@ -73,8 +73,8 @@ func (c *Cluster) Addresses() (list []string) {
 	return list
 }
 
-// Start launches all nodes, one after the other, and waits until all serve. launchOrder lists indexes into c.Nodes; if
-// it is nil, the nodes are launched from first to last. Start returns as soon as one node fails.
+// Start launches all nodes, one after the other, and waits until all are ready. launchOrder lists indexes into c.Nodes;
+// if it is nil, the nodes are launched from first to last. Start returns an error as soon as one node fails.
 func (c *Cluster) Start(ctx context.Context, launchOrder []int) error {
 	for i := range c.Nodes {
 		if launchOrder != nil {

@@ -5,13 +5,13 @@
 // of them. The acceptance tests, the bench, `make cluster` and `make chaos` use these types.
 //
 // Clients check the product's guarantees in two ways. First, if a key has a single writer, that writer keeps a ledger
-// of acknowledged writes (Account). After a crash, the key must show the last acknowledged write or the one that was in
-// flight. Unlike a linearizability check, this check does not have to search for a valid order of operations. It finds
-// every lost write, torn value and undone delete. A LedgerClient keeps such ledgers, and continues after failed
-// requests.
+// of acknowledged writes (see [Account]). After a crash, a read of the key must return the last acknowledged write or
+// the one that was in flight. Unlike a linearizability check, this check does not have to search for a valid order of
+// operations. It finds every lost write, torn value and deleted key that reappears. A LedgerClient keeps such ledgers,
+// and continues after failed requests.
 //
-// Second, clients of type Witness share their keys. A Historian records their requests and answers, and porcupine
-// checks that this history is linearizable.
+// Second, several [Witness] clients read and write the same keys. A Historian records their requests and answers, and
+// porcupine checks that this history is linearizable.
 package harness
 
 import (
@@ -81,10 +81,10 @@ func (d *Daemon) Args() []string {
 	return append(args, d.Flags...)
 }
 
-// Launch starts the process and does not wait until it serves.
+// Launch starts the process without waiting for it to become ready.
 func (d *Daemon) Launch() error { return d.launch(d.Args()) }
 
-// Start launches the process and waits until it serves. If that fails, the error holds the end of the log.
+// Start launches the process and waits until it is ready. If that fails, the error includes the tail of the log.
 func (d *Daemon) Start(ctx context.Context) error {
 	if err := d.Launch(); err != nil {
 		return err
@@ -92,8 +92,8 @@ func (d *Daemon) Start(ctx context.Context) error {
 	return d.AwaitReady(ctx)
 }
 
-// AwaitReady waits until the launched process serves. If the process or ctx ends first, the error holds the end of the
-// log.
+// AwaitReady waits until the launched process is ready. If the process exits or ctx ends first, the error includes the
+// tail of the log.
 func (d *Daemon) AwaitReady(ctx context.Context) error {
 	ctx, cancel := d.whileItRuns(ctx)
 	defer cancel()
@@ -126,7 +126,7 @@ const (
 
 // Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the error of the last attempt
 // that finished in time. If no attempt did, it returns the error of the first attempt. The pauses grow over time,
-// because attempts cost the nodes processor time.
+// because each attempt uses CPU time on the nodes.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
 	var last error
@@ -146,7 +146,7 @@ func Await(ctx context.Context, try func() error) error {
 	}
 }
 
-// Ports are the listeners of one daemon.
+// Ports holds the ports that one daemon listens on.
 type Ports struct {
 	API, Peer, EtcdClient, EtcdPeer int
 }

@@ -28,7 +28,7 @@ type Result int
 const (
 	OK      Result = iota
 	Refused        // 412: the condition did not hold
-	Failed         // it surely had no effect
+	Failed         // the request is known to have had no effect
 	Unknown
 	Results // the number of results
 )
@@ -51,7 +51,7 @@ type Request struct {
 const perKey = 10
 
 // A Historian records the requests and answers of all clients during one era. An era is a phase of a test that uses its
-// own keys. Its history is checked as a whole.
+// own keys. An era's history is checked as a whole.
 type Historian struct {
 	era      string
 	began    time.Time
@@ -105,7 +105,7 @@ type Witness struct {
 	id        int
 	rng       *rand.Rand
 	told      func(Request)
-	seen      map[string]version // what it last saw of each key
+	seen      map[string]version // the last version of each key that this client read or wrote
 }
 
 type version struct {
@@ -130,7 +130,7 @@ func (w *Witness) Work(ctx context.Context, maxPause, maxBackoff time.Duration) 
 	w.client.HTTP.CloseIdleConnections()
 }
 
-// ReadAll reads every key of the era. It repeats each read until that succeeds, or ctx ends.
+// ReadAll reads every key of the era. It repeats each read until the read succeeds or ctx ends.
 func (w *Witness) ReadAll(ctx context.Context) error {
 	defer w.client.HTTP.CloseIdleConnections()
 	h := w.historian
@@ -138,7 +138,7 @@ func (w *Witness) ReadAll(ctx context.Context) error {
 		for turn := range h.turn(n) + 1 {
 			err := Await(ctx, func() error {
 				if !w.do(ctx, history.Get, n, turn) {
-					return fmt.Errorf("%s cannot be read at %s", h.key(n, turn), w.client.Host)
+					return fmt.Errorf("cannot read key %s from server %s", h.key(n, turn), w.client.Host)
 				}
 				return nil
 			})
@@ -153,7 +153,7 @@ func (w *Witness) ReadAll(ctx context.Context) error {
 // UpTo returns a random duration below d.
 func UpTo(rng *rand.Rand, d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
 
-// turn returns how often the era's n-th key has been replaced by a fresh key.
+// turn returns how many times the era's n-th key has been replaced by a fresh key.
 func (h *Historian) turn(n int) int { return int(h.doubts[n].Load() / perKey) }
 
 func (h *Historian) key(n, turn int) string { return fmt.Sprintf("era/%s/%d/%d", h.era, n, turn) }
@@ -161,13 +161,13 @@ func (h *Historian) key(n, turn int) string { return fmt.Sprintf("era/%s/%d/%d",
 // witnessed lists the kinds of operations that a Witness draws from.
 var witnessed = [...]history.Kind{history.Get, history.Put, history.Delete, history.PutIfMatch, history.PutIfAbsent}
 
-// kindName names a kind in statistics.
+// kindName returns the name that statistics use for k.
 func kindName(k history.Kind) string {
 	return [...]string{history.Get: "get", history.Put: "put", history.Delete: "delete", history.PutIfMatch: "if-match", history.PutIfAbsent: "if-absent"}[k]
 }
 
-// do sends one request and records it, unless it surely had no effect. It returns false if the request failed or its
-// outcome is unknown. An unmet condition does not count as a failure.
+// do sends one request and records it, unless it is known to have had no effect. It returns false if the request failed
+// or its outcome is unknown. An unmet condition does not count as a failure.
 func (w *Witness) do(ctx context.Context, kind history.Kind, n, turn int) bool {
 	h := w.historian
 	op := history.Operation{Key: h.key(n, turn), Kind: kind}
@@ -229,8 +229,8 @@ func resultOf(op *history.Operation, happened bool) Result {
 	return OK
 }
 
-// conclude records an answer in op. It returns false if op is not part of the history: a write that surely had no
-// effect, or a read without an answer.
+// conclude records an answer in op. It returns false if op is not part of the history: a write that is known to have
+// had no effect, or a read without an answer.
 func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happened bool) {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
@@ -244,7 +244,7 @@ func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happen
 		return false // 429: the operation was never started
 	}
 	op.Result = history.Done
-	op.Created = got.Status == http.StatusCreated // 201: new. 200: replaced, or unknown whether it existed.
+	op.Created = got.Status == http.StatusCreated // 200 does not prove that the key existed before
 	if op.Kind == history.Get && got.Status == http.StatusOK {
 		op.Got, err = strconv.ParseUint(string(got.Body), 10, 64)
 		if err != nil {
@@ -291,8 +291,8 @@ const (
 	OpIfStale     // with an old version: must be refused
 	OpIfNoneMatch // '*': succeeds if the key does not exist
 	OpGet
-	// OpNothing is not part of Mix. It counts writes that changed nothing, because their condition did not hold or
-	// there was nothing to delete.
+	// OpNothing is not part of Mix. In statistics, it stands for writes that changed nothing, because their condition
+	// did not hold or there was nothing to delete.
 	OpNothing
 	OpCount
 )

@@ -8,8 +8,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The ioctl EXT4_IOC_SHUTDOWN stops a mounted ext4 at once. With the flag noLogFlush, it does not flush the journal.
-// What was not synced is lost, as in a power cut (fs/ext4/ioctl.c).
+// The ioctl EXT4_IOC_SHUTDOWN shuts down a mounted ext4 file system immediately. With the flag noLogFlush, it does not
+// flush the journal. What was not synced is lost, as in a power cut (fs/ext4/ioctl.c).
 const (
 	ext4Shutdown = 0x8004587d
 	noLogFlush   = 2
@@ -62,7 +62,7 @@ func (i Image) Cut() error {
 	return nil
 }
 
-// RunTool runs a command line that must succeed.
+// RunTool runs a command. If the command fails, the error includes its output.
 func RunTool(args ...string) error {
 	if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 		return fmt.Errorf("%v: %w\n%s", args, err, out)

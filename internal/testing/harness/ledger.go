@@ -34,7 +34,8 @@ type Account struct {
 	Tried uint64 // sequence number of the last write that was tried
 	Acked state  // the newest state that was acknowledged or read
 	ETag  string // the ETag of the state Acked; "" if unknown
-	// open holds the open writes, whose outcome is unknown. Each may still take effect while the daemon runs.
+	// open holds the writes whose outcome is unknown, called open writes. Each may still take effect while the daemon
+	// runs.
 	open  []state
 	story []string // the last events, for error messages
 }
@@ -66,7 +67,7 @@ func (a *Account) Check(got Answer) error {
 		a.Acked, a.open = seen, slices.Delete(a.open, at, at+1)
 	}
 	if seen != a.Acked {
-		return Violation(fmt.Sprintf("key %.60q shows %s; acknowledged: %s, unknown: %v: %s; so far:\n\t%s",
+		return Violation(fmt.Sprintf("key %.60q shows %s; acknowledged: %s, writes with unknown outcome: %v; violation: %s; recent events:\n\t%s",
 			a.Key, a.describe(seen), a.Acked, a.open, a.breach(seen), strings.Join(a.story, "\n\t")))
 	}
 	a.Note("read %s", a.describe(seen))
@@ -117,7 +118,7 @@ func (a *Account) breach(seen state) string {
 	case !a.Acked.Present:
 		return "a deleted key is back"
 	case seen.Seq < a.Acked.Seq:
-		return "older than acknowledged"
+		return "the value is older than the last acknowledged write"
 	}
 	return "a write that was refused has taken effect"
 }
@@ -173,7 +174,7 @@ func readValue(key string, value []byte) (uint64, error) {
 		return 0, Violation(fmt.Sprintf("key %.60q shows a torn header: %.100q", key, head))
 	}
 	if sum != fmt.Sprintf("%x", sha256.Sum256(body)) {
-		return 0, Violation(fmt.Sprintf("key %.60q shows write %d torn: %d bytes do not match their checksum", key, seq, len(body)))
+		return 0, Violation(fmt.Sprintf("key %.60q shows a torn value of write %d: %d bytes do not match their checksum", key, seq, len(body)))
 	}
 	return seq, nil
 }

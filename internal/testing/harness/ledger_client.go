@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// A LedgerClient is a test client that works on many keys of its own. Most are written once and left alone, and a few
-// are written again or deleted. No other client writes them, so each answer can be checked against a ledger of the
+// A LedgerClient is a test client that works on many keys of its own. Most keys are written once and left alone, and a
+// few are written again or deleted. No other client writes them, so each answer can be checked against a ledger of the
 // client's own writes (one Account per key). The client's methods are not safe for concurrent use, except Keys.
 type LedgerClient struct {
-	clients  []Client // used in turn
+	clients  []Client // used round-robin
 	accounts []*Account
 	prefix   string
 	most     int
@@ -137,7 +137,7 @@ func (k *LedgerClient) read(ctx context.Context, c Client, a *Account) error {
 	return err
 }
 
-// Audit reads every key at a server and checks the answers against the ledger. It repeats each read until there is an
+// Audit reads every key from s and checks the answers against the ledger. It repeats each read until there is an
 // answer, or ctx ends.
 func (k *LedgerClient) Audit(ctx context.Context, s Server) error {
 	c := NewClient(s, 1)

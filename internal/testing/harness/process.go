@@ -29,7 +29,7 @@ func (p *Process) launch(args []string) error {
 	if err != nil {
 		return err
 	}
-	defer log.Close() // the process has its own copy
+	defer log.Close() // the child has its own file descriptor
 	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stdout, cmd.Stderr = log, log
 	cmd.Env = append(os.Environ(), p.Env...)
@@ -64,7 +64,7 @@ func (p *Process) whileItRuns(ctx context.Context) (context.Context, context.Can
 	return ctx, func() { cancel(nil) }
 }
 
-// Ended returns a channel that is closed when the process that was launched last has ended.
+// Ended returns a channel that is closed when the most recently launched process has ended.
 func (p *Process) Ended() <-chan struct{} { return p.ended }
 
 // Kill ends the process with SIGKILL, if it runs, and returns when it is gone.
@@ -80,7 +80,7 @@ func (p *Process) Kill() {
 // Signal sends a signal to the running process.
 func (p *Process) Signal(s syscall.Signal) error { return p.process.Signal(s) }
 
-// Stop sends SIGTERM to the process and returns when it has ended. Its exit code must be 0.
+// Stop sends SIGTERM to the process and returns when it has ended. It returns an error unless the exit code is 0.
 func (p *Process) Stop(ctx context.Context) error {
 	if err := p.process.Signal(syscall.SIGTERM); err != nil {
 		return fmt.Errorf("stop %s: %w\n%s", p.name(), err, p.LogTail())
@@ -96,7 +96,7 @@ func (p *Process) Stop(ctx context.Context) error {
 }
 
 // name names the process in error messages.
-func (p *Process) name() string { return "the process of " + p.LogPath }
+func (p *Process) name() string { return "the process that logs to " + p.LogPath }
 
 // Wait waits until the process has ended by itself and returns its exit code, or -1 if a signal ended it.
 func (p *Process) Wait(ctx context.Context) (int, error) {
@@ -153,7 +153,7 @@ func (p *Process) Freeze(ctx context.Context) error {
 // Memory returns the current and the peak resident set size of the running process, in bytes.
 func (p *Process) Memory() (now, peak int64, err error) { return MemoryOf(p.PID()) }
 
-// MemoryOf is Process.Memory for any process.
+// MemoryOf is like [Process.Memory], but takes a process ID.
 func MemoryOf(pid int) (now, peak int64, err error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
@@ -192,7 +192,7 @@ func (p *Process) LogTail() string {
 	return log
 }
 
-// A Tracer is an strace that injects errors into a running process.
+// A Tracer runs strace to inject errors into another process.
 type Tracer struct{ cmd *exec.Cmd }
 
 // FailSyncs attaches strace to a process. The second argument is a comma-separated list of system calls. In each
@@ -206,7 +206,7 @@ func FailSyncs(pid int, calls string) (*Tracer, error) {
 	return &Tracer{cmd}, nil
 }
 
-// Detach releases the process. It is safe to call more than once.
+// Detach stops strace and leaves the traced process running. It is safe to call more than once.
 func (tr *Tracer) Detach() {
 	if tr.cmd == nil {
 		return

@@ -12,10 +12,10 @@ import (
 type Program struct {
 	Process
 	Args    []string // its command line
-	Healthy string   // URL that answers 200 as soon as the program serves
+	Healthy string   // URL that answers 200 as soon as the program is ready
 }
 
-// Start launches the program and waits until it serves. If that fails, the error holds the end of the log.
+// Start launches the program and waits until it is ready. If that fails, the error includes the tail of the log.
 func (p *Program) Start(ctx context.Context) error {
 	if err := p.launch(p.Args); err != nil {
 		return err
@@ -44,7 +44,7 @@ func healthy(ctx context.Context, url string) error {
 	defer resp.Body.Close()
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, 1<<10))
 	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s says %d: %s", url, resp.StatusCode, body)
+		return fmt.Errorf("%s returned status %d: %s", url, resp.StatusCode, body)
 	}
 	return nil
 }

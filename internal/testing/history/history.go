@@ -1,10 +1,10 @@
 // Package history checks that a history of client operations is linearizable. Each key must behave as if there were a
 // single copy of it.
 //
-// A history consists of porcupine's operations, whose Input is an Operation. Porcupine, a linearizability checker,
-// searches for a sequential order of the operations that explains every answer. In that order, operation A precedes
-// operation B if A ended before B began (Herlihy and Wing, 'Linearizability', 1990). A history leaves out unanswered
-// reads, and operations that are known to have had no effect.
+// A history is a slice of porcupine.Operation, each with this package's [Operation] as its Input. Porcupine, a
+// linearizability checker, searches for a sequential order of the operations that explains every answer. In that order,
+// operation A precedes operation B if A ended before B began (Herlihy and Wing, 'Linearizability', 1990). A history
+// leaves out unanswered reads, and operations that are known to have had no effect.
 package history
 
 import (
@@ -67,7 +67,7 @@ func (o *Operation) String() string {
 		s += fmt.Sprintf(" <- %d", o.Value)
 	}
 	if o.Kind == PutIfMatch || o.Kind == DeleteIfMatch {
-		s += fmt.Sprintf(" (is %d)", o.Expected)
+		s += fmt.Sprintf(" (expects %d)", o.Expected)
 	}
 	switch {
 	case o.Kind == Get && o.Result == Done:
@@ -93,8 +93,9 @@ func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	next = o.Value // 0 for a delete
 	switch o.Result {
 	case Done:
-		// A delete may succeed even if the key has no value. After a takeover, the new coordinator cannot safely answer
-		// 'nothing there', because the earlier attempt might still take effect. So it may write a tombstone instead.
+		// A delete may succeed even if the key has no value. A coordinator that takes over a delete cannot safely
+		// answer 'nothing there', because the earlier attempt might still take effect. So the coordinator may write a
+		// tombstone instead.
 		return holds && (current == 0 || !o.Created) && (current != 0 || !o.Replaced), next
 	case Absent:
 		return holds && current == 0, current
@@ -108,7 +109,8 @@ func (o *Operation) apply(current uint64) (possible bool, next uint64) {
 	}
 }
 
-// model returns porcupine's model of one key with a single copy. Its state is the number of the value.
+// model returns porcupine's model of one key with a single copy. The model's state is the number that identifies the
+// key's current value.
 func model() porcupine.Model {
 	return porcupine.Model{
 		Partition: byKey,

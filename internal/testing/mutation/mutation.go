@@ -1,8 +1,8 @@
 // Package mutation injects deliberate bugs, to check that a test would catch them.
 //
 // A mutant is a test binary built from the product's code with one or a few small changes. The go command takes the
-// changed files from an overlay, so the product needs no switch for the bug. If the code to be changed is gone, the
-// mutant's test fails.
+// changed files from an overlay, so the product needs no switch for the bug. If the source no longer contains the text
+// to replace, the mutant's test fails.
 package mutation
 
 import (
@@ -34,8 +34,8 @@ func init() {
 	flag.Var(&part, "part", "test only a subset of the mutants; 3/7 means every seventh mutant, starting with the third")
 }
 
-// Turn checks that the changes of every mutant still apply to the source. It returns the mutants of this run: all of
-// them, or those that the flag -part selects. It builds nothing.
+// Turn checks that the changes of every mutant still apply to the source. It returns the mutants to test in this run:
+// all of them, or those that the flag -part selects. It builds nothing.
 func Turn[M any](t *testing.T, all []M, changes func(M) []Change) []M {
 	t.Helper()
 	internal := root(t)
@@ -49,7 +49,7 @@ func Turn[M any](t *testing.T, all []M, changes func(M) []Change) []M {
 	return turn
 }
 
-// apply returns the changed files by path.
+// apply applies the changes in memory. It returns the new content of each changed file, keyed by path.
 func apply(internal string, changes []Change) (map[string]string, error) {
 	files := make(map[string]string)
 	for _, c := range changes {

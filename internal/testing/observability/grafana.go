@@ -31,7 +31,7 @@ type Panel struct {
 	Targets []struct{ RefID, Expr string }
 }
 
-// A Variable is chosen by the user of the dashboard.
+// A Variable is a template variable, whose value the dashboard's user selects.
 type Variable struct {
 	Name       string
 	Type       string
@@ -42,7 +42,7 @@ type Variable struct {
 	Multi      bool
 }
 
-// An Annotation marks moments on all panels.
+// An Annotation marks points in time on all panels.
 type Annotation struct {
 	Name   string
 	Expr   string
@@ -126,7 +126,7 @@ func (v Variable) Source() (selector, label string, isQuery bool, err error) {
 	return parts[1], parts[2], true, nil
 }
 
-// All is what Grafana inserts for the variable when all values are chosen.
+// All returns the text that Grafana substitutes for the variable when the user selects all values.
 func (v Variable) All(values []string) string {
 	if v.AllValue != "" {
 		return v.AllValue

@@ -32,7 +32,7 @@ func hastenRules(file []byte) ([]byte, error) {
 		for _, rule := range items(field(group, "rules")) {
 			expr := field(rule, "expr")
 			if expr == nil {
-				return nil, fmt.Errorf("line %d: a rule without expr", rule.Line)
+				return nil, fmt.Errorf("line %d: the rule has no expr field", rule.Line)
 			}
 			shorter, err := hasten(expr.Value)
 			if err != nil {

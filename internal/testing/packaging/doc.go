@@ -1,6 +1,6 @@
 // Package packaging tests the Debian package as administrators use it. Three machines install it and form a cluster.
-// The test then reloads and crashes the daemon, cuts the power, and upgrades, removes and purges the package. `make
-// test-package` runs the test.
+// The test then reloads the daemon, crashes it and cuts the power. It also upgrades, removes and purges the package.
+// `make test-package` runs the test.
 //
 // The machines are Debian root file systems that systemd-nspawn boots, with systemd as PID 1. The test runs in network,
 // mount and PID namespaces of its own. So it leaves nothing behind on the host.

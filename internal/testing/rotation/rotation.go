@@ -20,15 +20,15 @@ func (p *Part) Set(text string) error {
 	if text != "" {
 		_, err := fmt.Sscanf(text, "%d/%d", &q.Number, &q.Of)
 		if err != nil || q.Number < 1 || q.Number > q.Of || q.String() != text {
-			return fmt.Errorf("a part is written as 3/7, which means the third of seven")
+			return fmt.Errorf("want N/M with 1 <= N <= M; for example, 3/7 selects the third of seven parts")
 		}
 	}
 	*p = q
 	return nil
 }
 
-// Share returns one part of a list: for the part 3/7, every seventh element, starting with the third. Adjacent elements
-// often take equally long, so spreading them out balances the parts.
+// Share returns one part of a list: for the part 3/7, every seventh element, starting with the third. Adjacent tests
+// often have similar running times, so spreading them out balances the parts.
 func Share[T any](p Part, all []T) (share []T) {
 	if p.Of == 0 {
 		return all

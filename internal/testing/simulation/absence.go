@@ -47,7 +47,7 @@ func (w *world) tryAbsence(n *node) bool {
 
 // goAway cuts a node off from all others until it comes back. The node may also crash. Its wall clock may stop.
 func (w *world) goAway(n *node, crashes, clockStops bool) {
-	w.logf("%v is AWAY, crashed %v, its clock stands still %v", n.id, crashes, clockStops)
+	w.logf("%v is AWAY (crashed: %v, clock stopped: %v)", n.id, crashes, clockStops)
 	n.away, n.clockStopped = true, clockStops
 	if crashes {
 		w.crash(n)
@@ -64,14 +64,14 @@ func (w *world) skipTime(d time.Duration) {
 	}
 }
 
-// syncClock sets a node's wall clock to the current time, unless the clock stands still.
+// syncClock sets a node's wall clock to the current time, unless the clock is stopped.
 func (w *world) syncClock(n *node) {
 	if !n.clockStopped {
 		n.skipped = w.skipped
 	}
 }
 
-// comeBack ends an absence. A clock that stood still is corrected some time later.
+// comeBack ends an absence. A stopped clock is corrected some time later.
 func (w *world) comeBack(n *node) {
 	w.logf("%v is BACK", n.id)
 	n.away = false

@@ -31,7 +31,7 @@ func (w *world) replaceDisk(n *node) {
 	}
 	switch older := n.image; {
 	case older.disk != nil && older.life < n.diskLife:
-		w.logf("%v gets a disk of life %d", n.id, older.life)
+		w.logf("%v gets an older image of its disk, with start number %d", n.id, older.life)
 		w.counts.fault(diskOlder)
 		n.disk, n.diskLife, n.diskTable = older.disk, older.life, older.table
 	case w.percent(50):
@@ -46,8 +46,8 @@ func (w *world) replaceDisk(n *node) {
 
 // refused reports whether a starting node must be kept out of the cluster. A node counts its starts, and both its disk
 // and its peers record that number. If the peers know a higher number than the disk does, the disk may lack writes that
-// the node has acknowledged. With that disk, the node could only join as a new member. To rejoin under its old ID, it
-// needs the newer disk.
+// the node has acknowledged. With such an outdated disk, the node could only join as a new member. To rejoin under its
+// old ID, it needs the disk that it last ran with.
 func (w *world) refused(n *node) bool {
 	if n.diskLife >= n.life {
 		return false

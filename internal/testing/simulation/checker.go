@@ -32,8 +32,8 @@ type checker struct {
 	holders        map[holding]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
-	newestReturned register.Stamp                    // the newest version that a client was told of
-	knownVersions  []register.Stamp                  // versions of values that clients were told of, for If-Match
+	newestReturned register.Stamp                    // the newest version returned to any client
+	knownVersions  []register.Stamp                  // versions returned to clients with a value; used for If-Match
 	values         []string                          // contents by value number; number 0 means no value
 	versions       map[int32]register.Stamp          // by value number: the version returned with the value
 	damaged        uint16                            // bitmask of the nodes whose copy was damaged
@@ -64,7 +64,7 @@ func newChecker(w *world, i int) *checker {
 	return c
 }
 
-// newValue makes a value that no other write of the key has.
+// newValue generates a value that is unique among the key's writes.
 func (c *checker) newValue(w *world) (number int32, content string) {
 	number = int32(len(c.values))
 	content = fmt.Sprintf("%s=%d", c.key, number)
@@ -102,12 +102,12 @@ func (w *world) checkSubmitted(n *node, c *checker, r *register.Record) {
 		record := *r
 		c.records[r.Version], c.base[r.Version], c.parent[r.Version] = &record, base(r), c.purgedBase(r)
 		if !c.parent[r.Version].Less(r.Version) {
-			w.fail("%s: version %v was built on %v, which is not older", c.key, r.Version, c.parent[r.Version])
+			w.fail("%s: version %v is not newer than its predecessor %v", c.key, r.Version, c.parent[r.Version])
 		}
 		return
 	}
 	if old.Operation != r.Operation || old.Kind != r.Kind || old.Value.Sum != r.Value.Sum || c.base[r.Version] != base(r) {
-		w.fail("%s: version %v has two contents: %+v and %+v", c.key, r.Version, *old, *r)
+		w.fail("%s: version %v is used for two different records: %+v and %+v", c.key, r.Version, *old, *r)
 	}
 }
 
@@ -147,7 +147,7 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 // checkGone checks that discarding a partition also removed a record that was stored before the discard.
 func (w *world) checkGone(n *node, c *checker, old *register.Record) {
 	if r, err := n.store.Head(c.key); err == nil && r.Ballot == old.Ballot && n.durable[c] != old.Ballot {
-		w.fail("%v has discarded its copies of partition %d, but still holds %v of %s, which it accepted before the discard", n.id, c.part, old.Ballot, c.key)
+		w.fail("%v has discarded its copies of partition %d, but still holds ballot %v of %s, which it accepted before the discard", n.id, c.part, old.Ballot, c.key)
 	}
 }
 
@@ -170,10 +170,10 @@ func (w *world) checkShown(n *node, c *checker, r *register.Record) {
 		w.fail("%v has durably stored ballot %v of %s, but its store returns the lower ballot %v", n.id, n.durable[c], c.key, r.Ballot)
 	}
 	if !r.Ballot.IsZero() && r.Ballot.Less(n.purged[c]) {
-		w.fail("%v shows %v of %s, although it has purged the tombstone %v", n.id, r.Ballot, c.key, n.purged[c])
+		w.fail("%v returns ballot %v of %s, although it has purged a tombstone with the higher ballot %v", n.id, r.Ballot, c.key, n.purged[c])
 	}
 	if !r.Ballot.IsZero() && c.proposed[r.Ballot] != r.Version {
-		w.fail("%v shows ballot %v, version %v, of %s, which it was never told to store", n.id, r.Ballot, r.Version, c.key)
+		w.fail("%v returns ballot %v with version %v for %s, but was never told to store that record", n.id, r.Ballot, r.Version, c.key)
 	}
 	w.noteDurable(n, c, r)
 }
@@ -201,9 +201,9 @@ func (w *world) noteProof(n *node, c *checker, q *register.Request, a *register.
 	}
 }
 
-// purgedBase returns the version that a record was really built on. A write that found no record may in fact follow a
-// purged tombstone. Its record names the replicas' floor instead of a predecessor, and all purged tombstones lie at or
-// below that floor. In that case purgedBase returns the newest proven tombstone at or below the floor.
+// purgedBase returns the version of a record's real predecessor. A write that found no record may in fact follow a
+// purged tombstone. That write's record names the replicas' floor instead of a predecessor, and all purged tombstones
+// lie at or below that floor. In that case purgedBase returns the newest proven tombstone at or below the floor.
 func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 	if v := base(r); !v.IsZero() || len(r.History) == 0 {
 		return v
@@ -217,9 +217,9 @@ func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 }
 
 // resolve maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands for.
-// Other versions are returned unchanged. newestSeen is the newest version that any client had been told of when the
-// operation began. The answer cannot be older than that, so resolve picks the first proven tombstone that equals
-// newestSeen or descends from it.
+// Other versions are returned unchanged. newestSeen is the newest version returned to any client before the operation
+// began. The answer cannot be older than that, so resolve picks the first proven tombstone that equals newestSeen or
+// descends from it.
 func (c *checker) resolve(newestSeen, version register.Stamp) register.Stamp {
 	if !version.IsZero() || newestSeen.IsZero() {
 		return version
@@ -248,7 +248,7 @@ func (w *world) checkDamage(n *node, c *checker, damage *register.DamageError) {
 	}
 }
 
-// checkRecovered checks all copies of a node after a start.
+// checkRecovered checks the copies that a node holds after it has started.
 func (w *world) checkRecovered(n *node) {
 	for _, c := range w.checkers {
 		if n.unscrubbed[c] {
@@ -296,9 +296,9 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 	if newer.Ballot.Less(older.Ballot) {
 		older, newer = newer, older
 	}
-	w.logf("%s: CHOSEN %v, version %v, a %v of operation %v", c.key, r.Ballot, r.Version, r.Kind, r.Operation)
+	w.logf("%s: CHOSEN ballot %v, version %v, a %v of operation %v", c.key, r.Ballot, r.Version, r.Kind, r.Operation)
 	if !c.isAncestor(older.Version, newer.Version) && !c.overwritten(older.Version, older.Ballot, newer.Version) {
-		w.fail("%s: chosen version %v is lost: %v was chosen at %v after %v", c.key, older.Version, newer.Version, newer.Ballot, older.Ballot)
+		w.fail("%s: chosen version %v (ballot %v) is lost: it is not an ancestor of chosen version %v (ballot %v)", c.key, older.Version, older.Ballot, newer.Version, newer.Ballot)
 	}
 	if why := c.noEffect[r.Operation]; why != "" {
 		w.fail("%s: operation %v has an effect, but its client was told: %s", c.key, r.Operation, why)
@@ -326,9 +326,9 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 	return true
 }
 
-// keeps reports whether the record that a node shows is consistent with the given version. That is the case if the
-// record has that version or descends from it. It is also the case if a blind write has replaced that version, even if
-// the blind write is not chosen yet.
+// keeps reports whether the record that a node's store returns is consistent with the given version. That is the case
+// if the record has that version or descends from it. It is also the case if a blind write has replaced that version,
+// even if the blind write is not chosen yet.
 func (c *checker) keeps(version, ballot register.Stamp, shown *register.Record) bool {
 	newest := c.newestTombstone(shown)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)
@@ -345,11 +345,11 @@ func (c *checker) isAncestor(candidate, version register.Stamp) bool {
 	return candidate.IsZero()
 }
 
-// checkReturned checks a version that a client is told of. The version must be chosen. It must also descend from every
-// version that any client had been told of before this operation began.
+// checkReturned checks a version that is returned to a client. The version must be chosen. It must also descend from
+// every version returned to any client before this operation began.
 func (w *world) checkReturned(c *checker, before, version register.Stamp, what string) {
 	if !c.isAncestor(before, version) {
-		w.fail("%s: a %s returned version %v, though clients had seen %v before it began", c.key, what, version, before)
+		w.fail("%s: a %s returned version %v, though clients had seen version %v before the operation began", c.key, what, version, before)
 	}
 	if !c.isAncestor(version, c.chosen.Version) {
 		w.fail("%s: a %s returned version %v, which is not chosen; the chosen version is %v", c.key, what, version, c.chosen.Version)
@@ -363,7 +363,7 @@ func (w *world) checkReturned(c *checker, before, version register.Stamp, what s
 func (w *world) noteNoEffect(c *checker, operation register.Stamp, why string) {
 	c.noEffect[operation] = why
 	if c.wasApplied(operation) {
-		w.fail("%s: a client is told that operation %v did nothing (%s), but it is in the key's history", c.key, operation, why)
+		w.fail("%s: a client is told that operation %v did nothing (%s), but the operation is in the key's history", c.key, operation, why)
 	}
 }
 

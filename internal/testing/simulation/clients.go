@@ -95,7 +95,7 @@ func (w *world) drawIfMatch(a *clientOp) register.Tags {
 func (w *world) noteVersion(a *clientOp, version register.Stamp, value int32) {
 	c := a.checker
 	if other, ok := c.versions[value]; ok && other != version {
-		w.fail("%s: value %d is seen under versions %v and %v", c.key, value, other, version)
+		w.fail("%s: value %d was returned with two different versions, %v and %v", c.key, value, other, version)
 	}
 	c.versions[value] = version
 	if !slices.Contains(c.knownVersions, version) {
@@ -134,7 +134,8 @@ func (w *world) finishRead(a *clientOp, s readResult) {
 	a.end(w, done)
 }
 
-// finishWrite ends a write with the report of its entry node, the node that the client contacted.
+// finishWrite ends a write with the outcome that its entry node reported. The entry node is the one that the client
+// contacted.
 func (w *world) finishWrite(e *entry, r register.Report) {
 	a, c := e.a, e.checker
 	a.version = c.resolve(a.before, r.Outcome.Version)
@@ -147,7 +148,7 @@ func (w *world) finishWrite(e *entry, r register.Report) {
 		w.succeeded(e, r)
 	case r.Err == nil:
 		w.noteNoEffect(c, e.id, "nothing to delete")
-		w.checkReturned(c, a.before, a.version, "delete of nothing")
+		w.checkReturned(c, a.before, a.version, "delete of a missing key")
 		a.end(w, absent)
 	case errors.Is(r.Err, register.ErrPrecondition):
 		w.noteNoEffect(c, e.id, "refused")

@@ -5,14 +5,14 @@ import (
 	"strings"
 )
 
-// Counts summarize one run, or many.
+// Counts holds the statistics of one or more simulation runs.
 type Counts struct {
 	Seeds, Events                                                       int
 	Operations, Reads, Writes, Done, Absent, Refused, NoEffect, Unknown int
 	// Faultless counts the writes in runs without faults. FaultlessOpen counts how many of these writes had an unknown
 	// outcome.
 	Faultless, FaultlessOpen int
-	// FinalReads counts the reads after the faults, and FinalRetries counts their retries.
+	// FinalReads counts the reads made after fault injection has ended, and FinalRetries counts their retries.
 	FinalReads, FinalRetries int
 	// Lost counts the writes whose outcome no coordinator can determine any more.
 	Lost                                               int
@@ -21,8 +21,9 @@ type Counts struct {
 	Conflicts, Settles, Stale, Raises, Fetches, Staged int
 	Moves                                              int
 	Proofs, Purges, Mends                              int
-	// MajorityDamaged counts damage that left a key without a majority of intact copies. Overwrites counts proposals to
-	// replace an unreadable state. Rewrites counts the unreadable keys that were rewritten after the faults.
+	// MajorityDamaged counts the injected corruptions that left a key without a majority of intact copies. Overwrites
+	// counts proposals to replace an unreadable state. Rewrites counts the unreadable keys that were rewritten after
+	// fault injection ended.
 	MajorityDamaged, Overwrites, Rewrites               int
 	Scrubs, Slices, Listings, Cleared, RefusedClearings int
 	Repairs, Updates, DamageMet, Checkpoints, DiskCalls int
@@ -31,7 +32,7 @@ type Counts struct {
 
 func (c *Counts) fault(f fault) { c.faults[f]++ }
 
-// answered counts an operation whose client got an answer.
+// answered updates FinalReads or Late when a client gets its answer.
 func (c *Counts) answered(w *world, a *clientOp) {
 	if a.final {
 		c.FinalReads++
@@ -40,7 +41,7 @@ func (c *Counts) answered(w *world, a *clientOp) {
 	c.Late += count(a.late)
 }
 
-// close adds what is known only at the end of a run.
+// close adds the statistics that are known only at the end of a run.
 func (c *Counts) close(w *world) {
 	c.Seeds = 1
 	for _, a := range w.history {
@@ -110,16 +111,16 @@ func (c *Counts) String() string {
 	}
 	fmt.Fprintf(&b, "%d seeds, %d operations: %d reads, %d writes\n", c.Seeds, c.Operations, c.Reads, c.Writes)
 	fmt.Fprintf(&b, "answers: %d done, %d nothing to delete, %d refused, %d without effect, %d unknown\n", c.Done, c.Absent, c.Refused, c.NoEffect, c.Unknown)
-	fmt.Fprintf(&b, "unknown outcomes of writes: %s with faults, %s without; %d are unknown because the key's history no longer mentions them\n",
+	fmt.Fprintf(&b, "writes with unknown outcome: %s in runs with faults, %s in runs without; %d are unknown because the key's history no longer mentions them\n",
 		share(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), share(c.FaultlessOpen, c.Faultless), c.Lost)
 	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d retries\n", c.FinalReads, c.FinalRetries)
-	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settled, %d stale\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
-	fmt.Fprintf(&b, "replicas: %d ceilings, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
+	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settle rounds, %d epoch mismatches\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
+	fmt.Fprintf(&b, "replicas: %d ceilings raised, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",
 		c.Raises, c.Fetches, c.Staged, c.Repairs, c.Updates, c.DamageMet, c.Checkpoints, c.DiskCalls)
 	fmt.Fprintf(&b, "ring: %d tables in which partitions moved\n", c.Moves)
 	fmt.Fprintf(&b, "deleted: %d proofs of tombstones accepted, %d tombstones purged; %d damaged copies mended\n", c.Proofs, c.Purges, c.Mends)
-	fmt.Fprintf(&b, "majority damage: %d copies damaged beyond a minority, %d blind writes proposed, %d keys written anew after the faults\n", c.MajorityDamaged, c.Overwrites, c.Rewrites)
-	fmt.Fprintf(&b, "scrubs: %d passes, %d slices; suspect leaves: %d listings, %d cleared, %d refused\n", c.Scrubs, c.Slices, c.Listings, c.Cleared, c.RefusedClearings)
+	fmt.Fprintf(&b, "majority damage: %d corruptions left a key without a majority of intact copies, %d blind writes proposed, %d keys rewritten after the faults\n", c.MajorityDamaged, c.Overwrites, c.Rewrites)
+	fmt.Fprintf(&b, "scrubs: %d passes, %d slices; suspect leaves: %d listings, %d cleared, %d attempts to clear refused\n", c.Scrubs, c.Slices, c.Listings, c.Cleared, c.RefusedClearings)
 	b.WriteString("faults:")
 	for f, n := range c.faults {
 		if n > 0 {

@@ -30,7 +30,7 @@ type entry struct {
 	id         register.Stamp
 	delegation *register.Delegation
 	tried      []ring.NodeID // the write's coordinators so far
-	waiting    bool          // the entry waits for the report of the latest coordinator
+	waiting    bool          // true while waiting for the latest coordinator's report
 	own        *proposer     // set while this node is the coordinator
 	deadline   time.Duration
 	last       error // why the latest coordinator gave up
@@ -50,7 +50,7 @@ func (w *world) startWrite(n *node, a *clientOp, change register.Change, content
 		}
 		e := &entry{world: w, n: n, checker: a.checker, a: a, change: change, id: id, deadline: w.now + patience + w.upTo(time.Second)}
 		w.writes[id] = a
-		w.logf("%v enters at %v as %v", a, n.id, id)
+		w.logf("%v arrives at entry node %v and gets ID %v", a, n.id, id)
 		if change.Kind == register.Tombstone {
 			e.begin()
 			return
@@ -260,7 +260,7 @@ func (w *world) beginHandedOver(n *node, c *checker, name handOver, order regist
 	}, func() { report(register.Report{Err: register.ErrOverload}) })
 }
 
-// coordinate carries out a write that holds the key's turn, the coordinator's lock on that key.
+// coordinate runs a write at node n. The caller must hold the key's turn (the coordinator's lock on that key).
 func (w *world) coordinate(n *node, c *checker, order register.Order, report func(register.Report)) *proposer {
 	op := register.NewWrite(order.Change, order.Value, order.Entry)
 	op.UseLineage(n.lineage)

@@ -4,7 +4,7 @@ import (
 	"time"
 )
 
-// work is the unfinished work of a node's store. In the product the goroutines of store.Run do it.
+// work tracks the pending jobs of a node's store. In the product, the goroutines of store.Run execute these jobs.
 type work struct {
 	journal   bool // a journal batch is running or scheduled
 	scheduled bool // background work is scheduled

@@ -12,23 +12,22 @@
 // runners, execute the steps that the product's code asks for. They replace the goroutines of packages coordinator,
 // replica and repair. All randomness comes from one generator, so a seed identifies a run and reproduces its failure.
 //
-// Clients put, delete and read, with and without conditions. They record when each operation began and what the answer
-// was. At the end all faults stop, every node is asked for every key, and each key's history must be linearizable
-// (porcupine). In addition, a checker for each key (checker.go) sees all nodes at once and tests invariants at each
-// step:
+// Clients put, delete and read, with and without conditions. They record each operation's start time and result. At the
+// end all faults stop, every node is asked for every key, and each key's history must be linearizable (porcupine). In
+// addition, a checker for each key (checker.go) inspects all nodes and tests these invariants at each step:
 //
-//   - No version has two contents.
+//   - All records with the same version have the same content.
 //   - Nothing that was chosen (stored durably by a quorum) is lost.
 //   - Clients are told only of versions that were chosen.
 //   - A write has no effect if its client was told that nothing happened.
 //
-// In some runs partitions move between nodes (moves.go). ring.Advance decides on the tables, and repair.Verification
-// decides when a node's copies are complete. Whenever a partition passes to a new replica set, a majority of that set
-// must hold the newest chosen record of each key.
+// In some runs partitions move between nodes (moves.go). ring.Advance computes each new ring table, and
+// repair.Verification decides when a node has caught up. Whenever a partition passes to a new replica set, a majority
+// of that set must hold the newest chosen record of each key.
 //
 // Key files may also vanish, or revert to an older state, without the node's knowledge (tamper.go). The product
 // guarantees nothing about such keys until a scrub (a background check of all key files) has covered them. Until then
-// the simulated node does not answer for them. The scrub marks the digest leaves of these keys as suspect.
+// the simulated node answers no requests for these keys. The scrub marks the digest leaves of these keys as suspect.
 // repair.LeafRepair then repairs the keys and clears the marks (leaf.go). A run with tampering ends when no leaf is
 // suspect and all digests are equal (settle.go).
 //
@@ -38,8 +37,8 @@
 // rewritten (unreadable.go).
 //
 // Rare events would hardly ever coincide by chance. Profiles (profile.go) are presets that make them coincide. In
-// addition, a scripted scenario keeps nodes offline for a year (absence_test.go). mutants_test.go tests the tests: it
-// injects deliberate bugs, and each must be caught.
+// addition, a scripted scenario keeps nodes offline for a year (absence_test.go). mutants_test.go injects deliberate
+// bugs and checks that the tests catch each one.
 //
 // Read world.go first: world.run shows the phases of a run.
 package simulation

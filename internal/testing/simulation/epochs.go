@@ -37,7 +37,7 @@ func (w *world) newEpoch() {
 	w.publish(next)
 }
 
-// publish adds t as the newest table. Some nodes hear of it soon; the others have to ask.
+// publish adds t as the newest table. Some nodes are notified soon; the others fetch the table on demand.
 func (w *world) publish(t *ring.Table) {
 	w.tables = append(w.tables, t)
 	w.logf("table %d: %v", t.Epoch, t.Sets)
@@ -79,13 +79,13 @@ func (w *world) learn(n *node) {
 	})
 }
 
-// checkEpoch checks that the epoch in which a node answers for a partition never decreases.
+// checkEpoch checks that a node's epoch for a partition (see epochOf) never decreases.
 func (w *world) checkEpoch(n *node, part int, epoch uint64) {
 	if epoch == 0 {
 		return
 	}
 	if epoch < n.answeredEpoch[part] {
-		w.fail("%v answers in epoch %d of partition %d; it had answered in %d before", n.id, epoch, part, n.answeredEpoch[part])
+		w.fail("%v uses epoch %d for partition %d, but has already used the newer epoch %d", n.id, epoch, part, n.answeredEpoch[part])
 	}
 	n.answeredEpoch[part] = epoch
 }
@@ -99,7 +99,7 @@ func (w *world) tableOf(n *node) *ring.Table { return w.tables[n.table-1] }
 // setOf returns the replicas of a key according to a node's table.
 func (w *world) setOf(n *node, c *checker) ring.Set { return w.tableOf(n).Sets[c.part] }
 
-// epochOf returns the epoch in which a node answers for a partition, or 0 if it does not answer now. It mirrors
+// epochOf returns node n's current epoch for a partition, or 0 if n is not serving the partition. It mirrors
 // Node.epoch in package node.
 func (w *world) epochOf(n *node, part int) uint64 {
 	if n.closed[part] {

@@ -52,10 +52,10 @@ const (
 
 func (f fault) String() string {
 	return [...]string{
-		"messages lost", "messages duplicated", "messages late", "messages lost in a partition", "connections refused", "slow syncs", "processes killed",
-		"power cuts", "crashes in recovery", "crashes soon after a promise or a write", "crashes during a proposal", "stalls during a proposal", "messages refused for their time",
-		"hand-overs repeated", "epochs", "disk full", "syncs failed", "writes failed", "reads failed", "copies damaged", "files vanished", "older files", "disks wiped", "older disks", "crashes", "crashes of all nodes", "crashes at a call to the disk",
-		"one-way cuts", "slow links", "stalls", "stalls to the end", "slow nodes", "full disks", "clock jumps", "clock jumps too far",
+		"messages lost", "messages duplicated", "messages late", "messages lost in a network partition", "connections refused", "slow syncs", "processes killed",
+		"power cuts", "crashes in recovery", "crashes soon after a promise or a write", "crashes during a proposal", "stalls during a proposal", "messages refused because of clock skew",
+		"hand-overs repeated", "epoch changes", "disk calls failed with ENOSPC or EMFILE", "syncs failed", "writes failed", "reads failed", "copies damaged", "files vanished", "files rolled back", "disks wiped", "disks rolled back", "crashes", "crashes of all nodes", "crashes during a disk call",
+		"one-way cuts", "slow links", "stalls", "indefinite stalls", "slow nodes", "full disks", "clock jumps", "clock jumps beyond the allowed skew",
 		"absences of weeks to a year",
 	}[f]
 }
@@ -150,9 +150,9 @@ func (w *world) resume(n *node) {
 }
 
 // jump moves a node's wall clock. In some runs a few nodes are 'skewed': their clocks are so far ahead that the other
-// nodes refuse their messages. In these runs the other clocks must stay close together. If they did not, the node
-// furthest ahead could accept a skewed timestamp and pass it on to the rest. The skewed nodes must also remain a
-// minority.
+// nodes refuse their messages. In these runs the other clocks must stay close together. Otherwise the normal node whose
+// clock is furthest ahead could accept a skewed timestamp and pass it on to the rest. The skewed nodes must also remain
+// a minority.
 func (w *world) jump(n *node) fault {
 	skewed := 0
 	for _, n := range w.nodes {

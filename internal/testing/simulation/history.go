@@ -54,18 +54,18 @@ type clientOp struct {
 	client   int
 	checker  *checker
 	kind     kind
-	value    int32 // for a put: the number of its value
-	expected int32 // for If-Match: the number of the expected value, or -1 to match nothing
+	value    int32 // for a put: the ID of the written value
+	expected int32 // for If-Match: the ID of the expected value, or -1 to match nothing
 	version  register.Stamp
 	began    int64
 	ended    int64
 	result   result
-	got      int32          // for a read: the number of the value, or 0 if the key was absent
+	got      int32          // for a read: the ID of the returned value, or 0 if the key was absent
 	replaced bool           // for a successful put: it replaced a value
 	exact    bool           // whether clientOp.replaced is reliable
-	final    bool           // a read after the faults
+	final    bool           // true for a read issued after all faults have stopped
 	late     bool           // the client had disconnected before the answer
-	before   register.Stamp // the newest version that any client had been told of when the operation began
+	before   register.Stamp // the newest version returned to any client before this operation began
 	then     func()
 }
 
@@ -109,9 +109,9 @@ func (w *world) checkHistory() {
 //
 // A write without an answer may take effect at any time after its start. Many such writes would make porcupine's search
 // too slow, so historyOf uses the checker's list of chosen states. An unanswered write that was never chosen is left
-// out, so porcupine cannot use it to explain what other clients saw. A write that was chosen has a known position in
-// the order of states. The write is pinned to the earliest time that fits this position. By that time the write itself
-// must have started, and so must every operation that saw an earlier state.
+// out, so porcupine cannot use it to explain what other clients saw. An unanswered write that was chosen has a known
+// position in that list. historyOf sets its call and return times to the earliest time consistent with this position.
+// By that time the write itself must have started, and so must every operation that saw an earlier state.
 func (w *world) historyOf(c *checker) (list []porcupine.Operation) {
 	earliest := w.earliest(c)
 	for i, a := range w.history {

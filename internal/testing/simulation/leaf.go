@@ -10,8 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/repair"
 )
 
-// This file drives repair.LeafRepair, which repairs suspect leaves. Clearing a leaf, the last step, makes the node
-// trust it again. A node may stall between the steps, and then continues with outdated information.
+// This file drives repair.LeafRepair, which repairs suspect leaves. The last step clears the leaf: it removes the
+// suspect mark, so the node trusts the leaf again. A node may stall between the steps, and then continues with outdated
+// information.
 
 const (
 	entriesMax = 3                // maximum number of entries in one listing
@@ -115,8 +116,9 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 }
 
 // forgetLostCopies tells the invariant checkers that a node has lost the copies in a suspect leaf, although it had
-// acknowledged them. By the time the leaf is ready for repair, all operations that counted these acknowledgements have
-// ended. So if other nodes store the same record later, the lost copies must not count towards its quorum.
+// acknowledged them. By the time the leaf is ready for repair, all operations that relied on these acknowledgements
+// have ended. So if other nodes store the same record later, the lost copies must not count towards that record's
+// quorum.
 func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
 	marked := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -207,14 +209,14 @@ func (w *world) raiseFloor(n *node, floor register.Time, then func(error)) {
 	})
 }
 
-// clearSuspect clears a leaf whose keys have all been repaired.
+// clearSuspect removes the suspect mark from a leaf whose keys have all been repaired.
 func (w *world) clearSuspect(n *node, at inventory.Suspect, listed time.Time, then func(error)) {
 	n.clearing[at] = true
 	if c := pick(w.rng, w.checkers...); n.store.Leaf(c.key) == at && w.chance(w.profile.tampering) {
 		w.tamperWith(n, c, 1) // change the leaf again after it was listed and repaired
 	}
 	w.runTask(n, n.store.ClearSuspect(at, listed, func() { w.checkCleared(n, at) }, func(err error) {
-		w.logf("%v: clearing of leaf %v: %v", n.id, at, err)
+		w.logf("%v: ClearSuspect of leaf %v returned %v", n.id, at, err)
 		n.clearing[at] = false
 		if err != nil && !n.disk.Crashed() && n.store.Failed() == nil {
 			w.counts.RefusedClearings++
@@ -223,8 +225,8 @@ func (w *world) clearSuspect(n *node, at inventory.Suspect, listed time.Time, th
 	}))
 }
 
-// noteCleared notes that a node trusts a leaf again. A copy that the node had acknowledged and no longer has is lost
-// for good.
+// noteCleared notes that a node trusts a leaf again. If an acknowledged copy is still missing at this point, it is
+// recorded as permanently lost.
 func (w *world) noteCleared(n *node, at inventory.Suspect) {
 	w.logf("%v has CLEARED leaf %v", n.id, at)
 	w.counts.Cleared++
@@ -242,7 +244,7 @@ func (w *world) noteCleared(n *node, at inventory.Suspect) {
 			continue
 		}
 		if r.Ballot.IsZero() && !n.durable[c].IsZero() {
-			w.logf("%v has lost %v of %s for good", n.id, n.durable[c], c.key)
+			w.logf("%v has permanently lost the record with ballot %v of key %s", n.id, n.durable[c], c.key)
 			delete(n.durable, c)
 			w.forget(n, c)
 		}

@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// Partitions move between nodes. ring.Advance decides on each table, and repair.Verification decides when a node's
-// copies are complete. The functions below execute these decisions, as packages node and repair do.
+// Partitions move between nodes. ring.Advance computes each new ring table, and repair.Verification decides when a node
+// has caught up. The functions below execute these decisions, as packages node and repair do.
 
 const (
 	movesMax   = 60                     // limit on the number of tables while faults are injected
@@ -72,7 +72,7 @@ func (w *world) advance(n *node) {
 	})
 }
 
-// checkTakeover checks the next holders in a joint set at the moment when they take over. A majority must hold the
+// checkTakeover runs when s.Next replaces s.Current as a partition's replica set. A majority of s.Next must hold the
 // newest chosen record of each key. Also, each new holder must have discarded any copies that it had before it joined.
 func (w *world) checkTakeover(part int, s ring.Set) {
 	for _, id := range s.Next {
@@ -92,7 +92,7 @@ func (w *world) checkTakeover(part int, s ring.Set) {
 			}
 		}
 		if votes.Verdict() != ring.Won {
-			w.fail("%s: %v is chosen, but no majority of %v holds it when they take over", c.key, c.chosen.Ballot, s.Next)
+			w.fail("%s: the chosen record with ballot %v is not on a majority of the new replica set %v", c.key, c.chosen.Ballot, s.Next)
 		}
 	}
 }
@@ -132,7 +132,7 @@ func (w *world) discard(n *node, part int, epoch uint64, then func(error)) {
 	w.maybeCrashSoon(n)
 }
 
-// noteDiscards notes that a node has discarded a partition, as soon as the discard is visible.
+// noteDiscards updates the simulation's bookkeeping for each partition that n's store has newly discarded.
 func (w *world) noteDiscards(n *node) {
 	for part := range partCount {
 		gen := n.store.Generation(part)
@@ -186,7 +186,7 @@ func (w *world) verify(n *node) {
 			if err == nil && !over {
 				for _, part := range parts {
 					n.moves.Compared(id, part, t.Sets[part].Epoch)
-					w.logf("%v has everything in partition %d that %v had, in epoch %d", n.id, part, id, t.Sets[part].Epoch)
+					w.logf("%v has caught up on partition %d with %v in epoch %d", n.id, part, id, t.Sets[part].Epoch)
 				}
 			}
 			end()
@@ -255,7 +255,7 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func()
 	}
 }
 
-// pull repairs a node's own copies of keys. A repair that does not end in time has failed.
+// pull repairs a node's own copies of keys. A repair that exceeds askLimit is reported as repair.Failed.
 func (w *world) pull(n *node, keys []key.Key, then func([]repair.Result)) {
 	results, left, over := make([]repair.Result, len(keys)), len(keys), false
 	end := func() {
@@ -285,7 +285,7 @@ func (w *world) finishMoves() {
 		return
 	}
 	if len(w.profile.sizes) > 1 {
-		w.mute = 0 // every node must answer now, because a set of two needs both for a majority
+		w.mute = 0 // every node must answer now: with two replicas, a majority needs both
 	}
 	over, limit := false, w.now+settleLimit
 	var again func()
@@ -304,7 +304,7 @@ func (w *world) finishMoves() {
 			return
 		}
 		if w.now > limit {
-			w.fail("%v after the faults, the sets are %v, want %v", settleLimit, w.newest().Sets, w.target.Sets)
+			w.fail("moves did not finish within %v after the faults stopped: replica sets are %v, want %v", settleLimit, w.newest().Sets, w.target.Sets)
 			return
 		}
 		for _, n := range w.nodes {

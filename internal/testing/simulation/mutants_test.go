@@ -57,12 +57,13 @@ const (
 // Each mutant removes one rule of the protocol, or weakens it. The descriptions use these terms, most of which
 // package register explains in full:
 //
-//   - A replica promises and accepts nothing at or below a time called its floor.
-//   - A replica's ceiling is a time, kept on disk, above all ballots that the replica has promised or stored.
+//   - A replica's floor is a time. The replica refuses all ballots at or below it.
+//   - A replica's ceiling is a durable upper bound on the ballots that it has promised or stored.
 //   - To settle a state is to propose it again, so that it is known to be chosen.
 //   - A tombstone is proven once every replica is known to hold it.
-//   - The entry node is the node that received the client's request. If it delegates a write, it sets the last
-//     ballot, which is the highest ballot that the coordinator may use.
+//   - The entry node is the node that received the client's request. If it delegates a write, it sets a ballot
+//     limit (Entry.Last), the highest ballot that the coordinator may use.
+//   - A survey asks all replicas for their record of a key, so that repair can compare the records.
 //   - The lineage is a coordinator's memory of chosen states that have dropped out of a record's history.
 //   - A blind write replaces a state that cannot be read because too many copies are damaged.
 //   - To clear a leaf is to stop treating it as suspect.
@@ -76,41 +77,41 @@ var mutants = []mutant{
 	{name: "promiseNotKept", what: "an accept ignores promises", changes: one(request, "return highest(q.a.under(), c.promised, c.writing, c.accepted)", "if q.Message.Phase == Accept {\n		return highest(q.a.under(), c.writing, c.accepted)\n	}\n	return highest(q.a.under(), c.promised, c.writing, c.accepted)"), profile: "slow disks", seeds: 50},
 	{name: "noCeiling", what: "promises are forgotten after a restart", changes: one(acceptor, "floor: ceiling, ceiling: ceiling", "floor: 0, ceiling: ceiling"), profile: "duplicate hand-overs", seeds: 400},
 	{name: "noFloor", what: "ballots at or below the floor are not refused", changes: one(acceptor, "return Stamp{Time: a.floor}", "return Stamp{}"), profile: "duplicate hand-overs", seeds: 400},
-	{name: "lateAnswers", what: "answers to an earlier round count", changes: one(operation, "if o.stage == decided || round != o.round || o.seen(from) {\n		return\n	}\n	switch", "if o.stage == decided || o.seen(from) {\n		return\n	}\n	switch"), profile: "slow disks", seeds: 50},
-	{name: "retryTwice", what: "a retry evaluates the change afresh, whatever it finds", changes: one(writing, "version, fresh := o.trace(newest, floor)", "version, fresh := Stamp{}, true"), profile: "takeover", seeds: 50},
-	{name: "takerFresh", what: "a takeover evaluates the change without looking for an earlier attempt", changes: one(writing, "tried, none := o.sent, newest.Ballot.IsZero()", "tried, none := o.sent, newest.Ballot.IsZero()\n	if o.entry.SentBefore && !tried {\n		return Stamp{}, true\n	}"), profile: "takeover", seeds: 50},
-	{name: "takerRefuses", what: "a takeover refuses as if no accept had been sent", changes: one(writing, "sent, none := o.sent || o.entry.SentBefore,", "sent, none := o.sent,"), pkg: "register", test: "TestTakeoverAssumesAnEarlierAccept"},
-	{name: "historyNoOp", what: "the history is not searched for the write's own operation", changes: one(writing, "if history[i].Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 50},
-	{name: "firstAnswer", what: "a refusal from an earlier coordinator counts", changes: one(passing, "case r.answers() && (current || r.Changed):", "case r.answers():"), profile: "takeover", seeds: 200},
-	{name: "lastNotPassed", what: "a write is delegated again before the clock has passed the last ballot", changes: one(passing, "	p.passed = max(p.passed, p.last.Time)\n", ""), profile: "takeover", seeds: 200},
-	{name: "noLast", what: "a coordinator continues above its last ballot", changes: one(operation, "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", "case false:"), profile: "takeover", seeds: 50},
-	{name: "noLastStrict", what: "like noLast; in addition, only the current coordinator's success counts, and even the first coordinator evaluates only on evidence", changes: []mutation.Change{
+	{name: "lateAnswers", what: "a coordinator treats answers to an earlier round as answers to the current round", changes: one(operation, "if o.stage == decided || round != o.round || o.seen(from) {\n		return\n	}\n	switch", "if o.stage == decided || o.seen(from) {\n		return\n	}\n	switch"), profile: "slow disks", seeds: 50},
+	{name: "retryTwice", what: "a retry evaluates the change again without looking for an earlier attempt", changes: one(writing, "version, fresh := o.trace(newest, floor)", "version, fresh := Stamp{}, true"), profile: "takeover", seeds: 50},
+	{name: "takerFresh", what: "a replacement coordinator evaluates the change without looking for an earlier attempt", changes: one(writing, "tried, none := o.sent, newest.Ballot.IsZero()", "tried, none := o.sent, newest.Ballot.IsZero()\n	if o.entry.SentBefore && !tried {\n		return Stamp{}, true\n	}"), profile: "takeover", seeds: 50},
+	{name: "takerRefuses", what: "a replacement coordinator rejects a write as if no earlier coordinator had sent an accept", changes: one(writing, "sent, none := o.sent || o.entry.SentBefore,", "sent, none := o.sent,"), pkg: "register", test: "TestTakeoverAssumesAnEarlierAccept"},
+	{name: "historyNoOp", what: "a write does not search the record's history for its own earlier attempt", changes: one(writing, "if history[i].Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 50},
+	{name: "firstAnswer", what: "the entry node treats a replaced coordinator's rejection as final", changes: one(passing, "case r.answers() && (current || r.Changed):", "case r.answers():"), profile: "takeover", seeds: 200},
+	{name: "lastNotPassed", what: "the entry node reassigns a write before its clock has passed the previous coordinator's ballot limit", changes: one(passing, "	p.passed = max(p.passed, p.last.Time)\n", ""), profile: "takeover", seeds: 200},
+	{name: "noLast", what: "a coordinator exceeds its ballot limit", changes: one(operation, "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", "case false:"), profile: "takeover", seeds: 50},
+	{name: "noLastStrict", what: "like noLast, with two extra precautions: the entry node ignores a replaced coordinator's success, and remote coordinators must always rule out an earlier attempt", changes: []mutation.Change{
 		{File: operation, Old: "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", New: "case false:"},
 		{File: passing, Old: "(current || r.Changed)", New: "current"},
 		{File: writing, Old: "case !tried && !o.entry.SentBefore:", New: "case !tried && !o.entry.SentBefore && o.entry.Last.IsZero():"},
 	}, profile: "takeover", seeds: 2000},
-	{name: "handTwice", what: "a duplicate hand-over starts the write again after a restart", changes: one("testing/simulation/delegation.go", "if name.life != n.life || n.begunHandOvers[name] {", "if n.begunHandOvers[name] {"), profile: "duplicate hand-overs", seeds: 400},
-	{name: "lineageNoOp", what: "the lineage is not searched for the write's own operation", changes: one(writing, "if before.Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 2000},
+	{name: "handTwice", what: "a restarted coordinator runs a forwarded write again when it receives a duplicate message", changes: one("testing/simulation/delegation.go", "if name.life != n.life || n.begunHandOvers[name] {", "if n.begunHandOvers[name] {"), profile: "duplicate hand-overs", seeds: 400},
+	{name: "lineageNoOp", what: "a write does not search the lineage for its own earlier attempt", changes: one(writing, "if before.Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 2000},
 	{name: "lineageGap", what: "a gap in the lineage counts as proof that a write was not applied", changes: one(writing, "Less(oldest.Version) {\n			return nil, false", "Less(oldest.Version) {\n			return nil, true"), profile: "takeover", seeds: 2000},
 	{name: "noLineage", what: "a coordinator remembers no lineage", changes: one("coordinator/coordinator.go", "c.lineage.Note(&chosen)", "_ = chosen"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
 	{name: "optimisticDuels", what: "an optimistic write continues after its first round", changes: one(operation, "if o.entry.Optimistic {", "if false {"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
 	{name: "createdForgotten", what: "the entry node forgets that its proposal created the key", changes: one(passing, "p.proposed = r.Outcome", "_ = r"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
 	{name: "gaveUpForgets", what: "a delegation that gives up reports that nothing was written", changes: one(passing, "p.sent && !unknown {", "p.sent && unknown {"), profile: "takeover", seeds: 50},
-	{name: "refuseUnchosen", what: "a refusal is based on a state that is not chosen", changes: one(writing, "case !sent && (none || o.known(newest)):", "case true || sent:"), profile: "put if absent", seeds: 200},
-	{name: "refuseMixed", what: "a refusal is based on evidence for an older state", changes: one(counting, "return t.responses[i].Record.Ballot == newest.Ballot\n", "return true\n"), profile: "takeover", seeds: 8000},
-	{name: "appliedUnsettled", what: "a write that is found in the history of an unsettled state counts as successful", changes: one(writing, "case past != nil && o.known(newest):", "case past != nil:"), profile: "takeover", seeds: 100},
+	{name: "refuseUnchosen", what: "a write is rejected because of a state that is not chosen", changes: one(writing, "case !sent && (none || o.known(newest)):", "case true || sent:"), profile: "put if absent", seeds: 200},
+	{name: "refuseMixed", what: "a write is rejected because answers with an older state are taken as proof that the newest state is chosen", changes: one(counting, "return t.responses[i].Record.Ballot == newest.Ballot\n", "return true\n"), profile: "takeover", seeds: 8000},
+	{name: "appliedUnsettled", what: "a write reports success after finding itself in the history of a state that is not known to be chosen", changes: one(writing, "case past != nil && o.known(newest):", "case past != nil:"), profile: "takeover", seeds: 100},
 	{name: "readMax", what: "a read returns the newest state without settling it", changes: one(reading, "	o.stage = idle\n	o.looks++", "	newest, _ := o.newest()\n	o.finish(end{record: newest})\n	return\n	o.looks++"), profile: "slow disks", seeds: 50},
 	{name: "clockForgets", what: "the clock of a restarted node starts below its ceiling", changes: one("register/clock.go", "Clock{node: node, last: ceiling}", "Clock{node: node, last: 0 * ceiling}"), pkg: "register", test: "TestClockBeginsAtTheCeiling"},
-	{name: "noEpoch", what: "a message of an older epoch is answered", changes: []mutation.Change{
+	{name: "noEpoch", what: "a replica serves a request from an older epoch", changes: []mutation.Change{
 		{File: "replica/replica.go", Old: "m.Epoch != have {", New: "m.Epoch > have {"},
 		{File: "replica/replica.go", Old: "now != m.Epoch {", New: "false {"},
 	}, pkg: "replica", test: "TestOlderEpochIsRefused"},
 	{name: "answersAcross", what: "a request that waited is answered although the key's replicas have changed meanwhile", changes: one("replica/replica.go", "now != m.Epoch {", "false {"), pkg: "replica", test: "TestRequestIsStaleIfEpochChangesMeanwhile"},
-	{name: "staleEndsRound", what: "one replica with an older ring table ends every round", changes: one(operation, "case answer.Reply == Stale && answer.Epoch < o.set.Epoch:", "case false:"), pkg: "register", test: "TestReplicaWithAnOlderRingTableEndsNoRound"},
-	{name: "onlyCopyAcross", what: "a read of the only copy counts although other nodes have joined it meanwhile", changes: one("coordinator/read.go", "now.Epoch == set.Epoch", "now.Epoch >= set.Epoch"), pkg: "coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
+	{name: "staleEndsRound", what: "a single replica with an outdated ring table makes every round fail", changes: one(operation, "case answer.Reply == Stale && answer.Epoch < o.set.Epoch:", "case false:"), pkg: "register", test: "TestReplicaWithAnOlderRingTableEndsNoRound"},
+	{name: "onlyCopyAcross", what: "a key's only replica returns its local copy although replicas were added during the read", changes: one("coordinator/read.go", "now.Epoch == set.Epoch", "now.Epoch >= set.Epoch"), pkg: "coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
 	{name: "learnUnchosen", what: "a state that is not known to be chosen is sent to replicas as chosen", changes: one(survey, "if s.holders(newest.Ballot) {", "if true {"), profile: "repair", seeds: 400},
-	{name: "learnNoFloor", what: "an update may be based on evidence from below the floor", changes: one(request, "if q.Message.Evidence < q.a.floor {", "if false {"), profile: "purge", seeds: 400},
-	{name: "learnLate", what: "evidence carries the time when its survey of the replicas ended, not when the survey started", changes: one(survey, "Phase: Learn, Record: &chosen, Evidence: s.began}", "Phase: Learn, Record: &chosen, Evidence: max(s.began, s.clock)}"), profile: "purge", seeds: 8000},
+	{name: "learnNoFloor", what: "a replica stores the result of a survey that started below the replica's floor", changes: one(request, "if q.Message.Evidence < q.a.floor {", "if false {"), profile: "purge", seeds: 400},
+	{name: "learnLate", what: "a Learn message carries the survey's end time instead of its start time", changes: one(survey, "Phase: Learn, Record: &chosen, Evidence: s.began}", "Phase: Learn, Record: &chosen, Evidence: max(s.began, s.clock)}"), profile: "purge", seeds: 8000},
 	{name: "purgeMajority", what: "a tombstone is purged although only a majority holds it", changes: one(survey, "len(s.responses) == 0 || !s.Complete() {", "len(s.responses) <= len(s.set.Current)/2 {"), profile: "purge", seeds: 400},
 	{
 		name: "purgeByAge", what: "a tombstone is purged once a majority has held it for ten days",
@@ -124,17 +125,17 @@ var mutants = []mutant{
 			{File: survey, Old: "if r := &s.responses[i].Record; r.Kind != Tombstone || r.Ballot != tombstone.Ballot {", New: "if r := &s.responses[i].Record; r.Kind != Tombstone || !s.Complete() && s.began <= r.Ballot.Time.Add(240*3600*1e9) {"},
 		}, test: "TestDeletedKeysStayDeletedAfterAYearsAbsence",
 	},
-	{name: "purgeEarlyP", what: "a tombstone is purged once the floor has passed the start of its proof", changes: one(survey, "Evidence: max(s.clock, tombstone.Ballot.Time)})", "Evidence: s.began})"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
-	{name: "purgeUntold", what: "a tombstone is purged once the floor has passed its ballot", changes: one(survey, "Evidence: max(s.clock, tombstone.Ballot.Time)})", "Evidence: tombstone.Ballot.Time})"), profile: "purge", seeds: 4000},
+	{name: "purgeEarlyP", what: "a purge waits only for the floor to pass the survey's start time, not the replicas' reported clocks", changes: one(survey, "Evidence: max(s.clock, tombstone.Ballot.Time)})", "Evidence: s.began})"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
+	{name: "purgeUntold", what: "a purge waits only for the floor to pass the tombstone's ballot, not the replicas' reported clocks", changes: one(survey, "Evidence: max(s.clock, tombstone.Ballot.Time)})", "Evidence: tombstone.Ballot.Time})"), profile: "purge", seeds: 4000},
 	{name: "purgeNoFloor", what: "a tombstone is purged regardless of the floor", changes: one(proof, "return m.after < floor", "return true"), profile: "purge", seeds: 400},
-	{name: "noneNoFloor1", what: "'no record' counts as a version below all others", changes: one(writing, "		top = floor // purged records lay at or below the floor\n", "		top = Stamp{}\n"), profile: "purge", seeds: 1000},
-	{name: "noneNoFloor2", what: "a write on top of 'no record' puts no floor into its history", changes: one(writing, "return []Past{{Version: floor}}", "return []Past{{}}"), profile: "purge", seeds: 400},
-	{name: "noneEqTomb", what: "an unproven tombstone counts as 'no record'", changes: one(counting, "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Proven {", "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Record.Kind == Tombstone {"), profile: "purge", seeds: 400},
-	{name: "damagedNone", what: "a damaged copy answers 'no record'", changes: one(request, "	if !goesOn {", "	if !goesOn {\n		q.Loaded(Record{})\n		return true\n	}\n	if false {"), profile: "mend", seeds: 400},
-	{name: "damagedPromisesAll", what: "a damaged copy promises below what it may have accepted", changes: one(acceptor, "c.lost, c.promised = a.top, highest(c.promised, a.top)", "c.lost, c.promised = a.top, highest(c.promised, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
-	{name: "damagedLostNothing", what: "a damaged copy reports that whatever it held is older than all other copies", changes: one(request, "q.answer.Rests = c.lost", "if q.answer.Damaged {\n		q.answer.Rests = Stamp{Time: 1}\n	}"), profile: "majority damage", seeds: 400},
-	{name: "damagedTopForgotten", what: "a damaged copy ignores what was stored since the start", changes: one(request, "q.a.top = highest(q.a.top, c.writing)", "q.a.top = highest(q.a.top, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
-	{name: "damagedOldBound", what: "a copy that is damaged again keeps the bound of the earlier damage", changes: []mutation.Change{
+	{name: "noneNoFloor1", what: "a write treats 'no record' as version zero, ignoring that versions up to the floor may have been purged", changes: one(writing, "		top = floor // purged records lay at or below the floor\n", "		top = Stamp{}\n"), profile: "purge", seeds: 1000},
+	{name: "noneNoFloor2", what: "a write to a key without a record omits the floor from the new record's history", changes: one(writing, "return []Past{{Version: floor}}", "return []Past{{}}"), profile: "purge", seeds: 400},
+	{name: "noneEqTomb", what: "an unproven tombstone is treated as 'no record'", changes: one(counting, "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Proven {", "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Record.Kind == Tombstone {"), profile: "purge", seeds: 400},
+	{name: "damagedNone", what: "a replica with a damaged copy answers 'no record'", changes: one(request, "	if !goesOn {", "	if !goesOn {\n		q.Loaded(Record{})\n		return true\n	}\n	if false {"), profile: "mend", seeds: 400},
+	{name: "damagedPromisesAll", what: "a replica with a damaged copy promises ballots lower than those it may have accepted", changes: one(acceptor, "c.lost, c.promised = a.top, highest(c.promised, a.top)", "c.lost, c.promised = a.top, highest(c.promised, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
+	{name: "damagedLostNothing", what: "a replica reports that its damaged record was older than all other copies", changes: one(request, "q.answer.Rests = c.lost", "if q.answer.Damaged {\n		q.answer.Rests = Stamp{Time: 1}\n	}"), profile: "majority damage", seeds: 400},
+	{name: "damagedTopForgotten", what: "the upper bound on a damaged record's ballot ignores records stored since the node started", changes: one(request, "q.a.top = highest(q.a.top, c.writing)", "q.a.top = highest(q.a.top, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
+	{name: "damagedOldBound", what: "when a copy is damaged a second time, the replica reuses the old upper bound on the lost ballot", changes: []mutation.Change{
 		{File: request, Old: "c.accepted, c.known, c.lost = q.answer.Record.Ballot, true, Stamp{}", New: "c.accepted, c.known = q.answer.Record.Ballot, true"},
 		{File: request, Old: "c.writing, c.lost = q.Message.ballot(), Stamp{}", New: "c.writing = q.Message.ballot()"},
 		{File: request, Old: "c.accepted, c.known, c.lost = c.writing, true, Stamp{}", New: "c.accepted, c.known = c.writing, true"},
@@ -142,63 +143,63 @@ var mutants = []mutant{
 	}, profile: "majority damage", seeds: 400},
 	{name: "blindConditional", what: "a write with a condition replaces an unreadable state", changes: one(writing, "return o.write && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent", "return o.write"), profile: "majority damage", seeds: 400},
 	{name: "blindNoHistory", what: "a blind write records that no state came before it", changes: one(writing, "o.build(&o.none, lost, Stamp{}, true)", "o.build(&o.none, Stamp{}, Stamp{}, true)"), profile: "majority damage", seeds: 400},
-	{name: "blindOnNewest", what: "a blind write records the newest readable state as its base", changes: one(writing, "o.build(&o.none, lost, Stamp{}, true)", "newest, floor := o.newest()\n	o.build(newest, floor, Stamp{}, true)"), profile: "majority damage", seeds: 400},
+	{name: "blindOnNewest", what: "a blind write records the newest readable state as its predecessor", changes: one(writing, "o.build(&o.none, lost, Stamp{}, true)", "newest, floor := o.newest()\n	o.build(newest, floor, Stamp{}, true)"), profile: "majority damage", seeds: 400},
 	{name: "blindTwice", what: "a write is applied again although the unreadable state may be its own earlier attempt", changes: one(writing, "if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {", "if false {"), profile: "majority damage", seeds: 400},
-	{name: "blindTaker", what: "a takeover applies a write although the unreadable state may be an earlier coordinator's attempt", changes: one(writing, "if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {", "if o.sent && !lost.Less(o.earliest()) {"), profile: "majority damage", seeds: 400},
+	{name: "blindTaker", what: "a replacement coordinator applies a write although the unreadable state may be an earlier coordinator's attempt", changes: one(writing, "if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {", "if o.sent && !lost.Less(o.earliest()) {"), profile: "majority damage", seeds: 400},
 	{name: "blindSettles", what: "the newest readable state is settled although an unreadable one may be newer", changes: one(writing, "if o.votes.Verdict() != ring.Won && !o.gone.Less(newest.Ballot) {", "if o.votes.Verdict() != ring.Won && newest.Ballot.IsZero() {"), profile: "majority damage", seeds: 400},
 	{name: "blindExact", what: "a blind write reports that there was no value before", changes: one(writing, "o.build(&o.none, lost, Stamp{}, true)", "o.build(&o.none, lost, Stamp{}, false)"), pkg: "register", test: "TestBlindWriteReplacesDamagedCopies"},
 	{name: "damagedFromOne", what: "a damaged copy is repaired from a single other copy", changes: one(operation, "set = set.Without(o.mends)\n", "set = set.Without(o.mends)\n		set.Current = set.Current[:min(1, len(set.Current))]\n"), profile: "mend", seeds: 400},
-	{name: "damagedByRead", what: "a damaged copy is repaired from a plain read of the others", changes: []mutation.Change{
+	{name: "damagedByRead", what: "a damaged copy is repaired by reading the other copies without a Paxos round", changes: []mutation.Change{
 		{File: mending, Old: "return &Operation{task: task{mends: self}}", New: "return &Operation{task: task{mends: self}, look: true}"},
 		{File: operation, Old: "o.look = !o.write && o.mends == 0", New: "o.look = !o.write"},
 		{File: "testing/simulation/proposer.go", Old: "a.Record = register.Record{", New: "_ = register.Record{"},
 	}, profile: "mend", seeds: 400},
 	{name: "damagedOldRepair", what: "a copy that is damaged again is repaired with the result of an earlier round", changes: one(mending, "case q.a.mends[q.Key] != q.mend:", "case false:"), profile: "mend", seeds: 400},
 	{name: "wipedReturns", what: "a node rejoins with an empty or an older disk", changes: one("testing/simulation/amnesia.go", "if n.diskLife >= n.life {", "if true {"), profile: "amnesia", seeds: 50},
-	{name: "wipedUnnoticed", what: "a voter with an empty directory is accepted back", changes: one("cluster/bootstrap.go", "if slices.Contains(at, selfAmong(voters, c.Name).address()) && len(m.ClientURLs) > 0 {", "if false {"), pkg: "cluster", test: "TestAnswersOfOtherVotersDecideBootstrap"},
-	{name: "olderUnnoticed", what: "a directory is not compared with the progress that its peers remember", changes: one("peer/progress.go", "case h.LSN > p.LSN:", "case false:"), pkg: "peer", test: "TestOutdatedDirectoryIsDetected"},
+	{name: "wipedUnnoticed", what: "an etcd voter is allowed to rejoin with an empty data directory", changes: one("cluster/bootstrap.go", "if slices.Contains(at, selfAmong(voters, c.Name).address()) && len(m.ClientURLs) > 0 {", "if false {"), pkg: "cluster", test: "TestAnswersOfOtherVotersDecideBootstrap"},
+	{name: "olderUnnoticed", what: "a node's journal position is not checked against the position that its peers last saw", changes: one("peer/progress.go", "case h.LSN > p.LSN:", "case false:"), pkg: "peer", test: "TestOutdatedDirectoryIsDetected"},
 	{name: "purgeInTransfer", what: "a tombstone is proven while its partition moves", changes: one(survey, "if len(s.set.Next) > 0 || len(s.responses)", "if len(s.responses)"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
 	{name: "purgeWriteInFlight", what: "a tombstone is purged while a write of its key is being made durable", changes: one(request, "if c.turn {\n", "if c.turn && q.Message.Phase != Unlink {\n"), pkg: "register", test: "TestPurgeWaitsForPendingWrite"},
-	{name: "provenKept", what: "a proof of another epoch counts", changes: one(proof, " && m.epoch == epoch", ""), pkg: "register", test: "TestProofCountsOnlyInItsEpoch"},
-	{name: "evidenceForgotten", what: "after a restart a clock starts below a time that it gave as evidence", changes: one(request, "q.Message.Evidence != 0 && !q.a.Covers(q.Message.Evidence):", "false:"), pkg: "register", test: "TestEvidenceMustLieBelowCeiling"},
-	{name: "damagedNoFloor", what: "a damaged copy that becomes 'no record' keeps its old floor", changes: one(mending, "		q.a.Raise(q.Message.Evidence)\n", ""), pkg: "register", test: "TestMendWithoutRecordRaisesFloor"},
-	{name: "clearedAtOnce", what: "a leaf is cleared with listings that were taken right after it became suspect", changes: one(doubting, "const clearAfter = 6 * time.Second", "const clearAfter = 0 * time.Second"), profile: "first writes", seeds: 2000},
-	{name: "clearedByOne", what: "a leaf is cleared after the listing of one other replica", changes: one(keyUnion, "votes: others.Votes()", "votes: ring.Set{Current: others.Current[:min(1, len(others.Current))]}.Votes()"), profile: "scrub", seeds: 2000},
-	{name: "clearedUnmended", what: "keys that only other replicas list are not repaired before a leaf is cleared", changes: one(keyUnion, "	for _, x := range e.List {", "	for _, x := range e.List {\n		if from != c.self {\n			continue\n		}"), profile: "scrub", seeds: 400},
-	{name: "clearedByDoubted", what: "the listing of a replica counts although the leaf is suspect there too", changes: one(keyUnion, "	case !e.Doubted:", "	default:"), profile: "scrub", seeds: 4000},
+	{name: "provenKept", what: "a tombstone that was proven in one epoch is still treated as proven in another", changes: one(proof, " && m.epoch == epoch", ""), pkg: "register", test: "TestProofCountsOnlyInItsEpoch"},
+	{name: "evidenceForgotten", what: "after a restart, a replica's clock may be below the start time of a survey that it has answered", changes: one(request, "q.Message.Evidence != 0 && !q.a.Covers(q.Message.Evidence):", "false:"), pkg: "register", test: "TestEvidenceMustLieBelowCeiling"},
+	{name: "damagedNoFloor", what: "a replica does not raise its floor when it replaces a damaged copy with 'no record'", changes: one(mending, "		q.a.Raise(q.Message.Evidence)\n", ""), pkg: "register", test: "TestMendWithoutRecordRaisesFloor"},
+	{name: "clearedAtOnce", what: "leaf repair lists the keys as soon as the leaf is suspect, without waiting for writes in flight", changes: one(doubting, "const clearAfter = 6 * time.Second", "const clearAfter = 0 * time.Second"), profile: "first writes", seeds: 2000},
+	{name: "clearedByOne", what: "a leaf is cleared although only one other replica has listed its keys", changes: one(keyUnion, "votes: others.Votes()", "votes: ring.Set{Current: others.Current[:min(1, len(others.Current))]}.Votes()"), profile: "scrub", seeds: 2000},
+	{name: "clearedUnmended", what: "leaf repair skips keys that are missing from the local key listing", changes: one(keyUnion, "	for _, x := range e.List {", "	for _, x := range e.List {\n		if from != c.self {\n			continue\n		}"), profile: "scrub", seeds: 400},
+	{name: "clearedByDoubted", what: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: one(keyUnion, "	case !e.Doubted:", "	default:"), profile: "scrub", seeds: 4000},
 	{name: "clearedNotAll", what: "a leaf is cleared although some of its keys could not be repaired", changes: one(leaf, "if failed > 0 {", "if false {"), profile: "scrub", seeds: 4000},
-	{name: "clearedHalf", what: "only the first half of a long listing is repaired", changes: one(leaf, "l.begin(halves[:]...)", "l.begin(halves[0])"), profile: "scrub", seeds: 4000},
+	{name: "clearedHalf", what: "when a long key listing is split, only the keys in the first half are repaired", changes: one(leaf, "l.begin(halves[:]...)", "l.begin(halves[0])"), profile: "scrub", seeds: 4000},
 	{name: "clearedNoFloor", what: "a leaf is cleared although other replicas purged keys above this node's floor", changes: one(leaf, "l.floor = max(l.floor, l.union.Floor())", "l.floor = 0"), pkg: "repair", test: "TestLeafRepairRaisesFloorToThatOfOtherReplicas"},
-	{name: "neverSettled", what: "a state that may not be chosen is not settled", changes: one(copying, "	case verdict == ring.Lost:\n		c.unsettled = true\n", "	case verdict == ring.Lost:\n		c.result = Sound\n"), profile: "scrub", seeds: 4000},
-	{name: "clearedInReplay", what: "a leaf is cleared while the journal still holds records that it lost", changes: one("store/machine.go", "return u.segment >= m.segments[0].id", "return false"), pkg: "store", test: "TestReplayDoesNotRestoreRecordsOfClearedLeaf"},
-	{name: "clearedByEarlier", what: "a leaf is cleared by a listing taken before it became suspect", changes: one(doubting, "case listed.Sub(u.since) < clearAfter:", "case false:"), profile: "scrub", seeds: 4000},
-	{name: "suspectNone", what: "a key that is missing in a suspect leaf is answered as 'no record'", changes: one(doubting, "if _, ok := u.trusted[hash]; !ok {", "if _, ok := u.trusted[hash]; !ok && false {"), profile: "scrub", seeds: 400},
-	{name: "trustKept", what: "a file that vanishes again is still trusted", changes: one("store/machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.inMemory(it.Part, it.Leaf), it.segment)\n", ""), profile: "scrub", seeds: 400},
-	{name: "staleBelieved", what: "a leaf is cleared although a repaired file has vanished since", changes: one(doubting, "	case len(stale) > 0:", "	case false:"), profile: "scrub", seeds: 2000},
+	{name: "neverSettled", what: "repair does not settle a state that is not known to be chosen", changes: one(copying, "	case verdict == ring.Lost:\n		c.unsettled = true\n", "	case verdict == ring.Lost:\n		c.result = Sound\n"), profile: "scrub", seeds: 4000},
+	{name: "clearedInReplay", what: "a leaf is cleared while a journal replay could still restore the leaf's lost records", changes: one("store/machine.go", "return u.segment >= m.segments[0].id", "return false"), pkg: "store", test: "TestReplayDoesNotRestoreRecordsOfClearedLeaf"},
+	{name: "clearedByEarlier", what: "a leaf is cleared using a key listing from before the leaf became suspect", changes: one(doubting, "case listed.Sub(u.since) < clearAfter:", "case false:"), profile: "scrub", seeds: 4000},
+	{name: "suspectNone", what: "a replica answers 'no record' for a key that is missing from a suspect leaf", changes: one(doubting, "if _, ok := u.trusted[hash]; !ok {", "if _, ok := u.trusted[hash]; !ok && false {"), profile: "scrub", seeds: 400},
+	{name: "trustKept", what: "a repaired copy stays trusted after its file vanishes again", changes: one("store/machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.inMemory(it.Part, it.Leaf), it.segment)\n", ""), profile: "scrub", seeds: 400},
+	{name: "staleBelieved", what: "a leaf is cleared although one of its files vanished after being repaired", changes: one(doubting, "	case len(stale) > 0:", "	case false:"), profile: "scrub", seeds: 2000},
 	{name: "strangeBelieved", what: "a leaf is cleared although a file was never repaired", changes: one(doubting, "case a.unsure[at.Leaf] || a.unrepaired(at.Leaf):", "case a.unsure[at.Leaf]:"), pkg: "store", test: "TestClearSuspectRefusesUnrepairedFile"},
 	{name: "suspectForgotten", what: "suspect leaves are forgotten at a restart", changes: one("store/snapshot.go", "		d.suspects[at] = &suspicion{trusted: t}\n		d.trustedKeys += n\n", ""), profile: "scrub", seeds: 400},
 	{name: "vanishedUnnoticed", what: "the scrub does not compare files with the digest", changes: one("store/scrub.go", "		if off[leaf] == 0 {", "		if true {"), profile: "scrub", seeds: 400},
-	{name: "bytesOfAnother", what: "a settled record takes the bytes of another version", changes: one("store/stage.go", "cur.Version != it.Rec.Version", "false"), profile: "slow disks", seeds: 50},
+	{name: "bytesOfAnother", what: "a settled record is stored with the value of a different version", changes: one("store/stage.go", "cur.Version != it.Rec.Version", "false"), profile: "slow disks", seeds: 50},
 	{name: "answersAcrossMoves", what: "a request that waited is answered although the key's replicas have changed meanwhile", changes: one(runner, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if false {"), profile: "moves on slow disks", seeds: 2000},
 	{name: "answersAcrossAccepts", what: "like answersAcrossMoves, for accepts only", changes: one(runner, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if err == nil && m.Phase != register.Accept && w.answerStale(n, c, m.Epoch, reply) {"), profile: "moves on slow disks", seeds: 2000},
 	{name: "tableNotWritten", what: "a node uses a ring table that is not on its disk", changes: one("testing/simulation/epochs.go", "				n.diskTable = newest\n", ""), profile: "moves", seeds: 2000},
 	{name: "digestsAnyEpoch", what: "digests are compared regardless of the epoch", changes: one("repair/answer.go", "		if !t.StandsSince(part, i.Epoch) {\n			return inventory.Digests", "		if false {\n			return inventory.Digests"), pkg: "repair", test: "TestAnswersAreOnlyForTheSameSets"},
-	{name: "firstReleaseComplete", what: "a node's copies count although the node may still acknowledge records of an earlier epoch", changes: one("repair/round.go", "	if floor == 0 {", "	if false {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
+	{name: "firstReleaseComplete", what: "a node considers itself caught up with a peer that may still acknowledge writes from an earlier epoch", changes: one("repair/round.go", "	if floor == 0 {", "	if false {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
 	{name: "anyEpoch", what: "a replica answers regardless of the epoch", changes: one(runner, "if epoch == have {", "if have > 0 {"), profile: "moves", seeds: 2000},
 	{name: "jointReadsNext", what: "while a partition moves, a majority of the next set is enough", changes: one("ring/quorum.go", "return min(now, then)", "return then"), profile: "moves", seeds: 2000},
 	{name: "jointReadsCurrent", what: "while a partition moves, a majority of the current set is enough", changes: one("ring/quorum.go", "return min(now, then)", "return now"), profile: "moves on slow disks", seeds: 2000},
 	{name: "joinerKeeps", what: "a node that joins keeps the copies that it had before", changes: one("ring/advance.go", "return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)", "return false"), profile: "there and back", seeds: 2000},
 	{name: "cellsKept", what: "the acceptor remembers records that were discarded", changes: one(acceptor, "		if discarded(k) {\n			c.accepted", "		if false {\n			c.accepted"), profile: "moves", seeds: 2000},
-	{name: "putAnyGeneration", what: "a record that was accepted before a discard is stored after it", changes: one("store/write.go", " && it.epoch < uint64(s.m.gens[it.Part]) {", " && false {"), profile: "moves and purges", seeds: 2000},
-	{name: "compareOne", what: "copies are complete once they were compared with one other node's", changes: one(verifying, "return len(m.compared) > len(m.current)/2", "return len(m.compared) > 0"), profile: "moves", seeds: 2000},
-	{name: "coveredOne", what: "one copy too few counts as a majority of the next set", changes: one("ring/advance.go", "return joined+stayed >= len(s.Next)/2+1", "return joined+stayed >= len(s.Next)/2"), profile: "moves", seeds: 2000},
-	{name: "shrinkUnverified", what: "every node that stays counts as complete", changes: one("ring/advance.go", "		case !complete(node):\n", "		case !complete(node) && !slices.Contains(s.Current, node):\n"), profile: "one, two, three", seeds: 2000},
-	{name: "commitUnseen", what: "a set takes over although a node that joins has not discarded its earlier copies", changes: one("ring/advance.go", "		if !reported {\n			return false\n		}", "		_ = reported"), pkg: "ring", test: "TestMoveWaitsUntilJoinerHasDiscarded"},
+	{name: "putAnyGeneration", what: "a record that was accepted before its partition was discarded is still stored afterwards", changes: one("store/write.go", " && it.epoch < uint64(s.m.gens[it.Part]) {", " && false {"), profile: "moves and purges", seeds: 2000},
+	{name: "compareOne", what: "a node considers itself caught up after comparing its copies with one replica instead of a majority", changes: one(verifying, "return len(m.compared) > len(m.current)/2", "return len(m.compared) > 0"), profile: "moves", seeds: 2000},
+	{name: "coveredOne", what: "a move finishes when the caught-up nodes are one short of a majority of the next replica set", changes: one("ring/advance.go", "return joined+stayed >= len(s.Next)/2+1", "return joined+stayed >= len(s.Next)/2"), profile: "moves", seeds: 2000},
+	{name: "shrinkUnverified", what: "every node that stays in the replica set is assumed to have caught up", changes: one("ring/advance.go", "		case !complete(node):\n", "		case !complete(node) && !slices.Contains(s.Current, node):\n"), profile: "one, two, three", seeds: 2000},
+	{name: "commitUnseen", what: "a move finishes although a joining node has not discarded its old copies", changes: one("ring/advance.go", "		if !reported {\n			return false\n		}", "		_ = reported"), pkg: "ring", test: "TestMoveWaitsUntilJoinerHasDiscarded"},
 	{name: "floorNotTaken", what: "a node that joins does not raise its floor to that of the other replicas", changes: one(verifying, "r.c.Clock.Rise(ctx, floor) != nil {", "floor < 0 {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
 	{name: "purgeWhileMoving", what: "tombstones are purged while their partition moves", changes: one(survey, "len(s.set.Next) > 0 || ", ""), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
 	{name: "releaseAtJoint", what: "a node that leaves discards its copies before the next set takes over", changes: one(movesRunner, "if !s.Holds(n.id) && n.store", "if (!s.Holds(n.id) || len(s.Next) > 0 && !slices.Contains(s.Next, n.id)) && n.store"), profile: "moves", seeds: 2000},
 	{name: "publishBlind", what: "a table is published although its predecessor is no longer the newest table", changes: one(movesRunner, "next == now || w.newest() != now {", "next == now {\n			_ = now"), profile: "moves", seeds: 2000},
-	{name: "doubtfulComplete", what: "copies count as complete although their repair has failed", changes: one("repair/round.go", "c.unsure[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
+	{name: "doubtfulComplete", what: "a node considers itself caught up although the repair of some keys has failed", changes: one("repair/round.go", "c.unsure[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
 }
 
 var caughtAfter = regexp.MustCompile(`after (\d+) seeds seed (\d+) fails`)
@@ -226,7 +227,7 @@ func TestMutants(t *testing.T) {
 			if !failed || found == nil {
 				t.Fatalf("%s: not caught within %d seeds of profile %q:\n%s", m.what, m.seeds, m.profile, last(out))
 			}
-			t.Logf("%s: caught after %s seeds of %d: %s", m.what, found[1], m.seeds, why(out))
+			t.Logf("%s: caught after %s of at most %d seeds: %s", m.what, found[1], m.seeds, why(out))
 		})
 	}
 }

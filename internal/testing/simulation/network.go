@@ -10,9 +10,9 @@ const nodesMax = 7
 
 var errUnreachable = errors.New("the node cannot be reached")
 
-// send sends a message, which runs onArrival at another node. The message may be lost, late, duplicated or reordered.
-// If the other node is down and onRefused is not nil, the connection may be refused. In that case onRefused runs at the
-// sender instead.
+// send simulates a message: onArrival runs at the receiver when the message arrives. The message may be lost, late,
+// duplicated or reordered. If the receiver is down and onRefused is not nil, the connection may be refused. In that
+// case onRefused runs at the sender instead.
 func (w *world) send(from, to *node, onArrival, onRefused func()) {
 	if from == to {
 		w.on(from, w.upTo(50*time.Microsecond), onArrival)
@@ -39,7 +39,7 @@ func (w *world) send(from, to *node, onArrival, onRefused func()) {
 }
 
 // replyTo returns a function that sends an answer to a node. The answer is dropped if the node has restarted in the
-// meantime, because it no longer knows the request.
+// meantime, because a restarted node has forgotten its requests.
 func (w *world) replyTo(to *node) func(from *node, do func()) {
 	life := to.life
 	return func(from *node, do func()) {
@@ -66,8 +66,8 @@ func (w *world) deliver(from, to *node, do func()) {
 	if w.profile.gossip {
 		heard, tell := from.clock.Time(w.wallClock(from)), do
 		do = func() {
-			// If the sender's clock is too far ahead, ignore it and deliver the message anyway. Only the protocol's own
-			// timestamps can cause a message to be refused.
+			// If the sender's clock is too far ahead, ignore that clock and deliver the message anyway. Only the
+			// protocol's own timestamps can cause a message to be refused.
 			_ = to.clock.Merge(heard, w.wallClock(to))
 			tell()
 		}

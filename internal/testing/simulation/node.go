@@ -23,13 +23,13 @@ type node struct {
 	id           ring.NodeID
 	up           bool
 	life         int           // start number: grows with each start
-	clockOffset  time.Duration // error of its wall clock
+	clockOffset  time.Duration // how far its wall clock is off
 	skipped      time.Duration // how far its wall clock has jumped during absences; see absence.go
 	skewed       bool          // its clock jumped so far ahead that other nodes reject its timestamps
 	disk         *disktest.Disk
 	image        image                       // an earlier state of its disk
 	diskLife     int                         // the newest start number on its disk
-	excluded     bool                        // it restarted with an outdated disk, and may never rejoin
+	excluded     bool                        // it restarted with an outdated disk, and is barred from rejoining
 	fullUntil    time.Duration               // its disk has no room until then
 	slowUntil    time.Duration               // its messages and syncs are slow until then
 	diskTable    int                         // the epoch of the ring table on its disk
@@ -39,12 +39,12 @@ type node struct {
 	unscrubbed   map[*checker]bool           // keys whose files were tampered with and not scrubbed since
 	maybeSuspect map[inventory.Suspect]bool  // leaves that may be suspect here
 	oldFiles     map[*checker]oldFile        // files that world.tamper may put back
-	clearing     map[inventory.Suspect]bool  // leaves whose suspect mark is being removed, and may be gone already
+	clearing     map[inventory.Suspect]bool  // leaves with a pending ClearSuspect, which may have taken effect
 	away         bool                        // it reaches no node, and no node reaches it
 	clockStopped bool                        // its wall clock does not jump with the others during an absence
 	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards
 	cut          [nodesMax + 1]bool
-	slow         [nodesMax + 1]bool // by node: messages to it are lost (cut) or late (slow)
+	slow         [nodesMax + 1]bool // by destination: messages are lost (cut) or delayed (slow)
 
 	// In-memory state.
 	stalledUntil   time.Duration // it does nothing until then
@@ -113,7 +113,7 @@ func (w *world) start(n *node) {
 			break
 		}
 		if !n.disk.Crashed() {
-			w.fail("%v does not start: %v", n.id, err)
+			w.fail("%v failed to start: %v", n.id, err)
 			return
 		}
 		w.counts.fault(crashInRecovery)
@@ -225,8 +225,8 @@ func (w *world) diskError(n *node, op, name string) error {
 	return nil
 }
 
-// readError makes the read of a key file fail once. A write that meets this error treats the copy as damaged. So
-// readError affects at most a minority of a key's copies.
+// readError makes the read of a key file fail once. If the read is part of a write, the copy is then treated as
+// damaged. For that reason, readError injects errors into at most a minority of a key's copies.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
 	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tampering > 0 || n.readFailed[name] {
@@ -241,7 +241,7 @@ func (w *world) readError(n *node, name string) error {
 	return syscall.EIO
 }
 
-// periodicWork raises a node's ceiling and floor. It also purges the tombstones that are due.
+// periodicWork raises a node's ceiling and floor. It also removes the tombstones that are ready to be purged.
 func (w *world) periodicWork(n *node) {
 	now := n.clock.Time(w.wallClock(n))
 	n.acceptor.Tick(now)

@@ -18,7 +18,7 @@ type profile struct {
 	clients, operations         int           // the number of clients; the number of operations per client
 	think                       time.Duration // the longest pause between two operations of a client
 	patience                    time.Duration // how long a client waits for an answer
-	kinds                       []kind        // what clients do; a kind that is named twice is twice as likely
+	kinds                       []kind        // operations to choose from; listing one twice doubles its chance
 
 	gossip                bool // all messages carry the sender's time, even where the protocol does not need it
 	drop, duplicate, late int  // rates of lost, duplicated and late messages
@@ -26,7 +26,7 @@ type profile struct {
 	sync, syncLate        time.Duration // the maximum durations of a normal sync and of a slow sync
 	slowSync              int           // rate of slow syncs
 	roundLimit            time.Duration
-	// ahead is how far beyond its clock a node raises its ceiling, the durable upper bound on its ballots.
+	// A node raises its ceiling (the durable upper bound on its ballots) to its current time plus ahead.
 	ahead   time.Duration
 	segment int64 // entries in a journal segment
 	// staged is the rate of values that are staged at the replicas instead of being sent with the accept.
@@ -48,7 +48,7 @@ type profile struct {
 	purges, mends time.Duration
 	repairStall   int // rate of repairs and purges that stall before they act
 	// window is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor.
-	// register.Window is both the maximum lag and the default, used if window is 0.
+	// The lag is at most register.Window. If window is 0, the lag equals register.Window.
 	window time.Duration
 	wipes  int           // rate of crashes after which the disk is wiped or rolled back
 	moves  time.Duration // average time between two steps of partition moves; 0 disables moves
@@ -59,7 +59,7 @@ type profile struct {
 	tampering      int
 	leaves         int // number of digest leaves that the keys share; if 0, each key has its own
 	damages        int // chance, every 30 ms, that a copy is damaged
-	majorityDamage int // chance that damage is allowed even if it leaves a key without an intact majority
+	majorityDamage int // chance of allowing damage that leaves a key without a majority of intact copies
 	diskErrors     int // rate of failing disk calls
 	// Most downtimes after a crash last at most downFirst. The others last at most downMax.
 	downFirst, downMax time.Duration
@@ -112,7 +112,7 @@ var profiles = []struct {
 		p.faults, p.epochs, p.repairs, p.keys, p.replicas, p.kinds = 0, 0, 0, 1, 3, pick(r, kindMixes[0], kindMixes[2])
 		p.think, p.ahead, p.downMax, p.roundLimit = pick[time.Duration](r, 2, 10)*time.Millisecond, 300*time.Millisecond, 100*time.Millisecond, 100*time.Millisecond
 	}},
-	{"slow disks", func(r *rand.Rand, p *profile) { // accepts take longer to become durable than any coordinator waits
+	{"slow disks", func(r *rand.Rand, p *profile) { // rounds time out before accepts become durable
 		p.slowSync, p.syncLate, p.drop, p.roundLimit = 500, pick(r, 200*time.Millisecond, 2*time.Second), pick(r, 30, 150), 100*time.Millisecond
 		p.keys, p.think, p.replicas = 1, pick[time.Duration](r, 2, 10)*time.Millisecond, 3
 	}},
@@ -230,7 +230,7 @@ var profiles = []struct {
 		p.purges, p.repairs, p.repairStall, p.window = 10*ms, pick[time.Duration](r, 10, 40)*ms, pick(r, 0, 200), pick[time.Duration](r, 60, 150)*ms
 		p.kinds, p.think, p.gossip = pick(r, kindMixes[1], kindMixes[4], kindMixes[5]), pick[time.Duration](r, 40, 150)*ms, false
 	}},
-	// Partitions move while accepts take longer than their coordinators wait.
+	// Partitions move while slow syncs make coordinators time out on accepts.
 	{"moves on slow disks", func(r *rand.Rand, p *profile) {
 		movesProfile(r, p)
 		p.slowSync, p.syncLate, p.drop, p.roundLimit = 300, pick(r, 200*time.Millisecond, 2*time.Second), pick(r, 30, 150), 100*time.Millisecond
@@ -247,7 +247,7 @@ var profiles = []struct {
 		movesProfile(r, p)
 		p.sizes, p.nodes, p.replicas = []int{1, 2, 3}, 3+r.IntN(2), pick(r, 1, 3)
 	}},
-	{"window", func(r *rand.Rand, p *profile) { // delays may last longer than replicas remember their promises
+	{"window", func(r *rand.Rand, p *profile) { // delays may exceed register.Window, after which promises are forgotten
 		p.think, p.late, p.lateMax, p.slowSync, p.syncLate = 2*time.Second, 100, 2*register.Window, 100, 2*register.Window
 		p.stall, p.list, p.faults = 3*register.Window, []fault{stallOne, crashOne, cutOne}, 2*time.Second
 		p.repairs, p.repairStall, p.keys = pick(r, 0, 500*time.Millisecond), 300, 1

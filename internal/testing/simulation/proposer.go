@@ -11,7 +11,8 @@ import (
 // patience is how long a coordinator works on an operation, as in package coordinator.
 const patience = 5 * time.Second
 
-// A proposer carries out one operation at its coordinator, as package coordinator does on the caller's goroutine.
+// A proposer runs one operation at the coordinating node. In the product, package coordinator does this on the caller's
+// goroutine.
 type proposer struct {
 	*world
 	n         *node
@@ -117,7 +118,7 @@ func (p *proposer) sendPhase(out []register.Message) {
 	}
 	out = slices.Clone(out)
 	if out[0].Phase == register.Accept {
-		p.logf("%v proposes for %s %v: version %v, a %v, operation %v", p.n.id, p.checker.key, out[0].Record.Ballot, out[0].Record.Version, out[0].Record.Kind, out[0].Record.Operation)
+		p.logf("%v proposes a record for %s: ballot %v, version %v, kind %v, operation %v", p.n.id, p.checker.key, out[0].Record.Ballot, out[0].Record.Version, out[0].Record.Kind, out[0].Record.Operation)
 		p.maybeCrashSoon(p.n)
 		if p.chance(p.profile.interrupts) {
 			out = p.interrupt(out)
@@ -178,7 +179,7 @@ func (p *proposer) deliver(m register.Message, a register.Answer, err error) {
 	}
 	if err == nil && a.Reply == register.Refused {
 		p.counts.Conflicts++
-		// Treat a refusal as an error if its time is too far ahead, because this node cannot issue a ballot above it.
+		// Treat the refusal as an error if a.Rests.Time is too far ahead for this node to issue a higher ballot.
 		err = p.n.clock.Merge(a.Rests.Time, p.wallClock(p.n))
 	}
 	if a.Reply == register.Stale && a.Epoch > p.set().Epoch {

@@ -9,7 +9,7 @@ import (
 // This file purges tombstones that all replicas are known to hold, and replaces damaged copies (a 'mend'). It mirrors
 // packages replica and coordinator.
 
-// purge removes the tombstones that are due at a node.
+// purge removes node n's tombstones that are ready to be purged (see register.Acceptor.Due).
 func (w *world) purge(n *node) {
 	for _, q := range n.acceptor.Due(register.MaxProven) {
 		c := w.checkerOf(q.Key)
@@ -35,7 +35,7 @@ func (w *world) unlinkTombstone(n *node, c *checker, q *register.Request, reply 
 			w.failRequest(n, c, q, err, reply)
 			return
 		}
-		w.logf("  %v has PURGED %v of %s, floor %v", n.id, q.Message.Ballot, c.key, n.acceptor.Floor())
+		w.logf("  %v has PURGED tombstone %v of key %s, floor %v", n.id, q.Message.Ballot, c.key, n.acceptor.Floor())
 		w.counts.Purges++
 		n.purged[c] = q.Message.Ballot
 		q.Stored()
@@ -64,8 +64,8 @@ func (w *world) mend(n *node, c *checker, then func(ok bool)) {
 	}, func() { then(false) })
 }
 
-// gatherForMend runs the Paxos round that finds the state with which to replace a damaged copy. The node may stall
-// before it installs that state.
+// gatherForMend runs a Paxos round among the other replicas to find the key's state. The node then replaces its damaged
+// copy with that state, but may stall first.
 func (w *world) gatherForMend(n *node, c *checker, q *register.Request, reply func(register.Answer, error)) {
 	op := register.NewMend(n.id)
 	var p *proposer

@@ -3,7 +3,7 @@ package simulation
 import "time"
 
 // An event happens at a moment of simulated time. A node's event is dropped if the node is down. It is also dropped if
-// the node has restarted since it was scheduled, unless event.life is anyLife. The event waits while the node is
+// the node has restarted since the event was scheduled, unless event.life is anyLife. The event waits while the node is
 // stalled.
 type event struct {
 	at   time.Duration

@@ -9,7 +9,7 @@ import (
 
 // Limits of reads, as in package coordinator.
 const (
-	fetchesMax = 4               // maximum attempts of a read if the value keeps changing before it is fetched
+	fetchesMax = 4               // maximum read attempts; a read is retried if its value cannot be fetched
 	forwards   = 3               // maximum attempts to forward a read to a replica
 	getLimit   = 2 * time.Second // time limit for one forwarded read
 )
@@ -64,7 +64,7 @@ func (w *world) forward(n *node, c *checker, left int, then func(readResult)) {
 
 // readAt coordinates a read at a replica.
 func (w *world) readAt(n *node, c *checker, left int, then func(readResult)) {
-	if register.Alone(w.setOf(n, c)) && w.setOf(n, c).Current[0] == n.id { // a record is chosen once it is durable in the only copy
+	if register.Alone(w.setOf(n, c)) && w.setOf(n, c).Current[0] == n.id { // with a single replica, every durable record is chosen
 		bytes, rec, err := w.readBytes(n, c)
 		if n.disk.Crashed() {
 			return

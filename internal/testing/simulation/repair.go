@@ -13,8 +13,8 @@ import (
 // replicas hold. Each job may stall between gathering information and acting on it.
 //
 // The simulation picks the copies to repair at random. The product finds them through hints (notes about missed writes)
-// and comparison rounds. Hints and rounds affect only how soon a copy is repaired, so package virtual tests them
-// instead.
+// and comparison rounds. Hints and rounds affect only how soon a copy is repaired, so they are tested in package
+// virtual and not here.
 
 const (
 	backgroundMax = 150              // maximum number of background jobs of each kind in one run
@@ -192,8 +192,8 @@ func (w *world) repairDelay() time.Duration {
 	return 0
 }
 
-// askAll sends questions to replicas, and passes each answer to onAnswer. One of the questions may be delayed. It calls
-// onDone when all replicas have answered, or after a timeout.
+// askAll sends messages to replicas, and passes each answer to onAnswer. One of the messages may be delayed. askAll
+// calls onDone when all replicas have answered, or after a timeout.
 func (w *world) askAll(n *node, c *checker, questions []register.Message, onAnswer func(from ring.NodeID, a register.Answer), onDone func()) {
 	heard, over := make(map[ring.NodeID]bool), false
 	end := func() {

@@ -69,7 +69,7 @@ func (w *world) stepRequest(n *node, c *checker, q *register.Request, reply func
 			w.maybeCrashSoon(n)
 		}
 		w.noteProof(n, c, q, &answer)
-		w.logf("  %v: %v of %s at %v is %v, shows %v", n.id, q.Message.Phase, c.key, ballot(&q.Message), answer.Reply, answer.Record.Ballot)
+		w.logf("  %v: %v of %s at ballot %v: reply %v, record ballot %v", n.id, q.Message.Phase, c.key, ballot(&q.Message), answer.Reply, answer.Record.Ballot)
 		reply(answer, nil)
 		w.wake(n, c)
 	case register.AwaitTurn:
@@ -128,7 +128,7 @@ func (w *world) failRequest(n *node, c *checker, q *register.Request, err error,
 	if n.disk.Crashed() {
 		return
 	}
-	w.logf("  %v: no answer to %v of %s: %v", n.id, q.Message.Phase, c.key, err)
+	w.logf("  %v: %v request for %s failed: %v", n.id, q.Message.Phase, c.key, err)
 	q.Fail()
 	reply(register.Answer{}, err)
 	w.wake(n, c)
@@ -242,8 +242,7 @@ func (w *world) fetch(n *node, c *checker, sources []ring.NodeID, version regist
 	}, func() { end(nil) })
 }
 
-// readBytes reads a node's own copy. If the copy has a value, the returned slice is not nil, even if the value is
-// empty.
+// readBytes reads a node's own copy. An empty value is returned as an empty, non-nil slice.
 func (w *world) readBytes(n *node, c *checker) ([]byte, register.Record, error) {
 	if n.unscrubbed[c] {
 		return nil, register.Record{}, errUnscrubbed

@@ -33,7 +33,7 @@ func (w *world) settle() {
 		case left == "":
 			over = true
 		case w.now > limit:
-			w.fail("%v after the faults, %s", settleLimit, left)
+			w.fail("the cluster did not converge within %v after the faults stopped: %s", settleLimit, left)
 		default:
 			w.settleOnce()
 			w.after(settleEvery, again)
@@ -63,8 +63,8 @@ func (w *world) settleOnce() {
 	}
 }
 
-// available returns the members of a partition that can still take part. It leaves out nodes that lost their disk, and
-// nodes whose clock is too far ahead.
+// available returns the replicas of a partition that can still serve requests. It leaves out nodes that lost their
+// disk, and nodes whose clock is too far ahead.
 func (w *world) available(part int) []ring.NodeID {
 	return slices.DeleteFunc(slices.Clone(w.newest().Sets[part].Current), func(id ring.NodeID) bool { return w.node(id).excluded || w.node(id).skewed })
 }

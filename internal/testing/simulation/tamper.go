@@ -62,7 +62,7 @@ func (w *world) tamperWith(n *node, c *checker, tries int) {
 	}
 }
 
-// keepOldFile keeps the file of a key, so that world.tamper can put the file back later.
+// keepOldFile sometimes saves a copy of a key's file, so that world.tamper can restore it later.
 func (w *world) keepOldFile(n *node, c *checker, rec *register.Record) {
 	if rec.Kind == register.None || w.percent(50) {
 		return
@@ -76,7 +76,7 @@ func (w *world) keepOldFile(n *node, c *checker, rec *register.Record) {
 	}
 }
 
-// files returns the paths of a key's files: for its value and for its tombstone.
+// files returns the paths of a key's value file and tombstone file.
 func (w *world) files(n *node, c *checker) (paths []string) {
 	name := key.FileName(c.key)
 	for _, folder := range n.disk.Names("keys") {
@@ -115,7 +115,7 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 			return
 		}
 		w.counts.fault(copyVanished)
-		w.logf("%v: the file of %s at %v vanishes", n.id, c.key, ballot)
+		w.logf("%v: the file of %s (ballot %v) vanishes", n.id, c.key, ballot)
 	}
 	n.unscrubbed[c] = true
 	n.maybeSuspect[n.store.Leaf(c.key)] = true
@@ -144,7 +144,7 @@ func (w *world) sameLeaf(n *node, c *checker) (list []*checker) {
 	return list
 }
 
-// expendable reports whether the cluster can afford to lose a node's copies of the key's leaf.
+// expendable reports whether the cluster can afford to lose n's copies of all keys in the same leaf as c.
 func (w *world) expendable(n *node, c *checker) bool {
 	for _, other := range w.sameLeaf(n, c) {
 		if w.countLost(other, n) > (len(other.members)-1)/2 {
@@ -179,7 +179,7 @@ func (w *world) doubtful(n *node, c *checker) bool {
 	return err != nil
 }
 
-// logDoubts logs for each copy of a key whether its node trusts it.
+// logDoubts logs whether each replica trusts its copy of a key.
 func (w *world) logDoubts(c *checker) {
 	for _, id := range c.members {
 		n := w.node(id)
@@ -227,17 +227,17 @@ func (w *world) scrub(n *node) {
 		n.scrubbing = false
 		w.counts.Scrubs += count(err == nil)
 		n.scrubbed = n.scrubbed || err == nil
-		w.logf("%v has scrubbed: %v, %d keys unscrubbed, suspect %v", n.id, err, len(n.unscrubbed), n.store.AllSuspects())
+		w.logf("%v: scrub ended: error %v, %d keys unscrubbed, suspect leaves %v", n.id, err, len(n.unscrubbed), n.store.AllSuspects())
 		if err != nil || n.scrubAgain || len(n.unscrubbed) > 0 {
 			w.on(n, w.upTo(100*time.Millisecond), func() { w.scrub(n) })
 		}
 	}))
 }
 
-// scrubPassed notes that a scrub has checked a tampered copy, and resumes the requests that wait for it. From now on
-// the node must not present that copy as valid.
+// scrubPassed notes that a scrub has checked a tampered copy, and resumes the requests that were waiting for the scrub.
+// From now on the node must not present that copy as valid.
 func (w *world) scrubPassed(n *node, c *checker) {
-	w.logf("%v: a scrub has passed over %s", n.id, c.key)
+	w.logf("%v: a scrub has checked %s", n.id, c.key)
 	delete(n.unscrubbed, c)
 	held := n.awaitingScrub[c]
 	delete(n.awaitingScrub, c)

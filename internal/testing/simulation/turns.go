@@ -10,7 +10,8 @@ type waiter struct {
 	gone  bool
 }
 
-// takeTurn serializes the writes of a key at one coordinator. A write that waits too long gives up.
+// takeTurn serializes the writes of a key at one coordinator. It calls begin once the write holds the lock, or giveUp
+// if the wait times out.
 func (w *world) takeTurn(n *node, c *checker, begin func(leave func()), giveUp func()) {
 	leave := func() { w.leaveTurn(n, c) }
 	t := n.turns[c]

@@ -16,8 +16,8 @@ func (w *world) unreadable(c *checker) bool {
 	return sound <= len(c.members)/2
 }
 
-// rewriteUnreadable overwrites or deletes each unreadable key after the faults. The run fails if such a write does not
-// succeed in time.
+// rewriteUnreadable runs after the faults have ended. It overwrites or deletes each unreadable key. The run fails if
+// such a write does not succeed in time.
 func (w *world) rewriteUnreadable() {
 	if w.violation != "" {
 		return
@@ -41,7 +41,7 @@ func (w *world) rewrite(c *checker, limit time.Duration, then func()) {
 	a := w.newOp(49, c, pick(w.rng, put, put, del), nil)
 	a.then = func() {
 		switch {
-		case a.result == done: // 'nothing to delete' is not enough: it may leave damaged copies on disk
+		case a.result == done: // require done: a delete that finds no value may leave damaged copies on disk
 			then()
 		case w.now > limit:
 			w.fail("%s cannot be rewritten although all faults are over: %v", c.key, a)

@@ -12,19 +12,19 @@ import (
 // Limits of one run.
 const (
 	eventsMax      = 4_000_000        // a run with more events is taken to be stuck
-	linger         = 3 * time.Second  // margin added to the wait for delayed messages and syncs after the faults
+	linger         = 3 * time.Second  // extra time for delayed messages and syncs to finish once faults have ended
 	endOfTime      = 400 * time.Hour  // limit of simulated time
-	finalReadLimit = 30 * time.Second // time limit for a read after the faults
+	finalReadLimit = 30 * time.Second // time limit for a read once faults have ended
 	workPeriod     = 1 * time.Second  // interval of a node's periodic work
-	// reserve is how far ahead of the clock periodicWork keeps the ceiling, as package replica does. The ceiling is a
-	// durable upper bound on the ballots that a node issues, promises or accepts.
+	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. Like package
+	// replica, periodicWork keeps the ceiling ahead of the clock. reserve is the size of that lead.
 	reserve       = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
-	era           = 1_000_000_000 // seconds since 1970 at which simulated time begins
+	era           = 1_000_000_000 // start of simulated time, in Unix seconds
 	partCount     = 2             // the number of partitions
 )
 
-// A world is one run: a cluster, its clients and all that happens to it.
+// A world holds the state of one simulation run: the cluster, its clients and the event queue.
 type world struct {
 	seed     uint64
 	rng      *rand.Rand
@@ -33,7 +33,7 @@ type world struct {
 	skipped  time.Duration // wall-clock time skipped while nodes were away; see absence.go
 	queue    queue
 	nodes    []*node       // node number i is nodes[i-1]
-	checkers []*checker    // by key
+	checkers []*checker    // one per key
 	tables   []*ring.Table // the table of epoch i is tables[i-1]
 	target   *ring.Table   // the placement that partitions are moving towards
 	mute     ring.NodeID   // a node that ignores requests to compare moving partitions, or 0 for none
@@ -127,7 +127,7 @@ func (w *world) runUntil(finished func() bool) {
 	}
 }
 
-// fail notes that an invariant is violated. Only the first violation counts.
+// fail records an invariant violation. Only the first violation is kept.
 func (w *world) fail(format string, args ...any) {
 	if w.violation == "" {
 		w.violation = fmt.Sprintf(format, args...)
@@ -184,8 +184,8 @@ func (w *world) describe() string {
 	return fmt.Sprintf("profile %q, %d nodes, %d keys (%d of them cold), partitions at %v\n%+v", p.name, p.nodes, p.keys+p.cold, p.cold, w.tables[0].Sets, *p)
 }
 
-// schedulePeriodicWork schedules the work that replica.Run does periodically, for all nodes. Each node raises its
-// ceiling ahead of time. It also raises its floor, the time up to which it refuses all ballots.
+// schedulePeriodicWork schedules the periodic work of replica.Run on every node. Each node raises its ceiling ahead of
+// time. It also raises its floor, the time up to which it refuses all ballots.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
 		w.on(n, 0, func() { w.periodicWork(n) })

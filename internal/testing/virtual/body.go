@@ -90,7 +90,7 @@ func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size
 		var n int
 		var failed error
 		if n, last, failed = valueio.Fill(body, b); failed != nil {
-			end(failed) // tells the other node that the stream was cut, not that it ended
+			end(failed) // the receiver must see an error instead of io.EOF
 			<-done
 			return register.Value{}, failed
 		}

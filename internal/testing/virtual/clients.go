@@ -26,8 +26,8 @@ type client struct {
 	*world
 	id   int
 	rng  *rng
-	next uint64                  // counter from which it numbers its values
-	seen map[key.Key]observation // what it last saw of each key
+	next uint64                  // sequence number of the last value that this client generated
+	seen map[key.Key]observation // the value and version that this client last saw for each key
 }
 
 type observation struct {
@@ -35,7 +35,7 @@ type observation struct {
 	version register.Stamp
 }
 
-// work does operations while the load lasts.
+// work sends random operations until the load phase (profile.span) ends.
 func (c *client) work() {
 	for time.Since(c.began) < c.p.span {
 		c.sleep(c.rng.within(c.p.think))
@@ -137,7 +137,7 @@ func unknown(err error) bool {
 	return is
 }
 
-// tell records in op what the client was told.
+// tell updates op with the node's response to a write. told is false if the node died before responding.
 func (c *client) tell(op *history.Operation, n *life, out register.Outcome, told bool, err error) {
 	c.counts.one("operations")
 	switch {
@@ -157,7 +157,7 @@ func (c *client) tell(op *history.Operation, n *life, out register.Outcome, told
 	}
 }
 
-// read is a linearizable read. A read without an answer is not recorded.
+// read performs a linearizable read and, if it succeeds, adds it to the history.
 func (c *client) read(ctx context.Context, n *life, k key.Key) error {
 	began := c.tick.Add(1)
 	got, version, err := c.get(ctx, n, k, false)
@@ -211,7 +211,7 @@ func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (go
 		return 0, version, nil
 	}
 	if got = number(a.b); got == 0 || !bytes.Equal(a.b, content(got, len(a.b))) || int64(len(a.b)) != a.rec.Value.Length {
-		c.fail("%s: %v returned %d bytes (recorded length %d) that no client wrote", k, n.id, len(a.b), a.rec.Value.Length)
+		c.fail("%s: %v returned a value that no client wrote (got %d bytes, its record says %d)", k, n.id, len(a.b), a.rec.Value.Length)
 	}
 	return got, a.rec.Version, nil
 }
@@ -242,7 +242,7 @@ func number(b []byte) uint64 {
 	return binary.LittleEndian.Uint64(b)
 }
 
-var errBrokenOff = errors.New("the upload was broken off")
+var errBrokenOff = errors.New("the client aborted the upload")
 
 // An upload is a value that comes from a client. The client may be slow, or abort the upload.
 type upload struct {

@@ -8,8 +8,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// A slowDisk is a simulated disk with latency. When a disk call fails with a simulated crash, the slowDisk ends the
-// node's process.
+// A slowDisk is a simulated disk whose syncs take time. When a disk call fails with a simulated crash, the slowDisk
+// ends the node's process.
 type slowDisk struct {
 	*disktest.Disk
 	life *life
@@ -80,7 +80,7 @@ func (d *slowDisk) SyncAll() error {
 	return d.ends(d.Disk.SyncAll())
 }
 
-// Usage reports no free space while the disk is full.
+// Usage reports zero free space while a diskFull fault is active.
 func (d *slowDisk) Usage() (vfs.Usage, error) {
 	u, err := d.Disk.Usage()
 	if d.life.full.Load() {

@@ -1,16 +1,16 @@
-// Package virtual runs whole clusters of the product's concurrent code under random faults. That code consists of the
-// coordinators, replicas, repairers and stores, which drive the protocol's state machines. The runs cover hedged
+// Package virtual tests the product's concurrent code by running whole clusters under random faults. That code consists
+// of the coordinators, replicas, repairers and stores, which drive the protocol's state machines. The runs cover hedged
 // requests, deadlines, takeovers and the staging of values. The stores run on simulated disks.
 //
-// Package simulation drives the state machines one event at a time. Here the goroutines run as they do in a node, in a
-// bubble of testing/synctest. Time in the bubble passes only while all goroutines wait, so hours of delays take
+// Package simulation drives the state machines one event at a time. This package instead runs a node's real goroutines
+// inside a testing/synctest bubble. Time in the bubble passes only while all goroutines wait, so hours of delays take
 // seconds.
 //
 // An in-memory network connects the nodes (network.go, link.go). Messages are late, lost or duplicated, and links are
-// cut in one direction or both. Nodes notice each other's silence after peer.DownAfter. Nodes are killed or lose power,
-// even during recovery, and restart from their disks. They freeze for longer than every time limit. Their clocks are
-// skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use different timeouts
-// (clients.go, faults.go).
+// cut in one direction or both. A node that is silent for peer.DownAfter is considered down. Nodes are killed or lose
+// power, even during recovery, and restart from their disks. They may freeze for long enough that all timeouts expire.
+// Their clocks are skewed, and their disks are slow, full or failing. Clients upload slowly, hang up, and use different
+// timeouts (clients.go, faults.go).
 //
 // Porcupine checks that the clients' history is linearizable. When the faults are over, the cluster must converge:
 // every node can read every key, all copies are equal, nothing is left in staging, and all nodes are idle (rest.go). No

@@ -38,7 +38,7 @@ func (f fault) String() string {
 	}[f]
 }
 
-// harm injects random faults while the load lasts.
+// harm injects random faults until the load phase (profile.span) ends.
 func (w *world) harm() {
 	l := newRNG(w.seed, 2)
 	for time.Since(w.began) < w.p.span {

@@ -96,8 +96,8 @@ func (l *life) stand(ctx context.Context) {
 	}
 }
 
-// start starts the node on the given disk. If crashAtCall is n > 0, the host loses power at the n-th disk call of the
-// recovery, and then starts again.
+// start starts the node on the given disk. If crashAtCall > 0, the host loses power during recovery, at disk call
+// number crashAtCall. The node then starts again.
 func (s *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
 	for {
 		if crashAtCall > 0 {
@@ -218,7 +218,7 @@ func (c clock) Stamp(ctx context.Context, above register.Time) (register.Stamp, 
 	return c.Replica.Stamp(ctx, above)
 }
 
-// local is the node's own replica. It counts what is staged.
+// local wraps the node's own replica to count staged and unstaged values.
 type local struct {
 	*replica.Replica
 	life *life

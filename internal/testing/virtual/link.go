@@ -33,8 +33,8 @@ func (l link) Ready() bool { return l.Up() }
 func (l link) KeepsLineage() bool { return true }
 
 // exchange runs handler at the other node and waits for the answer. The boolean result reports whether the request was
-// sent. If it was, handler may have started even if err is not nil. If mayDuplicate is true, the request may arrive
-// twice. An answer that is lost or no longer awaited is passed to discard, which may be nil.
+// sent. If sent is true, handler may have started even when err is not nil. If mayDuplicate is true, the request may
+// arrive twice. An answer that is lost or no longer awaited is passed to discard, which may be nil.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.stand(ctx)
 	s := l.open()
@@ -130,7 +130,7 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 	return register.Answer{}, err
 }
 
-// answer is the receiving side of Ask. Like package peer, it answers at once if that is possible.
+// answer is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.Now).
 func (l *life) answer(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	if m.Phase <= register.Prepare && l.replica.Prompt(k, m, false) {
 		now := m
@@ -142,8 +142,8 @@ func (l *life) answer(ctx context.Context, k key.Key, m register.Message) (regis
 	return l.replica.Ask(ctx, k, m)
 }
 
-// wired returns an answer as it comes off the wire, without the bytes of values. The answer to a plain Look also lacks
-// the record's history and metadata.
+// wired strips the fields of an answer that the real network does not carry. It always removes the value's bytes and
+// staging ID. For a Look that is not part of a survey, it also removes the record's history and metadata.
 func wired(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {
@@ -152,8 +152,9 @@ func wired(a register.Answer) register.Answer {
 	return a
 }
 
-// crossed returns an error as it comes off the wire. The result no longer matches register.ErrUnreachable. That error
-// is about a third node, which the remote side could not reach but the caller perhaps can.
+// crossed converts a remote node's error to the form in which the real network would deliver it. The result no longer
+// matches register.ErrUnreachable. A remote ErrUnreachable refers to a third node, which the caller may still be able
+// to reach.
 func crossed(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err

@@ -31,7 +31,7 @@ const (
 )
 
 var mutants = []mutant{
-	{"an answer counts twice, the second time for another replica", one(gathering, "	case f.replies <- answered:\n", `	case f.replies <- answered:
+	{"the coordinator also attributes one replica's answer to a second replica", one(gathering, "	case f.replies <- answered:\n", `	case f.replies <- answered:
 		_, set := c.place(k)
 		for node := range set.Members() {
 			if answered.body == nil && node != m.To {
@@ -55,8 +55,8 @@ var mutants = []mutant{
 		p.Answer(h.assignment, register.Report{Err: register.ErrUnreachable})
 		if false {
 `)},
-	{"a client that disconnects ends a write whose accepts were sent", one(carrying, "	if r.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
-	{"a read returns the bytes of any version that it opened", one(reading, "own.body != nil && own.record.Version == state.Version", "own.body != nil")},
+	{"a client disconnect aborts a write even after its Accept messages were sent", one(carrying, "	if r.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
+	{"a read returns an already opened value without checking its version", one(reading, "own.body != nil && own.record.Version == state.Version", "own.body != nil")},
 	{"an interrupted read resumes with the bytes of another version", one("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
 	{"a staged value is removed although a record refers to it", []mutation.Change{
 		{File: staging, Old: "	since  time.Time\n", New: "	since  time.Time\n	name   string\n"},

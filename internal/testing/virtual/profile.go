@@ -19,7 +19,7 @@ type profile struct {
 	delay, lateMost   time.Duration // the maximum delays of a normal message and of a late message
 	late, lost, twice int           // rates of late, lost and duplicated messages
 	cutOff            int           // rate at which a value's stream breaks, per chunk
-	reset             int           // rate of forwarded writes during which the connection is lost
+	reset             int           // rate of connection loss, per forwarded write
 	sync, syncLate    time.Duration // the maximum durations of a normal sync and of a slow sync
 	slowSync          int
 

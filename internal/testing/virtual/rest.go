@@ -18,8 +18,8 @@ const (
 	lookLimit  = 20 * time.Second // for reading one key at one node
 )
 
-// rest runs after the faults. It checks that the cluster converges: all keys are readable, all copies are equal and
-// undamaged, nothing is staged, and all nodes are idle.
+// rest runs after the faults have ended. It checks that the cluster converges: all keys are readable, all copies are
+// equal and undamaged, nothing is staged, and all nodes are idle.
 func (w *world) rest() {
 	w.until(equalLimit, w.unequal)
 	looker := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}
@@ -36,8 +36,8 @@ func (w *world) rest() {
 	w.until(equalLimit, w.atWork)
 }
 
-// until polls the callback and returns once its result is "". Any other result describes a remaining problem. The run
-// fails if that takes longer than limit.
+// until polls problem(), which describes a remaining problem or returns "" if there is none. Polling stops at the first
+// "". The run fails if a problem remains for longer than limit.
 func (w *world) until(limit time.Duration, problem func() string) {
 	began := time.Now()
 	for {
@@ -46,14 +46,14 @@ func (w *world) until(limit time.Duration, problem func() string) {
 			return
 		}
 		if time.Since(began) > limit {
-			w.fail("%v after the faults: %s", limit, what)
+			w.fail("the cluster did not converge within %v although all faults are over: %s", limit, what)
 			return
 		}
 		w.sleep(time.Second)
 	}
 }
 
-// unequal returns a description of copies that differ.
+// unequal describes a node that is down or a partition whose copies differ. It returns "" if there is neither.
 func (w *world) unequal() string {
 	for _, s := range w.machines {
 		if s.life.Load() == nil {
@@ -93,11 +93,11 @@ func (c *client) look(s *machine, k key.Key) {
 	}
 }
 
-// damaged returns a description of a node with damaged copies or suspect leaves.
+// damaged returns a description of a node with damaged copies or suspect digest leaves.
 func (w *world) damaged() string {
 	for _, s := range w.machines {
 		if st := s.life.Load().store.Status(); st.Damaged > 0 || st.Suspects > 0 {
-			return fmt.Sprintf("%v has %d damaged copies and %d leaves that are suspect", s.id, st.Damaged, st.Suspects)
+			return fmt.Sprintf("%v has %d damaged copies and %d suspect digest leaves", s.id, st.Damaged, st.Suspects)
 		}
 	}
 	return ""
@@ -108,7 +108,7 @@ func (w *world) unclear() string {
 	for _, s := range w.machines {
 		n := s.life.Load()
 		if st := n.store.Status(); st.Staged > 0 || st.Pending > 0 || st.StagedBytes > 0 {
-			return fmt.Sprintf("%v has %d values staged, and %d files to write", s.id, st.Staged, st.Pending)
+			return fmt.Sprintf("%v still has %d staged values and %d unwritten key files", s.id, st.Staged, st.Pending)
 		}
 		for _, name := range n.disk.Names("staging") {
 			if strings.HasPrefix(name, "staging/u-") || strings.HasPrefix(name, "staging/s-") {
@@ -129,7 +129,7 @@ func (w *world) atWork() string {
 		}
 		for _, p := range n.repair.Status().Peers {
 			if p.Owed > 0 {
-				return fmt.Sprintf("%v still has to repair %d keys at %v", s.id, p.Owed, p.Node)
+				return fmt.Sprintf("%v still has %d keys to send to %v for repair", s.id, p.Owed, p.Node)
 			}
 		}
 	}

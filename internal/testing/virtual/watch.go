@@ -13,7 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// A watched store checks every write for an invariant: a given ballot must carry the same version at all replicas.
+// watched wraps a store and checks an invariant on every Put. Records with the same key and ballot must have the same
+// version at all replicas.
 type watched struct {
 	*store.Store
 	machine *machine
@@ -24,18 +25,18 @@ func (w watched) Put(ctx context.Context, k key.Key, epoch uint64, rec register.
 	return w.Store.Put(ctx, k, epoch, rec)
 }
 
-// put checks a record that a replica is told to store.
+// put fails the run if rec.Ballot was already used for k with a different version.
 func (w *world) put(k key.Key, rec *register.Record) {
 	w.mu.Lock()
 	known, is := w.proposed[proposal{k, rec.Ballot}]
 	w.proposed[proposal{k, rec.Ballot}] = rec.Version
 	w.mu.Unlock()
 	if is && known != rec.Version {
-		w.fail("%s: ballot %v is used for both versions %v and %v", k, rec.Ballot, known, rec.Version)
+		w.fail("%s: ballot %v is used for two different versions, %v and %v", k, rec.Ballot, known, rec.Version)
 	}
 }
 
-// A proposal is a ballot of one key.
+// A proposal identifies one Paxos round by its key and ballot.
 type proposal struct {
 	key    key.Key
 	ballot register.Stamp

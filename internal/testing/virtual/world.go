@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/disktest"
 )
 
-// The ring of every run.
+// Ring parameters, the same in every test run.
 const (
 	partitions = 4
 	epoch      = 1
@@ -31,7 +31,8 @@ func locate(k key.Key) (uint64, int) {
 	return h, ring.Partition(h, partitions)
 }
 
-// A world holds the state of one run: the nodes (type machine), the network paths (type way) and the clients' history.
+// A world holds the state of one run: the nodes (see [machine]), the network paths (see [way]) and the clients'
+// history.
 type world struct {
 	seed     uint64
 	p        profile
@@ -41,7 +42,7 @@ type world struct {
 	machines []*machine
 	rotten   *machine // the only node whose files get corrupted
 	ways     []*way
-	doubts   []atomic.Int64 // counts unknown outcomes, so that keyAt knows when to switch to a fresh key
+	doubts   []atomic.Int64 // number of writes with an unknown outcome, per key slot; see keyAt
 	tick     atomic.Int64   // the clients' shared logical clock
 	over     atomic.Bool    // the faults are over
 
@@ -149,7 +150,7 @@ func (w *world) heal() {
 		if n := s.life.Load(); n != nil {
 			n.disk.CrashAfter(-1)
 			if n.disk.Crashed() {
-				s.crash(n, true) // no call has noticed the crash yet
+				s.crash(n, true) // the disk has crashed, but the node has not noticed yet
 			}
 		}
 	}

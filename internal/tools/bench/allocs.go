@@ -8,8 +8,8 @@ import (
 
 const allocConns = 32
 
-// allocs compares how many objects a request allocates in the daemon and in the bare server, a minimal HTTP server that
-// serves as the baseline. Reading a server's allocation counter also allocates, but that is negligible next to several
+// allocs compares how many objects a request allocates in the daemon and in the bare server (a minimal HTTP server used
+// as the baseline). Reading a server's allocation counter also allocates, but that is negligible next to several
 // seconds of requests.
 func (b *bench) allocs(ctx context.Context) error {
 	bare, err := b.startBare(ctx, sharedKeys)

@@ -35,10 +35,10 @@ func serveBare(args []string) error {
 			return
 		}
 		w.Header().Set("Content-Type", "application/octet-stream")
-		_, _ = w.Write(value) // the client notices an error
+		_, _ = w.Write(value) // if this fails, the client reports it
 	})
 	router.POST("/:key", func(w http.ResponseWriter, r *http.Request, _ httprouter.Params) {
-		_, _ = io.Copy(io.Discard, r.Body) // the client notices an error
+		_, _ = io.Copy(io.Discard, r.Body) // if this fails, the client reports it
 		w.WriteHeader(http.StatusCreated)
 	})
 	stats := http.NewServeMux()

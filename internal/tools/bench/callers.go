@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// A caller sends one request after the other through a blocking client library. It is the counterpart of one connection
-// of the default load generator (see load.go), which uses raw sockets.
+// A caller sends one request after the other through a blocking client library. Each caller corresponds to one
+// connection in the default, raw-socket load generator (see load.go).
 type caller struct {
 	load
 	request   func(ctx context.Context, key string) error

@@ -33,10 +33,10 @@ func operations() []operation {
 	}
 }
 
-// cluster compares three nodes with three members of etcd and with the bare server, a minimal HTTP server. All servers
-// keep running, but only one system (a "side") is under load at a time. Unlike HTTP/1.1, etcd's client can multiplex
-// many callers over one connection. So etcd is measured twice: with shared connections, and with one connection per
-// caller.
+// cluster compares three systems: a three-node estorajed cluster, a three-member etcd cluster, and a minimal HTTP
+// server (the bare server). All servers keep running, but only one system (a "side") is under load at a time. Unlike an
+// HTTP/1.1 client, etcd's client can multiplex many callers over one connection. So etcd is measured twice: with shared
+// connections, and with one connection per caller.
 func (b *bench) cluster(ctx context.Context) error {
 	alone, etcd, estorajed := &side{name: "bare", metrics: bareMetrics()}, &side{name: "etcd", metrics: etcdMetrics()}, &side{name: "estorajed", metrics: clusterMetrics()}
 	for _, s := range []*side{alone, etcd, estorajed} {
@@ -111,10 +111,10 @@ func (b *bench) threeNodes(ctx context.Context, name string, flags ...string) (s
 	return s, stop, nil
 }
 
-const explanation = `All servers share one core. The load generator has another, because etcd's client needs more processor time and must not take it from the servers. One system is under load at a time.
-Every node's metrics are read once a second, and the daemon's spans (1 % of its traces) go to a collector; the scraper and the collector share the generator's core.
+const explanation = `All servers share one core. The load generator runs on a separate core, so that etcd's CPU-heavy client does not slow the servers down. One system is under load at a time.
+Every node's metrics are read once a second, and the daemon sends 1 % of its traces to a collector. The scraper and the collector share the generator's core.
 etcd is measured with its Go client in two ways. In "etcd", all callers share one connection per member. In "etcd apart", each caller has its own, so
-that etcd has as many connections as the other systems. Where a cell has four figures, they are for the bare handler, etcd, etcd apart and estorajed.
+that etcd has as many connections as the other systems. Where a cell has four figures, they are for the bare server, etcd, etcd apart and estorajed.
 
 `
 

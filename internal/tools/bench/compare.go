@@ -16,14 +16,14 @@ const (
 	sharedKeys = 10_000                 // keys that the requests are spread over
 )
 
-// get compares reads.
+// get benchmarks reads.
 func (b *bench) get(ctx context.Context) error { return b.compare(ctx, http.MethodGet) }
 
-// post compares writes.
+// post benchmarks writes.
 func (b *bench) post(ctx context.Context) error { return b.compare(ctx, http.MethodPost) }
 
-// compare measures one HTTP method on the daemon and on the bare server, a minimal HTTP server that serves as the
-// baseline. It prints one table row for each number of connections.
+// compare measures one HTTP method on the daemon and on the bare server (a minimal HTTP server used as the baseline).
+// It prints one table row for each number of connections.
 func (b *bench) compare(ctx context.Context, method string) error {
 	bare, err := b.startBare(ctx, sharedKeys)
 	if err != nil {
@@ -97,7 +97,8 @@ type rounds struct {
 	syncs                   float64
 }
 
-// add records one round. Its arguments are the results of bench.load. If err is not nil, add only returns err.
+// add records one round. Its arguments are the results of bench.load. If err is not nil, add records nothing and
+// returns err.
 func (r *rounds) add(got result, err error) error {
 	if err != nil {
 		return err
@@ -112,7 +113,7 @@ func (r *rounds) add(got result, err error) error {
 
 func inMicros(values []float64) string { return fmt.Sprintf("%.0f µs", median(values)) }
 
-// median is the middle of the values, or the mean of the two in the middle; NaN if there are none.
+// median returns NaN for an empty slice. For an even number of values, it averages the middle two.
 func median(values []float64) float64 {
 	if len(values) == 0 {
 		return math.NaN()

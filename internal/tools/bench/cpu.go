@@ -22,7 +22,7 @@ type cpuComparison struct {
 //   - Some work is periodic, such as checkpoints. So all sides get the same number of requests, and do that
 //     work in the same rounds.
 //   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
-//     The cost of merely idling between two loads is subtracted, because it would pull all ratios towards 1.
+//     Its idle CPU use between two loads is subtracted. Including that would pull all ratios towards 1.
 func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rounds int, loadDuration time.Duration) (cpuComparison, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
@@ -64,7 +64,8 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rou
 	return c, nil
 }
 
-// idleSeconds is how long idleCost observes a side. Work left over from a load takes less than half of that time.
+// idleSeconds is how long idleCost observes a side. Work left over from a load finishes in less than half of that time,
+// so it does not distort the median.
 const idleSeconds = 9
 
 // idleCost returns the CPU time that a side uses without requests, in milliseconds per second.
@@ -91,7 +92,7 @@ func idleCost(ctx context.Context, s *side) (float64, error) {
 
 // method formats the number of rounds and the requests per round, for a table cell.
 func (c cpuComparison) method() string {
-	return fmt.Sprintf("%d of %d requests", len(c.costs[0]), c.requests)
+	return fmt.Sprintf("%d, with %d requests each", len(c.costs[0]), c.requests)
 }
 
 // ratio formats a side's cost relative to the baseline: the median of all rounds, and its confidence interval.

@@ -21,7 +21,7 @@ const (
 	stopWithin  = 2 * time.Minute
 	fillConns   = 64
 	loadSlack   = time.Minute // how far a load may overrun its Length before it is killed
-	loadWithin  = time.Hour   // timeout for a load that is limited by its number of requests
+	loadWithin  = time.Hour   // timeout for a load with a Count but no Length
 )
 
 // newDaemon configures a daemon that is pinned to serverCore, but does not start it. Its flags have their defaults,

@@ -38,8 +38,8 @@ type load struct {
 	Shed     bool          // tolerate refusals due to overload, and send the next request at once
 }
 
-// A result is what the generator measured. There is a result only if every request was answered with an expected
-// status.
+// A result is what the generator measured. If any response has an unexpected status, the generator returns an error
+// instead.
 type result struct {
 	Requests int
 	Shed     int // requests that were refused for overload; not counted in Requests
@@ -281,7 +281,7 @@ func (g *generator) receive(c *connection) error {
 		return err
 	}
 	if n == 0 {
-		return fmt.Errorf("the server closed a connection after %q", c.in[:c.have])
+		return fmt.Errorf("the server closed a connection; response received so far: %q", c.in[:c.have])
 	}
 	c.have += n
 	away := g.Shed && turnedAway(c.in[:c.have])

@@ -24,10 +24,10 @@ func (b *bench) pinned(core int) []string {
 	return []string{b.self, "pin", strconv.Itoa(core)}
 }
 
-// pin pins this process to the core args[0] and then execs the command args[1:]. The new process inherits the affinity
-// of the thread that calls exec. A Go program pinned to one core would default to GOMAXPROCS=1. A system call that
-// waits for the disk would then hold up all other goroutines for a while. To avoid this, pin sets GOMAXPROCS to the
-// machine's number of cores.
+// pin pins this process to the core args[0] and then execs the command args[1:]. The new program inherits the CPU
+// affinity of the thread that calls exec. A Go program pinned to one core would default to GOMAXPROCS=1. A system call
+// that waits for the disk would then hold up all other goroutines for a while. To avoid this, pin sets GOMAXPROCS to
+// the machine's number of cores.
 func pin(args []string) error {
 	if len(args) < 2 {
 		return errors.New("usage: bench pin CORE COMMAND")

@@ -1,16 +1,16 @@
-// Command bench compares one daemon with a minimal HTTP server (the "bare server"), and a cluster of three daemons with
-// etcd. The compared systems run side by side on one machine. The results are printed as Markdown.
+// Command bench compares one daemon with a minimal HTTP server (the "bare server"). It also compares a three-node
+// cluster with etcd. The compared systems run side by side on one machine. The results are printed as Markdown.
 //
 // Requests per second say little by themselves: machines differ, and a machine's speed varies from one minute to the
 // next. So every round runs the bare server and the daemon one after the other under the same load. Each round yields
 // the ratio of their rates, and the median ratio is reported. The bare server is net/http behind httprouter: GET calls
-// os.ReadFile, and POST discards the body. It shows the best that these libraries allow; nothing in it is durable,
-// checked or instrumented.
+// os.ReadFile, and POST discards the body. That server has no durability, checks or instrumentation, so it shows the
+// highest rate that these libraries allow.
 //
-// A three-node cluster is also compared with three etcd members, of the version that the daemon embeds. Each member is
-// a separate process with default tuning, and receives its load from etcd's Go client. Besides rates, the bench
-// measures what a request costs: processor time, allocations, bytes, syncs and round trips. Unlike rates, these costs
-// carry over to other machines.
+// The etcd cluster has three members and runs the etcd version that the daemon embeds. Each member is a separate
+// process with default tuning, and receives its load from etcd's Go client. Besides rates, the bench measures what a
+// request costs: processor time, allocations, bytes, syncs and round trips. Unlike rates, these costs carry over to
+// other machines.
 //
 // The load generator is a process of its own on one core; the servers share another core. The generator, the bare
 // server and etcd are subcommands of this binary: 'bench load', 'bench bare' and 'bench etcd'. 'bench pin' pins a
@@ -72,9 +72,9 @@ type bench struct {
 	rounds   int
 	length   time.Duration // duration of one measurement
 	conns    []int
-	keys     int // number of keys in the part 'keys'
+	keys     int // number of keys for the 'keys' benchmark
 	value    int // value size in bytes
-	keyValue int // value size in bytes in the part 'keys'
+	keyValue int // value size in bytes for the 'keys' benchmark
 	dir      string
 	binary   string // path of the daemon
 	profile  string // path for a CPU profile; if set, no part is run
@@ -106,15 +106,15 @@ type part struct {
 func parse(args []string) (*bench, error) {
 	b := &bench{}
 	flags := flag.NewFlagSet("bench", flag.ContinueOnError)
-	only := flags.String("only", "", "comma-separated parts to run: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, cluster (default all)")
+	only := flags.String("only", "", "comma-separated benchmarks to run: get, post, syncs, allocs, keys, repair, moves, overload, telemetry, tls, cluster (default all)")
 	conns := flags.String("conns", "1,32,128", "comma-separated connection counts to measure")
 	flags.IntVar(&b.rounds, "rounds", 5, "number of rounds; the median is reported")
-	flags.DurationVar(&b.length, "length", 2*time.Second, "length of one measurement")
-	flags.IntVar(&b.keys, "keys", 1_000_000, "number of keys in the part 'keys'")
+	flags.DurationVar(&b.length, "length", 2*time.Second, "duration of one measurement")
+	flags.IntVar(&b.keys, "keys", 1_000_000, "number of keys for the 'keys' benchmark")
 	flags.IntVar(&b.value, "value", 1<<10, "value size in bytes")
-	flags.IntVar(&b.keyValue, "key-value", 100, "value size in bytes in the part 'keys'")
+	flags.IntVar(&b.keyValue, "key-value", 100, "value size in bytes for the 'keys' benchmark")
 	flags.StringVar(&b.dir, "dir", os.TempDir(), "folder for the data; it determines which disk is measured")
-	flags.StringVar(&b.profile, "profile", "", "write a CPU profile of three nodes under load to this file, instead of running benchmarks")
+	flags.StringVar(&b.profile, "profile", "", "skip the benchmarks, profile three nodes under load, and write the CPU profile to this file")
 	flags.StringVar(&b.binary, "binary", "", "path of the daemon's binary (default: build it)")
 	if err := flags.Parse(args); err != nil {
 		return nil, err
@@ -131,7 +131,7 @@ func parse(args []string) (*bench, error) {
 	}
 	for _, name := range b.only {
 		if !slices.ContainsFunc(parts(), func(p part) bool { return p.name == name }) {
-			return nil, fmt.Errorf("-only %s: there is no part %q", *only, name)
+			return nil, fmt.Errorf("-only %s: unknown benchmark %q", *only, name)
 		}
 	}
 	if b.rounds < 1 || b.length <= 0 || b.keys < 1 {
@@ -140,7 +140,7 @@ func parse(args []string) (*bench, error) {
 	return b, nil
 }
 
-// run runs the chosen parts in a folder of their own, which is removed at the end.
+// run runs the chosen parts in a temporary folder, which is removed at the end.
 func (b *bench) run(ctx context.Context) (err error) {
 	if b.self, err = os.Executable(); err != nil {
 		return err
@@ -168,7 +168,7 @@ func (b *bench) run(ctx context.Context) (err error) {
 		}
 		fmt.Printf("\n### %s\n\n", p.title)
 		if err := p.run(b, ctx); err != nil {
-			return fmt.Errorf("part %s: %w", p.name, err)
+			return fmt.Errorf("benchmark %s: %w", p.name, err)
 		}
 	}
 	return nil

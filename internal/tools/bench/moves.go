@@ -49,8 +49,8 @@ func events() []event {
 	}
 }
 
-// moves measures what clients notice while partitions move. A cluster with many keys is compared with one that has
-// almost nothing to move. The comparison separates the cost of copying from the cost of starting a process.
+// moves measures client latency while partitions move. A cluster with many keys is compared with one that has almost
+// nothing to move. The comparison separates the cost of copying from the cost of starting a process.
 func (b *bench) moves(ctx context.Context) error {
 	var movers []mover
 	for _, keys := range []int{coldKeys, hotKeys} {
@@ -61,7 +61,7 @@ func (b *bench) moves(ctx context.Context) error {
 		defer stop()
 		movers = append(movers, m)
 	}
-	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. One cluster has %d keys, the other %d. Both are under load for as long as the event takes in the larger cluster.\n\n", easyConns, hotKeys, coldKeys)
+	fmt.Printf("%d connections send requests to the first three nodes, alternating between GET and POST. One cluster has %d keys, the other %d. The load on the larger cluster lasts until the event is over. The load on the smaller one lasts at least as long.\n\n", easyConns, hotKeys, coldKeys)
 	fmt.Println("| event | operation | p99 with nothing to move, ms | p99, ms | ratio | target | time, s |")
 	fmt.Println("| --- | --- | ---: | ---: | ---: | ---: | ---: |")
 	type row struct{ few, many, ratios, took []float64 }
@@ -127,7 +127,7 @@ func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err 
 }
 
 // during starts an event and keeps the cluster under load until the event is over, but at least for minDuration. It
-// returns the p99 of each method in ms, and the time that the event took.
+// returns the p99 of each method in ms, and how long the load lasted.
 func (m mover) during(ctx context.Context, e event, minDuration time.Duration) (p99s map[string]float64, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveWithin)
 	defer cancel()
@@ -223,7 +223,7 @@ func (m mover) settled(checkNode func(id, partitions int) bool) error {
 		}
 	}
 	if s.Rebalance.Left > 0 || !checkNode(id, partitions) {
-		return fmt.Errorf("%d partitions are still to move, %s has %d", s.Rebalance.Left, nodeName(nodes), partitions)
+		return fmt.Errorf("rebalancing is not finished: %d partitions have yet to move, and %s holds %d partitions", s.Rebalance.Left, nodeName(nodes), partitions)
 	}
 	m.fourth.now = id
 	return nil

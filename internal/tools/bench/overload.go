@@ -11,9 +11,9 @@ import (
 
 const (
 	goodputTarget = 0.8              // fraction of the peak rate that must remain under overload
-	crowdedFor    = 10 * time.Second // minimum duration of an overload; long because the clients take time to connect
+	crowdedFor    = 10 * time.Second // minimum duration of an overload; allows time for all clients to connect
 	afterwards    = 2 * time.Second  // how long recovery is measured after an overload
-	bestConns     = 128              // optimal number of clients: three nodes on one core are near their peak rate
+	bestConns     = 128              // optimal number of clients: it brings three nodes on one core near peak rate
 )
 
 // crowds returns the connection counts that overload the cluster. The larger one exceeds the number of requests that
@@ -28,7 +28,7 @@ func (b *bench) overload(ctx context.Context) error {
 		return err
 	}
 	defer stop()
-	fmt.Printf("| operation | connections | best with %d, req/s | req/s | share of the best | target | turned away/s | p99, ms | right afterwards | largest resident set, MiB |\n", bestConns)
+	fmt.Printf("| operation | connections | peak req/s (%d connections) | req/s | ratio to peak | target | turned away/s | p99, ms | ratio to peak after the overload | largest resident set, MiB |\n", bestConns)
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		for _, crowd := range crowds() {

@@ -52,7 +52,7 @@ func (p *process) serves(ctx context.Context, url string) error {
 			return err
 		}
 		if resp.StatusCode != http.StatusOK {
-			err = fmt.Errorf("%s says %s", url, resp.Status)
+			err = fmt.Errorf("GET %s returned %s", url, resp.Status)
 		}
 		return errors.Join(err, resp.Body.Close())
 	})
@@ -63,9 +63,9 @@ func (p *process) serves(ctx context.Context, url string) error {
 	return nil
 }
 
-const logShown = 2 << 10 // how many bytes from the end of a log an error message includes
+const logShown = 2 << 10 // size of the log tail in an error message, in bytes
 
-// cpuMillis returns the processor time that the process has used so far, in its own code and in the kernel.
+// cpuMillis returns the processor time that the process has used so far, in user and kernel mode.
 func (p *process) cpuMillis() (float64, error) {
 	// Compute the ID of the process's CPU clock as clock_getcpuclockid(3) does. The times in /proc are too coarse: they
 	// advance in steps of 10 ms.

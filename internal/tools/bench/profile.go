@@ -33,7 +33,7 @@ func (b *bench) record(ctx context.Context) error {
 		for _, conns := range []int{bestConns / 4, bestConns} {
 			l := s.aimed(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: profiled})
 			if op.method == http.MethodPost {
-				l.Length *= 2 // profile writes for longer: there are fewer per second, and they run more code
+				l.Length *= 2 // writes need more time: there are fewer per second, and they run more code
 			}
 			if _, err := b.load(ctx, l); err != nil {
 				return err
@@ -54,7 +54,7 @@ func (b *bench) record(ctx context.Context) error {
 		})
 		cancel()
 		if err != nil {
-			return fmt.Errorf("the daemon must be built with '-tags profile': %w", err)
+			return fmt.Errorf("found no CPU profile; the daemon must be built with '-tags profile': %w", err)
 		}
 		merge.Args = append(merge.Args, path)
 	}

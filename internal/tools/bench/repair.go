@@ -41,8 +41,8 @@ func (b *bench) away(ctx context.Context) error {
 	return nil
 }
 
-// returns benchmarks the return of an absent node, and prints one row of the table. In each round the third node
-// restarts twice: once without missing any writes, and once after missing awayWrites writes.
+// returns is the benchmark for one HTTP method, and prints one row of the table. In each round the third node restarts
+// twice: once without missing any writes, and once after missing awayWrites writes.
 func (b *bench) returns(ctx context.Context, s *side, method string) error {
 	var before, started, meanwhile, ratios, own, took []float64
 	easy := s.aimed(load{Method: method, Conns: easyConns, Keys: sharedKeys, Value: b.value, Length: 2 * b.length})
@@ -136,7 +136,7 @@ func (s *side) same() error {
 			first = digest
 		}
 		if digest != first {
-			return fmt.Errorf("the copies differ: %s at %s, %s at %s", first, nodeName(0), digest, nodeName(i))
+			return fmt.Errorf("the copies differ: digest %s on %s, but %s on %s", first, nodeName(0), digest, nodeName(i))
 		}
 	}
 	return nil

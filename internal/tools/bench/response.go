@@ -9,7 +9,7 @@ import (
 // status is the offset of the status code in a response.
 const status = len("HTTP/1.1 ")
 
-// anyMethod is a special method argument that makes complete() accept a response with any status.
+// anyMethod can be passed to [complete] in place of an HTTP method. It disables the checks of status and value size.
 const anyMethod = ""
 
 // turnedAway reports whether buf holds the start of a response that refuses a request for overload: 429 or 503 with
@@ -41,11 +41,11 @@ func complete(buf []byte, method string, valueSize int) (bool, error) {
 		return false, fmt.Errorf("%s: no Content-Length in %q", method, buf[:head])
 	}
 	if method == "GET" && length != valueSize {
-		return false, fmt.Errorf("GET: a value of %d bytes, want %d", length, valueSize)
+		return false, fmt.Errorf("GET: got a value of %d bytes, want %d", length, valueSize)
 	}
 	all := head + len("\r\n\r\n") + length
 	if len(buf) > all {
-		return false, fmt.Errorf("%s: %d bytes after the response", method, len(buf)-all)
+		return false, fmt.Errorf("%s: %d unexpected bytes after the response", method, len(buf)-all)
 	}
 	return len(buf) == all, nil
 }

@@ -17,7 +17,7 @@ func metric(url, name, label string) (float64, error) {
 	}
 	v, found, err := total(text, name, label)
 	if err == nil && !found {
-		err = fmt.Errorf("%s has no %s{%s}", url, name, label)
+		err = fmt.Errorf("%s has no metric %s{%s}", url, name, label)
 	}
 	return v, err
 }
@@ -31,7 +31,7 @@ func scrape(url string) (string, error) {
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
-		err = fmt.Errorf("%s says %s", url, resp.Status)
+		err = fmt.Errorf("GET %s returned %s", url, resp.Status)
 	}
 	return string(text), err
 }

@@ -103,7 +103,7 @@ func (b *bench) launch(ctx context.Context, s *side, ready string, keys int, com
 		}
 	}
 	if _, err := b.load(ctx, s.aimed(load{Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.value})); err != nil {
-		return fmt.Errorf("put the keys into %s: %w", s.name, err)
+		return fmt.Errorf("write the initial keys to %s: %w", s.name, err)
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (s *side) aimed(l load) load {
 	return l
 }
 
-// costs are what all servers of a side have spent since they started. NaN stands for an unknown cost.
+// costs holds the resource use of one or more servers, indexed by kind of cost. NaN stands for an unknown cost.
 type costs [kindsOfCost]float64
 
 // minus returns the difference between c and an earlier reading, prev.
@@ -141,7 +141,7 @@ func (c costs) plus(other costs) costs {
 	return c
 }
 
-// spent reads the costs of a side.
+// spent returns the total costs of the side's servers since they started.
 func (s *side) spent() (costs, error) {
 	var all costs
 	for _, server := range s.servers {

@@ -46,9 +46,9 @@ func (b *bench) syncs(ctx context.Context) error {
 	return nil
 }
 
-// counted runs a write load against a daemon under strace and returns a row of the table. Daemon and strace may use all
-// cores; on one core strace would take time from the daemon. Syncs during startup and shutdown are counted too, but
-// they are few.
+// counted runs a write load against a daemon under strace and returns one row of the results table. The daemon and
+// strace may use all cores, because on a single core strace would take CPU time from the daemon. Syncs during startup
+// and shutdown are counted too, but they are few.
 func (b *bench) counted(ctx context.Context, what string, l load, options ...string) (string, error) {
 	dir, err := b.folder("strace")
 	if err != nil {
@@ -117,5 +117,5 @@ func totalCalls(table string) (float64, error) {
 			return strconv.ParseFloat(fields[3], 64)
 		}
 	}
-	return 0, errors.New("strace has printed no table")
+	return 0, errors.New("the output of strace contains no summary table")
 }

@@ -83,7 +83,7 @@ func (s *side) reportSpans() error {
 
 const scrapesTimed = 20
 
-// scrapes prints how long it takes to read a node's metrics, idle and under load, and how large they are.
+// scrapes prints the duration and response size of a metrics scrape, both for an idle node and for a node under load.
 func (b *bench) scrapes(ctx context.Context, s *side) error {
 	for _, format := range []struct{ name, accept string }{{"text", "text/plain"}, {"OpenMetrics", "application/openmetrics-text; version=1.0.0"}} {
 		for _, loaded := range []bool{false, true} {

@@ -48,7 +48,7 @@ func (b *bench) tls(ctx context.Context) error {
 			s.aim.CA = filepath.Join(certs, "ca.crt")
 			plain := command
 			command = func(i int, name, dir string) []string {
-				// TLS must be optional, because the bench reads the nodes' state over plain HTTP.
+				// Use -tls=optional, because this tool reads the nodes' state over plain HTTP.
 				return append(plain(i, name, dir), "-tls=optional", "-certs="+filepath.Join(certs, name),
 					"-initialCluster="+strings.ReplaceAll(initialCluster(ports.EtcdPeer), "http://", "https://"))
 			}
@@ -69,7 +69,7 @@ func (b *bench) tls(ctx context.Context) error {
 	return nil
 }
 
-// runHTTP runs the load with Go's HTTP client, which can speak TLS. Each caller has a connection of its own.
+// runHTTP runs the load with Go's HTTP client, which can speak TLS. Each concurrent worker has its own connection.
 func (l load) runHTTP() (result, error) {
 	scheme, trusted := "http", (*tls.Config)(nil)
 	if l.CA != "" {

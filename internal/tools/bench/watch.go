@@ -18,7 +18,7 @@ const scrapeEvery = time.Second
 
 // watch implements 'bench watch'. It stands in for Prometheus and an OTLP collector, which normally run on other
 // machines. It scrapes the URLs given as arguments, and counts the bytes of the spans that it receives. It does not
-// decode the spans, because that would slow down the load generator on the same core.
+// decode the spans, because that would slow down the load generator, which runs on the same core.
 func watch(args []string) error {
 	flags := flag.NewFlagSet("watch", flag.ContinueOnError)
 	port := flags.Int("port", 0, "")
@@ -93,8 +93,8 @@ func (o *observers) report() error {
 		return err
 	}
 	if spans == 0 || scrapes == 0 {
-		return fmt.Errorf("%.0f bytes of spans and %.0f scrapes: telemetry was not on", spans, scrapes)
+		return fmt.Errorf("telemetry was off: got %.0f bytes of spans and %.0f scrapes, want both above 0", spans, scrapes)
 	}
-	fmt.Printf("\nMeanwhile the collector got %.0f bytes of spans, and metrics were read %.0f times.\n", spans, scrapes)
+	fmt.Printf("\nDuring the benchmark, the collector received %.0f bytes of spans, and metrics were read %.0f times.\n", spans, scrapes)
 	return nil
 }

@@ -22,13 +22,13 @@ import (
 
 // Parameters of the client load. Most clients share a few hot keys. Each step (one injection of faults, and the
 // recovery) uses new hot keys. The remaining clients, called ledger clients, each own many keys that they rarely write.
-// They check each answer against what they wrote.
+// A ledger client checks each answer against its own writes.
 const (
 	eraKeys        = 8 // hot keys per step
-	direct         = 1 // clients at each node
-	balanced       = 5 // clients at the balancer
+	direct         = 1 // hot-key clients connected directly to each node
+	balanced       = 5 // hot-key clients connected to the balancer
 	ledgerClients  = 3
-	ledgerKeys     = 5000 // most keys per ledger client; limited because the final check reads them all from every node
+	ledgerKeys     = 5000 // limit per ledger client, because the final check reads every key from every node
 	clientPause    = 50 * time.Millisecond
 	clientRest     = time.Second
 	ledgerPause    = 100 * time.Millisecond
@@ -40,14 +40,14 @@ const (
 
 // Time limits that the product must meet.
 const (
-	formWithin   = 2 * time.Minute  // from the launch of all nodes to a cluster that serves
+	formWithin   = 2 * time.Minute  // from the launch of all nodes until the cluster is healthy
 	settleWithin = time.Minute      // from the end of a fault until every node reports a healthy cluster
 	pauseMost    = 20 * time.Second // how long a key may be unavailable during a fault that must be tolerated
 	readWithin   = time.Minute      // to read the keys of one step at one node
 	repairWithin = 5 * time.Minute  // from the end of the last fault until all damage is found by a scrub and repaired
 	auditWithin  = 10 * time.Minute // to read all keys at one node
-	// If the requested duration is at least commonWithin, the campaign runs overtime if necessary, until all required
-	// faults have occurred (see schedule.incomplete).
+	// A campaign with a requested duration of at least commonWithin must inject all required faults (see
+	// schedule.incomplete). It runs longer than requested if necessary.
 	commonWithin = 3 * time.Minute
 )
 
@@ -71,8 +71,8 @@ type campaign struct {
 	seen   []clientRequest // requests for the hot keys of the current step
 }
 
-// run runs steps until the time is up, and then makes the final checks. It returns only failures of the campaign
-// itself. Failures of the product ("broken promises") go into the report.
+// run runs steps until the time is up, and then makes the final checks. It returns an error only if this tool fails.
+// Violations of the product's guarantees go into the report.
 func (c *campaign) run(ctx context.Context, steps *schedule, lasts time.Duration) error {
 	if err := c.start(ctx); err != nil {
 		return err
@@ -122,8 +122,7 @@ func (c *campaign) start(ctx context.Context) error {
 	return nil
 }
 
-// reportViolation checks whether err is a violation, that is, a broken promise. If so, it adds err to the report and
-// returns nil. It returns any other error unchanged.
+// reportViolation adds a [violation] to the report and returns nil. It returns any other error unchanged.
 func (c *campaign) reportViolation(err error) error {
 	if v := (violation{}); errors.As(err, &v) {
 		c.reportBroken(err)
@@ -132,7 +131,7 @@ func (c *campaign) reportViolation(err error) error {
 	return err
 }
 
-// reportBroken reports a broken promise, if err is not nil.
+// reportBroken records err as a violated guarantee. It does nothing if err is nil.
 func (c *campaign) reportBroken(err error) {
 	if err == nil {
 		return
@@ -206,10 +205,10 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.print("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
 		seconds(healed.Sub(struck)), seconds(recovered.Sub(healed)), seconds(during), seconds(after), len(c.seen))
 	if worst := max(during, after); !s.beyond && worst > pauseMost {
-		return broken("%s: no request for a key succeeded for %s", s, seconds(worst))
+		return broken("%s: at least one key went %s without a successful request", s, seconds(worst))
 	}
 	over := era{n, history, c.seen}
-	c.eras = append(c.eras, era{n, history, nil}) // without the requests: a long campaign has too many to keep
+	c.eras = append(c.eras, era{n, history, nil}) // omit c.seen: a long campaign has too many requests to keep
 	if err := c.readEra(ctx, over); err != nil {
 		return err
 	}
@@ -253,19 +252,19 @@ func (c *campaign) readEra(ctx context.Context, e era) error {
 		err := e.history.Witness(m, c.rng(e.number, 2), c.told(false, true)).ReadAll(within)
 		cancel()
 		if err != nil {
-			return broken("after the cluster had recovered: %w", err)
+			return broken("read the hot keys after the cluster had recovered: %w", err)
 		}
 	}
 	return nil
 }
 
 // runFaults injects the faults of a step, heals them, and waits until the cluster is healthy again. The error is a
-// violation if the product broke a promise.
+// violation if the product broke one of its guarantees.
 func (c *campaign) runFaults(ctx context.Context, s step) (struck, healed, recovered time.Time, err error) {
 	if err = wait(ctx, s.lead); err != nil {
 		return struck, healed, recovered, err
 	}
-	if err = c.checkLogs(false, "before the fault of "+s.String()); err != nil {
+	if err = c.checkLogs(false, "before injecting "+s.String()); err != nil {
 		return struck, healed, recovered, err
 	}
 	struck = time.Now()
@@ -307,7 +306,7 @@ func (c *campaign) checkLogs(errorsAllowed bool, when string) error {
 			return err
 		}
 		for _, line := range suspicious(log, errorsAllowed, c.damage.of(m.number)) {
-			errs = append(errs, broken("the log of %s, %s: %s", m, when, line))
+			errs = append(errs, broken("unexpected line in the log of %s (%s): %s", m, when, line))
 		}
 	}
 	return errors.Join(errs...)

@@ -30,8 +30,8 @@ type keyFile struct {
 
 // keepDamageAtOneNode makes sure that only one node has damaged files at a time. While a node has unrepaired damage,
 // any fault that damages or loses files is redirected to that node. Damage at two nodes could make keys unavailable,
-// even if it hits different keys. The reason is that one missing file makes a whole leaf of the digest suspect. If a
-// leaf is suspect at two of three replicas, its keys cannot be served.
+// even if it hits different keys. One missing file makes a node distrust its copies of all keys in the same digest
+// leaf. If two of three replicas distrust a key, that key cannot be served.
 func (s *targets) keepDamageAtOneNode(ctx context.Context, st step) step {
 	for i, f := range st.faults {
 		if last := s.damage.last; (f.kind == damaged || f.kind == diskLost) && last != nobody && f.nodes[0] != last && s.unrepaired(ctx) != nil {
@@ -74,7 +74,7 @@ func (s *targets) damageFiles(m *member, rng *rand.Rand) error {
 	return nil
 }
 
-// copies returns how many other nodes hold the same record of a key.
+// copies returns how many nodes other than m hold a record of f.key with ballot f.ballot.
 func (s *targets) copies(m *member, f keyFile) (n int) {
 	for _, other := range s.members {
 		if other == m {
@@ -114,7 +114,7 @@ func filesOf(dataPath, fileName string) (names []string, err error) {
 	return names, nil
 }
 
-// partitionOf returns the folder of a key file's partition, without the generation.
+// partitionOf returns the folder of a key file's partition, without the generation suffix (".g" and a number).
 func partitionOf(name string) string {
 	partition, _, _ := strings.Cut(name, ".g")
 	return partition
@@ -136,7 +136,7 @@ func damageFile(path string, rng *rand.Rand) (what string, err error) {
 		return "emptied", os.Truncate(path, 0)
 	}
 	what, err = flip(path, at, rng)
-	return fmt.Sprintf("%s of %d", what, info.Size()), err
+	return fmt.Sprintf("%s in a file of %d bytes", what, info.Size()), err
 }
 
 // flip flips one bit of a file.

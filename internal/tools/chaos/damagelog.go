@@ -73,8 +73,9 @@ func (h *damageLog) nodes() []int {
 const scrubbedWithin = 3 * time.Minute
 
 // doubtfulElsewhere reports whether another node may still have undetected damage in the named file's partition. After
-// a file is deleted, its leaf of the digest no longer matches the files on disk, even if the key is written again. Only
-// a scrub detects that mismatch, so damage more recent than scrubbedWithin counts as undetected.
+// a key file is deleted, the digest leaf that covers the key no longer matches the files on disk. Writing the key again
+// does not fix the mismatch, and only a scrub detects it. Damage is therefore treated as undetected until
+// scrubbedWithin has passed.
 func (h *damageLog) doubtfulElsewhere(node int, name string) bool {
 	for at, w := range h.files {
 		if at.node != node && partitionOf(at.name) == partitionOf(name) && time.Since(w.at) < scrubbedWithin {
@@ -111,9 +112,9 @@ func (s *targets) unrepaired(ctx context.Context) error {
 
 const copiesOfKey = 3
 
-var errVanished = errors.New("the node's copy is missing or older than the damaged one, although the key still exists in the cluster")
+var errVanished = errors.New("the node's copy is missing or is older than the record that it held before the damage, although the key still exists in the cluster")
 
-// checkRepaired returns nil if a damaged file counts as repaired, which it does in three cases:
+// checkRepaired returns nil if a damaged file is considered repaired. One of these conditions must hold:
 //   - The node has an intact copy of the key that is at least as new as the damaged one.
 //   - No node has a file for the key any more.
 //   - The partition has moved, and other nodes hold all copies.

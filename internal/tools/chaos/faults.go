@@ -154,7 +154,7 @@ func (s *targets) remove(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
 	if code, err := m.Wait(ctx); err != nil || code != expelled {
-		return broken("%s was removed and should exit with code %d: got %d, %w\n%s", m, expelled, code, err, m.LogTail())
+		return broken("%s should exit with code %d after its removal; got code %d and error %w\n%s", m, expelled, code, err, m.LogTail())
 	}
 	return os.RemoveAll(m.DataPath)
 }
@@ -230,9 +230,9 @@ func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 	return errors.Join(os.Rename(m.DataPath, m.aside("kept")), os.Rename(m.aside("older"), m.DataPath))
 }
 
-// restartIfAsked restarts a node if its status asks for a restart. That can happen when its etcd ran out of space and
-// did not shut down completely. The status may at first say only that etcd is not running. In that case, restartIfAsked
-// waits until either etcd recovers or the node asks for a restart.
+// restartIfAsked restarts a node if its /_cluster_status says "start the node again". That can happen when the node's
+// etcd ran out of space and did not shut down completely. The status may at first say only that etcd is not running. In
+// that case, restartIfAsked waits until either etcd recovers or the node asks for a restart.
 func (s *targets) restartIfAsked(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
@@ -264,7 +264,7 @@ func (s *targets) restore(ctx context.Context, m *member, why string) error {
 	}
 	if serves {
 		m.Kill()
-		return broken("%s serves although its data directory is %s", m, why)
+		return broken("%s serves requests although its data directory is %s", m, why)
 	}
 	return m.giveBack()
 }

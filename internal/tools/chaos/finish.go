@@ -33,7 +33,7 @@ func (c *campaign) finish(ctx context.Context) error {
 		}
 		c.judge(e)
 	}
-	c.note("%d rarely written keys and the keys of %d steps were read from each of %d nodes and checked against the acknowledged writes, in %s",
+	c.note("%d rarely written keys and the hot keys of %d steps were read from each of %d nodes and checked against the acknowledged writes; the check took %s",
 		keys, len(c.eras), len(c.members), seconds(time.Since(began)))
 	if err := c.checkLogs(false, "at the end"); err != nil {
 		return err
@@ -120,7 +120,7 @@ func (c *campaign) inspect() error {
 		total += len(found)
 		for name, err := range bad {
 			if w := c.damage.files[fileLocation{m.number, name}]; w != nil {
-				err = fmt.Errorf("%w; the campaign had damaged it: %s", err, w.what)
+				err = fmt.Errorf("%w; this tool had damaged the file on purpose: %s", err, w.what)
 			}
 			errs = append(errs, broken("%s: %w", m, err))
 		}

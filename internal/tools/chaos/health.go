@@ -82,16 +82,16 @@ func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 	}
 	for _, other := range s.Members {
 		if !other.Ready {
-			return fmt.Errorf("its status shows that %s is %s: %s", other.Name, other.State, other.Reason)
+			return fmt.Errorf("/_cluster_status shows that %s is %s: %s", other.Name, other.State, other.Reason)
 		}
 	}
 	if s.Rebalance.Left > 0 {
-		return fmt.Errorf("its status shows that %d partitions are not where they should be: %s", s.Rebalance.Left, s.Rebalance.Waits)
+		return fmt.Errorf("/_cluster_status shows that %d partitions are not where they should be: %s", s.Rebalance.Left, s.Rebalance.Waits)
 	}
 	voters := 0
 	for _, v := range s.Etcd.Voters {
 		if !v.Healthy {
-			return fmt.Errorf("its status shows that the etcd of %s is not healthy", v.Name)
+			return fmt.Errorf("/_cluster_status shows that the etcd member on %s is not healthy", v.Name)
 		}
 		voters++
 	}
@@ -102,7 +102,7 @@ func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 }
 
 // unequalCopies checks that, since the last write, every pair of nodes has compared its copies and found them equal.
-// The error lists the pairs that have not.
+// It returns an error that lists the pairs that fail this check.
 func (c *campaign) unequalCopies(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusPatience)
 	defer cancel()

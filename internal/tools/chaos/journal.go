@@ -24,10 +24,10 @@ type journalDamage struct {
 	refused, served int    // how often a node with a damaged journal refused to start, and how often it served
 }
 
-// damageJournal kills a node and flips a bit of its journal. Half of the time, it aims at the last batch. Before the
-// flip it backs up the whole data directory, because the next start can change more than the journal. A node that has
-// lost its last batch deletes the staged values that the batch referred to. Only afterwards does it learn from the
-// other nodes that it must not serve.
+// damageJournal kills a node and flips a bit of its journal. Half of the time, it picks a bit in the last batch. It
+// first backs up the whole data directory, because restarting the node can also change files outside the journal. For
+// example, a node that has lost its last batch deletes the staged values that the batch referred to. It does so before
+// it learns from the other nodes that it must not serve requests.
 func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) error {
 	ctx, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
@@ -70,11 +70,11 @@ func (s *targets) startDamaged(ctx context.Context, m *member) error {
 	}
 	if serves {
 		s.journal.served++
-		s.log("        %s serves: %s", m, s.journal.what)
+		s.log("        %s serves requests despite the journal damage: %s", m, s.journal.what)
 		return os.RemoveAll(m.aside("kept"))
 	}
 	s.journal.refused++
-	s.log("        %s refuses: %s", m, s.journal.what)
+	s.log("        %s refuses to start after the journal damage: %s", m, s.journal.what)
 	return m.giveBack()
 }
 

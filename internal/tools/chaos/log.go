@@ -24,8 +24,9 @@ func (m *member) newLogLines() (string, error) {
 	return string(b), err
 }
 
-// suspicious returns the unexpected lines of a log. A line with a forbidden word is always unexpected. An error message
-// is unexpected unless errorsAllowed is set, or it concerns a file or folder that this tool damaged on purpose.
+// suspicious returns the unexpected lines of a log. A line with a forbidden word is always unexpected. If errorsAllowed
+// is false, lines at level "error" are unexpected too. The exception is an error about a file or folder that this tool
+// damaged on purpose.
 func suspicious(log string, errorsAllowed bool, wasDamaged func(name string) bool) (lines []string) {
 	for line := range strings.Lines(log) {
 		line = strings.TrimSpace(line)

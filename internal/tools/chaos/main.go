@@ -64,11 +64,11 @@ func parse(args []string) (o options, err error) {
 	flags := flag.NewFlagSet("chaos", flag.ContinueOnError)
 	flags.IntVar(&o.seconds, "seconds", 60, "keep starting new steps for this many seconds")
 	flags.Uint64Var(&o.seed, "seed", 0, "random seed that determines the steps; 0 picks a seed at random")
-	flags.Var(&o.part, "part", "run only a part of the steps; for example, 2/3 runs every third step, starting with the second")
+	flags.Var(&o.part, "part", "run only a subset of the steps; for example, 2/3 runs every third step, starting with the second")
 	flags.IntVar(&o.nodes, "nodes", nodesMin, "number of nodes")
 	flags.BoolVar(&o.keep, "keep", false, "keep the logs and disk images even if the campaign passes")
 	flags.StringVar(&o.dir, "dir", "", "where to create the campaign's directory (default: the system's temporary directory)")
-	flags.StringVar(&o.only, "only", "", "run only the steps whose name in the report contains this text")
+	flags.StringVar(&o.only, "only", "", "run only the steps whose name, as shown in the report, contains this text")
 	flags.StringVar(&o.daemon, "daemon", "", "reuse the daemon binary that an earlier campaign built with clock skew support (default: build a new one)")
 	flags.StringVar(&o.caddy, "caddy", "bin/caddy", "Caddy's binary")
 	flags.StringVar(&o.balancedBy, "caddyfile", "packaging/Caddyfile", "the balancer's configuration")
@@ -76,7 +76,7 @@ func parse(args []string) (o options, err error) {
 		return o, err
 	}
 	if o.nodes < nodesMin {
-		return o, fmt.Errorf("-nodes %d: give at least %d", o.nodes, nodesMin)
+		return o, fmt.Errorf("-nodes is %d, but must be at least %d", o.nodes, nodesMin)
 	}
 	all := append(single(), beyond()...)
 	if !slices.ContainsFunc(all, func(k kind) bool { return strings.Contains(string(k), o.only) }) {
@@ -167,7 +167,7 @@ func (o options) inside(ctx context.Context, out io.Writer) error {
 	case err != nil:
 		return err
 	case c.broken():
-		return errors.New("a promise was broken")
+		return errors.New("the product violated a guarantee; see BROKEN in the report")
 	}
 	return nil
 }

@@ -109,8 +109,8 @@ func (m *member) cutPower(ctx context.Context) error {
 
 // Exit codes of a daemon.
 const (
-	misused  = 2 // it refuses its data directory
-	expelled = 3 // it was removed from its cluster
+	misused  = 2 // the node refuses to use its data directory
+	expelled = 3 // the node was removed from its cluster
 )
 
 // command runs "estorajed <subcommand> <node name>", for example to drain or remove the node.

@@ -29,7 +29,7 @@ func runInside(args []string) (int, error) {
 	inside.SysProcAttr = &syscall.SysProcAttr{
 		Cloneflags: unix.CLONE_NEWNET | unix.CLONE_NEWNS | unix.CLONE_NEWPID,
 		Pdeathsig:  syscall.SIGKILL,
-		Setpgid:    true, // runInside passes signals on
+		Setpgid:    true, // runInside forwards signals to the child
 	}
 	asked := make(chan os.Signal, 1)
 	signal.Notify(asked, os.Interrupt, syscall.SIGTERM)
@@ -144,7 +144,7 @@ func within(i int) []string { return []string{"nsenter", "--net=/run/netns/" + n
 // rules passes a command to nft in the network namespace of node i.
 func rules(i int, what string) error { return tool(append(within(i), "nft", what)...) }
 
-// cut drops the packets that the first node sends to the second. Packets in the other direction still arrive.
+// cut drops the packets that node 'from' sends to node 'to'. Packets in the other direction still arrive.
 func cut(from, to int) error { return rules(to, "add element ip chaos deaf { "+address(from)+" }") }
 
 // join reverses the effect of cut(): node i receives packets from all nodes again.

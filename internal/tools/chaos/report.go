@@ -59,7 +59,7 @@ type tally struct {
 	count    int
 	beyond   bool
 	during   time.Duration // the longest time without success during the fault
-	after    time.Duration // the longest time without success in the rest of the step
+	after    time.Duration // the longest time without success from the end of the fault to the end of the step
 	recovery time.Duration // the longest time from the end of the fault until every node reported a healthy cluster
 }
 
@@ -117,7 +117,7 @@ func (r *report) total() (all [harness.Results]int, requests int) {
 func (r *report) write(w io.Writer) {
 	all, requests := r.total()
 	fmt.Fprintf(w, "## Chaos: %d nodes, seed %d, %v\n\n", r.nodes, r.seed, r.lasted.Round(time.Second))
-	fmt.Fprint(w, "| operation | succeeded | condition refused | failed, nothing was done | outcome unknown |\n| --- | ---: | ---: | ---: | ---: |\n")
+	fmt.Fprint(w, "| operation | succeeded | precondition failed | failed without effect | outcome unknown |\n| --- | ---: | ---: | ---: | ---: |\n")
 	row := func(name string, n [harness.Results]int) {
 		fmt.Fprintf(w, "| %s | %d | %d | %d | %d |\n", name, n[harness.OK], n[harness.Refused], n[harness.Failed], n[harness.Unknown])
 	}
@@ -127,7 +127,7 @@ func (r *report) write(w io.Writer) {
 	row("**all**", all)
 	fmt.Fprintf(w, "\n%.2f %% of all outcomes are unknown.\n\n", 100*float64(all[harness.Unknown])/float64(max(requests, 1)))
 
-	fmt.Fprint(w, "| fault | times | longest without success, during | after | longest recovery |\n| --- | ---: | ---: | ---: | ---: |\n")
+	fmt.Fprint(w, "| fault | times | longest time without success, during the fault | after the fault | longest recovery |\n| --- | ---: | ---: | ---: | ---: |\n")
 	names := slices.SortedFunc(maps.Keys(r.faults), func(a, b string) int {
 		if x, y := r.faults[a].beyond, r.faults[b].beyond; x != y {
 			if y {
@@ -145,7 +145,7 @@ func (r *report) write(w io.Writer) {
 		fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", name, t.count, seconds(t.during), seconds(t.after), seconds(t.recovery))
 	}
 	fmt.Fprint(w, "\nWithout success: the longest time that any one key went without a successful request, counting only servers that the fault did not affect. "+
-		"Recovery: from the end of the fault until every node reports a healthy cluster. Beyond: the fault exceeds what the cluster must tolerate; it may refuse requests, but must not give wrong answers.\n")
+		"Recovery: from the end of the fault until every node reports a healthy cluster. Beyond: the fault exceeds what the cluster must tolerate; the cluster may refuse requests, but must not give wrong answers.\n")
 
 	if len(r.causes) > 0 {
 		fmt.Fprint(w, "\n| requests failed because | times |\n| --- | ---: |\n")

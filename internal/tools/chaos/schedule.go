@@ -13,8 +13,8 @@ import (
 // A kind is a type of fault.
 type kind string
 
-// Kinds of fault that the product must tolerate. It can still answer every request, because each key loses at most one
-// of its replicas.
+// Kinds of fault that the product must tolerate. The cluster can still answer every request, because each key loses at
+// most one of its replicas.
 const (
 	killed             kind = "kill -9"
 	restarted          kind = "restart"
@@ -64,7 +64,7 @@ func common() []kind {
 func beyond() []kind { return []kind{manyKilled, manyPaused, split, allCutOff, powerCutOfAll} }
 
 // besides returns the kinds that can be combined with a second fault at another node. If the second fault is clock
-// skew, the cluster must stay available. If it is also from this list, only safety is checked.
+// skew, the cluster must stay available. If both faults are from this list, only safety is checked.
 func besides() []kind {
 	return []kind{killed, paused, isolated, deaf, mute, linkCut, diskFull, powerCut}
 }
@@ -135,7 +135,7 @@ func (s step) struck() (list []int) {
 	return list
 }
 
-// Limits for the parts of a step.
+// Bounds for the random durations and clock skew of a step.
 const (
 	leadMost   = time.Second
 	lengthMin  = 2 * time.Second
@@ -177,8 +177,8 @@ func (s *schedule) next() step {
 	return st
 }
 
-// incomplete reports whether a required step has not been dealt yet. By default, the steps with the common kinds are
-// required. If s.part is set, all steps of that subset are required. If s.only is set, none is.
+// incomplete reports whether s.next has yet to return some required step. By default, the steps with the common kinds
+// are required. If s.part is set, all steps of that subset are required. If s.only is set, no step is required.
 func (s *schedule) incomplete() bool {
 	first, others := s.steps()
 	owed := len(first)
@@ -246,8 +246,8 @@ func (s *schedule) some(n int) []int { return s.rng.Perm(s.nodes)[:min(n, s.node
 
 func (s *schedule) upTo(d time.Duration) time.Duration { return time.Duration(s.rng.Int64N(int64(d))) }
 
-// unaffected reports whether the node's clients should see no failures during the step. Only such nodes count when
-// availability is measured.
+// unaffected reports whether the node's clients should see no failures during the step. Availability measurements
+// ignore requests sent directly to affected nodes.
 func (s step) unaffected(node int) bool { return !slices.Contains(s.struck(), node) }
 
 // balanced reports whether the balancer stays up during the step.

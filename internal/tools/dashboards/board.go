@@ -1,6 +1,6 @@
 package dashboards
 
-//lint:file-ignore SA1019 Every Grafana can load or import this dashboard schema; the newer one needs a recent server.
+//lint:file-ignore SA1019 All Grafana versions can load or import this schema; its successor needs a recent version.
 
 import (
 	"strings"
@@ -22,7 +22,7 @@ type board struct {
 	name        string // the uid without its prefix
 	title       string
 	description string
-	variables   []cog.Builder[dashboard.VariableModel] // in addition to those that all boards have
+	variables   []cog.Builder[dashboard.VariableModel] // added to the variables that all dashboards share
 	sections    []section
 }
 
@@ -53,7 +53,7 @@ func (b board) build() dashboard.Dashboard {
 			IncludeVars(true).
 			KeepTime(true))
 	made := must(d.Build())
-	made.Links[0].Placement = nil // shows the links beside the variables; the builder would hide them in a menu
+	made.Links[0].Placement = nil // show the links beside the variables, not in a menu (the builder's default)
 	made.Panels = b.place()
 	return made
 }
@@ -74,7 +74,7 @@ func (b board) place() []dashboard.PanelOrRowPanel {
 		for _, builder := range s.panels {
 			panel := finished(must(builder.Build()))
 			if x+panel.GridPos.W > columns {
-				panic("dashboards: panel " + *panel.Title + " does not fit into its line")
+				panic("dashboards: panel " + *panel.Title + " extends past the right edge of the grid")
 			}
 			panel.GridPos.X, panel.GridPos.Y = x, y
 			if x += panel.GridPos.W; x == columns {
@@ -88,7 +88,7 @@ func (b board) place() []dashboard.PanelOrRowPanel {
 			}
 		}
 		if x != 0 {
-			panic("dashboards: the last line of " + b.name + ", " + s.title + ", is not full")
+			panic("dashboards: dashboard " + b.name + ", section " + s.title + ": the last line of panels is not full")
 		}
 		if s.collapsed {
 			y = top // collapsed panels take up no space

@@ -24,13 +24,13 @@ func balancer() board {
 		sections: []section{
 			{panels: panels{
 				number(1, "Nodes in use", units.Short,
-					"Nodes that the balancer sends requests to. Normal: all that are ready. If not, the balancer cannot reach some nodes, or their /_ready returns 503.",
+					"Nodes that the balancer sends requests to. Normal: all ready nodes. If not, the balancer cannot reach some nodes, or their /_ready returns 503.",
 					now("", `min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`}))`)).Thresholds(from("red", step{1, "transparent"})),
 				number(2, "Ready, but not in use", units.Short,
 					"Ready nodes that the balancer does not use. Normal: 0. Any nodes counted here are missing from the balancer's list, or the balancer cannot reach them.",
 					now("", `clamp_min(sum(estorajed_ready{$cluster}) - min(sum by (instance) (caddy_reverse_proxy_upstreams_healthy{`+caddies+`})), 0)`)).Thresholds(calm(step{1, "orange"})),
 				number(3, "Requests that fail", units.PercentUnit,
-					"Share of the answers to clients within 5 minutes that were 5xx. Normal: below 0.1 %. If this is higher than the failure rate that the nodes report, the balancer cannot reach some nodes.",
+					"Share of responses with a 5xx status, over the last 5 minutes. Normal: below 0.1 %. If this is higher than the failure rate that the nodes report, the balancer cannot reach some nodes.",
 					now("", `sum(rate(caddy_http_request_duration_seconds_count{`+requests+`,code=~"5.."}[5m])) / (sum(rate(caddy_http_request_duration_seconds_count{`+requests+`}[5m])) > 0) or 0 * sum(rate(caddy_http_request_duration_seconds_count{`+requests+`}[5m]) > 0)`)).
 					Decimals(2).Thresholds(calm(step{0.001, "orange"}, step{0.0144, "red"})).NoValue("no requests"),
 				number(4, "Requests", units.RequestsPerSecond,
@@ -49,7 +49,7 @@ func balancer() board {
 					"Responses by status code. Normal: 2xx and 404. The balancer itself returns 502 or 504 when a node drops the connection or does not answer.",
 					query("{{code}}", rate("caddy_http_request_duration_seconds_count", requests, "code")))),
 				graph(11, "Time, with and without the balancer, p99", units.Seconds,
-					"Normal: both lines are close. If not, the balancer is retrying because some nodes do not answer, or it is short of processor time.",
+					"Normal: both lines are close. If not, the balancer is either short of processor time or retrying requests that some nodes do not answer.",
 					query("balancer", p99("caddy_http_request_duration_seconds", requests)),
 					query("nodes", p99("estorajed_http_request_duration_seconds", `$cluster,route="/{key}"`))),
 				timeline(12, "Nodes that it uses",

@@ -2,7 +2,7 @@
 // files are up to date, and regenerates them when run with -rewrite.
 package dashboards
 
-//lint:file-ignore SA1019 Every Grafana can load or import this dashboard schema; the newer one needs a recent server.
+//lint:file-ignore SA1019 All Grafana versions can load or import this schema; its successor needs a recent version.
 
 import (
 	"bytes"
@@ -14,7 +14,7 @@ import (
 	"github.com/grafana/grafana-foundation-sdk/go/prometheus"
 )
 
-// All returns the dashboards in the order in which they link to each other.
+// All returns the dashboards in a fixed order, starting with the overview.
 func All() []dashboard.Dashboard {
 	var list []dashboard.Dashboard
 	for _, b := range boards() {

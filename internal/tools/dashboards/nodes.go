@@ -50,8 +50,8 @@ func nodeStates() dashboard.ValueMapping {
 // A column is a column of a nodeTable. It shows one value for each node.
 type column struct {
 	title, unit, expr string
-	colours           []step                  // the cell's colours, each with its threshold
-	states            *dashboard.ValueMapping // words and colours that replace values
+	colours           []step                  // thresholds for the cell's background colour
+	states            *dashboard.ValueMapping // maps values to the coloured text that the cell shows
 }
 
 // nodeTable returns a table with one row for each node. Each expression must return one value per instance.
@@ -81,7 +81,7 @@ func nodeTable(id uint32, title, description string, of ...column) *table.PanelB
 		p.OverrideByName(c.title, properties)
 	}
 	p.OverrideByName("Node", []dashboard.DynamicConfigValue{{Id: "links", Value: []map[string]any{{
-		"title": "Its store and disk", "url": "/d/" + prefix + "store?${job:queryparam}&var-instance=${__value.text}&${__url_time_range}",
+		"title": "Open this node's Store and disk dashboard", "url": "/d/" + prefix + "store?${job:queryparam}&var-instance=${__value.text}&${__url_time_range}",
 	}}}})
 	return p.Transformations([]dashboard.DataTransformerConfig{
 		{Id: "filterFieldsByName", Options: map[string]any{"exclude": map[string]any{"names": []string{"Time"}}}},

@@ -21,7 +21,7 @@ type (
 	target = *prometheus.DataqueryBuilder
 )
 
-// The grid has 24 columns. Panels with a single number are 4 units high, and graphs are 8.
+// Panel widths, on a grid of 24 columns. Single-number panels are 4 grid rows high, and graphs are 8 rows high.
 const (
 	sixth   = columns / 6
 	quarter = columns / 4
@@ -36,8 +36,8 @@ const byNode = "{{instance}}"
 // metrics, because the value is then unknown rather than 0.
 const orNone = ` or 0 * max(estorajed_ready{$cluster})`
 
-// firing selects the alerts of rules.yml that fire. It filters by name, because the same Prometheus may have unrelated
-// alerts.
+// firing selects the firing alerts among those defined in rules.yml. It filters by name, because the Prometheus server
+// may also have unrelated alerts.
 const firing = `ALERTS{alertstate="firing",alertname=~"Estorajed.+"}`
 
 // query returns a range query, evaluated over the dashboard's time range. The legend may contain labels, such as
@@ -46,20 +46,21 @@ func query(legend, expr string) target {
 	return prometheus.NewDataqueryBuilder().Expr(expr).LegendFormat(legend).Range()
 }
 
-// traced is a query that shows exemplars too: points that lead to a trace in Jaeger.
+// traced returns a range query that also shows exemplars, which are dots that link to traces in Jaeger.
 func traced(legend, expr string) target { return query(legend, expr).Exemplar(true) }
 
-// now is an instant query, evaluated at the end of the time range.
+// now returns an instant query, evaluated at the end of the time range.
 func now(legend, expr string) target {
 	return prometheus.NewDataqueryBuilder().Expr(expr).LegendFormat(legend).Instant()
 }
 
-// rate is the rate per second of a counter, summed by labels. The matchers must include $nodes or $cluster.
+// rate returns an expression for a counter's per-second rate, summed by the given labels.
+// The matchers must include $nodes or $cluster.
 func rate(counter, matchers string, by ...string) string {
 	return fmt.Sprintf("%s(rate(%s{%s}[$__rate_interval]))", sumBy(by), counter, matchers)
 }
 
-// p99 is the 99th percentile of a histogram.
+// p99 returns an expression for the 99th percentile of a histogram.
 func p99(histogram, matchers string, by ...string) string {
 	return quantile("0.99", histogram, matchers, by...)
 }
@@ -92,7 +93,7 @@ func sumBy(labels []string) string {
 	return "sum by (" + strings.Join(labels, ", ") + ") "
 }
 
-// number shows one large figure. It has no colour until a threshold gives it one.
+// number returns a panel that shows a single value in large type. The panel has no colour unless thresholds are added.
 func number(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
 	return stat.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).WithTarget(t).
 		Span(sixth).Height(4).
@@ -104,7 +105,7 @@ func number(id uint32, title, unit, description string, t target) *stat.PanelBui
 		NoValue("no data")
 }
 
-// named is like number(), but also shows which node the figure belongs to.
+// named is like number(), but also shows which node the value belongs to.
 func named(id uint32, title, unit, description string, t target) *stat.PanelBuilder {
 	return number(id, title, unit, description, t).TextMode(common.BigValueTextModeValueAndName)
 }
@@ -127,7 +128,7 @@ func bars(id uint32, title, unit, description string, targets ...target) *bargau
 	return p
 }
 
-// graph shows lines over time, with a y-axis that starts at zero.
+// graph returns a time series panel whose y-axis starts at zero.
 func graph(id uint32, title, unit, description string, targets ...target) *timeseries.PanelBuilder {
 	p := timeseries.NewPanelBuilder().Id(id).Title(title).Unit(unit).Description(description).
 		Span(third).Height(8).
@@ -141,13 +142,13 @@ func graph(id uint32, title, unit, description string, targets ...target) *times
 	return p
 }
 
-// stacked is a graph of parts that add up to a whole.
+// stacked returns a graph with stacked series, for values that add up to a total.
 func stacked(id uint32, title, unit, description string, targets ...target) *timeseries.PanelBuilder {
 	return graph(id, title, unit, description, targets...).FillOpacity(30).
 		Stacking(common.NewStackingConfigBuilder().Mode(common.StackingModeNormal))
 }
 
-// byCode colours answers by status code: failures are red, and requests that were refused for overload are orange.
+// byCode colours the series of p by HTTP status code. Failures (5xx) are red, and overload (429) is orange.
 func byCode(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
 	for _, of := range []struct{ codes, colour string }{{"/^[23]/", "green"}, {"/^4/", "blue"}, {"429", "orange"}, {"/^5/", "red"}} {
 		p.OverrideByRegexp(of.codes, []dashboard.DynamicConfigValue{{Id: "color", Value: map[string]string{"mode": "shades", "fixedColor": of.colour}}})
@@ -155,13 +156,13 @@ func byCode(p *timeseries.PanelBuilder) *timeseries.PanelBuilder {
 	return p
 }
 
-// limited draws a dashed line at an alert's threshold or at a hard limit.
+// limited adds a dashed line to p, at an alert's threshold or at a hard limit.
 func limited(p *timeseries.PanelBuilder, limit float64) *timeseries.PanelBuilder {
 	return p.Thresholds(from("transparent", step{limit, "red"})).
 		ThresholdsStyle(common.NewGraphThresholdsStyleConfigBuilder().Mode(common.GraphThresholdsStyleModeDashed))
 }
 
-// timeline shows one line for each node, coloured by the node's state.
+// timeline returns a panel with one horizontal band for each node, coloured by the node's state.
 func timeline(id uint32, title, description string, states dashboard.ValueMapping, targets ...target) *statetimeline.PanelBuilder {
 	p := statetimeline.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(half).Height(8).
@@ -195,7 +196,7 @@ func from(base string, steps ...step) cog.Builder[dashboard.ThresholdsConfig] {
 	return dashboard.NewThresholdsConfigBuilder().Mode(dashboard.ThresholdsModeAbsolute).Steps(all)
 }
 
-// A word is a coloured text that a panel shows instead of a value.
+// A word is the coloured text that a panel shows instead of a value.
 type word struct{ text, colour string }
 
 // words returns a mapping that displays each given value as coloured text.
@@ -208,7 +209,7 @@ func words(of map[string]word) dashboard.ValueMapping {
 	return dashboard.ValueMapping{ValueMap: m}
 }
 
-// heat shows how many observations fell into each bucket of a histogram.
+// heat returns a heatmap of how many observations fell into each bucket of a histogram.
 func heat(id uint32, title, description string, targets ...target) *heatmap.PanelBuilder {
 	p := heatmap.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(third).Height(8).
@@ -223,7 +224,7 @@ func heat(id uint32, title, description string, targets ...target) *heatmap.Pane
 	return p
 }
 
-// alertTable lists the alerts that fire.
+// alertTable returns a table of the firing alerts.
 func alertTable(id uint32, title, description string) *table.PanelBuilder {
 	return table.NewPanelBuilder().Id(id).Title(title).Unit("none").Description(description).
 		Span(third).Height(8).

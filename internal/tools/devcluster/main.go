@@ -1,5 +1,5 @@
 // Command devcluster runs three nodes and a balancer on this machine, for `make cluster`. It prints examples to try,
-// and stops everything at Ctrl-C.
+// and stops everything on Ctrl-C.
 //
 // Each node has its own loopback address and uses the default ports, as if it ran on its own machine. If a node is
 // killed, the others keep running, and the program prints the command that restarts the killed node.
@@ -40,7 +40,7 @@ func main() {
 	}
 }
 
-// run is the whole program.
+// run parses args, starts the nodes and the balancer, and stops them before it returns.
 func run(ctx context.Context, args []string, out io.Writer) error {
 	flags := flag.NewFlagSet("devcluster", flag.ContinueOnError)
 	daemon := flags.String("daemon", "bin/estorajed", "the daemon's binary")
@@ -123,7 +123,7 @@ Three nodes form one store, behind Caddy on %[1]s. Try:
 	fmt.Fprintf(e.out, `  curl http://%[1]s/_nodes/greeting             # where a key is kept
   curl http://%[1]s/_cluster_status             # state of the nodes; metrics are at http://%[1]s/metrics
 
-Kill a node and continue to read and write. One of three nodes may be down:
+Kill a node and continue to read and write. The cluster keeps working with one node down:
 
 `, first.Address())
 	for i, d := range e.cluster.Nodes {
@@ -175,7 +175,7 @@ func (e *environment) reportEnded(i int) {
 
 // stop stops the balancer first, so that it sends no request to a node that is gone.
 func (e *environment) stop() error {
-	fmt.Fprintln(e.out, "\nstopping; the nodes drain for some seconds...")
+	fmt.Fprintln(e.out, "\nstopping; the nodes need a few seconds to drain their requests...")
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	var err error

@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/exclusive"
 )
 
-// The addresses of the nodes are fixed when the cluster is formed. So the first node's address is saved in the data
-// folder, for later runs.
+// The addresses of the nodes are fixed when the cluster is created. The first node's address is therefore saved in the
+// data folder, so that later runs use the same addresses.
 const (
 	addressFile   = "first-address"
 	formerAddress = "127.0.0.1" // the first node's address if a cluster has data but no addressFile
@@ -36,7 +36,7 @@ func hosts(dataDir, firstAddr string) ([]string, error) {
 	}
 	address, err := netip.ParseAddr(firstAddr)
 	if err != nil {
-		return nil, fmt.Errorf("the first node's address is %q: give an IP address with -first, or correct the file %s", firstAddr, file)
+		return nil, fmt.Errorf("the first node's address %q is not an IP address: pass a valid one with -first, or correct the file %s", firstAddr, file)
 	}
 	if len(b) == 0 {
 		if err := os.WriteFile(file, []byte(firstAddr+"\n"), 0o600); err != nil {
@@ -51,14 +51,14 @@ func hosts(dataDir, firstAddr string) ([]string, error) {
 	return list, nil
 }
 
-// move moves a cluster's data folder to a new location. The old location is inside the data folder of the single node
-// that `make run` starts. The function refuses to move a running cluster.
+// move moves a cluster's data folder to a new location. It returns an error if the cluster is running.
+// The old location is inside another data folder, which belongs to the standalone node that `make run` starts.
 func move(from, to string) error {
-	if at, err := os.Stat(from); err != nil || !at.IsDir() { // a regular file at this path belongs to the single node
+	if at, err := os.Stat(from); err != nil || !at.IsDir() { // a regular file at this path belongs to the standalone node
 		return nil
 	}
 	if _, err := os.Stat(to); err == nil {
-		return fmt.Errorf("there are clusters in %s and in %s: remove one, or move it elsewhere; nothing was changed", from, to)
+		return fmt.Errorf("both %s and %s hold a cluster's data: remove one of the folders, or move it elsewhere; nothing was changed", from, to)
 	}
 	locks, _ := filepath.Glob(filepath.Join(from, "*", "lock"))
 	for _, lock := range locks {

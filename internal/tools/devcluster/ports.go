@@ -32,7 +32,7 @@ func checkFree(ctx context.Context, host string, port int) error {
 		if holder := exclusive.PortHolder(host, port); holder != "" {
 			by = " by " + holder
 		}
-		return fmt.Errorf("%s is in use%s: stop what listens there, or choose other ports (make cluster ARGS=-help shows how)", address, by)
+		return fmt.Errorf("%s is in use%s: stop the process that listens there, or choose other ports (make cluster ARGS=-help shows how)", address, by)
 	}
 	if err != nil {
 		return err

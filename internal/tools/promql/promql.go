@@ -20,11 +20,12 @@ import (
 // targetLabels returns the labels that Prometheus adds to every series that it scrapes.
 func targetLabels() []string { return []string{"instance", "job"} }
 
-// foreign matches the metrics that others define: etcd, Go's runtime, the process, Caddy, and Prometheus itself.
+// foreign matches the names of metrics outside the catalogue. They come from etcd, the Go runtime, the process
+// collector, Caddy, and Prometheus itself.
 var foreign = regexp.MustCompile(`^((etcd|go|process|caddy|scrape|prometheus)_.+|up|ALERTS)$`)
 
-// variable matches Grafana's variables: $name, ${name} and ${name:format}. It does not match a group of a regular
-// expression, such as $1.
+// variable matches Grafana's variables: $name, ${name} and ${name:format}. It does not match a reference to a capture
+// group, such as $1.
 var variable = regexp.MustCompile(`\$([A-Za-z_]\w*|\{\w+(:\w+)?\})`)
 
 // Plain replaces Grafana's variables, so that Prometheus accepts the expression. Duration variables become the given
@@ -62,8 +63,8 @@ func Metrics(expr string) ([]string, error) {
 }
 
 // Check returns an error if the syntax of an expression is wrong, or if it names a metric, a label or a label's value
-// that does not exist. ruleNames lists the recording rules that the expression may use. Their labels are unknown and
-// are not checked.
+// that does not exist. ruleNames lists the recording rules that the expression may use. The labels of those rules
+// are unknown and are not checked.
 func Check(expr string, ruleNames ...string) error {
 	tree, err := Parse(expr)
 	if err != nil {
@@ -99,7 +100,7 @@ func selectors(tree parser.Node) (list []*parser.VectorSelector) {
 	return list
 }
 
-// lookUp finds the catalogue's row for a scraped name. For a series of a histogram, it also returns the suffix:
+// lookUp finds the catalogue entry for a series name. If the series belongs to a histogram, it also returns the suffix:
 // _bucket, _sum or _count.
 func lookUp(name string) (m telemetry.Metric, suffix string, known bool) {
 	for _, m := range observe.Catalogue() {
@@ -139,13 +140,14 @@ func checkMatcher(m telemetry.Metric, suffix string, matcher *labels.Matcher) er
 	}
 	for _, alternative := range alternatives(positive) {
 		if !slices.ContainsFunc(values, alternative.Matches) {
-			return fmt.Errorf("label %s of %s is never %s", matcher.Name, m.FullName(), alternative.Value)
+			return fmt.Errorf("the value of label %s in metric %s is never %s", matcher.Name, m.FullName(), alternative.Value)
 		}
 	}
 	return nil
 }
 
-// alternatives splits a|b into matchers for a and for b. Each of them must match an existing value.
+// alternatives splits a matcher for the regular expression "a|b" into matchers for "a" and "b", so that the caller can
+// check each one separately.
 func alternatives(m *labels.Matcher) []*labels.Matcher {
 	if m.Type != labels.MatchRegexp || strings.ContainsAny(m.Value, "()") {
 		return []*labels.Matcher{m}
