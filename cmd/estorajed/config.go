@@ -188,7 +188,7 @@ func (c Config) checkPorts() error {
 		port int
 	}{{"port", c.Port}, {"peer-port", c.PeerPort}, {"admin-port", c.AdminPort}, {"etcd-client-port", c.EtcdClientPort}, {"etcd-peer-port", c.EtcdPeerPort}} {
 		if other, taken := ports[p.port]; taken {
-			return c.setting(p.name).blame(fmt.Errorf("-%s is the same port; each listener needs a port of its own", other))
+			return c.setting(p.name).blame(fmt.Errorf("-%s is set to the same port; each listener needs a port of its own", other))
 		}
 		ports[p.port] = p.name
 	}

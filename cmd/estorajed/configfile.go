@@ -125,7 +125,7 @@ func findMistake(text string) (line int, what string) {
 		case strings.HasPrefix(begins, "```") || strings.HasPrefix(begins, "~~~"):
 			return line, "this is a Markdown code fence: remove the line"
 		case strings.Contains(indent, "\t"):
-			return line, "it begins with a tab: begin settings at the start of the line"
+			return line, "the line begins with a tab: remove the indentation"
 		case oddity(indent) != "":
 			return line, "the line begins with an unusual whitespace character" + oddity(indent)
 		case found != nil && found[2] == "=":

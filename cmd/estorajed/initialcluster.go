@@ -35,7 +35,7 @@ func members(text string) ([]Member, error) {
 				return nil, fmt.Errorf("node %q is listed twice", m.Name)
 			}
 			if o.TLS != m.TLS {
-				return nil, fmt.Errorf("one of %q and %q has https://, and the other http://: give all nodes the same scheme", o.Name, m.Name)
+				return nil, fmt.Errorf("nodes %q and %q mix http:// and https://: give all nodes the same scheme", o.Name, m.Name)
 			}
 			if o.Host == m.Host && o.Port == m.Port {
 				return nil, fmt.Errorf("nodes %q and %q have the same address, %s: give each its own", o.Name, m.Name, net.JoinHostPort(m.Host, strconv.Itoa(m.Port)))
@@ -88,7 +88,7 @@ func (c *Config) applyInitialCluster() error {
 	}
 	self := c.self()
 	if self.Name == "" {
-		return c.setting("initialCluster").blame(fmt.Errorf("does not name this node, %q: add it to the list, or start with the -name that it has there", c.Name))
+		return c.setting("initialCluster").blame(fmt.Errorf("does not name this node, %q: add it to the list, or set -name to this node's name in the list", c.Name))
 	}
 	if host := c.setting("host"); host.rank == byDefault {
 		c.Host, host.Text, host.From = self.Host, self.Host, "-initialCluster"
@@ -98,7 +98,7 @@ func (c *Config) applyInitialCluster() error {
 	case etcd.rank == byDefault:
 		c.EtcdPeerPort, etcd.Text, etcd.From = self.Port, strconv.Itoa(self.Port), "-initialCluster"
 	case c.EtcdPeerPort != self.Port:
-		return etcd.blame(fmt.Errorf("-initialCluster says %d for this node, and both set its etcd peer port: make them the same", self.Port))
+		return etcd.blame(fmt.Errorf("-initialCluster sets this node's etcd peer port to %d: use the same port in both flags", self.Port))
 	}
 	return c.checkPorts()
 }

@@ -15,7 +15,7 @@ func TestMembers(t *testing.T) {
 		{"n1=http://127.0.0.1:2380", "[{n1 127.0.0.1 2380 false}]"},
 		{"n1=http://a.example:2380, n2=http://[::1]:2381/", "[{n1 a.example 2380 false} {n2 ::1 2381 false}]"},
 		{"n1=https://a:2380", "[{n1 a 2380 true}]"},
-		{"n1=https://a:2380,n2=http://b:2380", `! one of "n1" and "n2" has https://, and the other http://: give all nodes the same scheme`},
+		{"n1=https://a:2380,n2=http://b:2380", `! nodes "n1" and "n2" mix http:// and https://: give all nodes the same scheme`},
 		{"n1=http://a:2380,n1=http://b:2380", `! node "n1" is listed twice`},
 		{"n1=http://a:2380,", "[{n1 a 2380 false}]"},
 		{" n1 = http://a:2380 ,, n2=HTTP://b:2380\nn3=http://c:2380 ", "[{n1 a 2380 false} {n2 b 2380 false} {n3 c 2380 false}]"},
@@ -63,9 +63,9 @@ func TestHostAndPeerPortFollowInitialCluster(t *testing.T) {
 		"-name n2 -initialCluster " + three:                      "b 2381",
 		"-name n2 -host h -initialCluster " + three:              "h 2381",
 		"-name n2 -etcd-peer-port 2381 -initialCluster " + three: "b 2381",
-		"-name n2 -etcd-peer-port 2380 -initialCluster " + three: "-etcd-peer-port 2380: -initialCluster says 2381 for this node, and both set its etcd peer port: make them the same",
-		"-name n2 -port 2381 -initialCluster " + three:           "-etcd-peer-port 2381: -port is the same port; each listener needs a port of its own",
-		"-name n4 -initialCluster n1=http://a:1":                 `-initialCluster n1=http://a:1: does not name this node, "n4": add it to the list, or start with the -name that it has there`,
+		"-name n2 -etcd-peer-port 2380 -initialCluster " + three: "-etcd-peer-port 2380: -initialCluster sets this node's etcd peer port to 2381: use the same port in both flags",
+		"-name n2 -port 2381 -initialCluster " + three:           "-etcd-peer-port 2381: -port is set to the same port; each listener needs a port of its own",
+		"-name n4 -initialCluster n1=http://a:1":                 `-initialCluster n1=http://a:1: does not name this node, "n4": add it to the list, or set -name to this node's name in the list`,
 		"-add -initialCluster n1=http://a:1":                     "-add true: -initialCluster must list this node and at least one node of the cluster to join",
 	} {
 		c, err := Parse(words(line), nil, files{}.read)

@@ -74,7 +74,7 @@ var reloadable = []string{"log-level", "debug", "trace-sample"}
 func (r *reloader) reload() {
 	c, err := r.read()
 	if err != nil {
-		r.logger.Error("the configuration cannot be read again; all settings stay as they were", "error", err)
+		r.logger.Error("the configuration could not be reloaded; all settings stay as they were", "error", err)
 		return
 	}
 	var taken, later []string

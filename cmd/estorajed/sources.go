@@ -153,7 +153,7 @@ func fromEnvironment(environ []string) (settings, error) {
 		}
 		f, known := byVariable[name]
 		if !known {
-			return nil, fmt.Errorf("the environment's %s is not a setting%s (-help lists them)", shown(name), suggestion(strings.TrimPrefix(name, envPrefix), flag.variable))
+			return nil, fmt.Errorf("the environment variable %s is not a setting%s (-help lists them)", shown(name), suggestion(strings.TrimPrefix(name, envPrefix), flag.variable))
 		}
 		if text != "" {
 			found[f.name] = Setting{Name: f.name, Text: text, From: name, rank: byEnvironment}

@@ -60,7 +60,7 @@ func TestTokenIsPrintedOnce(t *testing.T) {
 		t.Errorf("error %v, stdout %q, stderr %q; want a valid token on stdout only", err, out.String(), errs.String())
 	}
 	for args, want := range map[string]string{
-		"token shop -read= -token-file " + path: "it has a token shop already",
+		"token shop -read= -token-file " + path: "it already has a token named shop:",
 		"token shop -read=":                     "give -token-file FILE",
 		"token a -admin -token-file /none/t":    "/none: no such file",
 	} {

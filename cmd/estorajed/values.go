@@ -240,7 +240,7 @@ func hostIn(text string) string {
 		return ""
 	}
 	if p != "" {
-		return ": write " + shown(h) + "; ports have flags of their own"
+		return ": write " + shown(h) + "; set the port with a separate flag"
 	}
 	return ": write " + shown(h)
 }

@@ -129,7 +129,7 @@ func (d *digests) expect(field string, lines []string) error {
 	}
 	if len(d.wanted) == before {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
-			"%s names no algorithm that is known here: use sha-256 or sha-512; nothing was stored", field)
+			"%s names no algorithm that is supported here: use sha-256 or sha-512; nothing was stored", field)
 	}
 	return nil
 }

@@ -24,9 +24,9 @@ type stallError struct {
 
 func (e *stallError) Error() string {
 	if e.crowded {
-		return fmt.Sprintf("nothing has moved for %v, and too many other clients are stalled as well", e.silent)
+		return fmt.Sprintf("no data was transferred for %v, and too many other clients are stalled as well", e.silent)
 	}
-	return fmt.Sprintf("nothing has moved for %v (-stall-timeout)", e.silent)
+	return fmt.Sprintf("no data was transferred for %v (-stall-timeout)", e.silent)
 }
 
 func (e *stallError) Unwrap() error { return os.ErrDeadlineExceeded }

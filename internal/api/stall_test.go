@@ -80,7 +80,7 @@ func TestStalledUploadIsRefused(t *testing.T) {
 				if r.StatusCode != 408 || !r.Close {
 					t.Errorf("PUT = %d %s", r.StatusCode, r.body)
 				}
-				expectProblem(t, r, "nothing has moved for 10m0s (-stall-timeout); nothing was stored")
+				expectProblem(t, r, "no data was transferred for 10m0s (-stall-timeout); nothing was stored")
 				if d := time.Since(began); d < stallTimeout || d > stallTimeout+time.Second {
 					t.Errorf("the upload was refused after %v, want %v", d, stallTimeout)
 				}

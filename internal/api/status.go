@@ -85,7 +85,7 @@ func answerTo(err error) answer {
 	case errors.Is(err, register.ErrUnsettled) && !lacking:
 		return answer{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
-			text: "this node's disk failed during an earlier write of this key: the outcome of that write will be known only once the node was started again; nothing was done for this request",
+			text: "this node's disk failed during an earlier write of this key: the outcome of that write will be known only after the node restarts; nothing was done for this request",
 		}
 	case errors.Is(err, register.ErrFailed) && !lacking:
 		return answer{
@@ -120,7 +120,7 @@ func answerToNode(err error) answer {
 	if d, ok := errors.AsType[*register.DamageError](err); ok {
 		return answer{
 			status: http.StatusServiceUnavailable, fault: true,
-			text: fmt.Sprintf("the copy of this key is damaged (%s) and is not served; a PUT or POST without a condition, or a DELETE, makes the key good again", d.What),
+			text: fmt.Sprintf("the copy of this key is damaged (%s) and is not served; a PUT or POST without a condition, or a DELETE, makes the key usable again", d.What),
 		}
 	}
 	if n, ok := errors.AsType[*register.NotReadyError](err); ok {
@@ -157,7 +157,7 @@ func answerToBody(cause error) answer {
 	if errors.Is(cause, io.ErrUnexpectedEOF) {
 		return answer{
 			status: http.StatusBadRequest, reason: ReasonBadRequest,
-			text: "the body ended before its declared end; nothing was stored",
+			text: "the body ended prematurely; nothing was stored",
 		}
 	}
 	if _, ok := errors.AsType[*net.OpError](cause); ok {

@@ -213,7 +213,7 @@ func TestSlowUploadOverTLS(t *testing.T) {
 					if answer.StatusCode != tc.status {
 						t.Errorf("PUT = %d %s", answer.StatusCode, text)
 					}
-					if tc.status == 408 && (len(j.rejected) != 1 || j.rejected[0] != ReasonSlow || !strings.Contains(text, "nothing has moved for 10m0s")) {
+					if tc.status == 408 && (len(j.rejected) != 1 || j.rejected[0] != ReasonSlow || !strings.Contains(text, "no data was transferred for 10m0s")) {
 						t.Errorf("rejection reasons %v, body %s; want ReasonSlow and a message about the stall", j.rejected, text)
 					}
 					c.CloseIdleConnections()

@@ -99,7 +99,7 @@ func (x *exchange) checkLength() error {
 	}
 	return &refusal{
 		status: http.StatusLengthRequired, reason: ReasonBadRequest, header: map[string]string{"Connection": "close"},
-		text: "an HTTP/1.0 request that writes needs a Content-Length, or nobody can tell where its body ends; nothing was stored",
+		text: "an HTTP/1.0 write needs a Content-Length, so that the server knows where the body ends; nothing was stored",
 	}
 }
 

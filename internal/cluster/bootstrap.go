@@ -136,9 +136,9 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 		case n.Name != other.Name:
 			return fmt.Sprintf("%s, which says that it is %s: give every node its own address", other, n.Name), nil
 		case differences(c.addresses(), n.Initial) != "":
-			return fmt.Sprintf("%s, which was started with another -initialCluster (%s): give all nodes the same list", other, differences(c.addresses(), n.Initial)), nil
+			return fmt.Sprintf("%s, which was started with a different -initialCluster (%s): give all nodes the same list", other, differences(c.addresses(), n.Initial)), nil
 		case n.MaxVoters != c.Wanted.MaxVoters:
-			return fmt.Sprintf("%s, which was started with -max-voters %d, this node with %d: give all nodes the same value", other, n.MaxVoters, c.Wanted.MaxVoters), nil
+			return fmt.Sprintf("%s, which was started with -max-voters %d, while this node has %d: give all nodes the same value", other, n.MaxVoters, c.Wanted.MaxVoters), nil
 		}
 		return "", nil
 	}
@@ -155,7 +155,7 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 		wanted = append(wanted, v.address())
 	}
 	if d := differences(wanted, known); d != "" {
-		return fmt.Sprintf("%s, whose etcd has other voters than this node's -initialCluster implies (%s): give all nodes the same list; if that cluster is formed already, start this node with -add", other, d), nil
+		return fmt.Sprintf("%s, whose etcd has a voter list that does not match this node's -initialCluster (%s): give all nodes the same list; if that cluster is formed already, start this node with -add", other, d), nil
 	}
 	return "", nil
 }

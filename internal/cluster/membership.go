@@ -85,7 +85,7 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 	if now.Sub(c.rivalSince) > 2*leaseTime {
 		return &RefusalError{What: fmt.Sprintf("%s is alive, and this node has the same name: give this node another name", name), Removed: true}
 	}
-	c.wait("waiting for the earlier %s to be gone, so that this node can replace it: stop the earlier node if it still runs; once it is down, its lease expires within %v", name, leaseTime)
+	c.wait("waiting for the previous node named %s to stop, so that this node can replace it: stop that node if it still runs; once it is down, its lease expires within %v", name, leaseTime)
 	return errWaiting
 }
 

@@ -101,7 +101,7 @@ func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 			t.Fatalf("a node that is alive was replaced: %v", err)
 		default:
 		}
-		return strings.Contains(successor.running.Waiting(), "waiting for the earlier node_4 to be gone")
+		return strings.Contains(successor.running.Waiting(), "waiting for the previous node named node_4 to stop")
 	})
 	nodes[3].stop()
 	if err := <-formed; err != nil {

@@ -122,13 +122,13 @@ func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
 	}{
 		{"a new node with the same flags", newcomer(func(*introduction) {}), "", ""},
 		{"another node at this address", newcomer(func(i *introduction) { i.Name = "c" }), "b (hb:2380), which says that it is c", ""},
-		{"a list without this node", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("b c")}.addresses() }), "b (hb:2380), which was started with another -initialCluster (it lacks a=ha:2380)", ""},
-		{"a longer list", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("a b c d")}.addresses() }), "b (hb:2380), which was started with another -initialCluster (it has d=hd:2380)", ""},
-		{"a different number of voters", newcomer(func(i *introduction) { i.MaxVoters = 1 }), "b (hb:2380), which was started with -max-voters 1, this node with 5", ""},
+		{"a list without this node", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("b c")}.addresses() }), "b (hb:2380), which was started with a different -initialCluster (it lacks a=ha:2380)", ""},
+		{"a longer list", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("a b c d")}.addresses() }), "b (hb:2380), which was started with a different -initialCluster (it has d=hd:2380)", ""},
+		{"a different number of voters", newcomer(func(i *introduction) { i.MaxVoters = 1 }), "b (hb:2380), which was started with -max-voters 1, while this node has 5", ""},
 		{"the peer's etcd is already running", etcd("a b c", ""), "", ""},
 		{"the other voters have already formed the cluster", etcd("a b c", "b c"), "", ""},
-		{"a voter with this node's name has already started", etcd("a b c", "a b"), "", "this cluster knows a with another data directory"},
-		{"the peer's etcd does not list this node", etcd("b c", "b c"), "b (hb:2380), whose etcd has other voters than this node's -initialCluster implies (it lacks ha:2380)", ""},
+		{"a voter with this node's name has already started", etcd("a b c", "a b"), "", "a is registered with a different data directory"},
+		{"the peer's etcd does not list this node", etcd("b c", "b c"), "b (hb:2380), whose etcd has a voter list that does not match this node's -initialCluster (it lacks ha:2380)", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			complaint, err := c.judge(votersOf(c.Initial, 5), c.Initial[1], tc.a)
@@ -169,9 +169,9 @@ func TestRegistrationIsRenewedOnlyBySameDirectory(t *testing.T) {
 		{"the next start", func(m *Member) { m.Start = 5 }, ""},
 		{"moved and upgraded", func(m *Member) { m.Start, m.Host, m.Port, m.Version, m.Weight, m.Zone = 6, "i", 2, "2", 3, "z" }, ""},
 		{"a node that lost only its number", func(m *Member) { m.Node = 0 }, ""},
-		{"another directory", func(m *Member) { m.Directory = "e" }, "this cluster knows a with another data directory"},
-		{"another number", func(m *Member) { m.Node = 4 }, "this cluster knows a with another data directory"},
-		{"an older copy", func(m *Member) { m.Start = 3 }, "the data directory of a is an older copy: it counts 3 starts, and the cluster has seen 4"},
+		{"another directory", func(m *Member) { m.Directory = "e" }, "a is registered with a different data directory"},
+		{"another number", func(m *Member) { m.Node = 4 }, "a is registered with a different data directory"},
+		{"an older copy", func(m *Member) { m.Start = 3 }, "the data directory of a is an older copy: its start number is 3, but the cluster has recorded 4"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			self := was

@@ -44,7 +44,7 @@ func TestWipedNodeIsRefused(t *testing.T) {
 			w := nodes[tc.which]
 			w.wiped()
 			w.mustStart()
-			refused(t, w.form(t.Context()), "knows "+w.name+" with another data directory")
+			refused(t, w.form(t.Context()), w.name+" is registered with a different data directory")
 			if w.starts = 1; tc.which == 0 && w.running.Status().Votes {
 				t.Error("the wiped node started its etcd; want it refused first")
 			}
@@ -71,7 +71,7 @@ func TestWipedVoterIsRefusedBeforeItVotes(t *testing.T) {
 		t.Error("the wiped node started its etcd before any other voter had answered")
 	}
 	nodes[1].restart() // node_2 has no quorum, but knows the cluster's members
-	refused(t, <-ended, "knows node_1 with another data directory")
+	refused(t, <-ended, "node_1 is registered with a different data directory")
 	cancel()
 }
 
@@ -83,7 +83,7 @@ func TestNodeWithForeignDirectoryIsRefusedByEtcd(t *testing.T) {
 	w.directory = strings.Repeat("f", 32) // keep etcd's files, but give the data directory a different ID
 	w.known, w.self = nil, cluster.Member{}
 	w.mustStart()
-	refused(t, w.form(t.Context()), "knows node_1 with another data directory")
+	refused(t, w.form(t.Context()), "node_1 is registered with a different data directory")
 }
 
 func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
@@ -183,10 +183,10 @@ func TestDifferingInitialClusterListsAreReported(t *testing.T) {
 		begin(n)
 	}
 	until(t, "node_1 says what is wrong with node_2", func() bool {
-		return strings.Contains(nodes[0].running.Waiting(), "node_2 (") && strings.Contains(nodes[0].running.Waiting(), "started with another -initialCluster (it lacks node_3=")
+		return strings.Contains(nodes[0].running.Waiting(), "node_2 (") && strings.Contains(nodes[0].running.Waiting(), "started with a different -initialCluster (it lacks node_3=")
 	})
 	until(t, "node_2 says what is wrong with node_1", func() bool {
-		return strings.Contains(nodes[1].running.Waiting(), "node_1 (") && strings.Contains(nodes[1].running.Waiting(), "started with another -initialCluster (it has node_3=")
+		return strings.Contains(nodes[1].running.Waiting(), "node_1 (") && strings.Contains(nodes[1].running.Waiting(), "started with a different -initialCluster (it has node_3=")
 	})
 	cancel()
 	for range 3 {

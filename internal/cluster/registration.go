@@ -80,7 +80,7 @@ func (m Member) renewed(self Member) (Member, error) {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:
 		return m, foreign(m.Name)
 	case m.Start > self.Start:
-		return m, refuse("the data directory of %s is an older copy: it counts %d starts, and the cluster has seen %d: restore the newest copy; %s", m.Name, self.Start, m.Start, Lost)
+		return m, refuse("the data directory of %s is an older copy: its start number is %d, but the cluster has recorded %d: restore the newest copy; %s", m.Name, self.Start, m.Start, Lost)
 	}
 	self.Node = m.Node
 	return self, nil
@@ -88,7 +88,7 @@ func (m Member) renewed(self Member) (Member, error) {
 
 // foreign returns the *RefusalError for a node that registered with a different data directory.
 func foreign(name string) error {
-	return refuse("this cluster knows %s with another data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, Lost)
+	return refuse("%s is registered with a different data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, Lost)
 }
 
 // Lost is appended to error messages. It says what to do if a node's current data directory cannot be restored.

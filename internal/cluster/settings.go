@@ -42,7 +42,7 @@ func (s Settings) compare(fromFlags Settings) error {
 		{"max-voters", s.MaxVoters, fromFlags.MaxVoters},
 	} {
 		if f.want != 0 && f.fixed != f.want {
-			return refuse("-%s is %d here, but %d in the cluster: it is fixed when the cluster is created, so start with -%s %d", f.flag, f.want, f.fixed, f.flag, f.fixed)
+			return refuse("-%s is %d here, but %d in the cluster: this setting is fixed when the cluster is created, so start with -%s %d", f.flag, f.want, f.fixed, f.flag, f.fixed)
 		}
 	}
 	return nil
@@ -52,7 +52,7 @@ func (s Settings) compare(fromFlags Settings) error {
 func (c Config) check() error {
 	at := slices.IndexFunc(c.Initial, func(i Initial) bool { return i.Name == c.Name })
 	if len(c.Initial) > 0 && at < 0 {
-		return refuse("-initialCluster does not name this node, %q: add it to the list, or start with the -name that it has there", c.Name)
+		return refuse("-initialCluster does not name this node, %q: add it to the list, or set -name to this node's name in the list", c.Name)
 	}
 	if at >= 0 && c.Initial[at].Port != c.PeerPort {
 		return refuse("-initialCluster gives %s the port %d, but -etcd-peer-port is %d: make them the same", c.Name, c.Initial[at].Port, c.PeerPort)

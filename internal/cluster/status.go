@@ -66,7 +66,7 @@ func (s Status) Trouble() string {
 	case len(s.Voters) > 0 && !s.HasLeader && s.Starting:
 		parts = append(parts, "etcd is starting")
 	case len(s.Voters) > 0 && !s.HasLeader:
-		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start them, or repair the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
+		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start the unhealthy voters, or repair the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
 	case s.Full:
 		parts = append(parts, "etcd's file reached its quota: the node that runs etcd's leader makes room, and logs the reason if that fails")
 	case !s.Connected && s.LastError != nil:

@@ -184,7 +184,7 @@ func (s *supervisor) precheck() failure {
 		return failure{err, true}
 	}
 	if err := checkDatabase(s.cluster.config); err != nil {
-		return failure{err: fmt.Errorf("its database is damaged: %w", err)}
+		return failure{err: fmt.Errorf("etcd's database is damaged: %w", err)}
 	}
 	return failure{}
 }

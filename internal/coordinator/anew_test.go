@@ -46,11 +46,11 @@ func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 			m := c.nodes[1]
 			quorum := (*register.QuorumError)(nil)
 			_, _, err := m.Coordinator.Read(t.Context(), "k", false)
-			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "a PUT or POST without a condition, or a DELETE, makes the key good again") {
+			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "a PUT or POST without a condition, or a DELETE, makes the key usable again") {
 				t.Errorf("read: got %v, want a QuorumError that explains how to recover", err)
 			}
 			_, err = m.Write(t.Context(), "k", putAbsent, strings.NewReader("new"), 3)
-			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "makes the key good again") {
+			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "makes the key usable again") {
 				t.Errorf("conditional write: got %v, want a QuorumError that explains how to recover", err)
 			}
 			if tc.damaged+tc.down < tc.nodes {

@@ -270,7 +270,7 @@ func TestDamagedCopyIsReadFromAnotherReplica(t *testing.T) {
 			m.store.Damage("k")
 		}
 		var quorum *register.QuorumError
-		if _, _, err := m.Coordinator.Read(t.Context(), "k", true); !errors.As(err, &quorum) || !strings.Contains(err.Error(), "n3 has a damaged copy: made so by the test") {
+		if _, _, err := m.Coordinator.Read(t.Context(), "k", true); !errors.As(err, &quorum) || !strings.Contains(err.Error(), "n3 has a damaged copy: damage injected by the test") {
 			t.Errorf("eventual read with all copies damaged: got %v, want a QuorumError that names the damage", err)
 		}
 		if _, _, err := m.Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorum) {

@@ -65,7 +65,7 @@ func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumEr
 }
 
 // adviceAnew is added to the error if damaged copies prevent a quorum.
-const adviceAnew = "a PUT or POST without a condition, or a DELETE, makes the key good again"
+const adviceAnew = "a PUT or POST without a condition, or a DELETE, makes the key usable again"
 
 // silence returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered.
 func (c *Coordinator) silence(node ring.NodeID, exchanges []exchange) string {

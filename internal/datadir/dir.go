@@ -108,7 +108,7 @@ func (d *Dir) forget(name string) { _ = os.Remove(filepath.Join(d.Path, name+cop
 // lost returns the error for a missing required file.
 func (d *Dir) lost(name string) error {
 	if d.hasCopy(name) {
-		return d.Errorf("has lost its file %[1]s, but a backup copy exists: copy %[1]s%[2]s there to %[1]s", name, copySuffix)
+		return d.Errorf("has lost its file %[1]s, but a backup copy exists: in that directory, copy %[1]s%[2]s to %[1]s", name, copySuffix)
 	}
 	return d.Errorf("has lost its file %s: restore the whole directory from a single backup, or give an empty directory", name)
 }

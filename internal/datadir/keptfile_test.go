@@ -159,7 +159,7 @@ func TestCopyOfMissingFileIsKept(t *testing.T) {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if _, _, err := reopened(dir); err == nil || !strings.Contains(err.Error(), "copy "+name+".copy there to "+name) {
+			if _, _, err := reopened(dir); err == nil || !strings.Contains(err.Error(), "in that directory, copy "+name+".copy to "+name) {
 				t.Fatalf("without %s: got %v, want advice to restore it from its copy", name, err)
 			}
 		}

@@ -93,7 +93,7 @@ func capable(members []cluster.Member) error {
 	if len(old) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the version of %s cannot move partitions: upgrade all nodes first; nothing was changed", names(old))
+	return fmt.Errorf("the release running on %s cannot move partitions: upgrade all nodes first; nothing was changed", names(old))
 }
 
 // enough returns an error if a change leaves too few nodes to keep the current number of copies of each key.

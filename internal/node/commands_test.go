@@ -49,14 +49,14 @@ func TestWhatNodesCanBeAskedFor(t *testing.T) {
 		{"drain one of three nodes", four[:3], nil, drain("a", 0), "", cluster.Wish{}, "only 2 nodes would be left"},
 		{"drain the only node", four[:1], nil, drain("a", 0), "", cluster.Wish{}, "only 0 nodes would be left"},
 		{"drain an unknown node", four, nil, drain("e", 0), "", cluster.Wish{}, `there is no node "e"; the nodes are a, b, c, d`},
-		{"drain while a member's release cannot move partitions", old, nil, drain("a", 0), "", cluster.Wish{}, "the version of old cannot move partitions"},
+		{"drain while a member's release cannot move partitions", old, nil, drain("a", 0), "", cluster.Wish{}, "the release running on old cannot move partitions"},
 		{"drain on stop", four, nil, drain("a", 7), "a", cluster.Wish{Drain: true, Start: 7}, ""},
 		{"a drained node that stops stays drained", four, drained, drain("a", 7), "a", cluster.Wish{Drain: true}, ""},
 		{"an explicit drain makes a drain on stop permanent", four, stopping, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
 		{"remove one of three nodes", four[:3], nil, remove("a"), "a", cluster.Wish{Remove: true}, ""},
 		{"remove the only node", four[:1], nil, remove("a"), "", cluster.Wish{}, "no other node is left"},
 		{"remove the only node that is not drained", four[:2], drained, remove("b"), "", cluster.Wish{}, "no other node is left"},
-		{"remove a live node whose release cannot move partitions", old, nil, remove("old"), "", cluster.Wish{}, "the version of old cannot move partitions"},
+		{"remove a live node whose release cannot move partitions", old, nil, remove("old"), "", cluster.Wish{}, "the release running on old cannot move partitions"},
 		{"remove a lost node whose release cannot move partitions", lost, nil, remove("old"), "old", cluster.Wish{Remove: true}, ""},
 		{"change the weight", four, nil, weigh("b", 2.5), "b", cluster.Wish{Weight: 2.5, Instead: 1}, ""},
 		{"reset to the configured weight", four, map[string]cluster.Wish{"b": {Weight: 2, Instead: 1}}, weigh("b", 0), "b", cluster.Wish{}, ""},
@@ -88,10 +88,10 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 		t.Errorf("forecast %+v; want copies 4, least 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
 	}
 	text := f.text(func(n ring.NodeID) string { return "node_" + n.String()[1:] })
-	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 6s at rest and up to 1m40s under load; each key keeps 2 or more copies"; !strings.HasPrefix(text, want) {
+	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 6s when idle and up to 1m40s under load; each key keeps 2 or more copies"; !strings.HasPrefix(text, want) {
 		t.Errorf("%s\nwant %s", text, want)
 	}
-	if f = forecastOf(now, now, 1, func(ring.NodeID) bool { return true }, held); f.text(nil) != "make no copies, and each key keeps 3 or more that can be reached" {
+	if f = forecastOf(now, now, 1, func(ring.NodeID) bool { return true }, held); f.text(nil) != "make no copies, and each key keeps 3 or more copies that can be reached" {
 		t.Errorf("forecast for an unchanged table: %s; want no copies made", f.text(nil))
 	}
 }

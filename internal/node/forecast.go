@@ -106,7 +106,7 @@ func forecastOf(now, then *ring.Table, self ring.NodeID, up func(ring.NodeID) bo
 
 func (f *forecast) text(name func(ring.NodeID) string) string {
 	if f.copies == 0 {
-		return fmt.Sprintf("make no copies, and each key keeps %d or more that can be reached", f.least)
+		return fmt.Sprintf("make no copies, and each key keeps %d or more copies that can be reached", f.least)
 	}
 	var names []string
 	var bytes int64
@@ -125,6 +125,6 @@ func (f *forecast) text(name func(ring.NodeID) string) string {
 		size = "of unknown size"
 	}
 	slices.Sort(names)
-	return fmt.Sprintf("copy %d partitions, %s, to %s, in about %v at rest and up to %v under load; each key keeps %d or more copies that can be reached",
+	return fmt.Sprintf("copy %d partitions, %s, to %s, in about %v when idle and up to %v under load; each key keeps %d or more copies that can be reached",
 		f.copies, size, strings.Join(names, ", "), rest.Round(time.Second), busy.Round(time.Second), f.least)
 }

@@ -63,7 +63,7 @@ func (n *Node) compare(known *cluster.View) error {
 		)
 	case len(strangers) > 0 && len(fellows) == 0:
 		return n.config.Directory.Errorf(
-			"belongs to the cluster of %s, and -initialCluster names none of its other nodes, but %s instead: give the data directory of the intended cluster, or correct -initialCluster", names(known.Members), more,
+			"belongs to the cluster of %s, and -initialCluster names %s and no other member of that cluster: give the data directory of the intended cluster, or correct -initialCluster", names(known.Members), more,
 		)
 	case len(strangers) > 0:
 		n.logger.Warn("-initialCluster names nodes that are not members; the membership is unchanged; to add those nodes, start them with -add", "strangers", more, "members", names(known.Members))

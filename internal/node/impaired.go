@@ -56,7 +56,7 @@ func (n *Node) trouble() string {
 	if !n.config.Tokens.Refused() {
 		return said
 	}
-	tokens := "the changed token file was refused, so the previous tokens stay in use; the node cannot restart with this file: see the log"
+	tokens := "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log"
 	if said == "" {
 		return tokens
 	}
@@ -77,7 +77,7 @@ func (n *Node) clusterTrouble() string {
 		names = append(names, n.nameOf(id))
 	}
 	slices.Sort(names)
-	keys := fmt.Sprintf("the keys of %d of %d partitions cannot be served (except for eventual reads), because too few of their replicas are reachable (not %s): start them, or repair the network",
+	keys := fmt.Sprintf("the keys of %d of %d partitions cannot be served (except for eventual reads), because too few of their replicas are reachable (unreachable: %s): start them, or repair the network",
 		unavailable, len(n.table().Sets), strings.Join(names, ", "))
 	if said == "" {
 		return keys

@@ -265,7 +265,7 @@ func (n *Node) addresses(m cluster.Member) (list []string) {
 
 func (n *Node) foreign(m cluster.Member, address string) error {
 	return n.config.Directory.Errorf(
-		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore this node's directory from that cluster, or use an empty directory if the node is new",
+		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore the directory that this node used in the latter cluster, or use an empty directory if the node is new",
 		n.identity.Cluster, m.Name, address,
 	)
 }
@@ -291,7 +291,7 @@ func (n *Node) compareWith(a recollection) error {
 // older returns the error for a directory that was rolled back to an older copy.
 func (n *Node) older(by, why string) error {
 	return n.config.Directory.Errorf(
-		"is an older copy of this node's directory (%s knows: %s), so acknowledged writes would be missing: restore the newest copy; %s", by, why, cluster.Lost,
+		"is an older copy of this node's directory (according to %s, %s), so acknowledged writes would be missing: restore the newest copy; %s", by, why, cluster.Lost,
 	)
 }
 

@@ -36,13 +36,13 @@ func (o *Observer) ClusterEvents() cluster.Events {
 			o.logger.Info("this node is no longer an etcd voter and has removed its etcd files")
 		},
 		WatchLost: func(cause error) {
-			o.logger.Warn("etcd does not answer: members and ring do not change, keys are served; make sure that a majority of the voters is healthy", "error", cause)
+			o.logger.Warn("etcd does not answer, so membership and the ring cannot change; keys are still served; make sure that a majority of the voters is healthy", "error", cause)
 		},
 		LeaseLost: func(cause error) {
 			o.logger.Warn("this node lost its liveness lease in etcd; retrying", "error", cause)
 		},
 		Full: func() {
-			o.logger.Error("etcd takes no changes of members and ring because its database reached the quota; keys are served, and the etcd leader will free space")
+			o.logger.Error("etcd rejects membership and ring changes because its database reached the quota; keys are served, and the etcd leader will free space")
 		},
 		Roomy: func(err error) {
 			if err != nil {

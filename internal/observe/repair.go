@@ -92,7 +92,7 @@ func (o *Observer) blocked() func(ctx context.Context, k key.Key, err error) {
 	return func(ctx context.Context, k key.Key, err error) {
 		by := repair.ObstacleOf(err)
 		if lines := said[by]; lines != nil && lines.take(time.Now()) {
-			o.logger.Error("a damaged copy cannot be mended", fields(ctx, "key_hash", o.hashed(k), "cause", string(by), "error", err, "hint", hints[by])...)
+			o.logger.Error("a damaged copy cannot be repaired", fields(ctx, "key_hash", o.hashed(k), "cause", string(by), "error", err, "hint", hints[by])...)
 		}
 	}
 }

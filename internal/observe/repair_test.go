@@ -46,7 +46,7 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 			},
 			"repair_keys_total",
 			[]string{"cause", "damage", "result", "blocked"},
-			2, "a damaged copy cannot be mended",
+			2, "a damaged copy cannot be repaired",
 		},
 		{"listed entries", func() { e.Listed(2, 5) }, "repair_listed_entries_total", nil, 5, ""},
 		{"equal round", func() { e.Round(ctx, repair.Round{Node: 2, Partitions: 9}) }, "repair_rounds_total", []string{"result", "equal"}, 1, ""},

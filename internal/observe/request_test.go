@@ -270,7 +270,7 @@ func TestRequestIsLoggedByItsOutcome(t *testing.T) {
 		{"slow", api.Summary{Status: 200, Elapsed: 2 * time.Second}, nil, "slow request", "warn", 1},
 		{"a long transfer is not slow", api.Summary{Status: 200, Elapsed: 30 * time.Second, BytesOut: 64 << 20}, nil, "request", "debug", 0},
 		{"a slow client does not make the request slow", api.Summary{Status: 200, Elapsed: 30 * time.Second, Waited: 29 * time.Second}, nil, "request", "debug", 0},
-		{"stalled", api.Summary{Status: 408, Elapsed: time.Minute, Waited: time.Minute}, errors.New("nothing has moved"), "client stalled and was disconnected", "warn", 0},
+		{"stalled", api.Summary{Status: 408, Elapsed: time.Minute, Waited: time.Minute}, errors.New("no data was transferred"), "client stalled and was disconnected", "warn", 0},
 		{"turned away", api.Summary{Status: 429, Elapsed: 2 * time.Second}, nil, "request turned away", "warn", 0},
 		{"a transfer below the minimum rate is slow", api.Summary{Status: 200, Elapsed: 90 * time.Second, BytesIn: 64 << 20}, nil, "slow request", "warn", 1},
 		{"full", api.Summary{Status: 507}, nil, "failed request", "warn", 0},

@@ -176,7 +176,7 @@ func TestMovesToDeadNodeAreTakenBack(t *testing.T) {
 	r.view.Members[0].State = ring.Draining
 	r.pass(2)
 	if at := r.nodes[0].Status(); !slices.ContainsFunc(at.Moves, func(m Move) bool {
-		return strings.Contains(m.Waits, "node_2 cannot complete its copies yet: the disk is full")
+		return strings.Contains(m.Waits, "node_2 cannot finish copying yet: the disk is full")
 	}) {
 		t.Errorf("no move names node_2's full disk as its reason for waiting: %+v", at.Moves)
 	}

@@ -106,7 +106,7 @@ func (r *Rebalancer) awaits(part int, m *move, now time.Time) string {
 		case !r.member(n).Up:
 			return fmt.Sprintf("%s is down; the move will be rolled back once the node has been down for %v", r.c.Name(n), goneAfter)
 		case obstacle != "":
-			return fmt.Sprintf("%s cannot complete its copies yet: %s", r.c.Name(n), obstacle)
+			return fmt.Sprintf("%s cannot finish copying yet: %s", r.c.Name(n), obstacle)
 		}
 	}
 	joins := ring.Without(s.Next, s.Current)

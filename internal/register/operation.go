@@ -377,7 +377,7 @@ func (o *Operation) giveUp() {
 	case o.write && o.sent && o.alone() && o.cause != nil:
 		o.finish(end{err: &UnknownError{o.cause}})
 	case o.write && (o.sent || o.entry.SentBefore):
-		o.unknown(fmt.Errorf("too few of %d replicas confirmed it", replicas))
+		o.unknown(fmt.Errorf("too few of the %d replicas confirmed the write", replicas))
 	case o.alone() && o.cause != nil:
 		o.finish(end{err: o.cause})
 	default:

@@ -90,7 +90,7 @@ func Decode(b []byte) (*Table, error) {
 		return nil, errCut
 	}
 	if version != tableVersion {
-		return nil, fmt.Errorf("ring table is of version %d; this release knows version %d", version, tableVersion)
+		return nil, fmt.Errorf("ring table has format version %d; this release supports version %d", version, tableVersion)
 	}
 	body := b[:len(b)-sumSize]
 	if crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)) != binary.LittleEndian.Uint32(b[len(body):]) {

@@ -127,8 +127,8 @@ func TestDecodeDetectsEveryChangedByte(t *testing.T) {
 
 func TestDecodeNamesTheFault(t *testing.T) {
 	for _, tc := range []struct{ name, body, says string }{
-		{"nothing", "", "of version 0"},
-		{"a later version", "02" + "0100010101000000", "of version 2; this release knows version 1"},
+		{"nothing", "", "has format version 0"},
+		{"a later version", "02" + "0100010101000000", "has format version 2; this release supports version 1"},
 		{"2^17 partitions", "01" + "01" + "11" + "0101" + "010000", "log2 of partitions is 17"},
 		{"fewer bytes than partitions", "01" + "01" + "0e" + "0101" + "010000", "cut short"},
 		{"no nodes", "01" + "01" + "00" + "00" + "010000", "names no nodes"},

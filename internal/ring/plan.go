@@ -65,7 +65,7 @@ func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 		return nil, err
 	}
 	if replicas < 1 || replicas > ReplicasMax {
-		return nil, fmt.Errorf("%d replicas of a partition are not possible: take 1 to %d", replicas, ReplicasMax)
+		return nil, fmt.Errorf("%d replicas of a partition are not possible: use 1 to %d", replicas, ReplicasMax)
 	}
 	p := newPlanner(current, active, min(replicas, len(active)))
 	p.place()

@@ -262,7 +262,7 @@ func TestImpossiblePlanIsRefused(t *testing.T) {
 		{"no members", nil, 3, "no member can hold data"},
 		{"no member that may hold data", cluster(t, "a!draining b!removed c:0"), 3, "no member can hold data"},
 		{"no replicas", cluster(t, "a"), 0, "0 replicas"},
-		{"eight replicas", cluster(t, "a"), 8, "take 1 to 7"},
+		{"eight replicas", cluster(t, "a"), 8, "use 1 to 7"},
 		{"two members with the same number", cluster(t, "a b a!removed"), 3, "node number 1"},
 		{"number 0", []ring.Member{{Weight: 1}}, 3, "node number 0"},
 		{"a weight over the limit", cluster(t, "a:1048577"), 3, "weight of n1 is 1048577"},

@@ -82,7 +82,7 @@ func readFolder(folder string) (files [3][]byte, err error) {
 		path := filepath.Join(folder, name)
 		info, err := os.Stat(path)
 		if err == nil && name == keyFile && info.Mode()&0o007 != 0 {
-			return files, fmt.Errorf("every user of this machine may use %s: remove that permission with chmod o= %s", name, path)
+			return files, fmt.Errorf("every user of this machine has access to %s: remove that permission with chmod o= %s", name, path)
 		}
 		if err == nil {
 			files[i], err = os.ReadFile(path)
@@ -218,7 +218,7 @@ func (p *pair) checkNode(hosts []string) error {
 	}
 	for _, host := range hosts {
 		if err := p.own.Leaf.VerifyHostname(host); err != nil {
-			return fmt.Errorf("%s is not for %s, the host that other nodes use to reach this node: %w", certificateFile, host, err)
+			return fmt.Errorf("%s is not valid for %s, the host that other nodes use to reach this node: %w", certificateFile, host, err)
 		}
 	}
 	return nil

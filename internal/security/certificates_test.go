@@ -90,7 +90,7 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 		{"another key", from("tls.key"), "tls.crt and tls.key do not match"},
 		{"another CA", from("ca.crt"), "tls.crt is not signed by the CA in ca.crt"},
 		{"no PEM", func(f string) error { return os.WriteFile(filepath.Join(f, "ca.crt"), []byte("x"), 0o600) }, "ca.crt has no certificate"},
-		{"world-readable key", func(f string) error { return os.Chmod(filepath.Join(f, "tls.key"), 0o644) }, "every user of this machine may use tls.key"},
+		{"world-readable key", func(f string) error { return os.Chmod(filepath.Join(f, "tls.key"), 0o644) }, "every user of this machine has access to tls.key"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			folder := t.TempDir()
@@ -169,7 +169,7 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 		}
 		before, _ := os.ReadFile(certificate)
 		issued(t, folder, Holder{"node_1", []string{"h2"}})
-		expectReports("tls.crt is not for h1")
+		expectReports("tls.crt is not valid for h1")
 		if after, _ := os.ReadFile(certificate); !bytes.Equal(after, before) {
 			t.Error("the copy was overwritten with a certificate for another host")
 		}

@@ -183,7 +183,7 @@ func AddToken(path string, t Token) (token string, err error) {
 		return "", err
 	}
 	if known[t.Name] != nil {
-		return "", old.errorf("it has a token %s already: choose another name, or remove that entry", t.Name)
+		return "", old.errorf("it already has a token named %s: choose another name, or remove that entry", t.Name)
 	}
 	random := make([]byte, secretDigits/2)
 	rand.Read(random) // never fails

@@ -145,7 +145,7 @@ func TestAddRefusesWhatItCannotAppendTo(t *testing.T) {
 		t.Error(err)
 	}
 	path = write(t, entry("a")+"  admin: true\n")
-	if _, err := AddToken(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "it has a token a already") {
+	if _, err := AddToken(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "it already has a token named a:") {
 		t.Error(err)
 	}
 }

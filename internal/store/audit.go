@@ -211,7 +211,7 @@ func (a *audit) keyIn(path string) (key.Key, error) {
 	f.Forget()
 	t, err := keyfile.ReadTrailer(f)
 	if err == nil && a.s.fileName(t.Key) != path[len(parent(path))+1:] {
-		err = fmt.Errorf("it holds the key %q", string(t.Key))
+		err = fmt.Errorf("the file belongs to a different key, %q", string(t.Key))
 	}
 	if err != nil {
 		return "", damaged(path, err)

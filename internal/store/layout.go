@@ -162,7 +162,7 @@ func (s *Store) lostCheckpoint() error {
 	if err != nil {
 		return fmt.Errorf("%s: %w", checkpointName, errMissing)
 	}
-	return fmt.Errorf("the file %[1]s is missing from the data directory, but a backup copy exists: copy %[2]s there to %[1]s", checkpointName, checkpointCopy)
+	return fmt.Errorf("the file %[1]s is missing from the data directory, but a backup copy exists: in that directory, copy %[2]s to %[1]s", checkpointName, checkpointCopy)
 }
 
 func (s *Store) firstCheckpoint() (snapshot, error) {

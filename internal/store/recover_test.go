@@ -269,7 +269,7 @@ func TestMissingCheckpointIsToldFromMissingDirectory(t *testing.T) {
 		t.Fatal(err)
 	}
 	_, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate, Existing: true})
-	if err == nil || !strings.Contains(err.Error(), "copy checkpoint.copy there to checkpoint") {
+	if err == nil || !strings.Contains(err.Error(), "in that directory, copy checkpoint.copy to checkpoint") {
 		t.Errorf("Open returned %v, want advice to restore the checkpoint from its copy", err)
 	}
 	if err := d.Rename(checkpointCopy, checkpointName); err != nil {

@@ -114,7 +114,7 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.damaged[k] {
-		return register.Record{}, &register.DamageError{Where: string(k), What: "made so by the test"}
+		return register.Record{}, &register.DamageError{Where: string(k), What: "damage injected by the test"}
 	}
 	return s.copies[k].record, nil
 }
@@ -135,7 +135,7 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.damaged[k] {
-		return register.Record{}, nil, &register.DamageError{Where: string(k), What: "made so by the test"}
+		return register.Record{}, nil, &register.DamageError{Where: string(k), What: "damage injected by the test"}
 	}
 	c := s.copies[k]
 	if !c.record.Present() {

@@ -178,7 +178,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			})
 		}
 		c.signal(0, syscall.SIGCONT)
-		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "node_1 knows: ") {
+		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
 			t.Errorf("after node_1 resumed, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
 		}
 		c.Nodes[2].DataPath = newest
@@ -199,7 +199,7 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.launch(0)
-		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "node_1 knows: ") {
+		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
 			t.Errorf("after node_1 restarted, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
 		}
 		if err := c.Nodes[0].Ready(t.Context()); err != nil {
@@ -216,7 +216,7 @@ func TestDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	other.stop()
 	c := startTestCluster(t, 3)
 	c.Nodes[2].Kill()
-	c.refuses(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore this node's directory from that cluster")
+	c.refuses(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore the directory that this node used in the latter cluster")
 	c.node(2).start()
 }
 

@@ -105,7 +105,7 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 		c.node(i).start()
 	}
 
-	const advice = "a PUT or POST without a condition, or a DELETE, makes the key good again"
+	const advice = "a PUT or POST without a condition, or a DELETE, makes the key usable again"
 	for _, key := range keys {
 		for name, ask := range map[string]func() (harness.Answer, error){
 			"GET":                func() (harness.Answer, error) { return at.Get(t.Context(), key) },

@@ -100,7 +100,7 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 			return err
 		})
 		eventually(t, outagePatience, func() error {
-			if !strings.Contains(c.Nodes[i].Log(), "etcd does not answer: members and ring do not change, keys are served") {
+			if !strings.Contains(c.Nodes[i].Log(), "etcd does not answer, so membership and the ring cannot change; keys are still served") {
 				return fmt.Errorf("the log of %s does not report that etcd is unavailable", harness.NodeName(i))
 			}
 			return nil
@@ -108,7 +108,7 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 	}
 	c.node(2).start() // three are a majority again
 	for i := range 3 {
-		c.reportsTrouble(t, i, "cluster_has_leader", 1, "cannot be served", "not node_4, node_5") // some keys have lost two of three copies
+		c.reportsTrouble(t, i, "cluster_has_leader", 1, "cannot be served", "unreachable: node_4, node_5") // some keys have lost two of three copies
 		c.worksAt(t, i, served)
 	}
 }
@@ -198,7 +198,7 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.node(0).start()
-	c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "its database is damaged", "keys are served")
+	c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "etcd's database is damaged", "keys are served")
 	for i := range c.Nodes {
 		c.worksAt(t, i, fmt.Sprint("key/", i))
 	}

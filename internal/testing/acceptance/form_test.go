@@ -119,7 +119,7 @@ func TestMisconfiguredNodeIsRefused(t *testing.T) {
 		{"a different number of partitions", append(slices.Clone(flags), "-partitions=64"), data, []string{"-partitions", "64", "1024"}},
 		{"a different number of voters", append(slices.Clone(flags), "-max-voters=1"), data, []string{"-max-voters", "1", "5"}},
 		{"a different name", append(slices.Clone(flags), "-name=node_2"), data, []string{"node_2", "node_3"}},
-		{"a wiped node with its old flags", flags, wiped, []string{"node_3 with another data directory", "restore its original directory", "start the node with -add"}},
+		{"a wiped node with its old flags", flags, wiped, []string{"node_3 is registered with a different data directory", "restore its original directory", "start the node with -add"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			third.Flags, third.DataPath = tc.flags, tc.data

@@ -127,8 +127,8 @@ func TestSIGHUPReloadsTheConfiguration(t *testing.T) {
 	}
 	for _, step := range []struct{ file, says string }{
 		{"log-level: debug\nzone: z\n", "the configuration was read again: changed=log-level=debug"},
-		{"log-level: [\n", "the configuration cannot be read again; all settings stay as they were"},
-		{"log-level: error\nzone: z\n", "they take effect only after a restart: settings=zone"},
+		{"log-level: [\n", "the configuration could not be reloaded; all settings stay as they were"},
+		{"log-level: error\nzone: z\n", "settings take effect only after a restart: settings=zone"},
 	} {
 		write(step.file)
 		before := len(node.Log())

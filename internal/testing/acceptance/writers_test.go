@@ -198,7 +198,7 @@ func (w *writer) read(ctx context.Context, a *harness.Account) error {
 	if err != nil {
 		return err
 	}
-	unsettled := !a.Certain() && got.Status == http.StatusServiceUnavailable && strings.Contains(string(got.Body), "once the node was started again")
+	unsettled := !a.Certain() && got.Status == http.StatusServiceUnavailable && strings.Contains(string(got.Body), "after the node restarts")
 	if w.ignoreAnswers.Load() || unsettled { // this 503 is correct if a disk failure interrupted a write
 		return nil
 	}

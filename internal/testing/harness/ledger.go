@@ -114,7 +114,7 @@ func (a *Account) breach(seen state) string {
 	case !seen.Present:
 		return "an acknowledged write is lost"
 	case seen.Seq > a.Tried:
-		return "nobody wrote that"
+		return "no client wrote this value"
 	case !a.Acked.Present:
 		return "a deleted key is back"
 	case seen.Seq < a.Acked.Seq:
@@ -166,7 +166,7 @@ func readValue(key string, value []byte) (uint64, error) {
 	name := fmt.Sprintf("%q ", key)
 	rest, mine := strings.CutPrefix(string(head), name)
 	if !ok || !mine {
-		return 0, Violation(fmt.Sprintf("key %.60q shows a value that is not its own: %.100q of %d bytes", key, value, len(value)))
+		return 0, Violation(fmt.Sprintf("key %.60q shows a value that was not written to this key: %.100q of %d bytes", key, value, len(value)))
 	}
 	var seq uint64
 	var sum string

@@ -35,7 +35,7 @@ func TestLedgerDetectsWrongAnswers(t *testing.T) {
 		{"an older value", put, nil, found(1), "older"},
 		{"a deleted value came back", remove, nil, found(1), "deleted key is back"},
 		{"a refused write was applied", put, nil, found(4), "refused"},
-		{"a value that was never written", put, nil, found(9), "nobody wrote"},
+		{"a value that was never written", put, nil, found(9), "no client wrote"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			a := &Account{Key: key, Tried: 4, Acked: tc.acked, open: tc.open}
@@ -56,9 +56,9 @@ func TestLedgerDetectsTornValues(t *testing.T) {
 		{"whole", whole, ""},
 		{"cut short", whole[:len(whole)-1], "torn"},
 		{"one bit flipped", flipped, "torn"},
-		{"empty", nil, "not its own"},
-		{"zeros", make([]byte, len(whole)), "not its own"},
-		{"another key's value", MakeValue("other", 7, 1000), "not its own"},
+		{"empty", nil, "not written to this key"},
+		{"zeros", make([]byte, len(whole)), "not written to this key"},
+		{"another key's value", MakeValue("other", 7, 1000), "not written to this key"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			seq, err := readValue("k", tc.value)

@@ -44,7 +44,7 @@ type event struct {
 func events() []event {
 	return []event{
 		{"a node joins", mover.join, mover.joined},
-		{"its disk is lost, and a successor joins", mover.succeed, mover.joined},
+		{"its disk is lost, and a replacement joins", mover.succeed, mover.joined},
 		{"it is removed", mover.remove, mover.removed},
 	}
 }

@@ -86,7 +86,7 @@ func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 		}
 	}
 	if s.Rebalance.Left > 0 {
-		return fmt.Errorf("/_cluster_status shows that %d partitions are not where they should be: %s", s.Rebalance.Left, s.Rebalance.Waits)
+		return fmt.Errorf("/_cluster_status shows that %d partitions still have to move: %s", s.Rebalance.Left, s.Rebalance.Waits)
 	}
 	voters := 0
 	for _, v := range s.Etcd.Voters {

@@ -158,7 +158,7 @@ func (r *report) write(w io.Writer) {
 		fmt.Fprintf(w, "- %s\n", note)
 	}
 	if len(r.broken) == 0 {
-		fmt.Fprintln(w, "- **no promise was broken**")
+		fmt.Fprintln(w, "- **no guarantee was violated**")
 	}
 	for _, err := range r.broken {
 		fmt.Fprintf(w, "- **BROKEN**: %v\n", err)

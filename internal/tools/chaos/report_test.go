@@ -67,9 +67,9 @@ func TestReport(t *testing.T) {
 		"## Chaos: 5 nodes, seed 42, 3m0s\n",
 		"| get | 0 | 0 | 1 | 0 |\n| put | 1 | 1 | 1 | 1 |\n| **all** | 1 | 1 | 2 | 1 |\n",
 		"\n20.00 % of all outcomes are unknown.\n",
-		"| kill -9 | 2 | 3.0 s | 2.0 s | 3.0 s |\n| power cut of all (beyond) | 1 | 7.0 s | 0.0 s | 0.0 s |\n",
+		"| kill -9 | 2 | 3.0 s | 2.0 s | 3.0 s |\n| power cut on all nodes (beyond) | 1 | 7.0 s | 0.0 s | 0.0 s |\n",
 		"| connection refused | 1 |\n",
-		"- 10 keys\n- **no promise was broken**\n",
+		"- 10 keys\n- **no guarantee was violated**\n",
 	} {
 		if !strings.Contains(b.String(), want) {
 			t.Errorf("the report lacks %q:\n%s", want, b.String())
@@ -78,7 +78,7 @@ func TestReport(t *testing.T) {
 	r.broken = []error{errors.New("key k is lost")}
 	b.Reset()
 	r.write(&b)
-	if !strings.Contains(b.String(), "- **BROKEN**: key k is lost\n") || strings.Contains(b.String(), "no promise was broken") {
+	if !strings.Contains(b.String(), "- **BROKEN**: key k is lost\n") || strings.Contains(b.String(), "no guarantee was violated") {
 		t.Errorf("the report does not show the violation, or still claims success:\n%s", b.String())
 	}
 }

@@ -46,7 +46,7 @@ const (
 	manyPaused    kind = "majority stopped"
 	split         kind = "split in two"
 	allCutOff     kind = "all cut off from all"
-	powerCutOfAll kind = "power cut of all"
+	powerCutOfAll kind = "power cut on all nodes"
 )
 
 // single returns the kinds that affect one or two nodes, or the balancer.

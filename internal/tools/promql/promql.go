@@ -140,7 +140,7 @@ func checkMatcher(m telemetry.Metric, suffix string, matcher *labels.Matcher) er
 	}
 	for _, alternative := range alternatives(positive) {
 		if !slices.ContainsFunc(values, alternative.Matches) {
-			return fmt.Errorf("the value of label %s in metric %s is never %s", matcher.Name, m.FullName(), alternative.Value)
+			return fmt.Errorf("label %s of metric %s has no value that matches %s", matcher.Name, m.FullName(), alternative.Value)
 		}
 	}
 	return nil
