@@ -150,7 +150,7 @@ func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Tim
 	tick := time.NewTicker(watchPeriod)
 	defer tick.Stop()
 	var seen look
-	for told := c.look(); ; {
+	for told := (look{files: c.now.Load().files}); ; {
 		select {
 		case <-ctx.Done():
 			return

@@ -114,6 +114,22 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 	})
 }
 
+func TestCertificateRenewedBeforeWatchIsLoaded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		folder := t.TempDir()
+		issued(t, folder, node1)
+		c := opened(t, filepath.Join(folder, "node_1"))
+		first := c.Expires()
+		<-time.After(time.Minute)
+		issued(t, folder, node1)
+		go c.Watch(t.Context(), func(time.Time, error) {})
+		<-time.After(5 * watchPeriod)
+		if !c.Expires().After(first) {
+			t.Error("the old certificate is still in use")
+		}
+	})
+}
+
 func TestWatchTakesOnlyWhatFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		folder, other := t.TempDir(), t.TempDir()
