@@ -20,7 +20,7 @@ dataPath: /var/lib/estorajed
 
 ## Network
 
-# address or name that peers reach this node by (default: 127.0.0.1)
+# address or name that peers use to reach this node (default: 127.0.0.1)
 #host: 127.0.0.1
 
 # API port (default: 8000)
@@ -29,13 +29,13 @@ dataPath: /var/lib/estorajed
 # address to listen on, for all listeners; * is all interfaces (default: -host if it is an IP address, else all interfaces)
 #bind: ""
 
-# ca.crt, tls.crt and tls.key, for TLS; 'estorajed certs' creates them; reloaded when they change (default: none: plain text)
+# folder with ca.crt, tls.crt and tls.key for TLS, from 'estorajed certs'; changed files are reloaded (default: none: plain text)
 #certs: ""
 
 # with -certs: required, optional (plain text is accepted, too) or mutual (API clients need a certificate) (default: required)
 #tls: "required"
 
-# how long /_ready says 503 before the listener closes (default: 3s)
+# on shutdown, how long /_ready returns 503 before the listener closes (default: 3s)
 #drain-delay: 3s
 
 # disconnect a client that transfers no data for this long; there is no minimum speed (default: 10m)
@@ -43,7 +43,7 @@ dataPath: /var/lib/estorajed
 
 ## Access
 
-# hashed tokens of clients, made by 'estorajed token'; read again when it changes (default: none, so clients need no token)
+# file of hashed client tokens, written by 'estorajed token'; reloaded when it changes (default: none, so clients need no token)
 #token-file: ""
 
 # /metrics needs no token (default: false)
@@ -51,10 +51,10 @@ dataPath: /var/lib/estorajed
 
 ## Store
 
-# larger bodies get 413; at most 1GiB (default: 64MiB)
+# maximum size of a value, up to 1GiB; larger request bodies get 413 (default: 64MiB)
 #max-value-size: 64MiB
 
-# partitions of the hash space, a power of two; fixed by the first node (default: 1024)
+# partitions of the hash space, a power of two; fixed when the cluster is created (default: 1024)
 #partitions: 1024
 
 # every file is read and verified once per period (default: 7d)
@@ -74,18 +74,18 @@ dataPath: /var/lib/estorajed
 # fraction of requests traced if the caller made no sampling decision, 0 to 1 (default: 0.01)
 #trace-sample: 0.01
 
-# where traces go: OTLP over gRPC at port 4317, else over HTTP; the standard OTEL_* variables work too (default: none)
+# where traces go: OTLP over gRPC if the port is 4317, else over HTTP; standard OTEL_* variables work too (default: none)
 #otlp-endpoint: ""
 
 ## Cluster
 
-# name=http://host:2380,... as in etcd; https:// is TLS between nodes, with -certs (default: this node alone)
+# name=http://host:2380,... as in etcd; https:// enables TLS between nodes and needs -certs (default: this node alone)
 #initialCluster: ""
 
 # join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards (default: false)
 #add: false
 
-# port for the other nodes (default: 9000)
+# port that other nodes connect to (default: 9000)
 #peer-port: 9000
 
 # port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it (default: 8999)
@@ -97,10 +97,10 @@ dataPath: /var/lib/estorajed
 # port of the embedded etcd for its peers (default: 2380)
 #etcd-peer-port: 2380
 
-# copies of each key; fewer while there are fewer nodes; fixed by the first node (default: 3)
+# copies of each key; fewer while there are fewer nodes; fixed when the cluster is created (default: 3)
 #replicas: 3
 
-# maximum number of nodes that run etcd; fixed by the first node (default: 5)
+# maximum number of nodes that run etcd; fixed when the cluster is created (default: 5)
 #max-voters: 5
 
 # the node's failure domain: copies of a key go to different zones (default: none)
