@@ -30,7 +30,8 @@ VERSION    = $(shell git describe --tags --always --dirty 2>/dev/null || echo un
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
 TOOL      := go tool -modfile=.ci/tools.mod
 # Packages whose tests need no daemon of their own. The excluded ones build a daemon and depend on its timing.
-PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e /internal/tools/bench -e /internal/tools/devcluster)
+# Also left out are ring, dashboards and promql: they start no goroutine, and are slow under the race detector.
+PACKAGES   = $(shell go list ./... | grep -Ev '/internal/(testing/acceptance|ring|tools/(bench|devcluster|dashboards|promql))$$')
 
 # Binaries for releases and benchmarks are compiled with the profile in cmd/estorajed/default.pgo. These targets do
 # without it, so that they share their compiled packages. The tests of the image, the Debian package and the dashboards
@@ -50,21 +51,19 @@ run: build ## build and start one node, its data in ./data; ARGS='-port 8080' fo
 # Programs that the cluster and its tests run beside the daemon. Each is built within the module cache, by its own
 # go.mod and go.sum:
 # 'go install' refuses some of them, and stamps none with a version. Newer versions may need a newer Go.
+# They need not be fast, so they are compiled without inlining and debug information, which saves a third of the time.
 # $(call program,NAME,MODULE,VERSION OF THE MODULE,PACKAGE,LDFLAGS,TAGS)
 define program
 	@test -x bin/$1 && test "$$(cat bin/.$1 2>/dev/null)" = '$3' || { \
 		echo 'building $1 ($3)'; \
 		dir=$$(go mod download -json $2@$3 | sed -n 's/^\t"Dir": "\(.*\)",$$/\1/p') && \
-		CGO_ENABLED=0 GOWORK=off GOGC=400 GOFLAGS=-buildvcs=false go build -C "$$dir" -trimpath -gcflags 'all=-dwarf=false $(INLINING)' -tags '$6' -ldflags '-s -w $5' -o '$(CURDIR)/bin/$1' ./$4 && \
+		CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go build -C "$$dir" -trimpath -gcflags 'all=-dwarf=false -l' -tags '$6' -ldflags '-s -w $5' -o '$(CURDIR)/bin/$1' ./$4 && \
 		echo '$3' > bin/.$1; \
 	}
 endef
 
-# These programs need not be fast, and they compile faster without inlining.
-prometheus jaeger nfpm: INLINING := -l
-
 caddy: ## bin/caddy, the balancer of make cluster and of the tests; the first build takes about two minutes
-	$(call program,caddy,github.com/caddyserver/caddy/v2,$(CADDY),cmd/caddy,-X github.com/caddyserver/caddy/v2.CustomVersion=$(CADDY))
+	$(call program,caddy,github.com/caddyserver/caddy/v2,$(CADDY),cmd/caddy,-X github.com/caddyserver/caddy/v2.CustomVersion=$(CADDY),nobadger nomysql nopgx)
 
 prometheus: ## bin/prometheus and bin/promtool, for the tests of dashboards and alerts; the first build takes about four minutes
 	$(call program,promtool,github.com/prometheus/prometheus,$(PROMETHEUS),cmd/promtool,$(PROMETHEUS_VERSION),$(PROMETHEUS_TAGS))
@@ -111,7 +110,7 @@ cluster: build caddy ## three nodes and Caddy on this machine, until Ctrl-C; DAT
 
 test: caddy ## all tests that need neither root nor Debian packages
 	go vet ./...
-	go test -vet=off -timeout 20m ./...
+	go test -vet=off -timeout 20m ./internal/testing/acceptance ./... # the longest package starts first
 
 test-rules: prometheus ## the rules of Prometheus: each alert fires when it should, and stays silent in a similar but harmless situation
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
@@ -156,7 +155,7 @@ test-install: ## 'go install' of HEAD from a repository, and basic use of the in
 	go test -tags system -count=1 -timeout 15m ./internal/testing/install
 
 race: ## the tests of all packages under the race detector, with invariants checked (needs a C compiler)
-	go test -race -vet=off -timeout 30m $(PACKAGES)
+	go test -race -gcflags=all=-dwarf=false -vet=off -timeout 30m $(PACKAGES)
 
 simulate: ## a whole cluster in one process, with random faults from a seed; SEED=42 replays one run, SECONDS=600 runs longer, BASE=7000 begins with that seed
 	go test ./internal/testing/simulation -run '^TestSimulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED)) $(if $(PROFILE),-profile='$(PROFILE)')

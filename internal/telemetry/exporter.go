@@ -21,7 +21,7 @@ import (
 // Limits on exporting.
 const (
 	spanQueue   = 8192             // maximum number of queued spans; further spans are dropped
-	spanBatch   = 2048             // spans per export request, about 500 kB; smaller batches cost more CPU time per span
+	spanBatch   = 1024             // spans per export request, about 250 kB; smaller batches cost more CPU time per span
 	retryFor    = 10 * time.Second // how long a failed batch is retried before it is dropped
 	retryPause  = time.Second      // pause before the second try; doubles up to retryMax
 	retryMax    = 5 * time.Second
