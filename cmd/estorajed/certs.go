@@ -31,7 +31,7 @@ func parseCerts(args []string) ([]string, *certs, error) {
 	}
 	c, rest := &certs{}, slices.Clone(args[1:])
 	c.clients = takeSwitch(&rest, "client")
-	for at := wordIndex(rest); at >= 0; at = wordIndex(rest) {
+	for at := positionalIndex(rest); at >= 0; at = positionalIndex(rest) {
 		c.words = append(c.words, rest[at])
 		rest = slices.Delete(rest, at, at+1)
 	}
@@ -68,21 +68,21 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 	}
 	if m.clients {
 		fmt.Fprintf(stdout, "\nGive each client its folder: curl --cacert ca.crt --cert tls.crt --key tls.key https://...\n")
-		return succeeded
+		return exitSuccess
 	}
 	fmt.Fprintf(stdout, "\nCopy each node's folder to its machine, and start the node with -certs set to that folder.\nClients need ca.crt: curl --cacert %s https://...\n", filepath.Join(folder, "ca.crt"))
-	return succeeded
+	return exitSuccess
 }
 
 // holders lists the nodes or clients that get a certificate.
 func (m *certs) holders(c Config) (list []security.Holder, err error) {
 	add := func(name string, hosts ...string) error {
 		if _, err := nodeName(name); err != nil || strings.Trim(name, ".") == "" {
-			return fmt.Errorf("%s: %w", shown(name), cmp.Or(err, errors.New("not a name")))
+			return fmt.Errorf("%s: %w", quoteValue(name), cmp.Or(err, errors.New("not a name")))
 		}
 		for _, h := range hosts {
 			if _, err := reachableHost(h); err != nil {
-				return fmt.Errorf("%s: %s: %w", name, shown(h), err)
+				return fmt.Errorf("%s: %s: %w", name, quoteValue(h), err)
 			}
 		}
 		list = append(list, security.Holder{Name: name, Hosts: hosts})
@@ -92,11 +92,11 @@ func (m *certs) holders(c Config) (list []security.Holder, err error) {
 		name, hosts, found := strings.Cut(word, "=")
 		switch {
 		case m.clients && found:
-			err = fmt.Errorf("%s: a client has no host: write its name alone", shown(word))
+			err = fmt.Errorf("%s: a client has no host: write its name alone", quoteValue(word))
 		case m.clients:
 			err = add(name)
 		case !found || hosts == "":
-			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", shown(word))
+			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", quoteValue(word))
 		default:
 			err = add(name, nodeHosts(name, strings.Split(hosts, ",")...)...)
 		}
@@ -138,15 +138,15 @@ func nodeHosts(name string, hosts ...string) []string {
 
 // certificates reads this node's certificates. It returns nil if -certs is not set.
 func (c Config) certificates() (*security.Certificates, error) {
-	if c.Certificates == "" && c.secured() {
-		return nil, c.setting("initialCluster").blame(errors.New("https:// needs certificates: create them by running 'estorajed certs' with the same -initialCluster, then set -certs to this node's folder"))
+	if c.Certificates == "" && c.usesPeerTLS() {
+		return nil, c.setting("initialCluster").wrapError(errors.New("https:// needs certificates: create them by running 'estorajed certs' with the same -initialCluster, then set -certs to this node's folder"))
 	}
 	if c.Certificates == "" {
 		return nil, nil
 	}
 	found, err := security.OpenCertificates(c.Certificates)
 	if err != nil {
-		return nil, c.setting("certs").blame(err)
+		return nil, c.setting("certs").wrapError(err)
 	}
 	return found, nil
 }

@@ -24,8 +24,8 @@ var changes = map[string][]string{
 	"drain": {"NODE"}, "remove": {"NODE"}, "forget": {"NODE"}, "undrain": {"NODE"}, "weight": {"NODE", "NUMBER"}, "pause": nil, "resume": nil, "cancel": nil,
 }
 
-// planned returns the commands that 'estorajed plan' can preview.
-func planned() []string { return []string{"drain", "undrain", "remove", "weight"} }
+// plannableCommands returns the commands that 'estorajed plan' can preview.
+func plannableCommands() []string { return []string{"drain", "undrain", "remove", "weight"} }
 
 const changeTimeout = 25 * time.Second // longer than the timeout that the node itself applies to a command
 
@@ -36,8 +36,8 @@ func parseChange(args []string) ([]string, *change, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {
 		prefix += "plan/"
-		if args = args[1:]; len(args) == 0 || !slices.Contains(planned(), args[0]) {
-			return nil, nil, fmt.Errorf("plan needs a command: estorajed plan %s NODE", strings.Join(planned(), "|"))
+		if args = args[1:]; len(args) == 0 || !slices.Contains(plannableCommands(), args[0]) {
+			return nil, nil, fmt.Errorf("plan needs a command: estorajed plan %s NODE", strings.Join(plannableCommands(), "|"))
 		}
 	}
 	if len(args) == 0 {
@@ -54,7 +54,7 @@ func parseChange(args []string) ([]string, *change, error) {
 	sure := args[0] == "forget" && takeSwitch(&rest, "yes")
 	var words []string
 	for range wanted {
-		at := wordIndex(rest)
+		at := positionalIndex(rest)
 		if at < 0 || rest[at] == "" {
 			return nil, nil, fmt.Errorf("%s needs more arguments: estorajed %s %s", args[0], args[0], strings.Join(wanted, " "))
 		}
@@ -82,11 +82,11 @@ func (ch *change) send(ctx context.Context, c Config, stdout, stderr io.Writer) 
 		return failed
 	}
 	fmt.Fprintln(stdout, printable(said))
-	return succeeded
+	return exitSuccess
 }
 
 func (ch *change) ask(ctx context.Context, c Config) (string, error) {
-	c, err := c.asked()
+	c, err := c.targetConfig()
 	if err != nil {
 		return "", err
 	}
@@ -98,7 +98,7 @@ func (ch *change) ask(ctx context.Context, c Config) (string, error) {
 	var meant struct{ Cluster string }
 	code, told, _ := node.ask(ctx, http.MethodGet, c.localAddress(), "/_cluster_status", viewTimeout)
 	if code == http.StatusUnauthorized {
-		return "", refusalIn(c.localAddress(), code, told)
+		return "", responseError(c.localAddress(), code, told)
 	}
 	// Name the intended cluster in the request, because nodes of several clusters may share this machine.
 	if code == http.StatusOK && json.Unmarshal(told, &meant) == nil && meant.Cluster != "" {

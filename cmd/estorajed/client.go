@@ -37,8 +37,8 @@ func (c Config) client() (client, error) {
 	return client{certificates.Client(certificates.Name())}, nil
 }
 
-// The to method returns a client for the API of another node.
-func (c client) to(n api.Node) client {
+// forNode returns a client for the API of another node.
+func (c client) forNode(n api.Node) client {
 	if n.Scheme != "https" || c.tls == nil {
 		return client{}
 	}
@@ -87,7 +87,7 @@ func (c client) get(ctx context.Context, address, path string, into any) error {
 		return err
 	}
 	if status != 200 {
-		return refusalIn(address, status, body)
+		return responseError(address, status, body)
 	}
 	if err := json.Unmarshal(body, into); err != nil {
 		return fmt.Errorf("the server on %s is not estorajed: %w", address, err)
@@ -95,9 +95,9 @@ func (c client) get(ctx context.Context, address, path string, into any) error {
 	return nil
 }
 
-// refusalIn converts a node's error response to an error. If the node rejected the token, the error tells the user
+// responseError converts a node's error response to an error. If the node rejected the token, the error tells the user
 // which environment variable to set.
-func refusalIn(address string, status int, body []byte) error {
+func responseError(address string, status int, body []byte) error {
 	if bytes.Contains(body, []byte("this port speaks TLS")) {
 		return fmt.Errorf("%s speaks TLS: run this command with the node's -certs or -config flag", address)
 	}
@@ -114,15 +114,15 @@ func refusalIn(address string, status int, body []byte) error {
 	return errors.New(refusal.Error)
 }
 
-// askedAddress returns the API address of the node that a subcommand contacts.
-func (c Config) askedAddress() (string, error) {
-	c, err := c.asked()
+// targetAddress returns the API address of the node that a subcommand contacts.
+func (c Config) targetAddress() (string, error) {
+	c, err := c.targetConfig()
 	return c.localAddress(), err
 }
 
-// asked returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is not,
+// targetConfig returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is not,
 // it uses this machine's host name as the node's name.
-func (c Config) asked() (Config, error) {
+func (c Config) targetConfig() (Config, error) {
 	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's host may come from its entry in -initialCluster
 		host, _ := os.Hostname()
 		return c.Named("", host)

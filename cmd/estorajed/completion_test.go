@@ -212,8 +212,8 @@ func TestShellQuotingRoundTrip(t *testing.T) {
 	var command, want strings.Builder
 	command.WriteString(`printf '%s\n'`)
 	for _, f := range awkward()[0].flags {
-		command.WriteString(" " + quoted(f.meaning))
-		want.WriteString(f.meaning + "\n")
+		command.WriteString(" " + quoted(f.description))
+		want.WriteString(f.description + "\n")
 	}
 	out, err := exec.Command("bash", "-c", command.String()).Output()
 	if err != nil || string(out) != want.String() {

@@ -72,8 +72,8 @@ type Setting struct {
 	Text string
 	From string // the origin: a flag, an environment variable, a file and line, or "default"
 
-	rank    rank
-	dropped string // if the flag was given twice, the earlier value that was overridden
+	rank       rank
+	overridden string // if the flag was given twice, the earlier value that was overridden
 }
 
 // installedConfig is the configuration file that the Debian package installs. Subcommands that contact a node read it
@@ -112,10 +112,10 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 	for _, f := range allFlags() {
 		s := firstGiven(f.name, f.fallback, flags, variables, lines)
 		if f.name != "dataPath" { // a folder name may start or end with spaces or quotes; see withDataPath
-			s.Text = trimmed(s.Text)
+			s.Text = trimValue(s.Text)
 		}
 		if err := f.set(&c, s.Text); err != nil {
-			return Config{}, s.blame(err)
+			return Config{}, s.wrapError(err)
 		}
 		c.Settings = append(c.Settings, s)
 	}
@@ -140,7 +140,7 @@ func (c Config) Named(stored, hostname string) (Config, error) {
 		c.Name = stored
 	default:
 		if _, err := nodeName(hostname); err != nil {
-			return Config{}, fmt.Errorf("the host name %s is not a valid node name (%w): choose a name with -name", shown(hostname), err)
+			return Config{}, fmt.Errorf("the host name %s is not a valid node name (%w): choose a name with -name", quoteValue(hostname), err)
 		}
 		c.Name = hostname
 	}
@@ -188,7 +188,7 @@ func (c Config) checkPorts() error {
 		port int
 	}{{"port", c.Port}, {"peer-port", c.PeerPort}, {"admin-port", c.AdminPort}, {"etcd-client-port", c.EtcdClientPort}, {"etcd-peer-port", c.EtcdPeerPort}} {
 		if other, taken := ports[p.port]; taken {
-			return c.setting(p.name).blame(fmt.Errorf("-%s is set to the same port; each listener needs a port of its own", other))
+			return c.setting(p.name).wrapError(fmt.Errorf("-%s is set to the same port; each listener needs a port of its own", other))
 		}
 		ports[p.port] = p.name
 	}
@@ -205,11 +205,11 @@ func (c *Config) setting(name string) *Setting {
 	panic("no flag -" + name + " in the table")
 }
 
-// blame wraps err with the setting's name, value and origin.
-func (s Setting) blame(err error) error {
-	odd := oddity(s.Text)
+// wrapError wraps err with the setting's name, value and origin.
+func (s Setting) wrapError(err error) error {
+	odd := confusableHint(s.Text)
 	if s.rank == byFlag || s.rank == byDefault {
-		return fmt.Errorf("-%s %s: %w%s", s.Name, shown(s.Text), err, odd)
+		return fmt.Errorf("-%s %s: %w%s", s.Name, quoteValue(s.Text), err, odd)
 	}
-	return fmt.Errorf("-%s %s (from %s): %w%s", s.Name, shown(s.Text), s.From, err, odd)
+	return fmt.Errorf("-%s %s (from %s): %w%s", s.Name, quoteValue(s.Text), s.From, err, odd)
 }

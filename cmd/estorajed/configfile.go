@@ -22,9 +22,9 @@ import (
 func fromFile(path Setting, getenv func(string) string, readFile func(string) ([]byte, error)) (settings, error) {
 	b, err := readFile(path.Text)
 	if errors.Is(err, fs.ErrNotExist) { // expand ~ and $NAME only if the literal path does not exist
-		whole, wrong := expanded(path.Text, getenv)
+		whole, wrong := expandPath(path.Text, getenv)
 		if wrong != nil {
-			return nil, path.blame(wrong)
+			return nil, path.wrapError(wrong)
 		}
 		if whole != path.Text {
 			path.Text = whole
@@ -32,16 +32,16 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 		}
 	}
 	if err != nil {
-		return nil, path.blame(err)
+		return nil, path.wrapError(err)
 	}
-	text := decoded(b)
+	text := decodeText(b)
 	decoder := yaml.NewDecoder(strings.NewReader(text))
 	var document, more yaml.Node
 	notYAML := func(err error) error { // replaces err with findMistake's clearer message, if there is one
 		if line, what := findMistake(text); what != "" {
-			return fmt.Errorf("%s, line %d: %s", shown(path.Text), line, what)
+			return fmt.Errorf("%s, line %d: %s", quoteValue(path.Text), line, what)
 		}
-		return path.blame(err)
+		return path.wrapError(err)
 	}
 	if err := decoder.Decode(&document); err == io.EOF {
 		return nil, nil // the file is empty or has only comments
@@ -49,7 +49,7 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 		return nil, notYAML(oneLine(err))
 	}
 	if err := decoder.Decode(&more); err != io.EOF {
-		return nil, path.blame(errors.New("holds more than one document"))
+		return nil, path.wrapError(errors.New("holds more than one document"))
 	}
 	lines := document.Content[0]
 	if lines.Tag == "!!null" {
@@ -58,7 +58,7 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 	if lines.Kind != yaml.MappingNode {
 		return nil, notYAML(fmt.Errorf("line %d: write one setting per line, as in 'port: 8000'", lines.Line))
 	}
-	return settingsIn(lines, shown(path.Text))
+	return settingsIn(lines, quoteValue(path.Text))
 }
 
 // settingsIn converts the key-value pairs of a configuration file's YAML mapping to settings.
@@ -69,7 +69,7 @@ func settingsIn(lines *yaml.Node, file string) (settings, error) {
 		where := fmt.Sprintf("%s, line %d", file, line)
 		switch _, err := flagNamed(name); {
 		case err != nil:
-			return nil, fmt.Errorf("%s: %s is not a setting%s%s", where, shown(name), suggestion(name, func(f flag) string { return f.name }), oddity(name))
+			return nil, fmt.Errorf("%s: %s is not a setting%s%s", where, quoteValue(name), suggestion(name, func(f flag) string { return f.name }), confusableHint(name))
 		case name == configFlag:
 			return nil, fmt.Errorf("%s: a configuration file cannot include another file", where)
 		case first[name] != 0:
@@ -85,9 +85,9 @@ func settingsIn(lines *yaml.Node, file string) (settings, error) {
 	return found, nil
 }
 
-// decoded converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and any
+// decodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and any
 // line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
-func decoded(b []byte) string {
+func decodeText(b []byte) string {
 	low, high := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
 	// Detect UTF-16 without a byte-order mark. Settings are ASCII text, so in UTF-16 every second byte is zero.
 	if len(b) >= 2 && !low && !high {
@@ -126,18 +126,18 @@ func findMistake(text string) (line int, what string) {
 			return line, "this is a Markdown code fence: remove the line"
 		case strings.Contains(indent, "\t"):
 			return line, "the line begins with a tab: remove the indentation"
-		case oddity(indent) != "":
-			return line, "the line begins with an unusual whitespace character" + oddity(indent)
+		case confusableHint(indent) != "":
+			return line, "the line begins with an unusual whitespace character" + confusableHint(indent)
 		case found != nil && found[2] == "=":
 			return line, fmt.Sprintf("write '%s: VALUE', with a colon", found[1])
 		case found != nil && found[3] != "":
-			return line, fmt.Sprintf("write '%s: VALUE', with a space after the colon%s", found[1], oddity(found[3]))
+			return line, fmt.Sprintf("write '%s: VALUE', with a space after the colon%s", found[1], confusableHint(found[3]))
 		case indent != "" && found != nil:
 			return line, "begin settings at the start of the line"
 		case reserved.MatchString(begins):
 			return line, "put the value in quotes: " + reserved.ReplaceAllString(reserved.FindString(begins), `$1: "$2"`)
-		case found == nil && oddity(part) != "":
-			return line, "this is not a setting" + oddity(part)
+		case found == nil && confusableHint(part) != "":
+			return line, "this is not a setting" + confusableHint(part)
 		}
 	}
 	return 0, ""

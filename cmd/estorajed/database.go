@@ -46,5 +46,5 @@ func runReadDatabase(name string, stderr io.Writer) int {
 		fmt.Fprintln(stderr, err)
 		return failed
 	}
-	return succeeded
+	return exitSuccess
 }

@@ -11,12 +11,12 @@ import (
 // packaging/README.md is generated from the table. So are the configuration file, manual page and completions in
 // packaging/deb.
 type flag struct {
-	name     string
-	hint     string // placeholder for the value in -help; "" marks a boolean flag
-	fallback string // the default value, as text
-	unset    string // describes the default in -help if fallback is empty
-	meaning  string
-	set      func(c *Config, text string) error
+	name        string
+	hint        string // placeholder for the value in -help; "" marks a boolean flag
+	fallback    string // the default value, as text
+	unset       string // describes the default in -help if fallback is empty
+	description string
+	set         func(c *Config, text string) error
 }
 
 // A group is a set of flags that -help shows together.
@@ -54,12 +54,12 @@ func table() []group {
 			{
 				"name", "NAME", "", "the name stored in the data directory, else the host name",
 				"node name, unique in the cluster",
-				to(optional(nodeName), func(c *Config) *string { return &c.Name }),
+				fieldSetter(optional(nodeName), func(c *Config) *string { return &c.Name }),
 			},
 			{
 				"dataPath", "FOLDER", "data", "",
 				"data directory: everything this node keeps",
-				to(folder, func(c *Config) *string { return &c.DataPath }),
+				fieldSetter(folder, func(c *Config) *string { return &c.DataPath }),
 			},
 			{
 				configFlag, "FILE", "", "none",
@@ -71,157 +71,157 @@ func table() []group {
 			{
 				"host", "HOST", "127.0.0.1", "",
 				"address or name that peers use to reach this node",
-				to(reachableHost, func(c *Config) *string { return &c.Host }),
+				fieldSetter(reachableHost, func(c *Config) *string { return &c.Host }),
 			},
 			{
 				"port", "PORT", "8000", "",
 				"API port",
-				to(port, func(c *Config) *int { return &c.Port }),
+				fieldSetter(port, func(c *Config) *int { return &c.Port }),
 			},
 			{
 				"bind", "HOST", "", "-host if it is an IP address, else all interfaces",
 				"address to listen on, for all listeners; * is all interfaces",
-				to(bindHost, func(c *Config) *string { return &c.Bind }),
+				fieldSetter(bindHost, func(c *Config) *string { return &c.Bind }),
 			},
 			{
 				"certs", "FOLDER", "", "none: plain text",
 				"folder with ca.crt, tls.crt and tls.key for TLS, from 'estorajed certs'; changed files are reloaded",
-				to(optional(folder), func(c *Config) *string { return &c.Certificates }),
+				fieldSetter(optional(folder), func(c *Config) *string { return &c.Certificates }),
 			},
 			{
 				"tls", "MODE", tlsRequired, "",
 				"with -certs: required, optional (plain text is accepted, too) or mutual (API clients need a certificate)",
-				to(oneOf(map[string]string{"on": tlsRequired, "both": tlsOptional}, tlsRequired, tlsOptional, tlsMutual), func(c *Config) *string { return &c.TLS }),
+				fieldSetter(oneOf(map[string]string{"on": tlsRequired, "both": tlsOptional}, tlsRequired, tlsOptional, tlsMutual), func(c *Config) *string { return &c.TLS }),
 			},
 			{
 				"drain-delay", "TIME", "3s", "",
 				"on shutdown, how long /_ready returns 503 before the listener closes",
-				to(between(duration, 0, maxDrainDelay), func(c *Config) *time.Duration { return &c.DrainDelay }),
+				fieldSetter(inRange(duration, 0, maxDrainDelay), func(c *Config) *time.Duration { return &c.DrainDelay }),
 			},
 			{
 				"stall-timeout", "TIME", "10m", "",
 				"disconnect a client that transfers no data for this long; there is no minimum speed",
-				to(between(duration, time.Second, day), func(c *Config) *time.Duration { return &c.StallTimeout }),
+				fieldSetter(inRange(duration, time.Second, day), func(c *Config) *time.Duration { return &c.StallTimeout }),
 			},
 		}},
 		{"Access", []flag{
 			{
 				"token-file", "FILE", "", "none, so clients need no token",
 				"file of hashed client tokens, written by 'estorajed token'; reloaded when it changes",
-				to(optional(file), func(c *Config) *string { return &c.TokenFile }),
+				fieldSetter(optional(file), func(c *Config) *string { return &c.TokenFile }),
 			},
 			{
 				"open-metrics", "", "false", "",
 				"/metrics needs no token",
-				to(boolean, func(c *Config) *bool { return &c.OpenMetrics }),
+				fieldSetter(boolean, func(c *Config) *bool { return &c.OpenMetrics }),
 			},
 		}},
 		{"Store", []flag{
 			{
 				"max-value-size", "SIZE", "64MiB", "",
 				"maximum size of a value, up to 1GiB; larger request bodies get 413",
-				to(between(size, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
+				fieldSetter(inRange(size, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
 			},
 			{
 				"partitions", "N", "1024", "",
 				"partitions of the hash space, a power of two; fixed when the cluster is created",
-				to(powerOfTwo(ring.PartitionsMax), func(c *Config) *int { return &c.Partitions }),
+				fieldSetter(powerOfTwo(ring.PartitionsMax), func(c *Config) *int { return &c.Partitions }),
 			},
 			{
 				"scrub-period", "TIME", "7d", "",
 				"every file is read and verified once per period",
-				to(between(duration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
+				fieldSetter(inRange(duration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
 			},
 		}},
 		{"Logs and traces", []flag{
 			{
 				"log-level", "LEVEL", "info", "",
 				"trace, debug, info, warn, error or off",
-				to(oneOf(map[string]string{
+				fieldSetter(oneOf(map[string]string{
 					"warning": "warn", "err": "error", "fatal": "error", "critical": "error", "notice": "info", "verbose": "debug", "none": "off", "silent": "off",
 				}, "trace", "debug", "info", "warn", "error", "off"), func(c *Config) *string { return &c.LogLevel }),
 			},
 			{
 				"log-format", "FORMAT", "text", "",
 				"text or json",
-				to(oneOf(map[string]string{"plain": "text", "console": "text", "logfmt": "text"}, "text", "json"), func(c *Config) *string { return &c.LogFormat }),
+				fieldSetter(oneOf(map[string]string{"plain": "text", "console": "text", "logfmt": "text"}, "text", "json"), func(c *Config) *string { return &c.LogFormat }),
 			},
 			{
 				"debug", "", "false", "",
 				"the same as -log-level debug",
-				to(boolean, func(c *Config) *bool { return &c.debug }),
+				fieldSetter(boolean, func(c *Config) *bool { return &c.debug }),
 			},
 			{
 				"trace-sample", "SHARE", "0.01", "",
 				"fraction of requests traced if the caller made no sampling decision, 0 to 1",
-				to(between(decimal, 0, 1), func(c *Config) *float64 { return &c.TraceSample }),
+				fieldSetter(inRange(decimal, 0, 1), func(c *Config) *float64 { return &c.TraceSample }),
 			},
 			{
 				"otlp-endpoint", "URL", "", "none",
 				"where traces go: OTLP over gRPC if the port is 4317, else over HTTP; standard OTEL_* variables work too",
-				to(optional(endpoint), func(c *Config) *string { return &c.OTLPEndpoint }),
+				fieldSetter(optional(endpoint), func(c *Config) *string { return &c.OTLPEndpoint }),
 			},
 		}},
 		{"Cluster", []flag{
 			{
 				"initialCluster", "LIST", "", "this node alone",
 				"name=http://host:2380,... as in etcd; https:// enables TLS between nodes and needs -certs",
-				to(members, func(c *Config) *[]Member { return &c.InitialCluster }),
+				fieldSetter(members, func(c *Config) *[]Member { return &c.InitialCluster }),
 			},
 			{
 				"add", "", "false", "",
 				"join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards",
-				to(boolean, func(c *Config) *bool { return &c.Add }),
+				fieldSetter(boolean, func(c *Config) *bool { return &c.Add }),
 			},
 			{
 				"peer-port", "PORT", "9000", "",
 				"port that other nodes connect to",
-				to(port, func(c *Config) *int { return &c.PeerPort }),
+				fieldSetter(port, func(c *Config) *int { return &c.PeerPort }),
 			},
 			{
 				"admin-port", "PORT", "8999", "",
 				"port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it",
-				to(port, func(c *Config) *int { return &c.AdminPort }),
+				fieldSetter(port, func(c *Config) *int { return &c.AdminPort }),
 			},
 			{
 				"etcd-client-port", "PORT", "2379", "",
 				"port of the embedded etcd for its clients",
-				to(port, func(c *Config) *int { return &c.EtcdClientPort }),
+				fieldSetter(port, func(c *Config) *int { return &c.EtcdClientPort }),
 			},
 			{
 				"etcd-peer-port", "PORT", "2380", "",
 				"port of the embedded etcd for its peers",
-				to(port, func(c *Config) *int { return &c.EtcdPeerPort }),
+				fieldSetter(port, func(c *Config) *int { return &c.EtcdPeerPort }),
 			},
 			{
 				"replicas", "N", "3", "",
 				"copies of each key; fewer while there are fewer nodes; fixed when the cluster is created",
-				to(between(integer, 1, ring.ReplicasMax), func(c *Config) *int { return &c.Replicas }),
+				fieldSetter(inRange(integer, 1, ring.ReplicasMax), func(c *Config) *int { return &c.Replicas }),
 			},
 			{
 				"max-voters", "N", "5", "",
 				"maximum number of nodes that run etcd; fixed when the cluster is created",
-				to(between(integer, 1, maxVoters), func(c *Config) *int { return &c.MaxVoters }),
+				fieldSetter(inRange(integer, 1, maxVoters), func(c *Config) *int { return &c.MaxVoters }),
 			},
 			{
 				"zone", "NAME", "", "none",
 				"the node's failure domain: copies of a key go to different zones",
-				to(optional(nodeName), func(c *Config) *string { return &c.Zone }),
+				fieldSetter(optional(nodeName), func(c *Config) *string { return &c.Zone }),
 			},
 			{
 				"weight", "NUMBER", "1", "",
 				"the node's share of the keys, relative to the other nodes' weights",
-				to(weight, func(c *Config) *float64 { return &c.Weight }),
+				fieldSetter(weight, func(c *Config) *float64 { return &c.Weight }),
 			},
 			{
 				"replace-after", "TIME", "15m", "",
 				"how long a node may be down before its partitions are copied elsewhere, if enough nodes remain; 0 means never",
-				to(between(duration, 0, maxPeriod), func(c *Config) *time.Duration { return &c.ReplaceAfter }),
+				fieldSetter(inRange(duration, 0, maxPeriod), func(c *Config) *time.Duration { return &c.ReplaceAfter }),
 			},
 			{
 				"drain-on-stop", "", "false", "",
 				"move the node's partitions to other nodes before it stops; it gets its share back when it restarts",
-				to(boolean, func(c *Config) *bool { return &c.DrainOnStop }),
+				fieldSetter(boolean, func(c *Config) *bool { return &c.DrainOnStop }),
 			},
 		}},
 	}
@@ -236,9 +236,9 @@ func allFlags() []flag {
 	return all
 }
 
-// The to function returns a flag's setter. The setter calls parseValue on the text and stores the result in a field of
+// fieldSetter returns a flag's setter. The setter calls parseValue on the text and stores the result in a field of
 // the Config.
-func to[T any](parseValue func(text string) (T, error), field func(*Config) *T) func(*Config, string) error {
+func fieldSetter[T any](parseValue func(text string) (T, error), field func(*Config) *T) func(*Config, string) error {
 	return func(c *Config, text string) (err error) {
 		*field(c), err = parseValue(text)
 		return err

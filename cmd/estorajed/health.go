@@ -23,12 +23,12 @@ func health(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 		return failed
 	}
 	fmt.Fprintln(stdout, said)
-	return succeeded
+	return exitSuccess
 }
 
 // askReady returns the answer of /_ready: "ready", followed by any problems that the node reports.
 func askReady(ctx context.Context, c Config) (string, error) {
-	address, err := c.askedAddress()
+	address, err := c.targetAddress()
 	if err != nil {
 		return "", err
 	}

@@ -19,8 +19,8 @@ func TestHealthReportsWhetherTheNodeServes(t *testing.T) {
 		stdout string
 		stderr string
 	}{
-		{"ready", 200, `{"status":"ready"}`, succeeded, "ready\n", ""},
-		{"ready with a warning", 200, `{"status":"ready","trouble":"etcd has no quorum"}`, succeeded, "ready; etcd has no quorum\n", ""},
+		{"ready", 200, `{"status":"ready"}`, exitSuccess, "ready\n", ""},
+		{"ready with a warning", 200, `{"status":"ready","trouble":"etcd has no quorum"}`, exitSuccess, "ready; etcd has no quorum\n", ""},
 		{"not ready", 503, `{"error":"not ready: waiting for node_2","trace_id":"1"}`, failed, "", "estorajed: not ready: waiting for node_2\n"},
 		{"control characters are replaced", 503, `{"error":"a\n\u001b[2Jb"}`, failed, "", "estorajed: a  [2Jb\n"},
 		{"another service answers", 200, `<html>`, failed, "", "is not estorajed (200 OK)\n"},

@@ -55,10 +55,10 @@ const etcdPort = "2380"
 func member(part string) (Member, error) {
 	name, url, found := strings.Cut(part, "=")
 	if !found {
-		return Member{}, fmt.Errorf("%s: write name=http://host:2380, with commas between nodes", shown(part))
+		return Member{}, fmt.Errorf("%s: write name=http://host:2380, with commas between nodes", quoteValue(part))
 	}
 	if _, err := nodeName(name); err != nil {
-		return Member{}, fmt.Errorf("%s: %w", shown(part), err)
+		return Member{}, fmt.Errorf("%s: %w", quoteValue(part), err)
 	}
 	scheme, rest, found := strings.Cut(url, "://")
 	if !found {
@@ -73,9 +73,9 @@ func member(part string) (Member, error) {
 	secured := strings.EqualFold(scheme, "https")
 	switch {
 	case !secured && !strings.EqualFold(scheme, "http"):
-		return Member{}, fmt.Errorf("%s: the address must begin with http://: write %s=http://%s", shown(part), name, rest)
+		return Member{}, fmt.Errorf("%s: the address must begin with http://: write %s=http://%s", quoteValue(part), name, rest)
 	case err != nil:
-		return Member{}, fmt.Errorf("%s: %w", shown(part), err)
+		return Member{}, fmt.Errorf("%s: %w", quoteValue(part), err)
 	}
 	return Member{Name: name, Host: h, Port: p, TLS: secured}, nil
 }
@@ -88,7 +88,7 @@ func (c *Config) applyInitialCluster() error {
 	}
 	self := c.self()
 	if self.Name == "" {
-		return c.setting("initialCluster").blame(fmt.Errorf("does not name this node, %q: add it to the list, or set -name to this node's name in the list", c.Name))
+		return c.setting("initialCluster").wrapError(fmt.Errorf("does not name this node, %q: add it to the list, or set -name to this node's name in the list", c.Name))
 	}
 	if host := c.setting("host"); host.rank == byDefault {
 		c.Host, host.Text, host.From = self.Host, self.Host, "-initialCluster"
@@ -98,7 +98,7 @@ func (c *Config) applyInitialCluster() error {
 	case etcd.rank == byDefault:
 		c.EtcdPeerPort, etcd.Text, etcd.From = self.Port, strconv.Itoa(self.Port), "-initialCluster"
 	case c.EtcdPeerPort != self.Port:
-		return etcd.blame(fmt.Errorf("-initialCluster sets this node's etcd peer port to %d: use the same port in both flags", self.Port))
+		return etcd.wrapError(fmt.Errorf("-initialCluster sets this node's etcd peer port to %d: use the same port in both flags", self.Port))
 	}
 	return c.checkPorts()
 }
@@ -113,20 +113,20 @@ func (c Config) self() (self Member) {
 	return self
 }
 
-// secured reports whether nodes speak TLS with each other.
-func (c Config) secured() bool { return len(c.InitialCluster) > 0 && c.InitialCluster[0].TLS }
+// usesPeerTLS reports whether nodes speak TLS with each other.
+func (c Config) usesPeerTLS() bool { return len(c.InitialCluster) > 0 && c.InitialCluster[0].TLS }
 
 // checkAdd refuses -add unless -initialCluster names another node.
 func (c Config) checkAdd() error {
 	if !c.Add || len(c.InitialCluster) > 1 {
 		return nil
 	}
-	return c.setting("add").blame(errors.New("-initialCluster must list this node and at least one node of the cluster to join"))
+	return c.setting("add").wrapError(errors.New("-initialCluster must list this node and at least one node of the cluster to join"))
 }
 
-// typed resolves the named cluster-wide setting. If -add is set and the user has not configured the setting, typed
+// clusterSetting resolves the named cluster-wide setting. If -add is set and the user has not configured the setting, it
 // returns 0, which makes the node adopt the cluster's setting. Otherwise it returns value unchanged.
-func (c Config) typed(name string, value int) int {
+func (c Config) clusterSetting(name string, value int) int {
 	if c.Add && c.setting(name).rank == byDefault {
 		return 0
 	}

@@ -19,15 +19,15 @@ import (
 // 'estorajed load' sends a mix of reads, writes and deletes, at a rate that does not strain a laptop. It generates
 // traffic for watching the daemon at work; it is not a benchmark.
 const (
-	loadClients  = 8
-	loadPause    = 50 * time.Millisecond // interval between the requests of one client
-	loadKeys     = 2000
-	loadSmall    = 4 << 10   // maximum size of a normal value, in bytes
-	loadLarge    = 512 << 10 // maximum size of a large value, in bytes
-	loadRare     = 50        // 1/loadRare of the values are large
-	loadTraced   = 20        // at most 1/loadTraced of the requests are traced, to avoid crowding out other traces
-	loadReport   = 10 * time.Second
-	loadPatience = 30 * time.Second
+	loadClients    = 8
+	loadPause      = 50 * time.Millisecond // interval between the requests of one client
+	loadKeys       = 2000
+	loadSmall      = 4 << 10   // maximum size of a normal value, in bytes
+	loadLarge      = 512 << 10 // maximum size of a large value, in bytes
+	loadLargeEvery = 50        // 1/loadLargeEvery of the values are large
+	loadTraced     = 20        // at most 1/loadTraced of the requests are traced, to avoid crowding out other traces
+	loadReport     = 10 * time.Second
+	loadTimeout    = 30 * time.Second
 )
 
 // A generator sends traffic to one address.
@@ -45,13 +45,13 @@ func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 		return refuse(stderr, err)
 	}
 	// Verify the certificate against -host, which may be a load balancer or another node.
-	node = node.to(api.Node{Scheme: "https"})
+	node = node.forNode(api.Node{Scheme: "https"})
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	g := &generator{
 		denied:  make(chan error, loadClients),
 		address: node.scheme() + net.JoinHostPort(c.Host, strconv.Itoa(c.Port)),
-		client:  http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: loadClients, TLSClientConfig: node.tls}, Timeout: loadPatience},
+		client:  http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: loadClients, TLSClientConfig: node.tls}, Timeout: loadTimeout},
 	}
 	fmt.Fprintf(stdout, "%d clients read, write and delete keys with the prefix load/ at %s, until Ctrl-C\n", loadClients, g.address)
 	var clients sync.WaitGroup
@@ -73,7 +73,7 @@ func load(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 		}
 	}
 	clients.Wait()
-	return succeeded
+	return exitSuccess
 }
 
 func (g *generator) run(ctx context.Context) {
@@ -108,7 +108,7 @@ func (g *generator) send(ctx context.Context) bool {
 		request.Method = http.MethodDelete
 	default:
 		size := 1 + rand.IntN(loadSmall)
-		if rand.IntN(loadRare) == 0 {
+		if rand.IntN(loadLargeEvery) == 0 {
 			size = 1 + rand.IntN(loadLarge)
 		}
 		request.Method = http.MethodPut
@@ -129,7 +129,7 @@ func (g *generator) send(ctx context.Context) bool {
 	if response.StatusCode == http.StatusUnauthorized || response.StatusCode == http.StatusForbidden {
 		body, _ := io.ReadAll(io.LimitReader(response.Body, answerMax))
 		select {
-		case g.denied <- refusalIn(g.address, response.StatusCode, body):
+		case g.denied <- responseError(g.address, response.StatusCode, body):
 		default:
 		}
 		return false

@@ -33,10 +33,10 @@ func main() {
 
 // Exit codes.
 const (
-	succeeded = 0
-	failed    = 1 // an error occurred at run time
-	misused   = 2 // the command or configuration is invalid; nothing was started
-	removed   = 3 // the node is no longer a member of its cluster, so restarting it will not help
+	exitSuccess = 0
+	failed      = 1 // an error occurred at run time
+	exitUsage   = 2 // the command or configuration is invalid; nothing was started
+	exitRemoved = 3 // the node is no longer a member of its cluster, so restarting it will not help
 )
 
 // run is the whole program. It returns the exit code.
@@ -71,10 +71,10 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 	switch config.Command {
 	case Help:
 		writeHelp(stdout)
-		return succeeded
+		return exitSuccess
 	case Version:
 		fmt.Fprintln(stdout, thisBuild())
-		return succeeded
+		return exitSuccess
 	}
 	if config, err = config.withPaths(lookup(environ)); err != nil {
 		return refuse(stderr, err)
@@ -94,7 +94,7 @@ func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) 
 		for _, n := range config.notes(lookup(environ)) {
 			fmt.Fprintf(stdout, "# %s: %s\n", n.Setting, n.Why)
 		}
-		return succeeded
+		return exitSuccess
 	case Health:
 		if show != nil {
 			return show.print(ctx, config, stdout, stderr)

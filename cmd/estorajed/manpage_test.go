@@ -28,7 +28,7 @@ func manPage(groups []group) string {
 
 // described returns the flag's help text and default, on one line.
 func (f flag) described() string {
-	return fmt.Sprintf("%s (default: %s)", f.meaning, cmp.Or(f.unset, f.fallback))
+	return fmt.Sprintf("%s (default: %s)", f.description, cmp.Or(f.unset, f.fallback))
 }
 
 // roff escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc recommends.

@@ -23,8 +23,8 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 		note("dataPath", "the path is not expanded, because a folder with this literal name holds a node's data: "+where)
 	}
 	for _, s := range c.Settings {
-		if s.dropped != "" {
-			note(s.Name, "it is given twice; "+shown(s.Text)+" is used, not "+shown(s.dropped))
+		if s.overridden != "" {
+			note(s.Name, "it is given twice; "+quoteValue(s.Text)+" is used, not "+quoteValue(s.overridden))
 		}
 	}
 	if c.debug && c.LogLevel != "debug" {

@@ -130,7 +130,7 @@ func awkward() []group {
 	g := group{title: "Awkward"}
 	anything := func(*Config, string) error { return nil }
 	for i := range 300 {
-		g.flags = append(g.flags, flag{name: fmt.Sprintf("f%d", i), hint: "X", fallback: text(), meaning: text(), set: anything})
+		g.flags = append(g.flags, flag{name: fmt.Sprintf("f%d", i), hint: "X", fallback: text(), description: text(), set: anything})
 	}
 	return []group{g}
 }
@@ -146,7 +146,7 @@ func TestExampleConfigEscapesYAML(t *testing.T) {
 			t.Errorf("default %q became %q", f.fallback, got[f.name])
 		}
 		if !strings.Contains(example, "\n# "+f.described()+"\n") {
-			t.Errorf("help text %q is missing from the example", f.meaning)
+			t.Errorf("help text %q is missing from the example", f.description)
 		}
 	}
 }

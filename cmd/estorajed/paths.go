@@ -21,8 +21,8 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 			continue
 		}
 		s := c.setting(name)
-		if *path, err = expanded(*path, getenv); err != nil {
-			return Config{}, s.blame(err)
+		if *path, err = expandPath(*path, getenv); err != nil {
+			return Config{}, s.wrapError(err)
 		}
 		s.Text = *path
 	}
@@ -35,21 +35,21 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)
 	data := c.setting("dataPath")
-	path, err := expanded(c.DataPath, getenv)
+	path, err := expandPath(c.DataPath, getenv)
 	if _, missing := os.Stat(filepath.Join(c.DataPath, "lock")); missing == nil { // nodes create this file at startup
 		c.literal = path != c.DataPath
 		return c, nil
 	}
 	if err != nil {
-		return Config{}, data.blame(err)
+		return Config{}, data.wrapError(err)
 	}
 	c.DataPath, data.Text = path, path
 	return c, nil
 }
 
-// expanded returns path with ~, ~user and $NAME expanded, as in a shell.
-func expanded(path string, getenv func(string) string) (string, error) {
-	path = trimmed(path)
+// expandPath returns path with ~, ~user and $NAME expanded, as in a shell.
+func expandPath(path string, getenv func(string) string) (string, error) {
+	path = trimValue(path)
 	if path == "" {
 		return "", fmt.Errorf("not a path")
 	}
@@ -59,7 +59,7 @@ func expanded(path string, getenv func(string) string) (string, error) {
 		if name != "" {
 			who, err := user.Lookup(name)
 			if err != nil {
-				return "", fmt.Errorf("there is no user %s here; write the whole path, or ./%s for a folder of that name", shown(name), path)
+				return "", fmt.Errorf("there is no user %s here; write the whole path, or ./%s for a folder of that name", quoteValue(name), path)
 			}
 			folder = who.HomeDir
 		}

@@ -19,8 +19,8 @@ import (
 // A rescue is the command 'estorajed rescue', the last resort after etcd has permanently lost its majority. It creates
 // a new etcd cluster on a surviving node.
 type rescue struct {
-	lost []string // names of the nodes whose disks are lost
-	sure bool     // the user has confirmed with -yes
+	lost      []string // names of the nodes whose disks are lost
+	confirmed bool     // the user has confirmed with -yes
 }
 
 // parseRescue separates the arguments of 'estorajed rescue' from the flags. For any other command it returns args
@@ -30,8 +30,8 @@ func parseRescue(args []string) ([]string, *rescue, error) {
 		return args, nil, nil
 	}
 	r, rest := &rescue{}, slices.Clone(args[1:])
-	r.sure = takeSwitch(&rest, "yes")
-	for at := wordIndex(rest); at >= 0; at = wordIndex(rest) {
+	r.confirmed = takeSwitch(&rest, "yes")
+	for at := positionalIndex(rest); at >= 0; at = positionalIndex(rest) {
 		r.lost = append(r.lost, rest[at])
 		rest = slices.Delete(rest, at, at+1)
 	}
@@ -42,19 +42,19 @@ func parseRescue(args []string) ([]string, *rescue, error) {
 }
 
 func (r *rescue) run(ctx context.Context, c Config, stdout, stderr io.Writer) int {
-	loss, err := r.carryOut(ctx, c)
+	loss, err := r.execute(ctx, c)
 	switch {
 	case err != nil:
 		return refuse(stderr, err)
-	case !r.sure:
+	case !r.confirmed:
 		fmt.Fprintf(stdout, "nothing was changed yet. Without %s, %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(r.lost, " and "), loss)
 		return failed
 	}
 	fmt.Fprintf(stdout, "this node can start again, without %s; %s.\nOn every other surviving node, remove the 'etcd' folder from the data directory before starting that node.\n", strings.Join(r.lost, " and "), loss)
-	return succeeded
+	return exitSuccess
 }
 
-func (r *rescue) carryOut(ctx context.Context, c Config) (fmt.Stringer, error) {
+func (r *rescue) execute(ctx context.Context, c Config) (fmt.Stringer, error) {
 	if _, err := os.Stat(c.DataPath); err != nil {
 		return nil, fmt.Errorf("the data directory %s: %w", c.DataPath, err)
 	}
@@ -70,14 +70,14 @@ func (r *rescue) carryOut(ctx context.Context, c Config) (fmt.Stringer, error) {
 	if c, err = c.Named(stored, ""); err != nil {
 		return nil, err
 	}
-	config := c.ofNode(thisBuild())
+	config := c.nodeConfig(thisBuild())
 	config.Directory, config.Logger = directory, hclog.NewNullLogger()
-	if c.secured() {
+	if c.usesPeerTLS() {
 		certificates, err := c.certificates()
 		if err != nil {
 			return nil, err
 		}
 		config.Network = security.NewNetwork(certificates, false, func(string, error) {})
 	}
-	return node.Rescue(ctx, config, r.lost, r.sure)
+	return node.Rescue(ctx, config, r.lost, r.confirmed)
 }

@@ -37,9 +37,9 @@ func enlargeHeap() {
 // gcPercent returns the GOGC value for a live heap of this size. The result is Go's default of 100, or higher if that
 // is needed to allow heapRoom bytes between collections.
 func gcPercent(live uint64) int {
-	return int(max(100, heapRoom*100/max(live, heapRoom/gcShareMost)))
+	return int(max(100, heapRoom*100/max(live, heapRoom/maxGCFactor)))
 }
 
-// gcShareMost caps gcPercent at 100*gcShareMost. A cap is needed because the live heap is reported as 0 before the
+// maxGCFactor caps gcPercent at 100*maxGCFactor. A cap is needed because the live heap is reported as 0 before the
 // first collection.
-const gcShareMost = 16
+const maxGCFactor = 16

@@ -59,13 +59,13 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 		return refuse(stderr, err)
 	}
 	var n *node.Node
-	config := c.ofNode(build)
+	config := c.nodeConfig(build)
 	config.Directory, config.Metrics, config.Logger, config.Getenv, config.Tokens = directory, metrics, logger, getenv, tokens
 	config.Certificates, config.PlainText, config.Mutual = certificates, c.TLS == tlsOptional, c.TLS == tlsMutual
-	if c.secured() {
+	if c.usesPeerTLS() {
 		if err := certificates.CheckNode(c.Host, c.self().Host); err != nil {
 			directory.Close()
-			return refuse(stderr, c.setting("certs").blame(err))
+			return refuse(stderr, c.setting("certs").wrapError(err))
 		}
 		config.Network = security.NewNetwork(certificates, config.PlainText, func(address string, err error) {
 			logger.Warn("a connection to a node-to-node port was refused", "address", address, "error", err)
@@ -79,7 +79,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 		return refuse(stderr, err)
 	}
 	c.warn(logger, getenv)
-	if certificates != nil && !c.secured() {
+	if certificates != nil && !c.usesPeerTLS() {
 		if err := certificates.Covers(c.Host); err != nil {
 			logger.Warn("the certificate is not valid for -host, so other machines may refuse this node", "host", c.Host, "error", err)
 		}
@@ -102,13 +102,13 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	reporting, endReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown
 	defer endReports()
 	go report(reporting, n, c.DrainDelay)
-	defer context.AfterFunc(ctx, func() { daemon.SdNotify(false, stopping(c.DrainDelay)) })()
+	defer context.AfterFunc(ctx, func() { daemon.SdNotify(false, stoppingMessage(c.DrainDelay)) })()
 	if err := n.Run(ctx); err != nil {
 		if refused, is := errors.AsType[*cluster.RefusalError](err); is {
 			if code := refuse(stderr, refused); !refused.Removed {
 				return code
 			}
-			return removed
+			return exitRemoved
 		}
 		if refused, is := errors.AsType[*datadir.Error](err); is {
 			return refuse(stderr, refused)
@@ -117,17 +117,17 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 		return failed
 	}
 	logger.Info("stopped")
-	return succeeded
+	return exitSuccess
 }
 
-// ofNode converts the settings to a node.Config. The caller adds the directory, the logger and other resources.
-func (c Config) ofNode(b build) node.Config {
+// nodeConfig converts the settings to a node.Config. The caller adds the directory, the logger and other resources.
+func (c Config) nodeConfig(b build) node.Config {
 	var initial []cluster.Initial
 	for _, m := range c.InitialCluster {
 		initial = append(initial, cluster.Initial{Name: m.Name, Host: m.Host, Port: m.Port})
 	}
 	return node.Config{
-		Settings: datadir.Settings{Name: c.Name, Partitions: c.typed("partitions", c.Partitions), Replicas: c.typed("replicas", c.Replicas), MaxVoters: c.typed("max-voters", c.MaxVoters)},
+		Settings: datadir.Settings{Name: c.Name, Partitions: c.clusterSetting("partitions", c.Partitions), Replicas: c.clusterSetting("replicas", c.Replicas), MaxVoters: c.clusterSetting("max-voters", c.MaxVoters)},
 		Host:     c.Host, Bind: c.Bind, Port: c.Port, PeerPort: c.PeerPort, AdminPort: c.AdminPort, EtcdClientPort: c.EtcdClientPort, EtcdPeerPort: c.EtcdPeerPort,
 		InitialCluster: initial, Add: c.Add, Zone: c.Zone, Weight: c.Weight, DrainDelay: c.DrainDelay, DrainOnStop: c.DrainOnStop, StallTimeout: c.StallTimeout, OpenMetrics: c.OpenMetrics,
 		Version: b.Version, Revision: b.Revision,
@@ -153,7 +153,7 @@ func (c Config) warn(logger hclog.Logger, getenv func(string) string) {
 	} else if c.Certificates != "" && c.TLS == tlsMutual {
 		clients = "clients need a certificate"
 	}
-	if c.secured() && c.TLS != tlsOptional {
+	if c.usesPeerTLS() && c.TLS != tlsOptional {
 		nodes = "connections to the peer and etcd ports need a certificate"
 	}
 	logger.Warn("other machines may reach this node", "api", clients, "between_nodes", nodes)
@@ -166,7 +166,7 @@ func refuse(stderr io.Writer, err error) int {
 		priority = "<3>" // marks the line as an error for journald; see sd-daemon(3)
 	}
 	fmt.Fprintf(stderr, "%sestorajed: %v\n", priority, err)
-	return misused
+	return exitUsage
 }
 
 // greet prints the node's address and a few curl commands to try.

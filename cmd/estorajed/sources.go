@@ -57,7 +57,7 @@ func fromArgs(args []string) (Command, settings, error) {
 		args = args[1:]
 		name, text, joined := cutFlag(strings.TrimPrefix(strings.TrimPrefix(arg, "-"), "-"))
 		if !strings.HasPrefix(arg, "-") || name == "" {
-			return 0, nil, fmt.Errorf("unexpected %s: all arguments are flags, written -name value (-help lists them)", shown(arg))
+			return 0, nil, fmt.Errorf("unexpected %s: all arguments are flags, written -name value (-help lists them)", quoteValue(arg))
 		}
 		switch name {
 		case "h", "help":
@@ -76,7 +76,7 @@ func fromArgs(args []string) (Command, settings, error) {
 		}
 		s := Setting{Name: name, Text: text, From: "-" + name, rank: byFlag}
 		if before, again := found[name]; again && before.Text != text {
-			s.dropped = before.Text
+			s.overridden = before.Text
 		}
 		found[name] = s
 	}
@@ -119,7 +119,7 @@ func flagNamed(name string) (flag, error) {
 			return f, nil
 		}
 	}
-	return flag{}, fmt.Errorf("%s is not a flag%s (-help lists them)%s", shown("-"+name), suggestion(name, func(f flag) string { return "-" + f.name }), oddity(name))
+	return flag{}, fmt.Errorf("%s is not a flag%s (-help lists them)%s", quoteValue("-"+name), suggestion(name, func(f flag) string { return "-" + f.name }), confusableHint(name))
 }
 
 // variable returns the name of the flag's environment variable. For example, dataPath becomes ESTORAJED_DATA_PATH, and
@@ -153,7 +153,7 @@ func fromEnvironment(environ []string) (settings, error) {
 		}
 		f, known := byVariable[name]
 		if !known {
-			return nil, fmt.Errorf("the environment variable %s is not a setting%s (-help lists them)", shown(name), suggestion(strings.TrimPrefix(name, envPrefix), flag.variable))
+			return nil, fmt.Errorf("the environment variable %s is not a setting%s (-help lists them)", quoteValue(name), suggestion(strings.TrimPrefix(name, envPrefix), flag.variable))
 		}
 		if text != "" {
 			found[f.name] = Setting{Name: f.name, Text: text, From: name, rank: byEnvironment}

@@ -29,7 +29,7 @@ type nodeRow struct {
 	Missed     int     `json:"missed_keys"` // number of keys that other nodes still have to send to this node
 	CatchingUp bool    `json:"catching_up"`
 
-	asked time.Time
+	fetchedAt time.Time
 }
 
 // status prints an overview. With -watch, it prints a new one periodically.
@@ -77,12 +77,12 @@ func fetchOverview(ctx context.Context, c client, address string, before *overvi
 	own := make([]node.Status, len(o.Status.Members))
 	var asked sync.WaitGroup
 	for i, m := range o.Status.Members {
-		o.Members = append(o.Members, nodeRow{Member: m, asked: time.Now()})
+		o.Members = append(o.Members, nodeRow{Member: m, fetchedAt: time.Now()})
 		switch {
 		case m.Name == o.Node:
 			own[i] = o.Status
 		case m.State != "down":
-			asked.Go(func() { _ = c.to(m.Node).get(ctx, m.Address, "/_cluster_status", &own[i]) }) // on an error, that node's details are left out
+			asked.Go(func() { _ = c.forNode(m.Node).get(ctx, m.Address, "/_cluster_status", &own[i]) }) // on an error, that node's details are left out
 		}
 	}
 	asked.Wait()
@@ -131,7 +131,7 @@ func (o *overview) rate(before *overview) {
 		m := &o.Members[i]
 		for _, old := range before.Members {
 			if old.Name == m.Name && old.Start == m.Start && old.Requests <= m.Requests {
-				m.Rate = float64(m.Requests-old.Requests) / m.asked.Sub(old.asked).Seconds()
+				m.Rate = float64(m.Requests-old.Requests) / m.fetchedAt.Sub(old.fetchedAt).Seconds()
 			}
 		}
 	}
@@ -160,14 +160,14 @@ func (o *overview) write(w io.Writer) error {
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\n%s\n%s", o.etcd(), o.moving())
+	_, err := fmt.Fprintf(w, "\n%s\n%s", o.etcd(), o.rebalanceSummary())
 	return err
 }
 
 const movesShown = 5
 
-// moving describes the progress of rebalancing.
-func (o *overview) moving() string {
+// rebalanceSummary describes the progress of rebalancing.
+func (o *overview) rebalanceSummary() string {
 	r := o.Rebalance
 	if r == nil || r.Left == 0 && r.Hold == "" && r.Waits == "" {
 		return ""
@@ -208,15 +208,15 @@ func (m *nodeRow) state() string {
 	switch {
 	case m.State == "down":
 		text := fmt.Sprintf("down for %v", time.Duration(m.DownSeconds*float64(time.Second)).Round(time.Second))
-		return text + m.leaving()
+		return text + m.drainSuffix()
 	case !m.Ready:
 		return cmp.Or(m.State, "not ready") + ", not ready"
 	}
-	return m.State + m.leaving()
+	return m.State + m.drainSuffix()
 }
 
-// leaving returns a suffix for the STATE column if the node is draining, drained or being removed.
-func (m *nodeRow) leaving() string {
+// drainSuffix returns a suffix for the STATE column if the node is draining, drained or being removed.
+func (m *nodeRow) drainSuffix() string {
 	switch {
 	case m.Leaves:
 		return ", being removed"

@@ -13,9 +13,9 @@ import (
 // reportEvery is the interval between reports to systemd. The actual interval is capped at half the watchdog timeout.
 const reportEvery = time.Second
 
-// leaveStep is the extra time to request from systemd while a stopping node hands over its partitions. It is long
+// handoverExtension is the extra time to request from systemd while a stopping node hands over its partitions. It is long
 // enough for one partition to move and for the node to shut down afterwards. The drain delay is added separately.
-const leaveStep = 3 * time.Minute
+const handoverExtension = 3 * time.Minute
 
 // report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. If the
 // node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node.
@@ -35,7 +35,7 @@ func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	for {
 		state := daemon.SdNotifyWatchdog + "\nSTATUS=" + printable(n.Condition())
 		if n.Leaving() {
-			state += extension(drainDelay + leaveStep)
+			state += extension(drainDelay + handoverExtension)
 		}
 		daemon.SdNotify(false, state)
 		select {
@@ -46,9 +46,9 @@ func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	}
 }
 
-// stopping returns the message that tells systemd that the node is shutting down. The message also asks systemd to wait
+// stoppingMessage returns the message that tells systemd that the node is shutting down. The message also asks systemd to wait
 // for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
-func stopping(drainDelay time.Duration) string {
+func stoppingMessage(drainDelay time.Duration) string {
 	return daemon.SdNotifyStopping + extension(drainDelay+time.Minute)
 }
 

@@ -32,13 +32,13 @@ func (c Config) tokens() (*security.Tokens, error) {
 	return security.OpenTokens(c.TokenFile)
 }
 
-// A grant is the command 'estorajed token', which creates a token.
-type grant struct{ token security.Token }
+// A tokenCommand is the command 'estorajed token', which creates a token.
+type tokenCommand struct{ token security.Token }
 
 // parseGrant separates the arguments of 'estorajed token' from the flags that say where the token file is. It returns
 // those flags with "health" prepended, so that Parse treats them as flags of the health command. For any other command
-// it returns args unchanged and a nil grant.
-func parseGrant(args []string) ([]string, *grant, error) {
+// it returns args unchanged and a nil tokenCommand.
+func parseGrant(args []string) ([]string, *tokenCommand, error) {
 	if len(args) == 0 || args[0] != "token" {
 		return args, nil, nil
 	}
@@ -46,7 +46,7 @@ func parseGrant(args []string) ([]string, *grant, error) {
 	if slices.ContainsFunc(rest, isHelp) {
 		return []string{"-help"}, nil, nil
 	}
-	g := &grant{security.Token{Metrics: takeSwitch(&rest, "metrics"), Admin: takeSwitch(&rest, "admin")}}
+	g := &tokenCommand{security.Token{Metrics: takeSwitch(&rest, "metrics"), Admin: takeSwitch(&rest, "admin")}}
 	var err error
 	if g.token.Read, err = takePrefixes(&rest, "read"); err != nil {
 		return nil, nil, err
@@ -54,7 +54,7 @@ func parseGrant(args []string) ([]string, *grant, error) {
 	if g.token.Write, err = takePrefixes(&rest, "write"); err != nil {
 		return nil, nil, err
 	}
-	at := wordIndex(rest)
+	at := positionalIndex(rest)
 	if at < 0 {
 		return nil, nil, errors.New("token needs a name for the client: estorajed token shop -read= -write=orders/")
 	}
@@ -83,7 +83,7 @@ func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 			prefix, rest = rest[0], rest[1:]
 		}
 		if strings.HasPrefix(prefix, "/") {
-			return nil, fmt.Errorf("-%[1]s=%[2]s: keys have no leading slash: write -%[1]s=%[3]s", name, shown(prefix), strings.TrimLeft(prefix, "/"))
+			return nil, fmt.Errorf("-%[1]s=%[2]s: keys have no leading slash: write -%[1]s=%[3]s", name, quoteValue(prefix), strings.TrimLeft(prefix, "/"))
 		}
 		prefixes = append(prefixes, prefix)
 	}
@@ -92,7 +92,7 @@ func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 }
 
 // add creates the token, adds its hash to the token file, prints the token, and returns the exit code.
-func (g *grant) add(c Config, stdout, stderr io.Writer) int {
+func (g *tokenCommand) add(c Config, stdout, stderr io.Writer) int {
 	if c.TokenFile == "" {
 		return refuse(stderr, errors.New("'estorajed token' needs the path of the nodes' token file: give -token-file FILE"))
 	}
@@ -102,5 +102,5 @@ func (g *grant) add(c Config, stdout, stderr io.Writer) int {
 	}
 	fmt.Fprintln(stdout, token)
 	fmt.Fprintf(stderr, "This is the only time that the token is shown. To revoke it, remove the entry %s from %s.\n", g.token.Name, printable(c.TokenFile))
-	return succeeded
+	return exitSuccess
 }

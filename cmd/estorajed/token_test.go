@@ -52,7 +52,7 @@ func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
 func TestTokenIsPrintedOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	var out, errs strings.Builder
-	if code := run(t.Context(), []string{"token", "shop", "-read=", "-token-file", path}, nil, &out, &errs); code != succeeded {
+	if code := run(t.Context(), []string{"token", "shop", "-read=", "-token-file", path}, nil, &out, &errs); code != exitSuccess {
 		t.Fatalf("exit code %d: %s", code, errs.String())
 	}
 	tokens, err := security.OpenTokens(path)
@@ -65,8 +65,8 @@ func TestTokenIsPrintedOnce(t *testing.T) {
 		"token a -admin -token-file /none/t":    "/none: no such file",
 	} {
 		errs.Reset()
-		if code := run(t.Context(), strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, io.Discard, &errs); code != misused || !strings.Contains(errs.String(), want) {
-			t.Errorf("%s: exit code %d, stderr %q; want %d, %q", args, code, errs.String(), misused, want)
+		if code := run(t.Context(), strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, io.Discard, &errs); code != exitUsage || !strings.Contains(errs.String(), want) {
+			t.Errorf("%s: exit code %d, stderr %q; want %d, %q", args, code, errs.String(), exitUsage, want)
 		}
 	}
 }
@@ -79,7 +79,7 @@ func TestBrokenTokenFileEndsTheStart(t *testing.T) {
 	for _, command := range []string{"check-config", "-debug"} {
 		var errs strings.Builder
 		args := []string{command, "-port", "8000", "-dataPath", t.TempDir(), "-token-file", path}
-		if code := run(t.Context(), args, nil, io.Discard, &errs); code != misused || !strings.Contains(errs.String(), "line 2: reed is unknown") {
+		if code := run(t.Context(), args, nil, io.Discard, &errs); code != exitUsage || !strings.Contains(errs.String(), "line 2: reed is unknown") {
 			t.Errorf("%s: exit code %d, stderr %q; want a usage error about line 2", command, code, errs.String())
 		}
 	}
@@ -107,7 +107,7 @@ func TestCommandsSendTheirToken(t *testing.T) {
 	}{
 		{"", "explain k", failed, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens\n"},
 		{"weak", "explain k", failed, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
-		{"strong\n", "explain k", succeeded, ""},
+		{"strong\n", "explain k", exitSuccess, ""},
 		{"", "status", failed, "set ESTORAJED_TOKEN"},
 		{"", "drain node_1", failed, "set ESTORAJED_TOKEN"},
 		{"", "load", failed, "set ESTORAJED_TOKEN"},

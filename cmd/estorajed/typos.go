@@ -10,10 +10,10 @@ import (
 
 // This file handles typos, and the stray characters that editors, web pages and env-files add.
 
-// trimmed strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
+// trimValue strips surrounding white space, invisible characters and one pair of quotes from a value. Stray spaces come
 // from pasting. Quotes come from env-files, because Docker does not remove them. Stripping is safe, because no flag
 // value starts or ends with such characters. The exception is -dataPath, which withDataPath handles separately.
-func trimmed(text string) string {
+func trimValue(text string) string {
 	blank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
 	text = strings.TrimFunc(text, blank)
 	for _, pair := range []string{`""`, "''", "``", "“”", "‘’", "„“", "„”", "””", "’’", "«»"} {
@@ -36,9 +36,9 @@ func withHyphen(arg string) string {
 	return "-" + strings.TrimLeft(rest, "-")
 }
 
-// oddName returns a description of r, such as "a tab", if r is invisible or easily mistaken for another character. It
+// describeConfusable returns a description of r, such as "a tab", if r is invisible or easily mistaken for another character. It
 // returns "" for any other character.
-func oddName(r rune) string {
+func describeConfusable(r rune) string {
 	switch {
 	case r == '\t':
 		return "a tab"
@@ -60,11 +60,11 @@ func oddName(r rune) string {
 	return ""
 }
 
-// oddity describes the first look-alike or invisible character in text, as a suffix for an error message. It returns ""
+// confusableHint describes the first look-alike or invisible character in text, as a suffix for an error message. It returns ""
 // if there is no such character.
-func oddity(text string) string {
+func confusableHint(text string) string {
 	for _, r := range text {
-		if what := oddName(r); what != "" {
+		if what := describeConfusable(r); what != "" {
 			return fmt.Sprintf("; there is %s in it (U+%04X): retype it", what, r)
 		}
 	}
@@ -76,7 +76,7 @@ func oddity(text string) string {
 func suggestion(name string, formatName func(flag) string) string {
 	plain := func(s string) string {
 		return strings.ToLower(strings.Map(func(r rune) rune {
-			if r == '-' || r == '_' || oddName(r) != "" {
+			if r == '-' || r == '_' || describeConfusable(r) != "" {
 				return -1
 			}
 			return r

@@ -18,7 +18,7 @@ func TestQuotesAndSpacesAroundValuesAreTrimmed(t *testing.T) {
 		"n1": "n1", " n1\u00a0": "n1", "\ufeffn1\u200b": "n1", `"n1"`: "n1", "'n1'": "n1", "“n1”": "n1", "„n1“": "n1", "« n1 »": "n1", "`n1`": "n1",
 		`"`: `"`, `"n1`: `"n1`, "“n1\"": "“n1\"", "": "", `""`: "", "a b": "a b",
 	} {
-		if got := trimmed(text); got != want {
+		if got := trimValue(text); got != want {
 			t.Errorf("trimmed(%q) = %q, want %q", text, got, want)
 		}
 	}
@@ -79,7 +79,7 @@ func TestDataPathExpandsHomeLikeAShell(t *testing.T) {
 		"$DISK2/data":       "! DISK2 is not set in the environment: write the whole path",
 		"''":                "! not a path",
 	} {
-		got, err := expanded(path, func(name string) string { return environ[name] })
+		got, err := expandPath(path, func(name string) string { return environ[name] })
 		if err != nil {
 			got = "! " + err.Error()
 		}

@@ -110,13 +110,13 @@ const (
 // long.
 func (f flag) help() string {
 	if f.hint == "" {
-		return f.meaning
+		return f.description
 	}
 	note := fmt.Sprintf("(default: %s)", cmp.Or(f.unset, f.fallback))
-	if helpColumn+len(f.meaning)+1+len(note) > helpWidth {
-		return fmt.Sprintf("%s\n%*s%s", f.meaning, helpColumn, "", note)
+	if helpColumn+len(f.description)+1+len(note) > helpWidth {
+		return fmt.Sprintf("%s\n%*s%s", f.description, helpColumn, "", note)
 	}
-	return f.meaning + " " + note
+	return f.description + " " + note
 }
 
 // writeConfig prints the settings in the format of a configuration file. A comment gives the origin of each value.
@@ -151,7 +151,7 @@ func markdown() string {
 			if fallback == "" {
 				fallback = "`" + f.fallback + "`"
 			}
-			fmt.Fprintf(&b, "| `-%s` | `%s` | %s | %s |\n", f.name, f.variable(), fallback, f.meaning)
+			fmt.Fprintf(&b, "| `-%s` | `%s` | %s | %s |\n", f.name, f.variable(), fallback, f.description)
 		}
 	}
 	return b.String()

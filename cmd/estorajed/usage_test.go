@@ -37,7 +37,7 @@ func TestStartErrorHasErrorPriorityInTheJournal(t *testing.T) {
 	t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", sys.Dev, sys.Ino))
 	code := run(t.Context(), words("-port 0"), nil, nil, stream)
 	said, err := os.ReadFile(stream.Name())
-	if want := "<3>estorajed: -port 0: a port is a number from 1 to 65535\n"; code != misused || err != nil || string(said) != want {
+	if want := "<3>estorajed: -port 0: a port is a number from 1 to 65535\n"; code != exitUsage || err != nil || string(said) != want {
 		t.Errorf("exit code %d, %v, %q; want %q", code, err, said, want)
 	}
 }

@@ -35,19 +35,19 @@ func optional[T any](read reader[T]) reader[T] {
 	}
 }
 
-// between wraps a reader so that it rejects values outside [low, high].
-func between[T cmp.Ordered](read reader[T], low, high T) reader[T] {
+// inRange wraps a reader so that it rejects values outside [low, high].
+func inRange[T cmp.Ordered](read reader[T], low, high T) reader[T] {
 	return func(text string) (T, error) {
 		v, err := read(text)
 		if err == nil && !(low <= v && v <= high) {
-			err = fmt.Errorf("must be at least %s and at most %s", inWords(low), inWords(high))
+			err = fmt.Errorf("must be at least %s and at most %s", formatLimit(low), formatLimit(high))
 		}
 		return v, err
 	}
 }
 
-// inWords formats a limit the way a user would type it, such as 1GiB or 10m.
-func inWords[T cmp.Ordered](limit T) string {
+// formatLimit formats a limit the way a user would type it, such as 1GiB or 10m.
+func formatLimit[T cmp.Ordered](limit T) string {
 	switch v := any(limit).(type) {
 	case int64:
 		return sizeText(v)
@@ -221,13 +221,13 @@ func host(text string) (string, error) {
 	named := regexp.MustCompile(`^` + label + `(\.` + label + `)*\.?$`)
 	numeric := regexp.MustCompile(`(^|\.)[0-9]+\.?$`) // no host name ends in a number, so a match is a mistyped IP address
 	if len(text) > 253 || !named.MatchString(text) || numeric.MatchString(text) {
-		return "", fmt.Errorf("not an IP address or host name (no port, no http://, no brackets)%s", hostIn(text))
+		return "", fmt.Errorf("not an IP address or host name (no port, no http://, no brackets)%s", hostHint(text))
 	}
 	return text, nil
 }
 
-// hostIn extracts the host from text like http://h1:8000/, h1:8000 or [::1], as a hint for an error message.
-func hostIn(text string) string {
+// hostHint extracts the host from text like http://h1:8000/, h1:8000 or [::1], as a hint for an error message.
+func hostHint(text string) string {
 	rest := text
 	if _, behind, found := strings.Cut(text, "://"); found {
 		rest, _, _ = strings.Cut(behind, "/")
@@ -240,9 +240,9 @@ func hostIn(text string) string {
 		return ""
 	}
 	if p != "" {
-		return ": write " + shown(h) + "; set the port with a separate flag"
+		return ": write " + quoteValue(h) + "; set the port with a separate flag"
 	}
-	return ": write " + shown(h)
+	return ": write " + quoteValue(h)
 }
 
 // reachableHost is like host, but rejects 0.0.0.0 and ::, which other nodes cannot connect to.
@@ -290,9 +290,9 @@ func hostPort(text string) (string, int, error) {
 	return h, n, err
 }
 
-// shown formats a user-supplied value for a message. It quotes the value only where that is necessary, and shortens a
+// quoteValue formats a user-supplied value for a message. It quotes the value only where that is necessary, and shortens a
 // long one.
-func shown(text string) string {
+func quoteValue(text string) string {
 	const limit = 100 // bytes
 	cut := ""
 	if len(text) > limit {

@@ -61,14 +61,14 @@ func takeSwitch(args *[]string, name string) bool {
 // keyIndex returns the index of the KEY argument of 'estorajed explain'. The key is the first positional argument. If
 // there is none, the key is the last argument.
 func keyIndex(args []string) int {
-	if at := wordIndex(args); at >= 0 {
+	if at := positionalIndex(args); at >= 0 {
 		return at
 	}
 	return max(0, len(args)-1)
 }
 
-// wordIndex returns the index of the first positional argument, or -1 if there is none.
-func wordIndex(args []string) int {
+// positionalIndex returns the index of the first positional argument, or -1 if there is none.
+func positionalIndex(args []string) int {
 	for at := 0; at < len(args); at++ {
 		name, flagged := strings.CutPrefix(args[at], "-")
 		// A dash followed by a digit is a negative number, because no flag name starts with a digit.
@@ -88,7 +88,7 @@ func (v *view) print(ctx context.Context, c Config, stdout, stderr io.Writer) in
 	client, err := c.client()
 	address := ""
 	if err == nil {
-		address, err = c.askedAddress()
+		address, err = c.targetAddress()
 	}
 	if err == nil && v.key != "" {
 		err = v.explain(ctx, client, address, stdout)
@@ -99,7 +99,7 @@ func (v *view) print(ctx context.Context, c Config, stdout, stderr io.Writer) in
 		fmt.Fprintf(stderr, "estorajed: %s\n", printable(err.Error()))
 		return failed
 	}
-	return succeeded
+	return exitSuccess
 }
 
 func writeJSON(w io.Writer, what any) error {

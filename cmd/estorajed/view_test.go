@@ -73,7 +73,7 @@ const threeNodes = `{"cluster":"c","node":"node_1","epoch":4,"partitions":1024,"
 func TestStatusHasOneRowPerNode(t *testing.T) {
 	port := ofNode(t, map[string]string{"/_cluster_status": threeNodes})
 	code, said, errs := viewed(t, port, "status")
-	if code != succeeded {
+	if code != exitSuccess {
 		t.Fatalf("exit code %d: %s", code, errs)
 	}
 	for _, want := range []string{
@@ -101,7 +101,7 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 func TestWatchShowsRatesBetweenSamples(t *testing.T) {
 	at := time.Now()
 	row := func(requests uint64, start uint64, seconds int) nodeRow {
-		r := nodeRow{asked: at.Add(time.Duration(seconds) * time.Second)}
+		r := nodeRow{fetchedAt: at.Add(time.Duration(seconds) * time.Second)}
 		r.Name, r.Requests, r.Start = "n", requests, start
 		return r
 	}
@@ -135,7 +135,7 @@ func TestExplainInterpretsTheCopies(t *testing.T) {
 	} {
 		port := ofNode(t, map[string]string{"/_nodes/a%2F%3F%20b?copies=true": `{"partition":311,"epoch":4,"copies":[` + tc.copies + `]}`})
 		code, said, errs := viewed(t, port, "explain", "a/? b")
-		if code != succeeded || !strings.Contains(said, "a/? b belongs to partition 311") || !strings.Contains(said, tc.want) {
+		if code != exitSuccess || !strings.Contains(said, "a/? b belongs to partition 311") || !strings.Contains(said, tc.want) {
 			t.Errorf("exit code %d, want %q:\n%s%s", code, tc.want, said, errs)
 		}
 	}
@@ -149,7 +149,7 @@ func TestExplainSuggestsTheKeyForAPath(t *testing.T) {
 	port := ofNode(t, map[string]string{"/_nodes/%2Fa%2Fb?copies=true": none, "/_nodes/http:%2F%2Fh:8000%2Fa%2Fb?copies=true": none, "/_nodes/a%2Fb?copies=true": none})
 	for given, hint := range map[string]bool{"/a/b": true, "http://h:8000/a/b": true, "a/b": false} {
 		code, said, errs := viewed(t, port, "explain", given)
-		if code != succeeded || strings.HasSuffix(said, ": try estorajed explain a/b\n") != hint {
+		if code != exitSuccess || strings.HasSuffix(said, ": try estorajed explain a/b\n") != hint {
 			t.Errorf("%s: exit code %d, want a hint: %v\n%s%s", given, code, hint, said, errs)
 		}
 	}

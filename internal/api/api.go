@@ -138,8 +138,8 @@ const (
 	fieldBytes  = 1 << 10   // size limit of a header that is stored with a value
 	unsentBytes = 256 << 10 // limit on unsent response bytes in the kernel's socket buffer
 
-	stalledAfter    = 10 * time.Second // time without progress after which a client counts as stalled
-	unwantedTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
+	stalledAfter     = 10 * time.Second // time without progress after which a client counts as stalled
+	bodyDrainTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
 
 	lingerTimeout = 500 * time.Millisecond // delay before closing, so that a refused client can read the error
 	lingerBytes   = 256 << 10              // maximum input to read and discard during that delay
@@ -180,11 +180,11 @@ type Server struct {
 	stalled   semaphore          // clients without progress
 	refusals  semaphore          // 429 responses being written
 	guesses   semaphore          // requests with a wrong token that are waiting out GuessDelay
-	// The places field limits the number of open connections. At the limit, it evicts unauthenticated clients. If
+	// connLimiter limits the number of open connections. At the limit, it evicts unauthenticated clients. If
 	// Config.Tokens is nil, a client counts as authenticated once it has completed any required TLS handshake.
-	places *security.Places
+	connLimiter *security.ConnLimiter
 
-	cutting atomic.Bool // the server is stopping and cuts off unfinished requests
+	aborting atomic.Bool // the server is stopping and cuts off unfinished requests
 
 	mu      sync.Mutex     // guards the ended field
 	ended   bool           // no new request may begin
@@ -204,7 +204,7 @@ func New(c Config) (*Server, error) {
 	s.stalled, s.refusals = make(semaphore, s.limits.Stalled), make(semaphore, s.limits.Refusals)
 	s.guesses = make(semaphore, s.limits.Guesses)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
-	s.places = security.NewPlaces(s.limits.Connections, evict)
+	s.connLimiter = security.NewConnLimiter(s.limits.Connections, evict)
 	s.router = s.routes()
 	return s, nil
 }

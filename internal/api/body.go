@@ -12,15 +12,15 @@ import (
 // client's checksums, such as Content-Digest. A checksum mismatch is therefore reported even if the caller stops after
 // Content-Length bytes, without reading to io.EOF.
 type body struct {
-	source  io.Reader     // nil if the request has no body
-	conn    *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
-	stream  *exchange     // set only for HTTP/2, where deadlines apply to the request, not the connection
-	trailer *http.Header  // the request's trailer; net/http fills it in at the end of the body
-	waited  time.Duration // time spent waiting for the client
-	size    int64         // declared length, or -1 if unknown
-	taken   int64         // bytes read so far
-	digests digests       // the client's checksums, verified at the end of the body
-	end     error         // sticky error that every later Read returns; io.EOF after a complete body
+	source    io.Reader     // nil if the request has no body
+	conn      *conn         // the client's connection, for setting deadlines; nil for HTTP/2 and in some tests
+	stream    *exchange     // set only for HTTP/2, where deadlines apply to the request, not the connection
+	trailer   *http.Header  // the request's trailer; net/http fills it in at the end of the body
+	waited    time.Duration // time spent waiting for the client
+	size      int64         // declared length, or -1 if unknown
+	bytesRead int64         // bytes read so far
+	digests   digests       // the client's checksums, verified at the end of the body
+	end       error         // sticky error that every later Read returns; io.EOF after a complete body
 }
 
 // open sets up b to read from r.Body. A body of undeclared length is limited to maxBytes.
@@ -41,7 +41,7 @@ func (b *body) abandon() {
 	if b.conn == nil || b.source == nil || b.end == io.EOF {
 		return
 	}
-	patience := unwantedTimeout
+	patience := bodyDrainTimeout
 	if errors.Is(b.end, os.ErrDeadlineExceeded) {
 		patience = 0 // a read has already timed out, so do not wait again
 	}
@@ -56,9 +56,9 @@ func (b *body) Read(p []byte) (int, error) {
 		return 0, b.end
 	}
 	n, err := b.receive(p)
-	b.taken += int64(n)
+	b.bytesRead += int64(n)
 	b.digests.write(p[:n])
-	if err == nil && b.taken != b.size {
+	if err == nil && b.bytesRead != b.size {
 		return n, nil
 	}
 	if err != nil && !errors.Is(err, io.EOF) {

@@ -25,20 +25,20 @@ type span struct{ start, length int64 }
 // empty value, because some clients send Range with every request.
 func rangeOf(h http.Header, record *register.Record) (byteRange, bool) {
 	lines := h["Range"]
-	if len(lines) != 1 || record.Value.Length == 0 || !sameRange(h, record) {
+	if len(lines) != 1 || record.Value.Length == 0 || !ifRangeMatches(h, record) {
 		return byteRange{}, false
 	}
 	return parseRange(lines[0])
 }
 
-// sameRange reports whether If-Range is absent or matches the record's version.
-func sameRange(h http.Header, record *register.Record) bool {
+// ifRangeMatches reports whether If-Range is absent or matches the record's version.
+func ifRangeMatches(h http.Header, record *register.Record) bool {
 	lines := h["If-Range"]
 	if len(lines) == 0 || lines[0] == entityTag(record.Version) {
 		return true
 	}
 	date, ok := dateOf(h, "If-Range")
-	at := momentOf(record)
+	at := modTimeOf(record)
 	return ok && at.unique && at.second.Equal(date)
 }
 

@@ -47,9 +47,9 @@ func conditionOfChange(h http.Header) (condition, error) {
 // instead of the value, or 0 to send the value.
 func (c *condition) status(current *register.Record) int {
 	switch {
-	case !(register.Condition{IfMatch: c.IfMatch}).Holds(current), !c.unmodified.IsZero() && !momentOf(current).notAfter(c.unmodified):
+	case !(register.Condition{IfMatch: c.IfMatch}).Holds(current), !c.unmodified.IsZero() && !modTimeOf(current).notAfter(c.unmodified):
 		return http.StatusPreconditionFailed
-	case !c.Holds(current), !c.modified.IsZero() && momentOf(current).notAfter(c.modified):
+	case !c.Holds(current), !c.modified.IsZero() && modTimeOf(current).notAfter(c.modified):
 		return http.StatusNotModified
 	}
 	return 0
@@ -72,7 +72,7 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	case c.unmodified.IsZero():
 	case !current.Present(): // a missing key has no date to compare, so the write requires it to still be missing
 		pinned.IfNoneMatch = register.Tags{Sent: true, Any: true}
-	case !momentOf(current).notAfter(c.unmodified):
+	case !modTimeOf(current).notAfter(c.unmodified):
 		return c.Condition, register.ErrPrecondition
 	default:
 		pinned.IfMatch = register.Tags{Sent: true, Versions: []register.Stamp{current.Version}}

@@ -28,12 +28,12 @@ func (s *Server) listen(l net.Listener) *listener {
 }
 
 func (l *listener) Accept() (net.Conn, error) {
-	if !l.server.places.Take(l.closed) {
+	if !l.server.connLimiter.Acquire(l.closed) {
 		return nil, net.ErrClosed
 	}
 	c, err := l.Listener.Accept()
 	if err != nil {
-		l.server.places.Leave()
+		l.server.connLimiter.Release()
 		return nil, err
 	}
 	if tcp, ok := c.(*net.TCPConn); ok {
@@ -42,9 +42,9 @@ func (l *listener) Accept() (net.Conn, error) {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 10 * time.Second, Count: 4})
 		limitUnsent(tcp)
 	}
-	accepted := &conn{Conn: c, server: l.server, fresh: true, release: sync.OnceFunc(l.server.places.Leave)}
+	accepted := &conn{Conn: c, server: l.server, fresh: true, release: sync.OnceFunc(l.server.connLimiter.Release)}
 	accepted.known.Store(l.server.config.Tokens == nil && l.server.config.TLS == nil)
-	accepted.rest()
+	accepted.markIdle()
 	return accepted, nil
 }
 
@@ -67,41 +67,41 @@ func (l *listener) Close() error {
 // running is treated as such a response. A conn deliberately does not implement io.ReaderFrom: values are verified
 // while they are sent, which rules out sendfile.
 type conn struct {
-	net.Conn // TCP
-	server   *Server
-	tls      *tls.Conn   // wraps Conn; nil for plain text
-	bounded  atomic.Bool // set during a TLS handshake or close: writes use a fixed deadline, not the stall timeout
-	release  func()      // frees the connection's slot; idempotent
-	serving  atomic.Bool // true from the start of a handler until net/http has flushed its output
-	reading  atomic.Bool // a handler is waiting for more of the request's body
-	refused  atomic.Bool // a request was refused, and the client may still be sending it
-	cut      atomic.Bool // the server is dropping the client, so Close does not wait for unsent data
-	closed   atomic.Bool
-	known    atomic.Bool // the client is authenticated, or needs no authentication
+	net.Conn      // TCP
+	server        *Server
+	tls           *tls.Conn   // wraps Conn; nil for plain text
+	fixedDeadline atomic.Bool // set during a TLS handshake or close: writes use a fixed deadline, not the stall timeout
+	release       func()      // frees the connection's slot; idempotent
+	serving       atomic.Bool // true from the start of a handler until net/http has flushed its output
+	reading       atomic.Bool // a handler is waiting for more of the request's body
+	refused       atomic.Bool // a request was refused, and the client may still be sending it
+	aborted       atomic.Bool // the server is dropping the client, so Close does not wait for unsent data
+	closed        atomic.Bool
+	known         atomic.Bool // the client is authenticated, or needs no authentication
 
 	// The fields below are used only by the connection's serving goroutine and its helper goroutines.
 	fresh       bool                     // no byte of the first request has arrived yet
 	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
 	peeked      bool                     // the next read must return the byte that was read ahead
 	multiplexed bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
-	arrived     uint64                   // number of reads from Conn that returned data
+	socketReads uint64                   // number of reads from Conn that returned data
 	request     atomic.Pointer[exchange] // the latest request
 	stalled     atomic.Bool              // the connection holds a slot in server.stalled
 	acked       uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
 
-// The rest method is called when a connection starts waiting for a request. If the client has not authenticated, the
-// connection is listed as a "stranger", which may be evicted to make room for a new client.
-func (c *conn) rest() {
+// markIdle is called when a connection starts waiting for a request. If the client has not authenticated, the
+// connection is marked as evictable: it may be closed to make room for a new client.
+func (c *conn) markIdle() {
 	if !c.known.Load() {
-		c.server.places.AddStranger(c)
+		c.server.connLimiter.MarkEvictable(c)
 	}
 }
 
 // evict closes a connection to free its slot for a new client.
 func evict(c net.Conn) {
 	stranger := c.(*conn)
-	stranger.cut.Store(true)
+	stranger.aborted.Store(true)
 	stranger.Conn.Close() // the serving goroutine's read fails, and that goroutine frees the slot
 }
 
@@ -114,7 +114,7 @@ func connState(c net.Conn, now http.ConnState) {
 		c.request.Store(nil)
 		c.endStall()
 		if now == http.StateIdle {
-			c.rest()
+			c.markIdle()
 		}
 	}
 }
@@ -128,7 +128,7 @@ func (c *conn) Read(p []byte) (int, error) {
 		return c.receive(p)
 	}
 	for {
-		n, err := c.take(p)
+		n, err := c.readPlaintext(p)
 		if !c.fresh || n == 0 {
 			return n, err
 		}
@@ -139,8 +139,8 @@ func (c *conn) Read(p []byte) (int, error) {
 	}
 }
 
-// take reads from the client. Unlike readSocket, it decrypts the bytes if the connection uses TLS.
-func (c *conn) take(p []byte) (int, error) {
+// readPlaintext reads from the client. Unlike readSocket, it decrypts the bytes if the connection uses TLS.
+func (c *conn) readPlaintext(p []byte) (int, error) {
 	if c.tls != nil {
 		return c.tls.Read(p)
 	}
@@ -154,7 +154,7 @@ func (c *conn) readSocket(p []byte) (int, error) {
 	}
 	n, err := c.Conn.Read(p)
 	if n > 0 {
-		c.arrived++
+		c.socketReads++
 	}
 	return n, err
 }
@@ -182,7 +182,7 @@ func (c *conn) linger() {
 
 // CloseWrite shuts down the server's sending side of the connection. The client may still be sending.
 func (c *conn) CloseWrite() error {
-	if c.tls != nil && !c.multiplexed && !c.cut.Load() && !c.server.cutting.Load() {
+	if c.tls != nil && !c.multiplexed && !c.aborted.Load() && !c.server.aborting.Load() {
 		_ = c.tls.CloseWrite() // without close_notify, the client must assume a truncation attack
 	}
 	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
@@ -195,11 +195,11 @@ func (c *conn) Close() error {
 	if c.closed.Swap(true) {
 		return net.ErrClosed
 	}
-	c.server.places.RemoveStranger(c)
+	c.server.connLimiter.UnmarkEvictable(c)
 	if c.refused.Load() {
 		c.linger()
 	}
-	if !c.cut.Load() && c.closeLater() {
+	if !c.aborted.Load() && c.closeLater() {
 		return nil
 	}
 	defer c.release()

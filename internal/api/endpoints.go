@@ -172,8 +172,8 @@ type Copy struct {
 	Time   string `json:"written,omitempty"` // time of the write, by the nodes' clocks
 }
 
-// Take fills in c from a replica's answer, or from err if the request to the replica failed.
-func (c *Copy) Take(a register.Answer, err error) {
+// SetFromAnswer fills in c from a replica's answer, or from err if the request to the replica failed.
+func (c *Copy) SetFromAnswer(a register.Answer, err error) {
 	_, damaged := errors.AsType[*register.DamageError](err)
 	switch {
 	case damaged:

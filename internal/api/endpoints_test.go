@@ -148,7 +148,7 @@ func TestCopyReportShowsReplicaState(t *testing.T) {
 		{"stale epoch", register.Answer{Reply: register.Stale}, nil, Copy{State: "unknown", Reason: "the replica refused the request: stale"}},
 	} {
 		var got Copy
-		if got.Take(tc.a, tc.err); got != tc.want {
+		if got.SetFromAnswer(tc.a, tc.err); got != tc.want {
 			t.Errorf("%s: got %+v, want %+v", tc.name, got, tc.want)
 		}
 	}

@@ -101,7 +101,7 @@ func (x *exchange) finish() {
 	}
 	x.server.config.Events.finished(x.ctx, Summary{
 		Route: x.route, Method: methodName(x.request.Method), Status: x.finalStatus(),
-		BytesIn: x.body.taken, BytesOut: x.out, Elapsed: time.Since(x.began), Waited: x.body.waited,
+		BytesIn: x.body.bytesRead, BytesOut: x.out, Elapsed: time.Since(x.began), Waited: x.body.waited,
 	})
 	if cause != nil {
 		panic(cause)
@@ -131,8 +131,8 @@ func (x *exchange) finalStatus() int {
 // started, fail cuts the connection instead.
 func (x *exchange) fail(err error) {
 	a := answerTo(err)
-	if x.server.cutting.Load() && (a.status == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
-		a, err = cutByStop, fmt.Errorf("%s: %w", cutByStop.text, err)
+	if x.server.aborting.Load() && (a.status == StatusClientGone || errors.Is(err, io.ErrClosedPipe)) {
+		a, err = shutdownAnswer, fmt.Errorf("%s: %w", shutdownAnswer.text, err)
 	}
 	if a.reason != "" {
 		x.server.config.Events.rejected(x.ctx, a.reason)

@@ -33,7 +33,7 @@ const formType = "multipart/form-data"
 
 // isForm reports whether the request's body is a form whose file is to be stored.
 func (x *exchange) isForm() bool {
-	return x.request.Method == http.MethodPost && essence(x.request.Header.Get("Content-Type")) == formType
+	return x.request.Method == http.MethodPost && baseMediaType(x.request.Header.Get("Content-Type")) == formType
 }
 
 // openForm parses the form up to the start of the file's contents.
@@ -171,8 +171,8 @@ func (a *byteLimit) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// essence returns a media type in lower case, without its parameters.
-func essence(mediaType string) string {
+// baseMediaType returns a media type in lower case, without its parameters.
+func baseMediaType(mediaType string) string {
 	text, _, _ := strings.Cut(mediaType, ";")
 	return strings.ToLower(strings.Trim(text, " \t"))
 }

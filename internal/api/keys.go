@@ -39,7 +39,7 @@ func (x *exchange) operate() error {
 	if err := x.acquire(&x.server.requests); err != nil {
 		return err
 	}
-	eventual, err := eventualOf(x.request.URL, method != http.MethodGet && method != http.MethodHead)
+	eventual, err := wantsEventual(x.request.URL, method != http.MethodGet && method != http.MethodHead)
 	if err != nil {
 		return err
 	}
@@ -62,13 +62,13 @@ func notAllowed(method, what, allow string) error {
 	}
 }
 
-// eventualOf reports whether the query asks for eventual consistency. The only known parameter is "consistency", and it
+// wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and it
 // affects only reads. Reads ignore all other parameters. Writes reject unknown parameters, because a client that writes
 // to /a?1 and /a?2 probably means two different keys.
-func eventualOf(u *url.URL, changes bool) (bool, error) {
+func wantsEventual(u *url.URL, changes bool) (bool, error) {
 	if u.RawQuery == "" {
 		if u.ForceQuery && changes {
-			return false, strayQuery("")
+			return false, unknownQueryError("")
 		}
 		return false, nil
 	}
@@ -80,7 +80,7 @@ func eventualOf(u *url.URL, changes bool) (bool, error) {
 	if changes {
 		for name := range query {
 			if name != "consistency" {
-				return false, strayQuery(u.RawQuery)
+				return false, unknownQueryError(u.RawQuery)
 			}
 		}
 	}
@@ -99,7 +99,7 @@ func eventualOf(u *url.URL, changes bool) (bool, error) {
 	}
 }
 
-func strayQuery(query string) error {
+func unknownQueryError(query string) error {
 	return refuse(http.StatusBadRequest, ReasonBadRequest,
 		"?%.64s is not part of the key, and writes accept no query parameter except consistency: if the key contains a question mark, encode it as %%3F; nothing was done", query)
 }

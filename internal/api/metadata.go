@@ -20,7 +20,7 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 		{"Content-Encoding", contentEncoding},
 	} {
 		value := strings.Join(h[header.name], ", ")
-		if value == "" || essence(value) == "application/x-www-form-urlencoded" {
+		if value == "" || baseMediaType(value) == "application/x-www-form-urlencoded" {
 			continue
 		}
 		if len(value) > fieldBytes {
@@ -44,9 +44,9 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 		mediaType = typeByName(x.key)
 		h["X-Content-Type-Options"] = nosniff
 	}
-	values := []string{entityTag(record.Version), mediaType, strconv.FormatInt(length, 10), momentOf(record).text(time.Now())}
+	values := []string{entityTag(record.Version), mediaType, strconv.FormatInt(length, 10), modTimeOf(record).text(time.Now())}
 	h[etag], h["Content-Type"], h["Content-Length"], h["Last-Modified"] = values[0:1:1], values[1:2:2], values[2:3:3], values[3:4:4]
-	h["Accept-Ranges"], h["Cache-Control"] = acceptsOne, noCache
+	h["Accept-Ranges"], h["Cache-Control"] = acceptRangesBytes, noCache
 	for _, f := range record.Metadata {
 		if f.Name == contentEncoding {
 			h["Content-Encoding"] = []string{f.Value}
@@ -70,21 +70,21 @@ const octets = "application/octet-stream"
 // machine's type tables, so two nodes could answer differently.
 func typeByName(k key.Key) string {
 	ending := path.Ext(string(k))
-	if len(ending) < 2 || len(ending) > endingMax {
+	if len(ending) < 2 || len(ending) > maxExtensionLength {
 		return octets
 	}
-	if guess, ok := typesByEnding[strings.ToLower(ending[1:])]; ok {
+	if guess, ok := typesByExtension[strings.ToLower(ending[1:])]; ok {
 		return guess
 	}
 	return octets
 }
 
-// endingMax is the length of the longest extension in typesByEnding, including the dot.
-const endingMax = len(".webmanifest")
+// maxExtensionLength is the length of the longest extension in typesByExtension, including the dot.
+const maxExtensionLength = len(".webmanifest")
 
-// typesByEnding follows the registry of IANA (https://www.iana.org/assignments/media-types) and, for JavaScript, RFC
+// typesByExtension follows the registry of IANA (https://www.iana.org/assignments/media-types) and, for JavaScript, RFC
 // 9239. Text is assumed to be UTF-8. JSON and XML declare their encoding themselves.
-var typesByEnding = map[string]string{
+var typesByExtension = map[string]string{
 	"txt": "text/plain; charset=utf-8", "text": "text/plain; charset=utf-8", "log": "text/plain; charset=utf-8",
 	"md": "text/markdown; charset=utf-8", "csv": "text/csv; charset=utf-8", "ics": "text/calendar; charset=utf-8", "vtt": "text/vtt; charset=utf-8",
 	"html": "text/html; charset=utf-8", "htm": "text/html; charset=utf-8", "css": "text/css; charset=utf-8",

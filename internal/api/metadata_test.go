@@ -75,8 +75,8 @@ func TestMissingContentTypeIsDerivedFromTheKey(t *testing.T) {
 	if e := keys.values["data.json"]; len(e.record.Metadata) != 0 {
 		t.Errorf("the guessed content type was stored: %v; want no metadata", e.record.Metadata)
 	}
-	for ending, mediaType := range typesByEnding {
-		if _, _, err := mime.ParseMediaType(mediaType); err != nil || ending != strings.ToLower(ending) || len(ending) >= endingMax {
+	for ending, mediaType := range typesByExtension {
+		if _, _, err := mime.ParseMediaType(mediaType); err != nil || ending != strings.ToLower(ending) || len(ending) >= maxExtensionLength {
 			t.Errorf("typesByEnding has %q for %q (error %v); want a valid type and a short lower-case extension", mediaType, ending, err)
 		}
 	}

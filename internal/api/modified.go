@@ -7,28 +7,28 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A moment is the time at which a value was written, truncated to whole seconds for Last-Modified.
+// A modTime is the time at which a value was written, truncated to whole seconds for Last-Modified.
 //
 // The time comes from the value's version, so all nodes agree on it. Versions written by older releases also contain a
 // time. Even if clocks are wrong, a key's versions only increase, so a later version never has an earlier time. It is
 // therefore safe to answer "not modified" when a client sends back the value's Last-Modified date. The exception is two
 // versions written within the same second: they share a date, and the client may have the earlier version.
-type moment struct {
+type modTime struct {
 	second time.Time
 	unique bool // no earlier version of the key was written in the same second
 }
 
-func momentOf(r *register.Record) moment {
-	m := moment{r.Version.Time.Wall().Truncate(time.Second), true}
+func modTimeOf(r *register.Record) modTime {
+	m := modTime{r.Version.Time.Wall().Truncate(time.Second), true}
 	if len(r.History) > 0 && !r.History[0].Operation.IsZero() {
 		m.unique = r.History[0].Version.Time.Wall().Before(m.second)
 	}
 	return m
 }
 
-// text formats the moment for Last-Modified. A time ahead of this node's clock is replaced by the current time, as RFC
+// text formats the time for Last-Modified. A time ahead of this node's clock is replaced by the current time, as RFC
 // 9110 demands (section 8.8.2.1).
-func (m moment) text(now time.Time) string {
+func (m modTime) text(now time.Time) string {
 	if m.second.After(now) {
 		m.second = now
 	}
@@ -36,7 +36,7 @@ func (m moment) text(now time.Time) string {
 }
 
 // notAfter reports whether the value is known to be unchanged since the given date.
-func (m moment) notAfter(date time.Time) bool {
+func (m modTime) notAfter(date time.Time) bool {
 	return m.second.Before(date) || m.unique && m.second.Equal(date)
 }
 

@@ -99,7 +99,7 @@ func TestIfModifiedSinceNeverHidesALaterWrite(t *testing.T) {
 					t.Fatalf("seed %d: a client with date %s from version %v was allowed to overwrite the newer version %v", seed, text, old, version)
 				}
 			}
-			given[momentOf(&record).text(now)] = version
+			given[modTimeOf(&record).text(now)] = version
 		}
 	}
 }

@@ -53,9 +53,9 @@ const etag = "ETag"
 
 // Header values that are always the same. All responses share them, so nothing may change them.
 var (
-	zeroLength = []string{"0"}
-	acceptsOne = []string{"bytes"}
-	nosniff    = []string{"nosniff"}
+	zeroLength        = []string{"0"}
+	acceptRangesBytes = []string{"bytes"}
+	nosniff           = []string{"nosniff"}
 	// Without this header, caches would use Last-Modified to guess how long the response stays fresh.
 	noCache = []string{"no-cache"}
 )

@@ -35,7 +35,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	defer s.end()
 	l = s.listen(l)
 	if s.config.TLS != nil {
-		l = security.Handshakes(l, s.limits.Connections, s.shake)
+		l = security.NewHandshakeListener(l, s.limits.Connections, s.handshakeOrClose)
 	}
 	err := server.Serve(l)
 	if disarm() {
@@ -76,7 +76,7 @@ func (s *Server) stop(server *http.Server) error {
 	if !errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
-	s.cutting.Store(true)
+	s.aborting.Store(true)
 	_ = server.Close() // Shutdown has closed the listener already; only connections are left
 	return nil
 }
@@ -98,7 +98,7 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer s.serving.Done()
 	if c := below(r); c != nil {
 		if !c.known.Load() {
-			s.places.RemoveStranger(c)
+			s.connLimiter.UnmarkEvictable(c)
 		}
 		c.serving.Store(!c.multiplexed)
 	}

@@ -18,15 +18,15 @@ import (
 
 // A stallError says that a client was cut off because its connection made no progress.
 type stallError struct {
-	silent  time.Duration
-	crowded bool // cut off before the timeout, because too many others were stalled as well
+	idleFor        time.Duration
+	tooManyStalled bool // cut off before the timeout, because too many others were stalled as well
 }
 
 func (e *stallError) Error() string {
-	if e.crowded {
-		return fmt.Sprintf("no data was transferred for %v, and too many other clients are stalled as well", e.silent)
+	if e.tooManyStalled {
+		return fmt.Sprintf("no data was transferred for %v, and too many other clients are stalled as well", e.idleFor)
 	}
-	return fmt.Sprintf("no data was transferred for %v (-stall-timeout)", e.silent)
+	return fmt.Sprintf("no data was transferred for %v (-stall-timeout)", e.idleFor)
 }
 
 func (e *stallError) Unwrap() error { return os.ErrDeadlineExceeded }
@@ -38,12 +38,12 @@ func (c *conn) receive(p []byte) (int, error) {
 		if err := c.SetReadDeadline(time.Now().Add(step)); err != nil {
 			return 0, err
 		}
-		before := c.arrived
-		n, err := c.take(p)
+		before := c.socketReads
+		n, err := c.readPlaintext(p)
 		if n > 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return n, err
 		}
-		if c.arrived != before { // part of a TLS record arrived
+		if c.socketReads != before { // part of a TLS record arrived
 			silent = 0
 			continue
 		}
@@ -74,7 +74,7 @@ func (c *conn) transmit(p []byte) (sent int, err error) {
 		if err == nil || !errors.Is(err, os.ErrDeadlineExceeded) {
 			return sent, err
 		}
-		if n > 0 || c.drained() {
+		if n > 0 || c.ackAdvanced() {
 			silent = 0
 			continue
 		}
@@ -94,8 +94,8 @@ func (c *conn) nextWait(silent time.Duration) time.Duration {
 // stalled, or returns a *stallError if the connection must be closed.
 func (c *conn) checkProgress(silent time.Duration) error {
 	if silent >= c.server.limits.StallTimeout {
-		c.cut.Store(true)
-		return &stallError{silent: silent}
+		c.aborted.Store(true)
+		return &stallError{idleFor: silent}
 	}
 	if c.stalled.Load() {
 		return nil
@@ -104,8 +104,8 @@ func (c *conn) checkProgress(silent time.Duration) error {
 	case c.server.stalled <- struct{}{}:
 		c.stalled.Store(true)
 	default:
-		c.cut.Store(true)
-		return &stallError{silent: silent, crowded: true}
+		c.aborted.Store(true)
+		return &stallError{idleFor: silent, tooManyStalled: true}
 	}
 	if x := c.request.Load(); x != nil && x.held.Load() == &c.server.requests {
 		x.release() // only Server.requests slots are freed; a stalled transfer keeps its Server.transfers slot
@@ -125,7 +125,7 @@ func (c *conn) endStall() {
 // close the connection itself. Delaying the close protects clients that pause a download. Once a socket is closed, the
 // kernel discards its unsent data within two minutes, so such a client would lose the end of the value.
 func (c *conn) closeLater() bool {
-	if info := c.info(); info == nil || info.Notsent_bytes == 0 || c.server.cutting.Load() {
+	if info := c.info(); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
 		return false
 	}
 	select {
@@ -141,8 +141,8 @@ func (c *conn) closeLater() bool {
 		pause, moved := closeCheckFirst, time.Now()
 		for c.stillSending() && time.Since(moved) < c.server.limits.StallTimeout {
 			time.Sleep(pause)
-			pause = min(2*pause, closeCheckMost)
-			if c.drained() {
+			pause = min(2*pause, closeCheckMax)
+			if c.ackAdvanced() {
 				moved = time.Now()
 			}
 		}
@@ -153,7 +153,7 @@ func (c *conn) closeLater() bool {
 // The initial and the maximum interval between checks of a closing connection.
 const (
 	closeCheckFirst = 10 * time.Millisecond
-	closeCheckMost  = time.Second
+	closeCheckMax   = time.Second
 )
 
 // TCP states of a closing connection with unacknowledged data (include/net/tcp_states.h).
@@ -168,10 +168,10 @@ func (c *conn) stillSending() bool {
 	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
 }
 
-// drained reports whether the client has acknowledged any bytes since the last call. Acknowledgements reveal progress
+// ackAdvanced reports whether the client has acknowledged any bytes since the last call. Acknowledgements reveal progress
 // much sooner than a completed Write does. The kernel accepts more data only after much of its buffer has drained,
 // which can take minutes.
-func (c *conn) drained() bool {
+func (c *conn) ackAdvanced() bool {
 	info := c.info()
 	if info == nil {
 		return false

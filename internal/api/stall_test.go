@@ -208,7 +208,7 @@ func TestRefusedBodyIsNotAwaitedForLong(t *testing.T) {
 			c := p.dial()
 			began := time.Now()
 			fmt.Fprint(c, request)
-			lasts(t, c, began, 0, unwantedTimeout+time.Second)
+			lasts(t, c, began, 0, bodyDrainTimeout+time.Second)
 		})
 	}
 }

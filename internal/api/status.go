@@ -179,8 +179,8 @@ func answerToStall(e *stallError) answer {
 	}
 }
 
-// cutByStop is reported for a request that was aborted because the node was shutting down.
-var cutByStop = answer{
+// shutdownAnswer is reported for a request that was aborted because the node was shutting down.
+var shutdownAnswer = answer{
 	status: http.StatusServiceUnavailable, reason: ReasonDraining, fault: true,
 	text: "the node stopped before the client had finished sending or receiving",
 }

@@ -50,7 +50,7 @@ func (x *exchange) stall(done <-chan struct{}) *stallError {
 	case x.server.stalled <- struct{}{}:
 		defer func() { <-x.server.stalled }()
 	default:
-		return &stallError{silent: stalledAfter, crowded: true}
+		return &stallError{idleFor: stalledAfter, tooManyStalled: true}
 	}
 	if x.held.CompareAndSwap(&x.server.requests, nil) {
 		<-x.server.requests // free the slot, so that the stalled request blocks no others
@@ -62,7 +62,7 @@ func (x *exchange) stall(done <-chan struct{}) *stallError {
 	case <-done:
 		return nil
 	case <-rest.C:
-		return &stallError{silent: timeout}
+		return &stallError{idleFor: timeout}
 	}
 }
 

@@ -22,7 +22,7 @@ type records struct{ *conn }
 func (r records) Read(p []byte) (int, error) { return r.readSocket(p) }
 
 func (r records) Write(p []byte) (int, error) {
-	if r.bounded.Load() {
+	if r.fixedDeadline.Load() {
 		return r.Conn.Write(p)
 	}
 	return r.transmit(p)
@@ -30,7 +30,7 @@ func (r records) Write(p []byte) (int, error) {
 
 // SetWriteDeadline is called only by crypto/tls, before it sends its closing alert.
 func (r records) SetWriteDeadline(t time.Time) error {
-	r.bounded.Store(true)
+	r.fixedDeadline.Store(true)
 	return r.Conn.SetWriteDeadline(t)
 }
 
@@ -52,17 +52,17 @@ func connOf(c net.Conn) *conn {
 	return nil
 }
 
-// shake performs the TLS handshake on an accepted connection. On failure it closes the connection and returns nil.
-func (s *Server) shake(ctx context.Context, accepted net.Conn) net.Conn {
+// handshakeOrClose performs the TLS handshake on an accepted connection. On failure it closes the connection and returns nil.
+func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Conn {
 	c := accepted.(*conn)
 	secured, err := s.secure(ctx, c)
 	if err == nil {
 		return secured
 	}
-	if ctx.Err() == nil && !security.Silent(err) {
+	if ctx.Err() == nil && !security.IsProbeError(err) {
 		s.config.Events.refused(c.RemoteAddr(), err)
 	}
-	c.cut.Store(true)
+	c.aborted.Store(true)
 	c.Close()
 	return nil
 }
@@ -81,16 +81,16 @@ func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
 			s.refusePlainText(c)
 			return nil, io.EOF
 		}
-		s.admitted(c)
+		s.markAuthenticated(c)
 		return c, nil
 	}
-	c.bounded.Store(true)
+	c.fixedDeadline.Store(true)
 	c.tls = tls.Server(records{c}, s.config.TLS)
 	if err := c.tls.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
-	c.bounded.Store(false)
-	s.admitted(c)
+	c.fixedDeadline.Store(false)
+	s.markAuthenticated(c)
 	if c.tls.ConnectionState().NegotiatedProtocol == "h2" {
 		c.multiplexed, c.fresh = true, false
 		return c.tls, nil
@@ -98,12 +98,12 @@ func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
 	return secureConn{c}, nil
 }
 
-// admitted marks a client as authenticated after its handshake. If tokens are required, it does nothing:
+// markAuthenticated marks a client as authenticated after its handshake. If tokens are required, it does nothing:
 // exchange.authorize marks the client once it has sent a valid token.
-func (s *Server) admitted(c *conn) {
+func (s *Server) markAuthenticated(c *conn) {
 	if s.config.Tokens == nil {
 		c.known.Store(true)
-		s.places.RemoveStranger(c)
+		s.connLimiter.UnmarkEvictable(c)
 	}
 }
 

@@ -51,7 +51,7 @@ func (x *exchange) precheck(change *register.Change) error {
 	if err := x.checkLength(); err != nil {
 		return err
 	}
-	if x.request.Method == http.MethodPut && essence(h.Get("Content-Type")) == formType {
+	if x.request.Method == http.MethodPut && baseMediaType(h.Get("Content-Type")) == formType {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
 			"PUT stores the body as it is, but this body is a multipart form: send the file itself (curl -T FILE), or send the form by POST; nothing was stored")
 	}

@@ -18,19 +18,19 @@ import (
 // changes to other keys do not wake them.
 const (
 	prefix       = "/estorajed/"
-	agreed       = prefix + "agreed/"
-	settingsKey  = agreed + "settings"      // JSON of Settings; never changed
-	initialKey   = agreed + "initial"       // JSON: names of the cluster's initial nodes; never changed
-	numberKey    = agreed + "number"        // highest node number assigned so far; only grows
-	memberPrefix = agreed + "members/"      // one key per node name; JSON of Member
-	tableKey     = agreed + "ring"          // ring.Table, encoded
-	wishesKey    = agreed + "wishes"        // JSON of Wishes
-	formerKey    = agreed + "former"        // JSON: names of the nodes that were removed
-	expelledKey  = agreed + "expelled"      // JSON: numbers of the nodes that were removed or replaced
-	rescuedKey   = agreed + "rescued"       // JSON: ring epoch at which Refound rebuilt etcd
-	candidateKey = agreed + "candidate"     // JSON of candidate
-	alivePrefix  = prefix + "alive/"        // one key per node name, on the node's lease; value: start number
-	defragKey    = prefix + "defragmenting" // name of the voter that is defragmenting; on that voter's lease
+	agreedPrefix = prefix + "agreed/"
+	settingsKey  = agreedPrefix + "settings"  // JSON of Settings; never changed
+	initialKey   = agreedPrefix + "initial"   // JSON: names of the cluster's initial nodes; never changed
+	numberKey    = agreedPrefix + "number"    // highest node number assigned so far; only grows
+	memberPrefix = agreedPrefix + "members/"  // one key per node name; JSON of Member
+	tableKey     = agreedPrefix + "ring"      // ring.Table, encoded
+	wishesKey    = agreedPrefix + "wishes"    // JSON of Wishes
+	formerKey    = agreedPrefix + "former"    // JSON: names of the nodes that were removed
+	expelledKey  = agreedPrefix + "expelled"  // JSON: numbers of the nodes that were removed or replaced
+	rescuedKey   = agreedPrefix + "rescued"   // JSON: ring epoch at which Refound rebuilt etcd
+	candidateKey = agreedPrefix + "candidate" // JSON of candidate
+	alivePrefix  = prefix + "alive/"          // one key per node name, on the node's lease; value: start number
+	defragKey    = prefix + "defragmenting"   // name of the voter that is defragmenting; on that voter's lease
 )
 
 // An agreement is a snapshot of the etcd keys under /estorajed/agreed/.
@@ -127,8 +127,8 @@ func (a agreement) view() (v View, err error) {
 	return v, err
 }
 
-// encoded returns v as JSON. Callers pass only plain structs, for which encoding cannot fail.
-func encoded(v any) string {
+// mustMarshal returns v as JSON. Callers pass only plain structs, for which encoding cannot fail.
+func mustMarshal(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {
 		panic(err)
@@ -136,10 +136,10 @@ func encoded(v any) string {
 	return string(b)
 }
 
-// same returns a condition that makes a transaction fail if the key has changed since it was read. Transactions that
+// keyUnchanged returns a condition that makes a transaction fail if the key has changed since it was read. Transactions that
 // use such a condition also compare settingsKey, whose value contains the cluster id. That comparison makes the write
 // fail if a voter's address now belongs to another cluster's etcd.
-func (a agreement) same(key string) clientv3.Cmp {
+func (a agreement) keyUnchanged(key string) clientv3.Cmp {
 	kv := a[key]
 	switch {
 	case kv == nil:
@@ -153,9 +153,9 @@ func (a agreement) same(key string) clientv3.Cmp {
 // unchanged returns conditions that make a transaction fail if the settings or one of the keys have changed since they
 // were read.
 func (a agreement) unchanged(keys ...string) []clientv3.Cmp {
-	conditions := []clientv3.Cmp{a.same(settingsKey)}
+	conditions := []clientv3.Cmp{a.keyUnchanged(settingsKey)}
 	for _, key := range keys {
-		conditions = append(conditions, a.same(key))
+		conditions = append(conditions, a.keyUnchanged(key))
 	}
 	return conditions
 }

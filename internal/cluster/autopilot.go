@@ -45,15 +45,15 @@ const noVote = "0"
 
 // electorate is the snapshot of cluster state from which the autopilot chooses voters.
 type electorate struct {
-	etcd    []*pb.Member
-	nodes   []Member // sorted by node number
-	most    int      // maximum number of voters
-	pair    bool     // the cluster began with two nodes, and both vote
-	leaving func(Member) bool
-	ready   func(Member) bool     // the node is up and eligible to become a voter
-	soon    func(Member) bool     // the node is eligible, and was last seen alive at most voterGone ago
-	up      func(*pb.Member) bool // the etcd member is healthy
-	gone    func(*pb.Member) bool // the etcd member has been unhealthy for longer than voterGone
+	etcd           []*pb.Member
+	nodes          []Member // sorted by node number
+	most           int      // maximum number of voters
+	twoNodeCluster bool     // the cluster began with two nodes, and both vote
+	leaving        func(Member) bool
+	ready          func(Member) bool     // the node is up and eligible to become a voter
+	recentlyReady  func(Member) bool     // the node is eligible, and was last seen alive at most voterGone ago
+	up             func(*pb.Member) bool // the etcd member is healthy
+	gone           func(*pb.Member) bool // the etcd member has been unhealthy for longer than voterGone
 }
 
 // A voterChange is one step towards the desired set of voters. At most one field is set.
@@ -106,7 +106,7 @@ func (e *electorate) next() voterChange {
 		return voterChange{add: &spares[0]}
 	case len(leaving) > 0:
 		return voterChange{remove: e.removable(leaving, voters)}
-	case missing == 1 && len(voters) < wanted && len(e.spares(e.soon)) == 0 && !(e.pair && len(voters) == 2):
+	case missing == 1 && len(voters) < wanted && len(e.spares(e.recentlyReady)) == 0 && !(e.twoNodeCluster && len(voters) == 2):
 		return voterChange{remove: e.removable(voters, voters)}
 	}
 	return voterChange{}
@@ -154,7 +154,7 @@ func (e *electorate) wanted(now int) int {
 			stay++
 		}
 	}
-	if stay == 2 && now == 2 && e.pair {
+	if stay == 2 && now == 2 && e.twoNodeCluster {
 		return 2
 	}
 	return oddAtMost(min(stay, e.most))
@@ -180,15 +180,15 @@ func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 
 // An autopilot holds the state that the leader's node keeps between steps.
 type autopilot struct {
-	seen    map[ring.NodeID]time.Time // when a node was last alive
-	voted   map[uint64]time.Time      // when a member of etcd last answered
-	failed  map[ring.NodeID]time.Time // when a node failed as a learner
-	learner string                    // etcd member id of the learner that is starting
-	since   time.Time                 // when that learner was first seen
+	seen        map[ring.NodeID]time.Time // when a node was last alive
+	lastHealthy map[uint64]time.Time      // when a member of etcd last answered
+	failed      map[ring.NodeID]time.Time // when a node failed as a learner
+	learner     string                    // etcd member id of the learner that is starting
+	since       time.Time                 // when that learner was first seen
 }
 
-// lookAfterVoters runs the autopilot while this node's etcd is the leader.
-func (c *Cluster) lookAfterVoters(ctx context.Context) error {
+// runAutopilot runs the autopilot while this node's etcd is the leader.
+func (c *Cluster) runAutopilot(ctx context.Context) error {
 	var p *autopilot
 	for pause(ctx, votersPeriod) == nil {
 		running := c.own().running()
@@ -197,7 +197,7 @@ func (c *Cluster) lookAfterVoters(ctx context.Context) error {
 			continue
 		}
 		if p == nil {
-			p = &autopilot{seen: map[ring.NodeID]time.Time{}, voted: map[uint64]time.Time{}, failed: map[ring.NodeID]time.Time{}}
+			p = &autopilot{seen: map[ring.NodeID]time.Time{}, lastHealthy: map[uint64]time.Time{}, failed: map[ring.NodeID]time.Time{}}
 		}
 		if etcd, err := c.etcd(); err == nil {
 			// Errors are expected, because etcd refuses membership changes for a few seconds after each change. The
@@ -224,7 +224,7 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 		if id := memberID(e.etcd[learner].ID); id != p.learner {
 			p.learner, p.since = id, now
 		} else if now.Sub(p.since) > learnerLimit {
-			p.giveUp(a, now)
+			p.markLearnerFailed(a, now)
 			_, err := etcd.MemberRemove(limited, e.etcd[learner].ID)
 			return err
 		}
@@ -243,15 +243,15 @@ func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leade
 	return err
 }
 
-// giveUp records in p.failed that the candidate did not become a voter in time.
-func (p *autopilot) giveUp(a agreement, now time.Time) {
+// markLearnerFailed records in p.failed that the candidate did not become a voter in time.
+func (p *autopilot) markLearnerFailed(a agreement, now time.Time) {
 	if failed, err := a.candidate(); err == nil && failed.Member == p.learner {
 		p.failed[failed.Node] = now
 	}
 }
 
 func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agreement, p *autopilot, now time.Time) (*electorate, error) {
-	view, wishes, err := a.wished()
+	view, wishes, err := a.viewAndWishes()
 	if err != nil {
 		return nil, err
 	}
@@ -284,19 +284,19 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agree
 	}
 	up := func(v *pb.Member) bool { return len(v.ClientURLs) > 0 && healthy[v.ClientURLs[0]] }
 	for _, v := range list.Members {
-		if _, known := p.voted[v.ID]; up(v) || !known {
-			p.voted[v.ID] = now
+		if _, known := p.lastHealthy[v.ID]; up(v) || !known {
+			p.lastHealthy[v.ID] = now
 		}
 	}
 	maps.DeleteFunc(p.failed, func(_ ring.NodeID, at time.Time) bool { return now.Sub(at) > learnerPause })
 	secured := c.secured(view.Members)
 	fit := func(m Member) bool { return m.EtcdPeerPort != 0 && p.failed[m.Node].IsZero() && (m.TLS || !secured) }
 	return &electorate{
-		etcd: list.Members, nodes: view.Members, most: view.Settings.MaxVoters, pair: len(began) == 2, up: up,
-		leaving: func(m Member) bool { return wishes.Nodes[m.Name].Remove },
-		ready:   func(m Member) bool { return fit(m) && alive[m.Name] },
-		soon:    func(m Member) bool { return fit(m) && now.Sub(p.seen[m.Node]) <= voterGone },
-		gone:    func(v *pb.Member) bool { return now.Sub(p.voted[v.ID]) > voterGone },
+		etcd: list.Members, nodes: view.Members, most: view.Settings.MaxVoters, twoNodeCluster: len(began) == 2, up: up,
+		leaving:       func(m Member) bool { return wishes.Nodes[m.Name].Remove },
+		ready:         func(m Member) bool { return fit(m) && alive[m.Name] },
+		recentlyReady: func(m Member) bool { return fit(m) && now.Sub(p.seen[m.Node]) <= voterGone },
+		gone:          func(v *pb.Member) bool { return now.Sub(p.lastHealthy[v.ID]) > voterGone },
 	}, nil
 }
 
@@ -319,5 +319,5 @@ func (c *Cluster) addLearner(ctx context.Context, etcd *clientv3.Client, a agree
 		initial = append(initial, name+"="+v.PeerURLs[0])
 	}
 	wanted := candidate{Node: m.Node, Member: memberID(r.Member.ID), Initial: strings.Join(initial, ",")}
-	return c.commit(ctx, etcd, a.unchanged(candidateKey), clientv3.OpPut(candidateKey, encoded(wanted)))
+	return c.commit(ctx, etcd, a.unchanged(candidateKey), clientv3.OpPut(candidateKey, mustMarshal(wanted)))
 }

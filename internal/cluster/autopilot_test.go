@@ -23,8 +23,8 @@ func newCouncil(founders, most int) *council {
 	c := &council{down: map[ring.NodeID]bool{}, left: map[ring.NodeID]bool{}}
 	alive := func(m Member) bool { return !c.down[m.Node] }
 	c.electorate = electorate{
-		most: most, pair: founders == 2, leaving: func(m Member) bool { return c.left[m.Node] },
-		ready: alive, soon: alive, up: func(v *pb.Member) bool { return alive(*c.owner(v)) }, gone: func(v *pb.Member) bool { return !alive(*c.owner(v)) },
+		most: most, twoNodeCluster: founders == 2, leaving: func(m Member) bool { return c.left[m.Node] },
+		ready: alive, recentlyReady: alive, up: func(v *pb.Member) bool { return alive(*c.owner(v)) }, gone: func(v *pb.Member) bool { return !alive(*c.owner(v)) },
 	}
 	for range founders {
 		c.join()

@@ -110,7 +110,7 @@ func openBootstrap(c Config, p ports) *bootstrap {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET "+membersPath, func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = io.WriteString(w, encoded(introduction{c.Name, c.addresses(), c.Wanted.MaxVoters}))
+		_, _ = io.WriteString(w, mustMarshal(introduction{c.Name, c.addresses(), c.Wanted.MaxVoters}))
 	})
 	b := &bootstrap{ports: p, server: &http.Server{Handler: mux, ReadHeaderTimeout: headerLimit}}
 	b.served.Go(func() { _ = b.server.Serve(c.Network.Listen(p.peer)) }) // runs until b.close is called
@@ -127,10 +127,10 @@ func (b *bootstrap) close() {
 	b.served.Wait()
 }
 
-// judge checks another voter's answer against this node's configuration. It returns a complaint that describes any
-// mismatch to the operator. The complaint is empty if both voters may start in the same cluster. judge returns a
+// checkAnswer checks another voter's answer against this node's configuration. It returns a complaint that describes any
+// mismatch to the operator. The complaint is empty if both voters may start in the same cluster. checkAnswer returns a
 // *RefusalError if the answer shows that this node's etcd has already run with another data directory.
-func (c Config) judge(voters []Initial, other Initial, a answer) (complaint string, err error) {
+func (c Config) checkAnswer(voters []Initial, other Initial, a answer) (complaint string, err error) {
 	if n := a.newcomer; n != nil {
 		switch {
 		case n.Name != other.Name:
@@ -147,7 +147,7 @@ func (c Config) judge(voters []Initial, other Initial, a answer) (complaint stri
 		at := hostPorts(m.PeerURLs)
 		known = append(known, at...)
 		if slices.Contains(at, selfAmong(voters, c.Name).address()) && len(m.ClientURLs) > 0 {
-			return "", foreign(c.Name)
+			return "", wrongDirectoryError(c.Name)
 		}
 	}
 	var wanted []string
@@ -179,7 +179,7 @@ func (c *Cluster) meet(ctx context.Context) error {
 		for _, v := range left {
 			list = append(list, complaints[v.Name])
 		}
-		c.wait("waiting for %s", strings.Join(list, "; "))
+		c.setWaiting("waiting for %s", strings.Join(list, "; "))
 		if err := pause(ctx, askPause); err != nil {
 			return err
 		}
@@ -200,9 +200,9 @@ func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Init
 			a, err := askVoter(ctx, client, v)
 			var complaint string
 			if err == nil {
-				complaint, err = c.config.judge(c.voters, v, a)
+				complaint, err = c.config.checkAnswer(c.voters, v, a)
 			} else {
-				complaint, err = fmt.Sprintf("%s to answer (%s)", v, Unreached(err)), nil
+				complaint, err = fmt.Sprintf("%s to answer (%s)", v, ExplainUnreachable(err)), nil
 			}
 			mu.Lock()
 			defer mu.Unlock()

@@ -77,7 +77,7 @@ func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 func (c *Cluster) read(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	r, err := etcd.Get(ctx, agreed, clientv3.WithPrefix())
+	r, err := etcd.Get(ctx, agreedPrefix, clientv3.WithPrefix())
 	if err != nil {
 		return nil, nil, err
 	}
@@ -91,8 +91,8 @@ func (c *Cluster) read(ctx context.Context, etcd *clientv3.Client) (agreement, *
 	return a, r.Header, nil
 }
 
-// whatIsMissing tells the operator what this node waits for: a majority of the voters, or an answer from etcd.
-func (c *Cluster) whatIsMissing(err error) string {
+// describeOutage tells the operator what this node waits for: a majority of the voters, or an answer from etcd.
+func (c *Cluster) describeOutage(err error) string {
 	var well, ill []string
 	for _, v := range c.monitor.status().voters {
 		if v.Healthy {

@@ -78,16 +78,16 @@ type Config struct {
 // Events holds callbacks for events of interest to operators. A nil func is not called. The calls come from many
 // goroutines.
 type Events struct {
-	Log          func(level, message string, fields []any) // a log message of etcd, of level warn or above
-	Failed       func(err error, next time.Duration)       // this node's etcd failed, and restarts after the given delay
-	Over         func(err error)                           // this node's etcd failed, and stays down until the process restarts
-	Back         func(tries int)                           // this node's etcd runs again
-	WatchLost    func(cause error)                         // the watch broke, so changes in etcd reach this node late
-	LeaseLost    func(cause error)                         // the lease was lost, so others may consider this node dead
-	Full         func()                                    // etcd accepts no changes: its database reached the quota
-	Roomy        func(err error)                           // etcd has space again (err is nil), or freeing space failed
-	Votes        func(votes bool)                          // this node became a voter, or stopped being one
-	Defragmented func(before, after int64, err error)      // etcd's database was defragmented; sizes are in bytes
+	Log               func(level, message string, fields []any) // a log message of etcd, of level warn or above
+	Failed            func(err error, next time.Duration)       // this node's etcd failed, and restarts after the given delay
+	FailedPermanently func(err error)                           // this node's etcd failed, and stays down until the process restarts
+	Recovered         func(tries int)                           // this node's etcd runs again
+	WatchLost         func(cause error)                         // the watch broke, so changes in etcd reach this node late
+	LeaseLost         func(cause error)                         // the lease was lost, so others may consider this node dead
+	Full              func()                                    // etcd accepts no changes: its database reached the quota
+	SpaceReclaimed    func(err error)                           // etcd has space again (err is nil), or freeing space failed
+	Votes             func(votes bool)                          // this node became a voter, or stopped being one
+	Defragmented      func(before, after int64, err error)      // etcd's database was defragmented; sizes are in bytes
 }
 
 // WeightMax is the largest weight of a member.
@@ -162,7 +162,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	}
 	cl := &Cluster{config: c, started: time.Now(), voters: c.voters(), monitor: newVoterMonitor(c.Network)}
 	// The client needs no handler for fatal messages. Only etcd's server logs those, and it has its own logger.
-	cl.log = newLogger(cl.tell, func(error) {})
+	cl.log = newLogger(cl.forwardLog, func(error) {})
 	if c.Known != nil {
 		cl.adopt(*c.Known)
 		if name := plainVoter(c.Known.Members); name != "" && c.Network.Strict() {
@@ -192,9 +192,9 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	return cl, nil
 }
 
-// tell forwards the log messages of etcd's client. It drops them while this node's etcd is stopping or down, because
+// forwardLog forwards the log messages of etcd's client. It drops them while this node's etcd is stopping or down, because
 // errors are expected then.
-func (c *Cluster) tell(level, message string, fields []any) {
+func (c *Cluster) forwardLog(level, message string, fields []any) {
 	if c.config.Events.Log != nil && !c.own().closing() {
 		c.config.Events.Log(level, message, fields)
 	}
@@ -207,7 +207,7 @@ func (c *Cluster) Waiting() string {
 	return c.waiting
 }
 
-func (c *Cluster) wait(format string, args ...any) {
+func (c *Cluster) setWaiting(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.waiting = fmt.Sprintf(format, args...)

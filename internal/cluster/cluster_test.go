@@ -80,7 +80,7 @@ func newNodes(t *testing.T, n int) []*node {
 				defer n.mu.Unlock()
 				n.logged = append(n.logged, fmt.Sprintln(level, message, fields))
 			},
-			Over: func(err error) {
+			FailedPermanently: func(err error) {
 				n.mu.Lock()
 				defer n.mu.Unlock()
 				n.fatal = err

@@ -45,7 +45,7 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 			connected(t, hindered)
 			until(t, "the node reports why its etcd failed", func() bool {
 				s := hindered.running.Status()
-				return s.Failed != nil && !s.Over && strings.Contains(s.Trouble(), tc.want) && strings.Contains(s.Trouble(), "next try in")
+				return s.Failed != nil && !s.FailedPermanently && strings.Contains(s.Trouble(), tc.want) && strings.Contains(s.Trouble(), "next try in")
 			})
 			end()
 			until(t, "the node votes again", func() bool {
@@ -82,7 +82,7 @@ func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 		_, err := client.Put(t.Context(), "/elsewhere", "x")
 		return err == nil && broken.running.Status().Failed != nil
 	})
-	until(t, "the node treats the failure as final", func() bool { return broken.running.Status().Over })
+	until(t, "the node treats the failure as final", func() bool { return broken.running.Status().FailedPermanently })
 	s := broken.running.Status()
 	for _, want := range []string{"no space left", "while etcd was being closed, failed to close Raft storage", "start the node again"} {
 		if !strings.Contains(s.Trouble(), want) {

@@ -18,9 +18,9 @@ type drainer struct {
 	endStreams context.CancelFunc
 	panicked   func(error)
 
-	mu     sync.Mutex
-	isShut bool
-	inside sync.WaitGroup // counts requests in flight; none is added once isShut is set
+	mu       sync.Mutex
+	isShut   bool
+	inFlight sync.WaitGroup // counts requests in flight; none is added once isShut is set
 }
 
 func newDrainer(panicked func(error)) *drainer {
@@ -42,7 +42,7 @@ func (d *drainer) shut() <-chan struct{} {
 	d.endStreams()
 	empty := make(chan struct{})
 	go func() {
-		d.inside.Wait()
+		d.inFlight.Wait()
 		close(empty)
 	}()
 	return empty
@@ -56,7 +56,7 @@ func (d *drainer) enter() error {
 	if d.isShut {
 		return status.Error(codes.Unavailable, "etcdserver: this voter is stopping")
 	}
-	d.inside.Add(1)
+	d.inFlight.Add(1)
 	return nil
 }
 
@@ -66,7 +66,7 @@ func (d *drainer) leave(err *error) {
 		*err = status.Errorf(codes.Unavailable, "etcdserver: panic: %v", cause)
 		d.panicked(fmt.Errorf("etcd panicked: %v", cause))
 	}
-	d.inside.Done()
+	d.inFlight.Done()
 }
 
 func (d *drainer) call(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (response any, err error) {

@@ -24,8 +24,8 @@ func refuse(format string, args ...any) error {
 	return &RefusalError{What: fmt.Sprintf(format, args...)}
 }
 
-// Unreached explains to the operator why a node did not answer.
-func Unreached(err error) string {
+// ExplainUnreachable explains to the operator why a node did not answer.
+func ExplainUnreachable(err error) string {
 	var name *net.DNSError
 	var timeout net.Error
 	switch {

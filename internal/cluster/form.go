@@ -38,18 +38,18 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 		}
 		c.trustOwnEtcd()
 		c.monitor.poll(ctx)
-		view, self, err := c.takeSteps(ctx)
+		view, self, err := c.tryForm(ctx)
 		var refusal *RefusalError
 		switch {
 		case err == nil:
 			c.adopt(view)
-			c.wait("")
+			c.setWaiting("")
 			return view, self, nil
 		case errors.As(err, &refusal):
 			return View{}, Member{}, err
 		}
 		if failed != nil {
-			c.wait("waiting for this node's etcd, which keeps failing and restarting: %v", failed)
+			c.setWaiting("waiting for this node's etcd, which keeps failing and restarting: %v", failed)
 		}
 		if err := pause(ctx, retryPause); err != nil {
 			return View{}, Member{}, err
@@ -69,13 +69,13 @@ func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
 		return
 	}
 	if c.config.joins() {
-		c.wait("waiting for a node that runs etcd: start the cluster, or add a member of etcd to -initialCluster ('estorajed status' shows etcd's members); %s", strings.Join(silent, "; "))
+		c.setWaiting("waiting for a node that runs etcd: start the cluster, or add a member of etcd to -initialCluster ('estorajed status' shows etcd's members); %s", strings.Join(silent, "; "))
 		return
 	}
 	if len(silent) == len(c.voters) {
-		c.wait("waiting for a voter to start: %s", strings.Join(silent, "; "))
+		c.setWaiting("waiting for a voter to start: %s", strings.Join(silent, "; "))
 	} else {
-		c.wait("waiting for the voters %s to start", strings.Join(names(c.voters), ", "))
+		c.setWaiting("waiting for the voters %s to start", strings.Join(names(c.voters), ", "))
 	}
 }
 
@@ -87,16 +87,16 @@ func (c *Cluster) ownURL() string {
 // errWaiting means that the cluster cannot be formed yet. Cluster.Waiting returns the reason.
 var errWaiting = errors.New("still waiting for other nodes")
 
-// takeSteps runs the three steps that form a cluster (agree, register and plan), and stops at the first that cannot
+// tryForm runs the three steps that form a cluster (agree, register and plan), and stops at the first that cannot
 // complete yet. Each step is idempotent.
-func (c *Cluster) takeSteps(ctx context.Context) (View, Member, error) {
+func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 	etcd, err := c.etcd()
 	if err != nil {
 		return View{}, Member{}, err
 	}
 	a, header, err := c.read(ctx, etcd)
 	if err != nil {
-		c.wait("waiting for %s", c.whatIsMissing(err))
+		c.setWaiting("waiting for %s", c.describeOutage(err))
 		return View{}, Member{}, err
 	}
 	if a[settingsKey] != nil && c.checkSettings(a) == nil {
@@ -128,22 +128,22 @@ func (c *Cluster) takeSteps(ctx context.Context) (View, Member, error) {
 // flags. A node that has previously run standalone already has a node number. Such a node initializes the node number
 // counter (numberKey) to its own number, so other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
-	if s, err := a.settings(); err == nil && s.possible() != nil && a[tableKey] == nil && !c.config.joins() {
+	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.joins() {
 		return true, c.replaceSettings(ctx, etcd, a)
 	}
 	if a[settingsKey] != nil {
 		return false, c.checkSettings(a)
 	}
 	if c.config.joins() {
-		c.wait("waiting for %s to form the cluster that this node joins", strings.Join(names(c.voters), ", "))
+		c.setWaiting("waiting for %s to form the cluster that this node joins", strings.Join(names(c.voters), ", "))
 		return false, errWaiting
 	}
 	number := strconv.FormatUint(uint64(c.config.Self.Node), 10)
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	_, err = etcd.Txn(ctx).If(absent(settingsKey)).Then(
-		clientv3.OpPut(settingsKey, encoded(c.config.Wanted)),
-		clientv3.OpPut(initialKey, encoded(names(c.config.Initial))),
+		clientv3.OpPut(settingsKey, mustMarshal(c.config.Wanted)),
+		clientv3.OpPut(initialKey, mustMarshal(names(c.config.Initial))),
 		clientv3.OpPut(numberKey, number),
 	).Commit()
 	return true, err // if another node proposed first, that node's settings apply
@@ -154,7 +154,7 @@ func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement)
 func (c *Cluster) replaceSettings(ctx context.Context, etcd *clientv3.Client, a agreement) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	_, err := etcd.Txn(ctx).If(a.same(settingsKey), absent(tableKey)).Then(clientv3.OpPut(settingsKey, encoded(c.config.Wanted))).Commit()
+	_, err := etcd.Txn(ctx).If(a.keyUnchanged(settingsKey), absent(tableKey)).Then(clientv3.OpPut(settingsKey, mustMarshal(c.config.Wanted))).Commit()
 	return err // if another node proposed first, that node's settings apply
 }
 
@@ -210,7 +210,7 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 		return false, nil
 	}
 	if c.config.joins() {
-		c.wait("waiting for the other nodes to form the cluster that this node joins")
+		c.setWaiting("waiting for the other nodes to form the cluster that this node joins")
 		return false, errWaiting
 	}
 	members, err := a.members()
@@ -221,8 +221,8 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 	for _, m := range members {
 		there = append(there, m.Name)
 	}
-	if missing := without(names(c.config.Initial), there); len(missing) > 0 {
-		c.wait("waiting for %s to register", strings.Join(missing, ", "))
+	if missing := subtract(names(c.config.Initial), there); len(missing) > 0 {
+		c.setWaiting("waiting for %s to register", strings.Join(missing, ", "))
 		return false, errWaiting
 	}
 	settings, err := a.settings()
@@ -239,7 +239,7 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 	}
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	_, err = etcd.Txn(ctx).If(a.same(settingsKey), absent(tableKey)).Then(clientv3.OpPut(tableKey, string(value))).Commit()
+	_, err = etcd.Txn(ctx).If(a.keyUnchanged(settingsKey), absent(tableKey)).Then(clientv3.OpPut(tableKey, string(value))).Commit()
 	return true, err
 }
 
@@ -256,12 +256,12 @@ func firstTable(s Settings, members []Member) (*ring.Table, error) {
 	if err != nil {
 		return nil, err
 	}
-	return ring.Plan(empty, planned(members), s.Replicas)
+	return ring.Plan(empty, toRingMembers(members), s.Replicas)
 }
 
-// planned converts members for the planner, whose weights are whole numbers. All weights are scaled by the same factor,
+// toRingMembers converts members for the planner, whose weights are whole numbers. All weights are scaled by the same factor,
 // and none becomes 0.
-func planned(members []Member) []ring.Member {
+func toRingMembers(members []Member) []ring.Member {
 	scale := float64(weightSteps)
 	for _, m := range members {
 		scale = min(scale, ring.WeightMax/m.Weight)

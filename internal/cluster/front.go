@@ -88,17 +88,17 @@ func relay(l net.Listener, socket string) {
 			go func() {
 				defer outside.Close()
 				defer inside.Close()
-				_, _ = io.Copy(limited{inside}, outside)
+				_, _ = io.Copy(writeTimeoutConn{inside}, outside)
 			}()
-			_, _ = io.Copy(limited{outside}, inside)
+			_, _ = io.Copy(writeTimeoutConn{outside}, inside)
 		}()
 	}
 }
 
-// limited is a connection whose writes time out after writeLimit.
-type limited struct{ net.Conn }
+// writeTimeoutConn is a connection whose writes time out after writeLimit.
+type writeTimeoutConn struct{ net.Conn }
 
-func (l limited) Write(p []byte) (int, error) {
+func (l writeTimeoutConn) Write(p []byte) (int, error) {
 	_ = l.SetWriteDeadline(time.Now().Add(writeLimit))
 	return l.Conn.Write(p)
 }

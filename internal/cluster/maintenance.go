@@ -73,9 +73,9 @@ func (c *Cluster) defragment(ctx context.Context, running *embed.Etcd) {
 	}
 }
 
-// keepRoom makes etcd accept changes again after its database reached the quota. Only the node that runs etcd's leader
+// watchQuota makes etcd accept changes again after its database reached the quota. Only the node that runs etcd's leader
 // frees space. A lock in etcd could not be used to choose the node, because a full etcd accepts no writes.
-func (c *Cluster) keepRoom(ctx context.Context) error {
+func (c *Cluster) watchQuota(ctx context.Context) error {
 	told := false
 	for {
 		if pause(ctx, pollPeriod) != nil {
@@ -88,8 +88,8 @@ func (c *Cluster) keepRoom(ctx context.Context) error {
 		if full && !told && c.config.Events.Full != nil {
 			c.config.Events.Full()
 		}
-		if !full && told && c.config.Events.Roomy != nil {
-			c.config.Events.Roomy(nil)
+		if !full && told && c.config.Events.SpaceReclaimed != nil {
+			c.config.Events.SpaceReclaimed(nil)
 		}
 		told = full
 		running := c.own().running()
@@ -97,8 +97,8 @@ func (c *Cluster) keepRoom(ctx context.Context) error {
 			continue
 		}
 		err := c.makeRoom(ctx)
-		if err != nil && ctx.Err() == nil && c.config.Events.Roomy != nil {
-			c.config.Events.Roomy(err)
+		if err != nil && ctx.Err() == nil && c.config.Events.SpaceReclaimed != nil {
+			c.config.Events.SpaceReclaimed(err)
 		}
 		if err != nil && pause(ctx, roomPause) != nil {
 			return nil

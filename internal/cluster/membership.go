@@ -31,7 +31,7 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if err != nil {
 		return err
 	}
-	view, wishes, err := a.wished()
+	view, wishes, err := a.viewAndWishes()
 	if err != nil {
 		return err
 	}
@@ -45,30 +45,30 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[at].Name)
 }
 
-// succeed registers this node in place of its predecessor, a node of the same name that lost its data directory. It
+// replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data directory. It
 // returns errWaiting while the predecessor is alive. The caller, Cluster.register, passes in the conditions and changes
 // of an etcd transaction. This method appends further conditions and changes, and commits the transaction.
-func (c *Cluster) succeed(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
-	view, wishes, err := a.wished()
+func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
+	view, wishes, err := a.viewAndWishes()
 	if err != nil {
 		return err
 	}
-	if _, loss := view.giveUp(predecessor.Node); !loss.None() {
+	if _, loss := view.dropCopies(predecessor.Node); !loss.None() {
 		return refuse("%s cannot be replaced yet: %s; restore its data directory or, if the directory is gone, accept the loss first: estorajed forget %s", predecessor.Name, loss, predecessor.Name)
 	}
 	delete(wishes.Nodes, predecessor.Name) // do not inherit the predecessor's drain, removal or weight
-	if err := c.awaitEnd(ctx, etcd, predecessor.Name); err != nil {
+	if err := c.checkLeaseExpired(ctx, etcd, predecessor.Name); err != nil {
 		return err
 	}
 	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), a.unchanged(tableKey, wishesKey, expelledKey)...)
 	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpPut(wishesKey, encoded(wishes)), clientv3.OpPut(expelledKey, encoded(with(view.Expelled, predecessor.Node))),
+		changes, clientv3.OpPut(wishesKey, mustMarshal(wishes)), clientv3.OpPut(expelledKey, mustMarshal(with(view.Expelled, predecessor.Node))),
 	)...)
 }
 
-// awaitEnd returns errWaiting while another node with the given name holds its lease. If the lease still exists after
-// 2*leaseTime of repeated calls, that node must be renewing it, and awaitEnd returns a *RefusalError.
-func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name string) error {
+// checkLeaseExpired returns errWaiting while another node with the given name holds its lease. If the lease still exists after
+// 2*leaseTime of repeated calls, that node must be renewing it, and checkLeaseExpired returns a *RefusalError.
+func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	r, err := etcd.Get(ctx, alivePrefix+name)
@@ -85,13 +85,13 @@ func (c *Cluster) awaitEnd(ctx context.Context, etcd *clientv3.Client, name stri
 	if now.Sub(c.rivalSince) > 2*leaseTime {
 		return &RefusalError{What: fmt.Sprintf("%s is alive, and this node has the same name: give this node another name", name), Removed: true}
 	}
-	c.wait("waiting for the previous node named %s to stop, so that this node can replace it: stop that node if it still runs; once it is down, its lease expires within %v", name, leaseTime)
+	c.setWaiting("waiting for the previous node named %s to stop, so that this node can replace it: stop that node if it still runs; once it is down, its lease expires within %v", name, leaseTime)
 	return errWaiting
 }
 
-// giveUp returns the ring table without the copies held by the given nodes, and the resulting data loss. The copies of
+// dropCopies returns the ring table without the copies held by the given nodes, and the resulting data loss. The copies of
 // unregistered nodes count as lost, too.
-func (v *View) giveUp(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
+func (v *View) dropCopies(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
 	left := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return slices.Contains(nodes, m.Node) })
 	gone := func(n ring.NodeID) bool {
 		return !slices.ContainsFunc(left, func(m Member) bool { return m.Node == n })
@@ -104,7 +104,7 @@ func (v *View) giveUp(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
 
 // Loss returns what is lost if the disks of these nodes are gone for good.
 func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
-	_, loss := v.giveUp(nodes...)
+	_, loss := v.dropCopies(nodes...)
 	return loss
 }
 
@@ -119,7 +119,7 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil {
 		return ring.Loss{}, fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
-	view, wishes, err := a.wished()
+	view, wishes, err := a.viewAndWishes()
 	if err != nil {
 		return ring.Loss{}, err
 	}
@@ -127,7 +127,7 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	if err != nil || kv == nil {
 		return ring.Loss{}, errors.Join(errRaced, err)
 	}
-	table, loss := view.giveUp(m.Node)
+	table, loss := view.dropCopies(m.Node)
 	if !confirmed {
 		return loss, nil
 	}
@@ -155,8 +155,8 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 		conditions = conditions[:len(conditions)-1]
 	}
 	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpDelete(memberPrefix+name), clientv3.OpPut(wishesKey, encoded(wishes)), clientv3.OpPut(formerKey, encoded(former)),
-		clientv3.OpPut(expelledKey, encoded(expelled)),
+		changes, clientv3.OpDelete(memberPrefix+name), clientv3.OpPut(wishesKey, mustMarshal(wishes)), clientv3.OpPut(formerKey, mustMarshal(former)),
+		clientv3.OpPut(expelledKey, mustMarshal(expelled)),
 	)...)
 }
 
@@ -182,14 +182,14 @@ func (c *Cluster) checkMembership(a agreement) error {
 	case err != nil:
 		return err
 	case kv == nil:
-		return removed("%s was removed from the cluster, and the other nodes have its keys; to let it join again, start it with -add and an empty data directory", c.config.Name)
+		return removedError("%s was removed from the cluster, and the other nodes have its keys; to let it join again, start it with -add and an empty data directory", c.config.Name)
 	case m.Directory != c.config.Self.Directory:
-		return removed("another node has taken the place of %s, and this data directory is not needed any more", c.config.Name)
+		return removedError("another node has taken the place of %s, and this data directory is not needed any more", c.config.Name)
 	}
 	return nil
 }
 
-func removed(format string, args ...any) error {
+func removedError(format string, args ...any) error {
 	return &RefusalError{What: fmt.Sprintf(format, args...), Removed: true}
 }
 

@@ -280,7 +280,7 @@ func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (sile
 			}
 		}
 		if err != nil {
-			silent = append(silent, fmt.Sprintf("%s (%s)", v, Unreached(err)))
+			silent = append(silent, fmt.Sprintf("%s (%s)", v, ExplainUnreachable(err)))
 		}
 		if err != nil || c.monitor.checkCluster(a.cluster) != nil {
 			continue

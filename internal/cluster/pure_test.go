@@ -131,7 +131,7 @@ func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
 		{"the peer's etcd does not list this node", etcd("b c", "b c"), "b (hb:2380), whose etcd has a voter list that does not match this node's -initialCluster (it lacks ha:2380)", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			complaint, err := c.judge(votersOf(c.Initial, 5), c.Initial[1], tc.a)
+			complaint, err := c.checkAnswer(votersOf(c.Initial, 5), c.Initial[1], tc.a)
 			says(t, err, tc.refusal)
 			if !strings.HasPrefix(complaint, tc.complaint) || (complaint == "") != (tc.complaint == "") {
 				t.Errorf("complaint %q, want %q", complaint, tc.complaint)
@@ -202,9 +202,9 @@ func TestIncompleteViewIsRefused(t *testing.T) {
 	if _, err := b.view(); !errors.Is(err, errIncomplete) {
 		t.Errorf("with no keys in etcd: got %v, want errIncomplete", err)
 	}
-	put(settingsKey, encoded(Settings{Cluster: "c", Partitions: 4}), 2)
-	put(memberPrefix+"b", encoded(Member{Node: 2, Name: "b"}), 4)
-	put(memberPrefix+"a", encoded(Member{Node: 1, Name: "a"}), 3)
+	put(settingsKey, mustMarshal(Settings{Cluster: "c", Partitions: 4}), 2)
+	put(memberPrefix+"b", mustMarshal(Member{Node: 2, Name: "b"}), 4)
+	put(memberPrefix+"a", mustMarshal(Member{Node: 1, Name: "a"}), 3)
 	if _, err := b.view(); !errors.Is(err, errIncomplete) {
 		t.Errorf("without a table: got %v, want errIncomplete", err)
 	}
@@ -246,7 +246,7 @@ func TestWeightsKeepTheirRatio(t *testing.T) {
 			members = append(members, Member{Node: ring.NodeID(i + 1), Weight: w})
 		}
 		var got []uint32
-		for _, m := range planned(members) {
+		for _, m := range toRingMembers(members) {
 			got = append(got, m.Weight)
 		}
 		if !slices.Equal(got, tc.want) {
@@ -316,8 +316,8 @@ func TestDatabaseIsDefragmentedOnlyIfWorthwhile(t *testing.T) {
 }
 
 func TestEtcdStillLogsRefusalOfWipedVoter(t *testing.T) {
-	says(t, explained(errors.New("member 248ebb5445857a5a has already been bootstrapped"), "a"), foreign("a").Error())
-	if err := explained(errors.New("EIO"), "a"); err.Error() != "etcd does not start: EIO" {
+	says(t, explainStartError(errors.New("member 248ebb5445857a5a has already been bootstrapped"), "a"), wrongDirectoryError("a").Error())
+	if err := explainStartError(errors.New("EIO"), "a"); err.Error() != "etcd does not start: EIO" {
 		t.Error(err)
 	}
 }
@@ -336,7 +336,7 @@ func TestReasonWhyANodeDoesNotAnswer(t *testing.T) {
 		{fmt.Errorf("dial: %w", syscall.ETIMEDOUT), "no answer in time"},
 		{&url.Error{Op: "Get", URL: "http://h", Err: errors.New("it is no estorajed")}, "it is no estorajed"},
 	} {
-		if got := Unreached(tc.err); !strings.Contains(got, tc.want) {
+		if got := ExplainUnreachable(tc.err); !strings.Contains(got, tc.want) {
 			t.Errorf("%v: says %q, want %q", tc.err, got, tc.want)
 		}
 	}

@@ -44,7 +44,7 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 	for _, node := range nodes {
 		after.Expelled = with(after.Expelled, node)
 	}
-	table, loss := v.giveUp(nodes...)
+	table, loss := v.dropCopies(nodes...)
 	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueAhead, Sets: slices.Clone(table.Sets)}
 	for i := range after.Table.Sets {
 		after.Table.Sets[i].Epoch = after.Table.Epoch // the set may have changed in a table that this node never saw
@@ -136,12 +136,12 @@ func store(ctx context.Context, client *clientv3.Client, name, selfID string, v 
 		last = max(last, node)
 	}
 	changes := []clientv3.Op{
-		clientv3.OpPut(settingsKey, encoded(v.Settings)), clientv3.OpPut(initialKey, encoded(founders)), clientv3.OpPut(tableKey, string(table)),
-		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(last)+RescueAhead, 10)), clientv3.OpPut(formerKey, encoded(v.Former)), clientv3.OpPut(expelledKey, encoded(v.Expelled)),
-		clientv3.OpPut(rescuedKey, encoded(v.Table.Epoch)),
+		clientv3.OpPut(settingsKey, mustMarshal(v.Settings)), clientv3.OpPut(initialKey, mustMarshal(founders)), clientv3.OpPut(tableKey, string(table)),
+		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(last)+RescueAhead, 10)), clientv3.OpPut(formerKey, mustMarshal(v.Former)), clientv3.OpPut(expelledKey, mustMarshal(v.Expelled)),
+		clientv3.OpPut(rescuedKey, mustMarshal(v.Table.Epoch)),
 	}
 	for _, m := range v.Members {
-		changes = append(changes, clientv3.OpPut(memberPrefix+m.Name, encoded(m)))
+		changes = append(changes, clientv3.OpPut(memberPrefix+m.Name, mustMarshal(m)))
 	}
 	for part := range slices.Chunk(changes, txnMax) {
 		if _, err := client.Txn(ctx).Then(part...).Commit(); err != nil {

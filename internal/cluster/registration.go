@@ -13,7 +13,7 @@ import (
 
 // register stores this node's Member record in etcd, with a unique node number. The same transaction updates the
 // counter at numberKey, so no number is assigned twice. A node that joins under an existing member's name replaces that
-// member; see Cluster.succeed.
+// member; see Cluster.replacePredecessor.
 func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	old, kv, err := a.member(c.config.Name)
 	if err != nil {
@@ -30,7 +30,7 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 		}
 		for _, m := range members {
 			if !m.Moves && m.Name != c.config.Name {
-				c.wait("waiting for %s to be upgraded, as its version cannot give partitions to a node that joins", m.Name)
+				c.setWaiting("waiting for %s to be upgraded, as its version cannot give partitions to a node that joins", m.Name)
 				return false, errWaiting
 			}
 		}
@@ -51,9 +51,9 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	}
 	key := memberPrefix + self.Name
 	conditions := a.unchanged(numberKey, key)
-	changes := []clientv3.Op{clientv3.OpPut(numberKey, strconv.FormatUint(number, 10)), clientv3.OpPut(key, encoded(self))}
+	changes := []clientv3.Op{clientv3.OpPut(numberKey, strconv.FormatUint(number, 10)), clientv3.OpPut(key, mustMarshal(self))}
 	if succeeds {
-		return true, c.succeed(ctx, etcd, a, old, conditions, changes)
+		return true, c.replacePredecessor(ctx, etcd, a, old, conditions, changes)
 	}
 	err = c.commit(ctx, etcd, conditions, changes...)
 	if errors.Is(err, errRaced) {
@@ -70,7 +70,7 @@ func (c *Cluster) renew(ctx context.Context, etcd *clientv3.Client, a agreement,
 		return false, err
 	}
 	key := memberPrefix + self.Name
-	return true, c.commit(ctx, etcd, a.unchanged(key), clientv3.OpPut(key, encoded(self)))
+	return true, c.commit(ctx, etcd, a.unchanged(key), clientv3.OpPut(key, mustMarshal(self)))
 }
 
 // renewed returns the registration that replaces m after a restart, given the node's current description of itself. It
@@ -78,7 +78,7 @@ func (c *Cluster) renew(ctx context.Context, etcd *clientv3.Client, a agreement,
 func (m Member) renewed(self Member) (Member, error) {
 	switch {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:
-		return m, foreign(m.Name)
+		return m, wrongDirectoryError(m.Name)
 	case m.Start > self.Start:
 		return m, refuse("the data directory of %s is an older copy: its start number is %d, but the cluster has recorded %d: restore the newest copy; %s", m.Name, self.Start, m.Start, Lost)
 	}
@@ -86,8 +86,8 @@ func (m Member) renewed(self Member) (Member, error) {
 	return self, nil
 }
 
-// foreign returns the *RefusalError for a node that registered with a different data directory.
-func foreign(name string) error {
+// wrongDirectoryError returns the *RefusalError for a node that registered with a different data directory.
+func wrongDirectoryError(name string) error {
 	return refuse("%s is registered with a different data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, Lost)
 }
 

@@ -322,7 +322,7 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 		return err == nil && broken.running.Status().Failed != nil
 	})
 	s := broken.running.Status()
-	if s.Votes || !s.Over || !strings.Contains(s.Failed.Error(), "failed to save") {
+	if s.Votes || !s.FailedPermanently || !strings.Contains(s.Failed.Error(), "failed to save") {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
 	until(t, "Events.Over is called", func() bool {
@@ -388,7 +388,7 @@ func TestNodeStartsWithDamagedEtcd(t *testing.T) {
 	broken.restart()
 	connected(t, broken)
 	until(t, "the node reports that its etcd failed", func() bool { return broken.running.Status().Failed != nil })
-	if s := broken.running.Status(); !s.Over {
+	if s := broken.running.Status(); !s.FailedPermanently {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
 	until(t, "etcd's peer port is closed, so that clients fail at once", func() bool {

@@ -23,11 +23,11 @@ const (
 // etcd may fail at any time and in any of its goroutines. server.fail records only the first failure, and ignores
 // failures once server.stop has been called.
 type server struct {
-	node    Config
-	config  *embed.Config
-	ports   ports
-	belongs func(cluster uint64) error // returns an error if the etcd cluster id is not the expected one
-	drainer *drainer
+	node           Config
+	config         *embed.Config
+	ports          ports
+	checkClusterID func(cluster uint64) error // returns an error if the etcd cluster id is not the expected one
+	drainer        *drainer
 
 	startDone chan struct{} // closed when the attempt to start is over
 	up        chan struct{} // closed when etcd has started with the expected cluster id
@@ -44,7 +44,7 @@ type serverState struct {
 	front    *front      // nil without TLS
 	stopping bool        // stop was called
 	err      error       // why etcd failed
-	doubt    error       // an error while closing a failed etcd; if set, etcd's files may not be durable
+	closeErr error       // an error while closing a failed etcd; if set, etcd's files may not be durable
 }
 
 // closing reports whether etcd is being stopped, or has failed.
@@ -52,7 +52,7 @@ func (s serverState) closing() bool { return s.stopping || s.err != nil }
 
 func newServer(c Config, voters []Initial, joins string, p ports, belongs func(cluster uint64) error) *server {
 	s := &server{
-		node: c, config: etcdConfig(c, voters, joins, p), ports: p, belongs: belongs,
+		node: c, config: etcdConfig(c, voters, joins, p), ports: p, checkClusterID: belongs,
 		startDone: make(chan struct{}), up: make(chan struct{}), down: make(chan struct{}),
 	}
 	s.drainer = newDrainer(s.fail)
@@ -114,7 +114,7 @@ func (s *server) start() {
 		}
 		etcd, err := embed.StartEtcd(s.config) // may end this goroutine: see onFatal
 		if err != nil {
-			s.fail(explained(err, s.config.Name))
+			s.fail(explainStartError(err, s.config.Name))
 			return
 		}
 		s.onStart(etcd)
@@ -134,7 +134,7 @@ func (s *server) onStart(etcd *embed.Etcd) {
 	case now.stopping: // server.stop waits for the start to finish, and then closes etcd
 		return
 	}
-	if err := s.belongs(uint64(etcd.Server.Cluster().ID())); err != nil {
+	if err := s.checkClusterID(uint64(etcd.Server.Cluster().ID())); err != nil {
 		s.fail(err)
 		return
 	}
@@ -163,8 +163,8 @@ func (s *server) closeLostListeners() {
 // closed, a further error may mean that its files are not durable. onFatal records such an error for the supervisor.
 func (s *server) onFatal(err error) {
 	s.mu.Lock()
-	if s.state.err != nil && s.state.doubt == nil && !retryable(err) {
-		s.state.doubt = err
+	if s.state.err != nil && s.state.closeErr == nil && !retryable(err) {
+		s.state.closeErr = err
 	}
 	s.mu.Unlock()
 	s.fail(err)
@@ -264,10 +264,10 @@ func within(limit time.Duration, done <-chan struct{}) bool {
 	}
 }
 
-// explained rewords an etcd startup error for the operator.
-func explained(err error, name string) error {
+// explainStartError rewords an etcd startup error for the operator.
+func explainStartError(err error, name string) error {
 	if strings.Contains(err.Error(), "has already been bootstrapped") {
-		return foreign(name)
+		return wrongDirectoryError(name)
 	}
 	return fmt.Errorf("etcd does not start: %w", err)
 }

@@ -15,8 +15,8 @@ type Settings struct {
 	MaxVoters  int    `json:"max_voters"`
 }
 
-// possible returns an error if the settings allow no valid ring.
-func (s Settings) possible() error {
+// validate returns an error if the settings allow no valid ring.
+func (s Settings) validate() error {
 	if _, err := ring.New(s.Partitions); err != nil {
 		return refuse("-partitions %d: %v", s.Partitions, err)
 	}
@@ -63,5 +63,5 @@ func (c Config) check() error {
 	if c.joins() {
 		return nil
 	}
-	return c.Wanted.possible()
+	return c.Wanted.validate()
 }

@@ -21,15 +21,15 @@ type Status struct {
 	Size      int64 // size of etcd's database in bytes; a non-voter reports a voter's size
 	Full      bool  // etcd accepts no changes, because its database reached the quota
 
-	Starting      bool // this node started a moment ago, so it is normal that there is no leader yet
-	Connected     bool // this node has read the cluster state from etcd and is watching for changes
-	WatchRestarts uint64
-	LastError     error         // why Connected is false; nil while it is true
-	Failed        error         // why this node's etcd is down, or nil
-	Over          bool          // this node's etcd failed, and stays down until the node restarts
-	NextTry       time.Duration // time until etcd is restarted; 0 during a restart, or if Over is set
-	Tries         uint64        // number of attempts to restart etcd
-	Lease         time.Duration // time until this node's lease expires; 0 if there is none
+	Starting          bool // this node started a moment ago, so it is normal that there is no leader yet
+	Connected         bool // this node has read the cluster state from etcd and is watching for changes
+	WatchRestarts     uint64
+	LastError         error         // why Connected is false; nil while it is true
+	Failed            error         // why this node's etcd is down, or nil
+	FailedPermanently bool          // this node's etcd failed, and stays down until the node restarts
+	NextTry           time.Duration // time until etcd is restarted; 0 during a restart, or if FailedPermanently is set
+	Tries             uint64        // number of attempts to restart etcd
+	Lease             time.Duration // time until this node's lease expires; 0 if there is none
 
 	Members  int
 	Epoch    uint64 // epoch of the ring table in use; 0 before the first table
@@ -57,7 +57,7 @@ func (s Status) Trouble() string {
 	var parts []string
 	switch {
 	case s.Failed == nil:
-	case s.Over:
+	case s.FailedPermanently:
 		parts = append(parts, fmt.Sprintf("this node's etcd has failed (%v): check its disk, then start the node again", s.Failed))
 	default:
 		parts = append(parts, fmt.Sprintf("this node's etcd does not run (%v): fix the cause, and etcd restarts by itself; next try in %v", s.Failed, s.NextTry.Round(time.Second)))
@@ -80,23 +80,23 @@ func (s Status) Trouble() string {
 
 // state holds what a Cluster reports in Status, and what it needs to process the next change from etcd.
 type state struct {
-	view          View
-	wishes        Wishes
-	candidate     candidate
-	revision      int64 // etcd revision of the newest key when Config.Changed was last called
-	keys          int   // number of etcd keys when Config.Changed was last called
-	connected     bool
-	watchRestarts uint64
-	lastError     error
-	failed        error
-	over          bool
-	nextTry       time.Time
-	tries         uint64
-	leaseEnd      time.Time
-	leaseless     bool // the lease is lost, and Events.LeaseLost has already been called
-	replicas      int
-	primary       int
-	expected      float64 // this node's fair share of partitions, as primary or non-primary replica
+	view              View
+	wishes            Wishes
+	candidate         candidate
+	revision          int64 // etcd revision of the newest key when Config.Changed was last called
+	keys              int   // number of etcd keys when Config.Changed was last called
+	connected         bool
+	watchRestarts     uint64
+	lastError         error
+	failed            error
+	failedPermanently bool
+	nextTry           time.Time
+	tries             uint64
+	leaseEnd          time.Time
+	leaseless         bool // the lease is lost, and Events.LeaseLost has already been called
+	replicas          int
+	primary           int
+	expected          float64 // this node's fair share of partitions, as primary or non-primary replica
 }
 
 // Status returns the current status.
@@ -118,8 +118,8 @@ func (c *Cluster) Status() Status {
 	defer c.mu.Unlock()
 	k := &c.state
 	s.Connected, s.WatchRestarts, s.LastError = k.connected, k.watchRestarts, k.lastError
-	s.Failed, s.Over, s.Tries = k.failed, k.over, k.tries
-	if s.Failed != nil && !s.Over {
+	s.Failed, s.FailedPermanently, s.Tries = k.failed, k.failedPermanently, k.tries
+	if s.Failed != nil && !s.FailedPermanently {
 		s.NextTry = max(0, time.Until(k.nextTry))
 	}
 	s.Lease = max(0, time.Until(k.leaseEnd))
@@ -179,8 +179,8 @@ func countHeld(t *ring.Table, node ring.NodeID) (primary, replicas int) {
 	return primary, replicas
 }
 
-// isNews reports whether the revision or the number of keys has changed since the last call.
-func (c *Cluster) isNews(revision int64, keys int) bool {
+// updateRevision reports whether the revision or the number of keys has changed since the last call.
+func (c *Cluster) updateRevision(revision int64, keys int) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.state.revision == revision && c.state.keys == keys {
@@ -217,13 +217,13 @@ func (c *Cluster) watchLost(cause error) {
 func (c *Cluster) etcdFailed(cause error, retryDelay time.Duration) {
 	c.mu.Lock()
 	k := &c.state
-	told := k.failed != nil && k.failed.Error() == cause.Error() && k.over == (retryDelay == 0)
-	k.failed, k.over, k.nextTry = cause, retryDelay == 0, time.Now().Add(retryDelay)
+	told := k.failed != nil && k.failed.Error() == cause.Error() && k.failedPermanently == (retryDelay == 0)
+	k.failed, k.failedPermanently, k.nextTry = cause, retryDelay == 0, time.Now().Add(retryDelay)
 	c.mu.Unlock()
 	switch {
 	case told:
-	case retryDelay == 0 && c.config.Events.Over != nil:
-		c.config.Events.Over(cause)
+	case retryDelay == 0 && c.config.Events.FailedPermanently != nil:
+		c.config.Events.FailedPermanently(cause)
 	case retryDelay > 0 && c.config.Events.Failed != nil:
 		c.config.Events.Failed(cause, retryDelay)
 	}
@@ -234,7 +234,7 @@ func (c *Cluster) etcdFailed(cause error, retryDelay time.Duration) {
 func (c *Cluster) etcdFailure() (err error, over bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.state.failed, c.state.over
+	return c.state.failed, c.state.failedPermanently
 }
 
 // etcdRetried counts an attempt to start etcd again.
@@ -250,8 +250,8 @@ func (c *Cluster) etcdBack(tries int) {
 	failed := c.state.failed != nil
 	c.state.failed = nil
 	c.mu.Unlock()
-	if failed && c.config.Events.Back != nil {
-		c.config.Events.Back(tries)
+	if failed && c.config.Events.Recovered != nil {
+		c.config.Events.Recovered(tries)
 	}
 }
 

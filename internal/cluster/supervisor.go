@@ -38,10 +38,10 @@ const (
 //   - Some failures are never retried: damaged files, a panic, an interrupted first start, and removal from etcd's
 //     members.
 type supervisor struct {
-	cluster  *Cluster
-	joins    string                                       // etcd's member list, set only when joining a running cluster; see candidate
-	expelled atomic.Bool                                  // etcd was removed from the cluster, or failed to join it
-	runEtcd  func(ctx context.Context, up func()) failure // runs etcd until it ends; calls up() once etcd has started
+	cluster     *Cluster
+	joinMembers string                                       // etcd's member list, set only when joining a running cluster; see candidate
+	expelled    atomic.Bool                                  // etcd was removed from the cluster, or failed to join it
+	runEtcd     func(ctx context.Context, up func()) failure // runs etcd until it ends; calls up() once etcd has started
 
 	ctx    context.Context // canceled by supervisor.stop
 	cancel context.CancelFunc
@@ -98,7 +98,7 @@ func (s *supervisor) run() {
 		switch {
 		case s.ctx.Err() != nil:
 			return
-		case errors.Is(f.err, errNotMember), s.joins != "" && began.IsZero(): // etcd was removed, or failed to join and so never voted
+		case errors.Is(f.err, errNotMember), s.joinMembers != "" && began.IsZero(): // etcd was removed, or failed to join and so never voted
 			s.expelled.Store(true)
 			return
 		case !f.retryable:
@@ -128,7 +128,7 @@ func (s *supervisor) runServer(ctx context.Context, up func()) failure {
 		return f
 	}
 	hadFiles := hasFiles(c.Dir)
-	server := newServer(c, s.cluster.voters, s.joins, p, s.cluster.monitor.checkCluster)
+	server := newServer(c, s.cluster.voters, s.joinMembers, p, s.cluster.monitor.checkCluster)
 	if !s.setCurrent(server) {
 		p.close()
 		return failure{}
@@ -196,7 +196,7 @@ func (s *supervisor) checkLeftovers() failure {
 	left, lastErr, last := s.files, s.lastErr, s.current
 	s.mu.Unlock()
 	if last != nil {
-		if doubt := last.now().doubt; doubt != nil {
+		if doubt := last.now().closeErr; doubt != nil {
 			return failure{err: fmt.Errorf("%w; and, while etcd was being closed, %w", lastErr, doubt)}
 		}
 	}

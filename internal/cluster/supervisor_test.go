@@ -46,7 +46,7 @@ func TestOnlyHarmlessFailuresAreRetryable(t *testing.T) {
 		{"a damaged log", errors.New("failed to read WAL, cannot be repaired: wal: crc mismatch"), false},
 		{"the text of ENOSPC without the errno", errors.New("no space left on device"), false},
 		{"the loss of the membership", errors.New("etcd ended by itself"), false},
-		{"a refusal", foreign("a"), false},
+		{"a refusal", wrongDirectoryError("a"), false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			if got := retryable(tc.err); got != tc.want {
@@ -70,9 +70,9 @@ func newTold(t *testing.T, lives ...func(ctx context.Context, runs func()) failu
 	x := &told{}
 	line := func(format string, args ...any) { x.lines = append(x.lines, fmt.Sprintf(format, args...)) }
 	x.c = &Cluster{monitor: newVoterMonitor(nil), config: Config{Dir: t.TempDir(), Events: Events{
-		Failed: func(err error, next time.Duration) { line("%v: again in %v", err, next) },
-		Over:   func(err error) { line("%v: over", err) },
-		Back:   func(tries int) { line("back after %d", tries) },
+		Failed:            func(err error, next time.Duration) { line("%v: again in %v", err, next) },
+		FailedPermanently: func(err error) { line("%v: over", err) },
+		Recovered:         func(tries int) { line("back after %d", tries) },
 	}}}
 	x.supervisor = newSupervisor(x.c, ports{})
 	x.supervisor.opened = nil
@@ -115,7 +115,7 @@ func TestSupervisorRestartsFailedEtcd(t *testing.T) {
 		x.supervisor.start()
 		x.supervisor.start() // a second call has no effect
 		synctest.Wait()
-		if s := x.c.Status(); s.Failed == nil || s.Over || s.NextTry != restartWaitMin {
+		if s := x.c.Status(); s.Failed == nil || s.FailedPermanently || s.NextTry != restartWaitMin {
 			t.Errorf("after the first failure, status is %+v; want a retry after restartWaitMin", s)
 		}
 		if said := x.c.Status().Trouble(); !strings.Contains(said, "does not run (full)") || !strings.Contains(said, "next try in 5s") {
@@ -157,7 +157,7 @@ func TestSupervisorStopsAfterFinalFailure(t *testing.T) {
 		x := newTold(t, fails("full"), func(context.Context, func()) failure { return failure{err: errors.New("damaged")} })
 		x.supervisor.start()
 		<-x.supervisor.done
-		if s := x.c.Status(); !s.Over || s.NextTry != 0 || !strings.Contains(s.Trouble(), "has failed (damaged)") || !strings.Contains(s.Trouble(), "start the node again") {
+		if s := x.c.Status(); !s.FailedPermanently || s.NextTry != 0 || !strings.Contains(s.Trouble(), "has failed (damaged)") || !strings.Contains(s.Trouble(), "start the node again") {
 			t.Errorf("status is %+v; want a final failure and the advice to restart the node", s)
 		}
 		if want := []string{"full: again in 5s", "damaged: over"}; !slices.Equal(x.lines, want) {

@@ -94,7 +94,7 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 		return err
 	}
 	s := newSupervisor(c, ports)
-	s.joins = wanted.Initial
+	s.joinMembers = wanted.Initial
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopped {
@@ -103,7 +103,7 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 	}
 	c.supervisor.Store(s)
 	s.start()
-	c.tellVote(true)
+	c.notifyVoterChange(true)
 	return nil
 }
 
@@ -131,11 +131,11 @@ func (c *Cluster) ceaseToVote(ctx context.Context, etcd *clientv3.Client, own *s
 		return err
 	}
 	c.supervisor.Store(nil)
-	c.tellVote(false)
+	c.notifyVoterChange(false)
 	return nil
 }
 
-func (c *Cluster) tellVote(votes bool) {
+func (c *Cluster) notifyVoterChange(votes bool) {
 	if c.config.Events.Votes != nil {
 		c.config.Events.Votes(votes)
 	}

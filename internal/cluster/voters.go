@@ -128,17 +128,17 @@ func (c Config) addresses() []string {
 // are none.
 func differences(from, list []string) string {
 	var parts []string
-	if more := without(from, list); len(more) > 0 {
+	if more := subtract(from, list); len(more) > 0 {
 		parts = append(parts, "it lacks "+strings.Join(more, ", "))
 	}
-	if more := without(list, from); len(more) > 0 {
+	if more := subtract(list, from); len(more) > 0 {
 		parts = append(parts, "it has "+strings.Join(more, ", "))
 	}
 	return strings.Join(parts, " and ")
 }
 
-// without returns the elements of the first list that are not in the second.
-func without(list, other []string) []string {
+// subtract returns the elements of the first list that are not in the second.
+func subtract(list, other []string) []string {
 	return slices.DeleteFunc(slices.Clone(list), func(s string) bool { return slices.Contains(other, s) })
 }
 

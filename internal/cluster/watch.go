@@ -29,9 +29,9 @@ func (c *Cluster) Run(ctx context.Context) error {
 	parts.Go(func() error { return c.stayAlive(ctx) })
 	parts.Go(func() error { return c.pollVoters(ctx) })
 	parts.Go(func() error { return c.maintain(ctx) })
-	parts.Go(func() error { return c.keepRoom(ctx) })
+	parts.Go(func() error { return c.watchQuota(ctx) })
 	parts.Go(func() error { return c.followVoters(ctx) })
-	parts.Go(func() error { return c.lookAfterVoters(ctx) })
+	parts.Go(func() error { return c.runAutopilot(ctx) })
 	return parts.Wait()
 }
 
@@ -146,7 +146,7 @@ func (c *Cluster) watchOnce(ctx context.Context) error {
 	c.watchHeld()
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), watchPeriod)
 	defer cancel()
-	for r := range etcd.Watch(ctx, agreed, clientv3.WithPrefix(), clientv3.WithRev(header.Revision+1)) {
+	for r := range etcd.Watch(ctx, agreedPrefix, clientv3.WithPrefix(), clientv3.WithRev(header.Revision+1)) {
 		if err := r.Err(); err != nil {
 			return fmt.Errorf("watch: %w", err)
 		}
@@ -226,7 +226,7 @@ func (c *Cluster) publish(a agreement) error {
 		return err
 	}
 	revision, keys := a.newest()
-	if !c.isNews(revision, keys) {
+	if !c.updateRevision(revision, keys) {
 		return nil
 	}
 	c.mu.Lock()

@@ -76,8 +76,8 @@ func (a agreement) wishes() (w Wishes, err error) {
 	return w, a.decode(wishesKey, &w)
 }
 
-// wished returns the view and the wishes.
-func (a agreement) wished() (v View, w Wishes, err error) {
+// viewAndWishes returns the view and the wishes.
+func (a agreement) viewAndWishes() (v View, w Wishes, err error) {
 	if v, err = a.view(); err == nil {
 		w, err = a.wishes()
 	}
@@ -120,7 +120,7 @@ func (c *Cluster) tryChange(ctx context.Context, etcd *clientv3.Client, change f
 	if err := change(&w, members); err != nil {
 		return err
 	}
-	return c.commit(ctx, etcd, a.unchanged(wishesKey), clientv3.OpPut(wishesKey, encoded(w)))
+	return c.commit(ctx, etcd, a.unchanged(wishesKey), clientv3.OpPut(wishesKey, mustMarshal(w)))
 }
 
 // PublishTable replaces the ring table in etcd by compare-and-swap. It fails unless the stored table still has the
@@ -162,7 +162,7 @@ func (w Wishes) Planned(members []Member) []ring.Member {
 		m.Weight = w.Weight(m)
 		weighted[i] = m
 	}
-	list := planned(weighted)
+	list := toRingMembers(weighted)
 	for i, m := range members {
 		if w.Drains(m) {
 			list[i].State = ring.Draining

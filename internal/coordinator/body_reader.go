@@ -13,8 +13,8 @@ import (
 // buffers a sliding window of the body's chunks.
 type bodyReader struct {
 	*spread
-	node ring.NodeID
-	more chan struct{} // signals that a chunk was added or the body has ended; capacity 1
+	node      ring.NodeID
+	dataReady chan struct{} // signals that a chunk was added or the body has ended; capacity 1
 
 	at       int  // index of the chunk to read next
 	offset   int  // read position within that chunk
@@ -24,8 +24,8 @@ type bodyReader struct {
 	err      error
 }
 
-// fill stages the body at one replica.
-func (c *Coordinator) fill(ctx context.Context, t *bodyReader, size int64) {
+// stageAtReplica stages the body at one replica.
+func (c *Coordinator) stageAtReplica(ctx context.Context, t *bodyReader, size int64) {
 	replica := c.at(t.node)
 	if replica == nil {
 		t.finish(register.Value{}, register.ErrUnreachable)
@@ -41,7 +41,7 @@ func (c *Coordinator) fill(ctx context.Context, t *bodyReader, size int64) {
 func (t *bodyReader) finish(value register.Value, err error) (unwanted bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	unwanted = t.detached || t.over
+	unwanted = t.detached || t.aborted
 	t.done, t.detached, t.value = true, true, value
 	if t.err == nil {
 		t.err = err
@@ -70,7 +70,7 @@ func (t *bodyReader) Read(p []byte) (int, error) {
 		if ok {
 			return n, err
 		}
-		<-t.more
+		<-t.dataReady
 	}
 }
 

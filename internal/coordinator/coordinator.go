@@ -73,15 +73,15 @@ const (
 	retryAfter    = 2 * time.Second // retry delay suggested to clients when there is no quorum
 	fetchesMax    = 4               // maximum read attempts if the value keeps changing before it is fetched
 
-	contention         = 50 * time.Millisecond // a key counts as contended for this long after a write
-	assignmentPatience = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
-	coordinatorsMax    = 4                     // maximum number of coordinators that may try one write
+	contention        = 50 * time.Millisecond // a key counts as contended for this long after a write
+	assignmentTimeout = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
+	coordinatorsMax   = 4                     // maximum number of coordinators that may try one write
 	// roundTime is the time that a remote coordinator reserves for the write itself. The coordinator stops waiting for
 	// the key's turn when only this much time is left.
-	roundTime   = 250 * time.Millisecond
-	askPatience = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
+	roundTime         = 250 * time.Millisecond
+	remoteReadTimeout = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
-	slowFor = 1 * time.Second // how long a replica is asked last after a late answer
+	slowPenalty = 1 * time.Second // how long a replica is asked last after a late answer
 )
 
 // Config has the dependencies and limits of a Coordinator.
@@ -132,10 +132,10 @@ type Coordinator struct {
 	running    atomic.Int64 // operations under way; at most limit
 	turns      turns
 	lineage    Lineage
-	slow       slow
+	slow       slowNodes
 	latency    latency
-	reads      recent
-	writes     recent
+	reads      latencyHistogram
+	writes     latencyHistogram
 	stragglers sync.WaitGroup // goroutines that may outlive their operation
 }
 
@@ -228,7 +228,7 @@ func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, 
 	if err := r.run(ctx); err != nil {
 		return register.Report{Err: err}
 	}
-	if chosen, err := op.State(); err == nil && !c.mine(r.set) {
+	if chosen, err := op.State(); err == nil && !c.isSoleReplica(r.set) {
 		c.lineage.Note(&chosen)
 	}
 	return op.Report()
@@ -253,8 +253,8 @@ func (c *Coordinator) place(k key.Key) (int, ring.Set) {
 	return p, t.Sets[p]
 }
 
-// mine reports whether this node holds the only copy.
-func (c *Coordinator) mine(set ring.Set) bool {
+// isSoleReplica reports whether this node holds the only copy.
+func (c *Coordinator) isSoleReplica(set ring.Set) bool {
 	return register.Alone(set) && set.Current[0] == c.node
 }
 

@@ -15,16 +15,16 @@ const membersMax = 2 * ring.ReplicasMax
 
 // A fan holds the state that an operation needs to fan out messages to other nodes and collect their answers.
 type fan struct {
-	replies   chan reply         // incoming answers, including late ones from earlier rounds
-	asking    context.Context    // context of Look and Prepare requests; ends with the operation
-	over      context.CancelFunc // cancels fan.asking
-	expire    *time.Timer        // fires at the operation's deadline
-	timer     *time.Timer        // fires when held-back messages are due, and again when the round times out
-	agreed    bool               // no answer in this phase has been an error, a refusal or a damaged copy
-	preempted bool               // a replica has refused the ballot of this phase
-	held      []register.Message // messages held back; sent only if the replicas asked first do not suffice
-	exchanges []exchange         // the latest message to each replica, and what came of it
-	own       opened             // this node's copy, as opened by the latest Look
+	replies        chan reply         // incoming answers, including late ones from earlier rounds
+	asking         context.Context    // context of Look and Prepare requests; ends with the operation
+	cancelRequests context.CancelFunc // cancels fan.asking
+	expire         *time.Timer        // fires at the operation's deadline
+	timer          *time.Timer        // fires when held-back messages are due, and again when the round times out
+	agreed         bool               // no answer in this phase has been an error, a refusal or a damaged copy
+	preempted      bool               // a replica has refused the ballot of this phase
+	held           []register.Message // messages held back; sent only if the replicas asked first do not suffice
+	exchanges      []exchange         // the latest message to each replica, and what came of it
+	own            openRecord         // this node's copy, as opened by the latest Look
 
 	fewExchanges [membersMax / 2]exchange // backing array for exchanges, to save an allocation
 }
@@ -48,13 +48,13 @@ type exchange struct {
 	err     error
 }
 
-// The type opened holds a record together with an open reader for its value.
-type opened struct {
+// openRecord holds a record together with an open reader for its value.
+type openRecord struct {
 	record register.Record
 	body   io.ReadSeekCloser // nil unless the record is Present
 }
 
-func (o *opened) close() {
+func (o *openRecord) close() {
 	if o.body != nil {
 		o.body.Close()
 		o.body = nil
@@ -66,7 +66,7 @@ func (r *proposer) open(ctx context.Context) *fan {
 	if r.fan == nil {
 		f := &fan{replies: make(chan reply), expire: time.NewTimer(time.Until(r.until))}
 		f.exchanges = f.fewExchanges[:0]
-		f.asking, f.over = context.WithCancel(context.WithoutCancel(ctx))
+		f.asking, f.cancelRequests = context.WithCancel(context.WithoutCancel(ctx))
 		r.fan = f
 	}
 	return r.fan
@@ -75,7 +75,7 @@ func (r *proposer) open(ctx context.Context) *fan {
 // close cancels the Look and Prepare requests that are still in flight. Accepts are not cancelled.
 func (r *proposer) close() {
 	if f := r.fan; f != nil {
-		f.over()
+		f.cancelRequests()
 		f.expire.Stop()
 		f.own.close()
 		if f.timer != nil {
@@ -90,8 +90,8 @@ func (d *reply) agrees(round uint32) bool {
 	return d.message.Round != round || d.err == nil && !d.answer.Damaged && (d.answer.Reply == register.Shown || d.answer.Reply == register.Promised)
 }
 
-// waits reports whether an answer to the given round is still outstanding.
-func (f *fan) waits(round uint32) bool {
+// hasPending reports whether an answer to the given round is still outstanding.
+func (f *fan) hasPending(round uint32) bool {
 	for i := range f.exchanges {
 		if f.exchanges[i].waiting && f.exchanges[i].round == round {
 			return true
@@ -129,7 +129,7 @@ func (r *proposer) record(d *reply) {
 	}
 	if d.body != nil {
 		f.own.close()
-		f.own = opened{d.answer.Record, d.body}
+		f.own = openRecord{d.answer.Record, d.body}
 	}
 	for i := range f.exchanges {
 		if h := &f.exchanges[i]; h.node == d.message.To && h.round == d.message.Round {

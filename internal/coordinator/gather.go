@@ -17,13 +17,13 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 	own, prompt := r.dispatch(ctx, out, now)
 	limit := roundLimit
 	if len(f.held) > 0 {
-		limit = r.latency.late()
+		limit = r.latency.hedgeDelay()
 	}
 	f.agreed, f.preempted = true, false
 	f.setTimer(limit)
 	if prompt {
 		own.Now = true
-		answered := r.ask(ctx, f.asking, r.k, own, r.opens && own.Phase == register.Look)
+		answered := r.ask(ctx, f.asking, r.k, own, r.opensValue && own.Phase == register.Look)
 		if own.Now = false; answered.err == nil && answered.answer.Reply == 0 {
 			r.send(ctx, own, now) // the local replica would have blocked, so ask it from a goroutine
 		} else {
@@ -36,23 +36,23 @@ func (r *proposer) gather(ctx context.Context, out []register.Message, now time.
 			r.take(ctx, round, answered)
 		case <-f.timer.C:
 			if !f.preempted {
-				r.late(ctx, round, now)
+				r.markLateReplicas(ctx, round, now)
 			}
 			if len(f.held) == 0 {
 				r.op.Timeout()
 				continue
 			}
-			r.release(ctx)
+			r.sendHedges(ctx)
 			f.setTimer(roundLimit - limit)
 		case <-r.expired():
-			r.late(ctx, round, now)
+			r.markLateReplicas(ctx, round, now)
 			r.op.Expire()
 		case <-r.cancelled(ctx):
 			return ctx.Err()
 		}
 	}
 	if r.op.Idle() && phase == register.Look && f.agreed {
-		r.release(ctx) // the records differ; answers from more replicas may make another round unnecessary
+		r.sendHedges(ctx) // the records differ; answers from more replicas may make another round unnecessary
 	}
 	f.held = f.held[:0]
 	return nil
@@ -64,8 +64,8 @@ func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 	f, rests := r.fan, r.op.Rests()
 	r.deliver(ctx, answered)
 	f.agreed = f.agreed && answered.agrees(round)
-	if len(f.held) > 0 && r.op.Awaits(round) && (!f.agreed || !f.waits(round)) {
-		r.release(ctx)
+	if len(f.held) > 0 && r.op.Awaits(round) && (!f.agreed || !f.hasPending(round)) {
+		r.sendHedges(ctx)
 		f.setTimer(roundLimit)
 	}
 	if r.op.Rests() != rests && r.op.Awaits(round) {
@@ -73,17 +73,17 @@ func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 		// round is quicker, so shorten the timeout. The timeout grows with each round, so that one of the competing
 		// rounds eventually completes, even if all disks are slow.
 		f.preempted = true
-		f.setTimer(min(r.latency.late()*time.Duration(r.op.Rounds()), roundLimit))
+		f.setTimer(min(r.latency.hedgeDelay()*time.Duration(r.op.Rounds()), roundLimit))
 	}
 }
 
-// late marks a replica as slow if it has not yet answered in the given round. Operations ask such a replica last until
-// roundStart + slowFor.
-func (r *proposer) late(ctx context.Context, round uint32, roundStart time.Time) {
+// markLateReplicas marks a replica as slow if it has not yet answered in the given round. Operations ask such a replica last until
+// roundStart + slowPenalty.
+func (r *proposer) markLateReplicas(ctx context.Context, round uint32, roundStart time.Time) {
 	for i := range r.fan.exchanges {
 		if h := &r.fan.exchanges[i]; h.waiting && h.round == round {
 			h.late = true
-			r.slow.mark(h.node, roundStart.Add(slowFor))
+			r.slow.mark(h.node, roundStart.Add(slowPenalty))
 			if report := r.events.Late; report != nil {
 				report(ctx, h.node)
 			}
@@ -112,7 +112,7 @@ func (r *proposer) dispatch(ctx context.Context, out []register.Message, now tim
 			continue
 		}
 		votes.Ack(out[i].To)
-		if m := out[i]; m.To == r.node && r.local.Prompt(r.k, m, r.opens) {
+		if m := out[i]; m.To == r.node && r.local.Prompt(r.k, m, r.opensValue) {
 			r.track(exchange{node: m.To, round: m.Round, waiting: true})
 			own, prompt = m, true
 			continue
@@ -156,7 +156,7 @@ func (r *proposer) rank(out []register.Message, now time.Time, sendOrder, downIn
 		case !r.up(node):
 			downIndexes[downs] = uint8(i)
 			downs++
-		case r.slow.is(node, now):
+		case r.slow.isSlow(node, now):
 			tardy[slow] = uint8(i)
 			slow++
 		default:
@@ -168,8 +168,8 @@ func (r *proposer) rank(out []register.Message, now time.Time, sendOrder, downIn
 	return n + slow, downs
 }
 
-// release sends the messages that were held back.
-func (r *proposer) release(ctx context.Context) {
+// sendHedges sends the messages that were held back.
+func (r *proposer) sendHedges(ctx context.Context) {
 	if len(r.fan.held) == 0 {
 		return
 	}
@@ -187,16 +187,16 @@ func (r *proposer) release(ctx context.Context) {
 // be the slowest.
 func (r *proposer) send(ctx context.Context, m register.Message, now time.Time) {
 	r.track(exchange{node: m.To, round: m.Round, waiting: true, asked: now})
-	c, k, f, opens := r.Coordinator, r.k, r.fan, r.opens && m.To == r.node && m.Phase == register.Look
+	c, k, f, opens := r.Coordinator, r.k, r.fan, r.opensValue && m.To == r.node && m.Phase == register.Look
 	c.stragglers.Go(func() {
 		stack.Grow()
-		c.askFor(ctx, k, m, f, opens)
+		c.askAndDeliver(ctx, k, m, f, opens)
 	})
 }
 
-// askFor sends one message and hands the answer to the operation. An accept goes to its replica even if other replicas
+// askAndDeliver sends one message and hands the answer to the operation. An accept goes to its replica even if other replicas
 // have decided the operation meanwhile.
-func (c *Coordinator) askFor(ctx context.Context, k key.Key, m register.Message, f *fan, opens bool) {
+func (c *Coordinator) askAndDeliver(ctx context.Context, k key.Key, m register.Message, f *fan, opens bool) {
 	asking := f.asking
 	if m.Phase == register.Accept {
 		var enough context.CancelFunc

@@ -42,7 +42,7 @@ func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
 				err = quorum.Cause
 			}
 			// This node's own copy took no part in the round, so leave it out of the error's replica counts.
-			return register.Found{}, c.lacking(k, r.set.Without(c.node), err, r.exchanges())
+			return register.Found{}, c.newQuorumError(k, r.set.Without(c.node), err, r.exchanges())
 		}
 		found := register.Found{Epoch: r.set.Epoch, Record: rec, Floor: op.Floor()}
 		for node := range r.set.Members() {

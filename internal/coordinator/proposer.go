@@ -13,11 +13,11 @@ import (
 // A proposer runs one operation, round by round, until the outcome is known.
 type proposer struct {
 	*Coordinator
-	k     key.Key
-	op    *register.Operation
-	until time.Time // deadline; it applies only if other nodes are asked
-	opens bool      // set for a read that opens the local value together with its record
-	all   bool      // ask all replicas at once, because the newest state may exist on just one of them
+	k          key.Key
+	op         *register.Operation
+	until      time.Time // deadline; it applies only if other nodes are asked
+	opensValue bool      // set for a read that opens the local value together with its record
+	all        bool      // ask all replicas at once, because the newest state may exist on just one of them
 
 	set ring.Set // replica set of the current round
 	fan *fan     // made when other nodes are first asked
@@ -37,7 +37,7 @@ func (r *proposer) run(ctx context.Context) error {
 			return err
 		}
 	}
-	r.account()
+	r.annotateQuorumError()
 	return nil
 }
 
@@ -63,7 +63,7 @@ func (r *proposer) begin(ctx context.Context) error {
 		return nil
 	}
 	if r.op.Rounds() > 0 && r.outdated() {
-		return r.lacking(r.k, r.set, errOutdated, r.exchanges())
+		return r.newQuorumError(r.k, r.set, errOutdated, r.exchanges())
 	}
 	if pause := r.jitter(r.op.Pause()); r.op.Rounds() > 0 {
 		if r.events.Retry != nil {
@@ -115,7 +115,7 @@ func (r *proposer) phase(ctx context.Context, out []register.Message) error {
 	if r.op.Overwrites() && r.events.Overwrote != nil {
 		r.events.Overwrote(ctx, r.k, out[0].Record.Version)
 	}
-	if m := out[0]; len(out) == 1 && m.To == r.node && !r.opens {
+	if m := out[0]; len(out) == 1 && m.To == r.node && !r.opensValue {
 		answer, err := r.local.Ask(ctx, r.k, m)
 		r.deliver(ctx, reply{message: m, answer: answer, err: err})
 		if r.op.Awaits(m.Round) {

@@ -10,9 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// account adds details to the operation's error if that error is a *register.QuorumError. The register.Operation itself
+// annotateQuorumError adds details to the operation's error if that error is a *register.QuorumError. The register.Operation itself
 // does not know the partition, or why replicas gave no answer.
-func (r *proposer) account() {
+func (r *proposer) annotateQuorumError() {
 	_, err := r.op.Outcome()
 	quorum, is := errors.AsType[*register.QuorumError](err)
 	if !is {
@@ -29,8 +29,8 @@ func (r *proposer) exchanges() []exchange {
 	return r.fan.exchanges
 }
 
-// lacking returns a *register.QuorumError with the given cause, for an operation that reached too few replicas.
-func (c *Coordinator) lacking(k key.Key, set ring.Set, cause error, exchanges []exchange) error {
+// newQuorumError returns a *register.QuorumError with the given cause, for an operation that reached too few replicas.
+func (c *Coordinator) newQuorumError(k key.Key, set ring.Set, cause error, exchanges []exchange) error {
 	quorum := &register.QuorumError{Cause: cause}
 	c.explain(k, set, quorum, exchanges)
 	return quorum
@@ -52,7 +52,7 @@ func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumEr
 				quorum.Damaged++
 			}
 		}
-		if why := c.silence(node, exchanges); why != "" {
+		if why := c.noAnswerReason(node, exchanges); why != "" {
 			silent = append(silent, c.name(node)+" "+why)
 			continue
 		}
@@ -60,15 +60,15 @@ func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumEr
 	}
 	quorum.Detail = strings.Join(silent, ", ")
 	if quorum.Damaged > 0 && quorum.Answered+quorum.Damaged > quorum.Replicas/2 {
-		quorum.Detail += "; " + adviceAnew
+		quorum.Detail += "; " + overwriteAdvice
 	}
 }
 
-// adviceAnew is added to the error if damaged copies prevent a quorum.
-const adviceAnew = "a PUT or POST without a condition, or a DELETE, makes the key usable again"
+// overwriteAdvice is added to the error if damaged copies prevent a quorum.
+const overwriteAdvice = "a PUT or POST without a condition, or a DELETE, makes the key usable again"
 
-// silence returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered.
-func (c *Coordinator) silence(node ring.NodeID, exchanges []exchange) string {
+// noAnswerReason returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered.
+func (c *Coordinator) noAnswerReason(node ring.NodeID, exchanges []exchange) string {
 	reached := c.up(node)
 	if i := slices.IndexFunc(exchanges, func(h exchange) bool { return h.node == node }); i >= 0 {
 		switch h := exchanges[i]; {

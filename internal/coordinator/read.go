@@ -42,7 +42,7 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 // was read.
 func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isOnlyCopy bool, err error) {
 	_, set := c.place(k)
-	if !c.mine(set) {
+	if !c.isSoleReplica(set) {
 		return register.Record{}, nil, false, nil
 	}
 	rec, body, err = c.local.Read(ctx, k)
@@ -68,7 +68,7 @@ func (c *Coordinator) forward(ctx context.Context, k key.Key, set ring.Set) (reg
 		asked = node
 		rec, body, err := c.fetch(ctx, k, node, Peer.Get)
 		if err == nil {
-			return rec, c.resuming(ctx, k, set, node, &rec, body), nil
+			return rec, c.wrapResumable(ctx, k, set, node, &rec, body), nil
 		}
 		if ctx.Err() != nil {
 			return register.Record{}, nil, ctx.Err()
@@ -103,18 +103,18 @@ func (c *Coordinator) read(ctx context.Context, k key.Key, set ring.Set) (regist
 	until := time.Now().Add(c.patience)
 	var cause error
 	for range fetchesMax {
-		r := proposer{Coordinator: c, k: k, op: register.NewRead(), until: until, opens: set.Holds(c.node)}
+		r := proposer{Coordinator: c, k: k, op: register.NewRead(), until: until, opensValue: set.Holds(c.node)}
 		rec, body, err := r.read(ctx)
-		if cause = err; !errors.Is(err, errMoved) {
+		if cause = err; !errors.Is(err, errValueUnavailable) {
 			return rec, body, err
 		}
 	}
-	return register.Record{}, nil, c.lacking(k, set, cause, nil)
+	return register.Record{}, nil, c.newQuorumError(k, set, cause, nil)
 }
 
-var errMoved = errors.New("no replica could supply the value: it is unreadable, or is being replaced faster than it can be read")
+var errValueUnavailable = errors.New("no replica could supply the value: it is unreadable, or is being replaced faster than it can be read")
 
-// read runs the operation, and then opens the value of the resulting record. The error is errMoved if no
+// read runs the operation, and then opens the value of the resulting record. The error is errValueUnavailable if no
 // replica can supply the bytes.
 func (r *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser, error) {
 	defer r.close()
@@ -128,15 +128,15 @@ func (r *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser
 	if own := &r.open(ctx).own; own.body != nil && own.record.Version == state.Version {
 		body := own.body
 		own.body = nil
-		return own.record, r.resuming(ctx, r.k, r.set, r.node, &own.record, body), nil
+		return own.record, r.wrapResumable(ctx, r.k, r.set, r.node, &own.record, body), nil
 	}
-	return r.elsewhere(ctx, state.Version)
+	return r.fetchVersion(ctx, state.Version)
 }
 
-// The method elsewhere fetches the bytes of a version: first from the replicas that showed that version, then from the
+// fetchVersion fetches the bytes of a version: first from the replicas that showed that version, then from the
 // others.
-func (r *proposer) elsewhere(ctx context.Context, version register.Stamp) (register.Record, io.ReadSeekCloser, error) {
-	missing := errMoved
+func (r *proposer) fetchVersion(ctx context.Context, version register.Stamp) (register.Record, io.ReadSeekCloser, error) {
+	missing := errValueUnavailable
 	for _, showed := range [...]bool{true, false} {
 		for node := range r.set.Members() {
 			if r.showed(node, version) != showed || !r.up(node) {
@@ -144,7 +144,7 @@ func (r *proposer) elsewhere(ctx context.Context, version register.Stamp) (regis
 			}
 			rec, body, err := r.fetch(ctx, r.k, node, Peer.Read)
 			if err == nil && rec.Version == version && body != nil {
-				return rec, r.resuming(ctx, r.k, r.set, node, &rec, body), nil
+				return rec, r.wrapResumable(ctx, r.k, r.set, node, &rec, body), nil
 			}
 			if body != nil {
 				body.Close()
@@ -153,7 +153,7 @@ func (r *proposer) elsewhere(ctx context.Context, version register.Stamp) (regis
 				return register.Record{}, nil, ctx.Err()
 			}
 			if err != nil {
-				missing = fmt.Errorf("%w: %s: %w", errMoved, r.name(node), err)
+				missing = fmt.Errorf("%w: %s: %w", errValueUnavailable, r.name(node), err)
 			}
 		}
 	}
@@ -175,7 +175,7 @@ func (r *proposer) showed(node ring.NodeID, version register.Stamp) bool {
 func (c *Coordinator) readAny(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
 	var exchanges []exchange
 	var cause error
-	for distance := range unheard + 1 {
+	for distance := range distanceDown + 1 {
 		for _, node := range set.Current {
 			if c.distance(node) != distance || ctx.Err() != nil {
 				continue
@@ -183,7 +183,7 @@ func (c *Coordinator) readAny(ctx context.Context, k key.Key, set ring.Set) (reg
 			c.reportRead(ctx, 0, node, nil)
 			rec, body, err := c.fetch(ctx, k, node, Peer.Read)
 			if err == nil {
-				return rec, c.resuming(ctx, k, set, node, &rec, body), nil
+				return rec, c.wrapResumable(ctx, k, set, node, &rec, body), nil
 			}
 			exchanges, cause = append(exchanges, exchange{node: node, err: err}), err
 		}
@@ -191,27 +191,27 @@ func (c *Coordinator) readAny(ctx context.Context, k key.Key, set ring.Set) (reg
 	if ctx.Err() != nil {
 		return register.Record{}, nil, ctx.Err()
 	}
-	return register.Record{}, nil, c.lacking(k, set, cause, exchanges)
+	return register.Record{}, nil, c.newQuorumError(k, set, cause, exchanges)
 }
 
 // Distances rank the nodes in the order in which readAny tries them.
 const (
-	here    = iota // this node
-	live           // heard from recently
-	unheard        // not heard from recently
+	distanceLocal = iota // this node
+	distanceLive         // heard from recently
+	distanceDown         // not heard from recently
 )
 
 func (c *Coordinator) distance(node ring.NodeID) int {
 	switch {
 	case node == c.node:
-		return here
+		return distanceLocal
 	case c.up(node):
-		return live
+		return distanceLive
 	}
-	return unheard
+	return distanceDown
 }
 
-// fetch gets a record and its bytes from a node. The node must begin its answer within askPatience. The bytes may take
+// fetch gets a record and its bytes from a node. The node must begin its answer within remoteReadTimeout. The bytes may take
 // as long as ctx allows.
 func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, from func(Peer, context.Context, key.Key) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
 	if node == c.node {
@@ -222,7 +222,7 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 		return register.Record{}, nil, register.ErrUnreachable
 	}
 	asking, cancel := context.WithCancelCause(ctx)
-	late := time.AfterFunc(askPatience, func() { cancel(context.DeadlineExceeded) })
+	late := time.AfterFunc(remoteReadTimeout, func() { cancel(context.DeadlineExceeded) })
 	rec, body, err := from(peer, asking, k)
 	if !late.Stop() && err == nil {
 		err = context.DeadlineExceeded // the answer came at the last moment, and the timeout has cancelled its body
@@ -240,16 +240,16 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 		cancel(nil)
 		return rec, nil, err
 	}
-	return rec, &lasting{body, cancel}, nil
+	return rec, &cancelOnClose{body, cancel}, nil
 }
 
-// The type lasting wraps a body, and keeps the body's context alive until the body is closed.
-type lasting struct {
+// cancelOnClose wraps a body, and keeps the body's context alive until the body is closed.
+type cancelOnClose struct {
 	io.ReadSeekCloser
 	cancel context.CancelCauseFunc
 }
 
-func (l *lasting) Close() error {
+func (l *cancelOnClose) Close() error {
 	defer l.cancel(nil)
 	return l.ReadSeekCloser.Close()
 }

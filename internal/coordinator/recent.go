@@ -7,42 +7,42 @@ import (
 )
 
 const (
-	recentEnough = 100 // fewest operations from which a p99 is computed
-	recentParts  = 8   // buckets per doubling of the duration; p99 underestimates by at most 1/8
+	minSamples         = 100 // fewest operations from which a p99 is computed
+	bucketsPerDoubling = 8   // buckets per doubling of the duration; p99 underestimates by at most 1/8
 )
 
-// recent is a histogram of operation latencies since the last call of p99.
-type recent struct {
-	counts [24 * recentParts]atomic.Int32 // the last bucket also counts all longer durations
+// latencyHistogram is a histogram of operation latencies since the last call of p99.
+type latencyHistogram struct {
+	counts [24 * bucketsPerDoubling]atomic.Int32 // the last bucket also counts all longer durations
 }
 
-func (r *recent) note(began time.Time) { r.counts[recentBucket(time.Since(began))].Add(1) }
+func (r *latencyHistogram) note(began time.Time) { r.counts[recentBucket(time.Since(began))].Add(1) }
 
 func recentBucket(took time.Duration) int {
-	us := uint64(max(took.Microseconds(), recentParts))
-	double := bits.Len64(us) - bits.Len64(recentParts)
-	return min(double*recentParts+int(us>>double)-recentParts, 24*recentParts-1)
+	us := uint64(max(took.Microseconds(), bucketsPerDoubling))
+	double := bits.Len64(us) - bits.Len64(bucketsPerDoubling)
+	return min(double*bucketsPerDoubling+int(us>>double)-bucketsPerDoubling, 24*bucketsPerDoubling-1)
 }
 
-// recentLeast is the shortest duration in a bucket.
-func recentLeast(bucket int) time.Duration {
-	return time.Duration(recentParts+bucket%recentParts) << (bucket / recentParts) * time.Microsecond
+// bucketLowerBound is the shortest duration in a bucket.
+func bucketLowerBound(bucket int) time.Duration {
+	return time.Duration(bucketsPerDoubling+bucket%bucketsPerDoubling) << (bucket / bucketsPerDoubling) * time.Microsecond
 }
 
 // p99 returns the 99th percentile and resets the histogram. It returns 0 if there are too few samples.
-func (r *recent) p99() (p99 time.Duration) {
+func (r *latencyHistogram) p99() (p99 time.Duration) {
 	var counts [len(r.counts)]int
 	all, slower := 0, 0
 	for i := range counts {
 		counts[i] = int(r.counts[i].Swap(0))
 		all += counts[i]
 	}
-	if all < recentEnough {
+	if all < minSamples {
 		return 0
 	}
 	for i := len(counts) - 1; slower <= all/100; i-- {
 		slower += counts[i]
-		p99 = recentLeast(i)
+		p99 = bucketLowerBound(i)
 	}
 	return p99
 }

@@ -9,9 +9,9 @@ import (
 
 func TestRecentP99IsWithinAnEighth(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
-	var r recent
+	var r latencyHistogram
 	for round := range 200 {
-		all := make([]time.Duration, recentEnough+rng.IntN(2000))
+		all := make([]time.Duration, minSamples+rng.IntN(2000))
 		scale := time.Duration(1+rng.IntN(1000)) * time.Microsecond
 		for i := range all {
 			all[i] = time.Duration(float64(scale)*rng.ExpFloat64()) + 10*time.Microsecond
@@ -26,11 +26,11 @@ func TestRecentP99IsWithinAnEighth(t *testing.T) {
 }
 
 func TestRecentNeedsEnoughOperations(t *testing.T) {
-	var r recent
+	var r latencyHistogram
 	for _, tc := range []struct {
 		operations int
 		want       time.Duration
-	}{{recentEnough - 1, 0}, {1, 0}, {recentEnough, recentLeast(len(r.counts) - 1)}, {0, 0}} {
+	}{{minSamples - 1, 0}, {1, 0}, {minSamples, bucketLowerBound(len(r.counts) - 1)}, {0, 0}} {
 		for range tc.operations {
 			r.note(time.Now().Add(-time.Hour))
 		}

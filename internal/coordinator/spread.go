@@ -39,7 +39,7 @@ type spread struct {
 	lengths [windowChunks]int
 	written int           // number of chunks written
 	end     error         // io.EOF once the body is complete, or the error that cut it short
-	over    bool          // the write has failed, so nobody will use what is staged
+	aborted bool          // the write has failed, so nobody will use what is staged
 	readers []*bodyReader // one for each replica
 	votes   ring.Votes
 }
@@ -50,14 +50,14 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 	s := &spread{id: id, moved: make(chan struct{}, 1), votes: set.Votes()}
 	s.mu.Lock() // the first replica may fail before the last one has begun
 	for node := range set.Members() {
-		t := &bodyReader{spread: s, node: node, more: make(chan struct{}, 1)}
+		t := &bodyReader{spread: s, node: node, dataReady: make(chan struct{}, 1)}
 		s.readers = append(s.readers, t)
 		if !c.up(node) {
 			t.detached, t.done, t.err = true, true, register.ErrUnreachable
 			s.votes.Refuse(node)
 			continue
 		}
-		c.stragglers.Go(func() { c.fill(ctx, t, size) })
+		c.stragglers.Go(func() { c.stageAtReplica(ctx, t, size) })
 	}
 	s.mu.Unlock()
 	value, err := s.pump(ctx, body, size)
@@ -65,7 +65,7 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 		err = s.awaitStaged(ctx, value)
 	}
 	if errors.Is(err, errNoMajority) {
-		err = c.lacking(k, set, s.cause(), s.exchanges())
+		err = c.newQuorumError(k, set, s.cause(), s.exchanges())
 	}
 	cancel() // abort staging at the replicas that have not finished
 	s.detach(err)
@@ -124,7 +124,7 @@ func (s *spread) add(n int, last bool) {
 // wake wakes all readers that are waiting for data. The caller holds mu.
 func (s *spread) wake() {
 	for _, t := range s.readers {
-		signal(t.more)
+		signal(t.dataReady)
 	}
 }
 
@@ -198,7 +198,7 @@ func (s *spread) drop() bool {
 	for _, t := range s.readers {
 		if t.full() {
 			t.detached, t.err = true, errBehind
-			signal(t.more)
+			signal(t.dataReady)
 		}
 	}
 	return true
@@ -209,7 +209,7 @@ func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
 	limit, grace := time.NewTimer(stallMax), false
 	defer limit.Stop()
 	for {
-		verdict, busy := s.judge(value)
+		verdict, busy := s.tallyStaged(value)
 		switch {
 		case verdict == ring.Lost:
 			return errNoMajority
@@ -234,9 +234,9 @@ func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
 
 var errDiffers = errors.New("the staged bytes differ from those that were sent")
 
-// judge returns the quorum verdict, and whether any replica is still staging. A replica counts towards the quorum once
+// tallyStaged returns the quorum verdict, and whether any replica is still staging. A replica counts towards the quorum once
 // it has staged a value with the expected length and checksum.
-func (s *spread) judge(value register.Value) (v ring.Verdict, busy bool) {
+func (s *spread) tallyStaged(value register.Value) (v ring.Verdict, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.readers {
@@ -258,7 +258,7 @@ func (s *spread) judge(value register.Value) (v ring.Verdict, busy bool) {
 func (s *spread) detach(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.over = err != nil
+	s.aborted = err != nil
 	if s.end == nil {
 		s.end = err
 	}

@@ -32,7 +32,7 @@ func (c *Coordinator) stage(ctx context.Context, k key.Key, set ring.Set, body i
 	if err != nil {
 		return register.Value{}, err
 	}
-	if c.mine(set) {
+	if c.isSoleReplica(set) {
 		return c.local.Stage(ctx, id, body, size)
 	}
 	if size > register.InlineMax {
@@ -69,7 +69,7 @@ func (c *Coordinator) inline(ctx context.Context, id register.Stamp, body io.Rea
 func (c *Coordinator) unstage(set ring.Set, value register.Value, maybeUsed bool) {
 	switch {
 	case value.Stage.IsZero():
-	case c.mine(set):
+	case c.isSoleReplica(set):
 		if !maybeUsed {
 			c.local.Unstage(value)
 		}

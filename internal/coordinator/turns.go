@@ -39,7 +39,7 @@ func (t *turns) take(ctx context.Context, k key.Key, maxWait time.Duration, urge
 	case <-limit.C:
 		err = register.ErrOverload
 	}
-	t.forgo(k, mine)
+	t.cancelWait(k, mine)
 	return true, err
 }
 
@@ -91,8 +91,8 @@ func (t *turns) leave(k key.Key) {
 	t.waiting--
 }
 
-// forgo leaves the queue. If the caller was given the turn in the meantime, forgo passes the turn to the next write.
-func (t *turns) forgo(k key.Key, mine chan struct{}) {
+// cancelWait leaves the queue. If the caller was given the turn in the meantime, cancelWait passes the turn to the next write.
+func (t *turns) cancelWait(k key.Key, mine chan struct{}) {
 	t.mu.Lock()
 	i := slices.Index(t.queues[k], mine)
 	if i >= 0 {

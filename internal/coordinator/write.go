@@ -35,7 +35,7 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	}
 	began := time.Now()
 	var report register.Report
-	if c.mine(set) {
+	if c.isSoleReplica(set) {
 		order := register.Order{Change: change, Value: value}
 		report = c.coordinate(ctx, k, order, c.patience, began.Add(c.patience))
 	} else {
@@ -70,20 +70,20 @@ type delegation struct {
 	until  time.Time      // no new assignment starts after this deadline
 	now    register.Stamp // start of the current assignment; that assignment's coordinator uses no lower ballot
 
-	assignees     []ring.NodeID // nodes that had an assignment, in order; excludes the attempt made by tryHere
+	assignees     []ring.NodeID // nodes that had an assignment, in order; excludes the attempt made by tryOptimisticRound
 	quorumsMissed int           // number of assignments that failed for lack of a quorum
 	latest        error         // why the latest assignment ended without a result
 	cause         error         // the most informative reason so far why the write was not applied
 	unknown       error         // why the outcome is unknown
 
 	// The fields below are set once another node works on the write.
-	reports  chan handed     // at most one for each assignment
-	carrying context.Context // context for the coordinators; ends with the delegation
-	over     context.CancelFunc
+	reports           chan assignmentResult // at most one for each assignment
+	carrying          context.Context       // context for the coordinators; ends with the delegation
+	cancelAssignments context.CancelFunc
 }
 
-// The type handed is the result of one assignment: the coordinator's report, or why none came.
-type handed struct {
+// assignmentResult is the result of one assignment: the coordinator's report, or why none came.
+type assignmentResult struct {
 	assignment int
 	node       ring.NodeID
 	report     register.Report
@@ -101,7 +101,7 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 		until: time.Now().Add(c.patience), now: id,
 	}
 	defer p.close()
-	p.tryHere(ctx)
+	p.tryOptimisticRound(ctx)
 	if p.Sent() {
 		ctx = context.WithoutCancel(ctx) // an accept was sent, so the write can no longer be cancelled
 	}
@@ -111,26 +111,26 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 			p.giveUp(ctx)
 			break
 		}
-		if err := p.draw(ctx); err != nil {
+		if err := p.advanceClock(ctx); err != nil {
 			p.GiveUp(err)
 			break
 		}
 		p.reportAssignment(ctx, to)
 		p.assignees = append(p.assignees, to)
 		if to == c.node {
-			p.here(ctx)
+			p.coordinateLocally(ctx)
 		} else {
-			p.there(ctx, to)
+			p.coordinateRemotely(ctx, to)
 		}
 	}
 	return p.Report()
 }
 
-// tryHere runs one optimistic round locally, if this node holds a copy and nobody else seems to be writing the key. If
+// tryOptimisticRound runs one optimistic round locally, if this node holds a copy and nobody else seems to be writing the key. If
 // the round fails, the first live replica takes over. To find out whether the round was applied, that replica must
-// remember the key's recent states (see Lineage). So tryHere does nothing if that replica runs a release without
+// remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs a release without
 // Lineage.
-func (p *delegation) tryHere(ctx context.Context) {
+func (p *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := p.next(ctx)
 	if !ok || first == p.node || !p.set.Holds(p.node) || !p.ready(p.node) {
 		return
@@ -172,8 +172,8 @@ func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
 // untried reports whether the node has not had an assignment yet.
 func (p *delegation) untried(node ring.NodeID) bool { return !slices.Contains(p.assignees, node) }
 
-// draw moves the clock past all ballots that earlier coordinators may still use.
-func (p *delegation) draw(ctx context.Context) (err error) {
+// advanceClock moves the clock past all ballots that earlier coordinators may still use.
+func (p *delegation) advanceClock(ctx context.Context) (err error) {
 	if p.Assignments() > 0 {
 		p.now, err = p.clock.Stamp(ctx, p.Passed())
 	}
@@ -197,41 +197,41 @@ func (p *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
 	}
 }
 
-// The method "here" coordinates the write at this node. If an earlier coordinator is still at work, a report of success
+// coordinateLocally coordinates the write at this node. If an earlier coordinator is still at work, a report of success
 // from that coordinator also decides the write.
-func (p *delegation) here(ctx context.Context) {
+func (p *delegation) coordinateLocally(ctx context.Context) {
 	assignment, entry := p.BeginAssignment(register.Stamp{})
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value}
 	if p.reports == nil {
-		p.handle(handed{assignment, p.node, p.coordinate(ctx, p.k, order, time.Until(p.until), p.until), nil})
+		p.handle(assignmentResult{assignment, p.node, p.coordinate(ctx, p.k, order, time.Until(p.until), p.until), nil})
 		return
 	}
 	p.stragglers.Go(func() {
 		stack.Grow()
-		p.reports <- handed{assignment, p.node, p.coordinate(p.carrying, p.k, order, time.Until(p.until), p.until), nil}
+		p.reports <- assignmentResult{assignment, p.node, p.coordinate(p.carrying, p.k, order, time.Until(p.until), p.until), nil}
 	})
 	p.await(assignment, 0)
 }
 
-// The method "there" delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
+// coordinateRemotely delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
 // write is not cancelled: nobody could tell whether the cancellation came in time.
-func (p *delegation) there(ctx context.Context, to ring.NodeID) {
-	patience := max(min(assignmentPatience, time.Until(p.until)), time.Millisecond) // 0 would mean no limit
+func (p *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
+	patience := max(min(assignmentTimeout, time.Until(p.until)), time.Millisecond) // 0 would mean no limit
 	assignment, entry := p.BeginAssignment(register.LastBallot(p.now.Time.Add(patience)))
 	order := register.Order{Entry: entry, Change: p.change, Value: p.value, Clock: p.now.Time}
 	peer := p.peer(to)
 	if peer == nil {
-		p.handle(handed{assignment, to, register.Report{Err: register.ErrUnreachable}, nil})
+		p.handle(assignmentResult{assignment, to, register.Report{Err: register.ErrUnreachable}, nil})
 		return
 	}
 	if p.reports == nil {
-		p.reports = make(chan handed, coordinatorsMax)
-		p.carrying, p.over = context.WithTimeout(context.WithoutCancel(ctx), p.patience)
+		p.reports = make(chan assignmentResult, coordinatorsMax)
+		p.carrying, p.cancelAssignments = context.WithTimeout(context.WithoutCancel(ctx), p.patience)
 	}
 	p.stragglers.Go(func() {
 		stack.Grow()
 		report, err := peer.Execute(p.carrying, p.k, order)
-		p.reports <- handed{assignment, to, report, err}
+		p.reports <- assignmentResult{assignment, to, report, err}
 	})
 	p.await(assignment, patience)
 }
@@ -260,7 +260,7 @@ func (p *delegation) await(assignment int, timeout time.Duration) {
 }
 
 // handle processes the result of an assignment.
-func (p *delegation) handle(h handed) {
+func (p *delegation) handle(h assignmentResult) {
 	current := h.assignment == p.Assignments()
 	if h.err != nil {
 		if current {
@@ -311,7 +311,7 @@ func (p *delegation) giveUp(ctx context.Context) {
 	case ctx.Err() != nil:
 		cause = ctx.Err()
 	case cause == nil, p.quorumsMissed == 0 && errors.Is(cause, register.ErrUnreachable):
-		cause = p.lacking(p.k, p.set, register.ErrUnreachable, nil)
+		cause = p.newQuorumError(p.k, p.set, register.ErrUnreachable, nil)
 	}
 	p.GiveUp(cause)
 }
@@ -319,7 +319,7 @@ func (p *delegation) giveUp(ctx context.Context) {
 // close cancels the coordinators that are still at work. Those that have sent an accept continue until the write is
 // decided.
 func (p *delegation) close() {
-	if p.over != nil {
-		p.over()
+	if p.cancelAssignments != nil {
+		p.cancelAssignments()
 	}
 }

@@ -97,13 +97,13 @@ func (d *Dir) mustBeEmpty() error {
 			return d.Errorf("holds %q but no file %q, so it is not an estorajed data directory: give an empty directory", name, identityName)
 		}
 	}
-	d.forget(identityName)
+	d.removeStaleCopy(identityName)
 	return nil
 }
 
-// forget removes the leftover backup copy of a missing optional file. Otherwise, if the file were created again and
+// removeStaleCopy removes the leftover backup copy of a missing optional file. Otherwise, if the file were created again and
 // then damaged, it might be restored from the stale copy.
-func (d *Dir) forget(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
+func (d *Dir) removeStaleCopy(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
 
 // lost returns the error for a missing required file.
 func (d *Dir) lost(name string) error {

@@ -104,13 +104,13 @@ func (d *Dir) Begin(s Settings) error {
 		}
 	}
 	if id.Directory == "" { // written by a version without cluster support
-		id.Directory = drawName()
+		id.Directory = randomID()
 	}
 	if id.Life == "" { // written by a version without the Life field
 		id.Served = Served{Start: id.Start}
 	}
 	id.Start++
-	id.Life = drawName()
+	id.Life = randomID()
 	return d.write()
 }
 
@@ -118,14 +118,14 @@ func newIdentity(s Settings) *Identity {
 	var random [8]byte
 	rand.Read(random[:]) // never fails: see crypto/rand
 	return &Identity{
-		Format: identityFormat, Directory: drawName(), Cluster: drawName(), Name: s.Name,
+		Format: identityFormat, Directory: randomID(), Cluster: randomID(), Name: s.Name,
 		HashSeed:   binary.LittleEndian.Uint64(random[:]) >> 11, // 53 bits, so that every JSON reader keeps it exact
 		Partitions: s.Partitions, Replicas: s.Replicas, MaxVoters: s.MaxVoters,
 	}
 }
 
-// drawName returns a unique ID of 32 random hexadecimal digits.
-func drawName() string {
+// randomID returns a unique ID of 32 random hexadecimal digits.
+func randomID() string {
 	var random [16]byte
 	rand.Read(random[:]) // never fails: see crypto/rand
 	return hex.EncodeToString(random[:])

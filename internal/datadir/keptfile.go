@@ -41,7 +41,7 @@ func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 	if name == ViewFile && d.Identity.LaidOut {
 		return false, d.lost(name)
 	}
-	d.forget(name)
+	d.removeStaleCopy(name)
 	return false, nil
 }
 
@@ -56,7 +56,7 @@ func load[T any](d *Dir, name string, dst *T) error {
 		return fs.ErrNotExist
 	case damage == nil:
 		damage = decode(text, dst)
-	case !isRot(damage):
+	case !isCorruption(damage):
 		return d.unreadable(damage)
 	}
 	old, err := os.ReadFile(path + copySuffix)
@@ -161,8 +161,8 @@ func overwrite(path string, text []byte) error {
 	return errors.Join(err, f.Truncate(int64(len(text))), f.Sync(), f.Close())
 }
 
-// isRot reports whether err means that the disk or the file system has lost or corrupted a file's contents.
-func isRot(err error) bool {
+// isCorruption reports whether err means that the disk or the file system has lost or corrupted a file's contents.
+func isCorruption(err error) bool {
 	return errors.Is(err, unix.EIO) || errors.Is(err, unix.EUCLEAN) || errors.Is(err, unix.EBADMSG)
 }
 

@@ -48,7 +48,7 @@ func (n *Node) observe() {
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, Scrub: n.config.ScrubPeriod,
 	})}
-	n.observer.Scrape(observe.Status{Node: n.scraped, Impaired: n.impaired, Expires: n.certificateExpires, Tokens: n.config.Tokens.Refused})
+	n.observer.Scrape(observe.Status{Node: n.reportedState, Impaired: n.impaired, Expires: n.certificateExpires, Tokens: n.config.Tokens.Refused})
 }
 
 // serveHTTP builds the API server. The server is created before the node knows its cluster, while n.parts is still nil.
@@ -89,17 +89,17 @@ func (n *Node) build(view *cluster.View) (err error) {
 		return err
 	}
 	p.replica = replica.New(replica.Config{
-		Node: n.identity.Node, Store: o.Store(p.store), Events: o.ReplicaEvents(), Fetch: n.fetch, Behind: n.behind,
+		Node: n.identity.Node, Store: o.Store(p.store), Events: o.ReplicaEvents(), Fetch: n.fetch, Behind: n.onPeerEpoch,
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
-		Node: n.identity.Node, Local: p.replica, Clock: p.replica, Peer: n.peerAt, Behind: n.behind,
+		Node: n.identity.Node, Local: p.replica, Clock: p.replica, Peer: n.peerAt, Behind: n.onPeerEpoch,
 		Outdated: func() bool { return n.outdatedTable() != nil },
 		Table:    n.table, Hash: n.hash, Name: n.nameOf, Events: o.CoordinatorEvents(n.identity.Node),
 		Missed: func(node ring.NodeID, k key.Key) { p.repair.Missed(node, k) },
 	})
 	p.repair = repair.New(repair.Config{
-		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.distantAt, Coordinator: p.coord, Clock: p.replica,
+		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerAt, Coordinator: p.coord, Clock: p.replica,
 		Table: n.table, Hash: n.hash, Busy: p.busy, P99: p.coord.P99, Events: o.RepairEvents(),
 	})
 	p.rebalancer = n.newRebalancer()
@@ -111,15 +111,15 @@ func (n *Node) build(view *cluster.View) (err error) {
 	p.progressAtStart = n.storedProgress(p.store.LSN(), view.Table.Epoch)
 	p.peers = peer.New(peer.Config{
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
-		Life: n.identity.Life, Past: p.progressAtStart, Known: heard, Waits: true, LSN: p.store.LSN, Outdated: n.outdated, Mistaken: n.mistaken,
-		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(local{p.replica, p.coord, n}), Heard: n.heard, Started: n.started, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
+		Life: n.identity.Life, Past: p.progressAtStart, Known: heard, WaitForBegin: true, LSN: p.store.LSN, Outdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
+		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(local{p.replica, p.coord, n}), OnPeerState: n.onPeerState, Started: n.startNumberOf, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
 	})
 	o.Scrape(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,
 		Repair: p.repair.Status, Rebalancer: p.rebalancer.Status,
 	})
 	n.parts.Store(p)
-	if joining := n.joins(view.Table); len(joining) > 0 {
+	if joining := n.joiningPartitions(view.Table); len(joining) > 0 {
 		n.tables.joining.Store(&joining)
 	}
 	return nil
@@ -137,8 +137,8 @@ func (n *Node) member(id ring.NodeID) (cluster.Member, bool) {
 	return cluster.Member{}, false
 }
 
-// started returns a member's start count as etcd last reported it, or 0 for an unknown node.
-func (n *Node) started(id ring.NodeID) uint64 {
+// startNumberOf returns a member's start count as etcd last reported it, or 0 for an unknown node.
+func (n *Node) startNumberOf(id ring.NodeID) uint64 {
 	m, _ := n.member(id)
 	return m.Start
 }

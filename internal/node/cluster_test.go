@@ -186,7 +186,7 @@ func TestFormedClusterChecksInitialClusterList(t *testing.T) {
 			for name := range strings.FieldsSeq(tc.list) {
 				n.config.InitialCluster = append(n.config.InitialCluster, cluster.Initial{Name: name})
 			}
-			err := n.compare(tc.known)
+			err := n.checkInitialCluster(tc.known)
 			if (err == nil) != (tc.refuse == "") || err != nil && !strings.Contains(err.Error(), tc.refuse) {
 				t.Errorf("error is %v, want %q", err, tc.refuse)
 			}

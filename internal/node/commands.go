@@ -20,8 +20,8 @@ import (
 // Rebalancer carries it out.
 type commands struct{ *Node }
 
-// follow returns a hint on how to watch or resume partition moves. Commands append the hint to their answers.
-func (n *Node) follow() string {
+// progressHint returns a hint on how to watch or resume partition moves. Commands append the hint to their answers.
+func (n *Node) progressHint() string {
 	if n.cluster.Wishes().Hold != "" {
 		return "; however, nothing moves yet: moves are on hold until you run 'estorajed resume'"
 	}
@@ -68,7 +68,7 @@ func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (
 	if err != nil {
 		return "", err
 	}
-	return node + " will hand over its partitions to the other nodes" + n.follow(), nil
+	return node + " will hand over its partitions to the other nodes" + n.progressHint(), nil
 }
 
 func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start uint64, replicas int) error {
@@ -84,11 +84,11 @@ func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start ui
 		wish.Drain, wish.Start = true, start
 	}
 	w.Nodes[node] = wish
-	return cmp.Or(capable(members), enough(before, w.Planned(members), replicas))
+	return cmp.Or(checkMoveSupport(members), enough(before, w.Planned(members), replicas))
 }
 
-// capable returns an error if a member runs the first release, which cannot move partitions.
-func capable(members []cluster.Member) error {
+// checkMoveSupport returns an error if a member runs the first release, which cannot move partitions.
+func checkMoveSupport(members []cluster.Member) error {
 	old := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Moves })
 	if len(old) == 0 {
 		return nil
@@ -128,7 +128,7 @@ func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	if copies > 0 {
 		said += fmt.Sprintf("; each key then has %d copies", copies)
 	}
-	return said + c.follow(), nil
+	return said + c.progressHint(), nil
 }
 
 // askRemoval adds the node's removal to w. It returns the new number of copies per key, or 0 if that number does not
@@ -149,7 +149,7 @@ func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replic
 		copies = after
 	}
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Name == node && lost(m) })
-	return copies, capable(others) // if the node to remove is dead, ignore its version: it cannot be upgraded
+	return copies, checkMoveSupport(others) // if the node to remove is dead, ignore its version: it cannot be upgraded
 }
 
 // Forget ends the membership of a node whose disk is lost. If confirmed is false, it only reports what would be lost.
@@ -173,7 +173,7 @@ func (c commands) Forget(ctx context.Context, node string, confirmed bool) (stri
 		return "", fmt.Errorf("nothing was changed yet; without %s: %s%s; to accept this outcome and abandon the node's data directory, run: estorajed forget %s -yes", node, loss, c.lossWithOthers(view, m.Node), node)
 	}
 	c.logger.Warn("a node was removed from the cluster by 'estorajed forget'", "node", node, "lost", loss.String())
-	return fmt.Sprintf("%s is no longer a member; %s%s", node, loss, c.follow()), nil
+	return fmt.Sprintf("%s is no longer a member; %s%s", node, loss, c.progressHint()), nil
 }
 
 // lossWithOthers describes the data loss if the other unreachable nodes have lost their disks, too.
@@ -192,7 +192,7 @@ func (c commands) lossWithOthers(view *cluster.View, node ring.NodeID) string {
 
 func (c commands) Undrain(ctx context.Context, node string) (string, error) {
 	err := c.change(ctx, "undrain "+node, func(w *cluster.Wishes, members []cluster.Member) error { return askUndrain(w, members, node) })
-	return node + " gets its share of the partitions back" + c.follow(), err
+	return node + " gets its share of the partitions back" + c.progressHint(), err
 }
 
 func askUndrain(w *cluster.Wishes, members []cluster.Member, node string) error {
@@ -218,7 +218,7 @@ func (c commands) Weigh(ctx context.Context, node string, weight float64) (strin
 	if weight == 0 {
 		said = fmt.Sprintf("%s uses its configured weight of %s again", node, strconv.FormatFloat(now, 'f', -1, 64))
 	}
-	return said + c.follow(), err
+	return said + c.progressHint(), err
 }
 
 // askWeight sets the node's weight in w, and returns the effective weight.
@@ -234,7 +234,7 @@ func askWeight(w *cluster.Wishes, members []cluster.Member, node string, weight 
 		wish.Instead = 0
 	}
 	w.Nodes[node] = wish
-	return w.Weight(m), capable(members)
+	return w.Weight(m), checkMoveSupport(members)
 }
 
 func (c commands) Pause(ctx context.Context) (string, error) {

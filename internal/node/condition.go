@@ -21,11 +21,11 @@ func (n *Node) Condition() string {
 		parts.repair.Status()
 		parts.peers.Status()
 	}
-	state, _ := n.scraped()
+	state, _ := n.reportedState()
 	why := ""
 	switch {
 	case n.Leaving():
-		why = fmt.Sprintf("handing over partitions to the other nodes before stopping; %d are left", n.held())
+		why = fmt.Sprintf("handing over partitions to the other nodes before stopping; %d are left", n.countHeldPartitions())
 	case state == observe.States.Values[observe.StateStarting]:
 		if why = n.awaited(); n.parts.Load() == nil {
 			state = "forming"
@@ -44,8 +44,8 @@ func (n *Node) Condition() string {
 	return state + ": " + why
 }
 
-// scraped returns the node's state as /metrics shows it.
-func (n *Node) scraped() (state string, ready bool) {
+// reportedState returns the node's state as /metrics shows it.
+func (n *Node) reportedState() (state string, ready bool) {
 	at := int(n.state.Load())
 	if parts := n.parts.Load(); at == observe.StateServing && parts.store.Status().Failed != nil {
 		at = observe.StateReadOnly

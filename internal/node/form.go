@@ -14,8 +14,8 @@ import (
 // A storedView is the on-disk form of a cluster.View.
 type storedView = datadir.View[cluster.Settings, cluster.Member]
 
-// recall loads the stored view. It returns nil if this node has never been in a cluster.
-func (n *Node) recall() (*cluster.View, error) {
+// loadStoredView loads the stored view. It returns nil if this node has never been in a cluster.
+func (n *Node) loadStoredView() (*cluster.View, error) {
 	if n.identity.Node == 0 {
 		return nil, nil
 	}
@@ -29,15 +29,15 @@ func (n *Node) recall() (*cluster.View, error) {
 			n.identity.Cluster, datadir.ViewFile, known.Settings.Cluster,
 		)
 	}
-	return known, n.compare(known)
+	return known, n.checkInitialCluster(known)
 }
 
-// compare checks -initialCluster against the cluster that the directory belongs to. The flag never changes the
+// checkInitialCluster checks -initialCluster against the cluster that the directory belongs to. The flag never changes the
 // membership of an existing cluster. A mismatch usually causes only a warning, because otherwise editing the list would
 // keep every node from restarting. A list that names unknown nodes is an error in only two cases. In the first, this
 // node is a single-node cluster, and would silently keep running alone. In the second, the list names no other current
 // member, which suggests the wrong data directory.
-func (n *Node) compare(known *cluster.View) error {
+func (n *Node) checkInitialCluster(known *cluster.View) error {
 	member := func(name string) bool {
 		return slices.ContainsFunc(known.Members, func(m cluster.Member) bool { return m.Name == name })
 	}
@@ -75,9 +75,9 @@ func (n *Node) compare(known *cluster.View) error {
 }
 
 func (n *Node) startCluster(ctx context.Context, known *cluster.View) (*cluster.Cluster, error) {
-	n.alone = n.self()
+	n.initialMember = n.self()
 	c := n.clusterConfig(known)
-	c.Changed, c.Self, c.Events = n.changed, n.alone, n.observer.ClusterEvents()
+	c.Changed, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
 	return cluster.Start(ctx, c)
 }
 
@@ -112,7 +112,7 @@ func (n *Node) self() cluster.Member {
 func (n *Node) form(ctx context.Context) error {
 	n.logger.Info("forming the cluster", "name", n.identity.Name, "nodes", max(1, len(n.config.InitialCluster)))
 	formed := make(chan struct{})
-	go n.tellWaiting(formed)
+	go n.logWaiting(formed)
 	view, self, err := n.cluster.Form(ctx)
 	close(formed)
 	if err != nil {
@@ -130,14 +130,14 @@ func (n *Node) form(ctx context.Context) error {
 	return n.build(&view)
 }
 
-// When tellWaiting logs its first line, and how often it logs after that.
+// When logWaiting logs its first line, and how often it logs after that.
 const (
 	tellFirst = 2 * time.Second // a cluster usually forms within this time if all its nodes are up
 	tellEvery = 5 * time.Second
 )
 
-// tellWaiting logs which nodes this one waits for, and why, until the done channel is closed.
-func (n *Node) tellWaiting(done <-chan struct{}) {
+// logWaiting logs which nodes this one waits for, and why, until the done channel is closed.
+func (n *Node) logWaiting(done <-chan struct{}) {
 	for next := time.After(tellFirst); ; next = time.After(tellEvery) {
 		select {
 		case <-done:

@@ -34,8 +34,8 @@ func (n *Node) epoch(k key.Key) uint64 {
 	return max(n.table().Sets[part].Epoch, n.parts.Load().store.Generation(part))
 }
 
-// joins returns the partitions that this node joins in t, except those whose stale copies were already discarded.
-func (n *Node) joins(t *ring.Table) (parts []int) {
+// joiningPartitions returns the partitions that this node joins in t, except those whose stale copies were already discarded.
+func (n *Node) joiningPartitions(t *ring.Table) (parts []int) {
 	p := n.parts.Load()
 	if p == nil {
 		return nil
@@ -51,7 +51,7 @@ func (n *Node) joins(t *ring.Table) (parts []int) {
 // discardEarlier discards stale copies in the partitions that this node joins in t. The node refuses requests for these
 // partitions until Node.joined is called. The caller holds tables.mu.
 func (n *Node) discardEarlier(t *ring.Table) error {
-	parts := n.joins(t)
+	parts := n.joiningPartitions(t)
 	if len(parts) == 0 {
 		return nil
 	}

@@ -17,7 +17,7 @@ func (s *serving) useTable(set ring.Set) uint64 {
 	v := *s.view.Load()
 	set.Epoch = v.Table.Epoch + 1
 	v.Table = &ring.Table{Epoch: set.Epoch, Sets: slices.Repeat([]ring.Set{set}, len(v.Table.Sets))}
-	s.changed(v)
+	s.onViewChange(v)
 	if got := s.table().Epoch; got != set.Epoch {
 		s.t.Fatalf("the node uses epoch %d, not %d", got, set.Epoch)
 	}

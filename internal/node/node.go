@@ -100,7 +100,7 @@ type Node struct {
 	server        *api.Server
 	cluster       *cluster.Cluster
 	leave         func()         // stops n.cluster; idempotent
-	alone         cluster.Member // this node's member record, for use until the cluster has formed
+	initialMember cluster.Member // this node's member record, for use until the cluster has formed
 
 	// state is one of the State constants of package observe. It is never StateReadOnly, which is derived from the
 	// store's status instead.
@@ -116,8 +116,8 @@ type Node struct {
 	halt            context.CancelCauseFunc
 	tables          tables
 	impairment      impairment
-	disowned        atomic.Bool // another node has said that this one was removed
-	leaving         atomic.Bool // true while giveAway waits for partitions to move to other nodes
+	removalReported atomic.Bool // another node has said that this one was removed
+	leaving         atomic.Bool // true while handOffPartitions waits for partitions to move to other nodes
 }
 
 // Open binds the ports, including etcd's. If the node joined its cluster in an earlier run, Open also recovers the
@@ -143,7 +143,7 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.identity = c.Directory.Identity
-	known, err := n.recall()
+	known, err := n.loadStoredView()
 	if err != nil {
 		return nil, err
 	}

@@ -30,7 +30,7 @@ func (l local) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeek
 }
 
 func (l local) State() peer.State {
-	name, ready := l.node.scraped()
+	name, ready := l.node.reportedState()
 	return peer.State{Name: name, Ready: ready, Epoch: l.node.table().Epoch, Clock: l.Replica.Status().Clock}
 }
 
@@ -61,12 +61,12 @@ func (l local) List(ctx context.Context, wanted inventory.Listing) (inventory.En
 	return l.node.parts.Load().repair.List(ctx, wanted)
 }
 
-// heard handles a peer's reported state: it merges the peer's clock into this node's, and checks whether the peer has a
+// onPeerState handles a peer's reported state: it merges the peer's clock into this node's, and checks whether the peer has a
 // newer ring table. A clock that is too far ahead is ignored; messages with such a clock are refused, too.
-func (n *Node) heard(s peer.State) {
+func (n *Node) onPeerState(s peer.State) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)
-		n.behind(s.Epoch)
+		n.onPeerEpoch(s.Epoch)
 	}
 }
 
@@ -96,25 +96,25 @@ func (n *Node) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 	return p.Read(ctx, k)
 }
 
-// distant adapts a peer connection to repair.Peer.
-type distant struct {
+// repairPeer adapts a peer connection to repair.Peer.
+type repairPeer struct {
 	coordinator.Peer
 	wire *peer.Peer
 }
 
-// distantAt returns the connection to another node, or nil if that node is not a member.
-func (n *Node) distantAt(id ring.NodeID) repair.Peer {
+// repairPeerAt returns the connection to another node, or nil if that node is not a member.
+func (n *Node) repairPeerAt(id ring.NodeID) repair.Peer {
 	observed, wire := n.peerAt(id), n.parts.Load().peers.To(id)
 	if observed == nil || wire == nil {
 		return nil
 	}
-	return distant{observed, wire}
+	return repairPeer{observed, wire}
 }
 
-func (d distant) Digests(ctx context.Context, i inventory.Inquiry) (inventory.Digests, error) {
+func (d repairPeer) Digests(ctx context.Context, i inventory.Inquiry) (inventory.Digests, error) {
 	return d.wire.Digests(ctx, i)
 }
 
-func (d distant) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (d repairPeer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
 	return d.wire.List(ctx, l)
 }

@@ -36,7 +36,7 @@ func (r readiness) Read(ctx context.Context, k key.Key, eventual bool) (register
 func (r readiness) open(ctx context.Context) (*parts, error) {
 	parts := r.parts.Load()
 	if parts == nil || r.refusal.Load() != nil {
-		return nil, r.early()
+		return nil, r.notReadyError()
 	}
 	select {
 	case <-r.peersMet:
@@ -47,19 +47,19 @@ func (r readiness) open(ctx context.Context) (*parts, error) {
 	case <-r.peersMet:
 		return parts, nil
 	case <-r.unconfirmed:
-		return nil, r.early()
+		return nil, r.notReadyError()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-func (r readiness) early() error { return &register.NotReadyError{Why: r.waiting()} }
+func (r readiness) notReadyError() error { return &register.NotReadyError{Why: r.waiting()} }
 
 // writable returns an error if a write of the given size would be refused now.
 func (n *Node) writable(size int64) error {
 	parts := n.parts.Load()
 	if parts == nil {
-		return readiness{n}.early()
+		return readiness{n}.notReadyError()
 	}
 	err := parts.store.Writable(size)
 	if errors.Is(err, register.ErrFull) && len(n.view.Load().Members) > 1 {

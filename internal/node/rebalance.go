@@ -13,12 +13,12 @@ import (
 )
 
 func (n *Node) newRebalancer() *rebalance.Rebalancer {
-	return rebalance.New(rebalance.Config{Node: n.identity.Node, ReplaceAfter: n.config.ReplaceAfter, Name: n.nameOf, View: n.rebalanced, Ask: n.askMoves, Publish: n.publishTable})
+	return rebalance.New(rebalance.Config{Node: n.identity.Node, ReplaceAfter: n.config.ReplaceAfter, Name: n.nameOf, View: n.rebalancerView, Ask: n.askMoves, Publish: n.publishTable})
 }
 
-// rebalanced returns the Rebalancer's view of the cluster. The boolean is false while etcd is unreachable, because this
+// rebalancerView returns the Rebalancer's view of the cluster. The boolean is false while etcd is unreachable, because this
 // node cannot publish a table then.
-func (n *Node) rebalanced() (v rebalance.View, known bool) {
+func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 	view, wishes := n.view.Load(), n.cluster.Wishes()
 	up := map[ring.NodeID]bool{n.identity.Node: n.ready() == nil}
 	for _, p := range n.parts.Load().peers.Status() {
@@ -98,14 +98,14 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 
 // Timing of -drain-on-stop.
 const (
-	leaveLook  = 200 * time.Millisecond
-	leaveLimit = time.Minute      // if no move is in progress, give up the drain after this long
-	moveLimit  = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
+	drainPollInterval = 200 * time.Millisecond
+	leaveLimit        = time.Minute      // if no move is in progress, give up the drain after this long
+	moveLimit         = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
 )
 
-// giveAway drains this node, and waits until other nodes have taken over its partitions or the moves stall. The node
+// handOffPartitions drains this node, and waits until other nodes have taken over its partitions or the moves stall. The node
 // stays marked as drained until its next start.
-func (n *Node) giveAway(ctx context.Context) {
+func (n *Node) handOffPartitions(ctx context.Context) {
 	if n.parts.Load() == nil {
 		return
 	}
@@ -113,17 +113,17 @@ func (n *Node) giveAway(ctx context.Context) {
 		n.logger.Warn("this node keeps its partitions while it is stopped", "why", err)
 		return
 	}
-	began, left, since := time.Now(), n.held(), time.Now()
+	began, left, since := time.Now(), n.countHeldPartitions(), time.Now()
 	n.logger.Info("giving the partitions to the other nodes", "partitions", left)
 	n.leaving.Store(true)
 	defer n.leaving.Store(false)
-	for tick := time.NewTicker(leaveLook); n.held() > 0; {
+	for tick := time.NewTicker(drainPollInterval); n.countHeldPartitions() > 0; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		if now := n.held(); now != left {
+		if now := n.countHeldPartitions(); now != left {
 			left, since = now, time.Now()
 		}
 		if at := n.parts.Load().rebalancer.Status(); time.Since(since) > leaveTimeout(at, n.identity.Node) {
@@ -146,8 +146,8 @@ func leaveTimeout(at rebalance.Status, self ring.NodeID) time.Duration {
 	return leaveLimit
 }
 
-// held counts the partitions that this node holds.
-func (n *Node) held() (count int) {
+// countHeldPartitions counts the partitions that this node holds.
+func (n *Node) countHeldPartitions() (count int) {
 	for _, s := range n.table().Sets {
 		if s.Holds(n.identity.Node) {
 			count++

@@ -33,7 +33,7 @@ type tables struct {
 	newer     atomic.Pointer[newerTable] // set whenever another node reports a newer epoch
 	fetching  atomic.Bool                // a newer table is being fetched or written
 	failed    atomic.Pointer[time.Time]  // when fetching or writing a table last failed
-	errands   sync.WaitGroup             // fetches in progress
+	fetches   sync.WaitGroup             // fetches in progress
 	left      sync.Map                   // ring.NodeID → the time when that node's membership ended
 }
 
@@ -44,13 +44,13 @@ type newerTable struct {
 }
 
 const (
-	newerCounts = 2 * time.Second // a newerTable expires after this time, unless a heartbeat renews it
-	fetchLimit  = time.Second     // timeout for fetching a table from one peer
-	fetchPause  = time.Second     // delay after a failed fetch
+	newerTableTTL = 2 * time.Second // a newerTable expires after this time, unless a heartbeat renews it
+	fetchLimit    = time.Second     // timeout for fetching a table from one peer
+	fetchPause    = time.Second     // delay after a failed fetch
 )
 
-// changed applies a change of the cluster that etcd has reported.
-func (n *Node) changed(v cluster.View) {
+// onViewChange applies a change of the cluster that etcd has reported.
+func (n *Node) onViewChange(v cluster.View) {
 	_ = n.adopt(func(was *cluster.View) *cluster.View {
 		if v.Table.Epoch < was.Table.Epoch {
 			v.Table, v.TableRevision = was.Table, was.TableRevision
@@ -106,8 +106,8 @@ func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 	return nil
 }
 
-// leftFor is how long the other nodes still answer a removed node, so that it can finish its clients' requests.
-const leftFor = time.Minute
+// removalGracePeriod is how long the other nodes still answer a removed node, so that it can finish its clients' requests.
+const removalGracePeriod = time.Minute
 
 // noteLeavers records the time of departure for each member that is missing from the new view.
 func (n *Node) noteLeavers(was, is *cluster.View) {
@@ -120,10 +120,10 @@ func (n *Node) noteLeavers(was, is *cluster.View) {
 
 func (n *Node) hasJustLeft(id ring.NodeID) bool {
 	at, left := n.tables.left.Load(id)
-	return left && time.Since(at.(time.Time)) < leftFor
+	return left && time.Since(at.(time.Time)) < removalGracePeriod
 }
 
-// isExpelled reports whether a node was removed or replaced. It returns false during the grace period (leftFor), so
+// isExpelled reports whether a node was removed or replaced. It returns false during the grace period (removalGracePeriod), so
 // that the node's requests are still answered.
 func (n *Node) isExpelled(id ring.NodeID) bool {
 	return slices.Contains(n.view.Load().Expelled, id) && !n.hasJustLeft(id)
@@ -133,15 +133,15 @@ func (n *Node) isExpelled(id ring.NodeID) bool {
 // then lets those nodes coordinate requests.
 func (n *Node) outdatedTable() error {
 	why, newer, epoch := n.tables.unwritten.Load(), n.tables.newer.Load(), n.table().Epoch
-	if why == nil || newer == nil || newer.epoch <= epoch || time.Since(newer.at) > newerCounts {
+	if why == nil || newer == nil || newer.epoch <= epoch || time.Since(newer.at) > newerTableTTL {
 		return nil
 	}
 	return fmt.Errorf("others use a newer ring table, but this node stays at epoch %d because the new table cannot be written to its disk: %w", epoch, *why)
 }
 
-// behind is called on learning that another node uses the ring table of the given epoch. If this node's table is older,
-// behind starts to fetch the newer one, because etcd's report may be late. It also retries a failed write of the view.
-func (n *Node) behind(epoch uint64) {
+// onPeerEpoch is called on learning that another node uses the ring table of the given epoch. If this node's table is older,
+// onPeerEpoch starts to fetch the newer one, because etcd's report may be late. It also retries a failed write of the view.
+func (n *Node) onPeerEpoch(epoch uint64) {
 	t, view := &n.tables, n.view.Load()
 	if view == nil {
 		return
@@ -156,7 +156,7 @@ func (n *Node) behind(epoch uint64) {
 	if last := t.failed.Load(); last != nil && time.Since(*last) < fetchPause || t.fetching.Swap(true) {
 		return
 	}
-	t.errands.Go(func() {
+	t.fetches.Go(func() {
 		defer t.fetching.Store(false)
 		if err := n.fetchTable(epoch); err != nil {
 			t.failed.Store(new(time.Now()))

@@ -29,7 +29,7 @@ import (
 // Waiting for all nodes would be safer, but then one dead node would keep another from starting. So after a majority
 // has answered, the node waits only for nodes whose port is open. They may be starting too, after a power cut for
 // example. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
-// are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see Node.outdated).
+// are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see Node.onRollbackReported).
 //
 // A node reports its progress with each answer and each heartbeat (peer.BeatEvery). It may acknowledge a write that it
 // coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
@@ -65,8 +65,8 @@ func (n *Node) takePart(ctx context.Context) error {
 	return nil
 }
 
-// A recollection is a peer's answer to the rollback check.
-type recollection struct {
+// A rollbackAnswer is a peer's answer to the rollback check.
+type rollbackAnswer struct {
 	by       cluster.Member
 	progress []peer.KnownProgress
 	err      error // non-nil if this node was expelled, or its directory belongs to another cluster
@@ -83,10 +83,10 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 	var all sync.WaitGroup
 	defer all.Wait()
 	defer enough()
-	answers, latest := make(chan recollection, len(others)), make(chan lookup)
-	quiet := make(map[ring.NodeID]*silence, len(others))
+	answers, latest := make(chan rollbackAnswer, len(others)), make(chan lookup)
+	quiet := make(map[ring.NodeID]*probeStatus, len(others))
 	for _, m := range others {
-		s := new(silence)
+		s := new(probeStatus)
 		quiet[m.Node] = s
 		all.Go(func() { n.ask(asking, m, s, answers) })
 	}
@@ -105,7 +105,7 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 			}
 			silent = slices.DeleteFunc(silent, func(m cluster.Member) bool { return m.Node == a.by.Node })
 			if n.refusal.Load() != nil {
-				n.waits(silent, quiet, len(others)-len(silent) >= len(members)/2)
+				n.setWaitReason(silent, quiet, len(others)-len(silent) >= len(members)/2)
 			}
 		case <-grace:
 			if time.Since(majority) >= recallStart || !slices.ContainsFunc(silent, func(m cluster.Member) bool { return quiet[m.Node].listens.Load() }) {
@@ -114,7 +114,7 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 			}
 			grace = time.After(recallPause)
 		case <-reminder.C:
-			n.waits(silent, quiet, grace != nil)
+			n.setWaitReason(silent, quiet, grace != nil)
 			n.markUnconfirmed()
 			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", reasons(silent, quiet), "majority", grace != nil)
 			reminder.Reset(tellEvery)
@@ -155,14 +155,14 @@ func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- l
 	}
 }
 
-// silence holds the result of the latest attempt to reach a peer that has not answered.
-type silence struct {
+// probeStatus holds the result of the latest attempt to reach a peer that has not answered.
+type probeStatus struct {
 	listens atomic.Bool // its port is open
 	why     atomic.Pointer[string]
 }
 
 // reasons lists the nodes that have not answered, each with the reason why the last attempt failed.
-func reasons(silent []cluster.Member, quiet map[ring.NodeID]*silence) string {
+func reasons(silent []cluster.Member, quiet map[ring.NodeID]*probeStatus) string {
 	var list []string
 	for _, m := range silent {
 		if why := quiet[m.Node].why.Load(); why != nil {
@@ -174,9 +174,9 @@ func reasons(silent []cluster.Member, quiet map[ring.NodeID]*silence) string {
 	return strings.Join(list, ", ")
 }
 
-// waits sets the message that clients and /_ready get during the rollback check. The message lists the nodes that have
+// setWaitReason sets the message that clients and /_ready get during the rollback check. The message lists the nodes that have
 // not answered. Its wording depends on whether a majority has already answered.
-func (n *Node) waits(silent []cluster.Member, quiet map[ring.NodeID]*silence, majority bool) {
+func (n *Node) setWaitReason(silent []cluster.Member, quiet map[ring.NodeID]*probeStatus, majority bool) {
 	why := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", reasons(silent, quiet))
 	if majority {
 		why = fmt.Sprintf("waiting up to %v for %s to say whether this node's data directory is up to date; they may still be starting", recallStart, reasons(silent, quiet))
@@ -201,7 +201,7 @@ func names(members []cluster.Member) string {
 }
 
 // ask queries one peer until the peer answers. It records the reason for each failed attempt in s.
-func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers chan<- recollection) {
+func (n *Node) ask(ctx context.Context, m cluster.Member, s *probeStatus, answers chan<- rollbackAnswer) {
 	for {
 		found := false
 		for _, address := range n.addresses(m) {
@@ -218,19 +218,19 @@ func (n *Node) ask(ctx context.Context, m cluster.Member, s *silence, answers ch
 			cancel()
 			why := "its port is open, but it does not answer yet"
 			if refused != nil {
-				why = address + ": " + cluster.Unreached(refused)
+				why = address + ": " + cluster.ExplainUnreachable(refused)
 			}
 			s.why.Store(&why)
 			host, _, _ := net.SplitHostPort(address)
 			switch {
 			case err == nil:
-				answers <- recollection{by: m, progress: progress}
+				answers <- rollbackAnswer{by: m, progress: progress}
 				return
 			case errors.Is(err, peer.ErrExpelled):
-				answers <- recollection{by: m, err: expelled(m.Name)}
+				answers <- rollbackAnswer{by: m, err: expelled(m.Name)}
 				return
 			case errors.Is(err, peer.ErrForeign) && slices.ContainsFunc(n.config.InitialCluster, func(i cluster.Initial) bool { return i.Name == m.Name && i.Host == host }):
-				answers <- recollection{by: m, err: n.foreign(m, address)}
+				answers <- rollbackAnswer{by: m, err: n.wrongClusterError(m, address)}
 				return
 			}
 		}
@@ -263,7 +263,7 @@ func (n *Node) addresses(m cluster.Member) (list []string) {
 	return list
 }
 
-func (n *Node) foreign(m cluster.Member, address string) error {
+func (n *Node) wrongClusterError(m cluster.Member, address string) error {
 	return n.config.Directory.Errorf(
 		"belongs to cluster %s, but -initialCluster names %s, and the node at %s is in a different cluster: restore the directory that this node used in the latter cluster, or use an empty directory if the node is new",
 		n.identity.Cluster, m.Name, address,
@@ -271,7 +271,7 @@ func (n *Node) foreign(m cluster.Member, address string) error {
 }
 
 // compareWith checks the directory's progress against the progress that a peer remembers.
-func (n *Node) compareWith(a recollection) error {
+func (n *Node) compareWith(a rollbackAnswer) error {
 	if a.err != nil {
 		return a.err
 	}
@@ -280,16 +280,16 @@ func (n *Node) compareWith(a recollection) error {
 		if h.Node != n.identity.Node {
 			continue
 		}
-		if why := h.Beyond(parts.progressAtStart); why != "" {
-			return n.older(a.by.Name, fmt.Sprintf("%s, at %s", why, time.Unix(h.At, 0).UTC().Format(time.RFC3339)))
+		if why := h.DescribeLead(parts.progressAtStart); why != "" {
+			return n.rollbackError(a.by.Name, fmt.Sprintf("%s, at %s", why, time.Unix(h.At, 0).UTC().Format(time.RFC3339)))
 		}
 	}
 	parts.peers.Learn(a.progress)
 	return nil
 }
 
-// older returns the error for a directory that was rolled back to an older copy.
-func (n *Node) older(by, why string) error {
+// rollbackError returns the error for a directory that was rolled back to an older copy.
+func (n *Node) rollbackError(by, why string) error {
 	return n.config.Directory.Errorf(
 		"is an older copy of this node's directory (according to %s, %s), so acknowledged writes would be missing: restore the newest copy; %s", by, why, cluster.Lost,
 	)
@@ -300,19 +300,19 @@ func expelled(by string) error {
 	return &cluster.RefusalError{Removed: true, What: by + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
 }
 
-// outdated stops this node when a peer reports that this node's directory was rolled back. That can happen if the peer
+// onRollbackReported stops this node when a peer reports that this node's directory was rolled back. That can happen if the peer
 // was unreachable during the check at startup.
-func (n *Node) outdated(by ring.NodeID, why error) {
+func (n *Node) onRollbackReported(by ring.NodeID, why error) {
 	if errors.Is(why, peer.ErrExpelled) {
 		// Only log the peer's claim, because the peer may be wrong after a needless 'estorajed rescue'. The node stops
 		// only when etcd confirms its removal.
-		if n.disowned.Swap(true) {
+		if n.removalReported.Swap(true) {
 			return
 		}
 		n.logger.Error("another node says that this one was removed or replaced; if 'estorajed rescue' was run on that node, stop either that node or this one", "node", n.nameOf(by))
 		return
 	}
-	err := n.older(n.nameOf(by), why.Error())
+	err := n.rollbackError(n.nameOf(by), why.Error())
 	if what := err.Error(); n.refusal.Swap(&what) == nil {
 		n.logger.Error("this node stops immediately: its directory is an older copy", "known_by", n.nameOf(by), "why", why)
 	}
@@ -321,10 +321,10 @@ func (n *Node) outdated(by ring.NodeID, why error) {
 
 const mistakeLimit = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
 
-// awaitMistake delays the first start of a single-node cluster. This node may in fact be part of an existing cluster,
+// awaitForeignClaim delays the first start of a single-node cluster. This node may in fact be part of an existing cluster,
 // and look new only because it lost its disk. The delay gives that cluster's nodes time to connect and reveal the
-// mistake (see Node.mistaken). A node on a loopback address without -initialCluster does not wait.
-func (n *Node) awaitMistake(ctx context.Context) {
+// mistake (see Node.onForeignClaim). A node on a loopback address without -initialCluster does not wait.
+func (n *Node) awaitForeignClaim(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
 	inside := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
 	if n.identity.Start > 1 || inside || len(n.view.Load().Members) > 1 {
@@ -337,10 +337,10 @@ func (n *Node) awaitMistake(ctx context.Context) {
 	}
 }
 
-// mistaken is called when another cluster considers this node a member. It stops this node if the node is a single-node
+// onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is a single-node
 // cluster without keys. Most likely the node lost its disk and was restarted with its usual flags. If it kept running,
 // it would serve an empty store.
-func (n *Node) mistaken(by string) {
+func (n *Node) onForeignClaim(by string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {
 		return
@@ -356,8 +356,8 @@ func (n *Node) mistaken(by string) {
 	n.halt(&cluster.RefusalError{What: what})
 }
 
-// remember stores the peers' known progress periodically, and once more when ctx ends.
-func (n *Node) remember(ctx context.Context, peers *peer.Peers) {
+// persistPeerProgress stores the peers' known progress periodically, and once more when ctx ends.
+func (n *Node) persistPeerProgress(ctx context.Context, peers *peer.Peers) {
 	tick := time.NewTicker(rememberEvery)
 	defer tick.Stop()
 	var written []peer.KnownProgress

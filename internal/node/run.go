@@ -22,7 +22,7 @@ func (n *Node) Run(ctx context.Context) error {
 	if err == nil {
 		<-running.Done()
 		if n.config.DrainOnStop && ctx.Err() != nil && n.state.Load() == observe.StateServing {
-			n.giveAway(n.halting)
+			n.handOffPartitions(n.halting)
 		}
 	} else if running.Err() != nil {
 		err = nil // the node was stopped during startup
@@ -61,11 +61,11 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 		func(ctx context.Context) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.DefaultScrubRate})
 		},
-		func(ctx context.Context) error { n.remember(ctx, p.peers); return nil },
+		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
 		n.resumeJoining, n.releaseLeft,
 	)
-	n.meet(ctx)
-	n.awaitMistake(ctx)
+	n.awaitPeers(ctx)
+	n.awaitForeignClaim(ctx)
 	if n.halting.Err() != nil {
 		return nil // n.peersMet stays open, so the client requests blocked on it will be refused
 	}
@@ -147,7 +147,7 @@ func (n *Node) disconnect() {
 	if p := n.parts.Load(); p != nil {
 		p.coord.Wait()
 		p.peers.Close()
-		n.tables.errands.Wait()
+		n.tables.fetches.Wait()
 	}
 }
 
@@ -178,13 +178,13 @@ const (
 	meetEvery = 10 * time.Millisecond
 )
 
-// meet waits up to meetLimit for connections to all members, so that the first requests can reach every replica.
-func (n *Node) meet(ctx context.Context) {
+// awaitPeers waits up to meetLimit for connections to all members, so that the first requests can reach every replica.
+func (n *Node) awaitPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, meetLimit)
 	defer cancel()
 	tick := time.NewTicker(meetEvery)
 	defer tick.Stop()
-	for !n.met() {
+	for !n.allPeersUp() {
 		select {
 		case <-ctx.Done():
 			return
@@ -193,7 +193,7 @@ func (n *Node) meet(ctx context.Context) {
 	}
 }
 
-func (n *Node) met() bool {
+func (n *Node) allPeersUp() bool {
 	peers := n.parts.Load().peers
 	for _, m := range n.view.Load().Members {
 		peers.To(m.Node)

@@ -120,7 +120,7 @@ const (
 	stateUnknown = "unknown"
 )
 
-func addressed(m cluster.Member) api.Node {
+func toAPINode(m cluster.Member) api.Node {
 	return api.Node{ID: m.Node, Name: m.Name, Address: net.JoinHostPort(m.Host, strconv.Itoa(m.Port)), Scheme: m.Scheme}
 }
 
@@ -143,7 +143,7 @@ func (n *Node) nodes() []api.Node {
 	}
 	for _, m := range view.Members {
 		if up[m.Node] {
-			list = append(list, addressed(m))
+			list = append(list, toAPINode(m))
 		}
 	}
 	return list
@@ -151,7 +151,7 @@ func (n *Node) nodes() []api.Node {
 
 func (n *Node) placement(k key.Key) (api.Placement, error) {
 	if n.parts.Load() == nil {
-		return api.Placement{}, readiness{n}.early()
+		return api.Placement{}, readiness{n}.notReadyError()
 	}
 	_, at := n.locate(k)
 	table := n.table()
@@ -159,7 +159,7 @@ func (n *Node) placement(k key.Key) (api.Placement, error) {
 	for id := range table.Sets[at].Members() {
 		node := api.Node{ID: id}
 		if m, known := n.member(id); known {
-			node = addressed(m)
+			node = toAPINode(m)
 		}
 		p.Replicas = append(p.Replicas, node)
 	}
@@ -189,13 +189,13 @@ func (n *Node) copies(ctx context.Context, k key.Key) []api.Copy {
 			if id != n.identity.Node {
 				peer := n.peerAt(id)
 				if peer == nil || !peer.Up() {
-					c.Take(register.Answer{}, errors.New("the node is down"))
+					c.SetFromAnswer(register.Answer{}, errors.New("the node is down"))
 					return
 				}
 				holder = peer
 			}
 			a, err := holder.Ask(ctx, k, register.Message{To: id, Epoch: set.Epoch, Phase: register.Look, Evidence: 1})
-			c.Take(a, err)
+			c.SetFromAnswer(a, err)
 		})
 	}
 	asked.Wait()
@@ -208,10 +208,10 @@ func (n *Node) status() Status {
 	s.Etcd.Trouble = n.trouble()
 	if view == nil || parts == nil {
 		s.Waiting = n.waiting()
-		s.Members = append(s.Members, n.describe(n.alone))
+		s.Members = append(s.Members, n.describe(n.initialMember))
 		return s
 	}
-	s.Cluster, s.Epoch, s.Partitions, s.Replicas = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets), fewest(view.Table)
+	s.Cluster, s.Epoch, s.Partitions, s.Replicas = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets), minReplicaCount(view.Table)
 	s.Degraded, s.Unavailable = n.impaired()
 	peers := map[ring.NodeID]peer.Status{}
 	for _, p := range parts.peers.Status() {
@@ -222,7 +222,7 @@ func (n *Node) status() Status {
 	for _, m := range view.Members {
 		member := n.describe(m)
 		if m.Node != n.identity.Node {
-			member.judge(peers[m.Node])
+			member.applyPeerStatus(peers[m.Node])
 		}
 		member.Partitions, member.Primary = holds[m.Node], leads[m.Node]
 		member.Weight, member.Drained, member.Leaves = wishes.Weight(m), wishes.Drains(m), wishes.Nodes[m.Name].Remove
@@ -278,8 +278,8 @@ func etcdOf(at cluster.Status) Etcd {
 	return e
 }
 
-// fewest returns the smallest number of copies that any partition has.
-func fewest(t *ring.Table) int {
+// minReplicaCount returns the smallest number of copies that any partition has.
+func minReplicaCount(t *ring.Table) int {
 	least := ring.ReplicasMax
 	for _, s := range t.Sets {
 		least = min(least, len(s.Current))
@@ -301,11 +301,11 @@ func shares(t *ring.Table) (holds, leads map[ring.NodeID]int) {
 
 // describe returns a member's status from its registration. For this node, it adds the live state.
 func (n *Node) describe(m cluster.Member) Member {
-	d := Member{Node: addressed(m), State: stateUnknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
+	d := Member{Node: toAPINode(m), State: stateUnknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
 	if m.Name != n.identity.Name {
 		return d
 	}
-	state, _ := n.scraped()
+	state, _ := n.reportedState()
 	d.State, d.Ready, d.Version, d.Start = state, true, n.config.Version, n.identity.Start
 	if err := n.ready(); err != nil {
 		d.Ready, d.Reason = false, err.Error()
@@ -320,8 +320,8 @@ func (n *Node) describe(m cluster.Member) Member {
 	return d
 }
 
-// judge fills in a peer's state from its heartbeats.
-func (m *Member) judge(p peer.Status) {
+// applyPeerStatus fills in a peer's state from its heartbeats.
+func (m *Member) applyPeerStatus(p peer.Status) {
 	switch {
 	case !p.Up:
 		m.State, m.Reason = stateDown, "no heartbeats arrive from it"

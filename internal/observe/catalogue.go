@@ -238,10 +238,10 @@ func (f *families) table(build Build) []telemetry.Metric {
 }
 
 // sizes returns the bucket bounds for body sizes: 256 B to 64 MiB.
-func sizes() []float64 { return doubling(256, 4, 10) }
+func sizes() []float64 { return exponentialBuckets(256, 4, 10) }
 
-// doubling returns n bucket bounds that grow exponentially: first, first*factor, and so on.
-func doubling(first, factor float64, n int) []float64 {
+// exponentialBuckets returns n bucket bounds that grow exponentially: first, first*factor, and so on.
+func exponentialBuckets(first, factor float64, n int) []float64 {
 	bounds := make([]float64, n)
 	for i := range bounds {
 		bounds[i] = first

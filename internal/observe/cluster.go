@@ -22,10 +22,10 @@ func (o *Observer) ClusterEvents() cluster.Events {
 		Failed: func(err error, next time.Duration) {
 			o.logger.Error("this node's etcd does not run; keys are served, and the other voters continue without it; fix the cause, and etcd will restart automatically", "error", err, "next_try", next.String())
 		},
-		Back: func(tries int) {
+		Recovered: func(tries int) {
 			o.logger.Info("this node's etcd runs again", "tries", tries)
 		},
-		Over: func(err error) {
+		FailedPermanently: func(err error) {
 			o.logger.Error("this node's etcd has failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err)
 		},
 		Votes: func(votes bool) {
@@ -44,7 +44,7 @@ func (o *Observer) ClusterEvents() cluster.Events {
 		Full: func() {
 			o.logger.Error("etcd rejects membership and ring changes because its database reached the quota; keys are served, and the etcd leader will free space")
 		},
-		Roomy: func(err error) {
+		SpaceReclaimed: func(err error) {
 			if err != nil {
 				o.logger.Error("no room could be made in etcd's file; retrying; make sure that all voters are healthy", "error", err)
 				return
@@ -61,7 +61,7 @@ func (o *Observer) ClusterEvents() cluster.Events {
 	}
 }
 
-func (o *Observer) ofCluster(s *telemetry.Scrape, at cluster.Status) {
+func (o *Observer) scrapeCluster(s *telemetry.Scrape, at cluster.Status) {
 	m := o.metrics
 	healthy := 0
 	for _, v := range at.Voters {

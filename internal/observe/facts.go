@@ -20,19 +20,19 @@ import (
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics
 	hits, misses := m.CacheHits.At(), m.CacheMisses.At()
-	var filing, checkpoints, scrubbing trouble
+	var filing, checkpoints, scrubbing failureStreak
 	return store.Events{
 		Synced:  o.synced(),
 		Durable: o.durable(),
 		Filed: func(_ int64, took time.Duration, err error) {
-			m.StoreFiled.At(doneOr(err)).Inc()
+			m.StoreFiled.At(doneOrFailed(err)).Inc()
 			m.StoreFiledDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if filing.began(err) {
 				o.logger.Warn("key files cannot be written from the journal", "error", err)
 			}
 		},
 		Checkpointed: func(took time.Duration, err error) {
-			m.Checkpoints.At(doneOr(err)).Inc()
+			m.Checkpoints.At(doneOrFailed(err)).Inc()
 			m.CheckpointDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if checkpoints.began(err) {
 				o.logger.Warn("checkpoint failed; old journal segments cannot be removed", "error", err)
@@ -57,7 +57,7 @@ func (o *Observer) StoreEvents() store.Events {
 			o.logger.Warn("ignoring a file that belongs to no key", "file", file)
 		},
 		Scrubbed: func(bytes int64, damage error) {
-			m.ScrubFiles.At(doneOr(damage)).Inc()
+			m.ScrubFiles.At(doneOrFailed(damage)).Inc()
 			m.ScrubBytes.At().Add(float64(bytes))
 		},
 		ScrubPassed: func(at store.ScrubStatus) {
@@ -101,19 +101,19 @@ func (o *Observer) recovered(r store.Recovered) {
 // ReplicaEvents returns callbacks that count the events of this node's replica.
 func (o *Observer) ReplicaEvents() replica.Events {
 	m := o.metrics
-	var raising trouble
+	var raising failureStreak
 	return replica.Events{
 		Waited: func(ctx context.Context, p register.Phase, took time.Duration) {
 			m.ReplicaWait.At(phase(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
 		},
 		Fetched: func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error) {
-			m.ReplicaFetches.At(doneOr(err)).Inc()
+			m.ReplicaFetches.At(doneOrFailed(err)).Inc()
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("fetch", nodeKey.String(o.name(from)), valueBytes.Int64(length), millisKey.Float64(millis(took)))
 			}
 		},
 		Raised: func(_ register.Time, took time.Duration, _ bool, err error) {
-			m.CeilingRaises.At(doneOr(err)).Inc()
+			m.CeilingRaises.At(doneOrFailed(err)).Inc()
 			m.CeilingDuration.At().Observe(took.Seconds(), telemetry.Trace{})
 			if raising.began(err) {
 				o.logger.Warn("the promise ceiling (the on-disk upper bound of ballots) cannot be raised; writes will stop", "error", err)
@@ -138,7 +138,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 		},
 		Forwarded: func(ctx context.Context, to ring.NodeID, reason string) {
 			m.Forwards.At(Forwards.Position(reason)).Inc()
-			coordinated(ctx, to)
+			setCoordinator(ctx, to)
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("forward", nodeKey.String(o.name(to)), reasonKey.String(reason))
 			}
@@ -149,7 +149,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			if to == self {
 				by = 0
 			}
-			coordinated(ctx, by)
+			setCoordinator(ctx, by)
 			if span := telemetry.SpanOf(ctx); span.Recording() {
 				span.Event("takeover", nodeKey.String(o.name(to)), fromKey.String(o.name(from)), resultKey.String(fmt.Sprint(cause)))
 			}
@@ -222,18 +222,18 @@ func takeover(cause error) int {
 	return TakeoverFailed
 }
 
-// doneOr returns the label index Done if err is nil, and Failed otherwise.
-func doneOr(err error) int {
+// doneOrFailed returns the label index Done if err is nil, and Failed otherwise.
+func doneOrFailed(err error) int {
 	if err != nil {
 		return Failed
 	}
 	return Done
 }
 
-// trouble tracks a recurring error, so that only the first of several consecutive failures is logged.
-type trouble struct {
+// failureStreak tracks a recurring error, so that only the first of several consecutive failures is logged.
+type failureStreak struct {
 	on atomic.Bool
 }
 
 // began records an attempt's result. It reports whether err starts a new series of failures.
-func (t *trouble) began(err error) bool { return !t.on.Swap(err != nil) && err != nil }
+func (t *failureStreak) began(err error) bool { return !t.on.Swap(err != nil) && err != nil }

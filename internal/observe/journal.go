@@ -12,13 +12,13 @@ import (
 )
 
 // synced returns a callback that updates the metrics for each journal batch. If the batch contains sampled writes, the
-// callback also creates spans for it; see drawCommit.
+// callback also creates spans for it; see traceCommit.
 func (o *Observer) synced() func(store.Synced) {
 	m := o.metrics
 	syncs := [...]interface{ Inc() }{m.JournalSyncs.At(Done), m.JournalSyncs.At(Failed)}
 	took, batch, written := m.JournalSyncDuration.At(), m.JournalBatch.At(), m.JournalWritten.At()
 	return func(s store.Synced) {
-		commit := o.drawCommit(s)
+		commit := o.traceCommit(s)
 		took.Observe(s.Sync.Seconds(), commit)
 		if s.Err != nil {
 			syncs[Failed].Inc()
@@ -30,10 +30,10 @@ func (o *Observer) synced() func(store.Synced) {
 	}
 }
 
-// drawCommit creates the spans for a journal batch that has already finished. The batch gets the span `journal commit`,
+// traceCommit creates the spans for a journal batch that has already finished. The batch gets the span `journal commit`,
 // which links to each sampled write. Each sampled write gets a child `journal sync`, which links to the commit.
-// drawCommit returns the commit's trace, or the zero Trace if no write is sampled.
-func (o *Observer) drawCommit(s store.Synced) telemetry.Trace {
+// traceCommit returns the commit's trace, or the zero Trace if no write is sampled.
+func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	var puts []trace.SpanContext
 	for _, ctx := range s.Members {
 		if put := telemetry.SpanOf(ctx); put.Recording() {
@@ -46,8 +46,8 @@ func (o *Observer) drawCommit(s store.Synced) telemetry.Trace {
 	if len(puts) == 0 {
 		return telemetry.Trace{}
 	}
-	whole, commit := o.tracer.Open(o.tracer.Root(context.Background()), "journal commit", telemetry.Opening{At: s.Started, Links: puts})
-	within := telemetry.Opening{At: s.Started, Links: []trace.SpanContext{commit.Context()}}
+	whole, commit := o.tracer.Open(o.tracer.Root(context.Background()), "journal commit", telemetry.SpanOptions{At: s.Started, Links: puts})
+	within := telemetry.SpanOptions{At: s.Started, Links: []trace.SpanContext{commit.Context()}}
 	about := []attribute.KeyValue{
 		batchKey.Int64(int64(s.Batch)), batchEntries.Int(s.Entries), batchBytes.Int64(s.Bytes), batchSyncMs.Float64(millis(s.Sync)),
 	}

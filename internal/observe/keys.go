@@ -23,8 +23,8 @@ type keys struct {
 	next api.Keys
 }
 
-// coordinate returns the name of an operation's span.
-func coordinate(op int) string {
+// coordinatorSpanName returns the name of an operation's span.
+func coordinatorSpanName(op int) string {
 	return [...]string{OpPut: "coordinate put", OpDelete: "coordinate delete"}[op]
 }
 
@@ -33,11 +33,11 @@ func (d *keys) Write(ctx context.Context, k key.Key, change register.Change, bod
 	if change.Kind == register.Tombstone {
 		op = OpDelete
 	}
-	ctx, span := d.tracer.Start(ctx, coordinate(op))
+	ctx, span := d.tracer.Start(ctx, coordinatorSpanName(op))
 	if body != nil {
 		body = &upload{from: body}
 	}
-	coordinated(ctx, 0)
+	setCoordinator(ctx, 0)
 	start := startStopwatch()
 	outcome, err := d.next.Write(ctx, k, change, body, size)
 	result := resultOfUpload(body, err)
@@ -58,7 +58,7 @@ func (d *keys) Read(ctx context.Context, k key.Key, eventual bool) (register.Rec
 	if eventual && d.tracer.Keeps(ctx) {
 		telemetry.SpanOf(ctx).Set(consistencyKey.String(Consistency.Values[consistency]))
 	}
-	coordinated(ctx, 0)
+	setCoordinator(ctx, 0)
 	start := startStopwatch()
 	rec, body, err := d.next.Read(ctx, k, eventual)
 	result := resultOf(err)

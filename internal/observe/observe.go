@@ -119,8 +119,8 @@ func (o *Observer) Hop(ctx context.Context) (coordinator string, hops int) {
 	return o.name(r.coordinator), 1
 }
 
-// coordinated records the current coordinator of the request in ctx. If by == 0, the coordinator is this node.
-func coordinated(ctx context.Context, by ring.NodeID) {
+// setCoordinator records the current coordinator of the request in ctx. If by == 0, the coordinator is this node.
+func setCoordinator(ctx context.Context, by ring.NodeID) {
 	if r := requestOf(ctx); r != nil {
 		r.coordinated, r.coordinator = true, by
 	}

@@ -43,7 +43,7 @@ func (o *Observer) PeerEvents() peer.Events {
 		}
 	}
 	var lines budget
-	trouble := troubles{known: map[ring.NodeID]string{}}
+	trouble := lastPeerErrors{known: map[ring.NodeID]string{}}
 	return peer.Events{
 		Message: func(k peer.Kind, out bool) { messages[k][direction(out)].Inc() },
 		Frame: func(out bool, bytes int) {
@@ -81,14 +81,14 @@ func direction(out bool) int {
 	return DirectionIn
 }
 
-// troubles remembers why each peer cannot be reached. A reason is logged only when it changes, not on every failed
+// lastPeerErrors remembers why each peer cannot be reached. A reason is logged only when it changes, not on every failed
 // attempt.
-type troubles struct {
+type lastPeerErrors struct {
 	mu    sync.Mutex
 	known map[ring.NodeID]string // at most one entry per node
 }
 
-func (t *troubles) isNew(node ring.NodeID, cause string) bool {
+func (t *lastPeerErrors) isNew(node ring.NodeID, cause string) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	was := t.known[node]
@@ -96,7 +96,7 @@ func (t *troubles) isNew(node ring.NodeID, cause string) bool {
 	return was != cause
 }
 
-func (o *Observer) ofPeers(s *telemetry.Scrape, at []peer.Status) {
+func (o *Observer) scrapePeers(s *telemetry.Scrape, at []peer.Status) {
 	m := o.metrics
 	for i := range at {
 		name := o.name(at[i].Node)
@@ -121,16 +121,16 @@ type Peer interface {
 
 // Peer returns a wrapper around next that instruments outgoing requests. Each request is timed and gets a span named
 // `peer ...`.
-func (o *Observer) Peer(next Peer) coordinator.Peer { return &caller{next, o} }
+func (o *Observer) Peer(next Peer) coordinator.Peer { return &instrumentedPeer{next, o} }
 
-// caller wraps a Peer to instrument outgoing requests.
-type caller struct {
+// instrumentedPeer wraps a Peer to instrument outgoing requests.
+type instrumentedPeer struct {
 	Peer
 	o *Observer
 }
 
-// onPeer returns the span name for a kind of request. Sender and receiver use the same name.
-func onPeer(request int) string {
+// peerSpanName returns the span name for a kind of request. Sender and receiver use the same name.
+func peerSpanName(request int) string {
 	return [...]string{
 		RequestLook: "peer ask look", RequestPrepare: "peer ask prepare", RequestAccept: "peer ask accept",
 		RequestLearn: "peer ask learn", RequestPurge: "peer ask purge", RequestRead: "peer read", RequestCarry: "peer carry",
@@ -140,27 +140,27 @@ func onPeer(request int) string {
 
 // Span options for the sender and the receiver of a request, allocated once.
 var (
-	asks    = telemetry.Opening{Kind: trace.SpanKindClient}
-	answers = telemetry.Opening{Kind: trace.SpanKindServer}
+	clientSpanOptions = telemetry.SpanOptions{Kind: trace.SpanKindClient}
+	answers           = telemetry.SpanOptions{Kind: trace.SpanKindServer}
 )
 
-func (c *caller) begin(ctx context.Context, request int) (context.Context, telemetry.Span, stopwatch) {
-	ctx, span := c.o.tracer.Open(ctx, onPeer(request), asks)
+func (c *instrumentedPeer) begin(ctx context.Context, request int) (context.Context, telemetry.Span, stopwatch) {
+	ctx, span := c.o.tracer.Open(ctx, peerSpanName(request), clientSpanOptions)
 	if span.Recording() && request > RequestPurge { // for an Ask, endAnswer sets the node attribute
 		span.Set(nodeKey.String(c.o.name(c.Node())))
 	}
 	return ctx, span, startStopwatch()
 }
 
-func (c *caller) took(ctx context.Context, request int, start stopwatch) {
+func (c *instrumentedPeer) recordDuration(ctx context.Context, request int, start stopwatch) {
 	c.o.metrics.PeerDuration.At(request).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
 }
 
-func (c *caller) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
+func (c *instrumentedPeer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	request := phase(m.Phase)
 	ctx, span, start := c.begin(ctx, request)
 	a, err := c.Peer.Ask(ctx, k, m)
-	c.took(ctx, request, start)
+	c.recordDuration(ctx, request, start)
 	if span.Recording() {
 		endAnswer(span, &a, err, nodeKey.String(c.o.name(c.Node())))
 	}
@@ -180,24 +180,24 @@ func endAnswer(span telemetry.Span, a *register.Answer, err error, attr attribut
 	end(span, ResultOK, nil, attr, replyKey.String(a.Reply.String()))
 }
 
-func (c *caller) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (c *instrumentedPeer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	ctx, span, start := c.begin(ctx, RequestRead)
 	rec, body, err := c.Peer.Read(ctx, k)
-	c.took(ctx, RequestRead, start)
-	return rec, follow(span, body, found(&rec, err), err), err
+	c.recordDuration(ctx, RequestRead, start)
+	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
 }
 
-func (c *caller) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (c *instrumentedPeer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	ctx, span, start := c.begin(ctx, RequestGet)
 	rec, body, err := c.Peer.Get(ctx, k)
-	c.took(ctx, RequestGet, start)
-	return rec, follow(span, body, found(&rec, err), err), err
+	c.recordDuration(ctx, RequestGet, start)
+	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
 }
 
-func (c *caller) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+func (c *instrumentedPeer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	ctx, span, start := c.begin(ctx, RequestStage)
 	v, err := c.Peer.Stage(ctx, id, body, size)
-	c.took(ctx, RequestStage, start)
+	c.recordDuration(ctx, RequestStage, start)
 	endValue(span, v, resultOfUpload(body, err), err)
 	return v, err
 }
@@ -206,10 +206,10 @@ func endValue(span telemetry.Span, v register.Value, result int, err error) {
 	end(span, result, err, valueBytes.Int64(v.Length))
 }
 
-func (c *caller) Execute(ctx context.Context, k key.Key, order register.Order) (register.Report, error) {
+func (c *instrumentedPeer) Execute(ctx context.Context, k key.Key, order register.Order) (register.Report, error) {
 	ctx, span, start := c.begin(ctx, RequestCarry)
 	report, err := c.Peer.Execute(ctx, k, order)
-	c.took(ctx, RequestCarry, start)
+	c.recordDuration(ctx, RequestCarry, start)
 	told := err
 	if told == nil {
 		told = report.Err
@@ -220,33 +220,33 @@ func (c *caller) Execute(ctx context.Context, k key.Key, order register.Order) (
 
 // Local returns a wrapper around next that instruments incoming peer requests. Each request gets a span `peer ...` in
 // the trace of the requesting node.
-func (o *Observer) Local(next peer.Local) peer.Local { return &answering{next, o} }
+func (o *Observer) Local(next peer.Local) peer.Local { return &instrumentedLocal{next, o} }
 
-// answering wraps a peer.Local to instrument incoming requests.
-type answering struct {
+// instrumentedLocal wraps a peer.Local to instrument incoming requests.
+type instrumentedLocal struct {
 	peer.Local
 	o *Observer
 }
 
-func (a *answering) begin(ctx context.Context, request int, k key.Key) (context.Context, telemetry.Span) {
-	ctx, span := a.o.tracer.Open(ctx, onPeer(request), answers)
+func (a *instrumentedLocal) begin(ctx context.Context, request int, k key.Key) (context.Context, telemetry.Span) {
+	ctx, span := a.o.tracer.Open(ctx, peerSpanName(request), answers)
 	if span.Recording() {
 		span.Set(keyHash.String(a.o.hashed(k)))
 	}
 	return ctx, span
 }
 
-func (a *answering) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
+func (a *instrumentedLocal) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	if !a.o.tracer.Keeps(ctx) {
 		return a.Local.Ask(ctx, k, m)
 	}
 	start, span, looks := startStopwatch(), telemetry.Span{}, m.Phase <= register.Prepare
 	if !looks {
-		ctx, span = a.o.tracer.Open(ctx, onPeer(phase(m.Phase)), answers)
+		ctx, span = a.o.tracer.Open(ctx, peerSpanName(phase(m.Phase)), answers)
 	}
 	answer, err := a.Local.Ask(ctx, k, m)
 	if looks {
-		span = a.o.looked(ctx, onPeer(phase(m.Phase)), start, start.elapsed(), resultOf(err), answers.Kind)
+		span = a.o.backdateSpan(ctx, peerSpanName(phase(m.Phase)), start, start.elapsed(), resultOf(err), answers.Kind)
 	}
 	if span.Recording() {
 		endAnswer(span, &answer, err, keyHash.String(a.o.hashed(k)))
@@ -254,26 +254,26 @@ func (a *answering) Ask(ctx context.Context, k key.Key, m register.Message) (reg
 	return answer, err
 }
 
-func (a *answering) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (a *instrumentedLocal) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	ctx, span := a.begin(ctx, RequestRead, k)
 	rec, body, err := a.Local.Read(ctx, k)
-	return rec, follow(span, body, found(&rec, err), err), err
+	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
 }
 
-func (a *answering) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (a *instrumentedLocal) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	ctx, span := a.begin(ctx, RequestGet, k)
 	rec, body, err := a.Local.Get(ctx, k)
-	return rec, follow(span, body, found(&rec, err), err), err
+	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
 }
 
-func (a *answering) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	ctx, span := a.o.tracer.Open(ctx, onPeer(RequestStage), answers)
+func (a *instrumentedLocal) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	ctx, span := a.o.tracer.Open(ctx, peerSpanName(RequestStage), answers)
 	v, err := a.Local.Stage(ctx, id, body, size)
 	endValue(span, v, resultOf(err), err)
 	return v, err
 }
 
-func (a *answering) Execute(ctx context.Context, k key.Key, order register.Order) register.Report {
+func (a *instrumentedLocal) Execute(ctx context.Context, k key.Key, order register.Order) register.Report {
 	ctx, span := a.begin(ctx, RequestCarry, k)
 	report := a.Local.Execute(ctx, k, order)
 	end(span, resultOf(report.Err), report.Err)

@@ -18,7 +18,7 @@ import (
 func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
 	stored, dropped, listed, moved := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
-	var overflow trouble
+	var overflow failureStreak
 	var lines budget
 	blocked := o.blocked()
 	return repair.Events{
@@ -64,10 +64,10 @@ func (o *Observer) RepairEvents() repair.Events {
 		Round:  o.compared(),
 		Listed: func(_ ring.NodeID, entries int) { listed.Add(float64(entries)) },
 		Purging: func(_ context.Context, _ key.Key, err error) {
-			m.TombstonesProven.At(doneOr(err)).Inc()
+			m.TombstonesProven.At(doneOrFailed(err)).Inc()
 		},
 		SuspectCleared: func(s inventory.Suspect, keys int, err error) {
-			m.LeavesCleared.At(doneOr(err)).Inc()
+			m.LeavesCleared.At(doneOrFailed(err)).Inc()
 			if err == nil {
 				o.logger.Info("repaired a part of a partition that had lost files", "partition", s.Partition, "leaf", s.Leaf, "keys", keys)
 			} else if lines.take(time.Now()) {
@@ -88,7 +88,7 @@ func (o *Observer) blocked() func(ctx context.Context, k key.Key, err error) {
 			"until it is overwritten or deleted unconditionally; ?consistency=eventual may still read an intact copy; see dashboards/RUNBOOK.md",
 		repair.ObstacleSilent: "start the nodes that do not answer, or check their logs; the key is repaired as soon as enough of them answer",
 	}
-	said := map[repair.Obstacle]*rarely{repair.ObstacleDamaged: {pause: blockedPause}, repair.ObstacleSilent: {pause: blockedPause}}
+	said := map[repair.Obstacle]*intervalLimiter{repair.ObstacleDamaged: {pause: blockedPause}, repair.ObstacleSilent: {pause: blockedPause}}
 	return func(ctx context.Context, k key.Key, err error) {
 		by := repair.ObstacleOf(err)
 		if lines := said[by]; lines != nil && lines.take(time.Now()) {
@@ -123,7 +123,7 @@ func (o *Observer) compared() func(ctx context.Context, r repair.Round) {
 	}
 }
 
-func (o *Observer) ofRepair(s *telemetry.Scrape, at repair.Status) {
+func (o *Observer) scrapeRepair(s *telemetry.Scrape, at repair.Status) {
 	m := o.metrics
 	s.Flag(m.RepairCatching, at.Catching)
 	s.Gauge(m.RepairSpeed, at.Speed)

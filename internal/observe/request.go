@@ -36,7 +36,7 @@ const linesMax = 100
 // given a trace id. A sampled request also gets a server span. A request is logged at debug level, or at a higher level
 // if the request failed or was slow.
 func (o *Observer) Requests() api.Events {
-	q := &requests{Observer: o, refusals: rarely{pause: refusalPause}}
+	q := &requests{Observer: o, refusals: intervalLimiter{pause: refusalPause}}
 	for status := range q.codes {
 		q.codes[status] = uint8(Codes.Position(strconv.Itoa(status)))
 	}
@@ -58,7 +58,7 @@ type requests struct {
 	codes    [600]uint8                // maps a status code to its index in Codes
 	names    [][MethodOther + 1]string // span names, by route and method
 	lines    budget
-	refusals rarely
+	refusals intervalLimiter
 }
 
 // refusalPause is the minimum time between two log lines about clients whose TLS handshake failed. Without a limit,
@@ -306,14 +306,14 @@ func (b *budget) take(now time.Time) bool {
 	return b.taken.Add(1) <= linesMax
 }
 
-// rarely is a rate limiter that enforces a minimum pause between log lines.
-type rarely struct {
+// intervalLimiter is a rate limiter that enforces a minimum pause between log lines.
+type intervalLimiter struct {
 	pause time.Duration
 	next  atomic.Int64 // earliest time for the next line, in Unix nanoseconds
 }
 
 // take reports whether a line may be logged now. If so, it starts a new pause.
-func (r *rarely) take(now time.Time) bool {
+func (r *intervalLimiter) take(now time.Time) bool {
 	next := r.next.Load()
 	return now.UnixNano() >= next && r.next.CompareAndSwap(next, now.Add(r.pause).UnixNano())
 }

@@ -79,13 +79,13 @@ func end(span telemetry.Span, result int, err error, attributes ...attribute.Key
 	span.End()
 }
 
-// looked creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace is not
+// backdateSpan creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace is not
 // sampled, or if the lookup was quick and did not fail.
-func (o *Observer) looked(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
+func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
 	if !o.tracer.Keeps(ctx) || took <= o.quick && !fault(result) {
 		return telemetry.Span{}
 	}
-	_, span := o.tracer.Open(ctx, name, telemetry.Opening{Kind: kind, At: time.Now().Add(-start.elapsed())})
+	_, span := o.tracer.Open(ctx, name, telemetry.SpanOptions{Kind: kind, At: time.Now().Add(-start.elapsed())})
 	return span
 }
 
@@ -143,9 +143,9 @@ func (d *download) Close() error {
 	return err
 }
 
-// follow wraps body so that closing it ends span. If body is nil, follow ends span immediately. The caller must use the
+// endSpanOnClose wraps body so that closing it ends span. If body is nil, endSpanOnClose ends span immediately. The caller must use the
 // returned body.
-func follow(span telemetry.Span, body io.ReadSeekCloser, result int, err error) io.ReadSeekCloser {
+func endSpanOnClose(span telemetry.Span, body io.ReadSeekCloser, result int, err error) io.ReadSeekCloser {
 	if !span.Recording() {
 		return body
 	}

@@ -38,7 +38,7 @@ func (f *families) repair() []telemetry.Metric {
 			Use:  "The normal result is 'equal'. If it stays 'divergent', the copies are not converging; see repair_differing_partitions.",
 		},
 		{
-			Name: "repair_round_duration_seconds", Unit: "seconds", Buckets: doubling(0.01, 4, 10), Into: &f.RepairRoundDuration,
+			Name: "repair_round_duration_seconds", Unit: "seconds", Buckets: exponentialBuckets(0.01, 4, 10), Into: &f.RepairRoundDuration,
 			Help: "Time that a comparison with another node took, repairs included.",
 			Use:  "Expect milliseconds if the copies are equal.",
 		},

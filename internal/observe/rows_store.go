@@ -164,7 +164,7 @@ func (f *families) journal() []telemetry.Metric {
 			Use:  "If p99 exceeds 100 ms, the disk is too slow or too busy. Every write waits for a sync.",
 		},
 		{
-			Name: "journal_batch_entries", Unit: "entries", Buckets: doubling(1, 2, 11), Into: &f.JournalBatch,
+			Name: "journal_batch_entries", Unit: "entries", Buckets: exponentialBuckets(1, 2, 11), Into: &f.JournalBatch,
 			Help: "Entries that one sync made durable.",
 			Use:  "Grows with the number of concurrent writers.",
 		},

@@ -34,7 +34,7 @@ type Status struct {
 func (o *Observer) Scrape(parts Status) {
 	m := o.metrics
 	if read := parts.Store; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.ofStore(s, read()) })
+		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeStore(s, read()) })
 	}
 	if read := parts.Replica; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
@@ -54,13 +54,13 @@ func (o *Observer) Scrape(parts Status) {
 		})
 	}
 	if read := parts.Peers; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.ofPeers(s, read()) })
+		m.OnScrape(func(s *telemetry.Scrape) { o.scrapePeers(s, read()) })
 	}
 	if read := parts.Repair; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.ofRepair(s, read()) })
+		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeRepair(s, read()) })
 	}
 	if read := parts.Cluster; read != nil {
-		m.OnScrape(func(s *telemetry.Scrape) { o.ofCluster(s, read()) })
+		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeCluster(s, read()) })
 		m.Include(telemetry.OfEtcd(prometheus.DefaultGatherer)) // etcd's code uses the default Prometheus registry
 	}
 	if read := parts.Rebalancer; read != nil {
@@ -99,7 +99,7 @@ func (o *Observer) Scrape(parts Status) {
 	}
 }
 
-func (o *Observer) ofStore(s *telemetry.Scrape, at store.Status) {
+func (o *Observer) scrapeStore(s *telemetry.Scrape, at store.Status) {
 	m := o.metrics
 	for _, g := range []struct {
 		of telemetry.ScrapedGauge

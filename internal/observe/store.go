@@ -15,16 +15,16 @@ import (
 
 // Store returns a wrapper around next that counts, times and traces calls. Spans are named "store <operation>".
 func (o *Observer) Store(next replica.Store) replica.Store {
-	return &disk{o, next}
+	return &instrumentedStore{o, next}
 }
 
-type disk struct {
+type instrumentedStore struct {
 	*Observer
 	next replica.Store
 }
 
-// onStore returns the span name for a store operation.
-func onStore(op int) string {
+// storeSpanName returns the span name for a store operation.
+func storeSpanName(op int) string {
 	return [...]string{
 		StoreHead: "store head", StoreRead: "store read", StoreStage: "store stage",
 		StorePut: "store put", StoreRaiseCeiling: "store raise ceiling",
@@ -33,40 +33,42 @@ func onStore(op int) string {
 }
 
 // count records a call that began at start, and returns its duration.
-func (d *disk) count(ctx context.Context, op, result int, start stopwatch) time.Duration {
+func (d *instrumentedStore) count(ctx context.Context, op, result int, start stopwatch) time.Duration {
 	took := start.elapsed()
 	d.metrics.StoreDuration.At(op).Observe(took.Seconds(), telemetry.TraceOf(ctx))
 	d.metrics.StoreOps.At(op, result).Inc()
 	return took
 }
 
-func (d *disk) Head(ctx context.Context, k key.Key) (register.Record, error) {
+func (d *instrumentedStore) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	start := startStopwatch()
 	rec, err := d.next.Head(ctx, k)
-	result := found(&rec, err)
+	result := resultOfRead(&rec, err)
 	took := d.count(ctx, StoreHead, result, start)
-	end(d.looked(ctx, onStore(StoreHead), start, took, result, trace.SpanKindInternal), result, err)
+	end(d.backdateSpan(ctx, storeSpanName(StoreHead), start, took, result, trace.SpanKindInternal), result, err)
 	return rec, err
 }
 
-func (d *disk) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (d *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	start := startStopwatch()
 	rec, body, err := d.next.Read(ctx, k)
-	result := found(&rec, err)
+	result := resultOfRead(&rec, err)
 	took := d.count(ctx, StoreRead, result, start)
 	if body == nil || !d.tracer.Keeps(ctx) {
-		end(d.looked(ctx, onStore(StoreRead), start, took, result, trace.SpanKindInternal), result, err)
+		end(d.backdateSpan(ctx, storeSpanName(StoreRead), start, took, result, trace.SpanKindInternal), result, err)
 		return rec, body, err
 	}
 	return rec, &download{ReadSeekCloser: body, result: result, err: err, span: func(result int, read time.Duration) telemetry.Span {
-		return d.looked(ctx, onStore(StoreRead), start, took+read, result, trace.SpanKindInternal)
+		return d.backdateSpan(ctx, storeSpanName(StoreRead), start, took+read, result, trace.SpanKindInternal)
 	}}, err
 }
 
-func (d *disk) Glance(k key.Key, bytes bool) (register.Stamp, bool) { return d.next.Glance(k, bytes) }
+func (d *instrumentedStore) Glance(k key.Key, bytes bool) (register.Stamp, bool) {
+	return d.next.Glance(k, bytes)
+}
 
-// found is like resultOf, but returns ResultNotFound if a successful read found no value.
-func found(rec *register.Record, err error) int {
+// resultOfRead is like resultOf, but returns ResultNotFound if a successful read found no value.
+func resultOfRead(rec *register.Record, err error) int {
 	result := resultOf(err)
 	if result == ResultOK && !rec.Present() {
 		return ResultNotFound
@@ -74,21 +76,21 @@ func found(rec *register.Record, err error) int {
 	return result
 }
 
-func (d *disk) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+func (d *instrumentedStore) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	start := startStopwatch()
 	v, err := d.next.Stage(ctx, id, body, size)
 	result := resultOfUpload(body, err)
 	took := d.count(ctx, StoreStage, result, start)
-	span := d.looked(ctx, onStore(StoreStage), start, took, result, trace.SpanKindInternal)
+	span := d.backdateSpan(ctx, storeSpanName(StoreStage), start, took, result, trace.SpanKindInternal)
 	end(span, result, err, valueBytes.Int64(v.Length))
 	return v, err
 }
 
 // Unstage is too cheap to be worth measuring.
-func (d *disk) Unstage(v register.Value) { d.next.Unstage(v) }
+func (d *instrumentedStore) Unstage(v register.Value) { d.next.Unstage(v) }
 
-func (d *disk) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
-	ctx, span := d.tracer.Start(ctx, onStore(StorePut))
+func (d *instrumentedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
+	ctx, span := d.tracer.Start(ctx, storeSpanName(StorePut))
 	start := startStopwatch()
 	err := d.next.Put(ctx, k, epoch, rec)
 	result := resultOf(err)
@@ -97,8 +99,8 @@ func (d *disk) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Re
 	return err
 }
 
-func (d *disk) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
-	ctx, span := d.tracer.Start(ctx, onStore(StorePurge))
+func (d *instrumentedStore) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
+	ctx, span := d.tracer.Start(ctx, storeSpanName(StorePurge))
 	start := startStopwatch()
 	err := d.next.Purge(ctx, k, ballot)
 	result := resultOf(err)
@@ -107,8 +109,8 @@ func (d *disk) Purge(ctx context.Context, k key.Key, ballot register.Stamp) erro
 	return err
 }
 
-func (d *disk) Clear(ctx context.Context, k key.Key) error {
-	ctx, span := d.tracer.Start(ctx, onStore(StoreClear))
+func (d *instrumentedStore) Clear(ctx context.Context, k key.Key) error {
+	ctx, span := d.tracer.Start(ctx, storeSpanName(StoreClear))
 	start := startStopwatch()
 	err := d.next.Clear(ctx, k)
 	result := resultOf(err)
@@ -118,10 +120,10 @@ func (d *disk) Clear(ctx context.Context, k key.Key) error {
 }
 
 // Ceiling only reads memory, so it is not instrumented.
-func (d *disk) Ceiling() register.Time { return d.next.Ceiling() }
+func (d *instrumentedStore) Ceiling() register.Time { return d.next.Ceiling() }
 
-func (d *disk) RaiseCeiling(ctx context.Context, t register.Time) error {
-	ctx, span := d.tracer.Start(ctx, onStore(StoreRaiseCeiling))
+func (d *instrumentedStore) RaiseCeiling(ctx context.Context, t register.Time) error {
+	ctx, span := d.tracer.Start(ctx, storeSpanName(StoreRaiseCeiling))
 	start := startStopwatch()
 	err := d.next.RaiseCeiling(ctx, t)
 	result := resultOf(err)

@@ -28,7 +28,7 @@ func (s *session) deliver(e *wire.Envelope) {
 	if c == nil {
 		return // the caller has given up
 	}
-	s.peer.peers.config.Events.enveloped(c.envelope.GetKind(), false)
+	s.peer.peers.config.Events.reportEnvelope(c.envelope.GetKind(), false)
 	c.done <- result{answer: e}
 }
 
@@ -37,7 +37,7 @@ func (s *session) deliver(e *wire.Envelope) {
 func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
 	c := &call{item: item{envelope: e}, done: make(chan result, 1)}
 	c.deadline, _ = ctx.Deadline()
-	if err = s.enter(c); err == nil {
+	if err = s.registerCall(c); err == nil {
 		if err = s.box.push(&c.item); err != nil && !s.leave(c) {
 			err = (<-c.done).err // the session ended concurrently and failed the call
 		}
@@ -65,8 +65,8 @@ func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelo
 
 func isUnsent(err error) bool { return errors.Is(err, register.ErrUnreachable) }
 
-// enter gives the call an id and registers it. It fails if the session has ended or if too many calls are pending.
-func (s *session) enter(c *call) error {
+// registerCall gives the call an id and registers it. It fails if the session has ended or if too many calls are pending.
+func (s *session) registerCall(c *call) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if e := s.ending; e != nil {
@@ -81,8 +81,8 @@ func (s *session) enter(c *call) error {
 	return nil
 }
 
-// number allocates an id for a request that expects no answer.
-func (s *session) number() uint64 {
+// nextID allocates an id for a request that expects no answer.
+func (s *session) nextID() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.last++

@@ -44,13 +44,13 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 		err = broken(fmt.Sprintf("%v is not a valid reply to %v", a.Reply, m.Phase))
 	}
 	if err != nil {
-		return register.Answer{}, p.misread(err)
+		return register.Answer{}, p.reportMalformed(err)
 	}
 	return a, nil
 }
 
-// misread reports an undecodable answer to Events.Refused, and returns err with the peer's ID added.
-func (p *Peer) misread(err error) error {
+// reportMalformed reports an undecodable answer to Events.Refused, and returns err with the peer's ID added.
+func (p *Peer) reportMalformed(err error) error {
 	p.peers.refused(&refusal{ReasonMalformed, err.Error()}, p.node.String())
 	return fmt.Errorf("invalid answer from %v: %w", p.node, err)
 }
@@ -58,15 +58,15 @@ func (p *Peer) misread(err error) error {
 // Read returns the peer's local record of k and, if the record is Present, a reader for the value. The caller must
 // close the reader, which stays readable after ctx has ended.
 func (p *Peer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return p.copied(ctx, k, wire.Kind_READ)
+	return p.readRecord(ctx, k, wire.Kind_READ)
 }
 
 // Get asks the peer to coordinate a linearizable read. Its results are like those of Read.
 func (p *Peer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return p.copied(ctx, k, wire.Kind_GET)
+	return p.readRecord(ctx, k, wire.Kind_GET)
 }
 
-func (p *Peer) copied(ctx context.Context, k key.Key, how wire.Kind) (register.Record, io.ReadSeekCloser, error) {
+func (p *Peer) readRecord(ctx context.Context, k key.Key, how wire.Kind) (register.Record, io.ReadSeekCloser, error) {
 	answer, _, err := p.do(ctx, &wire.Envelope{Kind: how, Key: []byte(k)})
 	if err != nil {
 		return register.Record{}, nil, fmt.Errorf("read at %v: %w", p.node, err)
@@ -84,7 +84,7 @@ func (p *Peer) whole(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
 		err = broken("the record arrived without its value")
 	}
 	if err != nil {
-		return register.Record{}, nil, p.misread(err)
+		return register.Record{}, nil, p.reportMalformed(err)
 	}
 	if !rec.Present() {
 		return *rec, nil, nil
@@ -102,7 +102,7 @@ func (*inlineBody) Close() error { return nil }
 // Unstage asks the peer to drop a staged value. It does nothing if the peer is not connected.
 func (p *Peer) Unstage(v register.Value) {
 	if s := p.link.Load().session; s != nil && v.Inline == nil && !v.Stage.IsZero() {
-		_ = s.box.push(&item{envelope: &wire.Envelope{Id: s.number(), Kind: wire.Kind_UNSTAGE, Unstage: encodeValue(&v)}})
+		_ = s.box.push(&item{envelope: &wire.Envelope{Id: s.nextID(), Kind: wire.Kind_UNSTAGE, Unstage: encodeValue(&v)}})
 	}
 }
 
@@ -118,7 +118,7 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 	case sent:
 		return register.Report{}, fmt.Errorf("forwarding a write to %v: %w", p.node, err)
 	case ctx.Err() != nil:
-		err = &unbegunError{err}
+		err = &notStartedError{err}
 	}
 	return register.Report{Err: fmt.Errorf("forwarding a write to %v: %w", p.node, err)}, nil
 }
@@ -129,7 +129,7 @@ func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire
 	life := p.link.Load().start
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, life)})
 	if err == nil && answer.GetReport() == nil {
-		err = p.misread(broken("the coordinator's report is missing"))
+		err = p.reportMalformed(broken("the coordinator's report is missing"))
 	}
 	return answer, sent, err
 }

@@ -22,7 +22,7 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 	if !known {
 		return nil, errNoMember
 	}
-	s := &session{peer: p, box: newOutbox(), over: make(chan struct{}), quiet: make(chan struct{}, 1), calls: map[uint64]*call{}}
+	s := &session{peer: p, box: newOutbox(), over: make(chan struct{}), transfersDone: make(chan struct{}, 1), calls: map[uint64]*call{}}
 	for _, conn := range []**grpc.ClientConn{&s.conn, &s.bulk} {
 		if *conn, err = grpc.NewClient("passthrough:///"+address, p.peers.dialOptions()...); err != nil {
 			if s.conn != nil {
@@ -51,7 +51,7 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 		_, err = s.requests.Recv() // the server refused the stream, and Recv returns its reason
 	}
 	if err != nil {
-		p.outdated(err)
+		p.reportOutdated(err)
 		return nil, err
 	}
 	if s.handshake, err = p.checkServer(header); err != nil {
@@ -64,16 +64,16 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 	return s, err
 }
 
-// outdated calls Config.Outdated if the peer refused the connection because this node was removed or its data directory
+// reportOutdated calls Config.Outdated if the peer refused the connection because this node was removed or its data directory
 // is stale.
-func (p *Peer) outdated(err error) {
+func (p *Peer) reportOutdated(err error) {
 	report := p.peers.config.Outdated
 	switch code := status.Code(err); {
 	case report == nil:
 	case code == codes.DataLoss:
-		report(p.node, plain(err))
+		report(p.node, stripGRPC(err))
 	case code == codes.Aborted:
-		report(p.node, fmt.Errorf("%w: %w", ErrExpelled, plain(err)))
+		report(p.node, fmt.Errorf("%w: %w", ErrExpelled, stripGRPC(err)))
 	}
 }
 
@@ -102,7 +102,7 @@ func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 // cluster.
 func (p *Peer) run(ctx context.Context) {
 	defer p.peers.ended(p)
-	pause, limit := retryFirst, attemptFirst
+	pause, limit := retryFirst, connectTimeoutMin
 	for ctx.Err() == nil {
 		if _, known := p.peers.config.Address(p.node); !known {
 			return
@@ -113,10 +113,10 @@ func (p *Peer) run(ctx context.Context) {
 			if s.serve() > retryMost {
 				pause = retryFirst
 			}
-			limit = attemptFirst
+			limit = connectTimeoutMin
 		} else if ctx.Err() == nil {
 			p.fail(err)
-			limit = min(2*limit, attemptMost)
+			limit = min(2*limit, connectTimeoutMax)
 		}
 		select {
 		case <-time.After(pause):
@@ -138,15 +138,15 @@ func (p *Peer) setSession(s *session) {
 // fail records why a connection attempt failed.
 func (p *Peer) fail(err error) {
 	was := *p.link.Load()
-	was.cause = plain(err)
+	was.cause = stripGRPC(err)
 	p.link.Store(&was)
 	if failed := p.peers.config.Events.Failed; failed != nil {
 		failed(p.node, was.cause)
 	}
 }
 
-// plain strips gRPC's additions from an error's text.
-func plain(err error) error {
+// stripGRPC strips gRPC's additions from an error's text.
+func stripGRPC(err error) error {
 	st, is := status.FromError(err)
 	switch {
 	case !is:

@@ -64,8 +64,8 @@ type Events struct {
 	Overloaded func(node ring.NodeID)
 }
 
-// enveloped calls Message for a sent or received envelope. It ignores envelopes of unknown kinds.
-func (e *Events) enveloped(k wire.Kind, out bool) {
+// reportEnvelope calls Message for a sent or received envelope. It ignores envelopes of unknown kinds.
+func (e *Events) reportEnvelope(k wire.Kind, out bool) {
 	if known(k) {
 		e.message(Kind(k-wire.Kind_ASK), out)
 	}

@@ -19,7 +19,7 @@ import (
 
 // errOtherLife is returned if an operation is addressed to an earlier run of the server's process. It matches
 // register.ErrUnreachable on both client and server.
-var errOtherLife error = &unbegunError{errors.New("the target node has been restarted")}
+var errOtherLife error = &notStartedError{errors.New("the target node has been restarted")}
 
 // sentinels maps wire codes to the errors that are compared with ==.
 var sentinels = [...]struct {
@@ -64,20 +64,20 @@ func encodePart(err error, depth int, parts *int) *wire.Fault {
 	case *register.UnknownError:
 		f.Code, causes = wire.Fault_UNKNOWN, []error{e.Cause}
 	case *register.QuorumError:
-		f.Code, f.Text, causes = wire.Fault_QUORUM, shortened(e.Detail), []error{e.Cause}
+		f.Code, f.Text, causes = wire.Fault_QUORUM, truncateText(e.Detail), []error{e.Cause}
 		f.Partition, f.Answered, f.Replicas, f.Nanoseconds = int64(e.Partition), int64(e.Answered), int64(e.Replicas), int64(e.RetryAfter)
 	case *register.DamageError:
-		f.Code, f.Where, f.Text = wire.Fault_DAMAGE, shortened(e.Where), shortened(e.What)
+		f.Code, f.Where, f.Text = wire.Fault_DAMAGE, truncateText(e.Where), truncateText(e.What)
 	case *register.NotReadyError:
-		f.Code, f.Text = wire.Fault_NOT_READY, shortened(e.Why)
+		f.Code, f.Text = wire.Fault_NOT_READY, truncateText(e.Why)
 	case *register.SkewError:
 		f.Code, f.Nanoseconds = wire.Fault_SKEW, int64(e.Ahead)
 	case interface{ Unwrap() error }:
-		f.Text, causes = shortened(err.Error()), []error{e.Unwrap()}
+		f.Text, causes = truncateText(err.Error()), []error{e.Unwrap()}
 	case interface{ Unwrap() []error }:
-		f.Text, causes = shortened(err.Error()), e.Unwrap()
+		f.Text, causes = truncateText(err.Error()), e.Unwrap()
 	default:
-		f.Text = shortened(err.Error())
+		f.Text = truncateText(err.Error())
 	}
 	for _, cause := range causes {
 		if cause == nil {
@@ -104,8 +104,8 @@ func hasCode(causes []*wire.Fault) bool {
 	return false
 }
 
-// shortened returns s truncated to faultText bytes. It replaces invalid UTF-8, which protobuf would reject.
-func shortened(s string) string {
+// truncateText returns s truncated to faultText bytes. It replaces invalid UTF-8, which protobuf would reject.
+func truncateText(s string) string {
 	return strings.ToValidUTF8(s[:min(len(s), faultText)], "?")
 }
 
@@ -156,17 +156,17 @@ func decodePart(f *wire.Fault, depth int) error {
 	case wire.Fault_SKEW:
 		return &register.SkewError{Ahead: time.Duration(f.GetNanoseconds())}
 	}
-	return &distantError{f.GetText(), causes}
+	return &remoteError{f.GetText(), causes}
 }
 
-// A distantError is an error from another node that matches none of the known types and sentinels.
-type distantError struct {
+// A remoteError is an error from another node that matches none of the known types and sentinels.
+type remoteError struct {
 	text   string
 	causes []error
 }
 
-func (e *distantError) Error() string   { return e.text }
-func (e *distantError) Unwrap() []error { return e.causes }
+func (e *remoteError) Error() string   { return e.text }
+func (e *remoteError) Unwrap() []error { return e.causes }
 
 // A DownError says that a node did not answer because it was down, or went down during the request. If the request
 // certainly never left this process, the error also matches register.ErrUnreachable.
@@ -186,11 +186,11 @@ func (e *DownError) Unwrap() error { return e.Cause }
 // Is makes e match register.ErrUnreachable if the request was not sent.
 func (e *DownError) Is(target error) bool { return e.Unsent && target == register.ErrUnreachable }
 
-// An unbegunError wraps the error of an operation that is guaranteed not to have started at the other node.
-type unbegunError struct {
+// A notStartedError wraps the error of an operation that is guaranteed not to have started at the other node.
+type notStartedError struct {
 	cause error
 }
 
-func (e *unbegunError) Error() string        { return e.cause.Error() + "; nothing was begun" }
-func (e *unbegunError) Unwrap() error        { return e.cause }
-func (e *unbegunError) Is(target error) bool { return target == register.ErrUnreachable }
+func (e *notStartedError) Error() string        { return e.cause.Error() + "; nothing was begun" }
+func (e *notStartedError) Unwrap() error        { return e.cause }
+func (e *notStartedError) Is(target error) bool { return target == register.ErrUnreachable }

@@ -18,15 +18,15 @@ import (
 // The value is streamed as the caller reads it, and later writes to the key do not affect it. ctx limits this call
 // only; the stream lasts until the body is closed.
 func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register.Record, io.ReadSeekCloser, error) {
-	s, err := p.open()
+	s, err := p.beginTransfer()
 	if err != nil {
 		return register.Record{}, nil, fmt.Errorf("fetch from %v: %w", p.node, err)
 	}
-	f := &fetched{session: s}
+	f := &fetchReader{session: s}
 	var cancel context.CancelCauseFunc
 	f.ctx, cancel = context.WithCancelCause(context.WithoutCancel(ctx))
-	f.cancel = func() { cancel(nil); s.shut() }
-	f.dog = newWatchdog(p.peers.stall, func() { cancel(errStalled) })
+	f.cancel = func() { cancel(nil); s.endTransfer() }
+	f.stallTimer = newWatchdog(p.peers.stall, func() { cancel(errStalled) })
 	stop := context.AfterFunc(ctx, func() { cancel(ctx.Err()) })
 	p.peers.config.Events.message(KindFetch, true)
 	rec, err := f.open(&wire.Wanted{Key: []byte(k), Coordinated: coordinated, Traceparent: p.peers.inject(ctx)})
@@ -46,48 +46,48 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	return *rec, f, nil
 }
 
-// fetched is a reader that streams a value from a peer on demand. The peer sends nothing before the first Read. After a
+// fetchReader is a reader that streams a value from a peer on demand. The peer sends nothing before the first Read. After a
 // Seek, it sends from the new offset on.
-type fetched struct {
-	session *session
-	ctx     context.Context
-	cancel  func()
-	dog     *watchdog
-	stream  grpc.BidiStreamingClient[wire.Wanted, wire.Given]
-	length  int64
-	at      int64  // offset of the next byte that Read returns
-	flows   bool   // the peer was asked to stream from the current offset
-	number  uint32 // sequence number of the latest request; pieces for earlier requests are dropped
-	rest    []byte // unread part of the last piece
-	err     error  // first error from Read; later Reads return the same error
-	closed  bool
+type fetchReader struct {
+	session    *session
+	ctx        context.Context
+	cancel     func()
+	stallTimer *watchdog
+	stream     grpc.BidiStreamingClient[wire.Wanted, wire.Given]
+	length     int64
+	at         int64  // offset of the next byte that Read returns
+	streaming  bool   // the peer was asked to stream from the current offset
+	number     uint32 // sequence number of the latest request; pieces for earlier requests are dropped
+	rest       []byte // unread part of the last piece
+	err        error  // first error from Read; later Reads return the same error
+	closed     bool
 }
 
-func (f *fetched) open(what *wire.Wanted) (rec *register.Record, err error) {
+func (f *fetchReader) open(what *wire.Wanted) (rec *register.Record, err error) {
 	s := f.session
 	if f.stream, err = s.values.Fetch(s.withHandshake(f.ctx, s.handshake.GetStart())); err != nil {
-		return nil, s.cutOff(f.ctx, err)
+		return nil, s.transferError(f.ctx, err)
 	}
 	var given *wire.Given
-	err = f.dog.during(func() (err error) {
+	err = f.stallTimer.guard(func() (err error) {
 		if err = f.stream.Send(what); err == nil || errors.Is(err, io.EOF) {
 			given, err = f.stream.Recv()
 		}
 		return err
 	})
 	if err != nil {
-		return nil, s.cutOff(f.ctx, err)
+		return nil, s.transferError(f.ctx, err)
 	}
 	if given.GetFault() != nil {
 		return nil, decodeFault(given.GetFault())
 	}
 	if rec, err = decodeRecord(given.GetCopy().GetRecord()); err != nil {
-		return nil, s.peer.misread(err)
+		return nil, s.peer.reportMalformed(err)
 	}
 	return rec, nil
 }
 
-func (f *fetched) Read(b []byte) (int, error) {
+func (f *fetchReader) Read(b []byte) (int, error) {
 	switch {
 	case f.closed:
 		return 0, errShut
@@ -113,18 +113,18 @@ func (f *fetched) Read(b []byte) (int, error) {
 var errShut = errors.New("the value's reader is closed")
 
 // next waits for the next piece. If necessary, it first asks the peer to stream from the current offset.
-func (f *fetched) next() error {
-	return f.dog.during(func() error {
-		if !f.flows {
+func (f *fetchReader) next() error {
+	return f.stallTimer.guard(func() error {
+		if !f.streaming {
 			f.number++
 			if err := f.stream.Send(&wire.Wanted{Number: f.number, Offset: f.at}); err != nil && !errors.Is(err, io.EOF) {
-				return f.session.cutOff(f.ctx, err)
+				return f.session.transferError(f.ctx, err)
 			}
-			f.flows = true
+			f.streaming = true
 		}
 		given, err := f.stream.Recv()
 		if err != nil {
-			return f.session.cutOff(f.ctx, err)
+			return f.session.transferError(f.ctx, err)
 		}
 		if given.GetNumber() != f.number {
 			return nil // drop this piece: it was requested before the last Seek
@@ -136,7 +136,7 @@ func (f *fetched) next() error {
 		case len(f.rest) == 0:
 			return io.ErrUnexpectedEOF
 		case int64(len(f.rest)) > f.length-f.at:
-			return f.session.peer.misread(broken("the received data exceeds the value's length"))
+			return f.session.peer.reportMalformed(broken("the received data exceeds the value's length"))
 		}
 		return nil
 	})
@@ -144,18 +144,18 @@ func (f *fetched) next() error {
 
 // Seek moves to another offset. Bytes already in flight for the old offset are discarded; they amount to one
 // flow-control window at most.
-func (f *fetched) Seek(offset int64, whence int) (int64, error) {
+func (f *fetchReader) Seek(offset int64, whence int) (int64, error) {
 	offset, err := valueio.Position(f.at, f.length, offset, whence)
 	if err != nil {
 		return offset, err
 	}
 	if offset != f.at {
-		f.at, f.rest, f.flows = offset, nil, false
+		f.at, f.rest, f.streaming = offset, nil, false
 	}
 	return offset, nil
 }
 
-func (f *fetched) Close() error {
+func (f *fetchReader) Close() error {
 	if !f.closed {
 		f.closed = true
 		f.cancel()
@@ -166,9 +166,9 @@ func (f *fetched) Close() error {
 // Fetch streams a value to another node. By default it sends this node's own copy. If the request sets Coordinated, it
 // sends the result of a linearizable read instead.
 func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given]) error {
-	return s.stallable(func(dog *watchdog) error {
+	return s.runWithWatchdog(func(dog *watchdog) error {
 		var first *wire.Wanted
-		err := dog.during(func() (err error) {
+		err := dog.guard(func() (err error) {
 			first, err = stream.Recv()
 			return err
 		})
@@ -238,14 +238,14 @@ func (g *valueSender) run() error {
 		if !open {
 			return nil
 		}
-		if err := g.give(w); err != nil {
+		if err := g.sendFromOffset(w); err != nil {
 			return err
 		}
 	}
 }
 
-// give sends the value from the requested offset on, until the value ends or another request arrives.
-func (g *valueSender) give(w *wire.Wanted) error {
+// sendFromOffset sends the value from the requested offset on, until the value ends or another request arrives.
+func (g *valueSender) sendFromOffset(w *wire.Wanted) error {
 	buffer := pieces.Get().(*[pieceBytes]byte)
 	defer pieces.Put(buffer)
 	_, err := g.body.Seek(w.GetOffset(), io.SeekStart)

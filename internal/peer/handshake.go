@@ -41,7 +41,7 @@ type refusal struct {
 func (r *refusal) Error() string { return "refused: " + r.text }
 
 // GRPCStatus converts the refusal to the gRPC status that the refused node receives. Some reasons have codes of their
-// own, because the other end acts on them: see Peer.outdated, ErrForeign and ErrExpelled.
+// own, because the other end acts on them: see Peer.reportOutdated, ErrForeign and ErrExpelled.
 func (r *refusal) GRPCStatus() *status.Status {
 	switch r.reason {
 	case ReasonStale:
@@ -66,10 +66,10 @@ func (p *Peers) handshake(to ring.NodeID, wantStart uint64) *wire.Hello {
 
 // encodeHandshake encodes a Hello as a header.
 func encodeHandshake(h *wire.Hello) metadata.MD {
-	h.Name, h.Release = shortened(h.GetName()), shortened(h.GetRelease())
+	h.Name, h.Release = truncateText(h.GetName()), truncateText(h.GetRelease())
 	b, err := proto.Marshal(h)
 	if err != nil {
-		// Only invalid UTF-8 could cause this, and the calls to shortened above have replaced any invalid bytes.
+		// Only invalid UTF-8 could cause this, and the calls to truncateText above have replaced any invalid bytes.
 		panic("peer: cannot encode a Hello: " + err.Error())
 	}
 	return metadata.Pairs(handshakeKey, string(b))
@@ -96,10 +96,10 @@ func (p *Peers) identify(h *wire.Hello) error {
 	case h.GetVersion() != Version:
 		return &refusal{ReasonVersion, fmt.Sprintf("the sender speaks version %d of the wire protocol, but %v speaks %d", h.GetVersion(), p.config.Node, Version)}
 	case h.GetCluster() != p.config.Cluster:
-		if ring.NodeID(h.GetTo()) == p.config.Node && p.config.Mistaken != nil {
-			p.config.Mistaken(h.GetName())
+		if ring.NodeID(h.GetTo()) == p.config.Node && p.config.OnWrongCluster != nil {
+			p.config.OnWrongCluster(h.GetName())
 		}
-		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", clipped(h.GetCluster()), p.config.Node, p.config.Cluster)}
+		return &refusal{ReasonCluster, fmt.Sprintf("the sender belongs to cluster %s, but %v belongs to %s", truncateName(h.GetCluster()), p.config.Node, p.config.Cluster)}
 	case !member && p.config.Expelled != nil && p.config.Expelled(node):
 		return &refusal{reasonExpelled, fmt.Sprintf("%v was removed from the cluster, or replaced", node)}
 	case node == p.config.Node || !member && (p.config.Left == nil || !p.config.Left(node)):
@@ -120,20 +120,20 @@ func (p *Peers) admit(h *wire.Hello) error {
 		known = p.config.Started(node)
 	}
 	p.mu.Lock()
-	why, to := p.judge(h, known), p.peers[node]
+	why, to := p.checkProgress(h, known), p.peers[node]
 	p.mu.Unlock()
 	if why != "" {
 		return &refusal{ReasonStale, fmt.Sprintf("the data directory of %s is an older copy, or a second process is using a copy of that directory: %s", h.GetName(), why)}
 	}
 	if to != nil {
-		to.outlived(h.GetStart())
+		to.endIfRestarted(h.GetStart())
 	}
 	return nil
 }
 
-// addressed checks that a caller's Hello names this node. If the Hello asks for a start number, that number must equal
+// checkRecipient checks that a caller's Hello names this node. If the Hello asks for a start number, that number must equal
 // Config.Start.
-func (p *Peers) addressed(h *wire.Hello) error {
+func (p *Peers) checkRecipient(h *wire.Hello) error {
 	if to := ring.NodeID(h.GetTo()); to != p.config.Node {
 		return &refusal{ReasonAddressee, fmt.Sprintf("the caller has the wrong address for %v: it reached %v instead", to, p.config.Node)}
 	}
@@ -143,7 +143,7 @@ func (p *Peers) addressed(h *wire.Hello) error {
 	return nil
 }
 
-func clipped(s string) string { return s[:min(len(s), nameMax)] }
+func truncateName(s string) string { return s[:min(len(s), nameMax)] }
 
 // refused calls Events.Refused if err is a refusal. It ignores other errors.
 func (p *Peers) refused(err error, from string) {

@@ -62,7 +62,7 @@ func (s *session) watch() {
 // downAfter returns how long a node may be silent before it is declared down, given the scheduling delay and the
 // round-trip time of heartbeats.
 func downAfter(delay, trip time.Duration) time.Duration {
-	return min(DownAfter+waitsOfBeat*delay+trip, downAtLast)
+	return min(DownAfter+schedulerWaitsPerBeat*delay+trip, downAfterMax)
 }
 
 // receiveHeartbeats receives the answers to this node's heartbeats.
@@ -70,7 +70,7 @@ func (s *session) receiveHeartbeats() {
 	for {
 		beat, err := s.heartbeats.Recv()
 		if err != nil {
-			s.end(DownBroken, plain(err))
+			s.end(DownBroken, stripGRPC(err))
 			return
 		}
 		s.received.Store(true)
@@ -93,7 +93,7 @@ func (s *session) learn(state *wire.State) {
 	s.condition.Store(state.GetName())
 	s.epoch.Store(state.GetEpoch())
 	s.peer.peers.recordProgress(s.peer.node, state.GetMark(), state.GetEpoch())
-	if heard := s.peer.peers.config.Heard; heard != nil && state != nil {
+	if heard := s.peer.peers.config.OnPeerState; heard != nil && state != nil {
 		now := s.state()
 		now.Clock = register.Time(state.GetClock())
 		heard(now)

@@ -25,7 +25,7 @@ func (p *Peer) Digests(ctx context.Context, s inventory.Inquiry) (inventory.Dige
 	}
 	d, err := decodeDigests(answer.GetDigests())
 	if err != nil {
-		return inventory.Digests{}, p.misread(err)
+		return inventory.Digests{}, p.reportMalformed(err)
 	}
 	return d, nil
 }
@@ -38,12 +38,12 @@ func (p *Peer) List(ctx context.Context, l inventory.Listing) (inventory.Entries
 	}
 	e, err := decodeEntries(answer.GetEntries())
 	if err != nil {
-		return inventory.Entries{}, p.misread(err)
+		return inventory.Entries{}, p.reportMalformed(err)
 	}
 	return e, nil
 }
 
-func (w *work) digests() (*wire.Envelope, error) {
+func (w *inboundOperation) digests() (*wire.Envelope, error) {
 	s, err := decodeInquiry(w.envelope.GetInquiry())
 	if err != nil {
 		return nil, err
@@ -55,7 +55,7 @@ func (w *work) digests() (*wire.Envelope, error) {
 	return &wire.Envelope{Digests: encodeDigests(&d)}, nil
 }
 
-func (w *work) list() (*wire.Envelope, error) {
+func (w *inboundOperation) list() (*wire.Envelope, error) {
 	l, err := decodeListing(w.envelope.GetListing())
 	if err != nil {
 		return nil, err
@@ -68,14 +68,14 @@ func (w *work) list() (*wire.Envelope, error) {
 }
 
 func encodeInquiry(i *inventory.Inquiry) *wire.Inquiry {
-	return &wire.Inquiry{Epoch: i.Epoch, Depth: uint32(i.Depth), Places: numbers(i.Places)}
+	return &wire.Inquiry{Epoch: i.Epoch, Depth: uint32(i.Depth), Places: toUint32s(i.Places)}
 }
 
 func decodeInquiry(w *wire.Inquiry) (inventory.Inquiry, error) {
 	if len(w.GetPlaces()) > digestsMax {
 		return inventory.Inquiry{}, broken("the inquiry asks for more digests than fit in one answer")
 	}
-	return inventory.Inquiry{Epoch: w.GetEpoch(), Depth: int(w.GetDepth()), Places: places(w.GetPlaces())}, nil
+	return inventory.Inquiry{Epoch: w.GetEpoch(), Depth: int(w.GetDepth()), Places: toInts(w.GetPlaces())}, nil
 }
 
 func encodeDigests(d *inventory.Digests) *wire.Digests {
@@ -111,7 +111,7 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 const countMost = 1 << 31
 
 func encodeListing(l *inventory.Listing) *wire.Listing {
-	return &wire.Listing{Epoch: l.Epoch, Partition: uint32(l.Partition), Leaves: numbers(l.Leaves), Slice: l.Slice, Slices: l.Slices}
+	return &wire.Listing{Epoch: l.Epoch, Partition: uint32(l.Partition), Leaves: toUint32s(l.Leaves), Slice: l.Slice, Slices: l.Slices}
 }
 
 func decodeListing(w *wire.Listing) (inventory.Listing, error) {
@@ -119,7 +119,7 @@ func decodeListing(w *wire.Listing) (inventory.Listing, error) {
 		return inventory.Listing{}, broken("the request lists more leaves than a partition has")
 	}
 	return inventory.Listing{
-		Epoch: w.GetEpoch(), Partition: int(w.GetPartition()), Leaves: places(w.GetLeaves()), Slice: w.GetSlice(), Slices: w.GetSlices(),
+		Epoch: w.GetEpoch(), Partition: int(w.GetPartition()), Leaves: toInts(w.GetLeaves()), Slice: w.GetSlice(), Slices: w.GetSlices(),
 	}, nil
 }
 
@@ -155,7 +155,7 @@ func decodeEntries(w *wire.Entries) (inventory.Entries, error) {
 	return e, nil
 }
 
-func numbers(of []int) []uint32 {
+func toUint32s(of []int) []uint32 {
 	list := make([]uint32, len(of))
 	for i, n := range of {
 		list[i] = uint32(n)
@@ -163,7 +163,7 @@ func numbers(of []int) []uint32 {
 	return list
 }
 
-func places(of []uint32) []int {
+func toInts(of []uint32) []int {
 	list := make([]int, len(of))
 	for i, n := range of {
 		list[i] = int(n)

@@ -61,7 +61,7 @@ func decodeFields(b []byte) (*register.Record, error) {
 
 func encodeAsk(m *register.Message) *wire.Ask {
 	a := &wire.Ask{
-		Epoch: m.Epoch, Round: m.Round, Phase: uint32(m.Phase), Anew: m.Anew,
+		Epoch: m.Epoch, Round: m.Round, Phase: uint32(m.Phase), Anew: m.Unconditional,
 		BallotTime: uint64(m.Ballot.Time), BallotNode: uint32(m.Ballot.Node), Evidence: uint64(m.Evidence),
 	}
 	if m.Record != nil {
@@ -78,7 +78,7 @@ func encodeAsk(m *register.Message) *wire.Ask {
 
 func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	m = register.Message{
-		To: to, Epoch: a.GetEpoch(), Round: a.GetRound(), Phase: register.Phase(a.GetPhase()), Anew: a.GetAnew(),
+		To: to, Epoch: a.GetEpoch(), Round: a.GetRound(), Phase: register.Phase(a.GetPhase()), Unconditional: a.GetAnew(),
 		Ballot: stamp(a.GetBallotTime(), a.GetBallotNode()), Evidence: register.Time(a.GetEvidence()),
 	}
 	if a.GetPhase() < uint32(register.Look) || a.GetPhase() > uint32(register.Purge) {

@@ -46,7 +46,7 @@ func TestMessagesAreEncodedExactly(t *testing.T) {
 	inline := register.Value{Length: 3, Sum: 42, Inline: []byte{0, 1, 255}}
 	for name, m := range map[string]register.Message{
 		"look":                 {To: 2, Epoch: 7, Round: 3, Phase: register.Look},
-		"prepare":              {To: 2, Epoch: 7, Round: 3, Phase: register.Prepare, Ballot: at(math.MaxUint64, 4), Anew: true},
+		"prepare":              {To: 2, Epoch: 7, Round: 3, Phase: register.Prepare, Ballot: at(math.MaxUint64, 4), Unconditional: true},
 		"accept, inline value": {To: 2, Epoch: 1, Phase: register.Accept, Record: fullRecord(inline)},
 		"accept, staged value": {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Length: 1 << 20, Sum: 1, Stage: at(3, 4)})},
 		"accept, remote value": {To: 2, Phase: register.Accept, Record: fullRecord(register.Value{Length: 9, Sum: 1}), Sources: []ring.NodeID{3, 1}},

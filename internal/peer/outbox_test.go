@@ -127,9 +127,9 @@ func TestSealedOutboxStillSendsItsMessages(t *testing.T) {
 
 func TestValuesAreFetchedSeparatelyWhileAnswersQueue(t *testing.T) {
 	box := newOutbox()
-	w := &work{requestStream: &requestStream{server: &server{peers: New(Config{})}, box: box}}
+	w := &inboundOperation{requestStream: &requestStream{server: &server{peers: New(Config{})}, box: box}}
 	give := func() *wire.Copy {
-		e, err := w.copied(dataRecord(3), newValue([]byte("abc")), nil)
+		e, err := w.buildReadAnswer(dataRecord(3), newValue([]byte("abc")), nil)
 		if err != nil {
 			t.Fatal(err)
 		}

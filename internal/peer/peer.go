@@ -87,15 +87,15 @@ type Local interface {
 
 // Config is what New needs. All fields are required unless their comments say otherwise.
 type Config struct {
-	Cluster string      // 32 hexadecimal digits; nodes of other clusters are refused
-	Node    ring.NodeID // this node
-	Name    string
-	Version string          // software version of this node, sent to the peers
-	Start   uint64          // start number of this life; a life is one run of the node's process
-	Life    string          // random name of this life; only tests may leave it empty
-	Past    Progress        // progress of this node's data directory at startup
-	Known   []KnownProgress // result of Peers.Known before the restart
-	Waits   bool            // if set, the server serves only Recall requests before Begin is called
+	Cluster      string      // 32 hexadecimal digits; nodes of other clusters are refused
+	Node         ring.NodeID // this node
+	Name         string
+	Version      string          // software version of this node, sent to the peers
+	Start        uint64          // start number of this life; a life is one run of the node's process
+	Life         string          // random name of this life; only tests may leave it empty
+	Past         Progress        // progress of this node's data directory at startup
+	Known        []KnownProgress // result of Peers.Known before the restart
+	WaitForBegin bool            // if set, the server serves only Recall requests before Begin is called
 	// Address returns a member's peer address. It is called for every incoming and outgoing connection.
 	Address func(node ring.NodeID) (hostPort string, known bool)
 	Dial    func(ctx context.Context, address string) (net.Conn, error) // defaults to TCP
@@ -107,17 +107,17 @@ type Config struct {
 	Started func(node ring.NodeID) uint64
 	Local   Local
 	LSN     func() uint64 // current log sequence number of the store; may be nil
-	// Heard is called with the state that another node reports. The callback should merge the reported time into this
+	// OnPeerState is called with the state that another node reports. The callback should merge the reported time into this
 	// node's clock. Otherwise a coordinator whose clock is ahead could treat a write forwarded by this node as expired.
 	// May be nil.
-	Heard func(State)
+	OnPeerState func(State)
 	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
 	Outdated func(by ring.NodeID, why error)
 	Events   Events
-	// Mistaken is called when a node of another cluster mistakes this node for a member of that cluster. It receives
+	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It receives
 	// the other node's name. May be nil.
-	Mistaken func(by string)
+	OnWrongCluster func(by string)
 	// Inject encodes the trace context of ctx; it returns "" if the trace is not being recorded. Extract continues the
 	// trace at the other end. Both may be nil.
 	Inject  func(ctx context.Context) string
@@ -150,7 +150,7 @@ func New(c Config) *Peers {
 		peers: map[ring.NodeID]*Peer{}, progress: map[ring.NodeID]KnownProgress{}, requestStreams: map[*requestStream]bool{},
 	}
 	p.Learn(c.Known)
-	if !c.Waits {
+	if !c.WaitForBegin {
 		p.Begin()
 	}
 	p.running, p.stop = context.WithCancel(context.Background())
@@ -158,7 +158,7 @@ func New(c Config) *Peers {
 }
 
 // Begin starts serving all requests. Until then, the server answers only Recall. Call Begin once, and only if
-// Config.Waits was set.
+// Config.WaitForBegin was set.
 func (p *Peers) Begin() { close(p.begun) }
 
 func (p *Peers) lsn() uint64 {
@@ -311,7 +311,7 @@ func (p *Peer) status() Status {
 		state := on.state()
 		s.Up, s.Ready, s.State, s.Epoch, s.RTT = true, state.Ready, state.Name, state.Epoch, time.Duration(on.rtt.Load())
 		s.Queue, _ = on.box.waiting()
-		s.Pending, s.Streams = on.underWay()
+		s.Pending, s.Streams = on.countInFlight()
 	}
 	return s
 }

@@ -35,9 +35,9 @@ type KnownProgress struct {
 	At    int64  `json:"at"`    // when this progress was reported, in Unix seconds; informational only
 }
 
-// Beyond describes how h is ahead of a data directory with progress p. It returns "" if h is not ahead. A directory
+// DescribeLead describes how h is ahead of a data directory with progress p. It returns "" if h is not ahead. A directory
 // that is behind is an old copy, and lacks writes that the node has acknowledged.
-func (h KnownProgress) Beyond(p Progress) string {
+func (h KnownProgress) DescribeLead(p Progress) string {
 	switch {
 	case h.Start > p.Start:
 		return fmt.Sprintf("the directory was last used with start number %d, but start %d was already seen", p.Start, h.Start)
@@ -101,10 +101,10 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// judge checks that the handshake h comes from the sender's newest life, and not from an old copy of its directory. If
-// so, judge records that life and returns "". Otherwise it returns the reason for refusal. knownStart is the sender's
+// checkProgress checks that the handshake h comes from the sender's newest life, and not from an old copy of its directory. If
+// so, checkProgress records that life and returns "". Otherwise it returns the reason for refusal. knownStart is the sender's
 // highest known start number, from Config.Started. The caller holds mu.
-func (p *Peers) judge(h *wire.Hello, knownStart uint64) (why string) {
+func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (why string) {
 	past := h.GetPast()
 	was := p.progress[ring.NodeID(h.GetNode())]
 	switch {
@@ -115,7 +115,7 @@ func (p *Peers) judge(h *wire.Hello, knownStart uint64) (why string) {
 	case h.GetStart() == was.Start:
 		return ""
 	case past != nil:
-		if why := was.Beyond(Progress{past.GetStart(), past.GetLife(), past.GetMark(), past.GetEpoch()}); why != "" {
+		if why := was.DescribeLead(Progress{past.GetStart(), past.GetLife(), past.GetMark(), past.GetEpoch()}); why != "" {
 			return why
 		}
 	}
@@ -146,11 +146,11 @@ func (p *Peers) Recall(ctx context.Context, node ring.NodeID, address string) ([
 	case codes.Unimplemented:
 		return nil, nil
 	case codes.Aborted:
-		return nil, fmt.Errorf("%w: %w", ErrExpelled, plain(err))
+		return nil, fmt.Errorf("%w: %w", ErrExpelled, stripGRPC(err))
 	case codes.PermissionDenied:
-		return nil, fmt.Errorf("%w: %w", ErrForeign, plain(err))
+		return nil, fmt.Errorf("%w: %w", ErrForeign, stripGRPC(err))
 	default:
-		return nil, plain(err)
+		return nil, stripGRPC(err)
 	}
 	var list []KnownProgress
 	for _, h := range m.GetNodes() {
@@ -167,7 +167,7 @@ func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, er
 		err = s.peers.identify(h)
 	}
 	if err == nil {
-		err = s.peers.addressed(h)
+		err = s.peers.checkRecipient(h)
 	}
 	if err != nil {
 		s.peers.refused(err, remote(ctx))

@@ -31,7 +31,7 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 		{"the ring table is older", Progress{5, "e", 100, 6}, "epoch 6"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := heard.Beyond(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
+			if got := heard.DescribeLead(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
 				t.Errorf("Beyond says %q, want %q", got, tc.want)
 			}
 		})
@@ -91,7 +91,7 @@ func TestAnswersCarryProgress(t *testing.T) {
 func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	network := newNetwork(t)
 	c := network.remembering(2, 3, 2, 10)
-	c.Waits = true
+	c.WaitForBegin = true
 	c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, Life: "life", LSN: 70, Epoch: 1}, Began: 60, At: 1000}}
 	waits := network.start(c)
 	c = network.remembering(1, 9, 8, 80)

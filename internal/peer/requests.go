@@ -39,7 +39,7 @@ func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) e
 	}
 	var cancel context.CancelFunc
 	t.ctx, cancel = context.WithCancel(stream.Context())
-	s.enter(t)
+	s.registerStream(t)
 	defer s.leave(t)
 	said := make(chan error, 1)
 	t.server.works.Go(func() { said <- t.box.pump(t.ctx.Done(), t.send) })
@@ -58,9 +58,9 @@ func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) e
 	return err
 }
 
-// enter registers the stream. It also ends any streams that the same node opened before it restarted, since the old
+// registerStream registers the stream. It also ends any streams that the same node opened before it restarted, since the old
 // process should no longer be running.
-func (s *server) enter(t *requestStream) {
+func (s *server) registerStream(t *requestStream) {
 	p := s.peers
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -90,7 +90,7 @@ func (t *requestStream) giveUp(cause error) {
 
 func (t *requestStream) send(b *wire.Batch) error {
 	for _, e := range b.GetEnvelopes() {
-		t.peers.config.Events.enveloped(e.GetKind(), true)
+		t.peers.config.Events.reportEnvelope(e.GetKind(), true)
 	}
 	b.Mark = t.peers.lsn()
 	return t.stream.Send(b)
@@ -142,15 +142,15 @@ func (t *requestStream) receive() error {
 		for _, e := range batch.GetEnvelopes() {
 			t.begin(e)
 		}
-		if err := t.patient(); err != nil {
+		if err := t.applyBackpressure(); err != nil {
 			return err
 		}
 	}
 }
 
-// patient applies backpressure: it blocks while too many answers are queued for the caller. Refusing operations would
+// applyBackpressure applies backpressure: it blocks while too many answers are queued for the caller. Refusing operations would
 // not bound the queue, because refusals are answers too. So the server stops reading new operations instead.
-func (t *requestStream) patient() error {
+func (t *requestStream) applyBackpressure() error {
 	for {
 		if n, _ := t.box.waiting(); n < answersMax {
 			return nil
@@ -165,7 +165,7 @@ func (t *requestStream) patient() error {
 
 // begin starts one operation, or cancels one.
 func (t *requestStream) begin(e *wire.Envelope) {
-	t.peers.config.Events.enveloped(e.GetKind(), false)
+	t.peers.config.Events.reportEnvelope(e.GetKind(), false)
 	if e.GetKind() == wire.Kind_CANCEL {
 		t.mu.Lock()
 		cancel := t.running[e.GetId()]
@@ -175,12 +175,12 @@ func (t *requestStream) begin(e *wire.Envelope) {
 		}
 		return
 	}
-	w := &work{requestStream: t, envelope: e}
-	if w.atOnce() {
+	w := &inboundOperation{requestStream: t, envelope: e}
+	if w.tryInline() {
 		return
 	}
 	w.ctx, w.cancel = t.context(e)
-	if err := t.count(w); err != nil {
+	if err := t.trackOperation(w); err != nil {
 		w.cancel()
 		w.refuse(err)
 		return
@@ -215,8 +215,8 @@ func (t *requestStream) admit() error {
 	return nil
 }
 
-// count adds w to t.running. It fails if the stream is stopping, too many operations are running, or w's ID is in use.
-func (t *requestStream) count(w *work) error {
+// trackOperation adds w to t.running. It fails if the stream is stopping, too many operations are running, or w's ID is in use.
+func (t *requestStream) trackOperation(w *inboundOperation) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	id := w.envelope.GetId()

@@ -56,9 +56,9 @@ func (p *Peers) serverOptions() []grpc.ServerOption {
 	return []grpc.ServerOption{
 		grpc.Creds(noCredentials()),
 		grpc.MaxRecvMsgSize(frameMax), grpc.MaxSendMsgSize(frameMax), grpc.MaxHeaderListSize(2 * handshakeMax),
-		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionAhead),
+		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionWindow),
 		grpc.MaxConcurrentStreams(2 * streamsMax), grpc.ConnectionTimeout(handshakeLimit),
-		grpc.KeepaliveParams(keepalive.ServerParameters{Time: answerLimit, Timeout: answerLimit}),
+		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveInterval}),
 		grpc.WaitForHandlers(true), grpc.ForceServerCodecV2(newCodec(p.config.Events.Frame)),
 	}
 }
@@ -68,9 +68,9 @@ func (p *Peers) dialOptions() []grpc.DialOption {
 		grpc.WithTransportCredentials(noCredentials()), grpc.WithContextDialer(p.dial), grpc.WithNoProxy(),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithDisableHealthCheck(), grpc.WithIdleTimeout(0),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff: backoff.Config{BaseDelay: retryFirst, Multiplier: 2, MaxDelay: retryMost}, MinConnectTimeout: attemptMost,
+			Backoff: backoff.Config{BaseDelay: retryFirst, Multiplier: 2, MaxDelay: retryMost}, MinConnectTimeout: connectTimeoutMax,
 		}),
-		grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connectionAhead), grpc.WithMaxHeaderListSize(2 * handshakeMax),
+		grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connectionWindow), grpc.WithMaxHeaderListSize(2 * handshakeMax),
 		grpc.WithDefaultCallOptions(
 			grpc.MaxCallRecvMsgSize(frameMax), grpc.MaxCallSendMsgSize(frameMax), grpc.ForceCodecV2(newCodec(p.config.Events.Frame)),
 		),
@@ -90,7 +90,7 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 		err = s.peers.admit(h)
 	}
 	if err == nil {
-		err = s.peers.addressed(h)
+		err = s.peers.checkRecipient(h)
 	}
 	if err != nil {
 		s.peers.refused(err, remote(stream.Context()))
@@ -110,9 +110,9 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	}
 	err = handler(srv, &admitted{stream, context.WithValue(stream.Context(), callerKey{}, h)})
 	if st := status.Code(err); st == codes.ResourceExhausted {
-		s.peers.refused(&refusal{ReasonOversized, plain(err).Error()}, remote(stream.Context()))
+		s.peers.refused(&refusal{ReasonOversized, stripGRPC(err).Error()}, remote(stream.Context()))
 	} else if st == codes.Internal {
-		s.peers.refused(&refusal{ReasonMalformed, plain(err).Error()}, remote(stream.Context()))
+		s.peers.refused(&refusal{ReasonMalformed, stripGRPC(err).Error()}, remote(stream.Context()))
 	} else if r, is := errors.AsType[*refusal](err); is {
 		s.peers.refused(r, ring.NodeID(h.GetNode()).String())
 	}

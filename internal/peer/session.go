@@ -37,7 +37,7 @@ type session struct {
 	received  atomic.Bool // a message has arrived since the last check for silence
 	sentAt    sentTimes
 
-	quiet chan struct{} // signaled when the last transfer of a long value ends; capacity 1
+	transfersDone chan struct{} // signaled when the last transfer of a long value ends; capacity 1
 
 	mu      sync.Mutex // guards the fields below
 	calls   map[uint64]*call
@@ -77,7 +77,7 @@ func (s *session) close() {
 func (s *session) sendRequests() {
 	err := s.box.pump(s.over, func(b *wire.Batch) error {
 		for _, e := range b.GetEnvelopes() {
-			s.peer.peers.config.Events.enveloped(e.GetKind(), true)
+			s.peer.peers.config.Events.reportEnvelope(e.GetKind(), true)
 		}
 		b.Mark = s.peer.peers.lsn()
 		return s.requests.Send(b)
@@ -96,7 +96,7 @@ func (s *session) receiveAnswers() {
 			if err == io.EOF && s.ended() {
 				s.awaitTransfers()
 			}
-			s.end(DownBroken, plain(err))
+			s.end(DownBroken, stripGRPC(err))
 			return
 		}
 		s.received.Store(true)
@@ -117,11 +117,11 @@ func (s *session) receiveAnswers() {
 // and the peer limits how long they may take.
 func (s *session) awaitTransfers() {
 	for {
-		if _, streams := s.underWay(); streams == 0 {
+		if _, streams := s.countInFlight(); streams == 0 {
 			return
 		}
 		select {
-		case <-s.quiet:
+		case <-s.transfersDone:
 		case <-s.over:
 			return
 		case <-s.ctx.Done():
@@ -130,9 +130,9 @@ func (s *session) awaitTransfers() {
 	}
 }
 
-// open returns the current session and increments its stream count. The caller must call shut when that stream has
+// beginTransfer returns the current session and increments its stream count. The caller must call endTransfer when that stream has
 // ended.
-func (p *Peer) open() (*session, error) {
+func (p *Peer) beginTransfer() (*session, error) {
 	st := p.link.Load()
 	if st.session == nil {
 		return nil, st.down(p.node)
@@ -154,13 +154,13 @@ func (p *Peer) open() (*session, error) {
 	return s, nil
 }
 
-// shut decrements the session's stream count.
-func (s *session) shut() {
+// endTransfer decrements the session's stream count.
+func (s *session) endTransfer() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.streams--; s.streams == 0 {
 		select {
-		case s.quiet <- struct{}{}:
+		case s.transfersDone <- struct{}{}:
 		default:
 		}
 	}
@@ -219,9 +219,9 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// outlived ends the session if start exceeds the start number in the session's handshake, which means that the peer has
+// endIfRestarted ends the session if start exceeds the start number in the session's handshake, which means that the peer has
 // restarted. Answers from the peer's previous process must be ignored from then on.
-func (p *Peer) outlived(start uint64) {
+func (p *Peer) endIfRestarted(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)
 	}
@@ -258,8 +258,8 @@ func (s *session) ended() bool {
 	return s.ending != nil
 }
 
-// underWay returns how many calls wait for their answers, and how many long values are in transfer.
-func (s *session) underWay() (calls, streams int) {
+// countInFlight returns how many calls wait for their answers, and how many long values are in transfer.
+func (s *session) countInFlight() (calls, streams int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.calls), s.streams

@@ -187,7 +187,7 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
 	merging := network.config(1, 1)
-	merging.Heard = func(s State) { clock.Store(uint64(s.Clock)) }
+	merging.OnPeerState = func(s State) { clock.Store(uint64(s.Clock)) }
 	to := up(t, network.start(merging).To(2))
 	server.local.epoch.Store(7)
 	server.local.ready.Store(false)
@@ -308,7 +308,7 @@ func TestBusyNodeAllowsLongerSilence(t *testing.T) {
 		{"idle", 0, 0, DownAfter},
 		{"under load, within a second", 10 * time.Millisecond, 50 * time.Millisecond, 850 * time.Millisecond},
 		{"thousands of clients at once", 100 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second},
-		{"capped at the maximum", time.Minute, time.Minute, downAtLast},
+		{"capped at the maximum", time.Minute, time.Minute, downAfterMax},
 	} {
 		if got := downAfter(tc.line, tc.trip); got != tc.want {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)

@@ -20,14 +20,14 @@ import (
 // error, a *DownError or a context error. It also returns errors from the peer's replica, such as register.ErrFull and
 // ErrFailed.
 func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	s, err := p.open()
+	s, err := p.beginTransfer()
 	if err != nil {
 		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.node, err)
 	}
-	defer s.shut()
+	defer s.endTransfer()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	u := &upload{session: s, ctx: ctx, dog: newWatchdog(p.peers.stall, func() { cancel(errStalled) })}
+	u := &upload{session: s, ctx: ctx, stallTimer: newWatchdog(p.peers.stall, func() { cancel(errStalled) })}
 	p.peers.config.Events.message(KindStage, true)
 	v, err := u.run(id, body, size)
 	if err != nil {
@@ -39,10 +39,10 @@ func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, siz
 
 // An upload is one value on its way to a peer.
 type upload struct {
-	session *session
-	ctx     context.Context
-	dog     *watchdog
-	stream  grpc.ClientStreamingClient[wire.Upload, wire.Staged]
+	session    *session
+	ctx        context.Context
+	stallTimer *watchdog
+	stream     grpc.ClientStreamingClient[wire.Upload, wire.Staged]
 
 	mu   sync.Mutex   // held while a piece is sent
 	next *wire.Upload // message for the next piece; nil after the last piece, or after an error
@@ -52,7 +52,7 @@ type upload struct {
 func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.Value, err error) {
 	u.stream, err = u.session.values.Stage(u.session.withHandshake(u.ctx, u.session.handshake.GetStart()))
 	if err != nil {
-		return v, u.session.cutOff(u.ctx, err)
+		return v, u.session.transferError(u.ctx, err)
 	}
 	buffer := pieces.Get().(*[pieceBytes]byte)
 	defer pieces.Put(buffer)
@@ -81,7 +81,7 @@ func (u *upload) send(piece []byte, last bool) error {
 		return u.err
 	}
 	u.next.Piece = piece
-	u.err = u.dog.during(func() error { return u.stream.Send(u.next) })
+	u.err = u.stallTimer.guard(func() error { return u.stream.Send(u.next) })
 	if u.next = nil; !last && u.err == nil {
 		u.next = &wire.Upload{}
 	}
@@ -109,15 +109,15 @@ func (u *upload) keepAlive(over <-chan struct{}) {
 // answered.
 func (u *upload) close(sendErr error) (v register.Value, err error) {
 	if sendErr != nil && !errors.Is(sendErr, io.EOF) {
-		return v, u.session.cutOff(u.ctx, sendErr)
+		return v, u.session.transferError(u.ctx, sendErr)
 	}
 	var staged *wire.Staged
-	err = u.dog.during(func() (err error) {
+	err = u.stallTimer.guard(func() (err error) {
 		staged, err = u.stream.CloseAndRecv()
 		return err
 	})
 	if err != nil {
-		return v, u.session.cutOff(u.ctx, err)
+		return v, u.session.transferError(u.ctx, err)
 	}
 	if staged.GetFault() != nil {
 		return v, decodeFault(staged.GetFault())
@@ -127,9 +127,9 @@ func (u *upload) close(sendErr error) (v register.Value, err error) {
 
 // Stage stores a value at this node's replica.
 func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Staged]) error {
-	return s.stallable(func(dog *watchdog) error {
-		body := &staging{stream: stream, dog: dog}
-		if err := body.more(); err != nil {
+	return s.runWithWatchdog(func(dog *watchdog) error {
+		body := &uploadReader{stream: stream, stallTimer: dog}
+		if err := body.receivePiece(); err != nil {
 			return err
 		}
 		first := body.piece.GetStaging()
@@ -142,8 +142,8 @@ func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Stage
 			ctx = s.peers.extract(ctx, first.GetTraceparent())
 		}
 		v, err := s.peers.config.Local.Stage(ctx, stamp(first.GetTime(), first.GetNode()), body, first.GetSize())
-		if body.cut != nil {
-			return body.cut // the caller is gone
+		if body.streamErr != nil {
+			return body.streamErr // the caller is gone
 		}
 		s.peers.config.Events.message(KindStage, true)
 		if err != nil {
@@ -153,17 +153,17 @@ func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Stage
 	})
 }
 
-// A staging is an io.Reader for a value that arrives on an upload stream.
-type staging struct {
-	stream grpc.ClientStreamingServer[wire.Upload, wire.Staged]
-	dog    *watchdog
-	piece  *wire.Upload
-	rest   []byte // unread part of piece
-	cut    error  // error that interrupted the stream
+// An uploadReader is an io.Reader for a value that arrives on an upload stream.
+type uploadReader struct {
+	stream     grpc.ClientStreamingServer[wire.Upload, wire.Staged]
+	stallTimer *watchdog
+	piece      *wire.Upload
+	rest       []byte // unread part of piece
+	streamErr  error  // error that interrupted the stream
 }
 
-func (b *staging) more() (err error) {
-	err = b.dog.during(func() error {
+func (b *uploadReader) receivePiece() (err error) {
+	err = b.stallTimer.guard(func() error {
 		b.piece, err = b.stream.Recv()
 		return err
 	})
@@ -171,15 +171,15 @@ func (b *staging) more() (err error) {
 	return err
 }
 
-func (b *staging) Read(to []byte) (int, error) {
+func (b *uploadReader) Read(to []byte) (int, error) {
 	for len(b.rest) == 0 {
-		if b.cut != nil {
-			return 0, b.cut
+		if b.streamErr != nil {
+			return 0, b.streamErr
 		}
-		if err := b.more(); err == io.EOF {
+		if err := b.receivePiece(); err == io.EOF {
 			return 0, io.EOF
 		} else if err != nil {
-			b.cut = err
+			b.streamErr = err
 		}
 	}
 	n := copy(to, b.rest)

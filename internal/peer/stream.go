@@ -26,15 +26,15 @@ func newWatchdog(limit time.Duration, onStall func()) *watchdog {
 	return w
 }
 
-// during runs one step with the watchdog's timer armed.
-func (w *watchdog) during(do func() error) error {
+// guard runs one step with the watchdog's timer armed.
+func (w *watchdog) guard(do func() error) error {
 	w.timer.Reset(w.limit)
 	defer w.timer.Stop()
 	return do()
 }
 
-// cutOff returns the reason why a transfer ended early. ctx and err come from the transfer's stream.
-func (s *session) cutOff(ctx context.Context, err error) error {
+// transferError returns the reason why a transfer ended early. ctx and err come from the transfer's stream.
+func (s *session) transferError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return context.Cause(ctx)
 	}
@@ -42,14 +42,14 @@ func (s *session) cutOff(ctx context.Context, err error) error {
 		return s.failure(false)
 	}
 	if status.Code(err) == codes.Unavailable { // the session will see the same failure soon
-		return &DownError{Node: s.peer.node, Since: time.Now(), Cause: plain(err)}
+		return &DownError{Node: s.peer.node, Since: time.Now(), Cause: stripGRPC(err)}
 	}
-	return plain(err)
+	return stripGRPC(err)
 }
 
-// stallable runs a stream's work in a goroutine of its own, and returns early if the work stalls. Returning from the
+// runWithWatchdog runs a stream's work in a goroutine of its own, and returns early if the work stalls. Returning from the
 // gRPC handler ends the stream, which is the only way to unblock a pending Send or Recv.
-func (s *server) stallable(work func(*watchdog) error) error {
+func (s *server) runWithWatchdog(work func(*watchdog) error) error {
 	stalled := make(chan struct{})
 	dog := newWatchdog(s.peers.stall, func() { close(stalled) })
 	done := make(chan error, 1)

@@ -285,7 +285,7 @@ func TestWatchdogFiresOnce(t *testing.T) {
 		var calls atomic.Int64
 		dog := newWatchdog(time.Second, func() { calls.Add(1) })
 		for range 2 {
-			_ = dog.during(func() error {
+			_ = dog.guard(func() error {
 				<-time.After(time.Minute)
 				return nil
 			})

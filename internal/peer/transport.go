@@ -26,14 +26,14 @@ func (p *Peers) dial(ctx context.Context, address string) (net.Conn, error) {
 	}
 	c, err := dial(ctx, address)
 	if err == nil {
-		keepShort(c)
+		limitUnsentBytes(c)
 	}
 	return c, err
 }
 
-// keepShort limits how many unsent bytes wait in the kernel. On a slow network, a heartbeat would otherwise wait there
+// limitUnsentBytes limits how many unsent bytes wait in the kernel. On a slow network, a heartbeat would otherwise wait there
 // behind megabytes of data. If the limit cannot be set, the connection is used without it.
-func keepShort(c net.Conn) {
+func limitUnsentBytes(c net.Conn) {
 	for below, is := c.(interface{ NetConn() net.Conn }); is; below, is = c.(interface{ NetConn() net.Conn }) {
 		c = below.NetConn()
 	}
@@ -59,7 +59,7 @@ func (l *listener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	keepShort(c)
+	limitUnsentBytes(c)
 	return &conn{Conn: c, peers: l.peers, expected: []byte(preface)}, nil
 }
 

@@ -12,18 +12,18 @@ import (
 	"github.com/estorajed/estorajed/internal/stack"
 )
 
-// A work holds the state of one operation that another node has requested on its request stream.
-type work struct {
+// An inboundOperation holds the state of one operation that another node has requested on its request stream.
+type inboundOperation struct {
 	*requestStream
 	envelope *wire.Envelope
 	ctx      context.Context
 	cancel   context.CancelFunc
 }
 
-// atOnce tries to run the operation directly on the goroutine that reads the stream. It does so only for operations
-// that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, atOnce returns
+// tryInline tries to run the operation directly on the goroutine that reads the stream. It does so only for operations
+// that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, tryInline returns
 // false, and requestStream.begin runs the operation in a new goroutine.
-func (w *work) atOnce() bool {
+func (w *inboundOperation) tryInline() bool {
 	e, local := w.envelope, w.peers.config.Local
 	if e.GetKind() != wire.Kind_ASK || e.GetAsk().GetPhase() > uint32(register.Prepare) {
 		return false
@@ -56,7 +56,7 @@ func (w *work) atOnce() bool {
 }
 
 // run carries out the operation and puts the answer into the outbox.
-func (w *work) run() {
+func (w *inboundOperation) run() {
 	stack.Grow()
 	defer w.works.Done()
 	answer, err := w.do()
@@ -79,15 +79,15 @@ func (w *work) run() {
 }
 
 // caller returns the node that asked for the operation.
-func (w *work) caller() ring.NodeID { return ring.NodeID(w.from.GetNode()) }
+func (w *inboundOperation) caller() ring.NodeID { return ring.NodeID(w.from.GetNode()) }
 
-func (w *work) answer(a *wire.Envelope) {
+func (w *inboundOperation) answer(a *wire.Envelope) {
 	a.Id, a.Kind = w.envelope.GetId(), w.envelope.GetKind()
 	w.box.force(&item{envelope: a})
 }
 
 // refuse rejects an operation with err, without starting it.
-func (w *work) refuse(err error) {
+func (w *inboundOperation) refuse(err error) {
 	if err == register.ErrOverload {
 		w.peers.config.Events.overloaded(w.caller())
 	}
@@ -108,7 +108,7 @@ func (w *work) refuse(err error) {
 }
 
 // do carries out the operation and returns its answer.
-func (w *work) do() (*wire.Envelope, error) {
+func (w *inboundOperation) do() (*wire.Envelope, error) {
 	e, local := w.envelope, w.peers.config.Local
 	switch e.GetKind() {
 	case wire.Kind_UNSTAGE:
@@ -153,14 +153,14 @@ func (w *work) do() (*wire.Envelope, error) {
 		}
 		return &wire.Envelope{Report: encodeReport(&r)}, nil
 	case wire.Kind_GET:
-		return w.copied(local.Get(w.ctx, k))
+		return w.buildReadAnswer(local.Get(w.ctx, k))
 	}
-	return w.copied(local.Read(w.ctx, k))
+	return w.buildReadAnswer(local.Read(w.ctx, k))
 }
 
-// copied builds the answer to a read: a record and its value. If the value is long, or the outbox already holds more
+// buildReadAnswer builds the answer to a read: a record and its value. If the value is long, or the outbox already holds more
 // than answersBytes, the answer only says that the caller must fetch the value.
-func (w *work) copied(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
+func (w *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
 	if err != nil {
 		return nil, err
 	}

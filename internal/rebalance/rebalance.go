@@ -28,10 +28,10 @@ const (
 	askLimit    = 2 * time.Second  // timeout for collecting the progress of moves
 	movesAtOnce = 64               // maximum number of concurrent moves per node
 	goneAfter   = 30 * time.Second // moves stop waiting for a node that has been down this long
-	// succession is the failover interval. After each such interval without a new table, one more live node may
+	// failoverInterval is the failover interval. After each such interval without a new table, one more live node may
 	// publish, in order of node number.
-	succession = 30 * time.Second
-	planPause  = 10 * time.Second // minimum interval between plans for unchanged members
+	failoverInterval = 30 * time.Second
+	planPause        = 10 * time.Second // minimum interval between plans for unchanged members
 	// Rings with more than sizeShare partitions publish tables less often. Their tables are large, and etcd keeps every
 	// table for an hour.
 	sizeShare = 8192
@@ -83,13 +83,13 @@ type Rebalancer struct {
 	plan plan
 	// seen records when each node was last up. For a node that has never been up, it records when the node first
 	// appeared in the view.
-	seen      map[ring.NodeID]time.Time
-	moves     map[int]*move // by partition
-	tally     tally
-	published uint64        // epoch of the latest table that this node has published
-	latest    time.Time     // when Config.View last succeeded; only step uses it
-	tabled    time.Time     // when this node last published a table; only step uses it
-	offline   time.Duration // see Status.Offline
+	seen        map[ring.NodeID]time.Time
+	moves       map[int]*move // by partition
+	tally       tally
+	published   uint64        // epoch of the latest table that this node has published
+	latest      time.Time     // when Config.View last succeeded; only step uses it
+	lastPublish time.Time     // when this node last published a table; only step uses it
+	offline     time.Duration // see Status.Offline
 
 	// The fields below are updated only while this node is the deciding node.
 	obstacles map[ring.NodeID]string // why each node cannot finish copying; "" if it is not blocked
@@ -132,7 +132,7 @@ func (r *Rebalancer) Run(ctx context.Context) error {
 func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	v, known := r.c.View()
 	if !known {
-		r.seeOffline(v.Table, now)
+		r.recordOffline(v.Table, now)
 		return
 	}
 	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so measure downtimes from now
@@ -144,11 +144,11 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	p.update(&v, now)
 	r.mu.Lock()
 	r.plan, r.offline = p, 0
-	r.see(v, now)
+	r.recordView(v, now)
 	target := r.target()
 	decides := r.decides(now)
 	r.mu.Unlock()
-	if !decides || target == nil || len(v.Table.Sets) > sizeShare && now.Sub(r.tabled) < pause(len(v.Table.Sets)) {
+	if !decides || target == nil || len(v.Table.Sets) > sizeShare && now.Sub(r.lastPublish) < pause(len(v.Table.Sets)) {
 		return
 	}
 	progress := r.ask(ctx, v, now)
@@ -156,7 +156,7 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	if next == v.Table {
 		return
 	}
-	r.tabled = now
+	r.lastPublish = now
 	err := r.c.Publish(ctx, v.Table, next)
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -204,41 +204,41 @@ func (v *View) capable() bool {
 	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.Moves })
 }
 
-// see records the current view, and updates liveness, moves and progress. The caller holds mu.
-func (r *Rebalancer) see(v View, now time.Time) {
+// recordView records the current view, and updates liveness, moves and progress. The caller holds mu.
+func (r *Rebalancer) recordView(v View, now time.Time) {
 	for _, m := range v.Members {
 		if _, known := r.seen[m.ID]; !known || m.Up {
 			r.seen[m.ID] = now
 		}
 	}
-	r.seeTable(v.Table, now)
+	r.recordTable(v.Table, now)
 	r.view = v
 	r.tally.count(r.left(), v.Paused || v.Canceled, now)
 }
 
-// seeOffline keeps the status current while etcd is unreachable. Peers may still supply newer tables.
-func (r *Rebalancer) seeOffline(t *ring.Table, now time.Time) {
+// recordOffline keeps the status current while etcd is unreachable. Peers may still supply newer tables.
+func (r *Rebalancer) recordOffline(t *ring.Table, now time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.view.Table == nil {
 		return
 	}
 	r.offline = now.Sub(r.latest)
-	r.seeTable(t, now)
+	r.recordTable(t, now)
 	r.tally.count(r.left(), r.view.Paused || r.view.Canceled, now)
 }
 
-// seeTable makes t the current table. The caller holds mu.
-func (r *Rebalancer) seeTable(t *ring.Table, now time.Time) {
+// recordTable makes t the current table. The caller holds mu.
+func (r *Rebalancer) recordTable(t *ring.Table, now time.Time) {
 	if r.view.Table == nil || r.view.Table.Epoch != t.Epoch {
 		r.tally.changed, r.failure = now, nil
-		r.follow(t, now)
+		r.trackMoves(t, now)
 	}
 	r.view.Table = t
 }
 
-// follow updates r.moves from t, and counts the moves that completed or were rolled back. The caller holds mu.
-func (r *Rebalancer) follow(t *ring.Table, now time.Time) {
+// trackMoves updates r.moves from t, and counts the moves that completed or were rolled back. The caller holds mu.
+func (r *Rebalancer) trackMoves(t *ring.Table, now time.Time) {
 	for part, m := range r.moves {
 		s := t.Sets[part]
 		if len(s.Next) > 0 && s.Epoch == m.set.Epoch {
@@ -297,7 +297,7 @@ func (r *Rebalancer) decides(now time.Time) bool {
 			return m.Up
 		}
 		if m.Up {
-			now = now.Add(-succession)
+			now = now.Add(-failoverInterval)
 			if r.tally.left == 0 || now.Before(r.tally.changed) {
 				return false
 			}

@@ -51,7 +51,7 @@ func (r *Rebalancer) Status() Status {
 	}
 	s := Status{
 		Paused: v.Paused, Canceled: v.Canceled, Left: r.tally.left, Done: r.tally.most - r.tally.left, End: r.tally.end(now),
-		Waits: r.waits(), Completed: r.tally.completed, TakenBack: r.tally.takenBack, Offline: r.offline,
+		Waits: r.blockedReason(), Completed: r.tally.completed, TakenBack: r.tally.takenBack, Offline: r.offline,
 	}
 	if first := slices.IndexFunc(v.Members, func(m Member) bool { return m.Up }); first >= 0 {
 		s.Decides = v.Members[first].ID
@@ -60,7 +60,7 @@ func (r *Rebalancer) Status() Status {
 		s.End = 0 // no estimate while moves are blocked
 	}
 	for part, m := range r.moves {
-		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.reason(m.set), Age: now.Sub(m.since), Waits: r.awaits(part, m, now)})
+		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.reason(m.set), Age: now.Sub(m.since), Waits: r.moveWaitReason(part, m, now)})
 	}
 	slices.SortFunc(s.Moves, func(a, b Move) int { return a.Partition - b.Partition })
 	return s
@@ -98,8 +98,8 @@ func (r *Rebalancer) reason(s ring.Set) string {
 	return "the nodes' shares have changed"
 }
 
-// awaits says what a move waits for.
-func (r *Rebalancer) awaits(part int, m *move, now time.Time) string {
+// moveWaitReason says what a move waits for.
+func (r *Rebalancer) moveWaitReason(part int, m *move, now time.Time) string {
 	s := m.set
 	for _, n := range ring.Without(s.Next, s.Current) {
 		switch obstacle := r.obstacles[n]; {
@@ -125,8 +125,8 @@ func (r *Rebalancer) awaits(part int, m *move, now time.Time) string {
 	return text
 }
 
-// waits explains why the remaining moves cannot start. It returns "" if nothing blocks them.
-func (r *Rebalancer) waits() string {
+// blockedReason explains why the remaining moves cannot start. It returns "" if nothing blocks them.
+func (r *Rebalancer) blockedReason() string {
 	v := &r.view
 	old := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return m.Moves })
 	switch {

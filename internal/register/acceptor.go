@@ -39,8 +39,8 @@ type Acceptor struct {
 	marks   map[string]mark // tombstones that every replica is known to hold, by key; at most MaxProven
 	// mends holds, for each damaged key, the sequence number of the latest repair in progress. Storing a record removes
 	// the key's entry.
-	mends  map[string]uint64
-	mended uint64 // number of repairs started so far
+	mends   map[string]uint64
+	mendSeq uint64 // number of repairs started so far
 }
 
 // A cell is the acceptor's in-memory state for one key.
@@ -108,19 +108,19 @@ func (a *Acceptor) Raise(floor Time) {
 // under returns the floor as a ballot. No node generates a ballot equal to it.
 func (a *Acceptor) under() Stamp { return Stamp{Time: a.floor} }
 
-// miss records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of them
+// markDamaged records that a key's copy is damaged. The disk no longer shows which ballots were accepted, but none of them
 // exceeds a.top. So the replica treats a.top as a promised ballot, and from then on accepts only higher ballots. Like
 // any promise, this one is forgotten once the floor has passed it. The next request then promises a.top again, which
 // may be higher by then.
-func (a *Acceptor) miss(c cell) cell {
+func (a *Acceptor) markDamaged(c cell) cell {
 	c.lost, c.promised = a.top, highest(c.promised, a.top)
 	c.accepted, c.known = Stamp{}, false
 	return c
 }
 
-// The method give locks the key for one request. If a.cells is full, it first raises the floor above the older half of
+// lockKey locks the key for one request. If a.cells is full, it first raises the floor above the older half of
 // the promises.
-func (a *Acceptor) give(k string, c cell) {
+func (a *Acceptor) lockKey(k string, c cell) {
 	if _, there := a.cells[k]; !there && len(a.cells) >= a.limit {
 		a.Raise(a.median() + 1)
 	}
@@ -128,9 +128,9 @@ func (a *Acceptor) give(k string, c cell) {
 	a.cells[k] = c
 }
 
-// The method back unlocks the key. It drops the cell if the cell's promise is redundant, that is, no higher than the
+// unlockKey unlocks the key. It drops the cell if the cell's promise is redundant, that is, no higher than the
 // floor or the ballot of the durable record.
-func (a *Acceptor) back(k string, c cell) {
+func (a *Acceptor) unlockKey(k string, c cell) {
 	if a.cells[k].forget {
 		c.accepted, c.known, c.lost = Stamp{}, false, Stamp{}
 	}

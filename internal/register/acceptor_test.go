@@ -312,7 +312,7 @@ func TestTooManyPromisesRaiseTheFloor(t *testing.T) {
 
 func TestDamagedCopyGivesNoAnswer(t *testing.T) {
 	anew := prepare(bal(10, 1))
-	anew.Anew = true
+	anew.Unconditional = true
 	for _, tc := range []struct {
 		name   string
 		m      Message

@@ -21,7 +21,7 @@ func (c *copied) damaged(t *testing.T, m Message) (*Request, Step) {
 
 // anew returns the Prepare of an unconditional write, which even a damaged copy may answer. Such a write is called
 // blind if it replaces a state that can no longer be read.
-func anew(b Stamp) Message { return Message{Phase: Prepare, Ballot: b, Anew: true} }
+func anew(b Stamp) Message { return Message{Phase: Prepare, Ballot: b, Unconditional: true} }
 
 // A damaged copy knows an upper bound of the ballots that it may have accepted. It promises only ballots above that
 // bound, and reports the bound in Answer.Rests.
@@ -173,8 +173,8 @@ func TestRefusingSoundCopyIsAskedAgain(t *testing.T) {
 		for i, a := range seen {
 			o.Deliver(ring.NodeID(i+1), round, a)
 		}
-		if o.stage != idle || o.rests != bal(0x60, 1) {
-			t.Errorf("%s: phase %v, ballot to exceed %v; want a retry above 60-1", name, o.Phase(), o.rests)
+		if o.stage != idle || o.highestRefusal != bal(0x60, 1) {
+			t.Errorf("%s: phase %v, ballot to exceed %v; want a retry above 60-1", name, o.Phase(), o.highestRefusal)
 		}
 	}
 }
@@ -188,13 +188,13 @@ func TestOnlyUnconditionalWritesReplaceDamagedCopies(t *testing.T) {
 		"mend":          NewMend(3),
 	} {
 		o.Begin(three, bal(0x50, 9))
-		if o.Outbox()[0].Anew {
+		if o.Outbox()[0].Unconditional {
 			t.Errorf("%s: damaged copies are asked for a promise", name)
 		}
 	}
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	o.Begin(three, bal(0x50, 9))
-	if !o.Outbox()[0].Anew {
+	if !o.Outbox()[0].Unconditional {
 		t.Error("put: damaged copies are not asked for a promise")
 	}
 }

@@ -16,10 +16,10 @@ const counterBits = 16
 
 // While hybrid time is ahead of the wall clock, the counter advances by one for every 32 ns of real time. One counter
 // step represents 15 ns (1 ms / 65536), so hybrid time runs at just under half speed until the wall clock catches up.
-const slowly = 32 * time.Nanosecond
+const counterTick = 32 * time.Nanosecond
 
-// maxPassed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.
-const maxPassed = time.Second
+// maxElapsed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.
+const maxElapsed = time.Second
 
 // TimeOf converts t to a hybrid time whose counter is zero.
 func TimeOf(t time.Time) Time { return Time(max(t.UnixMilli(), 0)) << counterBits }
@@ -65,7 +65,7 @@ func (c *Clock) Now(wall time.Time) Stamp {
 // Time is the hybrid time at the given moment. Later stamps lie above it.
 func (c *Clock) Time(wall time.Time) Time {
 	if passed := wall.Sub(c.wall); passed > 0 && !c.wall.IsZero() {
-		c.last += Time(min(passed, maxPassed) / slowly)
+		c.last += Time(min(passed, maxElapsed) / counterTick)
 	}
 	c.wall = wall
 	c.last = max(c.last, TimeOf(wall))

@@ -103,7 +103,7 @@ func (p *Delegation) Answer(assignment int, r Report) {
 		p.decided, p.report = true, r
 	default:
 		if r.Sent {
-			p.unclear()
+			p.markInFlight()
 		}
 		if assignment == 1 { // only the first assignment can be optimistic
 			p.proposed = r.Outcome
@@ -112,17 +112,17 @@ func (p *Delegation) Answer(assignment int, r Report) {
 	}
 }
 
-// unclear records that Accept messages from the current coordinator may still be in flight, with ballots up to its last
+// markInFlight records that Accept messages from the current coordinator may still be in flight, with ballots up to its last
 // ballot. The coordinator's clock may be ahead of the entry node's, so the coordinator may already have reached its
 // last ballot. The next coordinator must use higher ballots.
-func (p *Delegation) unclear() {
+func (p *Delegation) markInFlight() {
 	p.sent = true
 	p.passed = max(p.passed, p.last.Time)
 }
 
 // Overdue records that the entry node no longer waits for the current remote coordinator. That coordinator may be dead
 // or slow.
-func (p *Delegation) Overdue() { p.unclear() }
+func (p *Delegation) Overdue() { p.markInFlight() }
 
 // Passed is the time that the entry node's clock must have passed before the next assignment. The runner may advance
 // the clock to that time instead of waiting.

@@ -13,9 +13,9 @@ var (
 	success   = Report{Outcome: Outcome{Version: bal(0x50, 9)}, Changed: true, Sent: true}
 	nothingTo = Report{Outcome: Outcome{Version: bal(0x20, 1)}}
 	refusal   = Report{Outcome: Outcome{Version: bal(0x20, 1)}, Err: ErrPrecondition}
-	tooLate   = Report{Err: &QuorumError{Cause: errLast}}
-	cutShort  = Report{Sent: true, Err: &UnknownError{errLast}}
-	hopeless  = Report{Sent: true, Lost: true, Err: &UnknownError{errLost}}
+	tooLate   = Report{Err: &QuorumError{Cause: errBallotLimit}}
+	cutShort  = Report{Sent: true, Err: &UnknownError{errBallotLimit}}
+	hopeless  = Report{Sent: true, Lost: true, Err: &UnknownError{errHistoryTooShort}}
 	notBegun  = Report{Err: ErrOverload}
 )
 

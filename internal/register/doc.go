@@ -187,7 +187,7 @@
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
 // accepted. Everything stored since the node's start lies at or below Acceptor.top; everything stored earlier lies
 // below the ceiling that the node read at startup. When first asked, the damaged replica promises this bound
-// (Acceptor.miss). From then on it can truthfully promise and accept any ballot above the bound. It behaves like any
+// (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound. It behaves like any
 // other replica, except that it shows the bound instead of a record.
 //
 // This is still Paxos. The replicas that promised the blind write's ballot accept nothing more from rounds at lower

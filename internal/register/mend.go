@@ -49,8 +49,8 @@ func (q *Request) install(c cell) Step {
 		q.leave(c)
 		return q.acknowledge()
 	case !q.found:
-		q.a.mended++
-		q.mend = q.a.mended
+		q.a.mendSeq++
+		q.mend = q.a.mendSeq
 		q.a.mends[q.Key] = q.mend
 		q.leave(c)
 		q.loaded, q.answer = false, Answer{}

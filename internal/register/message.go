@@ -32,9 +32,9 @@ type Message struct {
 	Epoch uint64 // epoch of the replica set that the operation uses
 	Round uint32 // matches answers to this message; answers to earlier rounds are ignored
 	Phase Phase
-	// Anew is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy is
+	// Unconditional is set in the Prepare of an unconditional write. A replica answers such a Prepare even if its copy is
 	// damaged, so that the key can be overwritten.
-	Anew bool
+	Unconditional bool
 	// If Now is set, the request does not block. If the replica would have to wait for the key's lock or for a
 	// RaiseCeiling step, the request ends without an answer. The field is never sent to another node.
 	Now    bool

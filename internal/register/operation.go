@@ -65,32 +65,32 @@ type Operation struct {
 
 // A task is what an operation was asked to do. It never changes.
 type task struct {
-	write    bool
-	change   Change // only writes set change, value and entry
-	value    Value
-	entry    Entry
-	mends    ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
-	thorough bool        // set by NewSettle; see awaitsRecord
+	write         bool
+	change        Change // only writes set change, value and entry
+	value         Value
+	entry         Entry
+	mends         ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
+	waitForRecord bool        // set by NewSettle; see awaitsRecord
 }
 
 // roundState describes the current round, and what the operation has learned from earlier rounds.
 type roundState struct {
-	stage    stage
-	rounds   int // rounds begun so far
-	ballot   Stamp
-	refused  bool  // a replica refused in this round
-	rests    Stamp // highest Answer.Rests of any refusal; the next ballot must lie above it
-	cause    error // the latest replica error, or errLast
-	answered int   // replicas that showed their state in the latest phase
-	quorums  int   // phases that reached their quorum
+	stage          stage
+	rounds         int // rounds begun so far
+	ballot         Stamp
+	refused        bool  // a replica refused in this round
+	highestRefusal Stamp // highest Answer.Rests of any refusal; the next ballot must lie above it
+	cause          error // the latest replica error, or errBallotLimit
+	answered       int   // replicas that showed their state in the latest phase
+	quorums        int   // phases that reached their quorum
 }
 
 // phaseState holds the messages and answers of the current phase.
 type phaseState struct {
 	tally
-	round  uint32 // incremented for each phase; sent as Message.Round
-	outbox []Message
-	out    bool // the runner has already fetched these messages by calling Outbox
+	round       uint32 // incremented for each phase; sent as Message.Round
+	outbox      []Message
+	outboxTaken bool // the runner has already fetched these messages by calling Outbox
 
 	oneMessage [1]Message // backing array for outbox; saves an allocation if there is one replica
 }
@@ -196,7 +196,7 @@ func (o *Operation) Pause() time.Duration {
 func (o *Operation) NeedsBallot() bool { return !o.look }
 
 // Rests returns the highest ballot reported in any Refused answer.
-func (o *Operation) Rests() Stamp { return o.rests }
+func (o *Operation) Rests() Stamp { return o.highestRefusal }
 
 // Begin starts a round with the replicas of set. The ballot must be newly generated; it is ignored if the round needs
 // none.
@@ -213,29 +213,29 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 	case o.rounds > roundsMax:
 		o.giveUp()
 	case o.look:
-		o.enter(looking, Message{Phase: Look})
+		o.beginPhase(looking, Message{Phase: Look})
 	case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):
-		o.cause = errLast // the entry node may have delegated the write again
+		o.cause = errBallotLimit // the entry node may have delegated the write again
 		o.giveUp()
 	default:
 		o.ballot = ballot
-		o.enter(preparing, Message{Phase: Prepare, Ballot: ballot, Anew: o.anew()})
+		o.beginPhase(preparing, Message{Phase: Prepare, Ballot: ballot, Unconditional: o.isUnconditional()})
 	}
 }
 
 var errOlderTable = errors.New("a replica's ring table is outdated")
 
-var errLast = errors.New("the coordinator was too slow; another coordinator may have taken over")
+var errBallotLimit = errors.New("the coordinator was too slow; another coordinator may have taken over")
 
-// enter begins a phase and addresses m to every replica.
-func (o *Operation) enter(s stage, m Message) {
+// beginPhase begins a phase and addresses m to every replica.
+func (o *Operation) beginPhase(s stage, m Message) {
 	o.stage = s
 	o.round++
 	o.reset()
 	if o.outbox == nil {
 		o.outbox = o.oneMessage[:0]
 	}
-	o.outbox, o.out = o.outbox[:0], false
+	o.outbox, o.outboxTaken = o.outbox[:0], false
 	m.Epoch, m.Round = o.set.Epoch, o.round
 	for node := range o.set.Members() {
 		m.To = node
@@ -246,10 +246,10 @@ func (o *Operation) enter(s stage, m Message) {
 // Outbox returns the messages to send now. It returns each message only once. The slice is valid until the next call
 // that advances the operation, such as Deliver or Begin.
 func (o *Operation) Outbox() []Message {
-	if o.out {
+	if o.outboxTaken {
 		return nil
 	}
-	o.out = true
+	o.outboxTaken = true
 	o.sent = o.sent || o.write && o.stage == accepting && !o.settling
 	return o.outbox
 }
@@ -268,7 +268,7 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 		// the round is over
 	case answer.Reply == Promised && o.stage == preparing && answer.Damaged:
 		o.addDamaged(from, answer)
-		o.without(from)
+		o.exclude(from)
 	case answer.Reply == Promised && o.stage == preparing:
 		o.count(from, answer)
 		if o.won() {
@@ -280,15 +280,15 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 			o.finish(o.then)
 		}
 	case answer.Reply == Refused:
-		o.rests = highest(o.rests, answer.Rests)
+		o.highestRefusal = highest(o.highestRefusal, answer.Rests)
 		o.refused = true
-		o.without(from)
+		o.exclude(from)
 	case answer.Reply == Stale && answer.Epoch < o.set.Epoch:
 		// The replica's ring table is outdated. If the others cannot form a quorum, retry while it catches up. After
 		// roundsForTable rounds, treat the replica as if it had not answered.
 		o.cause = errOlderTable
 		o.refused = o.refused || o.rounds < roundsForTable
-		o.without(from)
+		o.exclude(from)
 	case answer.Reply == Stale:
 		o.refused = true
 		o.failRound()
@@ -307,10 +307,10 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 		return
 	}
 	o.cause = cause
-	if _, nothing := errors.AsType[*NothingError](cause); nothing && o.stage == accepting && o.alone() && o.proposals == 1 {
+	if _, nothing := errors.AsType[*NothingError](cause); nothing && o.stage == accepting && o.hasSingleReplica() && o.proposals == 1 {
 		o.sent = false // this was the only proposal, and the replica will never accept it
 	}
-	o.without(from)
+	o.exclude(from)
 }
 
 // won reports whether the phase has its quorum.
@@ -322,8 +322,8 @@ func (o *Operation) won() bool {
 	return true
 }
 
-// The method without excludes a replica from this round's quorum, and decides how to continue.
-func (o *Operation) without(from ring.NodeID) {
+// exclude excludes a replica from this round's quorum, and decides how to continue.
+func (o *Operation) exclude(from ring.NodeID) {
 	o.refuseVote(from)
 	switch {
 	case o.refused && o.votes.Verdict() == ring.Lost:
@@ -332,7 +332,7 @@ func (o *Operation) without(from ring.NodeID) {
 		o.decide()
 	case o.verdict() != ring.Lost:
 		// others may still make up a quorum
-	case o.sent && !o.alone():
+	case o.sent && !o.hasSingleReplica():
 		o.failRound()
 	default:
 		o.giveUp()
@@ -359,7 +359,7 @@ func (o *Operation) failRound() {
 	}
 	o.stage = idle
 	o.round++ // late answers are ignored
-	o.out = true
+	o.outboxTaken = true
 	o.look = !o.write && o.mends == 0 // a read looks again: the conflicting write may be complete by now
 }
 
@@ -374,11 +374,11 @@ func (o *Operation) Expire() {
 func (o *Operation) giveUp() {
 	replicas := o.replicas()
 	switch {
-	case o.write && o.sent && o.alone() && o.cause != nil:
+	case o.write && o.sent && o.hasSingleReplica() && o.cause != nil:
 		o.finish(end{err: &UnknownError{o.cause}})
 	case o.write && (o.sent || o.entry.SentBefore):
 		o.unknown(fmt.Errorf("too few of the %d replicas confirmed the write", replicas))
-	case o.alone() && o.cause != nil:
+	case o.hasSingleReplica() && o.cause != nil:
 		o.finish(end{err: o.cause})
 	default:
 		o.finish(end{err: &QuorumError{Answered: o.answered, Replicas: replicas, Cause: o.cause}})
@@ -393,10 +393,10 @@ func (o *Operation) unknown(why error) {
 }
 
 func (o *Operation) finish(e end) {
-	o.end, o.stage, o.out = e, decided, true
+	o.end, o.stage, o.outboxTaken = e, decided, true
 }
 
-func (o *Operation) alone() bool { return Alone(o.set) }
+func (o *Operation) hasSingleReplica() bool { return Alone(o.set) }
 
 // Alone reports whether set has a single replica. A record that is durable on that replica is chosen, so it can be read
 // without an Operation.

@@ -14,10 +14,10 @@ const MaxProven = 1 << 16
 // Acceptor.Floor has passed the time of the proof (the field mark.after). From then on, the acceptor refuses all
 // ballots and survey results that predate the proof.
 type mark struct {
-	ballot Stamp
-	epoch  uint64 // the proof holds in this epoch only; other epochs may have other replicas
-	after  Time
-	going  bool // a request to remove the tombstone is in progress
+	ballot    Stamp
+	epoch     uint64 // the proof holds in this epoch only; other epochs may have other replicas
+	after     Time
+	unlinking bool // a request to remove the tombstone is in progress
 }
 
 func (m mark) due(floor Time) bool { return m.after < floor }
@@ -53,10 +53,10 @@ func (a *Acceptor) Due(maxCount int) []Request {
 		if len(due) == maxCount {
 			break
 		}
-		if m.going || !m.due(a.floor) {
+		if m.unlinking || !m.due(a.floor) {
 			continue
 		}
-		m.going = true
+		m.unlinking = true
 		a.marks[k] = m
 		due = append(due, a.Begin(k, Message{Phase: Unlink, Epoch: m.epoch, Ballot: m.ballot}))
 	}

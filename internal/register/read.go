@@ -10,13 +10,13 @@ func NewRead() *Operation { return &Operation{look: true} }
 
 // NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards
 // all replicas that accepted the proposal hold the same record. If the round finds no record, it writes nothing.
-func NewSettle() *Operation { return &Operation{task: task{thorough: true}} }
+func NewSettle() *Operation { return &Operation{task: task{waitForRecord: true}} }
 
 // awaitsRecord reports whether an operation from NewSettle must wait for more promises even if it has a quorum. It
 // waits as long as no replica has shown a record. Otherwise a record that only the slowest replica holds would never be
 // found.
 func (o *Operation) awaitsRecord() bool {
-	if !o.thorough || o.stage != preparing {
+	if !o.waitForRecord || o.stage != preparing {
 		return false
 	}
 	newest, _ := o.newest()
@@ -71,6 +71,6 @@ func (o *Operation) propose(r Record, e end) {
 	o.proposals++
 	e.record = o.proposal
 	o.then = e
-	o.enter(accepting, Message{Phase: Accept, Record: o.proposal, Sources: o.sources})
+	o.beginPhase(accepting, Message{Phase: Accept, Record: o.proposal, Sources: o.sources})
 	o.sources = nil
 }

@@ -296,7 +296,7 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 	begin := func() *Operation {
 		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 		o.Begin(one, bal(0x50, 9))
-		if !o.Outbox()[0].Anew {
+		if !o.Outbox()[0].Unconditional {
 			t.Error("the Prepare of an unconditional write does not have Anew set")
 		}
 		return o
@@ -354,10 +354,10 @@ func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
 			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(40, 9)})
 			o.Begin(one, bal(0x50, 9))
 			m := o.Outbox()[0]
-			if m.Anew != tc.anew {
-				t.Errorf("Anew = %v, want the opposite", m.Anew)
+			if m.Unconditional != tc.anew {
+				t.Errorf("Anew = %v, want the opposite", m.Unconditional)
 			}
-			if m.Anew {
+			if m.Unconditional {
 				o.Deliver(1, m.Round, Answer{Reply: Promised, Damaged: true, Rests: bal(0x30, 1), Floor: 5})
 				if h := o.proposal.History; len(h) != 1 || h[0] != (Past{Version: bal(0x30, 1)}) {
 					t.Errorf("history %v, want only the upper bound that the damaged copy reported", h)

@@ -61,15 +61,15 @@ func (q *Request) next() Step {
 	case q.todo != Done:
 		return q.todo
 	case q.stored:
-		return q.conclude()
+		return q.finishStored()
 	case q.loaded:
-		return q.judge(q.a.cells[q.Key])
+		return q.evaluate(q.a.cells[q.Key])
 	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.a.Covers(q.Message.Evidence):
 		return RaiseCeiling // the clock must stay above the survey's start time, even after a restart
 	case q.Message.Phase == Look:
 		return q.await(LoadRecord)
 	default:
-		return q.enter()
+		return q.tryLock()
 	}
 }
 
@@ -84,14 +84,14 @@ func (q *Request) Loaded(newest Record) {
 // Unreadable reports that the key's copy is damaged, and returns whether the request continues. If not, the request is
 // over without an answer, because a damaged copy must never be reported as absent. These requests continue:
 //   - A Mend, which repairs the copy.
-//   - A prepare for a change that does not depend on the old state (Anew). The replica can still promise a ballot
+//   - A prepare for a change that does not depend on the old state (Unconditional). The replica can still promise a ballot
 //     higher than any that it may have accepted.
 //   - An accept after such a promise.
 func (q *Request) Unreadable() bool {
 	goesOn := q.Message.Phase == Mend
 	switch q.Message.Phase {
 	case Prepare:
-		goesOn = q.Message.Anew
+		goesOn = q.Message.Unconditional
 	case Accept:
 		goesOn = !q.a.cells[q.Key].lost.IsZero()
 	}
@@ -123,10 +123,10 @@ func (q *Request) Fail() {
 	q.leave(c)
 }
 
-// enter refuses the request if the state in memory already rules it out. Otherwise it tries to take the key's turn.
-func (q *Request) enter() Step {
+// tryLock refuses the request if the state in memory already rules it out. Otherwise it tries to take the key's turn.
+func (q *Request) tryLock() Step {
 	c, b := q.a.cells[q.Key], q.Message.ballot()
-	if r := q.against(c); b.Less(r) || b == r && q.Message.Phase == Prepare {
+	if r := q.minBallot(c); b.Less(r) || b == r && q.Message.Phase == Prepare {
 		return q.refuse(r)
 	}
 	if c.turn {
@@ -135,17 +135,17 @@ func (q *Request) enter() Step {
 	if !q.covered() {
 		return RaiseCeiling
 	}
-	q.a.give(q.Key, c)
+	q.a.lockKey(q.Key, c)
 	q.held = true
 	if c.known && (q.Message.Phase == Accept || q.Message.Phase == Learn) {
-		return q.judge(q.a.cells[q.Key])
+		return q.evaluate(q.a.cells[q.Key])
 	}
 	return q.await(LoadRecord)
 }
 
-// The method against returns the lower bound for the message's ballot. The ballot of an Accept may equal the bound. The
+// minBallot returns the lower bound for the message's ballot. The ballot of an Accept may equal the bound. The
 // ballot of a Prepare must exceed it.
-func (q *Request) against(c cell) Stamp {
+func (q *Request) minBallot(c cell) Stamp {
 	if q.Message.Phase != Prepare && q.Message.Phase != Accept {
 		return Stamp{} // a chosen record may be stored regardless of the replica's promises
 	}
@@ -165,17 +165,17 @@ func (q *Request) covered() bool {
 	}
 }
 
-// judge decides a request once the accepted state is known. Every request but a Look has the key's turn by now.
-func (q *Request) judge(c cell) Step {
+// evaluate decides a request once the accepted state is known. Every request but a Look has the key's turn by now.
+func (q *Request) evaluate(c cell) Step {
 	if q.loaded && !q.answer.Damaged {
 		c.accepted, c.known, c.lost = q.answer.Record.Ballot, true, Stamp{}
 	}
 	switch q.Message.Phase {
 	case Look:
-		return q.show(Shown)
+		return q.replyWithRecord(Shown)
 	case Prepare:
 		if q.answer.Damaged && c.lost.IsZero() {
-			c = q.a.miss(c)
+			c = q.a.markDamaged(c)
 		}
 		return q.promise(c)
 	case Learn:
@@ -195,21 +195,21 @@ func (q *Request) judge(c cell) Step {
 // persists the ballot number as a promise" (Rystsov 2018, 2.2). This acceptor persists only the ceiling, not each
 // promise.
 func (q *Request) promise(c cell) Step {
-	if r := q.against(c); !r.Less(q.Message.Ballot) {
+	if r := q.minBallot(c); !r.Less(q.Message.Ballot) {
 		q.leave(c)
 		return q.refuse(r)
 	}
 	c.promised = q.Message.Ballot
 	q.leave(c)
 	q.answer.Rests = c.lost
-	return q.show(Promised)
+	return q.replyWithRecord(Promised)
 }
 
 // accept is the accept step of an acceptor: "Returns a conflict if it already saw a greater ballot number, ... marks
 // the received tuple (ballot, value) as the accepted value" (Rystsov 2018, 2.2).
 func (q *Request) accept(c cell) Step {
 	b := q.Message.ballot()
-	if r := q.against(c); b.Less(r) {
+	if r := q.minBallot(c); b.Less(r) {
 		q.leave(c)
 		return q.refuse(r)
 	}
@@ -256,8 +256,8 @@ func (q *Request) learn(c cell) Step {
 	return q.write(c)
 }
 
-// conclude answers once the record, or its removal, is durable.
-func (q *Request) conclude() Step {
+// finishStored answers once the record, or its removal, is durable.
+func (q *Request) finishStored() Step {
 	c := q.a.cells[q.Key]
 	c.accepted, c.known, c.lost = c.writing, true, Stamp{}
 	q.end()
@@ -272,7 +272,7 @@ func (q *Request) await(todo Step) Step {
 
 func (q *Request) leave(c cell) {
 	q.held = false
-	q.a.back(q.Key, c)
+	q.a.unlockKey(q.Key, c)
 }
 
 // end removes this request's entry, if any, from Acceptor.marks or Acceptor.mends.
@@ -299,9 +299,9 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// show answers with the record. The floor must be read after the record. If there is no record, the coordinator takes
+// replyWithRecord answers with the record. The floor must be read after the record. If there is no record, the coordinator takes
 // the floor as an upper bound of any purged version.
-func (q *Request) show(r Reply) Step {
+func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.a.floor
 	q.answer.Proven = q.a.proves(q.Key, &q.answer.Record, q.Message.Epoch)
 	q.done = true

@@ -21,8 +21,8 @@ type Lineage interface {
 // UseLineage lets a write search for its earlier attempts among states that are too old for Record.History.
 func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
 
-// anew reports whether the write may replace unreadable copies. Only an unconditional write may do so.
-func (o *Operation) anew() bool {
+// isUnconditional reports whether the write may replace unreadable copies. Only an unconditional write may do so.
+func (o *Operation) isUnconditional() bool {
 	return o.write && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
 }
 
@@ -52,7 +52,7 @@ func (o *Operation) decide() {
 	}
 }
 
-var errGone = errors.New("cannot tell whether the write was applied: too many copies are damaged")
+var errTooManyDamaged = errors.New("cannot tell whether the write was applied: too many copies are damaged")
 
 // overwrite writes blindly: it proposes the change in place of whatever the damaged copies held. Its argument is an
 // upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
@@ -60,7 +60,7 @@ var errGone = errors.New("cannot tell whether the write was applied: too many co
 // change twice. In this case the write ends with an unknown outcome instead.
 func (o *Operation) overwrite(lost Stamp) {
 	if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {
-		o.lose(errGone)
+		o.finishUndecidable(errTooManyDamaged)
 		return
 	}
 	o.build(&o.none, lost, Stamp{}, true)
@@ -83,10 +83,10 @@ func (o *Operation) settleRead(newest *Record, floor Stamp) {
 	o.settle(newest, end{})
 }
 
-var errLost = errors.New("cannot tell whether the write was applied: the key was written again, and its history is too short")
+var errHistoryTooShort = errors.New("cannot tell whether the write was applied: the key was written again, and its history is too short")
 
-// lose ends a write whose outcome can no longer be determined.
-func (o *Operation) lose(why error) {
+// finishUndecidable ends a write whose outcome can no longer be determined.
+func (o *Operation) finishUndecidable(why error) {
 	o.unknown(why)
 	o.end.lost = true
 }
@@ -124,7 +124,7 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, notApplie
 	case !tried && !o.entry.SentBefore:
 		return Stamp{}, true // nobody has sent an accept
 	default:
-		o.lose(errLost)
+		o.finishUndecidable(errHistoryTooShort)
 	}
 	return Stamp{}, false
 }
@@ -174,7 +174,7 @@ func (o *Operation) refuse(newest *Record, err error) {
 	case !sent && (none || o.known(newest)):
 		o.finish(e)
 	case none:
-		o.lose(errLost)
+		o.finishUndecidable(errHistoryTooShort)
 	default:
 		o.settle(newest, e)
 	}
@@ -193,7 +193,7 @@ func (o *Operation) build(newest *Record, floor, version Stamp, hasValue bool) {
 		Ballot:    o.ballot,
 		Version:   version,
 		Operation: o.entry.Operation,
-		History:   newest.extend(floor),
+		History:   newest.successorHistory(floor),
 		Kind:      o.change.Kind,
 	}
 	if r.Kind == Data {
@@ -256,9 +256,9 @@ func (o *Operation) whole(r *Record) *Record {
 	return &own
 }
 
-// extend returns the history of a record that replaces r. If r is the zero Record, earlier records may have been purged
+// successorHistory returns the history of a record that replaces r. If r is the zero Record, earlier records may have been purged
 // or lost. Their versions were all at or below floor, so the history gets a single entry whose Version is floor.
-func (r *Record) extend(floor Stamp) []Past {
+func (r *Record) successorHistory(floor Stamp) []Past {
 	if r.Ballot.IsZero() {
 		return []Past{{Version: floor}}
 	}

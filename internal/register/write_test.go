@@ -125,7 +125,7 @@ func TestHistoryKeepsTheLastStates(t *testing.T) {
 	r := Record{}
 	for i := range 12 {
 		next := state(Data, 0x10+i, 0x10+i)
-		next.History = r.extend(bal(7, 0))
+		next.History = r.successorHistory(bal(7, 0))
 		r = next
 	}
 	if len(r.History) != HistoryDepth {

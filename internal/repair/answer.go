@@ -15,7 +15,7 @@ func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Dige
 	d.Floor = max(r.c.Clock.Floor(), 1) // never send 0, which identifies old releases that lack this field
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	d.Owed, d.Catching = r.hints.owed(from), r.schedule.behind(time.Now())
+	d.Owed, d.Catching = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
 	if len(i.Places) == 0 {
 		d.Moves, d.Obstacle = r.moves.list(), r.obstacle
 	}
@@ -68,8 +68,8 @@ func (r *Repairer) List(ctx context.Context, l inventory.Listing) (inventory.Ent
 	return r.collect(ctx, l)
 }
 
-// errCut ends a listing that has become too long.
-var errCut = errors.New("there are more entries than fit in one answer")
+// errTruncated ends a listing that has become too long.
+var errTruncated = errors.New("there are more entries than fit in one answer")
 
 // collect returns the entries that a Listing asks for.
 func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
@@ -88,7 +88,7 @@ func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.
 			return nil
 		}
 		if bytes += len(x.Key); len(e.List) >= entriesMax || bytes > entriesBytes {
-			return errCut
+			return errTruncated
 		}
 		e.List = append(e.List, x)
 		return nil
@@ -97,7 +97,7 @@ func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.
 		e.Doubted = e.Doubted || r.c.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 	}
 	e.Floor = r.c.Clock.Floor()
-	if errors.Is(err, errCut) {
+	if errors.Is(err, errTruncated) {
 		return inventory.Entries{Epoch: e.Epoch, Cut: true, Doubted: e.Doubted, Floor: e.Floor}, nil
 	}
 	return e, err

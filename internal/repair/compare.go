@@ -17,13 +17,13 @@ import (
 // compare compares this node's copies with those of the other nodes, one node after the other, and pulls
 // what this node lacks.
 func (r *Repairer) compare(ctx context.Context) {
-	for sleep(ctx, beat) {
+	for sleep(ctx, pollInterval) {
 		up := map[ring.NodeID]bool{}
 		for _, node := range r.others() {
 			up[node] = r.up(node)
 		}
 		r.mu.Lock()
-		r.schedule.see(time.Now(), up)
+		r.schedule.updatePeers(time.Now(), up)
 		node := r.schedule.next(time.Now())
 		r.mu.Unlock()
 		if node != 0 {
@@ -37,20 +37,20 @@ func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeI
 	hints, catching := r.askForHints(ctx, node, up)
 	r.mu.Lock()
 	now := time.Now()
-	off := r.schedule.postpone(now, node, hints || r.hints.owed(node) > 0, catching)
+	off := r.schedule.postpone(now, node, hints || r.hints.countPending(node) > 0, catching)
 	bothWays := r.schedule.turns[node].nothingToPull
 	r.mu.Unlock()
 	if off || ctx.Err() != nil {
 		return
 	}
-	rd := NewComparison(r.common(r.c.Table(), node), bothWays)
+	rd := NewComparison(r.sharedPartitions(r.c.Table(), node), bothWays)
 	err := r.runRound(ctx, node, rd)
 	rd.result.Node, rd.result.Took, rd.result.Err = node, time.Since(now), err
 	r.mu.Lock()
 	now = time.Now()
-	behind := r.schedule.behind(now)
+	behind := r.schedule.catchUpDuration(now)
 	r.schedule.ended(now, node, &rd.result, rd.nothingToPull())
-	level := behind > 0 && r.schedule.behind(now) == 0
+	level := behind > 0 && r.schedule.catchUpDuration(now) == 0
 	r.mu.Unlock()
 	if level && r.c.Events.CaughtUp != nil {
 		r.c.Events.CaughtUp(behind)
@@ -78,8 +78,8 @@ func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up ma
 	return hints, catching
 }
 
-// common returns the partitions that both this node and the other one hold.
-func (r *Repairer) common(t *ring.Table, node ring.NodeID) (parts []int) {
+// sharedPartitions returns the partitions that both this node and the other one hold.
+func (r *Repairer) sharedPartitions(t *ring.Table, node ring.NodeID) (parts []int) {
 	for p, set := range t.Sets {
 		if set.Holds(r.c.Node) && set.Holds(node) {
 			parts = append(parts, p)
@@ -95,13 +95,13 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 		switch c.Step() {
 		case AskDigests:
 			err = r.exchange(ctx, node, c)
-			if older, is := errors.AsType[olderTable](err); is && !c.begun {
+			if older, is := errors.AsType[staleTableError](err); is && !c.begun {
 				if c.parts = r.unchanged(c.parts, uint64(older)); len(c.parts) > 0 {
 					err = r.exchange(ctx, node, c)
 				}
 			}
 		case AwaitWrites:
-			sleep(ctx, roundLook)
+			sleep(ctx, recheckDelay)
 			c.Awaited()
 		case AskEntries:
 			err = r.exchangeLists(ctx, node, c)
@@ -119,11 +119,13 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 	return ctx.Err()
 }
 
-// olderTable is the error returned when the other node's ring table is out of date. Its value is the epoch of that
+// staleTableError is the error returned when the other node's ring table is out of date. Its value is the epoch of that
 // table.
-type olderTable uint64
+type staleTableError uint64
 
-func (olderTable) Error() string { return "the other node has not received the latest ring table yet" }
+func (staleTableError) Error() string {
+	return "the other node has not received the latest ring table yet"
+}
 
 // unchanged returns the partitions whose replica sets have not changed since the given epoch.
 func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {
@@ -136,7 +138,7 @@ func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {
 	return list
 }
 
-var errUnlike = errors.New("the other node returned an unexpected number of digests")
+var errDigestCount = errors.New("the other node returned an unexpected number of digests")
 
 // exchange gets the next digests from both nodes and passes them to c.
 func (r *Repairer) exchange(ctx context.Context, node ring.NodeID, c *Comparison) error {
@@ -153,11 +155,11 @@ func (r *Repairer) exchange(ctx context.Context, node ring.NodeID, c *Comparison
 	own := r.answer(i)
 	switch {
 	case theirs.Epoch < i.Epoch:
-		return olderTable(theirs.Epoch)
+		return staleTableError(theirs.Epoch)
 	case theirs.Epoch != i.Epoch || own.Epoch != i.Epoch:
 		return errStale
 	case len(own.Values) != len(theirs.Values):
-		return errUnlike
+		return errDigestCount
 	}
 	c.Compare(own.Values, theirs.Values, theirs.Floor)
 	return nil
@@ -201,7 +203,7 @@ func (r *Repairer) exchangeLists(ctx context.Context, node ring.NodeID, c *Compa
 		return errStale
 	}
 	c.Listed(own, theirs)
-	if !r.pay(ctx, float64(len(own.List)+len(theirs.List))/listedPerKey, 0) {
+	if !r.acquireTokens(ctx, float64(len(own.List)+len(theirs.List))/listedPerKey, 0) {
 		return ctx.Err()
 	}
 	return nil

@@ -10,10 +10,10 @@ import (
 )
 
 var (
-	errStale   = errors.New("the ring is changing")
-	errTooFew  = errors.New("too few replicas answered")
-	errRefused = errors.New("the replica refused the update")
-	errLate    = errors.New("on every attempt, the replicas' answers expired before the update could be sent")
+	errStale         = errors.New("the ring is changing")
+	errTooFew        = errors.New("too few replicas answered")
+	errRefused       = errors.New("the replica refused the update")
+	errSurveyExpired = errors.New("on every attempt, the replicas' answers expired before the update could be sent")
 )
 
 // A CopyRepair brings one replica's copy of a key up to date. It reads no clock and sends nothing: the caller asks Step
@@ -40,12 +40,12 @@ type CopyRepair struct {
 	stale     bool               // the replica set has changed
 	unsettled bool               // the newest state is not known to be chosen
 
-	update   register.Message // brings the copy up to date
-	lacks    bool             // the replica lacks the value's bytes
-	reserved int64            // bytes that the rate limit has granted
-	used     bool             // the reserved bytes were transferred, or may have been
-	value    []byte           // bytes of a short value, which travel with the record
-	of       register.Stamp   // version to which CopyRepair.value belongs
+	update       register.Message // brings the copy up to date
+	lacks        bool             // the replica lacks the value's bytes
+	reserved     int64            // bytes that the rate limit has granted
+	used         bool             // the reserved bytes were transferred, or may have been
+	value        []byte           // bytes of a short value, which travel with the record
+	valueVersion register.Stamp   // version to which CopyRepair.value belongs
 
 	result Result // empty until the repair has ended
 	err    error
@@ -84,12 +84,12 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 	case c.Lacking() > 0:
 		return ReserveBytes
 	case now.Sub(c.began) > evidenceMax && c.surveys == surveysMax:
-		c.Fail(errLate)
+		c.Fail(errSurveyExpired)
 		return CopyDone
 	case now.Sub(c.began) > evidenceMax:
 		c.survey = nil
 		return BeginSurvey
-	case c.lacks && c.update.Record.Value.Length <= register.InlineMax && c.of != c.update.Record.Version:
+	case c.lacks && c.update.Record.Value.Length <= register.InlineMax && c.valueVersion != c.update.Record.Version:
 		return ReadValue
 	}
 	return SendUpdate
@@ -180,11 +180,11 @@ func (c *CopyRepair) Lacking() int64 {
 func (c *CopyRepair) Reserved() { c.reserved += c.Lacking() }
 
 // Provide supplies the bytes of a short value. The receiving replica fetches longer values itself.
-func (c *CopyRepair) Provide(value []byte) { c.value, c.of = value, c.update.Record.Version }
+func (c *CopyRepair) Provide(value []byte) { c.value, c.valueVersion = value, c.update.Record.Version }
 
 // Update returns the message that brings the copy up to date. Its Sources field lists the replicas that have the value.
 func (c *CopyRepair) Update() register.Message {
-	if c.lacks && c.of == c.update.Record.Version {
+	if c.lacks && c.valueVersion == c.update.Record.Version {
 		c.update.Record.Value.Inline = c.value
 	}
 	return c.update

@@ -9,12 +9,12 @@ const (
 	speedStep = 1 // speed increase after each check that finds client latency normal
 	// Repair slows down when the clients' p99 latency exceeds its baseline by more than this factor. The goal is to
 	// stay under a factor of 2; the threshold is lower because the governor reacts with a delay.
-	tolerated  = 1.5
-	judgeEvery = 2 * time.Second
-	pauseEvery = 30 * time.Second // from the beginning of one pause to the next
-	pauseFor   = 2 * time.Second  // long enough for a few hundred client operations
-	// pauseCalm is the first part of a pause. It lets running repairs finish before latency is measured.
-	pauseCalm = 500 * time.Millisecond
+	maxSlowdown    = 1.5
+	adjustInterval = 2 * time.Second
+	pauseEvery     = 30 * time.Second // from the beginning of one pause to the next
+	pauseFor       = 2 * time.Second  // long enough for a few hundred client operations
+	// pauseGrace is the first part of a pause. It lets running repairs finish before latency is measured.
+	pauseGrace = 500 * time.Millisecond
 )
 
 // p99s holds the p99 latency of client reads and writes, in that order. 0 means unknown.
@@ -27,24 +27,24 @@ type p99s [2]time.Duration
 // All nodes pause at the same wall-clock time, so that no node's repair distorts another's measurement. Without a
 // measurement, the governor stays at the base limits for a busy node, which are low enough that few clients notice.
 type governor struct {
-	p99    func() (reads, writes time.Duration) // returns the latencies since its last call
-	speed  float64                              // multiplier for a busy node's base limits; 0 is treated as 1
-	usual  p99s                                 // baseline: the lower of the p99s measured in the last two pauses
-	latest p99s                                 // latency measured in the latest pause
-	judged time.Time                            // when speed was last set
-	paused time.Time                            // when the baseline measurement began; zero outside a pause
+	p99        func() (reads, writes time.Duration) // returns the latencies since its last call
+	speed      float64                              // multiplier for a busy node's base limits; 0 is treated as 1
+	baseline   p99s                                 // baseline: the lower of the p99s measured in the last two pauses
+	latest     p99s                                 // latency measured in the latest pause
+	adjustedAt time.Time                            // when speed was last set
+	paused     time.Time                            // when the baseline measurement began; zero outside a pause
 }
 
 // limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The
 // caller sets throttled if the limits have recently delayed any repair.
 func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Duration) {
 	if g.idle(now) { // the earlier measurements are out of date
-		*g = governor{p99: g.p99, judged: now}
+		*g = governor{p99: g.p99, adjustedAt: now}
 		g.p99()
 	}
 	switch since := now.Sub(now.Truncate(pauseEvery)); {
-	case since < pauseCalm:
-		return limits{}, pauseCalm - since
+	case since < pauseGrace:
+		return limits{}, pauseGrace - since
 	case since < pauseFor:
 		if g.paused.IsZero() {
 			g.paused = now
@@ -59,15 +59,15 @@ func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Du
 			reads, writes = 0, 0
 		}
 		g.learn(p99s{reads, writes})
-		g.paused, g.judged = time.Time{}, now
-	case now.Sub(g.judged) >= judgeEvery:
+		g.paused, g.adjustedAt = time.Time{}, now
+	case now.Sub(g.adjustedAt) >= adjustInterval:
 		switch slowdown := g.slowdown(); {
-		case slowdown == 0 || slowdown > tolerated:
+		case slowdown == 0 || slowdown > maxSlowdown:
 			g.speed /= 2
 		case throttled:
 			g.speed += speedStep
 		}
-		g.judged = now
+		g.adjustedAt = now
 	}
 	g.speed = min(max(g.speed, 1), speedMax)
 	return limits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
@@ -77,9 +77,9 @@ func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Du
 // so a single latency spike cannot raise it.
 func (g *governor) learn(now p99s) {
 	for i := range now {
-		g.usual[i] = now[i]
+		g.baseline[i] = now[i]
 		if before := g.latest[i]; before > 0 && now[i] > 0 {
-			g.usual[i] = min(before, now[i])
+			g.baseline[i] = min(before, now[i])
 		}
 	}
 	g.latest = now
@@ -90,15 +90,15 @@ func (g *governor) learn(now p99s) {
 func (g *governor) slowdown() (worst float64) {
 	reads, writes := g.p99()
 	for i, now := range (p99s{reads, writes}) {
-		if g.usual[i] > 0 && now == 0 {
+		if g.baseline[i] > 0 && now == 0 {
 			return 0
 		}
-		if g.usual[i] > 0 {
-			worst = max(worst, float64(now)/float64(g.usual[i]))
+		if g.baseline[i] > 0 {
+			worst = max(worst, float64(now)/float64(g.baseline[i]))
 		}
 	}
 	return worst
 }
 
 // idle reports whether more than pauseEvery+pauseFor has passed since the governor last evaluated latency.
-func (g *governor) idle(now time.Time) bool { return now.Sub(g.judged) > pauseEvery+pauseFor }
+func (g *governor) idle(now time.Time) bool { return now.Sub(g.adjustedAt) > pauseEvery+pauseFor }

@@ -83,8 +83,8 @@ func TestGovernorForgetsWhatItKnewBeforeALongRest(t *testing.T) {
 	n := newBusyNode(speedMax, 0)
 	n.run(4*pauseEvery, true)
 	n.now = n.now.Add(time.Hour)
-	if l, _ := n.limits(n.now, true); l.keys != keysPerSecondBusy || n.usual != (p99s{}) {
-		t.Errorf("after an idle hour: %v keys a second, baseline p99 %v; want the base rate and no baseline", l.keys, n.usual)
+	if l, _ := n.limits(n.now, true); l.keys != keysPerSecondBusy || n.baseline != (p99s{}) {
+		t.Errorf("after an idle hour: %v keys a second, baseline p99 %v; want the base rate and no baseline", l.keys, n.baseline)
 	}
 }
 
@@ -93,8 +93,8 @@ func TestHiccupInAPauseDoesNotCountAsUsual(t *testing.T) {
 	for _, tc := range []struct{ measured, want time.Duration }{
 		{10, 10}, {200, 10}, {12, 12}, {0, 0}, {200, 200}, {15, 15}, {20, 15}, {30, 20},
 	} {
-		if g.learn(p99s{0, tc.measured}); g.usual != (p99s{0, tc.want}) {
-			t.Errorf("after a pause with a p99 of %v, the baseline is %v, want %v", tc.measured, g.usual, tc.want)
+		if g.learn(p99s{0, tc.measured}); g.baseline != (p99s{0, tc.want}) {
+			t.Errorf("after a pause with a p99 of %v, the baseline is %v, want %v", tc.measured, g.baseline, tc.want)
 		}
 	}
 }

@@ -47,7 +47,7 @@ func (h *hints) note(node ring.NodeID, k key.Key) bool {
 	return true
 }
 
-// take removes up to n keys from the queue, to be replayed. The caller must call h.ended for each key. If the replica
+// take removes up to n keys from the queue, to be replayed. The caller must call h.recordAttempt for each key. If the replica
 // misses another write to one of these keys meanwhile, the key is queued again.
 func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	q := h.queues[node]
@@ -65,22 +65,22 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	return taken
 }
 
-// ended records the result of an attempt to replay a key. It returns true if the caller should pause, usually because
+// recordAttempt records the result of an attempt to replay a key. It returns true if the caller should pause, usually because
 // the key was requeued. What happens after a failure depends on its cause:
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTries attempts.
 //   - Anything else: the hint is dropped, and a repair round will find the key. If the key's Paxos round found no
 //     quorum, the caller must pause too. A failed Paxos round creates new hints, so the replay would otherwise spin.
-func (h *hints) ended(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
+func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:
 		h.done(node, k, bytes)
 		return false
 	case errors.Is(err, register.ErrUnreachable):
-		return h.back(node, k)
-	case errors.Is(err, errRefused), errors.Is(err, errLate), errors.Is(err, errMoved), errors.Is(err, context.DeadlineExceeded):
-		return h.again(node, k)
+		return h.requeue(node, k)
+	case errors.Is(err, errRefused), errors.Is(err, errSurveyExpired), errors.Is(err, errOverwritten), errors.Is(err, context.DeadlineExceeded):
+		return h.retryOrDrop(node, k)
 	}
 	h.giveUp(node, k)
 	_, unsettled := errors.AsType[*register.QuorumError](err)
@@ -104,8 +104,8 @@ func (h *hints) giveUp(node ring.NodeID, k key.Key) {
 	q.drain.Left++
 }
 
-// back requeues the hint when the replica could not be reached. It returns false if there is no space for the hint.
-func (h *hints) back(node ring.NodeID, k key.Key) bool {
+// requeue requeues the hint when the replica could not be reached. It returns false if there is no space for the hint.
+func (h *hints) requeue(node ring.NodeID, k key.Key) bool {
 	if !h.note(node, k) {
 		h.giveUp(node, k)
 		return false
@@ -114,12 +114,12 @@ func (h *hints) back(node ring.NodeID, k key.Key) bool {
 	return true
 }
 
-// again requeues the hint when the replica did not accept the update. After hintTries attempts, it drops the hint and
+// retryOrDrop requeues the hint when the replica did not accept the update. After hintTries attempts, it drops the hint and
 // returns false.
-func (h *hints) again(node ring.NodeID, k key.Key) bool {
+func (h *hints) retryOrDrop(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
 	if q.tries[k]++; q.tries[k] < hintTries {
-		return h.back(node, k)
+		return h.requeue(node, k)
 	}
 	h.giveUp(node, k)
 	return false
@@ -135,8 +135,8 @@ func (h *hints) drained(node ring.NodeID) *queue {
 	return q
 }
 
-// owed returns the number of hints for the replica that are queued or being replayed.
-func (h *hints) owed(node ring.NodeID) int {
+// countPending returns the number of hints for the replica that are queued or being replayed.
+func (h *hints) countPending(node ring.NodeID) int {
 	if q := h.queues[node]; q != nil {
 		return len(q.keys) + q.taken
 	}

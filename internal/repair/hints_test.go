@@ -20,7 +20,7 @@ func TestHintsAreUniqueAndOrdered(t *testing.T) {
 			t.Fatalf("the hint for %q was refused", k)
 		}
 	}
-	if n := h.owed(2); n != 3 {
+	if n := h.countPending(2); n != 3 {
 		t.Errorf("%d hints are pending, want 3", n)
 	}
 	first := h.take(2, 2)
@@ -31,11 +31,11 @@ func TestHintsAreUniqueAndOrdered(t *testing.T) {
 		t.Error("the second hint for key a was refused")
 	}
 	h.done(2, "a", 1)
-	h.back(2, "b")
+	h.requeue(2, "b")
 	if rest := h.take(2, 9); !slices.Equal(rest, []key.Key{"c", "a", "b"}) {
 		t.Errorf("the second take returned %q, want c, a and b", rest)
 	}
-	if n := h.owed(2); n != 3 {
+	if n := h.countPending(2); n != 3 {
 		t.Errorf("%d hints are pending while they are replayed, want 3", n)
 	}
 	h.giveUp(2, "c")
@@ -47,7 +47,7 @@ func TestHintsAreUniqueAndOrdered(t *testing.T) {
 	if q := h.drained(2); q == nil || q.drain != (Drain{Keys: 3, Left: 1, Bytes: 321}) {
 		t.Errorf("drained returned %+v, want 3 keys replayed, 1 left and 321 bytes", q)
 	}
-	if h.owed(2) != 0 || len(h.queues) != 0 || h.take(2, 1) != nil {
+	if h.countPending(2) != 0 || len(h.queues) != 0 || h.take(2, 1) != nil {
 		t.Errorf("hints remain after the queue was drained: %+v", h.queues)
 	}
 }
@@ -90,17 +90,17 @@ func TestRefusedHintIsRetriedAFewTimes(t *testing.T) {
 		if keys := h.take(2, 2); !slices.Contains(keys, "k") {
 			t.Fatalf("attempt %d: take returned %q, want it to include k", try, keys)
 		}
-		h.back(2, "other") // an unreachable replica does not count as an attempt
-		if kept := h.again(2, "k"); kept != (try < hintTries) {
+		h.requeue(2, "other") // an unreachable replica does not count as an attempt
+		if kept := h.retryOrDrop(2, "k"); kept != (try < hintTries) {
 			t.Errorf("after refusal %d of %d: kept is %v; want the hint dropped only at the last refusal", try, hintTries, kept)
 		}
 	}
-	if n := h.owed(2); n != 1 {
+	if n := h.countPending(2); n != 1 {
 		t.Errorf("%d hints are pending, want only the hint for the other key", n)
 	}
 	h.note(2, "k")
 	h.take(2, 2)
-	if !h.again(2, "k") {
+	if !h.retryOrDrop(2, "k") {
 		t.Error("a renewed hint was dropped at its first refusal; want its count of attempts reset")
 	}
 }

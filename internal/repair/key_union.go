@@ -18,25 +18,25 @@ import (
 // this condition, because it may have lost the same keys. However, listings from all replicas are always enough: if no
 // replica lists a key, there is no copy left to restore it from.
 type KeyUnion struct {
-	self  ring.NodeID
-	epoch uint64               // epoch of the replica set
-	own   bool                 // this node has listed its keys
-	alone bool                 // there are no other replicas
-	votes ring.Votes           // one vote per listing from another node whose leaf is not suspect
-	still map[ring.NodeID]bool // other nodes that have not listed their keys yet
-	known map[key.Key]bool
-	cut   bool
-	floor register.Time // see Floor
+	self         ring.NodeID
+	epoch        uint64               // epoch of the replica set
+	own          bool                 // this node has listed its keys
+	alone        bool                 // there are no other replicas
+	votes        ring.Votes           // one vote per listing from another node whose leaf is not suspect
+	pendingNodes map[ring.NodeID]bool // other nodes that have not listed their keys yet
+	known        map[key.Key]bool
+	cut          bool
+	floor        register.Time // see Floor
 }
 
 // NewKeyUnion returns an empty union. The self argument is this node, whose leaf is suspect.
 func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	others := set.Without(self)
-	c := &KeyUnion{self: self, epoch: set.Epoch, votes: others.Votes(), still: map[ring.NodeID]bool{}, known: map[key.Key]bool{}}
+	c := &KeyUnion{self: self, epoch: set.Epoch, votes: others.Votes(), pendingNodes: map[ring.NodeID]bool{}, known: map[key.Key]bool{}}
 	for node := range others.Members() {
-		c.still[node] = true
+		c.pendingNodes[node] = true
 	}
-	c.alone = len(c.still) == 0
+	c.alone = len(c.pendingNodes) == 0
 	return c
 }
 
@@ -46,7 +46,7 @@ func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 	if e.Epoch != c.epoch {
 		return errStale
 	}
-	delete(c.still, from)
+	delete(c.pendingNodes, from)
 	switch {
 	case from == c.self:
 		c.own = true
@@ -69,7 +69,7 @@ func (c *KeyUnion) Floor() register.Time { return c.floor }
 // Keys returns the keys, sorted, once enough nodes have listed theirs. If truncated is true, a listing did not fit in
 // one answer, so keys are missing.
 func (c *KeyUnion) Keys() (keys []key.Key, truncated, enough bool) {
-	if sound := c.votes.Verdict() == ring.Won; c.alone || !c.own || !sound && len(c.still) > 0 {
+	if sound := c.votes.Verdict() == ring.Won; c.alone || !c.own || !sound && len(c.pendingNodes) > 0 {
 		return nil, false, false
 	}
 	for k := range c.known {

@@ -95,7 +95,7 @@ func (l *LeafRepair) Listed(err error) {
 	case !enough:
 		l.end(errors.Join(errTooFew, err))
 	case cut && at.Slices >= slicesMax:
-		l.end(errCut)
+		l.end(errTruncated)
 	case cut:
 		halves := at.Halves()
 		l.listings = l.listings[1:]

@@ -29,8 +29,8 @@ func (p *pace) take(now time.Time, keys, bytes float64, l limits) time.Duration 
 	return max(p.keys.take(now, keys, l.keys), p.bytes.take(now, bytes, l.bytes))
 }
 
-// tight reports whether either bucket has run out of tokens, which makes callers wait.
-func (p *pace) tight() bool { return p.keys.level < 0 || p.bytes.level < 0 }
+// isThrottled reports whether either bucket has run out of tokens, which makes callers wait.
+func (p *pace) isThrottled() bool { return p.keys.level < 0 || p.bytes.level < 0 }
 
 // Duration estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the upper
 // bound for a node under load.
@@ -70,14 +70,14 @@ func (p *pace) give(keys, bytes float64) {
 	p.bytes.level += bytes
 }
 
-// pay waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends first; then
+// acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends first; then
 // nothing is reserved. Callers that need bytes queue up. When a caller reaches the front of the queue, its wait is
 // computed from the current rate. So a long value is never delayed by the values queued behind it.
-func (r *Repairer) pay(ctx context.Context, keys float64, bytes int64) bool {
+func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
-		case r.paying <- struct{}{}:
-			defer func() { <-r.paying }()
+		case r.bytesSemaphore <- struct{}{}:
+			defer func() { <-r.bytesSemaphore }()
 		case <-ctx.Done():
 			return false
 		}
@@ -104,18 +104,18 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 	defer r.mu.Unlock()
 	l := limits{keys: keysPerSecond, bytes: bytesPerSecond}
 	if busy {
-		if l, wait = r.governor.limits(now, r.pace.tight()); wait > 0 {
+		if l, wait = r.governor.limits(now, r.pace.isThrottled()); wait > 0 {
 			return wait, true
 		}
 	}
 	return r.pace.take(now, keys, float64(bytes), l), false
 }
 
-// join batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key on its own costs
+// waitForGroup batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key on its own costs
 // several times as much CPU time as repairing it in a group. The keys of a group share messages, wake-ups and journal
 // syncs, here and at the other nodes. Groups are small, so they delay client requests only briefly. If ctx ends first,
-// join returns false and gives back what r.pay reserved for the key.
-func (r *Repairer) join(ctx context.Context) bool {
+// waitForGroup returns false and gives back what r.acquireTokens reserved for the key.
+func (r *Repairer) waitForGroup(ctx context.Context) bool {
 	if !r.c.Busy() {
 		return true
 	}
@@ -127,19 +127,19 @@ func (r *Repairer) join(ctx context.Context) bool {
 	return false
 }
 
-// payForPurge works like r.pay, but for a purge. Only one purge at a time may wait in r.pay, so repairs get most of the
+// acquirePurgeToken works like r.acquireTokens, but for a purge. Only one purge at a time may wait in r.acquireTokens, so repairs get most of the
 // budget. While there is nothing to repair, purges get all of it.
-func (r *Repairer) payForPurge(ctx context.Context) bool {
+func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	select {
 	case r.purging <- struct{}{}:
 		defer func() { <-r.purging }()
 	case <-ctx.Done():
 		return false
 	}
-	return r.pay(ctx, 1, 0)
+	return r.acquireTokens(ctx, 1, 0)
 }
 
-// refund gives back tokens that r.pay reserved but that were not used.
+// refund gives back tokens that r.acquireTokens reserved but that were not used.
 func (r *Repairer) refund(keys float64, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()

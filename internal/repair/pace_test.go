@@ -81,14 +81,14 @@ func TestCancelledWaitReturnsItsReservation(t *testing.T) {
 			go func() {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 				defer cancel()
-				if r.pay(ctx, 1, 64<<20) {
+				if r.acquireTokens(ctx, 1, 64<<20) {
 					t.Error("pay for 64 MiB succeeded within a second; want it to time out")
 				}
 			}()
 		}
 		time.Sleep(2 * time.Second)
 		began := time.Now()
-		if !r.pay(t.Context(), 1, bytesPerSecondBusy) || time.Since(began) > time.Second {
+		if !r.acquireTokens(t.Context(), 1, bytesPerSecondBusy) || time.Since(began) > time.Second {
 			t.Errorf("pay for one second's byte budget took %v, want success within 1s", time.Since(began))
 		}
 	})
@@ -105,7 +105,7 @@ func TestCallersWaitOnlyForTheirOwnBytes(t *testing.T) {
 		over := make(chan time.Duration, 3)
 		for range cap(over) {
 			go func() {
-				r.pay(t.Context(), 0, 8*bytesPerSecondBusy)
+				r.acquireTokens(t.Context(), 0, 8*bytesPerSecondBusy)
 				over <- time.Since(began)
 			}()
 		}
@@ -152,8 +152,8 @@ func TestPurgesYieldToRepairs(t *testing.T) {
 					}
 					return &paid
 				}
-				mended := count(tc.menders, func(ctx context.Context) bool { return r.pay(ctx, 1, 0) })
-				purged := count(keysAtOnce, r.payForPurge)
+				mended := count(tc.menders, func(ctx context.Context) bool { return r.acquireTokens(ctx, 1, 0) })
+				purged := count(keysAtOnce, r.acquirePurgeToken)
 				all.Wait()
 				pace := float64(keysPerSecond * seconds)
 				if tc.busy {

@@ -15,20 +15,20 @@ import (
 // starts purges.
 func (r *Repairer) purge(ctx context.Context) {
 	visited := map[int]time.Time{} // latest visit of each partition
-	for sleep(ctx, beat) {
+	for sleep(ctx, pollInterval) {
 		for part, set := range r.c.Table().Sets {
-			if ctx.Err() == nil && time.Since(visited[part]) >= purgeEvery && r.purges(set) {
+			if ctx.Err() == nil && time.Since(visited[part]) >= purgeEvery && r.mayPurge(set) {
 				visited[part] = time.Now()
-				r.visit(ctx, part, set)
+				r.purgePartition(ctx, part, set)
 			}
 		}
-		r.tellAgain(ctx)
+		r.retryPurges(ctx)
 	}
 }
 
-// purges reports whether this node may purge tombstones of a partition now. Purging needs an answer from every replica,
+// mayPurge reports whether this node may purge tombstones of a partition now. Purging needs an answer from every replica,
 // so all of them must be up.
-func (r *Repairer) purges(set ring.Set) bool {
+func (r *Repairer) mayPurge(set ring.Set) bool {
 	if set.Current[0] != r.c.Node || len(set.Next) > 0 {
 		return false
 	}
@@ -40,14 +40,14 @@ func (r *Repairer) purges(set ring.Set) bool {
 	return true
 }
 
-// visit tries to purge those tombstones of one partition that are old enough.
-func (r *Repairer) visit(ctx context.Context, part int, set ring.Set) {
+// purgePartition tries to purge those tombstones of one partition that are old enough.
+func (r *Repairer) purgePartition(ctx context.Context, part int, set ring.Set) {
 	tombstones := r.oldTombstones(ctx, part)
 	var all errgroup.Group
 	all.SetLimit(keysAtOnce)
 	for _, k := range tombstones {
 		all.Go(func() error {
-			if r.payForPurge(ctx) {
+			if r.acquirePurgeToken(ctx) {
 				r.prove(ctx, k, set)
 			}
 			return nil
@@ -65,7 +65,7 @@ func (r *Repairer) oldTombstones(ctx context.Context, part int) (keys []key.Key)
 			keys = append(keys, k)
 		}
 		if len(keys) >= purgeMax {
-			return errCut
+			return errTruncated
 		}
 		return nil
 	})
@@ -90,7 +90,7 @@ func (r *Repairer) prove(ctx context.Context, k key.Key, set ring.Set) {
 	}
 	var missed error
 	for _, m := range proof {
-		if err := r.tell(ctx, k, m); err != nil {
+		if err := r.sendPurge(ctx, k, m); err != nil {
 			missed = err
 			r.mu.Lock()
 			r.purgeRetries.Keep(time.Now(), k, m)
@@ -102,16 +102,16 @@ func (r *Repairer) prove(ctx context.Context, k key.Key, set ring.Set) {
 	}
 }
 
-// tell sends a purge message to one replica. It returns nil even if the replica refuses, because the message was
+// sendPurge sends a purge message to one replica. It returns nil even if the replica refuses, because the message was
 // delivered. A refusal usually means that the replica holds a different state.
-func (r *Repairer) tell(ctx context.Context, k key.Key, m register.Message) error {
-	_, err := r.question(ctx, k, m)
+func (r *Repairer) sendPurge(ctx context.Context, k key.Key, m register.Message) error {
+	_, err := r.askReplica(ctx, k, m)
 	return err
 }
 
-// tellAgain resends undelivered purges to the replicas that are now up. It runs for at most purgeSweep, so that it does
+// retryPurges resends undelivered purges to the replicas that are now up. It runs for at most purgeSweep, so that it does
 // not delay new purges. The remaining retries wait for the next call.
-func (r *Repairer) tellAgain(ctx context.Context) {
+func (r *Repairer) retryPurges(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, purgeSweep)
 	defer cancel()
 	r.mu.Lock()
@@ -124,10 +124,10 @@ func (r *Repairer) tellAgain(ctx context.Context) {
 	all.SetLimit(keysAtOnce)
 	for _, t := range due {
 		all.Go(func() error {
-			if !r.up(t.Message.To) || !r.payForPurge(ctx) {
+			if !r.up(t.Message.To) || !r.acquirePurgeToken(ctx) {
 				return nil
 			}
-			err := r.tell(ctx, t.Key, t.Message)
+			err := r.sendPurge(ctx, t.Key, t.Message)
 			r.mu.Lock()
 			defer r.mu.Unlock()
 			r.purgeRetries.Tried(time.Now(), t, err == nil)

@@ -28,14 +28,14 @@ type purgeTarget struct {
 
 func (t *PurgeRetry) to() purgeTarget { return purgeTarget{t.Key, t.Message.To} }
 
-// PurgeRetries holds at most purgeMax undelivered purges, and allows tellTries attempts for each. Dropping a purge is
+// PurgeRetries holds at most purgeMax undelivered purges, and allows maxPurgeRetries attempts for each. Dropping a purge is
 // safe: a later repair round notices that the copies differ. The type reads no clock, and is not safe for concurrent
 // use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 
 // Keep queues an undelivered purge. Queuing the same purge again does not reset its backoff.
 func (u PurgeRetries) Keep(now time.Time, k key.Key, m register.Message) {
-	t := &PurgeRetry{Key: k, Message: m, due: now.Add(tellFirst)}
+	t := &PurgeRetry{Key: k, Message: m, due: now.Add(purgeBackoffMin)}
 	switch old := u[t.to()]; {
 	case old != nil && old.Message.Ballot == m.Ballot && old.Message.Epoch == m.Epoch:
 		old.Message = m
@@ -62,16 +62,16 @@ func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []P
 	return list
 }
 
-// Tried records whether an attempt delivered the purge. After tellTries failed attempts, the purge is dropped, because
+// Tried records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is dropped, because
 // the replica's copy is probably damaged. Purging starts over once that copy is repaired.
 func (u PurgeRetries) Tried(now time.Time, tried PurgeRetry, delivered bool) {
 	t := u[tried.to()]
 	if t == nil {
 		return
 	}
-	if t.tries++; delivered || t.tries >= tellTries {
+	if t.tries++; delivered || t.tries >= maxPurgeRetries {
 		delete(u, t.to())
 		return
 	}
-	t.due = now.Add(min(tellFirst<<t.tries, tellLast))
+	t.due = now.Add(min(purgeBackoffMin<<t.tries, purgeBackoffMax))
 }

@@ -16,26 +16,26 @@ func TestPurgeRetriesBackOffAndEnd(t *testing.T) {
 	purge := register.Message{To: 2, Epoch: 3, Phase: register.Purge, Ballot: register.Stamp{Time: 7, Node: 1}}
 	u.Keep(now, "k", purge)
 	var pauses []time.Duration
-	for last := now; len(u) > 0; now = now.Add(beat) {
+	for last := now; len(u) > 0; now = now.Add(pollInterval) {
 		for _, told := range u.Due(now, epoch) {
 			pauses = append(pauses, now.Sub(last))
 			last = now
 			u.Tried(now, told, false)
 			u.Keep(now, "k", purge) // queuing the same purge again must not reset the backoff
-			if len(pauses) >= tellTries {
+			if len(pauses) >= maxPurgeRetries {
 				u.Tried(now, told, true)
 			}
 		}
 	}
-	if len(pauses) != tellTries || pauses[0] != tellFirst || pauses[1] != 2*tellFirst || pauses[tellTries-1] != tellLast {
+	if len(pauses) != maxPurgeRetries || pauses[0] != purgeBackoffMin || pauses[1] != 2*purgeBackoffMin || pauses[maxPurgeRetries-1] != purgeBackoffMax {
 		t.Errorf("the pauses are %v; want tellTries pauses that double from tellFirst up to tellLast", pauses)
 	}
 	u.Keep(now, "k", purge)
-	for range tellTries {
+	for range maxPurgeRetries {
 		u.Tried(now, PurgeRetry{Key: "k", Message: purge}, false)
 	}
 	if u.Tried(now, PurgeRetry{Key: "k", Message: purge}, false); len(u) > 0 {
-		t.Errorf("after %d tries %+v is still queued; want nothing", tellTries, u)
+		t.Errorf("after %d tries %+v is still queued; want nothing", maxPurgeRetries, u)
 	}
 }
 

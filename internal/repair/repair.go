@@ -59,10 +59,10 @@ const (
 	listsAtOnce  = 2        // concurrent listings served to other nodes
 	slicesMax    = 1 << 16  // pieces into which the listing of one leaf may be split
 
-	askLimit  = 10 * time.Second       // timeout of one request to another node
-	keyLimit  = 30 * time.Second       // timeout of one step in a key's repair
-	roundLook = 1 * time.Second        // wait before rechecking a difference, so that writes in flight can finish
-	beat      = 250 * time.Millisecond // polling interval of the background loops
+	askLimit     = 10 * time.Second       // timeout of one request to another node
+	keyLimit     = 30 * time.Second       // timeout of one step in a key's repair
+	recheckDelay = 1 * time.Second        // wait before rechecking a difference, so that writes in flight can finish
+	pollInterval = 250 * time.Millisecond // polling interval of the background loops
 
 	lookGrace  = 1 * time.Second // wait for the remaining replicas once enough have answered
 	surveysMax = 4               // maximum surveys of one key; a survey is repeated if it gets too old
@@ -71,13 +71,13 @@ const (
 	evidenceMax = 2 * time.Second
 	hintTries   = 4 // attempts to deliver a hint that the replica keeps refusing
 
-	roundPeriod = 1 * time.Minute  // interval between rounds while the copies agree
-	roundSoon   = 3 * time.Second  // delay after a round that repaired something
-	roundLater  = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundPeriod
-	roundFirst  = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
-	roundUp     = 15 * time.Second // delay before the first round with a peer, if this node has caught up
-	roundRetry  = 1 * time.Second  // delay before a postponed round is considered again
-	putOffMax   = 2 * time.Minute  // longest time for which a round is postponed
+	roundPeriod     = 1 * time.Minute  // interval between rounds while the copies agree
+	roundSoon       = 3 * time.Second  // delay after a round that repaired something
+	roundLater      = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundPeriod
+	roundFirst      = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
+	roundUp         = 15 * time.Second // delay before the first round with a peer, if this node has caught up
+	roundRetry      = 1 * time.Second  // delay before a postponed round is considered again
+	maxPostponement = 2 * time.Minute  // longest time for which a round is postponed
 
 	mendFirst   = 1 * time.Second // interval between sweeps for damaged copies; doubles while all repairs fail
 	mendLast    = 1 * time.Minute
@@ -87,10 +87,10 @@ const (
 	purgeEvery = 30 * time.Second // interval between purge passes over a partition
 	purgeMax   = 1 << 10          // limits the tombstones in one pass, and the queued purge retries
 
-	tellFirst  = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
-	tellLast   = 30 * time.Second       // longest delay between purge retries
-	tellTries  = 10                     // retries before a purge is dropped
-	purgeSweep = 2 * time.Second        // time limit for one pass over the purge retries
+	purgeBackoffMin = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
+	purgeBackoffMax = 30 * time.Second       // longest delay between purge retries
+	maxPurgeRetries = 10                     // retries before a purge is dropped
+	purgeSweep      = 2 * time.Second        // time limit for one pass over the purge retries
 
 	listedPerKey = 16 // the rate limit charges one key for every listedPerKey entries in a listing
 )
@@ -123,8 +123,8 @@ type Repairer struct {
 	c     Config
 	lists chan struct{} // limits the concurrent listings served to other nodes
 
-	paying  chan struct{} // semaphore of 1, held while a caller waits for the byte rate limit
-	purging chan struct{} // semaphore of 1, held while a purge waits for the rate limit
+	bytesSemaphore chan struct{} // semaphore of 1, held while a caller waits for the byte rate limit
+	purging        chan struct{} // semaphore of 1, held while a purge waits for the rate limit
 
 	mu           sync.Mutex // guards the fields below
 	hints        hints
@@ -151,7 +151,7 @@ func New(c Config) *Repairer {
 	}
 	return &Repairer{
 		governor: governor{p99: c.P99},
-		c:        c, lists: make(chan struct{}, listsAtOnce), paying: make(chan struct{}, 1), purging: make(chan struct{}, 1),
+		c:        c, lists: make(chan struct{}, listsAtOnce), bytesSemaphore: make(chan struct{}, 1), purging: make(chan struct{}, 1),
 		hints: hints{queues: map[ring.NodeID]*queue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter), moves: NewVerification(c.Node), purgeRetries: PurgeRetries{},
 	}
 }
@@ -186,12 +186,12 @@ func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
 func (r *Repairer) Status() Status {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	s := Status{Catching: r.schedule.behind(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Speed: 1}
+	s := Status{Catching: r.schedule.catchUpDuration(time.Now()) > 0, Blocked: maps.Clone(r.blocked), Speed: 1}
 	if !r.governor.idle(time.Now()) {
 		s.Speed = max(1, r.governor.speed)
 	}
 	for node, t := range r.schedule.turns {
-		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.owed(node), Differing: t.differing, Agreed: t.agreed})
+		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: t.differing, Agreed: t.agreed})
 	}
 	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return int(a.Node) - int(b.Node) })
 	return s

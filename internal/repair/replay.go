@@ -17,7 +17,7 @@ import (
 // its own, so that a slow replica does not delay the others.
 func (r *Repairer) replay(ctx context.Context) {
 	var all sync.WaitGroup
-	for sleep(ctx, beat) {
+	for sleep(ctx, pollInterval) {
 		for _, node := range r.nodesBehind() {
 			all.Go(func() {
 				r.replayTo(ctx, node)
@@ -96,12 +96,12 @@ func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.hints.ended(node, k, moved, err)
+	return r.hints.recordAttempt(node, k, moved, err)
 }
 
 // work waits for the rate limit, calls fn to repair one key, and reports the result to Events.
 func (r *Repairer) work(ctx context.Context, k key.Key, cause Cause, fn func(context.Context) (Result, int64, error)) error {
-	if !r.pay(ctx, 1, 0) || !r.join(ctx) {
+	if !r.acquireTokens(ctx, 1, 0) || !r.waitForGroup(ctx) {
 		return ctx.Err()
 	}
 	within, end := r.begin(ctx, cause)

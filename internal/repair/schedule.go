@@ -11,24 +11,24 @@ import (
 type schedule struct {
 	turns  map[ring.NodeID]*turn
 	jitter func(time.Duration) time.Duration
-	// The field catching is the time when this node began to catch up with the others, or zero if it has caught up.
+	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up.
 	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
 	// copies agree with those of all other nodes that are up. Meanwhile the others postpone their rounds with this
 	// node, because it has nothing that they lack. If two nodes are catching up, the one that came back later fetches
 	// its missing keys first.
-	catching time.Time
-	begun    bool // schedule.see has been called
+	catchUpStart time.Time
+	begun        bool // schedule.updatePeers has been called
 }
 
 // A turn holds the scheduling state for one peer that shares partitions with this node.
 type turn struct {
-	up        bool
-	due       time.Time     // time of the next round; meaningless while the peer is down
-	wait      time.Duration // current backoff; grows while rounds fail or repair nothing
-	putOff    time.Time     // when the round was first postponed; zero if it is not postponed
-	agreed    time.Time     // when a round last found no difference; reset to zero when the peer reconnects
-	differing int           // partitions that differed in the latest round
-	settled   bool          // the latest round ran Paxos for some keys, but copied none
+	up          bool
+	due         time.Time     // time of the next round; meaningless while the peer is down
+	wait        time.Duration // current backoff; grows while rounds fail or repair nothing
+	postponedAt time.Time     // when the round was first postponed; zero if it is not postponed
+	agreed      time.Time     // when a round last found no difference; reset to zero when the peer reconnects
+	differing   int           // partitions that differed in the latest round
+	settled     bool          // the latest round ran Paxos for some keys, but copied none
 	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. Either
 	// the other node has yet to fetch its missing keys, or this node holds newer states that were never chosen. The
 	// next round examines the keys that are newer here.
@@ -39,10 +39,10 @@ func newSchedule(jitter func(time.Duration) time.Duration) schedule {
 	return schedule{turns: map[ring.NodeID]*turn{}, jitter: jitter}
 }
 
-// see updates the schedule's list of peers. The map has an entry for each peer, which is true if the peer is reachable.
-func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
+// updatePeers updates the schedule's list of peers. The map has an entry for each peer, which is true if the peer is reachable.
+func (o *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
 	if !o.begun {
-		o.begun, o.catching = true, now
+		o.begun, o.catchUpStart = true, now
 	}
 	for node, is := range up {
 		t := o.turns[node]
@@ -52,7 +52,7 @@ func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 		}
 		if is && !t.up {
 			*t = turn{up: true, due: now.Add(o.jitter(roundFirst)), nothingToPull: map[int]bool{}}
-			if o.catching.IsZero() {
+			if o.catchUpStart.IsZero() {
 				t.due = now.Add(roundUp)
 			}
 		}
@@ -70,21 +70,21 @@ func (o *schedule) see(now time.Time, up map[ring.NodeID]bool) {
 	}
 	switch {
 	case len(o.turns) == 0:
-		o.catching = time.Time{} // there is no other holder, so this node lacks nothing
+		o.catchUpStart = time.Time{} // there is no other holder, so this node lacks nothing
 	case 2*reached <= len(o.turns)+1:
-		o.catching = now
+		o.catchUpStart = now
 	}
 }
 
-// behind returns how long this node has been catching up, or 0 if it has caught up.
-func (o *schedule) behind(now time.Time) time.Duration {
+// catchUpDuration returns how long this node has been catching up, or 0 if it has caught up.
+func (o *schedule) catchUpDuration(now time.Time) time.Duration {
 	switch {
 	case !o.begun:
-		return time.Millisecond // assume that the node is behind until o.see has run
-	case o.catching.IsZero():
+		return time.Millisecond // assume that the node is behind until o.updatePeers has run
+	case o.catchUpStart.IsZero():
 		return 0
 	}
-	return max(now.Sub(o.catching), time.Millisecond)
+	return max(now.Sub(o.catchUpStart), time.Millisecond)
 }
 
 // next returns the peer whose round is most overdue, or 0 if no round is due.
@@ -101,17 +101,17 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 // postpone delays the round with the given node if other work is probably repairing the differences. That is the case
 // if hints (missed writes) are waiting to be replayed to either node. It is also the case if the other node is catching
 // up, because that node should run its round first. If both are catching up, the node that returned later goes first.
-// peerBehind is how long the other node has been catching up. No round is put off for longer than putOffMax.
+// peerBehind is how long the other node has been catching up. No round is put off for longer than maxPostponement.
 func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, peerBehind time.Duration) bool {
-	t, own := o.turns[node], o.behind(now)
+	t, own := o.turns[node], o.catchUpDuration(now)
 	if !hints && (peerBehind == 0 || own > 0 && own <= peerBehind) {
-		t.putOff = time.Time{}
+		t.postponedAt = time.Time{}
 		return false
 	}
-	if t.putOff.IsZero() {
-		t.putOff = now
+	if t.postponedAt.IsZero() {
+		t.postponedAt = now
 	}
-	if now.Sub(t.putOff) >= putOffMax {
+	if now.Sub(t.postponedAt) >= maxPostponement {
 		return false
 	}
 	t.due = now.Add(roundRetry)
@@ -124,7 +124,7 @@ func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPul
 	if t == nil {
 		return
 	}
-	t.putOff = time.Time{}
+	t.postponedAt = time.Time{}
 	defer func() { t.settled = r.Settled > 0 && r.Taught == 0 }()
 	if r.Err == nil {
 		t.differing, t.nothingToPull = r.Divergent, nothingToPull
@@ -157,6 +157,6 @@ func (o *schedule) caughtUp() {
 		}
 	}
 	if 2*reached > len(o.turns)+1 {
-		o.catching = time.Time{}
+		o.catchUpStart = time.Time{}
 	}
 }

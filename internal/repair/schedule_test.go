@@ -20,7 +20,7 @@ func newPlan(t *testing.T, up ...ring.NodeID) *plan {
 	for _, node := range up {
 		p.up[node] = true
 	}
-	p.see(p.now, p.up)
+	p.updatePeers(p.now, p.up)
 	return p
 }
 
@@ -28,7 +28,7 @@ func newPlan(t *testing.T, up ...ring.NodeID) *plan {
 // 0 if no round became due, and the elapsed time.
 func (p *plan) pass(maxWait time.Duration) (ring.NodeID, time.Duration) {
 	for began := p.now; p.now.Sub(began) <= maxWait; p.now = p.now.Add(time.Second) {
-		p.see(p.now, p.up)
+		p.updatePeers(p.now, p.up)
 		if node := p.next(p.now); node != 0 {
 			return node, p.now.Sub(began)
 		}
@@ -49,25 +49,25 @@ func (p *plan) end(node ring.NodeID, r Round) { p.ended(p.now, node, &r, nil) }
 
 func TestNewScheduleIsCatchingUp(t *testing.T) {
 	o := newSchedule(nil)
-	if o.behind(time.Now()) == 0 {
+	if o.catchUpDuration(time.Now()) == 0 {
 		t.Error("a new schedule reports that it has caught up; want catching up until it has seen its peers")
 	}
-	o.see(time.Now(), nil)
-	if o.behind(time.Now()) != 0 {
+	o.updatePeers(time.Now(), nil)
+	if o.catchUpDuration(time.Now()) != 0 {
 		t.Error("a node without peers is catching up; want caught up")
 	}
 }
 
 func TestRoundsAreFrequentAfterStartThenRare(t *testing.T) {
 	p := newPlan(t, 2)
-	if p.behind(p.now) == 0 {
+	if p.catchUpDuration(p.now) == 0 {
 		t.Error("the node counts as caught up before its first round; want catching up")
 	}
 	p.expect(2, 0, 2*roundFirst)
 	p.end(2, Round{Divergent: 3, Taught: 5})
 	p.expect(2, roundSoon, roundSoon+time.Second)
 	p.end(2, Round{})
-	if p.behind(p.now) != 0 {
+	if p.catchUpDuration(p.now) != 0 {
 		t.Error("the node is still catching up after a round without differences")
 	}
 	p.expect(2, roundPeriod/2, 2*roundPeriod)
@@ -94,7 +94,7 @@ func TestReturnedNodePullsFirst(t *testing.T) {
 	}
 	p.up[3] = false
 	p.pass(time.Second)
-	if p.behind(p.now) != 0 {
+	if p.catchUpDuration(p.now) != 0 {
 		t.Error("the node is catching up although it still reaches a majority")
 	}
 	p.up[3] = true
@@ -111,8 +111,8 @@ func TestReturnedNodePullsFirst(t *testing.T) {
 
 func TestSingleNodeIsNeverCatchingUp(t *testing.T) {
 	p := newPlan(t)
-	if node, _ := p.pass(time.Minute); node != 0 || p.behind(p.now) != 0 {
-		t.Errorf("a single node has a round with %v and has been catching up for %v; want neither", node, p.behind(p.now))
+	if node, _ := p.pass(time.Minute); node != 0 || p.catchUpDuration(p.now) != 0 {
+		t.Errorf("a single node has a round with %v and has been catching up for %v; want neither", node, p.catchUpDuration(p.now))
 	}
 }
 
@@ -132,11 +132,11 @@ func TestPostponementOfRoundsIsBounded(t *testing.T) {
 	began := p.now
 	for p.postpone(p.now, 2, true, 0) {
 		p.now = p.turns[2].due
-		if p.now.Sub(began) > 2*putOffMax {
+		if p.now.Sub(began) > 2*maxPostponement {
 			t.Fatal("the round is still postponed after twice putOffMax")
 		}
 	}
-	if waited := p.now.Sub(began); waited < putOffMax {
+	if waited := p.now.Sub(began); waited < maxPostponement {
 		t.Errorf("the round was postponed for only %v, want at least putOffMax", waited)
 	}
 }
@@ -147,18 +147,18 @@ func TestNodeCatchesUpAfterLosingTheMajority(t *testing.T) {
 		p.end(node, Round{})
 	}
 	p.up[2], p.up[3] = false, false
-	p.see(p.now, p.up)
-	if p.behind(p.now) == 0 {
+	p.updatePeers(p.now, p.up)
+	if p.catchUpDuration(p.now) == 0 {
 		t.Error("the node counts as caught up although the two unreachable peers may have written without it")
 	}
 	p.up[2] = true
 	p.expect(2, 0, 2*roundFirst)
 	p.end(2, Round{})
-	if p.behind(p.now) != 0 {
+	if p.catchUpDuration(p.now) != 0 {
 		t.Error("the node is still catching up although all reachable nodes agree and form a majority")
 	}
 	delete(p.up, 3)
-	p.see(p.now, p.up)
+	p.updatePeers(p.now, p.up)
 	if len(p.turns) != 1 {
 		t.Error("a peer that no longer shares a partition is still scheduled; want it removed")
 	}

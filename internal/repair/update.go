@@ -12,7 +12,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-var errMoved = errors.New("the key was overwritten during the repair, so the version to be copied is no longer available")
+var errOverwritten = errors.New("the key was overwritten during the repair, so the version to be copied is no longer available")
 
 // repairCopy brings a node's copy up to date. It returns the outcome and the number of bytes transferred. If askLast is
 // not 0, that replica is asked only when the others' answers are inconclusive.
@@ -48,7 +48,7 @@ func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step 
 	case SettleKey:
 		c.Settled(r.c.Coordinator.Settle(limited, k))
 	case ReserveBytes:
-		if r.pay(ctx, 0, c.Lacking()) {
+		if r.acquireTokens(ctx, 0, c.Lacking()) {
 			c.Reserved()
 		}
 	case ReadValue:
@@ -82,7 +82,7 @@ func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Mess
 	replies := make(chan reply, len(questions))
 	for _, m := range questions {
 		go func() {
-			a, _ := r.question(ctx, k, m)
+			a, _ := r.askReplica(ctx, k, m)
 			replies <- reply{m.To, a}
 		}()
 	}
@@ -96,9 +96,9 @@ func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Mess
 	}
 }
 
-// question asks one replica, and merges the answer's timestamps into this node's clock. It returns an error if a
+// askReplica asks one replica, and merges the answer's timestamps into this node's clock. It returns an error if a
 // timestamp is too far in the future.
-func (r *Repairer) question(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
+func (r *Repairer) askReplica(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	to := r.at(m.To)
 	if to == nil {
 		return register.Answer{}, register.ErrUnreachable
@@ -118,7 +118,7 @@ func (r *Repairer) question(ctx context.Context, k key.Key, m register.Message) 
 // bytesOf reads the value of rec from one of the sources, which are the replicas that reported rec's version. It
 // prefers this node's own copy.
 func (r *Repairer) bytesOf(ctx context.Context, k key.Key, rec *register.Record, sources []ring.NodeID) ([]byte, error) {
-	cause := errMoved
+	cause := errOverwritten
 	for _, own := range [...]bool{true, false} {
 		for _, node := range sources {
 			from := r.at(node)
@@ -145,7 +145,7 @@ func read(ctx context.Context, k key.Key, rec *register.Record, from Copies) ([]
 	case err != nil:
 		return nil, err
 	case got.Version != rec.Version || got.Value.Length != rec.Value.Length || body == nil:
-		return nil, errMoved
+		return nil, errOverwritten
 	case got.Value.Inline != nil:
 		return got.Value.Inline, nil
 	}

@@ -43,8 +43,8 @@ func NewVerification(node ring.NodeID) Verification {
 	return Verification{node: node, moves: map[int]*move{}, asked: map[ring.NodeID]int{}}
 }
 
-// See updates the moves from the ring table. If a partition's epoch has changed, its earlier comparisons are discarded.
-func (v *Verification) See(t *ring.Table) {
+// UpdateMoves updates the moves from the ring table. If a partition's epoch has changed, its earlier comparisons are discarded.
+func (v *Verification) UpdateMoves(t *ring.Table) {
 	for part, s := range t.Sets {
 		m := v.moves[part]
 		switch {
@@ -113,10 +113,10 @@ func (v *Verification) list() (moves []inventory.Move) {
 
 // verify completes this node's copies of moving partitions by comparing them with those of the current holders.
 func (r *Repairer) verify(ctx context.Context) {
-	for sleep(ctx, beat) {
+	for sleep(ctx, pollInterval) {
 		t := r.c.Table()
 		r.mu.Lock()
-		r.moves.See(t)
+		r.moves.UpdateMoves(t)
 		r.mu.Unlock()
 		up := map[ring.NodeID]bool{}
 		for _, node := range r.others() {

@@ -24,7 +24,7 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 		with int // number of other nodes that the node must compare its copies with
 	}{{4, 2}, {2, 1}} {
 		v := NewVerification(tc.node)
-		v.See(moving(7, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
+		v.UpdateMoves(moving(7, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
 		for range tc.with {
 			if epoch, complete := v.Complete(1); epoch != 7 || complete {
 				t.Errorf("%v: complete is %v in epoch %d; want false in epoch 7 until it has compared with %d nodes", tc.node, complete, epoch, tc.with)
@@ -43,11 +43,11 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 		if with, _ := v.Next(up); with != 0 {
 			t.Errorf("%v compares with %v although it is complete", tc.node, with)
 		}
-		v.See(moving(9, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
+		v.UpdateMoves(moving(9, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
 		if epoch, complete := v.Complete(1); epoch != 9 || complete {
 			t.Errorf("%v: complete is %v in epoch %d; want false in epoch 9, where earlier comparisons do not count", tc.node, complete, epoch)
 		}
-		v.See(&ring.Table{Epoch: 10, Sets: []ring.Set{{Epoch: 1, Current: []ring.NodeID{1}}, {Epoch: 10, Current: []ring.NodeID{1}}}})
+		v.UpdateMoves(&ring.Table{Epoch: 10, Sets: []ring.Set{{Epoch: 1, Current: []ring.NodeID{1}}, {Epoch: 10, Current: []ring.NodeID{1}}}})
 		if epoch, _ := v.Complete(1); epoch != 0 {
 			t.Errorf("%v still tracks a move in epoch %d; want none", tc.node, epoch)
 		}
@@ -80,7 +80,7 @@ func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 	}{{5, nil, true}, {5, errors.New("the disk is full"), false}, {0, nil, false}} {
 		clock := &floorClock{err: tc.err}
 		r := New(Config{Node: 2, Clock: clock, Table: func() *ring.Table { return table }})
-		r.moves.See(table)
+		r.moves.UpdateMoves(table)
 		c := NewComparison([]int{1}, nil)
 		c.Compare([]uint64{3}, []uint64{3}, tc.floor)
 		r.compared(t.Context(), 1, table, c)

@@ -36,21 +36,21 @@ func (r *Replica) beat(ctx context.Context) {
 	r.mu.Lock()
 	now := r.clock.Time(r.wall())
 	r.acceptor.Tick(now)
-	covered := r.acceptor.Covers(now.Add(reserve))
+	covered := r.acceptor.Covers(now.Add(minCeilingLead))
 	r.mu.Unlock()
 	if covered || !r.active.Swap(false) {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, raiseLimit)
 	defer cancel()
-	_ = r.raise(ctx, now.Add(reserve), false) // errors go to Events.Raised; requests retry on demand
+	_ = r.raise(ctx, now.Add(minCeilingLead), false) // errors go to Events.Raised; requests retry on demand
 }
 
 // Stamp generates a new stamp for this node. The stamp lies above the given time, and above every stamp that this node
 // has generated or received. Stamp waits until the durable ceiling lies above the stamp. Errors: *register.SkewError;
 // those of the store or ctx.
 func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
-	r.rely()
+	r.markActive()
 	r.mu.Lock()
 	wall := r.wall()
 	if err := r.clock.Merge(above, wall); err != nil {
@@ -68,8 +68,8 @@ func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stam
 	return s, nil
 }
 
-// rely records that the ceiling is in use, so that Run keeps it ahead of the clock.
-func (r *Replica) rely() {
+// markActive records that the ceiling is in use, so that Run keeps it ahead of the clock.
+func (r *Replica) markActive() {
 	if !r.active.Load() { // skip the redundant write, so that the cache line stays shared
 		r.active.Store(true)
 	}
@@ -117,7 +117,7 @@ func (r *Replica) raise(ctx context.Context, t register.Time, onDemand bool) err
 	}
 	r.mu.Lock()
 	covered := r.acceptor.Covers(t)
-	ceiling := max(t, r.clock.Time(r.wall())).Add(ahead)
+	ceiling := max(t, r.clock.Time(r.wall())).Add(ceilingLead)
 	r.mu.Unlock()
 	if covered {
 		return nil
@@ -128,7 +128,7 @@ func (r *Replica) raise(ctx context.Context, t register.Time, onDemand bool) err
 		r.events.Raised(ceiling, time.Since(began), onDemand, err)
 	}
 	if err != nil {
-		return fmt.Errorf("raise the promise ceiling: %w", bare(err))
+		return fmt.Errorf("raise the promise ceiling: %w", unwrapUnknown(err))
 	}
 	r.mu.Lock()
 	r.acceptor.Raised(ceiling)

@@ -51,7 +51,7 @@ func stored(q *register.Request, err error) error {
 	if err == nil {
 		q.Stored()
 	}
-	return bare(err)
+	return unwrapUnknown(err)
 }
 
 var errOvertaken = errors.New("the copy was overwritten and damaged again during the repair, so the repair's result is outdated")
@@ -60,7 +60,7 @@ var errOvertaken = errors.New("the copy was overwritten and damaged again during
 // replica's next answer about k is based on that result. Mend does nothing if the copy is not damaged. It returns an
 // error if the round or the store fails.
 func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.Found, error)) error {
-	r.rely()
+	r.markActive()
 	q := r.acceptor.Begin(string(k), register.Message{Phase: register.Mend})
 	err := r.process(ctx, k, &q, nil, func(ctx context.Context, q *register.Request) error {
 		found, err := runRound(ctx)

@@ -28,14 +28,14 @@ func (r *Replica) put(ctx context.Context, k key.Key, q *register.Request) error
 	if nothing, is := errors.AsType[*register.NothingError](err); is {
 		return nothing
 	}
-	if untouched(err) {
+	if isNothingWritten(err) {
 		return &register.NothingError{Cause: err}
 	}
-	return bare(err)
+	return unwrapUnknown(err)
 }
 
-// untouched reports whether an error of Store.Put guarantees that nothing was written.
-func untouched(err error) bool {
+// isNothingWritten reports whether an error of Store.Put guarantees that nothing was written.
+func isNothingWritten(err error) bool {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown {
 		return false
 	}
@@ -47,9 +47,9 @@ func untouched(err error) bool {
 	return false
 }
 
-// bare strips the *register.UnknownError wrapper from a store error. Only the coordinator, which sees all replicas, can
+// unwrapUnknown strips the *register.UnknownError wrapper from a store error. Only the coordinator, which sees all replicas, can
 // tell whether a write's outcome is unknown.
-func bare(err error) error {
+func unwrapUnknown(err error) error {
 	if unknown, is := errors.AsType[*register.UnknownError](err); is {
 		return unknown.Cause
 	}
@@ -96,22 +96,22 @@ func (r *Replica) bytesFrom(ctx context.Context, from ring.NodeID, k key.Key, re
 	if there.Version != rec.Version || body == nil {
 		return register.Value{}, fmt.Errorf("that node's copy has version %v", there.Version)
 	}
-	value, err := r.takeIn(ctx, rec, body)
+	value, err := r.receiveValue(ctx, rec, body)
 	if err != nil {
 		return register.Value{}, err
 	}
 	if value.Length != rec.Value.Length || value.Sum != rec.Value.Sum {
 		r.store.Unstage(value)
-		return register.Value{}, fmt.Errorf("%w: got %d bytes with checksum %x, want %d bytes with checksum %x", errOther, value.Length, value.Sum, rec.Value.Length, rec.Value.Sum)
+		return register.Value{}, fmt.Errorf("%w: got %d bytes with checksum %x, want %d bytes with checksum %x", errValueMismatch, value.Length, value.Sum, rec.Value.Length, rec.Value.Sum)
 	}
 	return value, nil
 }
 
-var errOther = errors.New("the fetched bytes do not match the record")
+var errValueMismatch = errors.New("the fetched bytes do not match the record")
 
-// takeIn reads the bytes of rec's value. It reads up to one byte more than the expected length, to detect a body that
+// receiveValue reads the bytes of rec's value. It reads up to one byte more than the expected length, to detect a body that
 // is too long. It stages a long value under a new stamp, so that no other staged value ever has the same name.
-func (r *Replica) takeIn(ctx context.Context, rec *register.Record, body io.Reader) (register.Value, error) {
+func (r *Replica) receiveValue(ctx context.Context, rec *register.Record, body io.Reader) (register.Value, error) {
 	body = io.LimitReader(body, rec.Value.Length+1)
 	if rec.Value.Length > register.InlineMax {
 		id, err := r.Stamp(ctx, 0) // stamps are unique even across restarts

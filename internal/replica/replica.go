@@ -35,13 +35,13 @@ import (
 
 // Limits of a replica.
 const (
-	waitingMax = 16 << 10         // requests that wait for their key's turn
-	purgesMax  = 1 << 10          // tombstones removed per tick of Run
-	purgers    = 64               // tombstones removed at the same time; they share syncs
-	ahead      = 6 * time.Second  // how far ahead of the clock a new ceiling is set
-	reserve    = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
-	heartbeat  = 1 * time.Second  // interval between ticks of Run
-	raiseLimit = 10 * time.Second // timeout when Run raises the ceiling
+	waitingMax     = 16 << 10         // requests that wait for their key's turn
+	purgesMax      = 1 << 10          // tombstones removed per tick of Run
+	purgers        = 64               // tombstones removed at the same time; they share syncs
+	ceilingLead    = 6 * time.Second  // how far ahead of the clock a new ceiling is set
+	minCeilingLead = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
+	heartbeat      = 1 * time.Second  // interval between ticks of Run
+	raiseLimit     = 10 * time.Second // timeout when Run raises the ceiling
 )
 
 // Config configures a Replica.
@@ -157,7 +157,7 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	if err := r.Merge(m.Time()); err != nil {
 		return register.Answer{}, err
 	}
-	r.rely()
+	r.markActive()
 	q := r.acceptor.Begin(string(k), m)
 	if err := r.process(ctx, k, &q, body, nil); err != nil {
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, r.node, err)

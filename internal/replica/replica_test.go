@@ -293,7 +293,7 @@ func TestDamagedCopyAnswersOnlyBlindWrites(t *testing.T) {
 		}
 	}
 	b := d.stamp()
-	a := d.ask("k", register.Message{Phase: register.Prepare, Ballot: b, Anew: true})
+	a := d.ask("k", register.Message{Phase: register.Prepare, Ballot: b, Unconditional: true})
 	if a.Reply != register.Promised || !a.Damaged || a.Rests.IsZero() {
 		t.Fatalf("prepare to overwrite the damaged copy: got %+v, want a promise that reports the damage", a)
 	}

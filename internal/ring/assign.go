@@ -10,7 +10,7 @@ import (
 //
 // This is a minimum-cost flow problem (Ford and Fulkerson; successive shortest paths: Ahuja, Magnanti and Orlin,
 // 'Network Flows', 1993, section 9.7). A partition has one place to fill per replica, and supplies one unit of flow for
-// each place. A unit flows through a zone to a node. The field assignment.apart limits how many units of one partition
+// each place. A unit flows through a zone to a node. The field assignment.maxPerZone limits how many units of one partition
 // may pass through the same zone. Each node receives the integer part of its share (share.low), plus one unit if the
 // share is rounded up. The field assignment.pool limits how many shares are rounded up. A unit costs 0 if the node held
 // the partition before, else 1.
@@ -19,10 +19,10 @@ import (
 // passes, the methods keep and fill, find most of the flow. A shortest-path search (search.go) finds the rest, and
 // makes the result optimal.
 type assignment struct {
-	places  int     // number of nodes per partition
-	apart   int     // maximum replicas of one partition in one zone
-	old     [][]int // by partition: its previous holders; keeping one costs 0
-	allowed [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
+	places     int     // number of nodes per partition
+	maxPerZone int     // maximum replicas of one partition in one zone
+	old        [][]int // by partition: its previous holders; keeping one costs 0
+	allowed    [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
 	// The ID of each node. Ties are broken by ID, not by index, so that the next plan breaks them in the same way.
 	id        []NodeID
 	zone      []int   // by node
@@ -101,13 +101,13 @@ func (a *assignment) keep() {
 
 // surplus returns the node that partition i must give up, or -1 if none. It picks the node furthest above its target.
 func (a *assignment) surplus(i int, target []int) int {
-	crowded := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.inZone(i, a.zone[n]) > a.apart })
+	crowded := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.inZone(i, a.zone[n]) > a.maxPerZone })
 	if !crowded && len(a.nodes[i]) <= a.places {
 		return -1
 	}
 	worst := -1
 	for _, n := range a.nodes[i] {
-		if crowded && a.inZone(i, a.zone[n]) <= a.apart {
+		if crowded && a.inZone(i, a.zone[n]) <= a.maxPerZone {
 			continue
 		}
 		if worst < 0 || len(a.partitions[n])-target[n] > len(a.partitions[worst])-target[worst] {
@@ -170,22 +170,22 @@ func (a *assignment) fill() {
 func (a *assignment) neediest(i int, target, lack []int) int {
 	best := -1
 	for n := range target {
-		if len(a.partitions[n]) >= target[n] || !a.allows(i, n) || a.inZone(i, a.zone[n]) >= a.apart {
+		if len(a.partitions[n]) >= target[n] || !a.allows(i, n) || a.inZone(i, a.zone[n]) >= a.maxPerZone {
 			continue
 		}
-		if best < 0 || a.needs(n, best, i, target, lack) > 0 {
+		if best < 0 || a.compareNeed(n, best, i, target, lack) > 0 {
 			best = n
 		}
 	}
 	return best
 }
 
-// needs returns a positive number if node m needs a replica of partition i more than node n does. A zone's need is its
+// compareNeed returns a positive number if node m needs a replica of partition i more than node n does. A zone's need is its
 // shortfall, divided by the number of replicas that it can take from one partition.
-func (a *assignment) needs(m, n, i int, target, lack []int) int {
+func (a *assignment) compareNeed(m, n, i int, target, lack []int) int {
 	zm, zn := a.zone[m], a.zone[n]
 	return cmp.Or(
-		lack[zm]*min(a.apart, len(a.zoneNodes[zn]))-lack[zn]*min(a.apart, len(a.zoneNodes[zm])),
+		lack[zm]*min(a.maxPerZone, len(a.zoneNodes[zn]))-lack[zn]*min(a.maxPerZone, len(a.zoneNodes[zm])),
 		(target[m]-len(a.partitions[m]))-(target[n]-len(a.partitions[n])),
 		cmp.Compare(a.hash(i, m), a.hash(i, n)),
 	)

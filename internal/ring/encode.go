@@ -81,13 +81,13 @@ func (t *Table) nodes() []NodeID {
 	return nodes
 }
 
-var errCut = errors.New("ring table is cut short")
+var errTruncated = errors.New("ring table is cut short")
 
 // Decode parses the output of Encode and rejects any other input, so the result is a valid table. It does not retain b.
 func Decode(b []byte) (*Table, error) {
 	version, n := binary.Uvarint(b)
 	if n <= 0 || len(b) < sumSize {
-		return nil, errCut
+		return nil, errTruncated
 	}
 	if version != tableVersion {
 		return nil, fmt.Errorf("ring table has format version %d; this release supports version %d", version, tableVersion)
@@ -126,7 +126,7 @@ func (d *decoder) number(what string, limit uint64) uint64 {
 	}
 	v, n := binary.Uvarint(d.rest)
 	if n <= 0 {
-		d.err = errCut
+		d.err = errTruncated
 		return 0
 	}
 	d.rest = d.rest[n:]
@@ -142,7 +142,7 @@ func (d *decoder) table() (*Table, []NodeID) {
 	partitions := 1 << d.number("log2 of partitions", uint64(bits.TrailingZeros(PartitionsMax)))
 	nodes := d.nodes()
 	if d.err == nil && len(d.rest) < partitions {
-		d.err = errCut
+		d.err = errTruncated
 	}
 	if d.err != nil {
 		return nil, nil

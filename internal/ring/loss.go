@@ -45,10 +45,10 @@ func (l Loss) None() bool { return len(l.Gone)+len(l.Behind) == 0 }
 func (l Loss) String() string {
 	var parts []string
 	if n := len(l.Gone); n > 0 {
-		parts = append(parts, fmt.Sprintf("all keys of %d partitions are lost, as no copy is left (partitions %s)", n, numbers(l.Gone)))
+		parts = append(parts, fmt.Sprintf("all keys of %d partitions are lost, as no copy is left (partitions %s)", n, formatNumbers(l.Gone)))
 	}
 	if n := len(l.Behind); n > 0 {
-		parts = append(parts, fmt.Sprintf("%d partitions keep at most half of their copies, which may lack the newest writes (partitions %s)", n, numbers(l.Behind)))
+		parts = append(parts, fmt.Sprintf("%d partitions keep at most half of their copies, which may lack the newest writes (partitions %s)", n, formatNumbers(l.Behind)))
 	}
 	if len(parts) == 0 {
 		return "no key is lost"
@@ -58,7 +58,7 @@ func (l Loss) String() string {
 
 const numbersShown = 20
 
-func numbers(of []int) string {
+func formatNumbers(of []int) string {
 	text := strings.Trim(fmt.Sprint(of[:min(len(of), numbersShown)]), "[]")
 	if len(of) > numbersShown {
 		text += " ..."

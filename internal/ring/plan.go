@@ -142,7 +142,7 @@ func (s Set) destination() []NodeID {
 func (p *planner) place() {
 	apart, shares := idealShares(p.members, p.zone, p.replicas, len(p.before))
 	a := newAssignment(p.members, p.zone, shares)
-	a.places, a.apart, a.old = p.replicas, apart, p.before
+	a.places, a.maxPerZone, a.old = p.replicas, apart, p.before
 	p.after = a.solve()
 }
 
@@ -158,7 +158,7 @@ func (p *planner) order() {
 	ordered := make([][]int, len(left))
 	for places := p.replicas; places > 0; places-- {
 		a := newAssignment(p.members, apart, evenShares(left, len(p.members), places))
-		a.places, a.apart = 1, 1
+		a.places, a.maxPerZone = 1, 1
 		a.allowed = left
 		a.old = make([][]int, len(left))
 		for i := range left {

@@ -66,7 +66,7 @@ func (s *search) augment(zeroCost bool) bool {
 	s.highest = unreachable
 	for i, list := range s.nodes {
 		if len(list) < s.places {
-			s.reach(i, -1, 0)
+			s.relax(i, -1, 0)
 		}
 	}
 	for len(s.queue) > 0 {
@@ -77,7 +77,7 @@ func (s *search) augment(zeroCost bool) bool {
 	}
 	best := unreachable
 	for n := range s.partitions {
-		if s.ends(n) {
+		if s.canEndAt(n) {
 			best = min(best, s.cost[s.node(n)])
 		}
 	}
@@ -86,42 +86,42 @@ func (s *search) augment(zeroCost bool) bool {
 	}
 	clear(s.taken)
 	for n := range s.partitions {
-		if s.ends(n) && s.cost[s.node(n)] == best && s.isApart(s.node(n)) {
+		if s.canEndAt(n) && s.cost[s.node(n)] == best && s.claimIfDisjoint(s.node(n)) {
 			s.apply(s.node(n))
 		}
 	}
 	return true
 }
 
-// ends reports whether a path may end at node n: the node holds fewer than share.low partitions, or its share may be
+// canEndAt reports whether a path may end at node n: the node holds fewer than share.low partitions, or its share may be
 // rounded up.
-func (s *search) ends(n int) bool {
+func (s *search) canEndAt(n int) bool {
 	held := len(s.partitions[n])
 	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.extra < s.pool
 }
 
-// isApart reports whether the path to v is disjoint from all taken paths. If so, it marks the path as taken.
-func (s *search) isApart(v int) bool {
+// claimIfDisjoint reports whether the path to v is disjoint from all taken paths. If so, it marks the path as taken.
+func (s *search) claimIfDisjoint(v int) bool {
 	for at := v; at >= 0; at = s.from[at] {
-		if s.taken[s.thing(at)] {
+		if s.taken[s.ownerVertex(at)] {
 			return false
 		}
 	}
 	for at := v; at >= 0; at = s.from[at] {
-		s.taken[s.thing(at)] = true
+		s.taken[s.ownerVertex(at)] = true
 	}
 	return true
 }
 
-// thing maps a slot to the vertex of its partition. It returns other vertices unchanged.
-func (s *search) thing(v int) int {
+// ownerVertex maps a slot to the vertex of its partition. It returns other vertices unchanged.
+func (s *search) ownerVertex(v int) int {
 	if slots := s.slot(0, 0); slots <= v && v < s.poolVertex() {
 		return (v - slots) / s.places
 	}
 	return v
 }
 
-func (s *search) reach(v, from, cost int) {
+func (s *search) relax(v, from, cost int) {
 	if cost >= s.cost[v] {
 		return
 	}
@@ -149,15 +149,15 @@ func (s *search) follow(v int) {
 	}
 	for n := range s.partitions {
 		if len(s.partitions[n]) > s.share[n].low {
-			s.reach(s.node(n), v, s.cost[v])
+			s.relax(s.node(n), v, s.cost[v])
 		}
 	}
 }
 
 func (s *search) followPartition(i int) {
 	for _, n := range s.old[i] {
-		if s.inZone(i, s.zone[n]) < s.apart && !slices.Contains(s.nodes[i], n) {
-			s.reach(s.node(n), i, s.cost[i])
+		if s.inZone(i, s.zone[n]) < s.maxPerZone && !slices.Contains(s.nodes[i], n) {
+			s.relax(s.node(n), i, s.cost[i])
 		}
 	}
 	if s.free || s.highest <= s.cost[i]+1 {
@@ -171,7 +171,7 @@ func (s *search) followPartition(i int) {
 	}
 	s.highest = 0
 	for z := range s.zoneNodes {
-		if s.inZone(i, z) < s.apart {
+		if s.inZone(i, z) < s.maxPerZone {
 			s.reachZone(i, i, z)
 		}
 		s.highest = max(s.highest, s.worst[z])
@@ -183,19 +183,19 @@ func (s *search) followNode(v, n int) {
 		return // a path may end here; going on cannot make it cheaper
 	}
 	if len(s.partitions[n]) == s.share[n].low && s.share[n].fraction > 0 {
-		s.reach(s.poolVertex(), v, s.cost[v])
+		s.relax(s.poolVertex(), v, s.cost[v])
 	}
 	for _, i := range s.partitions[n] {
-		s.reach(s.slot(i, slices.Index(s.nodes[i], n)), v, s.cost[v]-s.unitCost(i, n))
+		s.relax(s.slot(i, slices.Index(s.nodes[i], n)), v, s.cost[v]-s.unitCost(i, n))
 	}
 }
 
 func (s *search) followSlot(v, i, k int) {
-	s.reach(i, v, s.cost[v])
+	s.relax(i, v, s.cost[v])
 	zone := s.zone[s.nodes[i][k]]
 	for _, n := range s.old[i] {
 		if s.zone[n] == zone && !slices.Contains(s.nodes[i], n) {
-			s.reach(s.node(n), v, s.cost[v])
+			s.relax(s.node(n), v, s.cost[v])
 		}
 	}
 	if !s.free {
@@ -214,7 +214,7 @@ func (s *search) reachZone(v, i, zone int) {
 	s.worst[zone] = 0
 	for _, n := range s.zoneNodes[zone] {
 		if s.allows(i, n) {
-			s.reach(s.node(n), v, cost)
+			s.relax(s.node(n), v, cost)
 		}
 		s.worst[zone] = max(s.worst[zone], s.cost[s.node(n)])
 	}

@@ -41,7 +41,7 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (perZon
 	for n, m := range members {
 		zones[zone[n]] = append(zones[zone[n]], uint64(m.Weight))
 	}
-	w := water{node: uint64(partitions), zone: uint64(partitions)}
+	w := capacityLimits{node: uint64(partitions), zone: uint64(partitions)}
 	for perZone = 1; capacity(zones, perZone) < replicas; perZone++ {
 		w.zone += uint64(partitions)
 	}
@@ -50,7 +50,7 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (perZon
 	for z, weights := range zones {
 		levels[z] = common
 		if w.full(weights, common) {
-			inside := water{node: w.node, zone: w.zone + 1} // the + 1 disables the zone's limit
+			inside := capacityLimits{node: w.node, zone: w.zone + 1} // the + 1 disables the zone's limit
 			levels[z] = inside.level([][]uint64{weights}, w.zone)
 		}
 	}
@@ -71,8 +71,8 @@ func capacity(zones [][]uint64, perZone int) int {
 	return sum
 }
 
-// water holds the vessel sizes for idealShares: the most replicas that one node and one zone can hold.
-type water struct {
+// capacityLimits holds the vessel sizes for idealShares: the most replicas that one node and one zone can hold.
+type capacityLimits struct {
 	node, zone uint64
 }
 
@@ -83,7 +83,7 @@ type level struct {
 
 // level returns the water level after the given total has been poured in. A vessel that is full at one level is full at
 // every higher level. So each pass can only find more full vessels, and the loop ends.
-func (w water) level(zones [][]uint64, total uint64) level {
+func (w capacityLimits) level(zones [][]uint64, total uint64) level {
 	l := level{0, 1}
 	for {
 		next := level{total, 0}
@@ -108,7 +108,7 @@ func (w water) level(zones [][]uint64, total uint64) level {
 }
 
 // full reports whether a zone can take no more at level l.
-func (w water) full(weights []uint64, l level) bool {
+func (w capacityLimits) full(weights []uint64, l level) bool {
 	sum := uint64(0)
 	for _, weight := range weights {
 		sum += min(l.water*weight, w.node*l.width)

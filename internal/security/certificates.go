@@ -37,20 +37,20 @@ const watchPeriod = 2 * time.Second
 // Certificates are a node's own certificate and the CAs that it trusts.
 type Certificates struct {
 	folder string
-	now    atomic.Pointer[pair] // the certificate and CAs in use; never nil
-	hosts  []string             // hosts that the certificate must cover; nil until CheckNode is called
-	copies atomic.Pointer[copies]
+	now    atomic.Pointer[credentials] // the certificate and CAs in use; never nil
+	hosts  []string                    // hosts that the certificate must cover; nil until CheckNode is called
+	copies atomic.Pointer[etcdCopy]
 }
 
-// The copies type describes etcd's copy of the certificate files. etcd needs this copy because it reads certificates
+// An etcdCopy describes etcd's copy of the certificate files. etcd needs this copy because it reads certificates
 // from disk. The copy is updated only after the node has validated new files, so etcd never sees rejected ones.
-type copies struct {
+type etcdCopy struct {
 	folder string
 	cas    []byte // the contents of ca.crt at the time Copy was called
 }
 
-// A pair holds a certificate and its private key, along with the trusted CAs.
-type pair struct {
+// A credentials value holds a certificate and its private key, along with the trusted CAs.
+type credentials struct {
 	files [3][]byte
 	own   tls.Certificate // its Leaf field is always set
 	cas   *x509.CertPool
@@ -108,8 +108,8 @@ func cause(err error) error {
 }
 
 // parse checks that the files match each other and are valid at the given time.
-func parse(files [3][]byte, now time.Time) (*pair, error) {
-	p := &pair{files: files, cas: x509.NewCertPool()}
+func parse(files [3][]byte, now time.Time) (*credentials, error) {
+	p := &credentials{files: files, cas: x509.NewCertPool()}
 	if !p.cas.AppendCertsFromPEM(files[0]) {
 		return nil, fmt.Errorf("%s has no certificate in PEM format", caFile)
 	}
@@ -120,9 +120,9 @@ func parse(files [3][]byte, now time.Time) (*pair, error) {
 	leaf := p.own.Leaf
 	switch {
 	case now.After(leaf.NotAfter):
-		return nil, fmt.Errorf("%s expired on %s: make a new one", certificateFile, day(leaf.NotAfter))
+		return nil, fmt.Errorf("%s expired on %s: make a new one", certificateFile, formatTime(leaf.NotAfter))
 	case now.Before(leaf.NotBefore):
-		return nil, fmt.Errorf("%s is not valid before %s, but this machine's clock says %s", certificateFile, day(leaf.NotBefore), day(now))
+		return nil, fmt.Errorf("%s is not valid before %s, but this machine's clock says %s", certificateFile, formatTime(leaf.NotBefore), formatTime(now))
 	}
 	if err := p.verify(leaf, p.own.Certificate[1:], x509.ExtKeyUsageAny, now); err != nil {
 		return nil, fmt.Errorf("%s is not signed by the CA in %s: %w", certificateFile, caFile, err)
@@ -130,10 +130,10 @@ func parse(files [3][]byte, now time.Time) (*pair, error) {
 	return p, nil
 }
 
-func day(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
+func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // verify checks that a certificate was signed by a trusted CA. chainDER holds the intermediate certificates.
-func (p *pair) verify(leaf *x509.Certificate, chainDER [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
+func (p *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
 	between := x509.NewCertPool()
 	for _, der := range chainDER {
 		if c, err := x509.ParseCertificate(der); err == nil {
@@ -161,7 +161,7 @@ func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Tim
 			continue
 		}
 		told = seen
-		p, err := (*pair)(nil), seen.err
+		p, err := (*credentials)(nil), seen.err
 		if err == nil {
 			p, err = parse(seen.files, time.Now())
 		}
@@ -210,7 +210,7 @@ func (c *Certificates) CheckNode(hosts ...string) error {
 	return c.now.Load().checkNode(hosts)
 }
 
-func (p *pair) checkNode(hosts []string) error {
+func (p *credentials) checkNode(hosts []string) error {
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
 		if err := p.verify(p.own.Leaf, p.own.Certificate[1:], usage, time.Now()); err != nil {
 			return fmt.Errorf("%s must be valid for servers and for clients, as a node acts as both: %w", certificateFile, err)
@@ -273,7 +273,7 @@ func (c *Certificates) Client(host string) *tls.Config {
 // Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps them
 // up to date.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {
-	c.copies.Store(&copies{folder, c.now.Load().files[0]})
+	c.copies.Store(&etcdCopy{folder, c.now.Load().files[0]})
 	return filepath.Join(folder, caFile), filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile), c.copyFiles()
 }
 

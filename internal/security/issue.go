@@ -73,7 +73,7 @@ func openCA(folder string) (a *authority, isNew bool, err error) {
 		return nil, false, fmt.Errorf("%s and %s in %s do not match: %w", caFile, caKeyFile, folder, err)
 	}
 	if time.Now().After(pair.Leaf.NotAfter) {
-		return nil, false, fmt.Errorf("the CA in %s expired on %s: make a new one in an empty folder", folder, day(pair.Leaf.NotAfter))
+		return nil, false, fmt.Errorf("the CA in %s expired on %s: make a new one in an empty folder", folder, formatTime(pair.Leaf.NotAfter))
 	}
 	return &authority{pair.Leaf, pair.PrivateKey, certificate}, false, nil
 }
@@ -91,7 +91,7 @@ func newCA(folder string) (*authority, error) {
 	if a.bundle, err = a.sign(template, key); err != nil {
 		return nil, err
 	}
-	if a.certificate, err = x509.ParseCertificate(decoded(a.bundle)); err != nil {
+	if a.certificate, err = x509.ParseCertificate(decodePEM(a.bundle)); err != nil {
 		return nil, err
 	}
 	return a, a.write(folder, caKeyFile, key, caFile, a.bundle)
@@ -136,7 +136,7 @@ func (a *authority) sign(template *x509.Certificate, key *ecdsa.PrivateKey) ([]b
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}), err
 }
 
-func decoded(text []byte) []byte {
+func decodePEM(text []byte) []byte {
 	block, _ := pem.Decode(text)
 	return block.Bytes
 }

@@ -11,43 +11,43 @@ import (
 	"syscall"
 )
 
-// Handshakes returns a listener that calls handshakeFunc on each connection before Accept returns it. Up to
+// NewHandshakeListener returns a listener that calls handshakeFunc on each connection before Accept returns it. Up to
 // maxConcurrent handshakes run at once, so a slow client does not delay others. To reject a connection, handshakeFunc
 // closes it and returns nil. handshakeFunc must return promptly when its context ends or its connection is closed.
-func Handshakes(l net.Listener, maxConcurrent int, handshakeFunc func(context.Context, net.Conn) net.Conn) net.Listener {
-	h := &handshakes{
-		Listener: l, shake: handshakeFunc, ready: make(chan net.Conn), failed: make(chan error),
-		places: NewPlaces(maxConcurrent, func(c net.Conn) { c.Close() }),
+func NewHandshakeListener(l net.Listener, maxConcurrent int, handshakeFunc func(context.Context, net.Conn) net.Conn) net.Listener {
+	h := &handshakeListener{
+		Listener: l, handshake: handshakeFunc, ready: make(chan net.Conn), failed: make(chan error),
+		limiter: NewConnLimiter(maxConcurrent, func(c net.Conn) { c.Close() }),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
 	h.running.Go(h.run)
 	return h
 }
 
-type handshakes struct {
+type handshakeListener struct {
 	net.Listener
-	shake   func(context.Context, net.Conn) net.Conn
-	ready   chan net.Conn
-	failed  chan error // errors from the underlying Accept
-	places  *Places    // limits how many connections are in a handshake or waiting for Accept
-	ctx     context.Context
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+	handshake func(context.Context, net.Conn) net.Conn
+	ready     chan net.Conn
+	failed    chan error   // errors from the underlying Accept
+	limiter   *ConnLimiter // limits how many connections are in a handshake or waiting for Accept
+	ctx       context.Context
+	cancel    context.CancelFunc
+	running   sync.WaitGroup
 }
 
 // run accepts connections. If the underlying listener fails, run does not retry until a call of h.Accept has received
 // the error.
-func (h *handshakes) run() {
-	for h.ctx.Err() == nil && h.places.Take(h.ctx.Done()) {
+func (h *handshakeListener) run() {
+	for h.ctx.Err() == nil && h.limiter.Acquire(h.ctx.Done()) {
 		c, err := h.Listener.Accept()
 		if err == nil {
 			h.running.Go(func() {
-				defer h.places.Leave()
-				h.pass(c)
+				defer h.limiter.Release()
+				h.handleConn(c)
 			})
 			continue
 		}
-		h.places.Leave()
+		h.limiter.Release()
 		select {
 		case h.failed <- err:
 		case <-h.ctx.Done():
@@ -55,10 +55,10 @@ func (h *handshakes) run() {
 	}
 }
 
-func (h *handshakes) pass(c net.Conn) {
-	h.places.AddStranger(c)
-	secured := h.shake(h.ctx, c)
-	h.places.RemoveStranger(c)
+func (h *handshakeListener) handleConn(c net.Conn) {
+	h.limiter.MarkEvictable(c)
+	secured := h.handshake(h.ctx, c)
+	h.limiter.UnmarkEvictable(c)
 	if secured == nil {
 		return
 	}
@@ -69,7 +69,7 @@ func (h *handshakes) pass(c net.Conn) {
 	}
 }
 
-func (h *handshakes) Accept() (net.Conn, error) {
+func (h *handshakeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-h.ready:
 		return c, nil
@@ -81,7 +81,7 @@ func (h *handshakes) Accept() (net.Conn, error) {
 }
 
 // Close closes the listener and aborts the handshakes in progress.
-func (h *handshakes) Close() error {
+func (h *handshakeListener) Close() error {
 	h.cancel()
 	err := h.Listener.Close()
 	h.running.Wait()
@@ -91,9 +91,9 @@ func (h *handshakes) Close() error {
 // IsTLS reports whether a connection's first byte starts a TLS handshake (RFC 8446, section 5.1).
 func IsTLS(first byte) bool { return first == 0x16 }
 
-// Silent reports whether a handshake failed because the client hung up or sent nothing. Probes do that to see whether a
+// IsProbeError reports whether a handshake failed because the client hung up or sent nothing. Probes do that to see whether a
 // port is open.
-func Silent(err error) bool {
+func IsProbeError(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
 }
 

@@ -66,13 +66,13 @@ func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 	config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 		return n.certificates.verifyPeer(s, x509.ExtKeyUsageServerAuth)
 	}
-	return Handshakes(l, handshakesMax, func(ctx context.Context, c net.Conn) net.Conn {
-		secured, err := n.shake(ctx, c, config)
+	return NewHandshakeListener(l, handshakesMax, func(ctx context.Context, c net.Conn) net.Conn {
+		secured, err := n.serverHandshake(ctx, c, config)
 		if err == nil {
 			return secured
 		}
 		c.Close()
-		if now := time.Now().UnixNano(); ctx.Err() == nil && !Silent(err) {
+		if now := time.Now().UnixNano(); ctx.Err() == nil && !IsProbeError(err) {
 			if next := n.next.Load(); now >= next && n.next.CompareAndSwap(next, now+int64(refusalPause)) {
 				if by, is := errors.AsType[*net.OpError](err); is && by.Op == "remote error" {
 					err = fmt.Errorf("the other side does not accept this node's certificate: %w", err)
@@ -86,10 +86,10 @@ func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 
 var errPlainText = errors.New("the other side speaks plain text: it may have no certificates, or its -initialCluster may use http://")
 
-func (n *Network) shake(ctx context.Context, c net.Conn, config *tls.Config) (net.Conn, error) {
+func (n *Network) serverHandshake(ctx context.Context, c net.Conn, config *tls.Config) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Close() })()
 	_ = c.SetDeadline(time.Now().Add(handshakeLimit))
-	p := &peeked{Conn: c}
+	p := &peekedConn{Conn: c}
 	if _, err := io.ReadFull(c, p.first[:]); err != nil {
 		return nil, err
 	}
@@ -106,23 +106,23 @@ func (n *Network) shake(ctx context.Context, c net.Conn, config *tls.Config) (ne
 	return secured, c.SetDeadline(time.Time{})
 }
 
-// A peeked connection replays the first byte, which was read to detect TLS.
-type peeked struct {
+// A peekedConn replays the first byte, which was read to detect TLS.
+type peekedConn struct {
 	net.Conn
-	first [1]byte
-	given bool
+	first    [1]byte
+	replayed bool
 }
 
-func (p *peeked) Read(b []byte) (int, error) {
-	if p.given || len(b) == 0 {
+func (p *peekedConn) Read(b []byte) (int, error) {
+	if p.replayed || len(b) == 0 {
 		return p.Conn.Read(b)
 	}
-	p.given = true
+	p.replayed = true
 	return copy(b, p.first[:]), nil
 }
 
 // NetConn returns the underlying connection, like tls.Conn.NetConn.
-func (p *peeked) NetConn() net.Conn { return p.Conn }
+func (p *peekedConn) NetConn() net.Conn { return p.Conn }
 
 // Copy copies the certificate files to a folder, for etcd to read. See Certificates.Copy.
 func (n *Network) Copy(folder string) (cas, certificate, key string, err error) {

@@ -8,42 +8,42 @@ import (
 )
 
 const (
-	strangerTime = time.Second            // time for a new client to authenticate before it can be evicted
-	placesLook   = 100 * time.Millisecond // interval between eviction attempts while the port is at its limit
+	authGracePeriod  = time.Second            // time for a new client to authenticate before it can be evicted
+	evictionInterval = 100 * time.Millisecond // interval between eviction attempts while the port is at its limit
 )
 
-// Places limits the number of open connections on one port. Each connection occupies one slot, called a place. A
-// stranger is a connection whose client has not authenticated yet. If all places are taken, a new connection evicts the
-// oldest stranger. Eviction prevents an unauthenticated client from locking out others just by holding connections
+// ConnLimiter limits the number of open connections on one port. Each connection occupies one slot. A
+// connection is evictable until its client has authenticated. If all slots are taken, a new connection evicts the
+// oldest of those. Eviction prevents an unauthenticated client from locking out others just by holding connections
 // open. The methods may run concurrently.
-type Places struct {
+type ConnLimiter struct {
 	taken chan struct{} // semaphore with one slot per connection
 	evict func(net.Conn)
 
 	mu        sync.Mutex // guards the fields below
-	strangers list.List  // elements have type stranger; oldest first
+	evictable list.List  // elements have type evictableConn; oldest first
 	at        map[net.Conn]*list.Element
 }
 
-type stranger struct {
+type evictableConn struct {
 	conn  net.Conn
 	since time.Time
 }
 
-// NewPlaces returns Places with the given capacity. The evict callback must close the given connection immediately. The
-// connection's handler then calls Leave.
-func NewPlaces(most int, evict func(net.Conn)) *Places {
-	return &Places{taken: make(chan struct{}, most), evict: evict, at: map[net.Conn]*list.Element{}}
+// NewConnLimiter returns a ConnLimiter with the given capacity. The evict callback must close the given connection immediately. The
+// connection's handler then calls Release.
+func NewConnLimiter(most int, evict func(net.Conn)) *ConnLimiter {
+	return &ConnLimiter{taken: make(chan struct{}, most), evict: evict, at: map[net.Conn]*list.Element{}}
 }
 
-// Take waits for a free place. It returns false if the done channel is closed first.
-func (p *Places) Take(done <-chan struct{}) bool {
+// Acquire waits for a free slot. It returns false if the done channel is closed first.
+func (p *ConnLimiter) Acquire(done <-chan struct{}) bool {
 	select {
 	case p.taken <- struct{}{}:
 		return true
 	default:
 	}
-	look := time.NewTicker(placesLook)
+	look := time.NewTicker(evictionInterval)
 	defer look.Stop()
 	for {
 		p.evictOldest()
@@ -57,37 +57,37 @@ func (p *Places) Take(done <-chan struct{}) bool {
 	}
 }
 
-// Leave frees a place.
-func (p *Places) Leave() { <-p.taken }
+// Release frees a slot.
+func (p *ConnLimiter) Release() { <-p.taken }
 
-// AddStranger marks a connection as unauthenticated, so that it can be evicted.
-func (p *Places) AddStranger(c net.Conn) {
+// MarkEvictable marks a connection as unauthenticated, so that it can be evicted.
+func (p *ConnLimiter) MarkEvictable(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.at[c] == nil {
-		p.at[c] = p.strangers.PushBack(stranger{c, time.Now()})
+		p.at[c] = p.evictable.PushBack(evictableConn{c, time.Now()})
 	}
 }
 
-// RemoveStranger protects a connection from eviction. Call it when the client has authenticated, when a request begins,
+// UnmarkEvictable protects a connection from eviction. Call it when the client has authenticated, when a request begins,
 // and before closing the connection.
-func (p *Places) RemoveStranger(c net.Conn) {
+func (p *ConnLimiter) UnmarkEvictable(c net.Conn) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if at := p.at[c]; at != nil {
-		p.strangers.Remove(at)
+		p.evictable.Remove(at)
 		delete(p.at, c)
 	}
 }
 
-func (p *Places) evictOldest() {
+func (p *ConnLimiter) evictOldest() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	first := p.strangers.Front()
-	if first == nil || time.Since(first.Value.(stranger).since) < strangerTime {
+	first := p.evictable.Front()
+	if first == nil || time.Since(first.Value.(evictableConn).since) < authGracePeriod {
 		return
 	}
-	c := p.strangers.Remove(first).(stranger).conn
+	c := p.evictable.Remove(first).(evictableConn).conn
 	delete(p.at, c)
 	p.evict(c)
 }

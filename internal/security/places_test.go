@@ -7,39 +7,39 @@ import (
 	"time"
 )
 
-// When all connection slots (places) are taken, Take evicts unauthenticated connections (strangers), oldest first.
+// When all connection slots are taken, Acquire evicts unauthenticated connections, oldest first.
 func TestStrangersGiveWayInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var p *Places
+		var p *ConnLimiter
 		var evicted []net.Conn
-		p = NewPlaces(4, func(c net.Conn) {
+		p = NewConnLimiter(4, func(c net.Conn) {
 			evicted = append(evicted, c)
-			p.Leave()
+			p.Release()
 		})
 		conns := make([]net.Conn, 4)
 		for i := range conns {
-			if !p.Take(nil) {
+			if !p.Acquire(nil) {
 				t.Fatal("Take returned false, want a slot")
 			}
 			conns[i], _ = net.Pipe()
-			p.AddStranger(conns[i])
-			p.AddStranger(conns[i]) // adding the same connection again has no effect
+			p.MarkEvictable(conns[i])
+			p.MarkEvictable(conns[i]) // adding the same connection again has no effect
 			time.Sleep(time.Second / 10)
 		}
-		p.RemoveStranger(conns[1])
+		p.UnmarkEvictable(conns[1])
 		began := time.Now()
 		for range 2 {
-			if !p.Take(nil) {
+			if !p.Acquire(nil) {
 				t.Fatal("Take returned false, want a slot")
 			}
 		}
-		if took := time.Since(began); len(evicted) != 2 || evicted[0] != conns[0] || evicted[1] != conns[2] || took < strangerTime/2 || took > strangerTime {
+		if took := time.Since(began); len(evicted) != 2 || evicted[0] != conns[0] || evicted[1] != conns[2] || took < authGracePeriod/2 || took > authGracePeriod {
 			t.Errorf("after %v, %d connections were evicted; want connections 0 and 2, after about strangerTime", took, len(evicted))
 		}
-		p.RemoveStranger(conns[3])
+		p.UnmarkEvictable(conns[3])
 		over := make(chan struct{})
 		time.AfterFunc(time.Minute, func() { close(over) })
-		if p.Take(over) || len(evicted) != 2 {
+		if p.Acquire(over) || len(evicted) != 2 {
 			t.Error("an authenticated connection was evicted")
 		}
 	})

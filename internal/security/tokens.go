@@ -14,8 +14,8 @@ import (
 // that were published by mistake.
 const Prefix = "esto_"
 
-// reread is the interval at which Watch polls the token file.
-const reread = time.Second
+// tokenPollInterval is the interval at which Watch polls the token file.
+const tokenPollInterval = time.Second
 
 // Tokens holds the entries from the latest valid version of a token file. Its methods may run concurrently.
 type Tokens struct {
@@ -34,11 +34,11 @@ type known struct {
 // OpenTokens reads the token file. Errors are one-line messages for the user.
 func OpenTokens(path string) (*Tokens, error) {
 	t := &Tokens{path: path, seen: readTokenFile(path)}
-	return t, t.take()
+	return t, t.reload()
 }
 
-// take parses t.seen and, if it is valid, makes it the current version.
-func (t *Tokens) take() error {
+// reload parses t.seen and, if it is valid, makes it the current version.
+func (t *Tokens) reload() error {
 	tokens, err := t.seen.parse()
 	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(t.seen.text) == "" {
 		err = t.seen.errorf("it is empty; to revoke all tokens, write {} into it")
@@ -54,7 +54,7 @@ func (t *Tokens) take() error {
 // Watch reloads the file when it changes, until ctx ends. After each change it reports the number of valid tokens. If
 // the new file is rejected, err says why, and the previous version stays in use.
 func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) {
-	look := time.NewTicker(reread)
+	look := time.NewTicker(tokenPollInterval)
 	defer look.Stop()
 	for last := t.seen; ; {
 		select {
@@ -65,7 +65,7 @@ func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) 
 		now := readTokenFile(t.path)
 		if now == last && now != t.seen { // require two identical reads, because a changing file may be half written
 			t.seen = now
-			err := t.take()
+			err := t.reload()
 			report(t.Count(), err)
 		}
 		last = now

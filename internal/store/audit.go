@@ -152,7 +152,7 @@ func (a *audit) look(f listedFile, readValues bool, pace func(bytes int64) error
 	k, known, err := key.FromFileName(f.name)
 	switch {
 	case err != nil:
-		seen.stray = !isOwn(f.name)
+		seen.stray = !isInternalName(f.name)
 		return seen, nil
 	case known:
 		seen.key = k
@@ -171,7 +171,7 @@ func (a *audit) look(f listedFile, readValues bool, pace func(bytes int64) error
 	if seen.wanted = a.wanted(leafOf(hash)); !seen.wanted {
 		return seen, nil
 	}
-	seen.rec, err = a.s.readSettled(seen.key, func() (register.Record, error) {
+	seen.rec, err = a.s.readConsistent(seen.key, func() (register.Record, error) {
 		if readValues {
 			return a.s.verify(seen.path, seen.key, pace)
 		}
@@ -201,7 +201,7 @@ func (a *audit) keyIn(path string) (key.Key, error) {
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
-	if isRot(err) {
+	if isCorruption(err) {
 		return "", damaged(path, err)
 	}
 	if err != nil {
@@ -219,9 +219,9 @@ func (a *audit) keyIn(path string) (key.Key, error) {
 	return t.Key, nil
 }
 
-// readSettled reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If the
-// write is still pending, the record is in memory, and readSettled returns the zero Record.
-func (s *Store) readSettled(k key.Key, read func() (register.Record, error)) (register.Record, error) {
+// readConsistent reads a key's file. It retries if the file looks damaged but a concurrent write may be the cause. If the
+// write is still pending, the record is in memory, and readConsistent returns the zero Record.
+func (s *Store) readConsistent(k key.Key, read func() (register.Record, error)) (register.Record, error) {
 	for {
 		before, _ := s.view(k)
 		rec, err := read()
@@ -267,7 +267,7 @@ func (a *audit) differences() (off [leafCount]uint64, current bool) {
 	if a.discarded || a.s.m.gens[a.part] != a.gen {
 		return off, false
 	}
-	if f := a.s.m.flight; f != nil {
+	if f := a.s.m.inFlight; f != nil {
 		a.assumeDurable(f.items)
 	}
 	a.assumeDurable(a.s.m.queue)

@@ -29,7 +29,7 @@ func (p phase) String() string {
 // checkpointer is the part of the store's state machine that runs checkpoints, which limit the journal's size.
 type checkpointer struct {
 	phase phase
-	began time.Time // when the first step began; stepTurn sets it for Events
+	began time.Time // when the first step began; runCheckpointStep sets it for Events
 	busy  bool      // the step of this phase is being carried out
 	asked bool      // a checkpoint was requested although the segment is not full
 	// fileFailed is true if a key file could not be written. nextFile then stops limiting writeback to the files that
@@ -55,9 +55,9 @@ func (m *machine) askCheckpoint() {
 	}
 }
 
-// stepTurn runs the next checkpoint step, if one is due. It returns whether a step ran, and how long to pause before
+// runCheckpointStep runs the next checkpoint step, if one is due. It returns whether a step ran, and how long to pause before
 // the next call.
-func (s *Store) stepTurn() (bool, time.Duration) {
+func (s *Store) runCheckpointStep() (bool, time.Duration) {
 	s.mu.Lock()
 	st, ok := s.m.nextStep()
 	if ok && st.phase == phaseCreating {
@@ -67,7 +67,7 @@ func (s *Store) stepTurn() (bool, time.Duration) {
 	if !ok {
 		return false, 0
 	}
-	err := s.carryOut(st)
+	err := s.executeStep(st)
 	s.finishStep(st, err)
 	if retryable(err) {
 		return true, retryPause
@@ -108,8 +108,8 @@ func (m *machine) nextStep() (step, bool) {
 	return st, true
 }
 
-// carryOut performs the disk I/O of one checkpoint step.
-func (s *Store) carryOut(st step) error {
+// executeStep performs the disk I/O of one checkpoint step.
+func (s *Store) executeStep(st step) error {
 	switch st.phase {
 	case phaseCreating:
 		return s.createSegment(st.segment)
@@ -216,7 +216,7 @@ func (m *machine) stepDone(st step, ok bool) {
 // batch ensures that the snapshot covers exactly the entries of the old segments.
 func (m *machine) switchSegment() {
 	c := &m.check
-	if c.phase != phaseWaiting || m.flight != nil {
+	if c.phase != phaseWaiting || m.inFlight != nil {
 		return
 	}
 	m.segments = append(m.segments, &segment{id: c.next})

@@ -9,10 +9,10 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// journalTurn returns a function that writes one batch and makes it durable. The function first calls Gosched, so that
+// newBatchWriter returns a function that writes one batch and makes it durable. The function first calls Gosched, so that
 // runnable goroutines can queue their entries. Otherwise the first entry would get a sync of its own, and all others
 // would wait for the next sync. Gosched costs nothing if no goroutine is runnable.
-func (s *Store) journalTurn() func() (more bool, pause time.Duration) {
+func (s *Store) newBatchWriter() func() (more bool, pause time.Duration) {
 	var buf []byte
 	return func() (bool, time.Duration) {
 		runtime.Gosched()
@@ -37,7 +37,7 @@ func (s *Store) journalTurn() func() (more bool, pause time.Duration) {
 
 // nextBatch returns queued entries as one batch, unless another batch is in flight.
 func (m *machine) nextBatch() (*batch, bool) {
-	if m.flight != nil || len(m.queue) == 0 || m.failed != nil {
+	if m.inFlight != nil || len(m.queue) == 0 || m.failed != nil {
 		return nil, false
 	}
 	n, bytes := 0, int64(0)
@@ -52,12 +52,12 @@ func (m *machine) nextBatch() (*batch, bool) {
 	}
 	m.batches++
 	cur := m.current()
-	m.flight = &batch{
+	m.inFlight = &batch{
 		header: journal.Header{At: journal.Place{Segment: cur.id, Offset: cur.end}, Durable: m.durable, Before: m.before(), Number: m.batches},
 		items:  items,
 		bytes:  bytes,
 	}
-	return m.flight, true
+	return m.inFlight, true
 }
 
 // The method machine.before returns the end of the previous segment.
@@ -174,8 +174,8 @@ func (s *Store) invalidate(it *item) {
 // batchDone records that the batch in flight is durable. The length argument is the batch's size in the journal, in
 // bytes. After this call, the batch's records may be read and acknowledged.
 func (m *machine) batchDone(length int64) {
-	b := m.flight
-	m.flight = nil
+	b := m.inFlight
+	m.inFlight = nil
 	m.queued -= b.bytes
 	cur := m.current()
 	cur.end += length
@@ -193,4 +193,4 @@ func (m *machine) batchDone(length int64) {
 
 // batchFailed ends the batch under way after its write or sync failed. The caller then makes the store refuse all
 // writes. The disk's state is unknown: the batch may reappear at the next start.
-func (m *machine) batchFailed() { m.flight = nil }
+func (m *machine) batchFailed() { m.inFlight = nil }

@@ -126,7 +126,7 @@ func TestFailureAnswersAllQueuedWrites(t *testing.T) {
 		until(t, "the first write is in a batch and the others are queued behind it", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
-			return s.m.flight != nil && len(s.m.slots) == i+1
+			return s.m.inFlight != nil && len(s.m.slots) == i+1
 		})
 	}
 	d.Inject(func(op, _ string) error {
@@ -196,7 +196,7 @@ func TestStoreWithFullJournalStopsAtOnce(t *testing.T) {
 	s := start(t, Config{FS: d})
 	began := time.Now()
 	s.stop()
-	if took := time.Since(began); took > drainPatience/2 {
+	if took := time.Since(began); took > drainTimeout/2 {
 		t.Errorf("stopping with nothing to write took %v", took)
 	}
 }

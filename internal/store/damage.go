@@ -12,15 +12,15 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A read that finds a damaged copy reports the damage at once and queues the file for markTurn, which runs in the
-// background. If no write of the key is pending, markTurn verifies the file again. If the file is still damaged,
-// markTurn writes a mark: a journal entry that declares the copy damaged. Until the mark is durable, each read detects
+// A read that finds a damaged copy reports the damage at once and queues the file for markNextDamaged, which runs in the
+// background. If no write of the key is pending, markNextDamaged verifies the file again. If the file is still damaged,
+// markNextDamaged writes a mark: a journal entry that declares the copy damaged. Until the mark is durable, each read detects
 // the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
 //
 // After the mark is durable, the file moves to the quarantine folder. The move is an ordinary writeback job: it never
 // runs concurrently with another job for the same key. A newer journal entry for the key supersedes the job.
 
-// foundMax is the maximum number of damaged files that wait for markTurn. Further files are not queued; a later read
+// foundMax is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a later read
 // will find their damage again.
 const foundMax = 1024
 
@@ -31,7 +31,7 @@ type finding struct {
 }
 
 // damage returns err unchanged. If err is a *register.DamageError, it also calls Events.Damaged and queues the file for
-// markTurn. It skips both steps if the file is already queued or marked.
+// markNextDamaged. It skips both steps if the file is already queued or marked.
 func (s *Store) damage(ctx context.Context, k key.Key, err error) error {
 	var d *register.DamageError
 	if !errors.As(err, &d) {
@@ -53,8 +53,8 @@ func (s *Store) damage(ctx context.Context, k key.Key, err error) error {
 	return err
 }
 
-// markTurn journals a mark for one of the copies that reads found damaged. It returns false if no copy is queued.
-func (s *Store) markTurn(ctx context.Context, write func(context.Context, *item) error) bool {
+// markNextDamaged journals a mark for one of the copies that reads found damaged. It returns false if no copy is queued.
+func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context, *item) error) bool {
 	s.mu.Lock()
 	if len(s.toMark) == 0 {
 		s.toMark = nil
@@ -73,8 +73,8 @@ func (s *Store) markTurn(ctx context.Context, write func(context.Context, *item)
 	return true
 }
 
-// errSound means that the copy is no longer damaged, or that a write to its key is pending.
-var errSound = errors.New("the copy is not damaged, or is no longer damaged")
+// errNotDamaged means that the copy is no longer damaged, or that a write to its key is pending.
+var errNotDamaged = errors.New("the copy is not damaged, or is no longer damaged")
 
 // markFor returns the item that marks the copy of a key as damaged. If there are too many marks already, the key's
 // whole leaf becomes suspect instead.
@@ -86,7 +86,7 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 		_, marked := marks[k]
 		switch {
 		case marked || s.m.slots[k] != nil || s.m.gens[it.Part] != s.m.state.parts[it.Part].gen:
-			return it.Entry, errSound
+			return it.Entry, errNotDamaged
 		case len(marks) >= marksMax:
 			return journal.Entry{Kind: journal.Suspect, Part: it.Part, Leaf: leafOf(it.hash)}, nil
 		}
@@ -95,16 +95,16 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// learnDamage checks that a copy is still damaged before it is marked, and returns errSound if not. The result seq is
+// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result seq is
 // the key's stripe.seq from before the check. The caller uses seq to detect a concurrent write.
-func (s *Store) learnDamage(it *item) (seq uint64, err error) {
+func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq
 	folder := s.folders[it.Part]
 	busy := s.m.slots[it.Key] != nil
 	s.mu.RUnlock()
 	if busy {
-		return seq, errSound
+		return seq, errNotDamaged
 	}
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		name := s.keyPath(folder, it.Key, kind)
@@ -120,7 +120,7 @@ func (s *Store) learnDamage(it *item) (seq uint64, err error) {
 			return seq, err
 		}
 	}
-	return seq, errSound
+	return seq, errNotDamaged
 }
 
 // quarantine moves a key's damaged files into the quarantine folder, for the operator to examine. The journal holds the
@@ -129,7 +129,7 @@ func (s *Store) quarantine(job fileJob) error {
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		_, err := s.verify(s.keyPath(job.folder, job.key, kind), job.key, nil)
 		if isDamage(err) {
-			err = s.setAside(job, kind)
+			err = s.moveToQuarantine(job, kind)
 		}
 		if err != nil {
 			return err
@@ -141,10 +141,10 @@ func (s *Store) quarantine(job fileJob) error {
 	return nil
 }
 
-// setAside moves a key's file into quarantine, for the operator to examine. The new name has four parts: the
+// moveToQuarantine moves a key's file into quarantine, for the operator to examine. The new name has four parts: the
 // partition's folder, a number that makes the name unique, the kind of the record, and the old name. A new name that is
 // too long is truncated.
-func (s *Store) setAside(job fileJob, kind register.Kind) error {
+func (s *Store) moveToQuarantine(job fileJob, kind register.Kind) error {
 	name := s.keyPath(job.folder, job.key, kind)
 	f, err := s.fs.Open(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -152,7 +152,7 @@ func (s *Store) setAside(job fileJob, kind register.Kind) error {
 	}
 	if err == nil {
 		f.Close()
-	} else if isShort(err) {
+	} else if isResourceShortage(err) {
 		return err
 	}
 	for n := 1; ; n++ {

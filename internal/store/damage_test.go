@@ -148,7 +148,7 @@ func TestMarkingOfDamageIsRetried(t *testing.T) {
 		}
 		return nil
 	})
-	s.markTurn(context.Background(), s.write)
+	s.markNextDamaged(context.Background(), s.write)
 	d.Inject(nil)
 	if len(s.found) > 0 {
 		t.Error("the damage still counts as known after marking failed; want it forgotten, so that it is retried")
@@ -182,7 +182,7 @@ func TestCopyRewrittenDuringScrubIsNotMarked(t *testing.T) {
 	s.mustGet("k", []byte("anew"))
 }
 
-// A read finds the damage. The file is written again before markTurn looks at it, so it must not be marked.
+// A read finds the damage. The file is written again before markNextDamaged looks at it, so it must not be marked.
 func TestCopyRewrittenBeforeMarkingIsNotMarked(t *testing.T) {
 	d := simulated(t)
 	s, name := filedTwice(t, d)

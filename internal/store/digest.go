@@ -103,7 +103,7 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 		return err
 	}
 	defer a.close()
-	for _, e := range a.remembered() {
+	for _, e := range a.inMemoryEntries() {
 		shown[e.Key] = true
 		if err := yield(e); err != nil {
 			return err
@@ -163,7 +163,7 @@ func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, 
 		return err
 	}
 	defer a.close()
-	for _, e := range a.remembered() {
+	for _, e := range a.inMemoryEntries() {
 		if e.Kind != register.Tombstone || e.Damaged {
 			continue
 		}
@@ -193,14 +193,14 @@ func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, 
 func (s *Store) entryOf(k key.Key, rec *register.Record) inventory.Entry {
 	hash, part := s.cfg.Locate(k)
 	s.mu.RLock()
-	doubted := s.m.state.doubts.of(part, hash, k) != ""
+	doubted := s.m.state.doubts.untrustedReason(part, hash, k) != ""
 	s.mu.RUnlock()
 	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: doubted}
 }
 
-// remembered returns the audited entries that are known without reading a file: records that await writeback, and
+// inMemoryEntries returns the audited entries that are known without reading a file: records that await writeback, and
 // copies marked as damaged.
-func (a *audit) remembered() (entries []inventory.Entry) {
+func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 	s := a.s
 	s.mu.RLock()
 	defer s.mu.RUnlock()
@@ -209,7 +209,7 @@ func (a *audit) remembered() (entries []inventory.Entry) {
 		if it == nil || it.Part != a.part || it.Gen != a.gen || !a.wanted(leafOf(it.hash)) || it.Rec.Kind == register.None {
 			continue
 		}
-		doubted := s.m.state.doubts.of(a.part, it.hash, k) != ""
+		doubted := s.m.state.doubts.untrustedReason(a.part, it.hash, k) != ""
 		entries = append(entries, inventory.Entry{Key: k, Ballot: it.Rec.Ballot, Kind: it.Rec.Kind, Length: it.Rec.Value.Length, Damaged: doubted})
 	}
 	for k, m := range s.m.state.doubts.marks {

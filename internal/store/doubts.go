@@ -34,10 +34,10 @@ type doubts struct {
 
 const (
 	marksMax = 4096 // maximum number of damaged copies that are marked individually
-	// A key in a suspect leaf becomes trusted again when it is rewritten. trustsMax limits the total number of such
+	// A key in a suspect leaf becomes trusted again when it is rewritten. maxTrustedKeys limits the total number of such
 	// keys. At this limit, the store refuses writes that would replace an untrusted copy.
-	trustsMax = 1 << 20
-	staleMax  = 4 << 10 // maximum number of keys in one Recheck entry
+	maxTrustedKeys = 1 << 20
+	staleMax       = 4 << 10 // maximum number of keys in one Recheck entry
 )
 
 // A mark stands for one damaged copy.
@@ -74,8 +74,8 @@ func (d *doubts) clone() doubts {
 	return c
 }
 
-// The method doubts.of returns the reason why a key's copy is not trusted. It returns "" for a trusted copy.
-func (d *doubts) of(part int, hash uint64, k key.Key) string {
+// untrustedReason returns the reason why a key's copy is not trusted. It returns "" for a trusted copy.
+func (d *doubts) untrustedReason(part int, hash uint64, k key.Key) string {
 	if len(d.marks) == 0 && len(d.suspects) == 0 {
 		return ""
 	}

@@ -41,7 +41,7 @@ func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, e
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	if isRot(err) {
+	if isCorruption(err) {
 		return nil, damaged(name, err)
 	}
 	if err != nil {

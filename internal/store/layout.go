@@ -75,14 +75,14 @@ func (s *Store) keyPath(folder string, k key.Key, kind register.Kind) string {
 }
 
 func (s *Store) fileName(k key.Key) string {
-	if s.folds {
+	if s.caseInsensitive {
 		return key.FoldedName(k)
 	}
 	return key.FileName(k)
 }
 
-// isOwn reports whether a name in a partition's folder is the tombstone folder or a temporary file.
-func isOwn(name string) bool {
+// isInternalName reports whether a name in a partition's folder is the tombstone folder or a temporary file.
+func isInternalName(name string) bool {
 	return name == deletedDir || strings.HasPrefix(name, "tk") || strings.HasPrefix(name, "th")
 }
 
@@ -211,12 +211,12 @@ func (s *Store) detectFolding() error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	s.folds = err == nil
+	s.caseInsensitive = err == nil
 	marked, err := s.isFolded()
-	if err != nil || !s.folds && !marked {
+	if err != nil || !s.caseInsensitive && !marked {
 		return err
 	}
-	if s.folds && !marked {
+	if s.caseInsensitive && !marked {
 		if err := s.markFolded(); err != nil {
 			return err
 		}
@@ -232,7 +232,7 @@ func (s *Store) detectFolding() error {
 			}
 		}
 	}
-	if s.folds {
+	if s.caseInsensitive {
 		return nil
 	}
 	// Make the renames durable first: once the marker file is removed, no later start checks the names.
@@ -279,7 +279,7 @@ func (s *Store) renameAll(dir string) error {
 	}
 	for _, name := range names {
 		k, known, err := key.FromFileName(name)
-		if err != nil || known && s.fileName(k) == name || !known && s.folds {
+		if err != nil || known && s.fileName(k) == name || !known && s.caseInsensitive {
 			continue
 		}
 		f, err := s.fs.Open(dir + "/" + name)

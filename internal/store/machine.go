@@ -27,13 +27,13 @@ type machine struct {
 	gens []uint32
 
 	// slots holds the keys whose newest record is not in its file yet. The journal's size limits their number.
-	slots   map[key.Key]*slot
-	queue   []*item       // items waiting for a batch
-	queued  int64         // estimated bytes of the queue and of the batch in flight
-	flight  *batch        // the batch that is being written and synced; one at a time
-	batches uint64        // number of batches started
-	durable journal.Place // the end of the synced part of the journal
-	lsn     atomic.Uint64 // see Store.LSN
+	slots    map[key.Key]*slot
+	queue    []*item       // items waiting for a batch
+	queued   int64         // estimated bytes of the queue and of the batch in flight
+	inFlight *batch        // the batch that is being written and synced; one at a time
+	batches  uint64        // number of batches started
+	durable  journal.Place // the end of the synced part of the journal
+	lsn      atomic.Uint64 // see Store.LSN
 
 	files  []key.Key  // keys with a durable record whose key file is still to be written, oldest first
 	filing int        // number of key files being written
@@ -187,12 +187,12 @@ func (m *machine) apply(it *item) {
 			m.state.doubts.clear(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf})
 		}
 	default:
-		m.show(it)
+		m.makeVisible(it)
 	}
 }
 
-// show makes a durable record visible to reads, and queues the writing of its key file.
-func (m *machine) show(it *item) {
+// makeVisible makes a durable record visible to reads, and queues the writing of its key file.
+func (m *machine) makeVisible(it *item) {
 	p := &m.state.parts[it.Part]
 	s := m.slots[it.Key]
 	s.unsynced--
@@ -329,13 +329,13 @@ func (m *machine) holds(k key.Key, ballot register.Stamp, onDisk journal.Prior) 
 
 // idle reports whether nothing is queued or being made durable, and no checkpoint is under way.
 func (m *machine) idle() bool {
-	return m.flight == nil && len(m.queue) == 0 && m.check.phase == phaseIdle && !m.check.asked
+	return m.inFlight == nil && len(m.queue) == 0 && m.check.phase == phaseIdle && !m.check.asked
 }
 
-// atRest reports whether shutdown has nothing left to wait for. That is the case when all key files are written and the
+// isDrained reports whether shutdown has nothing left to wait for. That is the case when all key files are written and the
 // journal is empty. It is also the case when a failure or a full disk prevents progress.
-func (m *machine) atRest() bool {
-	if m.flight == nil && (m.failed != nil || m.sealed && len(m.slots) == 0 && len(m.queue) == 0) {
+func (m *machine) isDrained() bool {
+	if m.inFlight == nil && (m.failed != nil || m.sealed && len(m.slots) == 0 && len(m.queue) == 0) {
 		return true
 	}
 	return m.idle() && len(m.slots) == 0 && m.entries == 0 && len(m.sweeps) == 0

@@ -177,7 +177,7 @@ func (s *Store) isRenamed(it *item) bool {
 // placeEmpty puts an empty file in place of a value whose bytes this node has lost. Reads then report damage rather
 // than a missing key, and the store need not fail. Any existing file holds an older record and is moved to quarantine.
 func (s *Store) placeEmpty(job fileJob, target string) error {
-	if err := s.setAside(job, job.item.Rec.Kind); err != nil {
+	if err := s.moveToQuarantine(job, job.item.Rec.Kind); err != nil {
 		return err
 	}
 	f, err := s.fs.Create(target)
@@ -207,7 +207,7 @@ func (s *Store) placeInline(job fileJob, target string) error {
 // overwrite writes the new contents into the existing file. This costs a fraction of creating a new file and removing
 // the old one. The journal holds the record until the next checkpoint. If a crash tears the file, recovery rewrites it
 // before any read uses it. A concurrent reader detects the write through a sequence number, and retries (see
-// Store.overlapped and Store.readSettled).
+// Store.overlapped and Store.readConsistent).
 //
 // overwrite returns false if the caller must replace the file instead:
 //   - There is no file yet.

@@ -46,8 +46,8 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 			}
 		}
 		rec, err := s.readHead(&v)
-		outdated := rec.Ballot.Less(v.least.Ballot)
-		if !s.rememberHead(&v, &rec, err == nil && !outdated && v.doubt == "") {
+		outdated := rec.Ballot.Less(v.lastWritten.Ballot)
+		if !s.cacheHead(&v, &rec, err == nil && !outdated && v.doubt == "") {
 			continue
 		}
 		switch {
@@ -55,7 +55,7 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 			return register.Record{}, v.seq, s.damage(ctx, k, err)
 		// The file is outdated. Return the record that it should hold, because the digest includes that record.
 		case outdated && allowUntrusted:
-			return register.Record{Ballot: v.least.Ballot, Kind: v.least.Kind, Value: register.Value{Length: v.least.Length}}, v.seq, nil
+			return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, v.seq, nil
 		case outdated:
 			return register.Record{}, v.seq, s.outdated(v.folder, k)
 		}
@@ -86,10 +86,10 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 			err = s.damage(ctx, k, err)
 		case v.unfiled != nil && rec.Ballot.Less(v.unfiled.Rec.Ballot):
 			err = &register.DamageError{Where: s.keyPath(v.folder, k, register.Data), What: "the file is gone"}
-		case rec.Ballot.Less(v.least.Ballot):
+		case rec.Ballot.Less(v.lastWritten.Ballot):
 			err = s.outdated(v.folder, k)
 		default:
-			s.remember(&v, &rec)
+			s.cacheRecord(&v, &rec)
 			return rec, body, nil
 		}
 		if body != nil {
@@ -103,15 +103,15 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 
 // A view is a snapshot of a key's in-memory state.
 type view struct {
-	key     key.Key
-	hash    uint64
-	gen     uint32           // the partition's generation, which rises with each discard
-	seq     uint64           // the sequence number of the key's stripe
-	unfiled *item            // the newest durable record, if its file is still to be written
-	head    *register.Record // the file's record, if the stripe has cached it
-	folder  string
-	doubt   string        // why the copy is not trusted; "" for a trusted copy
-	least   journal.Prior // the record recently written to the key's file; the file must not be older
+	key         key.Key
+	hash        uint64
+	gen         uint32           // the partition's generation, which rises with each discard
+	seq         uint64           // the sequence number of the key's stripe
+	unfiled     *item            // the newest durable record, if its file is still to be written
+	head        *register.Record // the file's record, if the stripe has cached it
+	folder      string
+	doubt       string        // why the copy is not trusted; "" for a trusted copy
+	lastWritten journal.Prior // the record recently written to the key's file; the file must not be older
 }
 
 // view returns the view of k. It returns an error if a failed write has left the key's state unknown.
@@ -122,7 +122,7 @@ func (s *Store) view(k key.Key) (view, error) {
 	st := s.stripe(hash)
 	v := view{
 		key: k, hash: hash, gen: s.generations[part].Load(), seq: st.seq, unfiled: s.m.unfiled(k), folder: s.folders[part],
-		doubt: s.m.state.doubts.of(part, hash, k), least: s.recent.of(hash),
+		doubt: s.m.state.doubts.untrustedReason(part, hash, k), lastWritten: s.recent.lookup(hash),
 	}
 	if st.memo != nil && st.memo.key == k {
 		v.head = &st.memo.rec
@@ -140,9 +140,9 @@ func (s *Store) checkTrusted(v *view) error {
 
 // overlapped reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
 // have been half written, or may have moved between the value and tombstone folders. No retry is needed if rec is at
-// least as new as both v.least and v.unfiled.
+// least as new as both v.lastWritten and v.unfiled.
 func (s *Store) overlapped(v *view, rec *register.Record, err error) bool {
-	sound := rec.Kind != register.None && !rec.Ballot.Less(v.least.Ballot) && (v.unfiled == nil || !rec.Ballot.Less(v.unfiled.Rec.Ballot))
+	sound := rec.Kind != register.None && !rec.Ballot.Less(v.lastWritten.Ballot) && (v.unfiled == nil || !rec.Ballot.Less(v.unfiled.Rec.Ballot))
 	if err == nil && sound || err != nil && !isDamage(err) {
 		return false
 	}
@@ -250,9 +250,9 @@ func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
 	return rec, ok
 }
 
-// rememberHead caches a record that was read without its value, if cacheable is set. If a write to the key's stripe has
+// cacheHead caches a record that was read without its value, if cacheable is set. If a write to the key's stripe has
 // become durable since v was taken, it caches nothing and returns false.
-func (s *Store) rememberHead(v *view, rec *register.Record, cacheable bool) bool {
+func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	st := s.stripe(v.hash)
@@ -265,9 +265,9 @@ func (s *Store) rememberHead(v *view, rec *register.Record, cacheable bool) bool
 	return true
 }
 
-// remember caches a record with a small value that was read from a file. It caches nothing if a write to the key's
+// cacheRecord caches a record with a small value that was read from a file. It caches nothing if a write to the key's
 // stripe has become durable since v was taken.
-func (s *Store) remember(v *view, rec *register.Record) {
+func (s *Store) cacheRecord(v *view, rec *register.Record) {
 	if f := s.cfg.Events.CacheMiss; f != nil {
 		f()
 	}

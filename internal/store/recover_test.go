@@ -186,7 +186,7 @@ func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
 
 // With very many partitions, a checkpoint omits the digest leaves of the empty partitions.
 func TestCheckpointOfLargeRingIsSmall(t *testing.T) {
-	s := snapshot{parts: make([]partition, 2*denseMost), doubts: newDoubts()}
+	s := snapshot{parts: make([]partition, 2*maxDensePartitions), doubts: newDoubts()}
 	s.parts[5] = partition{gen: 3, Tally: journal.Tally{Keys: 1, Bytes: 9}}
 	s.parts[5].toggle(7, 8)
 	b := s.encode()

@@ -12,12 +12,12 @@ import (
 
 // Timing and limits of the store's background goroutines.
 const (
-	retryPause    = 500 * time.Millisecond // pause before a retryable operation is tried again
-	restAfter     = 100 * time.Millisecond // writeback starts once the journal has been idle this long
-	housekeep     = time.Second            // interval between rounds of housekeeping
-	drainPatience = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
-	bufferKept    = 2 * defaultBatchBytes  // size in bytes of the largest batch buffer kept for reuse
-	membersKept   = 128                    // maximum number of callers listed in a Synced event
+	retryPause         = 500 * time.Millisecond // pause before a retryable operation is tried again
+	writebackIdleDelay = 100 * time.Millisecond // writeback starts once the journal has been idle this long
+	housekeep          = time.Second            // interval between rounds of housekeeping
+	drainTimeout       = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
+	bufferKept         = 2 * defaultBatchBytes  // size in bytes of the largest batch buffer kept for reuse
+	membersKept        = 128                    // maximum number of callers listed in a Synced event
 )
 
 // Run serves writes until ctx ends. It then refuses new writes, writes all key files, drops the journal with a
@@ -27,13 +27,13 @@ func (s *Store) Run(ctx context.Context) error {
 	var g errgroup.Group
 	work, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	g.Go(func() error { s.loop(work, s.journalWork, s.journalTurn()); return nil })
+	g.Go(func() error { s.loop(work, s.journalWork, s.newBatchWriter()); return nil })
 	for range s.cfg.FileWriters {
-		g.Go(func() error { s.loop(work, s.fileWork, s.fileTurn); return nil })
+		g.Go(func() error { s.loop(work, s.fileWork, s.writeNextFile); return nil })
 	}
-	g.Go(func() error { s.loop(work, s.stepWork, s.stepTurn); return nil })
+	g.Go(func() error { s.loop(work, s.stepWork, s.runCheckpointStep); return nil })
 	g.Go(func() error {
-		s.loop(work, s.markWork, func() (bool, time.Duration) { return s.markTurn(work, s.write), 0 })
+		s.loop(work, s.markWork, func() (bool, time.Duration) { return s.markNextDamaged(work, s.write), 0 })
 		return nil
 	})
 	g.Go(func() error { s.housekeeping(work); return nil })
@@ -68,7 +68,7 @@ func (s *Store) loop(ctx context.Context, work chan struct{}, turn func() (more 
 }
 
 // drain refuses new writes and waits until all files are written and the journal is empty. It gives up if the store has
-// failed or drainPatience has elapsed. In both cases, records whose key files were not written remain in the journal.
+// failed or drainTimeout has elapsed. In both cases, records whose key files were not written remain in the journal.
 func (s *Store) drain() {
 	s.mu.Lock()
 	s.stopped = true
@@ -76,9 +76,9 @@ func (s *Store) drain() {
 	s.mu.Unlock()
 	tick := time.NewTicker(time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(drainPatience); time.Now().Before(deadline); {
+	for deadline := time.Now().Add(drainTimeout); time.Now().Before(deadline); {
 		s.mu.Lock()
-		resting := s.m.atRest()
+		resting := s.m.isDrained()
 		if !resting && s.m.idle() {
 			s.m.askCheckpoint()
 		}

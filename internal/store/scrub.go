@@ -170,7 +170,7 @@ func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err 
 		}
 	} else {
 		err = c.write(ctx, s.markFor(ctx, seen.key))
-		if errors.Is(err, errSound) {
+		if errors.Is(err, errNotDamaged) {
 			hash, _ := s.cfg.Locate(seen.key)
 			s.mu.Lock()
 			if !c.slice.shares[hash].fixed {
@@ -232,7 +232,7 @@ func (c *scrubber) compare(ctx context.Context) error {
 // latest state.
 func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
 	err := c.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
-	if errors.Is(err, errSound) {
+	if errors.Is(err, errNotDamaged) {
 		return nil
 	}
 	if err != nil {
@@ -250,7 +250,7 @@ func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	m := a.s.m
 	_, known := m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
 	if known || a.discarded || a.unsure[leaf] || m.gens[a.part] != a.gen {
-		return journal.Entry{}, errSound
+		return journal.Entry{}, errNotDamaged
 	}
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
@@ -261,7 +261,7 @@ func (a *audit) recheck(leaf int) (journal.Entry, error) {
 	_, current := a.differences()
 	stale := a.stale(leaf)
 	if !current || len(stale) == 0 {
-		return journal.Entry{}, errSound
+		return journal.Entry{}, errNotDamaged
 	}
 	return recheckOf(inventory.Suspect{Partition: a.part, Leaf: leaf}, stale), nil
 }

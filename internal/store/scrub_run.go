@@ -183,7 +183,7 @@ func (c *scrubber) load() {
 	if err != nil || n < 10 || part < 0 || part >= c.s.cfg.Partitions || leaf < 0 || leaf >= leafCount {
 		return
 	}
-	at.Started, at.Finished = moment(started), moment(finished)
+	at.Started, at.Finished = fromUnixSeconds(started), fromUnixSeconds(finished)
 	if over {
 		at.Done = 1
 	}
@@ -198,7 +198,7 @@ func seconds(t time.Time) int64 {
 	return t.Unix()
 }
 
-func moment(seconds int64) time.Time {
+func fromUnixSeconds(seconds int64) time.Time {
 	if seconds == 0 {
 		return time.Time{}
 	}

@@ -245,7 +245,7 @@ func (w *simWorld) rest() {
 	w.scrubAll()
 	w.repairAll(false)
 	w.s.stopped = true
-	for i := 0; !w.s.m.atRest(); i++ {
+	for i := 0; !w.s.m.isDrained(); i++ {
 		if i > 10_000 {
 			w.failf("the store does not become idle: %d slots, %d entries, checkpoint %v", len(w.s.m.slots), w.s.m.entries, w.s.m.check.phase)
 			return

@@ -93,7 +93,7 @@ func (s *Store) loadCheckpoint(got *Recovered) (snapshot, error) {
 	switch {
 	case err == nil:
 		err = s.mendCopy(b)
-	case errors.Is(err, errCheckpoint) || isRot(err):
+	case errors.Is(err, errCheckpoint) || isCorruption(err):
 		state, err = s.spareCheckpoint(err)
 		got.Spare = err == nil
 	}
@@ -144,10 +144,10 @@ const (
 	checkpointMagic = checkpointKind + "3\n"
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
 	sparseMagic = checkpointKind + "4\n"
-	// denseMost is the largest number of partitions for which checkpoints use the dense format, which stores all
-	// leaves. The first release supports only that format, and at most denseMost partitions. Larger rings use the
+	// maxDensePartitions is the largest number of partitions for which checkpoints use the dense format, which stores all
+	// leaves. The first release supports only that format, and at most maxDensePartitions partitions. Larger rings use the
 	// sparse format.
-	denseMost = 1 << 14
+	maxDensePartitions = 1 << 14
 )
 
 // Sizes of the fixed parts of an encoded checkpoint, in bytes.
@@ -157,7 +157,7 @@ const (
 )
 
 func (s *snapshot) encode() []byte {
-	sparse, magic, size := len(s.parts) > denseMost, checkpointMagic, len(s.parts)*partitionSize
+	sparse, magic, size := len(s.parts) > maxDensePartitions, checkpointMagic, len(s.parts)*partitionSize
 	if sparse {
 		magic, size = sparseMagic, len(s.parts)*(partitionSize-leafCount*8+1)
 	}

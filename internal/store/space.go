@@ -21,10 +21,10 @@ const (
 // space tracks the free space of the disk. It queries the file system only occasionally (see space.look). Between
 // queries, it deducts the store's own writes from a budget.
 type space struct {
-	fs         vfs.FS
-	segment    int64 // size of a journal segment, in bytes
-	partitions int
-	owed       func() (bytes, files int64)
+	fs            vfs.FS
+	segment       int64 // size of a journal segment, in bytes
+	partitions    int
+	pendingWrites func() (bytes, files int64)
 
 	mu     sync.Mutex
 	usage  Usage
@@ -34,7 +34,7 @@ type space struct {
 }
 
 func newSpace(fs vfs.FS, segment int64, partitions int, owed func() (bytes, files int64)) (*space, error) {
-	sp := &space{fs: fs, segment: segment, partitions: partitions, owed: owed}
+	sp := &space{fs: fs, segment: segment, partitions: partitions, pendingWrites: owed}
 	return sp, sp.look()
 }
 
@@ -45,7 +45,7 @@ func (sp *space) look() error {
 		return fmt.Errorf("free space: %w", err)
 	}
 	u := Usage{Usage: now}
-	bytes, files := sp.owed()
+	bytes, files := sp.pendingWrites()
 	u.Free -= bytes + files*fileCost
 	u.FreeInodes -= files
 	u.ReserveBytes = min(u.Size/reserveShare, reserveBytesMax) + sp.segment
@@ -67,7 +67,7 @@ func (sp *space) look() error {
 	if u.Inodes == 0 {
 		sp.inodes = 1 << 30
 	}
-	sp.full = u.refuses(fileCost, 1) != nil
+	sp.full = u.checkFits(fileCost, 1) != nil
 	return nil
 }
 
@@ -113,11 +113,11 @@ func (sp *space) check(bytes, files int64) error {
 	sp.mu.Lock()
 	u := sp.usage
 	sp.mu.Unlock()
-	return u.refuses(bytes, files)
+	return u.checkFits(bytes, files)
 }
 
-// refuses returns an error if the given bytes and new files would not fit.
-func (u *Usage) refuses(bytes, files int64) error {
+// checkFits returns an error if the given bytes and new files would not fit.
+func (u *Usage) checkFits(bytes, files int64) error {
 	if u.Free-u.ReserveBytes < bytes {
 		return fmt.Errorf("%w: %d bytes are free, %d of them kept in reserve", register.ErrFull, u.Free, u.ReserveBytes)
 	}

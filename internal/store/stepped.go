@@ -88,7 +88,7 @@ func (d *Stepped) Generation(part int) uint64 { return d.s.Generation(part) }
 
 // Purge works like Store.Purge.
 func (d *Stepped) Purge(k key.Key, ballot register.Stamp, done func(error)) {
-	d.write(call{d.s.purgeFor(context.Background(), k, ballot), func(err error) { done(ignore(err)) }})
+	d.write(call{d.s.purgeFor(context.Background(), k, ballot), func(err error) { done(ignoreNothingToPurge(err)) }})
 }
 
 // Clear works like Store.Clear.
@@ -176,7 +176,7 @@ func (d *Stepped) Checkpoint() (do func() (over bool), ok bool) {
 		return nil, false
 	}
 	return func() bool {
-		err := d.s.carryOut(st)
+		err := d.s.executeStep(st)
 		d.s.finishStep(st, err)
 		d.report()
 		return st.phase == phaseDropping && err == nil
@@ -188,7 +188,7 @@ func (d *Stepped) AskCheckpoint() { d.s.m.askCheckpoint() }
 
 // Sweep removes one obsolete file or folder. It returns false if there was none.
 func (d *Stepped) Sweep() bool {
-	more, _ := d.s.sweepTurn()
+	more, _ := d.s.sweepNext()
 	d.report()
 	return more
 }
@@ -322,7 +322,7 @@ func (d *Stepped) MarkDamage() (*Task, bool) {
 		return nil, false
 	}
 	return d.task(func(t *Task) error {
-		d.s.markTurn(context.Background(), t.write)
+		d.s.markNextDamaged(context.Background(), t.write)
 		return nil
 	}, func(error) {}), true
 }
@@ -373,7 +373,7 @@ func (d *Stepped) AllSuspects() []inventory.Suspect { return d.s.m.state.doubts.
 // Doubts reports whether the copy of a key is untrusted, because it is marked as damaged or its leaf is suspect.
 func (d *Stepped) Doubts(k key.Key) bool {
 	hash, part := d.s.cfg.Locate(k)
-	return d.s.m.state.doubts.of(part, hash, k) != ""
+	return d.s.m.state.doubts.untrustedReason(part, hash, k) != ""
 }
 
 // Leaf returns the leaf of the digest that a key belongs to.

@@ -65,15 +65,15 @@ type memo struct {
 
 // A Store keeps the records of one replica. Open creates it, and Run carries out its writes.
 type Store struct {
-	cfg       Config
-	fs        vfs.FS
-	space     *space
-	dirty     dirtyFolders // used only if Config.SyncEach is set
-	blocks    blockPool
-	evictions atomic.Int64 // number of cache evictions
-	waiters   sync.Pool    // result channels (chan error) that Store.write reuses
-	folds     bool         // the file system is case-insensitive; set by open, then constant
-	syncing   sync.Mutex   // held while the whole file system is synced
+	cfg             Config
+	fs              vfs.FS
+	space           *space
+	dirty           dirtyFolders // used only if Config.SyncEach is set
+	blocks          blockPool
+	evictions       atomic.Int64 // number of cache evictions
+	waiters         sync.Pool    // result channels (chan error) that Store.write reuses
+	caseInsensitive bool         // the file system is case-insensitive; set by open, then constant
+	syncing         sync.Mutex   // held while the whole file system is synced
 
 	generations []atomic.Uint32 // per partition, the current generation; changed under mu
 
@@ -91,11 +91,11 @@ type Store struct {
 	// The cache never holds outdated records. Writers update it under the write lock of mu. Readers add a record under
 	// the read lock, and only if the sequence number of the key's stripe is unchanged.
 	cache       *otter.Cache[key.Key, cached]
-	recent      recent // key files written since the last sync of the whole file system
+	recent      recentWrites // key files written since the last sync of the whole file system
 	staged      map[register.Stamp]*stagedValue
 	journal     map[uint64]vfs.File // the open segment files that this process created, by segment ID
 	found       map[string]*finding // damaged files found by reads and not yet journalled; at most foundMax
-	toMark      []*finding          // the entries of Store.found that markTurn has not examined yet
+	toMark      []*finding          // the entries of Store.found that markNextDamaged has not examined yet
 	audits      []*audit            // running checks of files against a digest; notified of each durable entry
 	scrubbed    ScrubStatus
 	journalRoom chan struct{} // closed and replaced when the journal has room again

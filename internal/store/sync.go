@@ -14,14 +14,14 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// Type recent tracks which records were written to key files since the file system was last synced as a whole.
+// recentWrites tracks which records were written to key files since the file system was last synced as a whole.
 //
 // The kernel may fail to flush such a file to disk, and the failure is not reported until the next sync. Reads return
 // the new contents while they are in the page cache. After eviction, reads return the old contents, which look valid
 // but are out of date (Rebello and others, 'Can Applications Recover from fsync Failures?', ATC 2020). The sync that
 // reports the failure may be minutes away. So every read of a key file compares the file with the record that is
 // tracked here.
-type recent struct {
+type recentWrites struct {
 	// Both maps are indexed by key hash. The journal's size limits the number of their entries.
 	since  map[uint64]filedRecord // written since the latest sync began
 	before map[uint64]filedRecord // written before the latest sync began; kept until the sync has succeeded
@@ -33,8 +33,8 @@ type filedRecord struct {
 	part int
 }
 
-// The method recent.note records that the item's file was written or removed.
-func (r *recent) note(it *item) {
+// note records that the item's file was written or removed.
+func (r *recentWrites) note(it *item) {
 	if it.Kind == journal.Purge || it.Kind == journal.Mark {
 		delete(r.since, it.hash)
 		delete(r.before, it.hash)
@@ -46,23 +46,23 @@ func (r *recent) note(it *item) {
 	r.since[it.hash] = filedRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
-// The method recent.of returns the record that was last written to the key's file. It returns the zero Prior if the
+// lookup returns the record that was last written to the key's file. It returns the zero Prior if the
 // file was not written recently. The file is outdated if its record is older than the returned one.
-func (r *recent) of(hash uint64) journal.Prior {
+func (r *recentWrites) lookup(hash uint64) journal.Prior {
 	if f, ok := r.since[hash]; ok {
 		return f.Prior
 	}
 	return r.before[hash].Prior
 }
 
-// The method recent.begins records the start of a sync of the whole file system.
-func (r *recent) begins() { r.before, r.since = r.since, nil }
+// beginSync records the start of a sync of the whole file system.
+func (r *recentWrites) beginSync() { r.before, r.since = r.since, nil }
 
-// The method recent.ends records that the sync succeeded.
-func (r *recent) ends() { r.before = nil }
+// endSync records that the sync succeeded.
+func (r *recentWrites) endSync() { r.before = nil }
 
 // has reports whether any recently written file belongs to the partition.
-func (r *recent) has(part int) bool {
+func (r *recentWrites) has(part int) bool {
 	for _, filings := range []map[uint64]filedRecord{r.since, r.before} {
 		for _, f := range filings {
 			if f.part == part {
@@ -73,7 +73,7 @@ func (r *recent) has(part int) bool {
 	return false
 }
 
-func (r *recent) discard(part int) {
+func (r *recentWrites) discard(part int) {
 	for _, filings := range []map[uint64]filedRecord{r.since, r.before} {
 		maps.DeleteFunc(filings, func(_ uint64, f filedRecord) bool { return f.part == part })
 	}
@@ -90,14 +90,14 @@ func (s *Store) syncAll() error {
 		s.mu.Unlock()
 		return fmt.Errorf("%w: %w", register.ErrFailed, err)
 	}
-	s.recent.begins()
+	s.recent.beginSync()
 	s.mu.Unlock()
 	if err := s.fs.SyncAll(); err != nil {
 		return s.fail(fmt.Errorf("sync the file system: %w", err)) // s.recent still lists the files that may be lost
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.recent.ends()
+	s.recent.endSync()
 	return nil
 }
 
@@ -160,7 +160,7 @@ func (s *Store) syncFiles() error {
 		err := s.fs.SyncDir(dir)
 		switch {
 		case errors.Is(err, fs.ErrNotExist): // discarded meanwhile
-		case isShort(err):
+		case isResourceShortage(err):
 			for _, dir := range folders[i:] {
 				s.dirty.add(dir)
 			}
@@ -184,7 +184,7 @@ func (s *Store) syncDir(dir string) error {
 	err := s.fs.SyncDir(dir)
 	// A lack of descriptors, memory or permission only prevents opening the folder. No sync has failed in those cases,
 	// so the store can go on writing.
-	if err != nil && !isShort(err) && !errors.Is(err, fs.ErrPermission) {
+	if err != nil && !isResourceShortage(err) && !errors.Is(err, fs.ErrPermission) {
 		return s.fail(fmt.Errorf("sync %s: %w", dir, err))
 	}
 	return err

@@ -116,22 +116,22 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 		seq, err := uint64(0), error(nil)
 		switch {
 		case it.Kind == journal.Mark:
-			seq, err = s.learnDamage(it)
+			seq, err = s.confirmDamage(it)
 		case it.OfKey():
-			seq, err = s.learnPrior(ctx, it)
+			seq, err = s.loadPrior(ctx, it)
 		}
 		if err != nil {
 			return nil, err
 		}
 		wait, err := s.submit(it, seq)
-		if !errors.Is(err, errOvertaken) {
+		if !errors.Is(err, errStalePrior) {
 			return wait, err
 		}
 	}
 }
 
-// errOvertaken means that a newer record reached the key's file after the writer had read that file.
-var errOvertaken = errors.New("the prior state is out of date")
+// errStalePrior means that a newer record reached the key's file after the writer had read that file.
+var errStalePrior = errors.New("the prior state is out of date")
 
 // submit queues an item. The caller has read the key's previous state into item.Prior. Keys are hashed into buckets
 // called stripes, each with a counter of writes. seq is the counter's value at the time of that read. If the counter
@@ -150,7 +150,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 		return s.journalRoom, nil
 	}
 	if it.OfKey() && !s.m.pending(it.Key) && s.stripe(it.hash).seq != seq {
-		return nil, errOvertaken
+		return nil, errStalePrior
 	}
 	if (it.Kind == journal.Put || it.Kind == journal.Staged) && it.epoch < uint64(s.m.gens[it.Part]) {
 		return nil, errEarlierEpoch
@@ -160,7 +160,7 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 			return nil, err
 		}
 	}
-	if it.OfKey() && it.Damaged && s.m.state.doubts.trustedKeys >= trustsMax {
+	if it.OfKey() && it.Damaged && s.m.state.doubts.trustedKeys >= maxTrustedKeys {
 		return nil, fmt.Errorf("%w: this node cannot overwrite more damaged copies until background repair catches up", register.ErrOverload)
 	}
 	if s.cfg.Events.Durable != nil {
@@ -174,10 +174,10 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 // record could resurrect a key that has since been deleted and purged.
 var errEarlierEpoch = errors.New("the partition's copies were discarded after this record was accepted")
 
-// learnPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. It
+// loadPrior finds the durable state that a new record replaces. It also returns the seq argument for Store.submit. It
 // reads even an untrusted copy, because the digest must track what the files hold. If the file is unreadable, only the
 // record's kind is known: the folder shows whether it is a value or a tombstone.
-func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error) {
+func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error) {
 	rec, seq, err := s.head(ctx, it.Key, true)
 	it.Prior, it.Damaged = journal.PriorOf(&rec), false
 	var damage *register.DamageError
@@ -190,7 +190,7 @@ func (s *Store) learnPrior(ctx context.Context, it *item) (seq uint64, err error
 		return seq, nil
 	}
 	s.mu.RLock()
-	it.Damaged = s.m.state.doubts.of(it.Part, it.hash, it.Key) != ""
+	it.Damaged = s.m.state.doubts.untrustedReason(it.Part, it.hash, it.Key) != ""
 	if len(s.found) > 0 { // a read may have found the value damaged although the metadata is intact
 		_, found := s.found[s.keyPath(s.folders[it.Part], it.Key, rec.Kind)]
 		it.Damaged = it.Damaged || found
@@ -242,19 +242,19 @@ func (s *Store) writable() error {
 // Purge removes the tombstone with the given ballot if it is the newest record of k. Otherwise it does nothing. It
 // returns when its journal entry is on stable storage, and takes effect at that moment. Errors as for Put.
 func (s *Store) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
-	return ignore(s.write(ctx, s.purgeFor(ctx, k, ballot)))
+	return ignoreNothingToPurge(s.write(ctx, s.purgeFor(ctx, k, ballot)))
 }
 
 // Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a
 // write of it is pending, Clear returns an error and does nothing. Errors as for Put.
 func (s *Store) Clear(ctx context.Context, k key.Key) error {
-	return ignore(s.write(ctx, s.purgeFor(ctx, k, register.Stamp{})))
+	return ignoreNothingToPurge(s.write(ctx, s.purgeFor(ctx, k, register.Stamp{})))
 }
 
 // errNothingToPurge means that the tombstone is not the key's newest record.
 var errNothingToPurge = errors.New("there is nothing to purge")
 
-func ignore(err error) error {
+func ignoreNothingToPurge(err error) error {
 	if errors.Is(err, errNothingToPurge) {
 		return nil
 	}
@@ -272,7 +272,7 @@ func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) 
 		}
 		if ballot.IsZero() {
 			if pending := s.m.pending(k) && s.m.slots[k].last.Kind != journal.Mark; pending || !it.Damaged {
-				return it.Entry, errSound // Clear must fail, because the copy is not removed
+				return it.Entry, errNotDamaged // Clear must fail, because the copy is not removed
 			}
 			return it.Entry, nil
 		}
@@ -291,7 +291,7 @@ func (s *Store) unlink(job fileJob) error {
 	gone := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }
 	switch {
 	case it.Prior.Ballot.IsZero() || it.Damaged:
-		gone = func(kind register.Kind) error { return s.setAside(job, kind) }
+		gone = func(kind register.Kind) error { return s.moveToQuarantine(job, kind) }
 	case it.recovered:
 		newer, err := s.newerOnDisk(job)
 		if newer || err != nil {
@@ -320,7 +320,7 @@ func diskError(doing string, err error) error {
 	switch {
 	case isFull(err):
 		return fmt.Errorf("%s: %w: %w", doing, register.ErrFull, err)
-	case isShort(err):
+	case isResourceShortage(err):
 		return fmt.Errorf("%s: %w: %w", doing, register.ErrOverload, err)
 	}
 	return fmt.Errorf("%s: %w", doing, err)
@@ -331,24 +331,24 @@ func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// isShort reports whether the process or the system lacks descriptors or memory at the moment. The call that failed did
+// isResourceShortage reports whether the process or the system lacks descriptors or memory at the moment. The call that failed did
 // nothing. These errors never come from a sync.
-func isShort(err error) bool {
+func isResourceShortage(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }
 
 // retryable reports whether an operation may succeed later, because the disk was full or the system lacked resources. A
 // failed sync or another disk error is not retryable.
-func retryable(err error) bool { return isFull(err) || isShort(err) }
+func retryable(err error) bool { return isFull(err) || isResourceShortage(err) }
 
-// isRot reports whether err indicates corruption: the disk or the file system cannot return the file's contents.
-func isRot(err error) bool {
+// isCorruption reports whether err indicates corruption: the disk or the file system cannot return the file's contents.
+func isCorruption(err error) bool {
 	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EUCLEAN) || errors.Is(err, syscall.EBADMSG)
 }
 
 // damaged turns a read error into a *register.DamageError. A lack of descriptors or memory is not damage.
 func damaged(name string, err error) error {
-	if isShort(err) {
+	if isResourceShortage(err) {
 		return diskError("read "+name, err)
 	}
 	return &register.DamageError{Where: name, What: err.Error()}

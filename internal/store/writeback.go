@@ -19,17 +19,17 @@ type fileJob struct {
 	folder string
 }
 
-// fileTurn writes one key file, or removes something obsolete if no file is due.
-func (s *Store) fileTurn() (bool, time.Duration) {
+// writeNextFile writes one key file, or removes something obsolete if no file is due.
+func (s *Store) writeNextFile() (bool, time.Duration) {
 	s.mu.Lock()
-	due := s.m.filesDue(s.stopped || time.Since(s.written) > restAfter)
+	due := s.m.filesDue(s.stopped || time.Since(s.written) > writebackIdleDelay)
 	var job fileJob
 	if due {
 		job, due = s.m.nextFile(isFull(s.stalled))
 	}
 	s.mu.Unlock()
 	if !due {
-		return s.sweepTurn()
+		return s.sweepNext()
 	}
 	notify(s.fileWork) // another worker may take the next file
 	start := time.Now()
@@ -48,11 +48,11 @@ func (s *Store) fileTurn() (bool, time.Duration) {
 // memory limit. Deferring lets several writes of one key share a single file write, and leaves the CPU free for
 // requests.
 func (m *machine) filesDue(resting bool) bool {
-	return resting || m.check.phase == phaseFiling || m.crowded()
+	return resting || m.check.phase == phaseFiling || m.overMemoryLimit()
 }
 
-// crowded reports whether pending records use so much memory that writeback must start now.
-func (m *machine) crowded() bool {
+// overMemoryLimit reports whether pending records use so much memory that writeback must start now.
+func (m *machine) overMemoryLimit() bool {
 	return int64(len(m.slots)) > m.limits.segmentEntries/4 || m.unfiledBytes > m.limits.segmentBytes/4
 }
 
@@ -60,7 +60,7 @@ func (m *machine) crowded() bool {
 //
 // While a checkpoint is waiting for key files, nextFile returns only those files. The checkpoint must end before the
 // journal fills again, or all writes stop. Deferring the other files also means fewer file writes for hot keys. The
-// other files are not deferred if pending records take too much memory (see crowded), or if a file write has failed
+// other files are not deferred if pending records take too much memory (see overMemoryLimit), or if a file write has failed
 // (see checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
@@ -68,7 +68,7 @@ func (m *machine) nextFile(full bool) (fileJob, bool) {
 	if full {
 		m.deletionFirst()
 	}
-	checkpointOnly := m.check.phase == phaseFiling && !m.check.fileFailed && !m.crowded()
+	checkpointOnly := m.check.phase == phaseFiling && !m.check.fileFailed && !m.overMemoryLimit()
 	if checkpointOnly && m.awaited() <= m.filing {
 		return fileJob{}, false // every file that the checkpoint waits for is already being written
 	}
@@ -196,7 +196,7 @@ type sweepJob struct {
 	folder string
 }
 
-func (s *Store) sweepTurn() (bool, time.Duration) {
+func (s *Store) sweepNext() (bool, time.Duration) {
 	s.mu.Lock()
 	job, ok := s.m.nextSweep()
 	s.mu.Unlock()

@@ -102,7 +102,7 @@ func randomRecord(t *testing.T, rng *rand.Rand) *record {
 	at := func() trace.SpanContext {
 		c := trace.SpanContextConfig{TraceFlags: trace.TraceFlags(rng.IntN(4)), Remote: rng.IntN(2) > 0}
 		if rng.IntN(4) > 0 {
-			c.TraceID, c.SpanID = drawTraceID(), drawSpanID()
+			c.TraceID, c.SpanID = randomTraceID(), randomSpanID()
 		}
 		if rng.IntN(2) > 0 {
 			state, err := trace.ParseTraceState("vendor=x,another=y")

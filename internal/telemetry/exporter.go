@@ -20,17 +20,17 @@ import (
 
 // Limits on exporting.
 const (
-	spanQueue   = 8192             // maximum number of queued spans; further spans are dropped
-	spanBatch   = 1024             // spans per export request, about 250 kB; smaller batches cost more CPU time per span
-	retryFor    = 10 * time.Second // how long a failed batch is retried before it is dropped
-	retryPause  = time.Second      // pause before the second try; doubles up to retryMax
-	retryMax    = 5 * time.Second
-	complaintIn = 30 * time.Second // pause between two log lines about failed exports
+	spanQueue        = 8192             // maximum number of queued spans; further spans are dropped
+	spanBatch        = 1024             // spans per export request, about 250 kB; smaller batches cost more CPU time per span
+	retryFor         = 10 * time.Second // how long a failed batch is retried before it is dropped
+	retryPause       = time.Second      // pause before the second try; doubles up to retryMax
+	retryMax         = 5 * time.Second
+	errorLogInterval = 30 * time.Second // pause between two log lines about failed exports
 )
 
-// about returns the OpenTelemetry resource, which describes this process in every export. OTEL_RESOURCE_ATTRIBUTES and
+// newResource returns the OpenTelemetry resource, which describes this process in every export. OTEL_RESOURCE_ATTRIBUTES and
 // OTEL_SERVICE_NAME override the attributes set here.
-func about(cfg TraceConfig) (*resource.Resource, error) {
+func newResource(cfg TraceConfig) (*resource.Resource, error) {
 	own := []attribute.KeyValue{
 		semconv.ServiceName("estorajed"),
 		semconv.ServiceInstanceID(cfg.Node),
@@ -69,7 +69,7 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Cli
 		protocol = protocolOf(u)
 	}
 	if protocol == "grpc" {
-		client := otlptracegrpc.NewClient(append(grpcWay(u, proxy), otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{
+		client := otlptracegrpc.NewClient(append(grpcOptions(u, proxy), otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{
 			Enabled: true, InitialInterval: retryPause, MaxInterval: retryMax, MaxElapsedTime: retryFor,
 		}))...)
 		return client, client.Start(ctx)

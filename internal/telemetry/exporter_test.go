@@ -216,7 +216,7 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 
 func TestExportErrorsAreRateLimited(t *testing.T) {
 	log := &lockedBuffer{}
-	c := &complaints{logger: hclog.New(&hclog.LoggerOptions{Output: log}), pause: time.Hour}
+	c := &exportErrorLogger{logger: hclog.New(&hclog.LoggerOptions{Output: log}), pause: time.Hour}
 	for range 100 {
 		c.Handle(errors.New("no route"))
 	}

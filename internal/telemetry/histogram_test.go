@@ -94,7 +94,7 @@ func TestHistogramLosesNoConcurrentValue(t *testing.T) {
 	for range goroutines {
 		all.Go(func() {
 			for i := range each {
-				Histogram{s}.Observe(float64(i%7), Trace{ID: drawTraceID(), Sampled: i%2 == 0})
+				Histogram{s}.Observe(float64(i%7), Trace{ID: randomTraceID(), Sampled: i%2 == 0})
 			}
 		})
 	}

@@ -51,7 +51,7 @@ func (s *journalSink) Accept(name string, level hclog.Level, message string, arg
 	s.text.Reset()
 	s.format.ResetNamed(name).Log(level, message, args...)
 	text, fields := s.text.String(), journalFields(args)
-	s.lines.patience.with(func() {
+	s.lines.patience.runWithTimeout(func() {
 		if s.send(strings.TrimRight(text, " \n"), journal.Priority(priorities[indexOf(level)]), fields) != nil {
 			_, _ = s.lines.to.Write(s.lines.prefixed(level, []byte(text)))
 		}

@@ -76,7 +76,7 @@ func (l *lines) Write(p []byte) (int, error) { return l.to.Write(p) }
 func (l *lines) LevelWrite(level hclog.Level, p []byte) (int, error) {
 	l.count(level)
 	text := l.prefixed(level, p)
-	l.patience.with(func() { _, _ = l.to.Write(text) }) // there is no place to report an error
+	l.patience.runWithTimeout(func() { _, _ = l.to.Write(text) }) // there is no place to report an error
 	return len(p), nil
 }
 
@@ -112,14 +112,14 @@ type patience struct {
 
 const logPatience = time.Second // longest wait for one message
 
-// The with method runs a function that writes one log message, and waits at most logPatience for it to return. While a
+// runWithTimeout runs a function that writes one log message, and waits at most logPatience for it to return. While a
 // write remains blocked, all further messages are dropped. Calls must not overlap.
-func (p *patience) with(write func()) {
+func (p *patience) runWithTimeout(write func()) {
 	if p.late != nil {
 		select {
 		case <-p.late:
 			if p.dropped > 0 {
-				go p.lost(p.dropped) // needs its own goroutine, because p.lost logs and so re-enters p.with
+				go p.lost(p.dropped) // needs its own goroutine, because p.lost logs and so re-enters p.runWithTimeout
 			}
 			p.late, p.dropped = nil, 0
 		default:

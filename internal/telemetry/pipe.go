@@ -21,12 +21,12 @@ import (
 type pipe struct {
 	client   otlptrace.Client
 	header   func(spans []byte) request
-	complain *complaints
+	complain *exportErrorLogger
 
-	queue int           // maximum number of queued spans
-	most  int           // maximum number of spans in one batch
-	every time.Duration // interval at which a partial batch is sent
-	limit time.Duration // time limit for sending one batch
+	queue    int           // maximum number of queued spans
+	batchMax int           // maximum number of spans in one batch
+	every    time.Duration // interval at which a partial batch is sent
+	limit    time.Duration // time limit for sending one batch
 
 	ended, exported, failed, dropped prometheus.Counter
 	took                             Histogram
@@ -51,13 +51,13 @@ type batch struct {
 	n     int
 }
 
-func newPipe(to otlptrace.Client, header func([]byte) request, m *Metrics, complain *complaints, queue int, getenv func(string) string) *pipe {
+func newPipe(to otlptrace.Client, header func([]byte) request, m *Metrics, complain *exportErrorLogger, queue int, getenv func(string) string) *pipe {
 	p := &pipe{
 		client: to, header: header, complain: complain, queue: queue,
-		most:  min(positive(getenv, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE", spanBatch), queue),
-		every: time.Duration(positive(getenv, "OTEL_BSP_SCHEDULE_DELAY", 5000)) * time.Millisecond,
-		limit: time.Duration(positive(getenv, "OTEL_BSP_EXPORT_TIMEOUT", 30000)) * time.Millisecond,
-		ended: m.Spans.At(SpansEnded), exported: m.Spans.At(SpansExported), failed: m.Spans.At(SpansFailed), dropped: m.Spans.At(SpansDropped),
+		batchMax: min(positiveEnvInt(getenv, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE", spanBatch), queue),
+		every:    time.Duration(positiveEnvInt(getenv, "OTEL_BSP_SCHEDULE_DELAY", 5000)) * time.Millisecond,
+		limit:    time.Duration(positiveEnvInt(getenv, "OTEL_BSP_EXPORT_TIMEOUT", 30000)) * time.Millisecond,
+		ended:    m.Spans.At(SpansEnded), exported: m.Spans.At(SpansExported), failed: m.Spans.At(SpansFailed), dropped: m.Spans.At(SpansDropped),
 		took: m.ExportDuration.At(),
 		full: make(chan struct{}, 1), closing: make(chan struct{}), over: make(chan struct{}),
 	}
@@ -66,9 +66,9 @@ func newPipe(to otlptrace.Client, header func([]byte) request, m *Metrics, compl
 	return p
 }
 
-// positive reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns the
+// positiveEnvInt reads a number from 1 to 2³¹-1 from the environment. If the variable is unset or invalid, it returns the
 // default.
-func positive(getenv func(string) string, name string, usual int) int {
+func positiveEnvInt(getenv func(string) string, name string, usual int) int {
 	if n, err := strconv.Atoi(strings.TrimSpace(getenv(name))); err == nil && n > 0 && n <= math.MaxInt32 {
 		return n
 	}
@@ -97,13 +97,13 @@ func (p *pipe) append(span []byte) bool {
 		return false
 	}
 	p.pending++
-	if n := len(p.batches); n == 0 || p.batches[n-1].n >= p.most {
+	if n := len(p.batches); n == 0 || p.batches[n-1].n >= p.batchMax {
 		p.batches = append(p.batches, batch{spans: p.spare})
 		p.spare = nil
 	}
 	last := &p.batches[len(p.batches)-1]
 	last.spans = appendBytes(last.spans, spansField, span)
-	if last.n++; last.n == p.most {
+	if last.n++; last.n == p.batchMax {
 		select {
 		case p.full <- struct{}{}:
 		default:
@@ -116,7 +116,7 @@ func (p *pipe) append(span []byte) bool {
 func (p *pipe) next(allowPartial bool) (batch, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if len(p.batches) == 0 || !allowPartial && p.batches[0].n < p.most {
+	if len(p.batches) == 0 || !allowPartial && p.batches[0].n < p.batchMax {
 		return batch{}, false
 	}
 	b := p.batches[0]
@@ -209,9 +209,9 @@ func (p *pipe) lastSuccess() float64 {
 	return float64(p.succeeded.Load()) / 1000
 }
 
-// complaints logs export errors, with a minimum pause between lines. Each line says how many errors were suppressed
+// exportErrorLogger logs export errors, with a minimum pause between lines. Each line says how many errors were suppressed
 // since the previous line.
-type complaints struct {
+type exportErrorLogger struct {
 	logger hclog.Logger
 	pause  time.Duration
 
@@ -221,7 +221,7 @@ type complaints struct {
 }
 
 // Handle logs err, unless another error was logged less than c.pause ago.
-func (c *complaints) Handle(err error) {
+func (c *exportErrorLogger) Handle(err error) {
 	c.mu.Lock()
 	now := time.Now()
 	if now.Before(c.next) {

@@ -24,9 +24,9 @@ func proxies(getenv func(string) string) func(*url.URL) (*url.URL, error) {
 	return (&httpproxy.Config{HTTPProxy: plain, HTTPSProxy: secure, NoProxy: none}).ProxyFunc()
 }
 
-// grpcWay returns the gRPC options for connecting to the collector, through a proxy if there is one. Like gRPC itself,
+// grpcOptions returns the gRPC options for connecting to the collector, through a proxy if there is one. Like gRPC itself,
 // it always uses HTTPS_PROXY, even for a collector without TLS.
-func grpcWay(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc.Option {
+func grpcOptions(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc.Option {
 	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpointURL(u.String())}
 	by, err := proxy(&url.URL{Scheme: "https", Host: u.Host})
 	if by == nil || err != nil {
@@ -38,7 +38,7 @@ func grpcWay(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc
 	}
 	// Let the proxy resolve the collector's host name, which may not be resolvable from this machine.
 	return append(options, otlptracegrpc.WithEndpoint("passthrough:///"+address), otlptracegrpc.WithDialOption(
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return through(ctx, by, address) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dialTunnel(ctx, by, address) }),
 	))
 }
 
@@ -51,8 +51,8 @@ type tunnel struct {
 
 func (t tunnel) Read(p []byte) (int, error) { return t.reader.Read(p) }
 
-// through opens a tunnel to address by sending the proxy a CONNECT request (RFC 9110, section 9.3.6).
-func through(ctx context.Context, proxy *url.URL, address string) (_ net.Conn, err error) {
+// dialTunnel opens a tunnel to address by sending the proxy a CONNECT request (RFC 9110, section 9.3.6).
+func dialTunnel(ctx context.Context, proxy *url.URL, address string) (_ net.Conn, err error) {
 	port := proxy.Port()
 	if port == "" {
 		port = "80"

@@ -20,9 +20,9 @@ const (
 	scrapeTimeout = 10 * time.Second
 )
 
-// fine matches the fine-grained Go runtime histograms, which the registry omits. They add many series, and help only
+// omittedRuntimeMetrics matches the fine-grained Go runtime histograms, which the registry omits. They add many series, and help only
 // the runtime's developers.
-var fine = regexp.MustCompile(`^/gc/heap/.*-by-size:|^/sched/pauses/(stopping/|total/other:)`)
+var omittedRuntimeMetrics = regexp.MustCompile(`^/gc/heap/.*-by-size:|^/sched/pauses/(stopping/|total/other:)`)
 
 // Metrics holds a registry and this package's own metrics. Each Metrics has a registry of its own, so that two nodes
 // can live in one process.
@@ -47,7 +47,7 @@ func NewMetrics(table []Metric) *Metrics {
 	m.registry.MustRegister(
 		collectors.NewGoCollector(
 			collectors.WithGoCollectorRuntimeMetrics(collectors.MetricsScheduler, collectors.MetricsGC),
-			collectors.WithoutGoCollectorRuntimeMetrics(fine),
+			collectors.WithoutGoCollectorRuntimeMetrics(omittedRuntimeMetrics),
 		),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)

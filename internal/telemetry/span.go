@@ -44,8 +44,8 @@ type event struct {
 	dropped    int // number of attributes dropped for exceeding the limit
 }
 
-// Opening holds the options for starting a span.
-type Opening struct {
+// SpanOptions holds the options for starting a span.
+type SpanOptions struct {
 	Kind  trace.SpanKind      // zero means SpanKindInternal
 	At    time.Time           // start time; zero means now
 	Links []trace.SpanContext // retained by Open, not copied
@@ -53,11 +53,11 @@ type Opening struct {
 
 // Start begins a span in ctx's trace, if the trace is sampled. Otherwise it returns ctx and the zero Span.
 func (t *Tracer) Start(ctx context.Context, name string) (context.Context, Span) {
-	return t.Open(ctx, name, Opening{})
+	return t.Open(ctx, name, SpanOptions{})
 }
 
 // Open works like Start, but takes options.
-func (t *Tracer) Open(ctx context.Context, name string, o Opening) (context.Context, Span) {
+func (t *Tracer) Open(ctx context.Context, name string, o SpanOptions) (context.Context, Span) {
 	c := traceOf(ctx)
 	if t.pipe == nil || c == nil || !c.trace.Sampled {
 		return ctx, Span{}
@@ -70,7 +70,7 @@ func (t *Tracer) Open(ctx context.Context, name string, o Opening) (context.Cont
 	r.dropped.links = max(len(o.Links)-t.limits.LinkCountLimit, 0)
 	r.links = o.Links[r.dropped.links:]
 	inner := &traced{Context: ctx, trace: c.trace, state: c.state, own: true, record: r}
-	inner.trace.Span = drawSpanID()
+	inner.trace.Span = randomSpanID()
 	r.at = inner.spanContext()
 	return inner, Span{inner}
 }

@@ -25,7 +25,7 @@ func TestSpanKeepsOpenTelemetrysLimits(t *testing.T) {
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1, Getenv: env{}.get}, NewMetrics(nil))
 	ctx, put := tracer.Start(tracer.Begin(t.Context(), "", ""), "put")
-	_, sync := tracer.Open(ctx, "sync", Opening{Links: []trace.SpanContext{put.Context(), put.Context()}})
+	_, sync := tracer.Open(ctx, "sync", SpanOptions{Links: []trace.SpanContext{put.Context(), put.Context()}})
 	sync.End()
 	put.Set(attribute.String("text", "éèêë"), attribute.Int("a", 1), attribute.Int("b", 2))
 	put.Event("first", attribute.Int("a", 1), attribute.Int("b", 2))

@@ -90,12 +90,12 @@ func digit(c byte) byte {
 	return 0xff
 }
 
-// drawTrace begins a trace with random ids.
-func drawTrace() Trace {
-	return Trace{ID: drawTraceID(), Span: drawSpanID()}
+// randomTrace begins a trace with random ids.
+func randomTrace() Trace {
+	return Trace{ID: randomTraceID(), Span: randomSpanID()}
 }
 
-func drawTraceID() (id trace.TraceID) {
+func randomTraceID() (id trace.TraceID) {
 	for !id.IsValid() {
 		binary.BigEndian.PutUint64(id[:8], rand.Uint64())
 		binary.BigEndian.PutUint64(id[8:], rand.Uint64())
@@ -103,7 +103,7 @@ func drawTraceID() (id trace.TraceID) {
 	return id
 }
 
-func drawSpanID() (id trace.SpanID) {
+func randomSpanID() (id trace.SpanID) {
 	for !id.IsValid() {
 		binary.BigEndian.PutUint64(id[:], rand.Uint64())
 	}

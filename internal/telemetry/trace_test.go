@@ -101,12 +101,12 @@ func TestContextWithoutRequestHasNoTrace(t *testing.T) {
 }
 
 func TestTracedContextCanBeCancelled(t *testing.T) {
-	ctx, cancel := context.WithTimeout(withTrace(t.Context(), drawTrace()), time.Hour)
+	ctx, cancel := context.WithTimeout(withTrace(t.Context(), randomTrace()), time.Hour)
 	if cancel(); ctx.Err() == nil || TraceOf(ctx).IsZero() {
 		t.Errorf("err %v, trace %v; want a canceled context that still has its trace", ctx.Err(), TraceOf(ctx))
 	}
 	outer, cancel := context.WithCancel(t.Context())
-	ctx, stop := context.WithCancel(withTrace(outer, drawTrace()))
+	ctx, stop := context.WithCancel(withTrace(outer, randomTrace()))
 	defer stop()
 	cancel()
 	select {
@@ -170,9 +170,9 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 				t.Errorf("warned of %q, want %q", warned, tc.warned)
 			}
 			for what, got := range map[string]bool{
-				"root " + tc.root:        s.keeps(drawTrace(), false),
-				"kept " + tc.kept:        s.keeps(Trace{ID: drawTraceID(), Sampled: true}, true),
-				"not kept " + tc.notKept: s.keeps(drawTrace(), true),
+				"root " + tc.root:        s.keeps(randomTrace(), false),
+				"kept " + tc.kept:        s.keeps(Trace{ID: randomTraceID(), Sampled: true}, true),
+				"not kept " + tc.notKept: s.keeps(randomTrace(), true),
 			} {
 				if got != strings.HasSuffix(what, all) {
 					t.Errorf("%s: kept is %v, want %v", what, got, !got)
@@ -186,7 +186,7 @@ func TestSamplerKeepsItsShareOfTraces(t *testing.T) {
 	s := newSampler(0.25, env{}.get, nil)
 	kept := 0
 	for range 20000 {
-		if s.keeps(drawTrace(), false) {
+		if s.keeps(randomTrace(), false) {
 			kept++
 		}
 	}

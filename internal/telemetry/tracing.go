@@ -39,7 +39,7 @@ type Tracer struct {
 	sampler atomic.Pointer[sampler]
 	getenv  func(string) string
 
-	asked *rate.Limiter // limits the traces that are kept at a client's request
+	clientSampleLimiter *rate.Limiter // limits the traces that are kept at a client's request
 
 	pipe *pipe // export queue; nil without an endpoint
 
@@ -51,7 +51,7 @@ const askedMax = 1000
 
 // NewTracer sets up the export of spans, if an endpoint is configured. The export goroutine runs until Shutdown. An
 // invalid -otlp-endpoint is an error, but an unreachable collector is not. OpenTelemetry's internal errors are logged,
-// with a rate limit (see complaintIn). Unknown values in OTEL_* environment variables are logged and ignored, as the
+// with a rate limit (see errorLogInterval). Unknown values in OTEL_* environment variables are logged and ignored, as the
 // OpenTelemetry specification requires.
 func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Logger) (*Tracer, error) {
 	if cfg.Getenv == nil {
@@ -60,7 +60,7 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 	warn := func(setting, value, known string) {
 		logger.Warn("ignoring an invalid OpenTelemetry setting", "setting", setting, "value", value, "known", known)
 	}
-	t := &Tracer{getenv: cfg.Getenv, asked: rate.NewLimiter(askedMax, askedMax)}
+	t := &Tracer{getenv: cfg.Getenv, clientSampleLimiter: rate.NewLimiter(askedMax, askedMax)}
 	t.sampler.Store(new(newSampler(cfg.Sample, cfg.Getenv, warn)))
 	export, err := newClient(ctx, cfg, warn)
 	if err != nil {
@@ -81,11 +81,11 @@ func NewTracer(ctx context.Context, cfg TraceConfig, m *Metrics, logger hclog.Lo
 
 // export starts sending the spans of kept traces through the given client.
 func (t *Tracer) export(to otlptrace.Client, cfg TraceConfig, m *Metrics, logger hclog.Logger, queue int) error {
-	complain := &complaints{logger: logger, pause: complaintIn}
+	complain := &exportErrorLogger{logger: logger, pause: errorLogInterval}
 	// OpenTelemetry has one error handler for the whole process. If several nodes share the process, the node that set
 	// the handler last logs the errors.
 	otel.SetErrorHandler(complain)
-	about, err := about(cfg)
+	about, err := newResource(cfg)
 	if err != nil {
 		return err
 	}
@@ -134,7 +134,7 @@ func (t *Tracer) Shutdown(ctx context.Context) error {
 // honored for at most askedMax traces a second. Above that rate, the trace is sampled like a new one. Unless the trace
 // is kept, Begin allocates only the context.
 func (t *Tracer) Begin(ctx context.Context, traceparent, tracestate string) context.Context {
-	return t.begin(ctx, traceparent, tracestate, t.asked.Allow)
+	return t.begin(ctx, traceparent, tracestate, t.clientSampleLimiter.Allow)
 }
 
 // Continue is like Begin, for a message from another node. The askedMax limit does not apply.
@@ -149,7 +149,7 @@ func (t *Tracer) begin(ctx context.Context, traceparent, tracestate string, mayF
 	if caller {
 		tr.State = tracestate
 	} else {
-		tr = drawTrace()
+		tr = randomTrace()
 	}
 	if t.pipe == nil {
 		return withTrace(ctx, tr)
@@ -168,7 +168,7 @@ func (t *Tracer) Root(ctx context.Context) context.Context {
 	if t.pipe == nil {
 		return ctx
 	}
-	tr := drawTrace()
+	tr := randomTrace()
 	tr.Sampled = true
 	return withTrace(ctx, tr)
 }

@@ -25,7 +25,7 @@ func TestRequestSpansShareOneTrace(t *testing.T) {
 			tracer := newTracer(t, cfg, m)
 			caller := strings.TrimSuffix(parent, "00") + "01"
 			ctx := tracer.Begin(t.Context(), caller, "vendor=x")
-			ctx, server := tracer.Open(ctx, "PUT /{key}", Opening{Kind: trace.SpanKindServer})
+			ctx, server := tracer.Open(ctx, "PUT /{key}", SpanOptions{Kind: trace.SpanKindServer})
 			inner, put := tracer.Start(ctx, "store put")
 			put.Set(attribute.Int64("estorajed.bytes", 12))
 			put.Event("full")
@@ -127,7 +127,7 @@ func shutdown(t *testing.T, tracer *Tracer) {
 // Sampling at a client's request is rate-limited. Sampling at another node's request is not.
 func TestClientsCannotHaveAllTracesKept(t *testing.T) {
 	tracer := never(t)
-	parent := Trace{ID: drawTraceID(), Span: drawSpanID(), Sampled: true}.Traceparent()
+	parent := Trace{ID: randomTraceID(), Span: randomSpanID(), Sampled: true}.Traceparent()
 	kept := 0
 	for range 5 * askedMax {
 		if tracer.Keeps(tracer.Begin(t.Context(), parent, "")) {

@@ -101,8 +101,8 @@ func (d *FS) at(op, name string, err error) error {
 	return &os.PathError{Op: op, Path: d.root + "/" + name, Err: err}
 }
 
-// again retries a system call for as long as it fails with EINTR.
-func again(call func() error) error {
+// retryOnEINTR retries a system call for as long as it fails with EINTR.
+func retryOnEINTR(call func() error) error {
 	for {
 		if err := call(); err != unix.EINTR {
 			return err
@@ -111,7 +111,7 @@ func again(call func() error) error {
 }
 
 func (d *FS) open(name string, flags int) (fd int, err error) {
-	err = again(func() error {
+	err = retryOnEINTR(func() error {
 		fd, err = unix.Openat(d.fd, name, flags|unix.O_CLOEXEC, fileMode)
 		return err
 	})
@@ -139,21 +139,21 @@ func (d *FS) file(name string, flags int) (vfs.File, error) {
 
 // Rename atomically gives a file a new name, and replaces any file of that name.
 func (d *FS) Rename(from, to string) error {
-	return d.at("rename", from, again(func() error { return unix.Renameat(d.fd, from, d.fd, to) }))
+	return d.at("rename", from, retryOnEINTR(func() error { return unix.Renameat(d.fd, from, d.fd, to) }))
 }
 
 // Remove removes a file or an empty folder.
 func (d *FS) Remove(name string) error {
-	err := again(func() error { return unix.Unlinkat(d.fd, name, 0) })
+	err := retryOnEINTR(func() error { return unix.Unlinkat(d.fd, name, 0) })
 	if err == unix.EISDIR || err == unix.EPERM {
-		err = again(func() error { return unix.Unlinkat(d.fd, name, unix.AT_REMOVEDIR) })
+		err = retryOnEINTR(func() error { return unix.Unlinkat(d.fd, name, unix.AT_REMOVEDIR) })
 	}
 	return d.at("remove", name, err)
 }
 
 // Mkdir creates one folder.
 func (d *FS) Mkdir(name string) error {
-	return d.at("mkdir", name, again(func() error { return unix.Mkdirat(d.fd, name, folderMode) }))
+	return d.at("mkdir", name, retryOnEINTR(func() error { return unix.Mkdirat(d.fd, name, folderMode) }))
 }
 
 // List returns the names in a folder.
@@ -200,7 +200,7 @@ func (d *FS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.at("fsync", dir, again(func() error { return unix.Fsync(fd) })), d.at("close", dir, unix.Close(fd)))
+	return errors.Join(d.at("fsync", dir, retryOnEINTR(func() error { return unix.Fsync(fd) })), d.at("close", dir, unix.Close(fd)))
 }
 
 // SyncAll ensures that everything written to the file system is durable.

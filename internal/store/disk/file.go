@@ -63,7 +63,7 @@ func (f *file) Size() (int64, error) {
 
 // Truncate shortens the file to size bytes.
 func (f *file) Truncate(size int64) error {
-	if err := again(func() error { return unix.Ftruncate(f.fd, size) }); err != nil {
+	if err := retryOnEINTR(func() error { return unix.Ftruncate(f.fd, size) }); err != nil {
 		return f.wrap("truncate", err)
 	}
 	return nil

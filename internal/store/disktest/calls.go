@@ -150,7 +150,7 @@ func (d *Disk) SyncDir(dir string) error {
 	if _, err := d.find("syncdir", dir); err != nil {
 		return err
 	}
-	d.settle(dir)
+	d.persistEntries(dir)
 	return nil
 }
 

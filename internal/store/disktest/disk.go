@@ -25,18 +25,18 @@ var ErrCrashed = errors.New("the simulated host has crashed")
 // A Disk is a simulated disk, together with the page cache of its host (the simulated machine). It is safe for
 // concurrent use.
 type Disk struct {
-	mu      sync.Mutex
-	rng     *rand.Rand
-	entries map[string]*inode // all files and folders by path, including unsynced ones
-	durable map[string]*inode // the entries that are guaranteed to survive a power cut
-	pending []change          // unsynced changes, in order; applying them to Disk.durable gives Disk.entries
-	dirty   map[*inode]bool   // files with unsynced contents
-	fuse    int               // calls until the host crashes; 0 or less means no crash
-	dead    bool
-	inject  func(op, name string) error
-	usage   vfs.Usage
-	calls   int
-	handles int // open files
+	mu              sync.Mutex
+	rng             *rand.Rand
+	entries         map[string]*inode // all files and folders by path, including unsynced ones
+	durable         map[string]*inode // the entries that are guaranteed to survive a power cut
+	pending         []change          // unsynced changes, in order; applying them to Disk.durable gives Disk.entries
+	dirty           map[*inode]bool   // files with unsynced contents
+	callsUntilCrash int               // calls until the host crashes; 0 or less means no crash
+	dead            bool
+	inject          func(op, name string) error
+	usage           vfs.Usage
+	calls           int
+	handles         int // open files
 }
 
 // An op changes one entry of a folder: it binds a name to an inode. A nil inode removes the entry.
@@ -52,7 +52,7 @@ type change []op
 func New(rng *rand.Rand) *Disk {
 	root := &inode{folder: true}
 	return &Disk{
-		rng: rng, fuse: -1, dirty: make(map[*inode]bool),
+		rng: rng, callsUntilCrash: -1, dirty: make(map[*inode]bool),
 		entries: map[string]*inode{".": root}, durable: map[string]*inode{".": root},
 		usage: vfs.Usage{Size: 1 << 40, Free: 1 << 39, Inodes: 1 << 30, FreeInodes: 1 << 29},
 	}
@@ -63,7 +63,7 @@ func New(rng *rand.Rand) *Disk {
 func (d *Disk) CrashAfter(n int) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.fuse = n
+	d.callsUntilCrash = n
 }
 
 // Crashed reports whether the host has crashed.
@@ -110,7 +110,7 @@ func (d *Disk) Kill() *Disk {
 	defer d.mu.Unlock()
 	d.dead = true
 	return &Disk{
-		rng: d.rng, fuse: -1, usage: d.usage,
+		rng: d.rng, callsUntilCrash: -1, usage: d.usage,
 		entries: d.entries, durable: d.durable, pending: d.pending, dirty: d.dirty,
 	}
 }
@@ -127,7 +127,7 @@ func (d *Disk) Cut() *Disk {
 		}
 		apply(left, c)
 	}
-	n := &Disk{rng: d.rng, fuse: -1, usage: d.usage, dirty: make(map[*inode]bool)}
+	n := &Disk{rng: d.rng, callsUntilCrash: -1, usage: d.usage, dirty: make(map[*inode]bool)}
 	n.durable = make(map[string]*inode, len(left))
 	n.entries = make(map[string]*inode, len(left))
 	for _, name := range slices.Sorted(keys(left)) {
@@ -149,7 +149,7 @@ func (d *Disk) Cut() *Disk {
 func (d *Disk) Image() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n := &Disk{rng: d.rng, fuse: -1, usage: d.usage, dirty: make(map[*inode]bool), entries: make(map[string]*inode), durable: make(map[string]*inode)}
+	n := &Disk{rng: d.rng, callsUntilCrash: -1, usage: d.usage, dirty: make(map[*inode]bool), entries: make(map[string]*inode), durable: make(map[string]*inode)}
 	for name, node := range d.entries {
 		c := newInode()
 		c.folder, c.size, c.oldSize = node.folder, node.size, node.size
@@ -207,9 +207,9 @@ func (d *Disk) enter(op, name string) error {
 // the crash may take partial effect; later calls have no effect. The caller holds mu.
 func (d *Disk) begin(op, name string) (crashesNow bool, err error) {
 	d.calls++
-	if d.fuse > 0 && !d.dead {
-		d.fuse--
-		crashesNow = d.fuse == 0
+	if d.callsUntilCrash > 0 && !d.dead {
+		d.callsUntilCrash--
+		crashesNow = d.callsUntilCrash == 0
 		d.dead = crashesNow
 	}
 	if d.dead {
@@ -237,8 +237,8 @@ func (d *Disk) find(op, name string) (*inode, error) {
 	return node, nil
 }
 
-// settle makes the entries of a folder durable. The caller holds mu.
-func (d *Disk) settle(dir string) {
+// persistEntries makes the entries of a folder durable. The caller holds mu.
+func (d *Disk) persistEntries(dir string) {
 	// Earlier changes to the same names become durable, too. If they stayed pending, applying them later could undo the
 	// changes synced here.
 	along := make([]bool, len(d.pending))

@@ -56,7 +56,7 @@ func (d *Disk) Vanish(name string) bool {
 		return false
 	}
 	d.change(change{{name, nil}})
-	d.settle(parent(name))
+	d.persistEntries(parent(name))
 	return true
 }
 
@@ -78,7 +78,7 @@ func (d *Disk) Plant(name string, b []byte) bool {
 	}
 	node.sync()
 	d.change(change{{name, node}})
-	d.settle(parent(name))
+	d.persistEntries(parent(name))
 	return true
 }
 

@@ -92,12 +92,12 @@ func (e *Entry) append(b []byte) []byte {
 	return append(b, e.Rec.Value.Inline...)
 }
 
-// slack is the maximum overhead of a journal entry in bytes: its size without the key, value and metadata.
-const slack = 320
+// maxEntryOverhead is the maximum overhead of a journal entry in bytes: its size without the key, value and metadata.
+const maxEntryOverhead = 320
 
 // Size estimates the space that the entry takes in the journal and in memory, in bytes.
 func (e *Entry) Size() int64 {
-	n := slack + len(e.Key) + len(e.Rec.Value.Inline) + 8*len(e.Hashes)
+	n := maxEntryOverhead + len(e.Key) + len(e.Rec.Value.Inline) + 8*len(e.Hashes)
 	for _, f := range e.Rec.Metadata {
 		n += len(f.Name) + len(f.Value)
 	}

@@ -95,17 +95,17 @@ func (h *Historian) Witness(server Server, rng *rand.Rand, onRequest func(Reques
 	h.Clients++
 	c := NewClient(server, 1)
 	c.HTTP.Timeout = h.patience
-	return &Witness{historian: h, client: c, id: h.Clients, rng: rng, told: onRequest, seen: map[string]version{}}
+	return &Witness{historian: h, client: c, id: h.Clients, rng: rng, onRequestDone: onRequest, seen: map[string]version{}}
 }
 
 // A Witness is a client whose requests and answers a Historian records.
 type Witness struct {
-	historian *Historian
-	client    Client
-	id        int
-	rng       *rand.Rand
-	told      func(Request)
-	seen      map[string]version // the last version of each key that this client read or wrote
+	historian     *Historian
+	client        Client
+	id            int
+	rng           *rand.Rand
+	onRequestDone func(Request)
+	seen          map[string]version // the last version of each key that this client read or wrote
 }
 
 type version struct {
@@ -119,7 +119,7 @@ func (w *Witness) Work(ctx context.Context, maxPause, maxBackoff time.Duration) 
 	for ctx.Err() == nil {
 		wait := maxPause
 		n := w.rng.IntN(len(w.historian.doubts))
-		if !w.do(context.WithoutCancel(ctx), witnessed[w.rng.IntN(len(witnessed))], n, w.historian.turn(n)) {
+		if !w.do(context.WithoutCancel(ctx), operationKinds[w.rng.IntN(len(operationKinds))], n, w.historian.turn(n)) {
 			wait = maxBackoff
 		}
 		select {
@@ -158,8 +158,8 @@ func (h *Historian) turn(n int) int { return int(h.doubts[n].Load() / perKey) }
 
 func (h *Historian) key(n, turn int) string { return fmt.Sprintf("era/%s/%d/%d", h.era, n, turn) }
 
-// witnessed lists the kinds of operations that a Witness draws from.
-var witnessed = [...]history.Kind{history.Get, history.Put, history.Delete, history.PutIfMatch, history.PutIfAbsent}
+// operationKinds lists the kinds of operations that a Witness draws from.
+var operationKinds = [...]history.Kind{history.Get, history.Put, history.Delete, history.PutIfMatch, history.PutIfAbsent}
 
 // kindName returns the name that statistics use for k.
 func kindName(k history.Kind) string {
@@ -211,8 +211,8 @@ func (w *Witness) do(ctx context.Context, kind history.Kind, n, turn int) bool {
 	if r.Result == Unknown {
 		h.doubts[n].Add(1)
 	}
-	if w.told != nil {
-		w.told(r)
+	if w.onRequestDone != nil {
+		w.onRequestDone(r)
 	}
 	return r.Result == OK || r.Result == Refused
 }

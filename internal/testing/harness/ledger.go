@@ -36,18 +36,18 @@ type Account struct {
 	ETag  string // the ETag of the state Acked; "" if unknown
 	// open holds the writes whose outcome is unknown, called open writes. Each may still take effect while the daemon
 	// runs.
-	open  []state
-	story []string // the last events, for error messages
+	open         []state
+	recentEvents []string // the last events, for error messages
 }
 
 const storyMax = 12
 
 // Note adds an event to the list of recent events that error messages show.
 func (a *Account) Note(format string, args ...any) {
-	if len(a.story) == storyMax {
-		a.story = slices.Delete(a.story, 0, 1)
+	if len(a.recentEvents) == storyMax {
+		a.recentEvents = slices.Delete(a.recentEvents, 0, 1)
 	}
-	a.story = append(a.story, time.Now().Format("05.000 ")+fmt.Sprintf(format, args...))
+	a.recentEvents = append(a.recentEvents, time.Now().Format("05.000 ")+fmt.Sprintf(format, args...))
 }
 
 // A Violation reports that the product broke a guarantee. A request that merely fails is not a Violation.
@@ -68,7 +68,7 @@ func (a *Account) Check(got Answer) error {
 	}
 	if seen != a.Acked {
 		return Violation(fmt.Sprintf("key %.60q shows %s; acknowledged: %s, writes with unknown outcome: %v; violation: %s; recent events:\n\t%s",
-			a.Key, a.describe(seen), a.Acked, a.open, a.breach(seen), strings.Join(a.story, "\n\t")))
+			a.Key, a.describe(seen), a.Acked, a.open, a.describeViolation(seen), strings.Join(a.recentEvents, "\n\t")))
 	}
 	a.Note("read %s", a.describe(seen))
 	a.ETag = got.ETag()
@@ -108,8 +108,8 @@ func (a *Account) describe(seen state) string {
 	return seen.String()
 }
 
-// breach describes which guarantee is violated if a read shows this state.
-func (a *Account) breach(seen state) string {
+// describeViolation describes which guarantee is violated if a read shows this state.
+func (a *Account) describeViolation(seen state) string {
 	switch {
 	case !seen.Present:
 		return "an acknowledged write is lost"

@@ -16,19 +16,19 @@ import (
 // few are written again or deleted. No other client writes them, so each answer can be checked against a ledger of the
 // client's own writes (one Account per key). The client's methods are not safe for concurrent use, except Keys.
 type LedgerClient struct {
-	clients  []Client // used round-robin
-	accounts []*Account
-	prefix   string
-	most     int
-	rng      *rand.Rand
-	told     func(Request)
-	keys     atomic.Int64
+	clients       []Client // used round-robin
+	accounts      []*Account
+	prefix        string
+	keyLimit      int
+	rng           *rand.Rand
+	onRequestDone func(Request)
+	keys          atomic.Int64
 }
 
 // NewLedgerClient returns a client whose keys begin with the given prefix. The client writes at most maxKeys keys. The
 // timeout applies to each request, and onRequest is called after each request.
 func NewLedgerClient(servers []Server, prefix string, maxKeys int, timeout time.Duration, rng *rand.Rand, onRequest func(Request)) *LedgerClient {
-	k := &LedgerClient{prefix: prefix, most: maxKeys, rng: rng, told: onRequest}
+	k := &LedgerClient{prefix: prefix, keyLimit: maxKeys, rng: rng, onRequestDone: onRequest}
 	for _, s := range servers {
 		c := NewClient(s, 1)
 		c.HTTP.Timeout = timeout
@@ -68,7 +68,7 @@ func (k *LedgerClient) Work(ctx context.Context, maxPause, maxBackoff time.Durat
 
 func (k *LedgerClient) step(ctx context.Context, c Client) error {
 	what := k.rng.IntN(100)
-	if what >= ledgerReads+ledgerAnew+ledgerDeletes && len(k.accounts) < k.most || len(k.accounts) == 0 {
+	if what >= ledgerReads+ledgerAnew+ledgerDeletes && len(k.accounts) < k.keyLimit || len(k.accounts) == 0 {
 		a := &Account{Key: fmt.Sprintf("%s%d", k.prefix, len(k.accounts))}
 		k.accounts = append(k.accounts, a)
 		k.keys.Store(int64(len(k.accounts)))
@@ -119,7 +119,7 @@ func (k *LedgerClient) conclude(c Client, kind string, began time.Time, a *Accou
 		a.Note("answer %d", got.Status)
 		r.Result = Unknown
 	}
-	k.told(r)
+	k.onRequestDone(r)
 	return err
 }
 
@@ -133,7 +133,7 @@ func (k *LedgerClient) read(ctx context.Context, c Client, a *Account) error {
 	if v := Violation(""); err != nil && !errors.As(err, &v) {
 		r.Result = Failed
 	}
-	k.told(r)
+	k.onRequestDone(r)
 	return err
 }
 

@@ -29,7 +29,7 @@ type checker struct {
 	parent     map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
 	tombstones []register.Record                   // the proven tombstones, sorted by ballot
 	// holders records which nodes durably held each ballot in each epoch, with one bit per node.
-	holders        map[holding]uint16
+	holders        map[epochBallot]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
 	chosen         register.Record                   // the chosen record with the highest ballot
 	newestReturned register.Stamp                    // the newest version returned to any client
@@ -41,9 +41,9 @@ type checker struct {
 	blindWrites    map[register.Stamp]bool           // versions that replaced a state that could not be read
 }
 
-// A holding identifies a ballot within one epoch of the key's replica set. The ballot's record is chosen once a quorum
+// An epochBallot identifies a ballot within one epoch of the key's replica set. The ballot's record is chosen once a quorum
 // of that set holds it.
-type holding struct {
+type epochBallot struct {
 	ballot register.Stamp
 	epoch  uint64
 }
@@ -57,7 +57,7 @@ func newChecker(w *world, i int) *checker {
 	c := &checker{
 		key: key.Key(name), hash: hash, part: i % partCount, cold: i >= w.profile.keys, values: []string{""},
 		records: make(map[register.Stamp]*register.Record), parent: make(map[register.Stamp]register.Stamp), base: make(map[register.Stamp]register.Stamp),
-		holders: make(map[holding]uint16), proposed: make(map[register.Stamp]register.Stamp), noEffect: make(map[register.Stamp]string),
+		holders: make(map[epochBallot]uint16), proposed: make(map[register.Stamp]register.Stamp), noEffect: make(map[register.Stamp]string),
 		versions: make(map[int32]register.Stamp), blindWrites: make(map[register.Stamp]bool),
 	}
 	c.members = w.tables[0].Sets[c.part].Current
@@ -123,7 +123,7 @@ func (w *world) noteDurable(n *node, c *checker, r *register.Record) {
 	if epoch == 0 {
 		return
 	}
-	at := holding{r.Ballot, epoch}
+	at := epochBallot{r.Ballot, epoch}
 	before := c.holders[at]
 	c.holders[at] |= 1 << n.id
 	if !w.isQuorum(c, epoch, before) && w.isQuorum(c, epoch, c.holders[at]) {
@@ -283,7 +283,7 @@ func (w *world) checkStillChosen(c *checker) {
 			w.crashAndRestart(n)
 			continue
 		}
-		without += count(err == nil && !c.keeps(c.chosen.Version, c.chosen.Ballot, &r))
+		without += count(err == nil && !c.isConsistentWith(c.chosen.Version, c.chosen.Ballot, &r))
 	}
 	if without > len(c.members)/2 {
 		w.fail("%s: version %v is chosen, but %d of %d replicas hold neither it nor a successor", c.key, c.chosen.Version, without, len(c.members))
@@ -326,10 +326,10 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 	return true
 }
 
-// keeps reports whether the record that a node's store returns is consistent with the given version. That is the case
+// isConsistentWith reports whether the record that a node's store returns is consistent with the given version. That is the case
 // if the record has that version or descends from it. It is also the case if a blind write has replaced that version,
 // even if the blind write is not chosen yet.
-func (c *checker) keeps(version, ballot register.Stamp, shown *register.Record) bool {
+func (c *checker) isConsistentWith(version, ballot register.Stamp, shown *register.Record) bool {
 	newest := c.newestTombstone(shown)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)
 }
@@ -400,7 +400,7 @@ func (w *world) finalCheck() {
 			if n.excluded {
 				continue
 			}
-			if r, err := n.store.Head(c.key); err == nil && c.keeps(c.newestReturned, c.newestReturned, &r) || w.doubtful(n, c) {
+			if r, err := n.store.Head(c.key); err == nil && c.isConsistentWith(c.newestReturned, c.newestReturned, &r) || w.isUntrusted(n, c) {
 				held++
 			}
 		}

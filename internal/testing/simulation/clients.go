@@ -69,13 +69,13 @@ func (w *world) begin(n *node, a *clientOp) {
 	case putIfAbsent:
 		change.Condition.IfNoneMatch = register.Tags{Sent: true, Any: true}
 	case putIfMatch, delIfMatch:
-		change.Condition.IfMatch = w.drawIfMatch(a)
+		change.Condition.IfMatch = w.pickIfMatch(a)
 	}
 	w.startWrite(n, a, change, content)
 }
 
-// drawIfMatch picks the version for If-Match: usually the newest that any client knows.
-func (w *world) drawIfMatch(a *clientOp) register.Tags {
+// pickIfMatch picks the version for If-Match: usually the newest that any client knows.
+func (w *world) pickIfMatch(a *clientOp) register.Tags {
 	c := a.checker
 	if len(c.knownVersions) == 0 || w.percent(5) {
 		a.expected = -1
@@ -222,7 +222,7 @@ func (w *world) readUntilAnswered(n *node, a *clientOp, limit time.Duration) {
 	w.get(n, a.checker, func(s readResult) {
 		if !s.ok && w.now < limit {
 			w.counts.FinalRetries++
-			w.on(n, 100*time.Millisecond, func() { w.readUntilAnswered(n, a, limit) })
+			w.scheduleOn(n, 100*time.Millisecond, func() { w.readUntilAnswered(n, a, limit) })
 			return
 		}
 		if !s.ok && !n.skewed {

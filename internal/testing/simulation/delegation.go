@@ -88,7 +88,7 @@ func (e *entry) stage(content string) {
 			})
 		}, nil)
 	}
-	e.on(e.n, 2*time.Second, func() {
+	e.scheduleOn(e.n, 2*time.Second, func() {
 		if !begun {
 			begun = true
 			e.noteNoEffect(e.checker, e.id, "its bytes could not be staged")
@@ -102,7 +102,7 @@ func (e *entry) stage(content string) {
 // other nodes are writing the key.
 func (e *entry) begin() {
 	e.delegation = register.NewDelegation(e.id)
-	e.on(e.n, e.deadline-e.now, e.timeUp)
+	e.scheduleOn(e.n, e.deadline-e.now, e.timeUp)
 	if slices.Contains(e.checker.members, e.n.id) && e.percent(30) {
 		e.counts.Optimistic++
 		e.waiting = true
@@ -207,7 +207,7 @@ func (e *entry) handOverTo(to *node) {
 	e.send(e.n, to, func() { e.beginHandedOver(to, e.checker, name, order, report) }, func() {
 		e.reported(assignment, register.Report{Err: errUnreachable})
 	})
-	e.on(e.n, wait, func() {
+	e.scheduleOn(e.n, wait, func() {
 		if e.delegation.Assignments() == assignment && e.waiting && !e.delegation.Decided() {
 			e.waiting = false
 			e.counts.Overdue++
@@ -231,7 +231,7 @@ func (e *entry) reported(assignment int, r register.Report) {
 	if assignment == e.delegation.Assignments() && e.waiting {
 		e.waiting = false
 		e.last = r.Err
-		e.on(e.n, e.upTo(5*time.Millisecond), e.delegate)
+		e.scheduleOn(e.n, e.upTo(5*time.Millisecond), e.delegate)
 	}
 }
 

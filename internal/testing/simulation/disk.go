@@ -18,7 +18,7 @@ func (w *world) journal(n *node) {
 		return
 	}
 	n.work.journal = true
-	w.on(n, w.upTo(200*time.Microsecond), func() { w.batch(n) })
+	w.scheduleOn(n, w.upTo(200*time.Microsecond), func() { w.batch(n) })
 }
 
 func (w *world) batch(n *node) {
@@ -35,7 +35,7 @@ func (w *world) batch(n *node) {
 		w.counts.fault(slowSync)
 		d += w.upTo(w.profile.syncLate)
 	}
-	w.on(n, d, func() {
+	w.scheduleOn(n, d, func() {
 		do()
 		if n.up && !n.disk.Crashed() {
 			w.scheduleBackground(n)
@@ -50,7 +50,7 @@ func (w *world) scheduleBackground(n *node) {
 		return
 	}
 	n.work.scheduled = true
-	w.on(n, w.upTo(10*time.Millisecond), func() { w.doBackgroundWork(n) })
+	w.scheduleOn(n, w.upTo(10*time.Millisecond), func() { w.doBackgroundWork(n) })
 }
 
 // doBackgroundWork does one piece of background work and schedules the next.

@@ -58,7 +58,7 @@ func (w *world) learn(n *node) {
 		return
 	}
 	n.learning = true
-	w.on(n, w.upTo(20*time.Millisecond), func() {
+	w.scheduleOn(n, w.upTo(20*time.Millisecond), func() {
 		if n.away || w.chance(100) { // the node that was asked did not answer
 			n.learning = false
 			return
@@ -69,7 +69,7 @@ func (w *world) learn(n *node) {
 				n.learning = false
 				return
 			}
-			w.on(n, w.upTo(3*time.Millisecond), func() {
+			w.scheduleOn(n, w.upTo(3*time.Millisecond), func() {
 				n.diskTable = newest
 				w.maybeCrashSoon(n)
 				n.table, n.learning, n.closed = newest, false, [partCount]bool{}

@@ -92,13 +92,13 @@ func (w *world) tick() int64 {
 	return w.clock
 }
 
-// undecided is porcupine's timeout for one key.
-const undecided = 20 * time.Second
+// checkTimeout is porcupine's timeout for one key.
+const checkTimeout = 20 * time.Second
 
 // checkHistory fails the run unless each key's history is linearizable.
 func (w *world) checkHistory() {
 	for _, c := range w.checkers {
-		if err := history.Judge(w.historyOf(c), undecided); err != nil {
+		if err := history.Judge(w.historyOf(c), checkTimeout); err != nil {
 			w.fail("%s: %v", c.key, err)
 		}
 	}
@@ -162,7 +162,7 @@ func (w *world) earliest(c *checker) map[*clientOp]int64 {
 func (w *world) drawHistories(dir string) (files []string, err error) {
 	for _, c := range w.checkers {
 		path := filepath.Join(dir, fmt.Sprintf("estorajed-seed-%d-%s.html", w.seed, c.key))
-		if err := history.Draw(w.historyOf(c), undecided, path); err != nil {
+		if err := history.Draw(w.historyOf(c), checkTimeout, path); err != nil {
 			return files, err
 		}
 		files = append(files, path)

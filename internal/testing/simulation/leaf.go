@@ -21,7 +21,7 @@ const (
 )
 
 // elapsed is the store's clock. It keeps running while a node stalls, and does not depend on the wall clock.
-func (w *world) elapsed() time.Time { return time.Unix(era, 0).Add(w.now) }
+func (w *world) elapsed() time.Time { return time.Unix(startUnixTime, 0).Add(w.now) }
 
 // mendLeaves repairs the copies that a node knows to be damaged, and then the suspect leaves that are ready for repair.
 func (w *world) mendLeaves(n *node) {
@@ -44,7 +44,7 @@ func (w *world) mendLeaf(n *node, at inventory.Suspect) {
 
 // stepLeaf takes the repair of a leaf through its steps.
 func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
-	next := func() { w.on(n, w.repairDelay(), func() { w.stepLeaf(n, at, l) }) }
+	next := func() { w.scheduleOn(n, w.repairDelay(), func() { w.stepLeaf(n, at, l) }) }
 	switch l.Step() {
 	case repair.ListKeys:
 		w.listKeys(n, l, func() {
@@ -82,7 +82,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 			then()
 		}
 	}
-	w.on(n, listLimit, end)
+	w.scheduleOn(n, listLimit, end)
 	listing := l.Listing()
 	w.list(n, listing, func(e inventory.Entries) {
 		if over || l.Take(n.id, e) != nil {
@@ -94,7 +94,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 				continue
 			}
 			other := w.node(id)
-			w.on(n, w.repairDelay(), func() {
+			w.scheduleOn(n, w.repairDelay(), func() {
 				w.send(n, other, func() {
 					w.list(other, listing, func(e inventory.Entries) {
 						back(other, func() {
@@ -182,7 +182,7 @@ func (w *world) mendKeys(n *node, keys []key.Key, then func(failed int)) {
 		end()
 		return
 	}
-	w.on(n, leafLimit, end)
+	w.scheduleOn(n, leafLimit, end)
 	for _, k := range keys {
 		w.mend(n, w.checkerOf(string(k)), func(ok bool) {
 			left--

@@ -40,7 +40,7 @@ func (w *world) advance(n *node) {
 	back := w.replyTo(n)
 	for _, other := range w.nodes {
 		w.send(n, other, func() {
-			other.moves.See(w.tableOf(other))
+			other.moves.UpdateMoves(w.tableOf(other))
 			var epochs [partCount]uint64
 			var complete [partCount]bool
 			for part := range partCount {
@@ -56,7 +56,7 @@ func (w *world) advance(n *node) {
 			})
 		}, nil)
 	}
-	w.on(n, w.upTo(reportWait), func() {
+	w.scheduleOn(n, w.upTo(reportWait), func() {
 		next := ring.Advance(now, target, p, atOnce)
 		if next == now || w.newest() != now { // only one successor of a table is ever published
 			w.learn(n)
@@ -167,7 +167,7 @@ func (w *world) verify(n *node) {
 		return
 	}
 	t := w.tableOf(n)
-	n.moves.See(t)
+	n.moves.UpdateMoves(t)
 	id, parts := n.moves.Next(func(ring.NodeID) bool { return true })
 	if id == 0 {
 		return
@@ -179,7 +179,7 @@ func (w *world) verify(n *node) {
 			over, n.verifying = true, false
 		}
 	}
-	w.on(n, w.between(100*time.Millisecond, 2*time.Second), end)
+	w.scheduleOn(n, w.between(100*time.Millisecond, 2*time.Second), end)
 	w.stepComparison(n, w.node(id), c, func() bool { return over }, func() {
 		parts, floor := c.Complete()
 		w.raiseFloor(n, floor, func(err error) {
@@ -199,7 +199,7 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func()
 	if over() || other.id == w.mute {
 		return
 	}
-	next := func() { w.on(n, w.repairDelay(), func() { w.stepComparison(n, other, c, over, then) }) }
+	next := func() { w.scheduleOn(n, w.repairDelay(), func() { w.stepComparison(n, other, c, over, then) }) }
 	reply, answered := w.replyTo(n), false
 	back := func(from *node, do func()) { // the answer may come twice
 		reply(from, func() {
@@ -224,7 +224,7 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func()
 			})
 		}, nil)
 	case repair.AwaitWrites:
-		w.on(n, w.upTo(20*time.Millisecond), func() {
+		w.scheduleOn(n, w.upTo(20*time.Millisecond), func() {
 			c.Awaited()
 			next()
 		})
@@ -276,7 +276,7 @@ func (w *world) pull(n *node, keys []key.Key, then func([]repair.Result)) {
 			}
 		})
 	}
-	w.on(n, askLimit, end)
+	w.scheduleOn(n, askLimit, end)
 }
 
 // finishMoves runs all moves to completion after the faults.
@@ -308,18 +308,18 @@ func (w *world) finishMoves() {
 			return
 		}
 		for _, n := range w.nodes {
-			w.on(n, 0, func() { w.moveOn(n) })
+			w.scheduleOn(n, 0, func() { w.tickMoves(n) })
 		}
 		n := pick(w.rng, w.nodes...)
-		w.on(n, 0, func() { w.advance(n) })
+		w.scheduleOn(n, 0, func() { w.advance(n) })
 		w.after(reportWait, again)
 	}
 	again()
 	w.runUntil(func() bool { return over })
 }
 
-// moveOn does a node's periodic work for moves.
-func (w *world) moveOn(n *node) {
+// tickMoves does a node's periodic work for moves.
+func (w *world) tickMoves(n *node) {
 	w.learn(n)
 	w.release(n)
 	w.verify(n)

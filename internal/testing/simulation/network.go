@@ -15,12 +15,12 @@ var errUnreachable = errors.New("the node cannot be reached")
 // case onRefused runs at the sender instead.
 func (w *world) send(from, to *node, onArrival, onRefused func()) {
 	if from == to {
-		w.on(from, w.upTo(50*time.Microsecond), onArrival)
+		w.scheduleOn(from, w.upTo(50*time.Microsecond), onArrival)
 		return
 	}
 	if onRefused != nil && !to.up && w.percent(60) {
 		w.counts.fault(unreachable)
-		w.on(from, w.upTo(time.Millisecond), onRefused)
+		w.scheduleOn(from, w.upTo(time.Millisecond), onRefused)
 		return
 	}
 	if from.cut[to.id] || from.away || to.away {

@@ -92,7 +92,7 @@ func newNode(w *world, id ring.NodeID) *node {
 
 // wallClock returns the time on a node's wall clock.
 func (w *world) wallClock(n *node) time.Time {
-	return time.Unix(era, 0).Add(w.now + n.skipped + n.clockOffset)
+	return time.Unix(startUnixTime, 0).Add(w.now + n.skipped + n.clockOffset)
 }
 
 // start starts a node. The node may crash again during recovery.
@@ -190,7 +190,7 @@ func (w *world) restartDisk(n *node) {
 // maybeCrashSoon sometimes crashes a node shortly after it has promised or stored something.
 func (w *world) maybeCrashSoon(n *node) {
 	if w.chance(w.profile.crashSoon) {
-		w.on(n, w.upTo(5*time.Millisecond), func() {
+		w.scheduleOn(n, w.upTo(5*time.Millisecond), func() {
 			if !w.healed {
 				w.counts.fault(crashSoon)
 				w.crashAndRestart(n)

@@ -266,8 +266,8 @@ func movesProfile(r *rand.Rand, p *profile) {
 	p.list, p.faults, p.jump = []fault{stallOne, crashOne, cutOne, slowNode}, pick[time.Duration](r, 0, 100, 400)*ms, time.Second
 }
 
-// drawProfile returns the named profile for a run. If name is empty, the seed chooses the profile.
-func drawProfile(r *rand.Rand, name string) profile {
+// chooseProfile returns the named profile for a run. If name is empty, the seed chooses the profile.
+func chooseProfile(r *rand.Rand, name string) profile {
 	p := defaultProfile(r)
 	if i := r.IntN(2 * len(profiles)); name == "" && i < len(profiles) {
 		name = profiles[i].name

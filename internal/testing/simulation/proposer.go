@@ -28,7 +28,7 @@ type proposer struct {
 // runOperation runs an operation until it is decided or given up. Then it calls onDone, unless the node crashes first.
 func (w *world) runOperation(n *node, c *checker, op *register.Operation, onDone func()) *proposer {
 	p := &proposer{world: w, n: n, checker: c, op: op, done: onDone}
-	w.on(n, patience, p.expire)
+	w.scheduleOn(n, patience, p.expire)
 	p.step()
 	return p
 }
@@ -53,7 +53,7 @@ func (p *proposer) step() {
 	}
 	if p.op.Idle() && !p.scheduled {
 		p.scheduled = true
-		p.on(p.n, p.upTo(p.op.Pause()), p.begin)
+		p.scheduleOn(p.n, p.upTo(p.op.Pause()), p.begin)
 	}
 	if out := p.op.Outbox(); len(out) > 0 {
 		p.sendPhase(out)
@@ -103,7 +103,7 @@ func (p *proposer) set() ring.Set {
 // sendPhase sends the messages of one phase.
 func (p *proposer) sendPhase(out []register.Message) {
 	round := out[0].Round
-	p.on(p.n, p.profile.roundLimit, func() {
+	p.scheduleOn(p.n, p.profile.roundLimit, func() {
 		if p.op.Awaits(round) {
 			p.op.Timeout()
 			p.step()
@@ -135,7 +135,7 @@ func (p *proposer) interrupt(out []register.Message) []register.Message {
 	p.rng.Shuffle(len(out), func(i, j int) { out[i], out[j] = out[j], out[i] })
 	now := p.rng.IntN(len(out))
 	if p.percent(50) {
-		p.on(p.n, 0, func() {
+		p.scheduleOn(p.n, 0, func() {
 			if !p.healed {
 				p.counts.fault(crashInProposal)
 				p.crashAndRestart(p.n)
@@ -146,7 +146,7 @@ func (p *proposer) interrupt(out []register.Message) []register.Message {
 	p.counts.fault(stallInProposal)
 	p.stallFor(p.n, p.between(p.profile.stall/4, p.profile.stall))
 	for _, m := range out[now:] {
-		p.on(p.n, 0, func() { p.ask(m) }) // sent after the stall
+		p.scheduleOn(p.n, 0, func() { p.ask(m) }) // sent after the stall
 	}
 	return out[:now]
 }
@@ -157,16 +157,16 @@ func (p *proposer) ask(m register.Message) {
 	p.send(p.n, to, func() {
 		p.world.ask(to, p.checker, m, func(a register.Answer, err error) {
 			if to != p.n {
-				onTheWire(&m, &a)
+				stripForWire(&m, &a)
 			}
 			back(to, func() { p.deliver(m, a, err) })
 		})
 	}, func() { p.deliver(m, register.Answer{}, errUnreachable) })
 }
 
-// onTheWire strips an answer down to what is sent over the network. The value's bytes are always removed. The answer to
+// stripForWire strips an answer down to what is sent over the network. The value's bytes are always removed. The answer to
 // a Look keeps only the record's ballot, version and kind.
-func onTheWire(m *register.Message, a *register.Answer) {
+func stripForWire(m *register.Message, a *register.Answer) {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if m.Phase == register.Look {
 		a.Record = register.Record{Ballot: a.Record.Ballot, Version: a.Record.Version, Kind: a.Record.Kind}

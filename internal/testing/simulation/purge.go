@@ -84,7 +84,7 @@ func (w *world) gatherForMend(n *node, c *checker, q *register.Request, reply fu
 		if w.chance(w.profile.repairStall) {
 			d = w.upTo(w.profile.stall)
 		}
-		w.on(n, d, func() {
+		w.scheduleOn(n, d, func() {
 			switch err := n.clock.Merge(found.Floor, w.wallClock(n)); {
 			case err != nil:
 				w.failRequest(n, c, q, err, reply)

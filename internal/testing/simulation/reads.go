@@ -56,7 +56,7 @@ func (w *world) forward(n *node, c *checker, left int, then func(readResult)) {
 		then(s)
 	}
 	back := w.replyTo(n)
-	w.on(n, getLimit, func() { end(readResult{}) })
+	w.scheduleOn(n, getLimit, func() { end(readResult{}) })
 	w.send(n, to, func() {
 		w.readAt(to, c, fetchesMax, func(s readResult) { back(to, func() { end(s) }) })
 	}, func() { end(readResult{}) })

@@ -50,7 +50,7 @@ func (w *world) background() {
 		}
 		for _, n := range w.nodes {
 			if n.up {
-				w.queue.push(event{at: w.now, node: n, life: anyLife, do: func() { w.moveOn(n) }})
+				w.queue.push(event{at: w.now, node: n, life: anyLife, do: func() { w.tickMoves(n) }})
 			}
 		}
 	})
@@ -145,7 +145,7 @@ func (w *world) stepCopy(n *node, c *checker, r *repair.CopyRepair, then func(re
 		})
 	case repair.SendUpdate:
 		m := r.Update()
-		w.on(n, w.repairDelay(), func() {
+		w.scheduleOn(n, w.repairDelay(), func() {
 			w.counts.Updates++
 			w.askReplica(n, c, m, func(a register.Answer, err error) {
 				r.Answered(a, err)
@@ -163,7 +163,7 @@ func (w *world) purgeOne(n *node, c *checker) {
 	s := register.NewSurvey(w.setOf(n, c), n.clock.Time(w.wallClock(n)))
 	w.askAll(n, c, s.Outbox(), func(from ring.NodeID, a register.Answer) { s.Deliver(from, a) }, func() {
 		proof := s.Proof()
-		w.on(n, w.repairDelay(), func() {
+		w.scheduleOn(n, w.repairDelay(), func() {
 			for _, m := range proof {
 				n.purgeRetries.Keep(w.elapsed(), c.key, m)
 				w.sendPurge(n, c, repair.PurgeRetry{Key: c.key, Message: m})
@@ -206,10 +206,10 @@ func (w *world) askAll(n *node, c *checker, questions []register.Message, onAnsw
 	if w.percent(60) {
 		limit = w.between(5*time.Millisecond, 100*time.Millisecond)
 	}
-	w.on(n, limit, end)
+	w.scheduleOn(n, limit, end)
 	slow, stall := w.rng.IntN(len(questions)), w.repairDelay()
 	for i, m := range questions {
-		w.on(n, stall*time.Duration(count(i == slow)), func() {
+		w.scheduleOn(n, stall*time.Duration(count(i == slow)), func() {
 			w.askReplica(n, c, m, func(a register.Answer, err error) {
 				if over {
 					return

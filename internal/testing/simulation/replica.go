@@ -91,7 +91,7 @@ func (w *world) stepRequest(n *node, c *checker, q *register.Request, reply func
 			w.loadRecord(n, c, q, reply)
 			return
 		}
-		w.on(n, w.upTo(time.Millisecond), func() { w.loadRecord(n, c, q, reply) })
+		w.scheduleOn(n, w.upTo(time.Millisecond), func() { w.loadRecord(n, c, q, reply) })
 	case register.StoreRecord:
 		w.storeRecord(n, c, q, *q.Message.Record, reply)
 		w.maybeCrashSoon(n)
@@ -229,7 +229,7 @@ func (w *world) fetch(n *node, c *checker, sources []ring.NodeID, version regist
 		then(bytes)
 	}
 	back := w.replyTo(n)
-	w.on(n, fetchLimit, func() { end(nil) })
+	w.scheduleOn(n, fetchLimit, func() { end(nil) })
 	w.send(n, source, func() {
 		bytes, rec, err := w.readBytes(source, c)
 		if source.disk.Crashed() {

@@ -33,7 +33,7 @@ type script struct {
 
 func newScript(t *testing.T, seed uint64, lost int) *script {
 	r := rand.New(rand.NewPCG(seed, 0x5ca1ab1e))
-	p := drawProfile(r, "calm")
+	p := chooseProfile(r, "calm")
 	p.nodes, p.replicas, p.keys, p.repairStall = 3, 3, scriptKeys, 0
 	p.assignments, p.otherCoordinator, p.wait, p.segment = 4, 0, 200*time.Millisecond, 8
 	s := &script{world: worldOf(seed, r, p), t: t}

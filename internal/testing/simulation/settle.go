@@ -47,7 +47,7 @@ func (w *world) settleOnce() {
 	w.mendAll()
 	for _, n := range w.nodes {
 		if n.up && n.store.Failed() == nil {
-			w.on(n, 0, func() {
+			w.scheduleOn(n, 0, func() {
 				if !n.scrubbed && !n.scrubbing {
 					w.scrub(n)
 				}
@@ -58,7 +58,7 @@ func (w *world) settleOnce() {
 	for _, c := range w.checkers {
 		if ids := w.available(c.part); len(ids) > 0 {
 			n := w.node(pick(w.rng, ids...))
-			w.on(n, 0, func() { w.repair(n, c, n.id) })
+			w.scheduleOn(n, 0, func() { w.repair(n, c, n.id) })
 		}
 	}
 }

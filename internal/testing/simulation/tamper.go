@@ -32,7 +32,7 @@ var errUnscrubbed = errors.New("the file has not been scrubbed yet")
 // written.
 func (w *world) tamperSoon(n *node, c *checker) {
 	if w.chance(w.profile.tampering) {
-		w.on(n, w.upTo(60*time.Millisecond), func() { w.tamperWith(n, c, 8) })
+		w.scheduleOn(n, w.upTo(60*time.Millisecond), func() { w.tamperWith(n, c, 8) })
 	}
 }
 
@@ -41,7 +41,7 @@ func (w *world) tamperWith(n *node, c *checker, tries int) {
 		return
 	}
 	if !n.store.Filed(c.key) {
-		w.on(n, w.upTo(20*time.Millisecond), func() { w.tamperWith(n, c, tries-1) })
+		w.scheduleOn(n, w.upTo(20*time.Millisecond), func() { w.tamperWith(n, c, tries-1) })
 		return
 	}
 	rec, err := n.store.Head(c.key)
@@ -58,7 +58,7 @@ func (w *world) tamperWith(n *node, c *checker, tries int) {
 		}
 	}
 	if len(n.unscrubbed) > 0 {
-		w.on(n, w.upTo(5*time.Millisecond), func() { w.scrub(n) })
+		w.scheduleOn(n, w.upTo(5*time.Millisecond), func() { w.scrub(n) })
 	}
 }
 
@@ -154,8 +154,8 @@ func (w *world) expendable(n *node, c *checker) bool {
 	return true
 }
 
-// doubtful reports whether a node's copy is untrusted, or will be once the node notices the damage.
-func (w *world) doubtful(n *node, c *checker) bool {
+// isUntrusted reports whether a node's copy is untrusted, or will be once the node notices the damage.
+func (w *world) isUntrusted(n *node, c *checker) bool {
 	if n.store == nil {
 		return false
 	}
@@ -174,7 +174,7 @@ func (w *world) doubtful(n *node, c *checker) bool {
 	}
 	_, err := n.store.Head(c.key)
 	if n.disk.Crashed() {
-		w.on(n, 0, func() {}) // schedule an empty event, so that world.step notices the crash
+		w.scheduleOn(n, 0, func() {}) // schedule an empty event, so that world.step notices the crash
 	}
 	return err != nil
 }
@@ -191,7 +191,7 @@ func (w *world) logDoubts(c *checker) {
 func (w *world) countLost(c *checker, n *node) int {
 	lost := uint16(1 << n.id)
 	for _, id := range c.members {
-		if m := w.node(id); m.diskLife < m.life || w.doubtful(m, c) {
+		if m := w.node(id); m.diskLife < m.life || w.isUntrusted(m, c) {
 			lost |= 1 << id
 		}
 	}
@@ -229,7 +229,7 @@ func (w *world) scrub(n *node) {
 		n.scrubbed = n.scrubbed || err == nil
 		w.logf("%v: scrub ended: error %v, %d keys unscrubbed, suspect leaves %v", n.id, err, len(n.unscrubbed), n.store.AllSuspects())
 		if err != nil || n.scrubAgain || len(n.unscrubbed) > 0 {
-			w.on(n, w.upTo(100*time.Millisecond), func() { w.scrub(n) })
+			w.scheduleOn(n, w.upTo(100*time.Millisecond), func() { w.scrub(n) })
 		}
 	}))
 }
@@ -242,7 +242,7 @@ func (w *world) scrubPassed(n *node, c *checker) {
 	held := n.awaitingScrub[c]
 	delete(n.awaitingScrub, c)
 	for _, load := range held {
-		w.on(n, 0, load)
+		w.scheduleOn(n, 0, load)
 	}
 }
 
@@ -258,10 +258,10 @@ func (w *world) runTask(n *node, t *store.Task) {
 		}
 		if !n.disk.Crashed() {
 			w.journal(n)
-			w.on(n, w.upTo(slow), step)
+			w.scheduleOn(n, w.upTo(slow), step)
 		}
 	}
-	w.on(n, w.upTo(slow), step)
+	w.scheduleOn(n, w.upTo(slow), step)
 }
 
 // dropTasks stops the tasks of a node that goes down.

@@ -22,7 +22,7 @@ func (w *world) takeTurn(n *node, c *checker, begin func(leave func()), giveUp f
 	}
 	mine := &waiter{begin: begin}
 	t.queue = append(t.queue, mine)
-	w.on(n, patience, func() {
+	w.scheduleOn(n, patience, func() {
 		if !mine.gone {
 			mine.gone = true
 			giveUp()

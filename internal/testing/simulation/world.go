@@ -20,7 +20,7 @@ const (
 	// replica, periodicWork keeps the ceiling ahead of the clock. reserve is the size of that lead.
 	reserve       = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
-	era           = 1_000_000_000 // start of simulated time, in Unix seconds
+	startUnixTime = 1_000_000_000 // start of simulated time, in Unix seconds
 	partCount     = 2             // the number of partitions
 )
 
@@ -53,7 +53,7 @@ type world struct {
 // newWorld creates a cluster from a random seed. If profile is empty, the seed also selects the profile.
 func newWorld(seed uint64, profile string) *world {
 	r := rand.New(rand.NewPCG(seed, 0x5ca1ab1e))
-	return worldOf(seed, r, drawProfile(r, profile))
+	return worldOf(seed, r, chooseProfile(r, profile))
 }
 
 // worldOf makes a cluster with the profile p.
@@ -90,8 +90,8 @@ func (w *world) after(d time.Duration, do func()) {
 	w.queue.push(event{at: w.now + d, do: do})
 }
 
-// on schedules an event at a node. The event is dropped if the node crashes first.
-func (w *world) on(n *node, d time.Duration, do func()) {
+// scheduleOn schedules an event at a node. The event is dropped if the node crashes first.
+func (w *world) scheduleOn(n *node, d time.Duration, do func()) {
 	w.queue.push(event{at: w.now + d, node: n, life: n.life, do: do})
 }
 
@@ -188,7 +188,7 @@ func (w *world) describe() string {
 // time. It also raises its floor, the time up to which it refuses all ballots.
 func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
-		w.on(n, 0, func() { w.periodicWork(n) })
+		w.scheduleOn(n, 0, func() { w.periodicWork(n) })
 	}
 	d := workPeriod
 	if w.profile.window > 0 {

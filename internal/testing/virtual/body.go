@@ -8,11 +8,11 @@ import (
 	"github.com/estorajed/estorajed/internal/valueio"
 )
 
-// piece is the size of one chunk of a streamed value, in bytes.
-const piece = 64 << 10
+// chunkSize is the size of one chunk of a streamed value, in bytes.
+const chunkSize = 64 << 10
 
-// A farBody is a value that streams from another node while it is read.
-type farBody struct {
+// A remoteBody is a value that streams from another node while it is read.
+type remoteBody struct {
 	*session
 	// free is a semaphore that guards the fields below. A mutex would not work: the virtual time of testing/synctest
 	// does not advance while a goroutine waits for a mutex.
@@ -23,29 +23,29 @@ type farBody struct {
 	closed bool
 }
 
-func newFarBody(s *session, body io.ReadSeekCloser, cancel context.CancelFunc) *farBody {
-	f := &farBody{session: s, free: make(chan struct{}, 1), body: body, cancel: cancel}
+func newFarBody(s *session, body io.ReadSeekCloser, cancel context.CancelFunc) *remoteBody {
+	f := &remoteBody{session: s, free: make(chan struct{}, 1), body: body, cancel: cancel}
 	s.to.handlers.Add(1)
 	f.free <- struct{}{}
 	f.stop = context.AfterFunc(s.ctx, func() { f.Close() })
 	return f
 }
 
-func (f *farBody) Read(b []byte) (int, error) {
-	if !f.flows(f.back) || f.random.strikes(f.p.cutOff) && !f.over.Load() {
+func (f *remoteBody) Read(b []byte) (int, error) {
+	if !f.transmitChunk(f.back) || f.random.chance(f.p.cutOff) && !f.over.Load() {
 		f.counts.one("values cut off")
 		return 0, errLost
 	}
-	f.from.stand(f.ctx)
+	f.from.waitWhileFrozen(f.ctx)
 	<-f.free
 	defer func() { f.free <- struct{}{} }()
 	if f.closed {
 		return 0, errLost
 	}
-	return f.body.Read(b[:min(len(b), piece)])
+	return f.body.Read(b[:min(len(b), chunkSize)])
 }
 
-func (f *farBody) Seek(offset int64, whence int) (int64, error) {
+func (f *remoteBody) Seek(offset int64, whence int) (int64, error) {
 	<-f.free
 	defer func() { f.free <- struct{}{} }()
 	if f.closed {
@@ -54,7 +54,7 @@ func (f *farBody) Seek(offset int64, whence int) (int64, error) {
 	return f.body.Seek(offset, whence)
 }
 
-func (f *farBody) Close() error {
+func (f *remoteBody) Close() error {
 	<-f.free
 	defer func() { f.free <- struct{}{} }()
 	if f.closed {
@@ -81,12 +81,12 @@ func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size
 		defer close(done)
 		defer end(errLost)
 		got, _, err = exchange(over, l, false, func(ctx context.Context, s *session) staged {
-			v, err := s.to.stage(ctx, id, &flow{ctx: ctx, pieces: pieces, session: s}, size)
+			v, err := s.to.stage(ctx, id, &chunkReader{ctx: ctx, pieces: pieces, session: s}, size)
 			return staged{v, err}
 		}, nil)
 	})
 	for last := false; !last && over.Err() == nil; {
-		b := make([]byte, piece)
+		b := make([]byte, chunkSize)
 		var n int
 		var failed error
 		if n, last, failed = valueio.Fill(body, b); failed != nil {
@@ -101,7 +101,7 @@ func (l link) Stage(ctx context.Context, id register.Stamp, body io.Reader, size
 	send(over, pieces, nil) // the end of the value
 	<-done
 	if err == nil {
-		err = crossed(got.err)
+		err = toWireError(got.err)
 	}
 	return got.is, err
 }
@@ -113,17 +113,17 @@ func send(over context.Context, pieces chan<- []byte, p []byte) {
 	}
 }
 
-// A flow is the receiving side of a streamed value.
-type flow struct {
+// A chunkReader is the receiving side of a streamed value.
+type chunkReader struct {
 	*session
 	ctx    context.Context
 	pieces chan []byte
 	rest   []byte
 }
 
-func (f *flow) Read(b []byte) (int, error) {
+func (f *chunkReader) Read(b []byte) (int, error) {
 	for len(f.rest) == 0 {
-		if !f.flows(f.way) || f.random.strikes(f.p.cutOff) && !f.over.Load() {
+		if !f.transmitChunk(f.way) || f.random.chance(f.p.cutOff) && !f.over.Load() {
 			<-f.ctx.Done() // the stream hangs
 			return 0, f.ctx.Err()
 		}

@@ -47,7 +47,7 @@ func (c *client) work() {
 		}
 		place := c.rng.upTo(c.p.keys)
 		ctx, cancel := context.WithCancel(context.Background())
-		if c.rng.strikes(c.p.hangUp) {
+		if c.rng.chance(c.p.hangUp) {
 			c.counts.one("clients who hung up")
 			ctx, cancel = context.WithTimeout(ctx, c.rng.within(of(c.rng, 3*ms, 100*ms, 3*time.Second)))
 		}
@@ -66,7 +66,7 @@ func (w *world) keyAt(slot int) key.Key {
 func (c *client) do(ctx context.Context, n *life, place int, kind history.Kind) {
 	k := c.keyAt(place)
 	if kind == history.Get {
-		if c.rng.strikes(100) {
+		if c.rng.chance(100) {
 			_, _, _ = c.get(ctx, n, k, true)
 			c.counts.one("eventual reads")
 			return
@@ -96,7 +96,7 @@ func (c *client) do(ctx context.Context, n *life, place int, kind history.Kind) 
 	}
 	began := c.tick.Add(1)
 	out, told, err := write(ctx, n, k, change, body, size)
-	c.tell(&op, n, out, told, err)
+	c.recordOutcome(&op, n, out, told, err)
 	if op.Result == history.Done && kind.Puts() {
 		c.seen[k] = observation{op.Value, out.Version}
 	}
@@ -119,9 +119,9 @@ func write(ctx context.Context, n *life, k key.Key, change register.Change, body
 	}
 	answers := make(chan answer, 1)
 	n.clients.Go(func() {
-		n.stand(n.ctx)
+		n.waitWhileFrozen(n.ctx)
 		out, err := n.coord.Write(ctx, k, change, body, size)
-		n.stand(n.ctx)
+		n.waitWhileFrozen(n.ctx)
 		answers <- answer{out, err}
 	})
 	select {
@@ -137,8 +137,8 @@ func unknown(err error) bool {
 	return is
 }
 
-// tell updates op with the node's response to a write. told is false if the node died before responding.
-func (c *client) tell(op *history.Operation, n *life, out register.Outcome, told bool, err error) {
+// recordOutcome updates op with the node's response to a write. told is false if the node died before responding.
+func (c *client) recordOutcome(op *history.Operation, n *life, out register.Outcome, told bool, err error) {
 	c.counts.one("operations")
 	switch {
 	case !told || unknown(err):
@@ -185,14 +185,14 @@ func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (go
 	}
 	answers := make(chan answer, 1)
 	n.clients.Go(func() {
-		n.stand(n.ctx)
+		n.waitWhileFrozen(n.ctx)
 		rec, body, err := n.coord.Read(ctx, k, eventual)
 		var b []byte
 		if body != nil {
 			b, err = io.ReadAll(body)
 			body.Close()
 		}
-		n.stand(n.ctx)
+		n.waitWhileFrozen(n.ctx)
 		answers <- answer{rec, b, err}
 	})
 	var a answer
@@ -219,7 +219,7 @@ func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (go
 // value returns a value with the given identifying number and a random size.
 func (c *client) value(number uint64) []byte {
 	size := 8 + c.rng.upTo(200)
-	if c.rng.strikes(c.p.long) {
+	if c.rng.chance(c.p.long) {
 		size = register.InlineMax + 1 + c.rng.upTo(250_000)
 	}
 	return content(number, size)
@@ -247,20 +247,20 @@ var errBrokenOff = errors.New("the client aborted the upload")
 // An upload is a value that comes from a client. The client may be slow, or abort the upload.
 type upload struct {
 	*client
-	rest  []byte
-	pause time.Duration // the longest pause before each Read
-	ends  int           // bytes left until the upload is aborted, or -1 if it is not to be aborted
+	rest       []byte
+	pause      time.Duration // the longest pause before each Read
+	abortAfter int           // bytes left until the upload is aborted, or -1 if it is not to be aborted
 }
 
 func (c *client) upload(b []byte) io.Reader {
-	u := &upload{client: c, rest: b, ends: -1}
-	if c.rng.strikes(c.p.slow) {
+	u := &upload{client: c, rest: b, abortAfter: -1}
+	if c.rng.chance(c.p.slow) {
 		c.counts.one("slow uploads")
 		u.pause = of(c.rng, 20*ms, 500*ms, 3*time.Second)
 	}
-	if c.rng.strikes(c.p.broken) {
+	if c.rng.chance(c.p.broken) {
 		c.counts.one("uploads broken off")
-		u.ends = c.rng.upTo(len(b))
+		u.abortAfter = c.rng.upTo(len(b))
 	}
 	return u
 }
@@ -268,15 +268,15 @@ func (c *client) upload(b []byte) io.Reader {
 func (u *upload) Read(b []byte) (int, error) {
 	u.sleep(u.rng.within(u.pause))
 	switch {
-	case u.ends == 0:
+	case u.abortAfter == 0:
 		return 0, errBrokenOff
 	case len(u.rest) == 0:
 		return 0, io.EOF
 	}
 	n := copy(b[:min(len(b), 32<<10)], u.rest)
-	if u.ends > 0 {
-		n = min(n, u.ends)
-		u.ends -= n
+	if u.abortAfter > 0 {
+		n = min(n, u.abortAfter)
+		u.abortAfter -= n
 	}
 	u.rest = u.rest[n:]
 	return n, nil

@@ -46,9 +46,9 @@ func (c *Counts) String() string {
 	return b.String()
 }
 
-// Everything lists the events that a few seconds of testing must trigger. If one never occurs, the runs have a gap in
+// RequiredEvents lists the events that a few seconds of testing must trigger. If one never occurs, the runs have a gap in
 // their coverage.
-func Everything() []string {
+func RequiredEvents() []string {
 	list := []string{
 		"operations", "told done", "told refused", "told nothing there", "told unknown", "told nothing happened", "reads", "eventual reads",
 		"clients who hung up", "slow uploads", "uploads broken off",

@@ -15,8 +15,8 @@ type slowDisk struct {
 	life *life
 }
 
-// begins is a hook that runs at the start of a disk call, and blocks while the node is frozen.
-func (d *slowDisk) begins() { d.life.stand(d.life.ctx) }
+// beforeCall is a hook that runs at the start of a disk call, and blocks while the node is frozen.
+func (d *slowDisk) beforeCall() { d.life.waitWhileFrozen(d.life.ctx) }
 
 // turns simulates the latency of a sync.
 func (d *slowDisk) turns() {
@@ -24,15 +24,15 @@ func (d *slowDisk) turns() {
 	most := p.sync
 	switch {
 	case d.life.over.Load():
-	case d.life.slow.Load(), d.life.rng.strikes(p.slowSync):
+	case d.life.slow.Load(), d.life.rng.chance(p.slowSync):
 		most = p.syncLate
 	}
 	d.life.pause(d.life.rng.within(most))
 }
 
-// ends is a hook that runs at the end of a disk call. If err reports a simulated crash, the hook ends the node's
+// afterCall is a hook that runs at the end of a disk call. If err reports a simulated crash, the hook ends the node's
 // process.
-func (d *slowDisk) ends(err error) error {
+func (d *slowDisk) afterCall(err error) error {
 	if errors.Is(err, disktest.ErrCrashed) && d.life.serving.Load() && d.life.machine.crash(d.life, true) {
 		d.life.counts.one("nodes that end at a call to the disk")
 	}
@@ -40,44 +40,44 @@ func (d *slowDisk) ends(err error) error {
 }
 
 func (d *slowDisk) Create(name string) (vfs.File, error) {
-	d.begins()
+	d.beforeCall()
 	f, err := d.Disk.Create(name)
 	return d.file(f, err)
 }
 
 func (d *slowDisk) Open(name string) (vfs.File, error) {
-	d.begins()
+	d.beforeCall()
 	f, err := d.Disk.Open(name)
 	return d.file(f, err)
 }
 
 func (d *slowDisk) file(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
-		return nil, d.ends(err)
+		return nil, d.afterCall(err)
 	}
 	return &slowFile{f, d}, nil
 }
 
 func (d *slowDisk) Rename(from, to string) error {
-	d.begins()
-	return d.ends(d.Disk.Rename(from, to))
+	d.beforeCall()
+	return d.afterCall(d.Disk.Rename(from, to))
 }
 
 func (d *slowDisk) Remove(name string) error {
-	d.begins()
-	return d.ends(d.Disk.Remove(name))
+	d.beforeCall()
+	return d.afterCall(d.Disk.Remove(name))
 }
 
 func (d *slowDisk) SyncDir(dir string) error {
-	d.begins()
+	d.beforeCall()
 	d.turns()
-	return d.ends(d.Disk.SyncDir(dir))
+	return d.afterCall(d.Disk.SyncDir(dir))
 }
 
 func (d *slowDisk) SyncAll() error {
-	d.begins()
+	d.beforeCall()
 	d.turns()
-	return d.ends(d.Disk.SyncAll())
+	return d.afterCall(d.Disk.SyncAll())
 }
 
 // Usage reports zero free space while a diskFull fault is active.
@@ -96,21 +96,21 @@ type slowFile struct {
 }
 
 func (f *slowFile) ReadAt(b []byte, at int64) (int, error) {
-	f.disk.begins()
+	f.disk.beforeCall()
 	n, err := f.File.ReadAt(b, at)
-	return n, f.disk.ends(err)
+	return n, f.disk.afterCall(err)
 }
 
 func (f *slowFile) WriteAt(b []byte, at int64) (int, error) {
-	f.disk.begins()
+	f.disk.beforeCall()
 	n, err := f.File.WriteAt(b, at)
-	return n, f.disk.ends(err)
+	return n, f.disk.afterCall(err)
 }
 
 func (f *slowFile) Sync() error {
-	f.disk.begins()
+	f.disk.beforeCall()
 	f.disk.turns()
-	return f.disk.ends(f.File.Sync())
+	return f.disk.afterCall(f.File.Sync())
 }
 
 // pause waits for d, or until the node's process ends.

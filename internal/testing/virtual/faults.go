@@ -19,7 +19,7 @@ const (
 	cutOff
 	slowWay
 	slowDisks
-	standStill
+	nodeFreeze
 	clockJump
 	diskFull
 	syncFails
@@ -38,21 +38,21 @@ func (f fault) String() string {
 	}[f]
 }
 
-// harm injects random faults until the load phase (profile.span) ends.
-func (w *world) harm() {
+// injectFaults injects random faults until the load phase (profile.span) ends.
+func (w *world) injectFaults() {
 	l := newRNG(w.seed, 2)
 	for time.Since(w.began) < w.p.span {
 		w.sleep(l.within(2 * w.p.faults))
 		f := fault(l.upTo(int(drawnCount)))
-		if f == crashAll && !l.strikes(250) {
-			f = standStill
+		if f == crashAll && !l.chance(250) {
+			f = nodeFreeze
 		}
 		w.counts.one(f.String())
-		w.happen(l, f)
+		w.injectFault(l, f)
 	}
 }
 
-func (w *world) happen(l *rng, f fault) {
+func (w *world) injectFault(l *rng, f fault) {
 	s, lasts := w.machines[l.upTo(len(w.machines))], l.within(of(l, 300*ms, 3*time.Second, 12*time.Second))
 	y, n := w.ways[l.upTo(len(w.ways))], s.life.Load()
 	switch f {
@@ -71,23 +71,23 @@ func (w *world) happen(l *rng, f fault) {
 			}
 		}
 	case cutOne:
-		w.meanwhile(&y.cut, lasts)
+		w.setFlagFor(&y.cut, lasts)
 	case cutOff:
 		for _, y := range w.ways {
 			if y.from == s || y.to == s {
-				w.meanwhile(&y.cut, lasts)
+				w.setFlagFor(&y.cut, lasts)
 			}
 		}
 	case slowWay:
-		w.meanwhile(&y.slow, lasts)
+		w.setFlagFor(&y.slow, lasts)
 	case slowDisks:
-		w.meanwhile(&s.slow, lasts)
-	case standStill:
-		s.standStill(l.within(w.p.still))
+		w.setFlagFor(&s.slow, lasts)
+	case nodeFreeze:
+		s.freeze(l.within(w.p.still))
 	case clockJump:
 		s.skew.Store(int64(l.within(2*w.p.skew) - w.p.skew))
 	case diskFull:
-		w.meanwhile(&s.full, lasts)
+		w.setFlagFor(&s.full, lasts)
 	case syncFails:
 		if n != nil {
 			w.failSync(n)
@@ -114,10 +114,10 @@ func (l *life) rot(random *rng) {
 	}
 }
 
-// meanwhile sets a flag and clears it again after d.
-func (w *world) meanwhile(flag *atomic.Bool, d time.Duration) {
+// setFlagFor sets a flag and clears it again after d.
+func (w *world) setFlagFor(flag *atomic.Bool, d time.Duration) {
 	flag.Store(true)
-	w.chores.Go(func() {
+	w.faultTasks.Go(func() {
 		w.sleep(d)
 		flag.Store(false)
 	})
@@ -132,12 +132,12 @@ func (w *world) failSync(n *life) {
 		}
 		return nil
 	})
-	w.chores.Go(func() {
+	w.faultTasks.Go(func() {
 		w.sleep(n.rng.within(4 * time.Second))
 		n.disk.Inject(nil)
 		if n.store.Status().Failed != nil {
 			w.counts.one("stores that failed")
-			n.machine.crash(n, n.rng.strikes(500))
+			n.machine.crash(n, n.rng.chance(500))
 		}
 	})
 }

@@ -29,38 +29,38 @@ type machine struct {
 	full  atomic.Bool          // its disk is full
 	lives atomic.Uint64
 
-	mu    sync.Mutex    // guards the field below
-	still chan struct{} // non-nil while the node is frozen; closed when it resumes
+	mu     sync.Mutex    // guards the field below
+	frozen chan struct{} // non-nil while the node is frozen; closed when it resumes
 }
 
-// standStill freezes the node for a while.
-func (s *machine) standStill(d time.Duration) {
+// freeze freezes the node for a while.
+func (s *machine) freeze(d time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.still != nil {
+	if s.frozen != nil {
 		return
 	}
-	s.still = make(chan struct{})
-	gate := s.still
-	s.chores.Go(func() {
+	s.frozen = make(chan struct{})
+	gate := s.frozen
+	s.faultTasks.Go(func() {
 		s.sleep(d)
-		s.goOn(gate)
+		s.unfreeze(gate)
 	})
 }
 
-func (s *machine) goOn(gate chan struct{}) {
+func (s *machine) unfreeze(gate chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.still == gate {
-		s.still = nil
+	if s.frozen == gate {
+		s.frozen = nil
 		close(gate)
 	}
 }
 
-func (s *machine) isStill() bool {
+func (s *machine) isFrozen() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.still != nil
+	return s.frozen != nil
 }
 
 // A life is one run of a node's process, from start to stop or crash.
@@ -81,10 +81,10 @@ type life struct {
 	work     sync.WaitGroup // the goroutines that life.serve starts
 }
 
-// stand blocks while the node is frozen. It returns early if ctx or the node's process ends.
-func (l *life) stand(ctx context.Context) {
+// waitWhileFrozen blocks while the node is frozen. It returns early if ctx or the node's process ends.
+func (l *life) waitWhileFrozen(ctx context.Context) {
 	l.mu.Lock()
-	gate := l.still
+	gate := l.frozen
 	l.mu.Unlock()
 	if gate == nil {
 		return
@@ -182,14 +182,14 @@ func (s *machine) crash(l *life, cutPower bool) bool {
 		disk = l.disk.Kill()
 	}
 	l.end()
-	if !cutPower || l.rng.strikes(300) {
+	if !cutPower || l.rng.chance(300) {
 		s.reset(s)
 	}
 	fuse := 0
-	if l.rng.strikes(200) {
+	if l.rng.chance(200) {
 		fuse = 1 + l.rng.upTo(60)
 	}
-	s.chores.Go(func() {
+	s.faultTasks.Go(func() {
 		s.sleep(l.rng.within(s.p.down))
 		s.start(disk, true, fuse)
 	})
@@ -214,7 +214,7 @@ type clock struct {
 }
 
 func (c clock) Stamp(ctx context.Context, above register.Time) (register.Stamp, error) {
-	c.life.stand(ctx)
+	c.life.waitWhileFrozen(ctx)
 	return c.Replica.Stamp(ctx, above)
 }
 

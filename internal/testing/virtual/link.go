@@ -36,7 +36,7 @@ func (l link) KeepsLineage() bool { return true }
 // sent. If sent is true, handler may have started even when err is not nil. If mayDuplicate is true, the request may
 // arrive twice. An answer that is lost or no longer awaited is passed to discard, which may be nil.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
-	l.from.stand(ctx)
+	l.from.waitWhileFrozen(ctx)
 	s := l.open()
 	switch {
 	case ctx.Err() != nil:
@@ -48,14 +48,14 @@ func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler fun
 	answers, left := make(chan T), make(chan struct{})
 	defer close(left)
 	copies := 1
-	if mayDuplicate && !l.over.Load() && l.random.strikes(l.p.twice) {
+	if mayDuplicate && !l.over.Load() && l.random.chance(l.p.twice) {
 		l.counts.one("messages doubled")
 		copies = 2
 	}
 	for range copies {
 		l.traffic.Go(func() {
 			a, ok := serve(ctx, s, handler)
-			if ok && s.travel(s.back, "answers lost") {
+			if ok && s.transmit(s.back, "answers lost") {
 				select {
 				case answers <- a:
 					return
@@ -75,18 +75,18 @@ func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler fun
 	case <-ctx.Done():
 		err = ctx.Err()
 	}
-	l.from.stand(l.from.ctx)
+	l.from.waitWhileFrozen(l.from.ctx)
 	return answer, true, err
 }
 
 // serve is the receiving side of exchange. Unless the request is lost, serve calls handler. The handler may run until
 // the caller's deadline, or until a message says that the caller has given up.
 func serve[T any](ctx context.Context, s *session, handler func(ctx context.Context, s *session) T) (answer T, ok bool) {
-	if !s.travel(s.way, "requests lost") {
+	if !s.transmit(s.way, "requests lost") {
 		return answer, false
 	}
 	n := s.to
-	n.stand(s.ctx)
+	n.waitWhileFrozen(s.ctx)
 	if s.ctx.Err() != nil {
 		return answer, false
 	}
@@ -98,14 +98,14 @@ func serve[T any](ctx context.Context, s *session, handler func(ctx context.Cont
 		defer late()
 	}
 	defer context.AfterFunc(ctx, func() {
-		if delay, _ := s.fate(); s.wait(delay) {
+		if delay, _ := s.pickDelayAndLoss(); s.wait(delay) {
 			cancel()
 		}
 	})()
 	n.handlers.Add(1)
 	defer n.handlers.Add(-1)
 	answer = handler(far, s)
-	n.stand(s.ctx)
+	n.waitWhileFrozen(s.ctx)
 	return answer, true
 }
 
@@ -119,11 +119,11 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 	m.Now = false
 	got, sent, err := exchange(ctx, l, true, func(ctx context.Context, s *session) answered[register.Answer] {
 		a, err := s.to.answer(ctx, k, m)
-		return answered[register.Answer]{wired(a), err}
+		return answered[register.Answer]{stripForWire(a), err}
 	}, nil)
 	switch {
 	case err == nil:
-		return got.is, crossed(got.err)
+		return got.is, toWireError(got.err)
 	case m.Phase == register.Accept && !sent:
 		err = &register.NothingError{Cause: err}
 	}
@@ -142,9 +142,9 @@ func (l *life) answer(ctx context.Context, k key.Key, m register.Message) (regis
 	return l.replica.Ask(ctx, k, m)
 }
 
-// wired strips the fields of an answer that the real network does not carry. It always removes the value's bytes and
+// stripForWire strips the fields of an answer that the real network does not carry. It always removes the value's bytes and
 // staging ID. For a Look that is not part of a survey, it also removes the record's history and metadata.
-func wired(a register.Answer) register.Answer {
+func stripForWire(a register.Answer) register.Answer {
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, register.Stamp{}
 	if a.Reply == register.Shown && a.Clock == 0 {
 		a.Record.History, a.Record.Metadata = nil, nil
@@ -152,10 +152,10 @@ func wired(a register.Answer) register.Answer {
 	return a
 }
 
-// crossed converts a remote node's error to the form in which the real network would deliver it. The result no longer
+// toWireError converts a remote node's error to the form in which the real network would deliver it. The result no longer
 // matches register.ErrUnreachable. A remote ErrUnreachable refers to a third node, which the caller may still be able
 // to reach.
-func crossed(err error) error {
+func toWireError(err error) error {
 	if !errors.Is(err, register.ErrUnreachable) {
 		return err
 	}
@@ -176,7 +176,7 @@ func crossed(err error) error {
 
 // Execute implements coordinator.Peer.
 func (l link) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
-	if s := l.open(); s != nil && !l.over.Load() && l.random.strikes(l.p.reset) {
+	if s := l.open(); s != nil && !l.over.Load() && l.random.chance(l.p.reset) {
 		l.traffic.Go(func() {
 			if s.wait(l.random.within(4*l.p.delay + 20*ms)) {
 				l.drop(s)
@@ -186,7 +186,7 @@ func (l link) Execute(ctx context.Context, k key.Key, o register.Order) (registe
 	report, sent, err := exchange(ctx, l, false, func(ctx context.Context, s *session) register.Report { return s.to.coord.Execute(ctx, k, o) }, nil)
 	switch {
 	case err == nil:
-		report.Err = crossed(report.Err)
+		report.Err = toWireError(report.Err)
 		return report, nil
 	case sent:
 		return register.Report{}, err
@@ -196,27 +196,27 @@ func (l link) Execute(ctx context.Context, k key.Key, o register.Order) (registe
 
 // Read implements coordinator.Replica.
 func (l link) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return l.copied(ctx, func(ctx context.Context, n *life) (register.Record, io.ReadSeekCloser, error) {
+	return l.readRemote(ctx, func(ctx context.Context, n *life) (register.Record, io.ReadSeekCloser, error) {
 		return n.replica.Read(ctx, k)
 	})
 }
 
 // Get implements coordinator.Peer.
 func (l link) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return l.copied(ctx, func(ctx context.Context, n *life) (register.Record, io.ReadSeekCloser, error) {
+	return l.readRemote(ctx, func(ctx context.Context, n *life) (register.Record, io.ReadSeekCloser, error) {
 		return n.coord.Get(ctx, k)
 	})
 }
 
-// given holds the result of a remote read: a record and its bytes.
-type given struct {
+// readResult holds the result of a remote read: a record and its bytes.
+type readResult struct {
 	rec  register.Record
-	body *farBody // nil unless the record is Present
+	body *remoteBody // nil unless the record is Present
 	err  error
 }
 
-func (l link) copied(ctx context.Context, read func(context.Context, *life) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
-	got, _, err := exchange(ctx, l, false, func(ctx context.Context, s *session) given {
+func (l link) readRemote(ctx context.Context, read func(context.Context, *life) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
+	got, _, err := exchange(ctx, l, false, func(ctx context.Context, s *session) readResult {
 		// The other node keeps the value open until the caller closes it, or the session ends.
 		open, cancel := context.WithCancel(s.ctx)
 		stop := context.AfterFunc(ctx, cancel)
@@ -225,12 +225,12 @@ func (l link) copied(ctx context.Context, read func(context.Context, *life) (reg
 		rec.Value.Inline, rec.Value.Stage = nil, register.Stamp{}
 		if body == nil {
 			cancel()
-			return given{rec: rec, err: err}
+			return readResult{rec: rec, err: err}
 		}
-		return given{rec, newFarBody(s, body, cancel), err}
-	}, given.close)
+		return readResult{rec, newFarBody(s, body, cancel), err}
+	}, readResult.close)
 	if err == nil {
-		err = crossed(got.err)
+		err = toWireError(got.err)
 	}
 	if err != nil || got.body == nil {
 		got.close()
@@ -239,7 +239,7 @@ func (l link) copied(ctx context.Context, read func(context.Context, *life) (reg
 	return got.rec, got.body, nil
 }
 
-func (g given) close() {
+func (g readResult) close() {
 	if g.body != nil {
 		g.body.Close()
 	}
@@ -252,7 +252,7 @@ func (l link) Unstage(v register.Value) {
 		return
 	}
 	copies := 1
-	if l.random.strikes(l.p.twice) && !l.over.Load() {
+	if l.random.chance(l.p.twice) && !l.over.Load() {
 		copies = 2
 	}
 	for range copies {
@@ -275,7 +275,7 @@ func (l link) List(ctx context.Context, wanted inventory.Listing) (inventory.Ent
 		return answered[inventory.Entries]{e, err}
 	}, nil)
 	if err == nil {
-		err = crossed(got.err)
+		err = toWireError(got.err)
 	}
 	return got.is, err
 }

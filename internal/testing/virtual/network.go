@@ -13,8 +13,8 @@ import (
 
 // The heartbeat interval and timeout.
 const (
-	pulse     = 100 * time.Millisecond
-	downAfter = peer.DownAfter // a node that is silent for this long counts as down
+	heartbeatInterval = 100 * time.Millisecond
+	downAfter         = peer.DownAfter // a node that is silent for this long counts as down
 )
 
 var (
@@ -30,7 +30,7 @@ type way struct {
 	cut      atomic.Bool // messages do not arrive
 	slow     atomic.Bool // many messages are late
 	session  atomic.Pointer[session]
-	heard    time.Time // time of the last successful heartbeat; used only by way.notice
+	heard    time.Time // time of the last successful heartbeat; used only by way.sendHeartbeat
 }
 
 // A session is a connection between two nodes, and does not survive a restart of either. When it ends, requests in
@@ -45,7 +45,7 @@ type session struct {
 
 // beat simulates the heartbeats between all nodes until ctx ends.
 func (w *world) beat(ctx context.Context) {
-	tick := time.NewTicker(pulse)
+	tick := time.NewTicker(heartbeatInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -54,16 +54,16 @@ func (w *world) beat(ctx context.Context) {
 		case <-tick.C:
 		}
 		for _, way := range w.ways {
-			way.notice()
+			way.sendHeartbeat()
 		}
 	}
 }
 
-// notice simulates one heartbeat, which succeeds only if both directions work.
-func (y *way) notice() {
+// sendHeartbeat simulates one heartbeat, which succeeds only if both directions work.
+func (y *way) sendHeartbeat() {
 	from, to, s := y.from.life.Load(), y.to.life.Load(), y.session.Load()
 	now := time.Now()
-	reached := from != nil && to != nil && !y.from.isStill() && !y.to.isStill() && !y.cut.Load() && !y.back().cut.Load()
+	reached := from != nil && to != nil && !y.from.isFrozen() && !y.to.isFrozen() && !y.cut.Load() && !y.back().cut.Load()
 	switch {
 	case s != nil && (s.from != from || s.to != to):
 		y.drop(s) // one of the nodes is down or has restarted
@@ -97,22 +97,22 @@ func (w *world) reset(of *machine) {
 	}
 }
 
-// fate decides at random how long a message takes, and whether it is lost.
-func (y *way) fate() (delay time.Duration, lost bool) {
+// pickDelayAndLoss decides at random how long a message takes, and whether it is lost.
+func (y *way) pickDelayAndLoss() (delay time.Duration, lost bool) {
 	if y.over.Load() {
 		return y.random.within(2 * ms), false
 	}
-	delay, lost = y.random.within(y.p.delay), y.random.strikes(y.p.lost)
-	if y.random.strikes(y.p.late) || y.slow.Load() && y.random.strikes(500) {
+	delay, lost = y.random.within(y.p.delay), y.random.chance(y.p.lost)
+	if y.random.chance(y.p.late) || y.slow.Load() && y.random.chance(500) {
 		y.counts.one("messages late")
 		delay = y.random.within(y.p.lateMost)
 	}
 	return delay, lost
 }
 
-// travel simulates the network delay for one message, and reports whether the message arrives.
-func (s *session) travel(y *way, lost string) bool {
-	delay, gone := y.fate()
+// transmit simulates the network delay for one message, and reports whether the message arrives.
+func (s *session) transmit(y *way, lost string) bool {
+	delay, gone := y.pickDelayAndLoss()
 	switch {
 	case !s.wait(delay):
 		return false
@@ -126,15 +126,15 @@ func (s *session) travel(y *way, lost string) bool {
 	return true
 }
 
-// flows simulates the network delay for one chunk of a stream. The chunk is never lost, but waits while the path is
+// transmitChunk simulates the network delay for one chunk of a stream. The chunk is never lost, but waits while the path is
 // cut. The result is false if the session ends.
-func (s *session) flows(y *way) bool {
-	delay, _ := y.fate()
+func (s *session) transmitChunk(y *way) bool {
+	delay, _ := y.pickDelayAndLoss()
 	for s.wait(delay) {
 		if !y.cut.Load() {
 			return true
 		}
-		delay = pulse
+		delay = heartbeatInterval
 	}
 	return false
 }

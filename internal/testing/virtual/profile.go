@@ -50,7 +50,7 @@ func newProfile(seed uint64) profile {
 		still:      of(l, 300*ms, 4*time.Second, 45*time.Second), skew: of(l, 0, time.Second, 10*time.Hour),
 	}
 	p.replicas = of(l, 3, p.nodes)
-	if l.strikes(500) { // all clients contend for one key, and messages are delayed into later Paxos rounds
+	if l.chance(500) { // all clients contend for one key, and messages are delayed into later Paxos rounds
 		p.keys, p.clients, p.think = 1, 8, 5*ms
 		p.late, p.lateMost, p.faults, p.down = of(l, 50, 150), of(l, 1500*ms, 3*time.Second), of(l, 1500*ms, 5*time.Second), time.Second
 	}

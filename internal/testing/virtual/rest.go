@@ -18,9 +18,9 @@ const (
 	lookLimit  = 20 * time.Second // for reading one key at one node
 )
 
-// rest runs after the faults have ended. It checks that the cluster converges: all keys are readable, all copies are
+// checkConvergence runs after the faults have ended. It checks that the cluster converges: all keys are readable, all copies are
 // equal and undamaged, nothing is staged, and all nodes are idle.
-func (w *world) rest() {
+func (w *world) checkConvergence() {
 	w.until(equalLimit, w.unequal)
 	looker := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}
 	for place := range w.doubts {
@@ -32,8 +32,8 @@ func (w *world) rest() {
 	}
 	w.until(equalLimit, w.unequal)
 	w.until(equalLimit, w.damaged)
-	w.until(clearLimit, w.unclear)
-	w.until(equalLimit, w.atWork)
+	w.until(clearLimit, w.describeStaged)
+	w.until(equalLimit, w.describeBusy)
 }
 
 // until polls problem(), which describes a remaining problem or returns "" if there is none. Polling stops at the first
@@ -103,8 +103,8 @@ func (w *world) damaged() string {
 	return ""
 }
 
-// unclear returns a description of a node that still has something staged.
-func (w *world) unclear() string {
+// describeStaged returns a description of a node that still has something staged.
+func (w *world) describeStaged() string {
 	for _, s := range w.machines {
 		n := s.life.Load()
 		if st := n.store.Status(); st.Staged > 0 || st.Pending > 0 || st.StagedBytes > 0 {
@@ -119,8 +119,8 @@ func (w *world) unclear() string {
 	return ""
 }
 
-// atWork returns a description of a node that is still busy.
-func (w *world) atWork() string {
+// describeBusy returns a description of a node that is still busy.
+func (w *world) describeBusy() string {
 	for _, s := range w.machines {
 		n := s.life.Load()
 		c, r := n.coord.Status(), n.replica.Status()

@@ -28,8 +28,8 @@ func (l *rng) upTo(n int) int {
 	return l.r.IntN(n)
 }
 
-// strikes returns true with the given probability, in thousandths.
-func (l *rng) strikes(thousandths int) bool { return l.upTo(1000) < thousandths }
+// chance returns true with the given probability, in thousandths.
+func (l *rng) chance(thousandths int) bool { return l.upTo(1000) < thousandths }
 
 // within returns a random duration of at most d.
 func (l *rng) within(d time.Duration) time.Duration {

@@ -19,14 +19,14 @@ func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 	const (
 		aSecond   = time.Second
 		inPassing = 50 * ms // limit for an undelayed request, if a message takes 2 ms and a sync 1 ms
-		noticed   = downAfter + 2*pulse
+		noticed   = downAfter + 2*heartbeatInterval
 	)
 	for _, silent := range []int{0, 1, 2} {
 		synctest.Test(t, func(t *testing.T) {
 			w := newWorld(uint64(silent), profile{nodes: 3, replicas: 3, keys: 1, delay: 2 * ms, sync: ms, tombstones: time.Minute}, NewCounts())
 			w.over.Store(true) // disables the random faults
-			w.live(func() {
-				w.machines[silent].standStill(4 * time.Second)
+			w.runScenario(func() {
+				w.machines[silent].freeze(4 * time.Second)
 				gone := time.Now()
 				var load sync.WaitGroup
 				for i, s := range w.machines {

@@ -27,7 +27,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // judgePatience is the timeout for the linearizability check of one run. The check normally takes milliseconds.
 const judgePatience = 20 * time.Second
 
-// TestVirtual keeps running past -seconds until each event listed by Everything has occurred. The total time is limited
+// TestVirtual keeps running past -seconds until each event listed by RequiredEvents has occurred. The total time is limited
 // to -seconds multiplied by this factor.
 const longer = 10
 
@@ -57,7 +57,7 @@ func TestVirtual(t *testing.T) {
 
 // missing names the events that have not happened yet.
 func missing(counts *Counts) (what []string) {
-	for _, w := range Everything() {
+	for _, w := range RequiredEvents() {
 		if counts.Of(w) == 0 {
 			what = append(what, w)
 		}

@@ -46,9 +46,9 @@ type world struct {
 	tick     atomic.Int64   // the clients' shared logical clock
 	over     atomic.Bool    // the faults are over
 
-	traffic sync.WaitGroup // goroutines that deliver and handle messages
-	clients sync.WaitGroup // goroutines that serve client requests
-	chores  sync.WaitGroup // goroutines that end faults or restart nodes
+	traffic    sync.WaitGroup // goroutines that deliver and handle messages
+	clients    sync.WaitGroup // goroutines that serve client requests
+	faultTasks sync.WaitGroup // goroutines that end faults or restart nodes
 
 	mu       sync.Mutex // guards the fields below
 	history  []porcupine.Operation
@@ -112,9 +112,9 @@ func (w *world) between(from, to *machine) *way {
 
 // run applies load and faults to the cluster, and then checks the result.
 func (w *world) run() {
-	w.live(func() {
+	w.runScenario(func() {
 		var load sync.WaitGroup
-		load.Go(w.harm)
+		load.Go(w.injectFaults)
 		for i := range w.p.clients {
 			c := &client{world: w, id: i + 1, rng: newRNG(w.seed, 4, uint64(i)), seen: map[key.Key]observation{}}
 			load.Go(c.work)
@@ -123,18 +123,18 @@ func (w *world) run() {
 	})
 }
 
-// live starts all nodes, runs the callback, and then ends the faults and checks that the cluster converges.
-func (w *world) live(meanwhile func()) {
+// runScenario starts all nodes, runs the callback, and then ends the faults and checks that the cluster converges.
+func (w *world) runScenario(meanwhile func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var pulses sync.WaitGroup
 	pulses.Go(func() { w.beat(ctx) })
 	for _, s := range w.machines {
 		s.start(disktest.New(rand.New(rand.NewPCG(w.seed, uint64(s.id)))), false, 0)
 	}
-	w.sleep(2 * pulse)
+	w.sleep(2 * heartbeatInterval)
 	meanwhile()
 	w.heal()
-	w.rest()
+	w.checkConvergence()
 	w.stop()
 	cancel()
 	pulses.Wait()
@@ -154,6 +154,6 @@ func (w *world) heal() {
 			}
 		}
 	}
-	w.chores.Wait()
+	w.faultTasks.Wait()
 	w.clients.Wait()
 }

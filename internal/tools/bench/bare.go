@@ -86,7 +86,7 @@ func (b *bench) startBare(ctx context.Context, keys int) (*bare, error) {
 		return nil, err
 	}
 	for _, url := range []string{s.metrics, "http://" + local(s.port) + "/" + keyText(0)} {
-		if err := s.serves(ctx, url); err != nil {
+		if err := s.awaitServing(ctx, url); err != nil {
 			s.stop()
 			return nil, err
 		}

@@ -46,7 +46,7 @@ func (b *bench) cluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	alone.aim.Port, alone.servers = bare.port, []server{{bare.process, bare.metrics}}
+	alone.targetSettings.Port, alone.servers = bare.port, []server{{bare.process, bare.metrics}}
 	if err := b.startEtcd(ctx, etcd); err != nil {
 		return err
 	}
@@ -54,7 +54,7 @@ func (b *bench) cluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	observers, err := b.startWatch(ctx, ports.API, etcd.aim.Port)
+	observers, err := b.startWatch(ctx, ports.API, etcd.targetSettings.Port)
 	if err != nil {
 		return err
 	}
@@ -63,8 +63,8 @@ func (b *bench) cluster(ctx context.Context) error {
 		return err
 	}
 	apart := *etcd
-	apart.name, apart.aim.Apart = "etcd, callers apart", true
-	if err := b.contest(ctx, []*side{alone, etcd, &apart, estorajed}); err != nil {
+	apart.name, apart.targetSettings.Apart = "etcd, callers apart", true
+	if err := b.compareSides(ctx, []*side{alone, etcd, &apart, estorajed}); err != nil {
 		return err
 	}
 	return observers.report()
@@ -73,12 +73,12 @@ func (b *bench) cluster(ctx context.Context) error {
 // startCluster starts three nodes with default settings, apart from the flags that form the cluster and any extra flags
 // given.
 func (b *bench) startCluster(ctx context.Context, s *side, ports harness.Ports, collector string, more ...string) error {
-	s.aim = load{Port: ports.API, Hosts: nodes}
-	return b.launch(ctx, s, "/_ready", sharedKeys, b.shipped(ports, collector, more...))
+	s.targetSettings = load{Port: ports.API, Hosts: nodes}
+	return b.launch(ctx, s, "/_ready", sharedKeys, b.defaultCommand(ports, collector, more...))
 }
 
-// shipped returns a function that builds the command line of the i-th node, with default tuning.
-func (b *bench) shipped(ports harness.Ports, collector string, more ...string) func(i int, name, dir string) []string {
+// defaultCommand returns a function that builds the command line of the i-th node, with default tuning.
+func (b *bench) defaultCommand(ports harness.Ports, collector string, more ...string) func(i int, name, dir string) []string {
 	return func(i int, name, dir string) []string {
 		return append([]string{
 			b.binary, "-name=" + name, "-initialCluster=" + initialCluster(ports.EtcdPeer), "-host=" + host(i), "-port=" + strconv.Itoa(ports.API), "-dataPath=" + dir,
@@ -118,8 +118,8 @@ that etcd has as many connections as the other systems. Where a cell has four fi
 
 `
 
-// contest measures all operations and prints the tables.
-func (b *bench) contest(ctx context.Context, sides []*side) error {
+// compareSides measures all operations and prints the tables.
+func (b *bench) compareSides(ctx context.Context, sides []*side) error {
 	fmt.Print(explanation)
 	fmt.Println("| operation | callers | bare req/s | etcd req/s | etcd apart req/s | estorajed req/s | ratio to bare | ratio to etcd | ratio to etcd apart | p50, µs | p99, µs | servers busy, % | generator busy, % |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
@@ -129,17 +129,17 @@ func (b *bench) contest(ctx context.Context, sides []*side) error {
 			if conns < nodes {
 				continue // some nodes would have no connection
 			}
-			shown, err := b.match(ctx, op, conns, sides)
+			shown, err := b.measureOperation(ctx, op, conns, sides)
 			if err != nil {
 				return fmt.Errorf("%s, %d connections: %w", op.title, conns, err)
 			}
 			for i, s := range sides {
-				if s.aim.Etcd {
+				if s.targetSettings.Etcd {
 					shown[i].costs[roundTrips] = op.trips * float64(shown[i].requests)
 				}
 			}
-			fmt.Printf("| %s | %d | %s |\n", op.title, conns, speeds(shown))
-			spent = append(spent, fmt.Sprintf("| %s | %d | %s |", op.title, conns, prices(shown)))
+			fmt.Printf("| %s | %d | %s |\n", op.title, conns, speedCells(shown))
+			spent = append(spent, fmt.Sprintf("| %s | %d | %s |", op.title, conns, costCells(shown)))
 		}
 	}
 	fmt.Println("\n| per request | callers | processor ms | allocations | bytes between nodes | journal syncs | round trips |")
@@ -149,36 +149,36 @@ func (b *bench) contest(ctx context.Context, sides []*side) error {
 	return nil
 }
 
-// A showing holds the results of one side over all rounds.
-type showing struct {
+// A sideResult holds the results of one side over all rounds.
+type sideResult struct {
 	rounds
 	costs
 }
 
-// price returns the mean cost of the given kind per request.
-func (s showing) price(kind int) float64 { return s.costs[kind] / float64(s.requests) }
+// costPerRequest returns the mean cost of the given kind per request.
+func (s sideResult) costPerRequest(kind int) float64 { return s.costs[kind] / float64(s.requests) }
 
-// match measures one operation over several rounds. In each round, it puts the sides under load one after the other.
-func (b *bench) match(ctx context.Context, op operation, conns int, sides []*side) ([]showing, error) {
+// measureOperation measures one operation over several rounds. In each round, it puts the sides under load one after the other.
+func (b *bench) measureOperation(ctx context.Context, op operation, conns int, sides []*side) ([]sideResult, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: b.length}
 	for _, s := range sides {
-		warm := s.aimed(l)
-		warm.Length = warmth
+		warm := s.withTarget(l)
+		warm.Length = warmupDuration
 		if _, err := b.load(ctx, warm); err != nil {
 			return nil, fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
-	shown := make([]showing, len(sides))
+	shown := make([]sideResult, len(sides))
 	for range b.rounds {
 		for i, s := range sides {
-			before, err := s.spent()
+			before, err := s.totalCosts()
 			if err != nil {
 				return nil, err
 			}
-			if err := shown[i].add(b.load(ctx, s.aimed(l))); err != nil {
+			if err := shown[i].add(b.load(ctx, s.withTarget(l))); err != nil {
 				return nil, fmt.Errorf("%s: %w", s.name, err)
 			}
-			after, err := s.spent()
+			after, err := s.totalCosts()
 			if err != nil {
 				return nil, err
 			}
@@ -188,9 +188,9 @@ func (b *bench) match(ctx context.Context, op operation, conns int, sides []*sid
 	return shown, nil
 }
 
-// speeds returns the cells of a row in the table of rates and latencies. The last side is compared with each of the
+// speedCells returns the cells of a row in the table of rates and latencies. The last side is compared with each of the
 // others.
-func speeds(shown []showing) string {
+func speedCells(shown []sideResult) string {
 	own := shown[len(shown)-1]
 	var cells, ratios []string
 	for _, other := range shown {
@@ -202,28 +202,28 @@ func speeds(shown []showing) string {
 		ratios = append(ratios, fmt.Sprintf("**%.2f**", median(perRound)))
 	}
 	cells = append(cells, ratios[:len(ratios)-1]...)
-	for _, values := range []func(showing) float64{
-		func(s showing) float64 { return median(s.p50s) },
-		func(s showing) float64 { return median(s.p99s) },
-		func(s showing) float64 { return median(s.rates) * s.price(cpuMillis) / 10 }, // CPU ms per second, as percent
-		func(s showing) float64 { return 100 * median(s.busy) },
+	for _, values := range []func(sideResult) float64{
+		func(s sideResult) float64 { return median(s.p50s) },
+		func(s sideResult) float64 { return median(s.p99s) },
+		func(s sideResult) float64 { return median(s.rates) * s.costPerRequest(cpuMillis) / 10 }, // CPU ms per second, as percent
+		func(s sideResult) float64 { return 100 * median(s.busy) },
 	} {
 		cells = append(cells, each(shown, "%.0f", values))
 	}
 	return strings.Join(cells, " | ")
 }
 
-// prices returns the cells of a row in the table of costs.
-func prices(shown []showing) string {
+// costCells returns the cells of a row in the table of costs.
+func costCells(shown []sideResult) string {
 	var cells []string
 	for kind, format := range [kindsOfCost]string{cpuMillis: "%.3f", allocations: "%.0f", bytesBetween: "%.0f", syncs: "%.3f", roundTrips: "%.2f"} {
-		cells = append(cells, each(shown, format, func(s showing) float64 { return s.price(kind) }))
+		cells = append(cells, each(shown, format, func(s sideResult) float64 { return s.costPerRequest(kind) }))
 	}
 	return strings.Join(cells, " | ")
 }
 
 // each returns one cell with the values of all sides. A dash stands for an unknown value.
-func each(shown []showing, format string, value func(showing) float64) string {
+func each(shown []sideResult, format string, value func(sideResult) float64) string {
 	var texts []string
 	for _, s := range shown {
 		text := "-"

@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	warmth     = 500 * time.Millisecond // duration of the warm-up load before the first measured round
-	sharedKeys = 10_000                 // keys that the requests are spread over
+	warmupDuration = 500 * time.Millisecond // duration of the warm-up load before the first measured round
+	sharedKeys     = 10_000                 // keys that the requests are spread over
 )
 
 // get benchmarks reads.
@@ -39,7 +39,7 @@ func (b *bench) compare(ctx context.Context, method string) error {
 	fmt.Println("| connections | bare req/s | estorajed req/s | ratio | bare p50 | p50 | bare p99 | p99 | syncs per write | generator busy |")
 	fmt.Println("| ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, conns := range b.conns {
-		row, err := b.duel(ctx, load{Method: method, Conns: conns, Keys: sharedKeys, Value: b.value, Length: b.length}, bare, d)
+		row, err := b.compareWithBare(ctx, load{Method: method, Conns: conns, Keys: sharedKeys, Value: b.value, Length: b.length}, bare, d)
 		if err != nil {
 			return err
 		}
@@ -48,12 +48,12 @@ func (b *bench) compare(ctx context.Context, method string) error {
 	return nil
 }
 
-// duel runs the load l against the bare server and the daemon in turn, and returns one row of the table.
-func (b *bench) duel(ctx context.Context, l load, bare *bare, d *harness.Daemon) (string, error) {
+// compareWithBare runs the load l against the bare server and the daemon in turn, and returns one row of the table.
+func (b *bench) compareWithBare(ctx context.Context, l load, bare *bare, d *harness.Daemon) (string, error) {
 	atBare, atDaemon := l, l
 	atBare.Port, atDaemon.Port = bare.port, d.Ports.API
 	for _, l := range []load{atBare, atDaemon} {
-		l.Length = warmth
+		l.Length = warmupDuration
 		if _, err := b.load(ctx, l); err != nil {
 			return "", err
 		}

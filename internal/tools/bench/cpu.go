@@ -27,7 +27,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rou
 	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round
-		r, err := b.load(ctx, s.aimed(l))
+		r, err := b.load(ctx, s.withTarget(l))
 		if err != nil {
 			return c, fmt.Errorf("%s: %w", s.name, err)
 		}
@@ -54,7 +54,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rou
 				cost := used - usedBefore[i] - idle*time.Since(loadEnded[i]).Seconds()
 				c.costs[i] = append(c.costs[i], cost/float64(c.requests))
 			}
-			if _, err := b.load(ctx, sides[i].aimed(l)); err != nil {
+			if _, err := b.load(ctx, sides[i].withTarget(l)); err != nil {
 				return c, fmt.Errorf("%s: %w", sides[i].name, err)
 			}
 			usedBefore[i], loadEnded[i] = used, time.Now()

@@ -47,7 +47,7 @@ func (b *bench) startEtcd(ctx context.Context, s *side) error {
 	if err != nil {
 		return err
 	}
-	s.aim = load{Port: ports.EtcdClient, Hosts: nodes, Etcd: true}
+	s.targetSettings = load{Port: ports.EtcdClient, Hosts: nodes, Etcd: true}
 	return b.launch(ctx, s, "/health", sharedKeys, func(i int, name, dir string) []string {
 		return []string{
 			b.self, "etcd", "-name", name, "-dir", dir, "-initial-cluster", initialCluster(ports.EtcdPeer),

@@ -24,8 +24,8 @@ const (
 	readsAfter = 20 * time.Second // how long random reads last before memory is measured again
 )
 
-// many measures what could grow with the number of keys: memory, and the time from start to ready.
-func (b *bench) many(ctx context.Context) error {
+// measureManyKeys measures what could grow with the number of keys: memory, and the time from start to ready.
+func (b *bench) measureManyKeys(ctx context.Context) error {
 	d, err := b.newDaemon("many")
 	if err != nil {
 		return err

@@ -44,7 +44,7 @@ type event struct {
 func events() []event {
 	return []event{
 		{"a node joins", mover.join, mover.joined},
-		{"its disk is lost, and a replacement joins", mover.succeed, mover.joined},
+		{"its disk is lost, and a replacement joins", mover.replaceNode, mover.joined},
 		{"it is removed", mover.remove, mover.removed},
 	}
 }
@@ -68,11 +68,11 @@ func (b *bench) moves(ctx context.Context) error {
 	rows := map[string]*row{}
 	for range b.rounds {
 		for _, e := range events() {
-			many, took, err := movers[0].during(ctx, e, 0)
+			many, took, err := movers[0].measureEvent(ctx, e, 0)
 			if err != nil {
 				return err
 			}
-			few, _, err := movers[1].during(ctx, e, took)
+			few, _, err := movers[1].measureEvent(ctx, e, took)
 			if err != nil {
 				return err
 			}
@@ -110,25 +110,25 @@ func (b *bench) mover(ctx context.Context, keys int) (m mover, stop func(), err 
 	if err != nil {
 		return mover{}, nil, err
 	}
-	m = mover{side: &side{name: fmt.Sprint("moves-", keys), aim: load{Port: ports.API, Hosts: nodes}}, bench: b, fourth: &struct{ before, now int }{}, admin: "-admin-port=" + strconv.Itoa(admin[0])}
+	m = mover{side: &side{name: fmt.Sprint("moves-", keys), targetSettings: load{Port: ports.API, Hosts: nodes}}, bench: b, fourth: &struct{ before, now int }{}, admin: "-admin-port=" + strconv.Itoa(admin[0])}
 	stop = func() {
 		m.stop()
 		observers.stop()
 	}
 	m.more = func(i int, name, dir string) []string {
 		list := fmt.Sprintf("%s=%s,%s=%s", nodeName(0), node(0, ports.EtcdPeer), name, node(i, ports.EtcdPeer))
-		return b.shipped(ports, observers.url, m.admin, "-add", "-initialCluster="+list)(i, name, dir)
+		return b.defaultCommand(ports, observers.url, m.admin, "-add", "-initialCluster="+list)(i, name, dir)
 	}
-	if err := b.launch(ctx, m.side, "/_ready", keys, b.shipped(ports, observers.url, m.admin, "-partitions=64")); err != nil {
+	if err := b.launch(ctx, m.side, "/_ready", keys, b.defaultCommand(ports, observers.url, m.admin, "-partitions=64")); err != nil {
 		stop()
 		return mover{}, nil, err
 	}
 	return m, stop, nil
 }
 
-// during starts an event and keeps the cluster under load until the event is over, but at least for minDuration. It
+// measureEvent starts an event and keeps the cluster under load until the event is over, but at least for minDuration. It
 // returns the p99 of each method in ms, and how long the load lasted.
-func (m mover) during(ctx context.Context, e event, minDuration time.Duration) (p99s map[string]float64, took time.Duration, err error) {
+func (m mover) measureEvent(ctx context.Context, e event, minDuration time.Duration) (p99s map[string]float64, took time.Duration, err error) {
 	ctx, cancel := context.WithTimeout(ctx, moveWithin)
 	defer cancel()
 	began, all := time.Now(), map[string][]time.Duration{}
@@ -137,7 +137,7 @@ func (m mover) during(ctx context.Context, e event, minDuration time.Duration) (
 	}
 	for busy := true; busy || time.Since(began) < minDuration; busy = busy && e.over(m) != nil {
 		for method := range strings.FieldsSeq(moveMethods) {
-			r, err := m.load(ctx, m.aimed(load{Method: method, Conns: easyConns, Keys: hotKeys, Value: m.value, Length: m.length, List: true}))
+			r, err := m.load(ctx, m.withTarget(load{Method: method, Conns: easyConns, Keys: hotKeys, Value: m.value, Length: m.length, List: true}))
 			if err != nil {
 				return nil, 0, fmt.Errorf("%s: %w", e.title, err)
 			}
@@ -166,8 +166,8 @@ func (m mover) join(ctx context.Context) error {
 	return err
 }
 
-// succeed kills the fourth node, deletes its data, and starts a replacement.
-func (m mover) succeed(ctx context.Context) error {
+// replaceNode kills the fourth node, deletes its data, and starts a replacement.
+func (m mover) replaceNode(ctx context.Context) error {
 	m.servers[nodes].stop()
 	m.servers = m.servers[:nodes]
 	return m.join(ctx)
@@ -199,7 +199,7 @@ func (m mover) removed() error {
 // settled returns nil if no partition is left to move and checkNode accepts the fourth node's ID and partition count.
 // The ID is 0 if the cluster has no fourth node.
 func (m mover) settled(checkNode func(id, partitions int) bool) error {
-	resp, err := http.Get(node(0, m.aim.Port) + "/_cluster_status")
+	resp, err := http.Get(node(0, m.targetSettings.Port) + "/_cluster_status")
 	if err != nil {
 		return err
 	}

@@ -16,9 +16,9 @@ const (
 	bestConns     = 128              // optimal number of clients: it brings three nodes on one core near peak rate
 )
 
-// crowds returns the connection counts that overload the cluster. The larger one exceeds the number of requests that
+// overloadConns returns the connection counts that overload the cluster. The larger one exceeds the number of requests that
 // the nodes admit at a time.
-func crowds() []int { return []int{10 * bestConns, 75 * bestConns} }
+func overloadConns() []int { return []int{10 * bestConns, 75 * bestConns} }
 
 // overload overloads three nodes, and measures the throughput and latency of the requests that they still admit. It
 // uses at least ten times the optimal number of clients. A refused client tries again at once.
@@ -31,8 +31,8 @@ func (b *bench) overload(ctx context.Context) error {
 	fmt.Printf("| operation | connections | peak req/s (%d connections) | req/s | ratio to peak | target | turned away/s | p99, ms | ratio to peak after the overload | largest resident set, MiB |\n", bestConns)
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		for _, crowd := range crowds() {
-			if err := b.crowd(ctx, s, method, crowd); err != nil {
+		for _, crowd := range overloadConns() {
+			if err := b.measureOverload(ctx, s, method, crowd); err != nil {
 				return fmt.Errorf("%s, %d connections: %w", method, crowd, err)
 			}
 		}
@@ -40,10 +40,10 @@ func (b *bench) overload(ctx context.Context) error {
 	return nil
 }
 
-// crowd measures one row of the table. Each round runs the optimal load, then the overload, and then the optimal load
+// measureOverload measures one row of the table. Each round runs the optimal load, then the overload, and then the optimal load
 // again.
-func (b *bench) crowd(ctx context.Context, s *side, method string, conns int) error {
-	best := s.aimed(load{Method: method, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length})
+func (b *bench) measureOverload(ctx context.Context, s *side, method string, conns int) error {
+	best := s.withTarget(load{Method: method, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length})
 	much, after := best, best
 	much.Conns, much.Shed, much.Length = conns, true, max(b.length, crowdedFor)
 	after.Length = afterwards

@@ -42,8 +42,8 @@ func (p *process) stop() {
 	_ = p.cmd.Wait()         // always fails for a killed process
 }
 
-// serves waits until url answers with 200.
-func (p *process) serves(ctx context.Context, url string) error {
+// awaitServing waits until url answers with 200.
+func (p *process) awaitServing(ctx context.Context, url string) error {
 	ctx, cancel := context.WithTimeout(ctx, startWithin)
 	defer cancel()
 	err := harness.Await(ctx, func() error {

@@ -31,7 +31,7 @@ func (b *bench) record(ctx context.Context) error {
 	}
 	for _, op := range operations() {
 		for _, conns := range []int{bestConns / 4, bestConns} {
-			l := s.aimed(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: profiled})
+			l := s.withTarget(load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: profiled})
 			if op.method == http.MethodPost {
 				l.Length *= 2 // writes need more time: there are fewer per second, and they run more code
 			}

@@ -18,14 +18,14 @@ const (
 	awayWithin = 2 * time.Minute
 )
 
-// away measures how long a node needs to catch up after an absence, and how much the repair slows down client requests.
-func (b *bench) away(ctx context.Context) error {
+// measureCatchUp measures how long a node needs to catch up after an absence, and how much the repair slows down client requests.
+func (b *bench) measureCatchUp(ctx context.Context) error {
 	s, stop, err := b.threeNodes(ctx, "away")
 	if err != nil {
 		return err
 	}
 	defer stop()
-	fill := s.aimed(load{Method: http.MethodPost, Conns: fillConns, Count: awayKeys, Value: b.value})
+	fill := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: awayKeys, Value: b.value})
 	if _, err := b.load(ctx, fill); err != nil {
 		return err
 	}
@@ -34,20 +34,20 @@ func (b *bench) away(ctx context.Context) error {
 	fmt.Println("| operation | p99 before, ms | p99 after a start with nothing missed, ms | p99 while it is repaired, ms | ratio to before | target | ratio to nothing missed | copies equal after, s | target |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
-		if err := b.returns(ctx, s, method); err != nil {
+		if err := b.measureRejoin(ctx, s, method); err != nil {
 			return fmt.Errorf("%s: %w", method, err)
 		}
 	}
 	return nil
 }
 
-// returns is the benchmark for one HTTP method, and prints one row of the table. In each round the third node restarts
+// measureRejoin is the benchmark for one HTTP method, and prints one row of the table. In each round the third node restarts
 // twice: once without missing any writes, and once after missing awayWrites writes.
-func (b *bench) returns(ctx context.Context, s *side, method string) error {
+func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error {
 	var before, started, meanwhile, ratios, own, took []float64
-	easy := s.aimed(load{Method: method, Conns: easyConns, Keys: sharedKeys, Value: b.value, Length: 2 * b.length})
+	easy := s.withTarget(load{Method: method, Conns: easyConns, Keys: sharedKeys, Value: b.value, Length: 2 * b.length})
 	for range b.rounds {
-		if err := s.equal(ctx); err != nil {
+		if err := s.awaitConverged(ctx); err != nil {
 			return err
 		}
 		calm, err := b.load(ctx, easy)
@@ -55,27 +55,27 @@ func (b *bench) returns(ctx context.Context, s *side, method string) error {
 			return err
 		}
 		s.servers[nodes-1].stop()
-		if err := b.again(ctx, s, nodes-1); err != nil {
+		if err := b.restartNode(ctx, s, nodes-1); err != nil {
 			return err
 		}
 		start, err := b.load(ctx, easy)
 		if err != nil {
 			return err
 		}
-		if err := s.equal(ctx); err != nil {
+		if err := s.awaitConverged(ctx); err != nil {
 			return err
 		}
 		s.servers[nodes-1].stop()
-		missed := s.aimed(load{Method: http.MethodPost, Conns: fillConns, Count: awayWrites, Value: b.value})
+		missed := s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: awayWrites, Value: b.value})
 		missed.Hosts = nodes - 1
 		if _, err := b.load(ctx, missed); err != nil {
 			return err
 		}
-		if err := b.again(ctx, s, nodes-1); err != nil {
+		if err := b.restartNode(ctx, s, nodes-1); err != nil {
 			return err
 		}
 		began := time.Now()
-		busy, err := b.until(ctx, s, easy)
+		busy, err := b.loadUntilConverged(ctx, s, easy)
 		if err != nil {
 			return err
 		}
@@ -90,13 +90,13 @@ func (b *bench) returns(ctx context.Context, s *side, method string) error {
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// until runs a load repeatedly, and stops once all copies are equal. It takes the p99 latency of each run, and returns
+// loadUntilConverged runs a load repeatedly, and stops once all copies are equal. It takes the p99 latency of each run, and returns
 // their median in ms.
-func (b *bench) until(ctx context.Context, s *side, l load) (p99 float64, err error) {
+func (b *bench) loadUntilConverged(ctx context.Context, s *side, l load) (p99 float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, awayWithin)
 	defer cancel()
 	var all []float64
-	for equal := false; !equal; equal = s.same() == nil {
+	for equal := false; !equal; equal = s.checkConverged() == nil {
 		r, err := b.load(ctx, l)
 		if err != nil {
 			return 0, err
@@ -106,29 +106,29 @@ func (b *bench) until(ctx context.Context, s *side, l load) (p99 float64, err er
 	return median(all), nil
 }
 
-// again restarts the stopped node i and waits until it is ready.
-func (b *bench) again(ctx context.Context, s *side, i int) error {
+// restartNode restarts the stopped node i and waits until it is ready.
+func (b *bench) restartNode(ctx context.Context, s *side, i int) error {
 	dir := filepath.Join(b.dir, fmt.Sprintf("%s-%d", s.name, 1+i))
 	p, err := b.spawn(ctx, serverCore, dir+".log", s.command(i, nodeName(i), dir)...)
 	if err != nil {
 		return err
 	}
 	s.servers[i].process = p
-	return p.serves(ctx, node(i, s.aim.Port)+"/_ready")
+	return p.awaitServing(ctx, node(i, s.targetSettings.Port)+"/_ready")
 }
 
-// equal waits until all nodes show the same digest of their copies.
-func (s *side) equal(ctx context.Context) error {
+// awaitConverged waits until all nodes show the same digest of their copies.
+func (s *side) awaitConverged(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, awayWithin)
 	defer cancel()
-	return harness.Await(ctx, s.same)
+	return harness.Await(ctx, s.checkConverged)
 }
 
-// same returns nil if all nodes show the same digest of their copies.
-func (s *side) same() error {
+// checkConverged returns nil if all nodes show the same digest of their copies.
+func (s *side) checkConverged() error {
 	var first string
 	for i := range s.servers {
-		digest, err := digestAt(node(i, s.aim.Port))
+		digest, err := digestAt(node(i, s.targetSettings.Port))
 		if err != nil {
 			return err
 		}

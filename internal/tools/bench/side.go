@@ -33,11 +33,11 @@ func initialCluster(port int) string {
 // A side is one of the systems in a comparison. It holds the servers, the settings for sending them requests, and the
 // metrics that report their resource use ("costs").
 type side struct {
-	name    string
-	aim     load // only the connection settings are set; side.aimed copies them into other loads
-	metrics [kindsOfCost][]series
-	servers []server
-	command func(i int, name, dir string) []string // returns the command that starts the i-th server
+	name           string
+	targetSettings load // only the connection settings are set; side.withTarget copies them into other loads
+	metrics        [kindsOfCost][]series
+	servers        []server
+	command        func(i int, name, dir string) []string // returns the command that starts the i-th server
 }
 
 // A server is one process of a side.
@@ -95,14 +95,14 @@ func (b *bench) launch(ctx context.Context, s *side, ready string, keys int, com
 		if err != nil {
 			return err
 		}
-		s.servers = append(s.servers, server{p, node(i, s.aim.Port) + "/metrics"})
+		s.servers = append(s.servers, server{p, node(i, s.targetSettings.Port) + "/metrics"})
 	}
 	for i, server := range s.servers {
-		if err := server.serves(ctx, node(i, s.aim.Port)+ready); err != nil {
+		if err := server.awaitServing(ctx, node(i, s.targetSettings.Port)+ready); err != nil {
 			return err
 		}
 	}
-	if _, err := b.load(ctx, s.aimed(load{Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.value})); err != nil {
+	if _, err := b.load(ctx, s.withTarget(load{Method: http.MethodPost, Conns: fillConns, Count: keys, Value: b.value})); err != nil {
 		return fmt.Errorf("write the initial keys to %s: %w", s.name, err)
 	}
 	return nil
@@ -115,10 +115,10 @@ func (s *side) stop() {
 	}
 }
 
-// aimed returns l with this side's servers as its target.
-func (s *side) aimed(l load) load {
-	l.Port, l.Hosts, l.Etcd, l.Apart = s.aim.Port, s.aim.Hosts, s.aim.Etcd, s.aim.Apart
-	l.Plain, l.CA = s.aim.Plain, s.aim.CA
+// withTarget returns l with this side's servers as its target.
+func (s *side) withTarget(l load) load {
+	l.Port, l.Hosts, l.Etcd, l.Apart = s.targetSettings.Port, s.targetSettings.Hosts, s.targetSettings.Etcd, s.targetSettings.Apart
+	l.Plain, l.CA = s.targetSettings.Plain, s.targetSettings.CA
 	return l
 }
 
@@ -141,15 +141,15 @@ func (c costs) plus(other costs) costs {
 	return c
 }
 
-// spent returns the total costs of the side's servers since they started.
-func (s *side) spent() (costs, error) {
+// totalCosts returns the total costs of the side's servers since they started.
+func (s *side) totalCosts() (costs, error) {
 	var all costs
 	for _, server := range s.servers {
 		text, err := scrape(server.metrics)
 		if err != nil {
 			return costs{}, err
 		}
-		one, err := s.told(text)
+		one, err := s.parseCosts(text)
 		if err != nil {
 			return costs{}, err
 		}
@@ -161,8 +161,8 @@ func (s *side) spent() (costs, error) {
 	return all, nil
 }
 
-// told reads a server's costs from its metrics. A cost is NaN if any of its series is missing.
-func (s *side) told(text string) (c costs, err error) {
+// parseCosts reads a server's costs from its metrics. A cost is NaN if any of its series is missing.
+func (s *side) parseCosts(text string) (c costs, err error) {
 	for kind, parts := range s.metrics {
 		if len(parts) == 0 {
 			c[kind] = math.NaN()

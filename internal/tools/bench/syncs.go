@@ -32,13 +32,13 @@ func (b *bench) syncs(ctx context.Context) error {
 	}
 	fmt.Printf("| %d connections | req/s | p50 | p99 | system calls per acknowledged write | journal syncs per acknowledged write |\n", syncWriters)
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: |")
-	plain, err := b.counted(ctx, "no added delay, under strace", load{Count: syncWrites})
+	plain, err := b.countSyncs(ctx, "no added delay, under strace", load{Count: syncWrites})
 	if err != nil {
 		return err
 	}
 	fmt.Println(plain)
 	inject := fmt.Sprintf("inject=fdatasync,fsync,syncfs:delay_exit=%d", syncDelay.Microseconds())
-	slow, err := b.counted(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Length: 2 * b.length}, "-e", inject)
+	slow, err := b.countSyncs(ctx, fmt.Sprintf("with %v added to each sync (target: at most %.1f)", syncDelay, syncTarget), load{Keys: sharedKeys, Length: 2 * b.length}, "-e", inject)
 	if err != nil {
 		return err
 	}
@@ -46,10 +46,10 @@ func (b *bench) syncs(ctx context.Context) error {
 	return nil
 }
 
-// counted runs a write load against a daemon under strace and returns one row of the results table. The daemon and
+// countSyncs runs a write load against a daemon under strace and returns one row of the results table. The daemon and
 // strace may use all cores, because on a single core strace would take CPU time from the daemon. Syncs during startup
 // and shutdown are counted too, but they are few.
-func (b *bench) counted(ctx context.Context, what string, l load, options ...string) (string, error) {
+func (b *bench) countSyncs(ctx context.Context, what string, l load, options ...string) (string, error) {
 	dir, err := b.folder("strace")
 	if err != nil {
 		return "", err

@@ -91,7 +91,7 @@ func (b *bench) scrapes(ctx context.Context, s *side) error {
 			if loaded {
 				name = "under load"
 				go func() {
-					_, err := b.load(ctx, s.aimed(load{Method: http.MethodPost, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}))
+					_, err := b.load(ctx, s.withTarget(load{Method: http.MethodPost, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}))
 					done <- err
 				}()
 			} else {

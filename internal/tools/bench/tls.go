@@ -42,10 +42,10 @@ func (b *bench) tls(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		s.aim = load{Port: ports.API, Hosts: nodes, Plain: i == 0}
-		command := b.shipped(ports, collector.url)
+		s.targetSettings = load{Port: ports.API, Hosts: nodes, Plain: i == 0}
+		command := b.defaultCommand(ports, collector.url)
 		if i == 1 {
-			s.aim.CA = filepath.Join(certs, "ca.crt")
+			s.targetSettings.CA = filepath.Join(certs, "ca.crt")
 			plain := command
 			command = func(i int, name, dir string) []string {
 				// Use -tls=optional, because this tool reads the nodes' state over plain HTTP.

@@ -74,7 +74,7 @@ func (b *bench) startWatch(ctx context.Context, apiPorts ...int) (*observers, er
 	if o.process, err = b.spawn(ctx, generatorCore, filepath.Join(b.dir, "watch.log"), command...); err != nil {
 		return nil, err
 	}
-	return o, o.serves(ctx, o.url+"/metrics")
+	return o, o.awaitServing(ctx, o.url+"/metrics")
 }
 
 // report prints the bytes of spans received and the number of scrapes. It returns an error if either is zero, because

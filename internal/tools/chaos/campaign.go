@@ -152,9 +152,9 @@ func (c *campaign) print(format string, args ...any) {
 	fmt.Fprintf(c.out, "%7.1f s  %s\n", time.Since(c.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// told returns a callback that counts a client's requests in the report. If the client uses the hot keys, the callback
+// requestRecorder returns a callback that counts a client's requests in the report. If the client uses the hot keys, the callback
 // also appends the requests to c.seen.
-func (c *campaign) told(hot, unaffected bool) func(harness.Request) {
+func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 	return func(r harness.Request) {
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -181,7 +181,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	var clients sync.WaitGroup
 	addClients := func(server harness.Server, count int, unaffected bool) {
 		for range count {
-			w := history.Witness(server, c.rng(n, 1), c.told(true, unaffected))
+			w := history.Witness(server, c.rng(n, 1), c.requestRecorder(true, unaffected))
 			clients.Go(func() { w.Work(working, clientPause, clientRest) })
 		}
 	}
@@ -204,8 +204,8 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.report.addStep(s, during, after, recovered.Sub(healed))
 	c.print("        lasted %s, recovered in %s; longest time without success %s during the fault, %s after it; %d requests",
 		seconds(healed.Sub(struck)), seconds(recovered.Sub(healed)), seconds(during), seconds(after), len(c.seen))
-	if worst := max(during, after); !s.beyond && worst > pauseMost {
-		return broken("%s: at least one key went %s without a successful request", s, seconds(worst))
+	if worst := max(during, after); !s.safetyOnly && worst > pauseMost {
+		return violationf("%s: at least one key went %s without a successful request", s, seconds(worst))
 	}
 	over := era{n, history, c.seen}
 	c.eras = append(c.eras, era{n, history, nil}) // omit c.seen: a long campaign has too many requests to keep
@@ -249,10 +249,10 @@ func (c *campaign) list(n int, seen []clientRequest) string {
 func (c *campaign) readEra(ctx context.Context, e era) error {
 	for _, m := range c.members {
 		within, cancel := context.WithTimeout(ctx, readWithin)
-		err := e.history.Witness(m, c.rng(e.number, 2), c.told(false, true)).ReadAll(within)
+		err := e.history.Witness(m, c.rng(e.number, 2), c.requestRecorder(false, true)).ReadAll(within)
 		cancel()
 		if err != nil {
-			return broken("read the hot keys after the cluster had recovered: %w", err)
+			return violationf("read the hot keys after the cluster had recovered: %w", err)
 		}
 	}
 	return nil
@@ -306,7 +306,7 @@ func (c *campaign) checkLogs(errorsAllowed bool, when string) error {
 			return err
 		}
 		for _, line := range suspicious(log, errorsAllowed, c.damage.of(m.number)) {
-			errs = append(errs, broken("unexpected line in the log of %s (%s): %s", m, when, line))
+			errs = append(errs, violationf("unexpected line in the log of %s (%s): %s", m, when, line))
 		}
 	}
 	return errors.Join(errs...)

@@ -37,11 +37,11 @@ var follower []byte
 // buildSkewable builds a daemon whose clock can be skewed. It writes the binary to dir and returns its path. It must be
 // called from within the module.
 func buildSkewable(ctx context.Context, dir string) (string, error) {
-	goroot, err := ask(ctx, "go", "env", "GOROOT")
+	goroot, err := commandOutput(ctx, "go", "env", "GOROOT")
 	if err != nil {
 		return "", err
 	}
-	room, err := ask(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/estorajed/estorajed/cmd/estorajed")
+	room, err := commandOutput(ctx, "go", "list", "-f", "{{.Dir}}", "github.com/estorajed/estorajed/cmd/estorajed")
 	if err != nil {
 		return "", err
 	}
@@ -76,8 +76,8 @@ func buildSkewable(ctx context.Context, dir string) (string, error) {
 	return binary, nil
 }
 
-// ask runs a command and returns its output, without surrounding white space.
-func ask(ctx context.Context, args ...string) (string, error) {
+// commandOutput runs a command and returns its output, without surrounding white space.
+func commandOutput(ctx context.Context, args ...string) (string, error) {
 	out, err := exec.CommandContext(ctx, args[0], args[1:]...).Output()
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", strings.Join(args, " "), err)

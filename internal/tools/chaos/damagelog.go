@@ -104,7 +104,7 @@ func (s *targets) unrepaired(ctx context.Context) error {
 	defer cancel()
 	for _, i := range s.damage.nodes() {
 		for _, metric := range []string{"estorajed_store_damaged_files", "estorajed_store_suspect_leaves"} {
-			errs = append(errs, s.members[i].shows(ctx, "metrics", http.StatusOK, "\n"+metric+" 0\n"))
+			errs = append(errs, s.members[i].checkResponse(ctx, "metrics", http.StatusOK, "\n"+metric+" 0\n"))
 		}
 	}
 	return errors.Join(errs...)

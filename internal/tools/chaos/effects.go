@@ -36,9 +36,9 @@ func (s *targets) hasEffect(ctx context.Context, f fault) error {
 			}
 		}
 	case diskFull:
-		return harness.Await(ctx, func() error { return first.shows(ctx, "metrics", http.StatusOK, "\nestorajed_disk_full 1\n") })
+		return harness.Await(ctx, func() error { return first.checkResponse(ctx, "metrics", http.StatusOK, "\nestorajed_disk_full 1\n") })
 	case syncFailed:
-		return harness.Await(ctx, func() error { return first.shows(ctx, "_ready", http.StatusServiceUnavailable, "sync") })
+		return harness.Await(ctx, func() error { return first.checkResponse(ctx, "_ready", http.StatusServiceUnavailable, "sync") })
 	case skewed, backWithWrongClock:
 		return harness.Await(ctx, func() error { return first.clockShows(ctx, time.Now().Add(f.skew)) })
 	case balancerKilled:
@@ -84,8 +84,8 @@ func (m *member) get(ctx context.Context, path string) (status int, header http.
 	return resp.StatusCode, resp.Header, string(b), err
 }
 
-// shows returns nil if the node answers a GET of path with the given status and a body that contains substr.
-func (m *member) shows(ctx context.Context, path string, status int, substr string) error {
+// checkResponse returns nil if the node answers a GET of path with the given status and a body that contains substr.
+func (m *member) checkResponse(ctx context.Context, path string, status int, substr string) error {
 	got, _, body, err := m.get(ctx, path)
 	if err == nil && (got != status || !strings.Contains(body, substr)) {
 		err = fmt.Errorf("/%s of %s returned status %d; want status %d and a body that contains %q", path, m, got, status, substr)

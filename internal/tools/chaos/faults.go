@@ -74,7 +74,7 @@ func (s *targets) inject(ctx context.Context, f fault) error {
 		return s.damageFiles(first, rng)
 	case wiped:
 		first.Kill()
-		return os.Rename(first.DataPath, first.aside("kept"))
+		return os.Rename(first.DataPath, first.siblingPath("kept"))
 	case diskLost:
 		first.Kill()
 		return os.RemoveAll(first.DataPath)
@@ -154,7 +154,7 @@ func (s *targets) remove(ctx context.Context, m *member) error {
 	ctx, cancel := context.WithTimeout(ctx, removeWithin)
 	defer cancel()
 	if code, err := m.Wait(ctx); err != nil || code != expelled {
-		return broken("%s should exit with code %d after its removal; got code %d and error %w\n%s", m, expelled, code, err, m.LogTail())
+		return violationf("%s should exit with code %d after its removal; got code %d and error %w\n%s", m, expelled, code, err, m.LogTail())
 	}
 	return os.RemoveAll(m.DataPath)
 }
@@ -212,7 +212,7 @@ func cutAll(list [][2]int) error {
 // copy.
 func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 	m.Kill()
-	if err := tool("cp", "-a", "--sparse=always", m.DataPath, m.aside("older")); err != nil {
+	if err := tool("cp", "-a", "--sparse=always", m.DataPath, m.siblingPath("older")); err != nil {
 		return err
 	}
 	if err := m.Launch(); err != nil {
@@ -221,13 +221,13 @@ func (s *targets) returnOlderCopy(ctx context.Context, m *member) error {
 	ready, cancel := context.WithTimeout(ctx, settleWithin)
 	defer cancel()
 	if err := m.AwaitReady(ready); err != nil {
-		return broken("%s is not ready after its restart: %w", m, err)
+		return violationf("%s is not ready after its restart: %w", m, err)
 	}
 	if err := wait(ctx, agedFor); err != nil {
 		return err
 	}
 	m.Kill()
-	return errors.Join(os.Rename(m.DataPath, m.aside("kept")), os.Rename(m.aside("older"), m.DataPath))
+	return errors.Join(os.Rename(m.DataPath, m.siblingPath("kept")), os.Rename(m.siblingPath("older"), m.DataPath))
 }
 
 // restartIfAsked restarts a node if its /_cluster_status says "start the node again". That can happen when the node's
@@ -264,14 +264,14 @@ func (s *targets) restore(ctx context.Context, m *member, why string) error {
 	}
 	if serves {
 		m.Kill()
-		return broken("%s serves requests although its data directory is %s", m, why)
+		return violationf("%s serves requests although its data directory is %s", m, why)
 	}
-	return m.giveBack()
+	return m.restoreDataDir()
 }
 
-// giveBack restores the data directory that was set aside before the fault, and starts the node.
-func (m *member) giveBack() error {
-	return errors.Join(os.RemoveAll(m.DataPath), os.Rename(m.aside("kept"), m.DataPath), m.Launch())
+// restoreDataDir restores the data directory that was set aside before the fault, and starts the node.
+func (m *member) restoreDataDir() error {
+	return errors.Join(os.RemoveAll(m.DataPath), os.Rename(m.siblingPath("kept"), m.DataPath), m.Launch())
 }
 
 // wait returns after d, or when ctx ends.

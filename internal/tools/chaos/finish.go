@@ -60,7 +60,7 @@ func (c *campaign) finish(ctx context.Context) error {
 		return err
 	}
 	if len(left) > 0 {
-		return broken("processes are still running: %q", left)
+		return violationf("processes are still running: %q", left)
 	}
 	return c.inspect()
 }
@@ -101,7 +101,7 @@ func (c *campaign) awaitRepaired(ctx context.Context) error {
 			if ctx.Err() != nil {
 				return ctx.Err()
 			}
-			return broken("repair is still incomplete %v after the last fault: %w", repairWithin, left)
+			return violationf("repair is still incomplete %v after the last fault: %w", repairWithin, left)
 		}
 	}
 	c.note("%d files were damaged at %d nodes; all were repaired within %s of the last fault", len(c.damage.files), len(c.damage.nodes()), seconds(time.Since(began)))
@@ -122,7 +122,7 @@ func (c *campaign) inspect() error {
 			if w := c.damage.files[fileLocation{m.number, name}]; w != nil {
 				err = fmt.Errorf("%w; this tool had damaged the file on purpose: %s", err, w.what)
 			}
-			errs = append(errs, broken("%s: %w", m, err))
+			errs = append(errs, violationf("%s: %w", m, err))
 		}
 	}
 	c.note("%d key files were examined, %d are damaged", total+len(errs), len(errs))

@@ -21,7 +21,7 @@ func (c *campaign) settle(ctx context.Context) error {
 	case ctx.Err() != nil:
 		return ctx.Err()
 	case err != nil:
-		return broken("the cluster is still unhealthy %v after the fault: %w", settleWithin, err)
+		return violationf("the cluster is still unhealthy %v after the fault: %w", settleWithin, err)
 	}
 	return nil
 }
@@ -70,7 +70,7 @@ func (m *member) reportsHealthy(ctx context.Context, nodes int) error {
 			Trouble   string
 		}
 	}
-	if err := m.shows(ctx, "_ready", http.StatusOK, ""); err != nil {
+	if err := m.checkResponse(ctx, "_ready", http.StatusOK, ""); err != nil {
 		return err
 	}
 	status, _, body, err := m.get(ctx, "_cluster_status")

@@ -35,7 +35,7 @@ func (s *targets) damageJournal(ctx context.Context, m *member, rng *rand.Rand) 
 		return err
 	}
 	m.Kill()
-	if err := tool("cp", "-a", "--sparse=always", m.DataPath, m.aside("kept")); err != nil {
+	if err := tool("cp", "-a", "--sparse=always", m.DataPath, m.siblingPath("kept")); err != nil {
 		return err
 	}
 	list, err := segments(m.DataPath)
@@ -71,11 +71,11 @@ func (s *targets) startDamaged(ctx context.Context, m *member) error {
 	if serves {
 		s.journal.served++
 		s.log("        %s serves requests despite the journal damage: %s", m, s.journal.what)
-		return os.RemoveAll(m.aside("kept"))
+		return os.RemoveAll(m.siblingPath("kept"))
 	}
 	s.journal.refused++
 	s.log("        %s refuses to start after the journal damage: %s", m, s.journal.what)
-	return m.giveBack()
+	return m.restoreDataDir()
 }
 
 // A segment is a file of a journal.

@@ -52,12 +52,12 @@ func main() {
 
 // options are the values of the flags.
 type options struct {
-	seconds, nodes            int
-	seed                      uint64
-	part                      rotation.Part
-	keep                      bool
-	dir, only                 string
-	daemon, caddy, balancedBy string
+	seconds, nodes               int
+	seed                         uint64
+	part                         rotation.Part
+	keep                         bool
+	dir, only                    string
+	daemon, caddy, caddyfilePath string
 }
 
 func parse(args []string) (o options, err error) {
@@ -71,14 +71,14 @@ func parse(args []string) (o options, err error) {
 	flags.StringVar(&o.only, "only", "", "run only the steps whose name, as shown in the report, contains this text")
 	flags.StringVar(&o.daemon, "daemon", "", "reuse the daemon binary that an earlier campaign built with clock skew support (default: build a new one)")
 	flags.StringVar(&o.caddy, "caddy", "bin/caddy", "Caddy's binary")
-	flags.StringVar(&o.balancedBy, "caddyfile", "packaging/Caddyfile", "the balancer's configuration")
+	flags.StringVar(&o.caddyfilePath, "caddyfile", "packaging/Caddyfile", "the balancer's configuration")
 	if err := flags.Parse(args); err != nil {
 		return o, err
 	}
 	if o.nodes < nodesMin {
 		return o, fmt.Errorf("-nodes is %d, but must be at least %d", o.nodes, nodesMin)
 	}
-	all := append(single(), beyond()...)
+	all := append(single(), safetyOnlyKinds()...)
 	if !slices.ContainsFunc(all, func(k kind) bool { return strings.Contains(string(k), o.only) }) {
 		return o, fmt.Errorf("-only %q matches no kind of fault; the kinds are %q", o.only, all)
 	}
@@ -100,7 +100,7 @@ func run(ctx context.Context, args []string, out io.Writer) (code int, err error
 
 // outside builds the daemon if necessary, runs the campaign in namespaces of its own, and cleans up.
 func (o options) outside(ctx context.Context, out io.Writer) (int, error) {
-	if err := needs(ctx); err != nil {
+	if err := checkPrerequisites(ctx); err != nil {
 		return 0, err
 	}
 	if o.seed == 0 {
@@ -118,7 +118,7 @@ func (o options) outside(ctx context.Context, out io.Writer) (int, error) {
 	if err == nil {
 		code, err = runInside([]string{
 			fmt.Sprint("-seconds=", o.seconds), fmt.Sprint("-seed=", o.seed), fmt.Sprint("-nodes=", o.nodes), "-dir=" + dir, "-only=" + o.only,
-			"-part=" + o.part.String(), "-daemon=" + o.daemon, "-caddy=" + o.caddy, "-caddyfile=" + o.balancedBy,
+			"-part=" + o.part.String(), "-daemon=" + o.daemon, "-caddy=" + o.caddy, "-caddyfile=" + o.caddyfilePath,
 		})
 	}
 	if (code != 0 || o.keep) && err == nil && ctx.Err() == nil {
@@ -143,7 +143,7 @@ func (o options) inside(ctx context.Context, out io.Writer) error {
 		servers = append(servers, m)
 		upstreams = append(upstreams, m.Address())
 	}
-	balancer, err := harness.NewBalancer(o.caddy, o.balancedBy, filepath.Join(o.dir, "caddy"), 0, upstreams...)
+	balancer, err := harness.NewBalancer(o.caddy, o.caddyfilePath, filepath.Join(o.dir, "caddy"), 0, upstreams...)
 	if err != nil {
 		return err
 	}
@@ -155,7 +155,7 @@ func (o options) inside(ctx context.Context, out io.Writer) error {
 	c.log = c.print
 	for i := range ledgerClients {
 		at := append([]harness.Server{balancer}, servers...)
-		c.ledgers = append(c.ledgers, harness.NewLedgerClient(at, fmt.Sprintf("cold/%d/", i), ledgerKeys, clientPatience, c.rng(i, 3), c.told(false, true)))
+		c.ledgers = append(c.ledgers, harness.NewLedgerClient(at, fmt.Sprintf("cold/%d/", i), ledgerKeys, clientPatience, c.rng(i, 3), c.requestRecorder(false, true)))
 	}
 	err = c.run(ctx, steps, time.Duration(o.seconds)*time.Second)
 	if ctx.Err() != nil {

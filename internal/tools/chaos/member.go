@@ -67,12 +67,12 @@ func (m *member) skew(by time.Duration) error {
 	return os.Rename(temp, m.clock)
 }
 
-// aside returns the path of a file or folder next to the node's data directory.
-func (m *member) aside(name string) string { return filepath.Join(m.disk.Dir, name) }
+// siblingPath returns the path of a file or folder next to the node's data directory.
+func (m *member) siblingPath(name string) string { return filepath.Join(m.disk.Dir, name) }
 
 // fill uses up all free space on the node's disk.
 func (m *member) fill() error {
-	f, err := os.OpenFile(m.aside("ballast"), os.O_CREATE|os.O_RDWR, 0o600)
+	f, err := os.OpenFile(m.siblingPath("ballast"), os.O_CREATE|os.O_RDWR, 0o600)
 	if err != nil {
 		return err
 	}
@@ -93,7 +93,7 @@ func (m *member) fill() error {
 }
 
 // freeSpace frees the space that member.fill took.
-func (m *member) freeSpace() error { return os.Remove(m.aside("ballast")) }
+func (m *member) freeSpace() error { return os.Remove(m.siblingPath("ballast")) }
 
 // cutPower cuts the node's power. Unsynced data is lost, and nothing that the node was about to send gets out.
 func (m *member) cutPower(ctx context.Context) error {
@@ -109,15 +109,15 @@ func (m *member) cutPower(ctx context.Context) error {
 
 // Exit codes of a daemon.
 const (
-	misused  = 2 // the node refuses to use its data directory
-	expelled = 3 // the node was removed from its cluster
+	exitBadDataDir = 2 // the node refuses to use its data directory
+	expelled       = 3 // the node was removed from its cluster
 )
 
 // command runs "estorajed <subcommand> <node name>", for example to drain or remove the node.
 func (m *member) command(ctx context.Context, subcommand string) error {
 	args := append(within(m.number), m.Binary, subcommand, m.String())
 	if out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput(); err != nil {
-		return broken("%s %s: %w: %s", subcommand, m, err, out)
+		return violationf("%s %s: %w: %s", subcommand, m, err, out)
 	}
 	return nil
 }
@@ -150,7 +150,7 @@ func (m *member) startsWithDirectory(ctx context.Context, dirState string) (serv
 			return true, nil
 		}
 		m.Kill()
-		return false, broken("%s neither serves nor exits, although its data directory is %s:\n%s", m, dirState, m.LogTail())
+		return false, violationf("%s neither serves nor exits, although its data directory is %s:\n%s", m, dirState, m.LogTail())
 	}
 	code, err := m.Wait(ctx)
 	if err != nil {
@@ -158,8 +158,8 @@ func (m *member) startsWithDirectory(ctx context.Context, dirState string) (serv
 	}
 	said := m.Log()[before:]
 	lines := slices.Collect(strings.Lines(said))
-	if n := len(lines); code != misused || n == 0 || !strings.HasPrefix(lines[n-1], "estorajed: ") {
-		return false, broken("the data directory of %s is %s; the node exited with code %d, want code %d and a one-line reason:\n%s", m, dirState, code, misused, said)
+	if n := len(lines); code != exitBadDataDir || n == 0 || !strings.HasPrefix(lines[n-1], "estorajed: ") {
+		return false, violationf("the data directory of %s is %s; the node exited with code %d, want code %d and a one-line reason:\n%s", m, dirState, code, exitBadDataDir, said)
 	}
 	return false, nil
 }
@@ -169,4 +169,4 @@ type violation struct{ error }
 
 func (v violation) Unwrap() error { return v.error }
 
-func broken(format string, args ...any) error { return violation{fmt.Errorf(format, args...)} }
+func violationf(format string, args ...any) error { return violation{fmt.Errorf(format, args...)} }

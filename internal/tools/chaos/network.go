@@ -158,8 +158,8 @@ func tool(args ...string) error {
 	return nil
 }
 
-// needs returns an error if the process is not root or a required program is missing.
-func needs(ctx context.Context) error {
+// checkPrerequisites returns an error if the process is not root or a required program is missing.
+func checkPrerequisites(ctx context.Context) error {
 	if os.Geteuid() != 0 {
 		return errors.New("the campaign needs root for namespaces, mounts and ptrace")
 	}

@@ -56,11 +56,11 @@ func longestPause(seen []clientRequest, from, to time.Time) time.Duration {
 
 // A tally summarizes all steps that injected the same kinds of fault.
 type tally struct {
-	count    int
-	beyond   bool
-	during   time.Duration // the longest time without success during the fault
-	after    time.Duration // the longest time without success from the end of the fault to the end of the step
-	recovery time.Duration // the longest time from the end of the fault until every node reported a healthy cluster
+	count      int
+	safetyOnly bool
+	during     time.Duration // the longest time without success during the fault
+	after      time.Duration // the longest time without success from the end of the fault to the end of the step
+	recovery   time.Duration // the longest time from the end of the fault until every node reported a healthy cluster
 }
 
 // A report is what a campaign has found so far.
@@ -96,7 +96,7 @@ func (r *report) count(q harness.Request) {
 func (r *report) addStep(s step, during, after, recovery time.Duration) {
 	t := r.faults[s.name()]
 	if t == nil {
-		t = &tally{beyond: s.beyond}
+		t = &tally{safetyOnly: s.safetyOnly}
 		r.faults[s.name()] = t
 	}
 	t.count++
@@ -129,7 +129,7 @@ func (r *report) write(w io.Writer) {
 
 	fmt.Fprint(w, "| fault | times | longest time without success, during the fault | after the fault | longest recovery |\n| --- | ---: | ---: | ---: | ---: |\n")
 	names := slices.SortedFunc(maps.Keys(r.faults), func(a, b string) int {
-		if x, y := r.faults[a].beyond, r.faults[b].beyond; x != y {
+		if x, y := r.faults[a].safetyOnly, r.faults[b].safetyOnly; x != y {
 			if y {
 				return -1
 			}
@@ -139,7 +139,7 @@ func (r *report) write(w io.Writer) {
 	})
 	for _, name := range names {
 		t := r.faults[name]
-		if t.beyond {
+		if t.safetyOnly {
 			name += " (beyond)"
 		}
 		fmt.Fprintf(w, "| %s | %d | %s | %s | %s |\n", name, t.count, seconds(t.during), seconds(t.after), seconds(t.recovery))

@@ -59,7 +59,7 @@ func TestReport(t *testing.T) {
 	one := step{faults: []fault{{kind: killed, nodes: []int{1}}}}
 	r.addStep(one, time.Second, 2*time.Second, 3*time.Second)
 	r.addStep(one, 3*time.Second, time.Second, time.Second)
-	r.addStep(step{faults: []fault{{kind: powerCutOfAll}}, beyond: true}, 7*time.Second, 0, 0)
+	r.addStep(step{faults: []fault{{kind: powerCutOfAll}}, safetyOnly: true}, 7*time.Second, 0, 0)
 	r.notes = []string{"10 keys"}
 	var b strings.Builder
 	r.write(&b)

@@ -59,13 +59,13 @@ func common() []kind {
 	return []kind{killed, paused, isolated, deaf, diskFull, syncFailed, damaged, wiped, skewed}
 }
 
-// beyond returns the kinds that exceed the promise of availability. For these, only safety (no wrong answers) is
+// safetyOnlyKinds returns the kinds that exceed the promise of availability. For these, only safety (no wrong answers) is
 // checked.
-func beyond() []kind { return []kind{manyKilled, manyPaused, split, allCutOff, powerCutOfAll} }
+func safetyOnlyKinds() []kind { return []kind{manyKilled, manyPaused, split, allCutOff, powerCutOfAll} }
 
-// besides returns the kinds that can be combined with a second fault at another node. If the second fault is clock
+// combinableKinds returns the kinds that can be combined with a second fault at another node. If the second fault is clock
 // skew, the cluster must stay available. If both faults are from this list, only safety is checked.
-func besides() []kind {
+func combinableKinds() []kind {
 	return []kind{killed, paused, isolated, deaf, mute, linkCut, diskFull, powerCut}
 }
 
@@ -94,11 +94,11 @@ func (f fault) String() string {
 
 // A step is one or more faults at the same time, with load before, during and after them.
 type step struct {
-	faults []fault
-	lead   time.Duration // how long the load runs before the faults
-	length time.Duration // how long the faults last
-	rest   time.Duration // how long the load continues after recovery
-	beyond bool          // the cluster may refuse requests; only safety is checked
+	faults     []fault
+	lead       time.Duration // how long the load runs before the faults
+	length     time.Duration // how long the faults last
+	rest       time.Duration // how long the load continues after recovery
+	safetyOnly bool          // the cluster may refuse requests; only safety is checked
 }
 
 // name is the step's name in the report.
@@ -107,7 +107,7 @@ func (s step) name() string {
 	for _, f := range s.faults {
 		kinds = append(kinds, string(f.kind))
 	}
-	if s.beyond && len(kinds) > 1 {
+	if s.safetyOnly && len(kinds) > 1 {
 		return "two nodes: " + strings.Join(kinds, " and ")
 	}
 	return strings.Join(kinds, " and ")
@@ -119,14 +119,14 @@ func (s step) String() string {
 		all = append(all, f.String())
 	}
 	said := fmt.Sprintf("%s, for %v", strings.Join(all, "; "), s.length.Round(100*time.Millisecond))
-	if s.beyond {
+	if s.safetyOnly {
 		said += "; only safety is checked"
 	}
 	return said
 }
 
-// struck returns the nodes whose directly connected clients may see failures during the step.
-func (s step) struck() (list []int) {
+// affectedNodes returns the nodes whose directly connected clients may see failures during the step.
+func (s step) affectedNodes() (list []int) {
 	for _, f := range s.faults {
 		if f.kind != skewed && f.kind != damaged && f.kind != drained && f.kind != oneWay && f.kind != linkCut {
 			list = append(list, f.nodes...)
@@ -200,23 +200,23 @@ func (s *schedule) shuffle() {
 // the rest.
 func (s *schedule) steps() (first, others []func() step) {
 	for _, k := range single() {
-		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.some(2))}} })
+		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(2))}} })
 	}
 	n := len(common())
 	first, others = others[:n:n], others[n:]
 	for range 2 { // clock skew at one node, and a different fault at another
 		others = append(others, func() step {
-			nodes, k := s.some(3), besides()[s.rng.IntN(len(besides()))]
+			nodes, k := s.pickNodes(3), combinableKinds()[s.rng.IntN(len(combinableKinds()))]
 			return step{faults: []fault{s.fault(skewed, nodes[:1]), s.fault(k, nodes[1:])}}
 		})
 	}
-	for _, k := range beyond() {
-		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.some(s.nodes))}, beyond: true} })
+	for _, k := range safetyOnlyKinds() {
+		others = append(others, func() step { return step{faults: []fault{s.fault(k, s.pickNodes(s.nodes))}, safetyOnly: true} })
 	}
 	others = append(others, func() step { // faults at two nodes, so some keys lose a majority of their replicas
-		nodes := s.some(4)
-		a, b := besides()[s.rng.IntN(len(besides()))], besides()[s.rng.IntN(len(besides()))]
-		return step{faults: []fault{s.fault(a, nodes[:2]), s.fault(b, nodes[2:])}, beyond: true}
+		nodes := s.pickNodes(4)
+		a, b := combinableKinds()[s.rng.IntN(len(combinableKinds()))], combinableKinds()[s.rng.IntN(len(combinableKinds()))]
+		return step{faults: []fault{s.fault(a, nodes[:2]), s.fault(b, nodes[2:])}, safetyOnly: true}
 	})
 	return rotation.Share(s.part, first), rotation.Share(s.part, others)
 }
@@ -241,14 +241,14 @@ func (s *schedule) fault(k kind, nodes []int) fault {
 	return f
 }
 
-// some picks n distinct nodes at random.
-func (s *schedule) some(n int) []int { return s.rng.Perm(s.nodes)[:min(n, s.nodes)] }
+// pickNodes picks n distinct nodes at random.
+func (s *schedule) pickNodes(n int) []int { return s.rng.Perm(s.nodes)[:min(n, s.nodes)] }
 
 func (s *schedule) upTo(d time.Duration) time.Duration { return time.Duration(s.rng.Int64N(int64(d))) }
 
 // unaffected reports whether the node's clients should see no failures during the step. Availability measurements
 // ignore requests sent directly to affected nodes.
-func (s step) unaffected(node int) bool { return !slices.Contains(s.struck(), node) }
+func (s step) unaffected(node int) bool { return !slices.Contains(s.affectedNodes(), node) }
 
 // balanced reports whether the balancer stays up during the step.
 func (s step) balanced() bool {

@@ -41,7 +41,7 @@ func TestScheduleUsesEachKindBeforeRepeating(t *testing.T) {
 				t.Errorf("round %d starts with only the kinds %v; want a different kind in each of its first steps", round, seen)
 			}
 		}
-		for _, k := range append(single(), beyond()...) {
+		for _, k := range append(single(), safetyOnlyKinds()...) {
 			if !seen[k] {
 				t.Errorf("round %d has no %s", round, k)
 			}
@@ -62,7 +62,7 @@ func TestPartsCoverTheWholeSchedule(t *testing.T) {
 			t.Errorf("part %d required %d steps and has %d left; want at most 10 and 0", n+1, s.dealt, len(s.deck))
 		}
 	}
-	for _, k := range append(single(), beyond()...) {
+	for _, k := range append(single(), safetyOnlyKinds()...) {
 		if !seen[k] {
 			t.Errorf("no part has %s", k)
 		}
@@ -70,13 +70,13 @@ func TestPartsCoverTheWholeSchedule(t *testing.T) {
 }
 
 // During a step, two of each key's three replicas must keep their copies and be able to reach each other. The exception
-// is a step with step.beyond set, during which the cluster may refuse requests.
+// is a step with step.safetyOnly set, during which the cluster may refuse requests.
 func TestUnmarkedStepsKeepAQuorum(t *testing.T) {
 	for seed := range uint64(200) {
 		s := newSchedule(seed, 5, "", rotation.Part{})
 		for range 40 {
 			st := s.next()
-			if missing := len(st.struck()); !st.beyond && missing > 1 {
+			if missing := len(st.affectedNodes()); !st.safetyOnly && missing > 1 {
 				t.Errorf("seed %d: %d nodes are affected, want at most 1: %v", seed, missing, st)
 			}
 			all := map[int]bool{}
