@@ -158,7 +158,8 @@ type sideResult struct {
 // costPerRequest returns the mean cost of the given kind per request.
 func (s sideResult) costPerRequest(kind int) float64 { return s.costs[kind] / float64(s.requests) }
 
-// measureOperation measures one operation over several rounds. In each round, it puts the sides under load one after the other.
+// measureOperation measures one operation over several rounds. In each round, it puts the sides under load one after
+// the other.
 func (b *bench) measureOperation(ctx context.Context, op operation, conns int, sides []*side) ([]sideResult, error) {
 	l := load{Method: op.method, Eventual: op.eventual, Conns: conns, Keys: sharedKeys, Value: b.value, Length: b.length}
 	for _, s := range sides {

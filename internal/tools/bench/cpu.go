@@ -95,14 +95,18 @@ func (c cpuComparison) method() string {
 	return fmt.Sprintf("%d, with %d requests each", len(c.costs[0]), c.requests)
 }
 
-// ratio formats a side's cost relative to the baseline: the median of all rounds, and its confidence interval.
+// ratio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval, and then
+// the ratio of the totals. The median resists disturbances, but only the totals include costs that hit few rounds.
 func (c cpuComparison) ratio(side int) string {
 	ratios := make([]float64, len(c.costs[side]))
+	var total, baselineTotal float64
 	for round, cost := range c.costs[side] {
 		ratios[round] = cost / c.costs[0][round]
+		total += cost
+		baselineTotal += c.costs[0][round]
 	}
 	low, high := medianInterval(ratios)
-	return fmt.Sprintf("**%.3f** (%.3f to %.3f)", median(ratios), low, high)
+	return fmt.Sprintf("**%.3f** (%.3f to %.3f), total %.3f", median(ratios), low, high, total/baselineTotal)
 }
 
 // medianInterval returns the 95 % confidence interval of the median of independent samples. The number of samples below

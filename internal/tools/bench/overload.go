@@ -40,8 +40,8 @@ func (b *bench) overload(ctx context.Context) error {
 	return nil
 }
 
-// measureOverload measures one row of the table. Each round runs the optimal load, then the overload, and then the optimal load
-// again.
+// measureOverload measures one row of the table. Each round runs the optimal load, then the overload, and then the
+// optimal load again.
 func (b *bench) measureOverload(ctx context.Context, s *side, method string, conns int) error {
 	best := s.withTarget(load{Method: method, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length})
 	much, after := best, best

@@ -18,7 +18,8 @@ const (
 	awayWithin = 2 * time.Minute
 )
 
-// measureCatchUp measures how long a node needs to catch up after an absence, and how much the repair slows down client requests.
+// measureCatchUp measures how long a node needs to catch up after an absence, and how much the repair slows down client
+// requests.
 func (b *bench) measureCatchUp(ctx context.Context) error {
 	s, stop, err := b.threeNodes(ctx, "away")
 	if err != nil {
@@ -41,8 +42,8 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 	return nil
 }
 
-// measureRejoin is the benchmark for one HTTP method, and prints one row of the table. In each round the third node restarts
-// twice: once without missing any writes, and once after missing awayWrites writes.
+// measureRejoin is the benchmark for one HTTP method, and prints one row of the table. In each round the third node
+// restarts twice: once without missing any writes, and once after missing awayWrites writes.
 func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error {
 	var before, started, meanwhile, ratios, own, took []float64
 	easy := s.withTarget(load{Method: method, Conns: easyConns, Keys: sharedKeys, Value: b.value, Length: 2 * b.length})
@@ -90,8 +91,8 @@ func (b *bench) measureRejoin(ctx context.Context, s *side, method string) error
 
 func millis(d time.Duration) float64 { return float64(d.Microseconds()) / 1000 }
 
-// loadUntilConverged runs a load repeatedly, and stops once all copies are equal. It takes the p99 latency of each run, and returns
-// their median in ms.
+// loadUntilConverged runs a load repeatedly, and stops once all copies are equal. It takes the p99 latency of each run,
+// and returns their median in ms.
 func (b *bench) loadUntilConverged(ctx context.Context, s *side, l load) (p99 float64, err error) {
 	ctx, cancel := context.WithTimeout(ctx, awayWithin)
 	defer cancel()

@@ -64,7 +64,7 @@ func (b *bench) telemetry(ctx context.Context) error {
 	return b.scrapes(ctx, sides[1])
 }
 
-// reportSpans prints how many of a side's spans were exported and how many were lost. Lost spans would make tracing
+// reportSpans prints how many of a side's spans were exported. It fails if any were lost, because that would make tracing
 // look cheaper than it is.
 func (s *side) reportSpans() error {
 	spans := map[string]float64{}
@@ -77,7 +77,10 @@ func (s *side) reportSpans() error {
 			spans[result] += n
 		}
 	}
-	fmt.Printf("\n%.0f spans were exported, and %.0f were lost.\n", spans["exported"], spans["dropped"]+spans["failed"])
+	if lost := spans["dropped"] + spans["failed"]; lost > 0 || spans["exported"] == 0 {
+		return fmt.Errorf("%.0f spans were exported and %.0f were lost, so the figures are too low", spans["exported"], lost)
+	}
+	fmt.Printf("\n%.0f spans were exported, and none was lost.\n", spans["exported"])
 	return nil
 }
 
