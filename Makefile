@@ -57,7 +57,7 @@ define program
 	@test -x bin/$1 && test "$$(cat bin/.$1 2>/dev/null)" = '$3' || { \
 		echo 'building $1 ($3)'; \
 		dir=$$(go mod download -json $2@$3 | sed -n 's/^\t"Dir": "\(.*\)",$$/\1/p') && \
-		CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go build -C "$$dir" -trimpath -gcflags 'all=-dwarf=false -l' -tags '$6' -ldflags '-s -w $5' -o '$(CURDIR)/bin/$1' ./$4 && \
+		CGO_ENABLED=0 GOWORK=off GOFLAGS=-buildvcs=false go build -C "$$dir" -trimpath -gcflags 'all=-dwarf=false -l -c=1' -tags '$6' -ldflags '-s -w $5' -o '$(CURDIR)/bin/$1' ./$4 && \
 		echo '$3' > bin/.$1; \
 	}
 endef
@@ -108,9 +108,10 @@ cluster: build caddy ## three nodes and Caddy on this machine, until Ctrl-C; DAT
 	@go build -o bin/devcluster ./internal/tools/devcluster
 	@exec bin/devcluster -former data/cluster -first 127.0.0.11 -data $(DATA) $(ARGS)
 
+# The acceptance tests take longest. So they start first, and run beside the other packages.
 test: caddy ## all tests that need neither root nor Debian packages
 	go vet ./...
-	go test -vet=off -timeout 20m ./internal/testing/acceptance ./... # the longest package starts first
+	go test -vet=off -timeout 20m -p $$(($$(nproc) + 1)) ./internal/testing/acceptance ./...
 
 test-rules: prometheus ## the rules of Prometheus: each alert fires when it should, and stays silent in a similar but harmless situation
 	bin/promtool check rules --lint=all --lint-fatal dashboards/prometheus/rules.yml
@@ -154,8 +155,8 @@ test-observability: build caddy prometheus jaeger ## dashboards, alerts and trac
 test-install: ## 'go install' of HEAD from a repository, and basic use of the installed binary (needs curl)
 	go test -tags system -count=1 -timeout 15m ./internal/testing/install
 
-race: ## the tests of all packages under the race detector, with invariants checked (needs a C compiler)
-	go test -race -gcflags=all=-dwarf=false -vet=off -timeout 30m $(PACKAGES)
+race: ## the tests of the concurrent packages under the race detector, with invariants checked (needs a C compiler)
+	go test -race -gcflags='all=-dwarf=false -c=1' -vet=off -timeout 30m $(PACKAGES)
 
 simulate: ## a whole cluster in one process, with random faults from a seed; SEED=42 replays one run, SECONDS=600 runs longer, BASE=7000 begins with that seed
 	go test ./internal/testing/simulation -run '^TestSimulation$$' -count=1 -timeout 0 -v -args -seconds=$(SECONDS) $(if $(BASE),-base=$(BASE)) $(if $(SEED),-seed=$(SEED)) $(if $(PROFILE),-profile='$(PROFILE)')

@@ -68,7 +68,7 @@ func buildSkewable(ctx context.Context, dir string) (string, error) {
 			return "", err
 		}
 	}
-	build := exec.CommandContext(ctx, "go", "build", "-gcflags=all=-dwarf=false", "-overlay", list, "-o", binary, "github.com/estorajed/estorajed/cmd/estorajed")
+	build := exec.CommandContext(ctx, "go", "build", "-gcflags=all=-dwarf=false -c=1", "-overlay", list, "-o", binary, "github.com/estorajed/estorajed/cmd/estorajed")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build the daemon with a clock that can be skewed: %w\n%s", err, out)
