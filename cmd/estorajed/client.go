@@ -120,8 +120,8 @@ func (c Config) targetAddress() (string, error) {
 	return c.localAddress(), err
 }
 
-// targetConfig returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is not,
-// it uses this machine's host name as the node's name.
+// targetConfig returns the configuration of the node that a subcommand contacts. If -initialCluster is set but -name is
+// not, it uses this machine's host name as the node's name.
 func (c Config) targetConfig() (Config, error) {
 	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's host may come from its entry in -initialCluster
 		host, _ := os.Hostname()

@@ -46,8 +46,8 @@ func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	}
 }
 
-// stoppingMessage returns the message that tells systemd that the node is shutting down. The message also asks systemd to wait
-// for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
+// stoppingMessage returns the message that tells systemd that the node is shutting down. The message also asks systemd
+// to wait for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
 func stoppingMessage(drainDelay time.Duration) string {
 	return daemon.SdNotifyStopping + extension(drainDelay+time.Minute)
 }

@@ -36,8 +36,8 @@ func withHyphen(arg string) string {
 	return "-" + strings.TrimLeft(rest, "-")
 }
 
-// describeConfusable returns a description of r, such as "a tab", if r is invisible or easily mistaken for another character. It
-// returns "" for any other character.
+// describeConfusable returns a description of r, such as "a tab", if r is invisible or easily mistaken for another
+// character. It returns "" for any other character.
 func describeConfusable(r rune) string {
 	switch {
 	case r == '\t':
@@ -60,8 +60,8 @@ func describeConfusable(r rune) string {
 	return ""
 }
 
-// confusableHint describes the first look-alike or invisible character in text, as a suffix for an error message. It returns ""
-// if there is no such character.
+// confusableHint describes the first look-alike or invisible character in text, as a suffix for an error message. It
+// returns "" if there is no such character.
 func confusableHint(text string) string {
 	for _, r := range text {
 		if what := describeConfusable(r); what != "" {

@@ -52,7 +52,8 @@ func connOf(c net.Conn) *conn {
 	return nil
 }
 
-// handshakeOrClose performs the TLS handshake on an accepted connection. On failure it closes the connection and returns nil.
+// handshakeOrClose performs the TLS handshake on an accepted connection. On failure it closes the connection and
+// returns nil.
 func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Conn {
 	c := accepted.(*conn)
 	secured, err := s.secure(ctx, c)

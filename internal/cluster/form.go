@@ -259,8 +259,8 @@ func firstTable(s Settings, members []Member) (*ring.Table, error) {
 	return ring.Plan(empty, toRingMembers(members), s.Replicas)
 }
 
-// toRingMembers converts members for the planner, whose weights are whole numbers. All weights are scaled by the same factor,
-// and none becomes 0.
+// toRingMembers converts members for the planner, whose weights are whole numbers. All weights are scaled by the same
+// factor, and none becomes 0.
 func toRingMembers(members []Member) []ring.Member {
 	scale := float64(weightSteps)
 	for _, m := range members {

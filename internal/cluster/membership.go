@@ -45,9 +45,10 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[at].Name)
 }
 
-// replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data directory. It
-// returns errWaiting while the predecessor is alive. The caller, Cluster.register, passes in the conditions and changes
-// of an etcd transaction. This method appends further conditions and changes, and commits the transaction.
+// replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data
+// directory. It returns errWaiting while the predecessor is alive. The caller, Cluster.register, passes in the
+// conditions and changes of an etcd transaction. This method appends further conditions and changes, and commits the
+// transaction.
 func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client, a agreement, predecessor Member, conditions []clientv3.Cmp, changes []clientv3.Op) error {
 	view, wishes, err := a.viewAndWishes()
 	if err != nil {
@@ -66,8 +67,9 @@ func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client,
 	)...)
 }
 
-// checkLeaseExpired returns errWaiting while another node with the given name holds its lease. If the lease still exists after
-// 2*leaseTime of repeated calls, that node must be renewing it, and checkLeaseExpired returns a *RefusalError.
+// checkLeaseExpired returns errWaiting while another node with the given name holds its lease. If the lease still
+// exists after 2*leaseTime of repeated calls, that node must be renewing it, and checkLeaseExpired returns a
+// *RefusalError.
 func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()

@@ -77,8 +77,8 @@ func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
 	}
 }
 
-// markLateReplicas marks a replica as slow if it has not yet answered in the given round. Operations ask such a replica last until
-// roundStart + slowPenalty.
+// markLateReplicas marks a replica as slow if it has not yet answered in the given round. Operations ask such a replica
+// last until roundStart + slowPenalty.
 func (r *proposer) markLateReplicas(ctx context.Context, round uint32, roundStart time.Time) {
 	for i := range r.fan.exchanges {
 		if h := &r.fan.exchanges[i]; h.waiting && h.round == round {
@@ -194,8 +194,8 @@ func (r *proposer) send(ctx context.Context, m register.Message, now time.Time) 
 	})
 }
 
-// askAndDeliver sends one message and hands the answer to the operation. An accept goes to its replica even if other replicas
-// have decided the operation meanwhile.
+// askAndDeliver sends one message and hands the answer to the operation. An accept goes to its replica even if other
+// replicas have decided the operation meanwhile.
 func (c *Coordinator) askAndDeliver(ctx context.Context, k key.Key, m register.Message, f *fan, opens bool) {
 	asking := f.asking
 	if m.Phase == register.Accept {

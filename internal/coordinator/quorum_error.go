@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// annotateQuorumError adds details to the operation's error if that error is a *register.QuorumError. The register.Operation itself
-// does not know the partition, or why replicas gave no answer.
+// annotateQuorumError adds details to the operation's error if that error is a *register.QuorumError. The
+// register.Operation itself does not know the partition, or why replicas gave no answer.
 func (r *proposer) annotateQuorumError() {
 	_, err := r.op.Outcome()
 	quorum, is := errors.AsType[*register.QuorumError](err)

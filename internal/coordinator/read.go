@@ -211,8 +211,8 @@ func (c *Coordinator) distance(node ring.NodeID) int {
 	return distanceDown
 }
 
-// fetch gets a record and its bytes from a node. The node must begin its answer within remoteReadTimeout. The bytes may take
-// as long as ctx allows.
+// fetch gets a record and its bytes from a node. The node must begin its answer within remoteReadTimeout. The bytes may
+// take as long as ctx allows.
 func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, from func(Peer, context.Context, key.Key) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
 	if node == c.node {
 		return c.local.Read(ctx, k)

@@ -234,8 +234,8 @@ func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
 
 var errDiffers = errors.New("the staged bytes differ from those that were sent")
 
-// tallyStaged returns the quorum verdict, and whether any replica is still staging. A replica counts towards the quorum once
-// it has staged a value with the expected length and checksum.
+// tallyStaged returns the quorum verdict, and whether any replica is still staging. A replica counts towards the quorum
+// once it has staged a value with the expected length and checksum.
 func (s *spread) tallyStaged(value register.Value) (v ring.Verdict, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

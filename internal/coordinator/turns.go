@@ -91,7 +91,8 @@ func (t *turns) leave(k key.Key) {
 	t.waiting--
 }
 
-// cancelWait leaves the queue. If the caller was given the turn in the meantime, cancelWait passes the turn to the next write.
+// cancelWait leaves the queue. If the caller was given the turn in the meantime, cancelWait passes the turn to the next
+// write.
 func (t *turns) cancelWait(k key.Key, mine chan struct{}) {
 	t.mu.Lock()
 	i := slices.Index(t.queues[k], mine)

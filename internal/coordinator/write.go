@@ -126,10 +126,10 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	return p.Report()
 }
 
-// tryOptimisticRound runs one optimistic round locally, if this node holds a copy and nobody else seems to be writing the key. If
-// the round fails, the first live replica takes over. To find out whether the round was applied, that replica must
-// remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs a release without
-// Lineage.
+// tryOptimisticRound runs one optimistic round locally, if this node holds a copy and nobody else seems to be writing
+// the key. If the round fails, the first live replica takes over. To find out whether the round was applied, that
+// replica must remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs
+// a release without Lineage.
 func (p *delegation) tryOptimisticRound(ctx context.Context) {
 	first, ok := p.next(ctx)
 	if !ok || first == p.node || !p.set.Holds(p.node) || !p.ready(p.node) {

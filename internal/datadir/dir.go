@@ -101,8 +101,8 @@ func (d *Dir) mustBeEmpty() error {
 	return nil
 }
 
-// removeStaleCopy removes the leftover backup copy of a missing optional file. Otherwise, if the file were created again and
-// then damaged, it might be restored from the stale copy.
+// removeStaleCopy removes the leftover backup copy of a missing optional file. Otherwise, if the file were created
+// again and then damaged, it might be restored from the stale copy.
 func (d *Dir) removeStaleCopy(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
 
 // lost returns the error for a missing required file.

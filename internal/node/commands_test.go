@@ -13,7 +13,7 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-func TestWhatNodesCanBeAskedFor(t *testing.T) {
+func TestDrainRemoveAndWeightRequests(t *testing.T) {
 	four := []cluster.Member{{Node: 1, Name: "a", Weight: 1, Moves: true}, {Node: 2, Name: "b", Weight: 1, Moves: true}, {Node: 3, Name: "c", Weight: 1, Moves: true}, {Node: 4, Name: "d", Weight: 1, Moves: true}}
 	old := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1}}, four...)
 	lost := append([]cluster.Member{{Node: 5, Name: "old", Weight: 1, Version: "lost"}}, four...)

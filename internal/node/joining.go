@@ -34,7 +34,8 @@ func (n *Node) epoch(k key.Key) uint64 {
 	return max(n.table().Sets[part].Epoch, n.parts.Load().store.Generation(part))
 }
 
-// joiningPartitions returns the partitions that this node joins in t, except those whose stale copies were already discarded.
+// joiningPartitions returns the partitions that this node joins in t, except those whose stale copies were already
+// discarded.
 func (n *Node) joiningPartitions(t *ring.Table) (parts []int) {
 	p := n.parts.Load()
 	if p == nil {

@@ -61,8 +61,8 @@ func (l local) List(ctx context.Context, wanted inventory.Listing) (inventory.En
 	return l.node.parts.Load().repair.List(ctx, wanted)
 }
 
-// onPeerState handles a peer's reported state: it merges the peer's clock into this node's, and checks whether the peer has a
-// newer ring table. A clock that is too far ahead is ignored; messages with such a clock are refused, too.
+// onPeerState handles a peer's reported state: it merges the peer's clock into this node's, and checks whether the peer
+// has a newer ring table. A clock that is too far ahead is ignored; messages with such a clock are refused, too.
 func (n *Node) onPeerState(s peer.State) {
 	if parts := n.parts.Load(); parts != nil {
 		_ = parts.replica.Merge(s.Clock)

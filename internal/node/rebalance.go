@@ -103,8 +103,8 @@ const (
 	moveLimit         = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
 )
 
-// handOffPartitions drains this node, and waits until other nodes have taken over its partitions or the moves stall. The node
-// stays marked as drained until its next start.
+// handOffPartitions drains this node, and waits until other nodes have taken over its partitions or the moves stall.
+// The node stays marked as drained until its next start.
 func (n *Node) handOffPartitions(ctx context.Context) {
 	if n.parts.Load() == nil {
 		return

@@ -123,8 +123,8 @@ func (n *Node) hasJustLeft(id ring.NodeID) bool {
 	return left && time.Since(at.(time.Time)) < removalGracePeriod
 }
 
-// isExpelled reports whether a node was removed or replaced. It returns false during the grace period (removalGracePeriod), so
-// that the node's requests are still answered.
+// isExpelled reports whether a node was removed or replaced. It returns false during the grace period
+// (removalGracePeriod), so that the node's requests are still answered.
 func (n *Node) isExpelled(id ring.NodeID) bool {
 	return slices.Contains(n.view.Load().Expelled, id) && !n.hasJustLeft(id)
 }
@@ -139,8 +139,9 @@ func (n *Node) outdatedTable() error {
 	return fmt.Errorf("others use a newer ring table, but this node stays at epoch %d because the new table cannot be written to its disk: %w", epoch, *why)
 }
 
-// onPeerEpoch is called on learning that another node uses the ring table of the given epoch. If this node's table is older,
-// onPeerEpoch starts to fetch the newer one, because etcd's report may be late. It also retries a failed write of the view.
+// onPeerEpoch is called on learning that another node uses the ring table of the given epoch. If this node's table is
+// older, onPeerEpoch starts to fetch the newer one, because etcd's report may be late. It also retries a failed write
+// of the view.
 func (n *Node) onPeerEpoch(epoch uint64) {
 	t, view := &n.tables, n.view.Load()
 	if view == nil {

@@ -174,8 +174,8 @@ func reasons(silent []cluster.Member, quiet map[ring.NodeID]*probeStatus) string
 	return strings.Join(list, ", ")
 }
 
-// setWaitReason sets the message that clients and /_ready get during the rollback check. The message lists the nodes that have
-// not answered. Its wording depends on whether a majority has already answered.
+// setWaitReason sets the message that clients and /_ready get during the rollback check. The message lists the nodes
+// that have not answered. Its wording depends on whether a majority has already answered.
 func (n *Node) setWaitReason(silent []cluster.Member, quiet map[ring.NodeID]*probeStatus, majority bool) {
 	why := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", reasons(silent, quiet))
 	if majority {
@@ -300,8 +300,8 @@ func expelled(by string) error {
 	return &cluster.RefusalError{Removed: true, What: by + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
 }
 
-// onRollbackReported stops this node when a peer reports that this node's directory was rolled back. That can happen if the peer
-// was unreachable during the check at startup.
+// onRollbackReported stops this node when a peer reports that this node's directory was rolled back. That can happen if
+// the peer was unreachable during the check at startup.
 func (n *Node) onRollbackReported(by ring.NodeID, why error) {
 	if errors.Is(why, peer.ErrExpelled) {
 		// Only log the peer's claim, because the peer may be wrong after a needless 'estorajed rescue'. The node stops
@@ -337,9 +337,9 @@ func (n *Node) awaitForeignClaim(ctx context.Context) {
 	}
 }
 
-// onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is a single-node
-// cluster without keys. Most likely the node lost its disk and was restarted with its usual flags. If it kept running,
-// it would serve an empty store.
+// onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is a
+// single-node cluster without keys. Most likely the node lost its disk and was restarted with its usual flags. If it
+// kept running, it would serve an empty store.
 func (n *Node) onForeignClaim(by string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {

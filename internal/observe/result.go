@@ -79,8 +79,8 @@ func end(span telemetry.Span, result int, err error, attributes ...attribute.Key
 	span.End()
 }
 
-// backdateSpan creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace is not
-// sampled, or if the lookup was quick and did not fail.
+// backdateSpan creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace
+// is not sampled, or if the lookup was quick and did not fail.
 func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
 	if !o.tracer.Keeps(ctx) || took <= o.quick && !fault(result) {
 		return telemetry.Span{}
@@ -143,8 +143,8 @@ func (d *download) Close() error {
 	return err
 }
 
-// endSpanOnClose wraps body so that closing it ends span. If body is nil, endSpanOnClose ends span immediately. The caller must use the
-// returned body.
+// endSpanOnClose wraps body so that closing it ends span. If body is nil, endSpanOnClose ends span immediately. The
+// caller must use the returned body.
 func endSpanOnClose(span telemetry.Span, body io.ReadSeekCloser, result int, err error) io.ReadSeekCloser {
 	if !span.Recording() {
 		return body

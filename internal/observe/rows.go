@@ -91,7 +91,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_overloads_total", Unit: "operations", Labels: []telemetry.Label{Overloads}, Into: &f.CoordinatorOverload,
 			Help: "Operations rejected because too many were in progress, or the queue for their key was too long or too slow.",
-			Use:  "The label value 'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. The count for 'patience' is always 0.",
+			Use:  "The label value 'operations' means that the whole node is overloaded: slow the clients down, or use faster machines. 'turn' means that too many clients write the same key. The label value 'patience' is unused and always 0.",
 		},
 		{
 			Name: "coordinator_late_answers_total", Unit: "answers", Labels: []telemetry.Label{Nodes}, Into: &f.CoordinatorLate,
@@ -101,7 +101,7 @@ func (f *families) coordinator() []telemetry.Metric {
 		{
 			Name: "coordinator_forwards_total", Unit: "operations", Labels: []telemetry.Label{Forwards}, Into: &f.Forwards,
 			Help: "Operations forwarded to another node, because this node has no copy of the key or the key is contended.",
-			Use:  "The label value 'preferred' marks writes of contended keys. A key is treated as contended briefly after any write, and for 10 s after a write that changed nothing. If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy.",
+			Use:  "The label value 'preferred' marks writes of contended keys. A key is treated as contended for a short time after any write, and for 10 s after a write that changed nothing. If the rate for 'no_copy' is high, clients can save a hop by asking a node that has a copy.",
 		},
 		{
 			Name: "coordinator_promises_total", Unit: "operations", Into: &f.Promises,

@@ -64,8 +64,8 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 	return s, err
 }
 
-// reportOutdated calls Config.Outdated if the peer refused the connection because this node was removed or its data directory
-// is stale.
+// reportOutdated calls Config.Outdated if the peer refused the connection because this node was removed or its data
+// directory is stale.
 func (p *Peer) reportOutdated(err error) {
 	report := p.peers.config.Outdated
 	switch code := status.Code(err); {

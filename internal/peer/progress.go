@@ -101,9 +101,9 @@ func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	}
 }
 
-// checkProgress checks that the handshake h comes from the sender's newest life, and not from an old copy of its directory. If
-// so, checkProgress records that life and returns "". Otherwise it returns the reason for refusal. knownStart is the sender's
-// highest known start number, from Config.Started. The caller holds mu.
+// checkProgress checks that the handshake h comes from the sender's newest life, and not from an old copy of its
+// directory. If so, checkProgress records that life and returns "". Otherwise it returns the reason for refusal.
+// knownStart is the sender's highest known start number, from Config.Started. The caller holds mu.
 func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (why string) {
 	past := h.GetPast()
 	was := p.progress[ring.NodeID(h.GetNode())]

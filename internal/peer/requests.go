@@ -58,8 +58,8 @@ func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) e
 	return err
 }
 
-// registerStream registers the stream. It also ends any streams that the same node opened before it restarted, since the old
-// process should no longer be running.
+// registerStream registers the stream. It also ends any streams that the same node opened before it restarted, since
+// the old process should no longer be running.
 func (s *server) registerStream(t *requestStream) {
 	p := s.peers
 	p.mu.Lock()
@@ -148,8 +148,9 @@ func (t *requestStream) receive() error {
 	}
 }
 
-// applyBackpressure applies backpressure: it blocks while too many answers are queued for the caller. Refusing operations would
-// not bound the queue, because refusals are answers too. So the server stops reading new operations instead.
+// applyBackpressure applies backpressure: it blocks while too many answers are queued for the caller. Refusing
+// operations would not bound the queue, because refusals are answers too. So the server stops reading new operations
+// instead.
 func (t *requestStream) applyBackpressure() error {
 	for {
 		if n, _ := t.box.waiting(); n < answersMax {
@@ -215,7 +216,8 @@ func (t *requestStream) admit() error {
 	return nil
 }
 
-// trackOperation adds w to t.running. It fails if the stream is stopping, too many operations are running, or w's ID is in use.
+// trackOperation adds w to t.running. It fails if the stream is stopping, too many operations are running, or w's ID is
+// in use.
 func (t *requestStream) trackOperation(w *inboundOperation) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()

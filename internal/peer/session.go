@@ -130,8 +130,8 @@ func (s *session) awaitTransfers() {
 	}
 }
 
-// beginTransfer returns the current session and increments its stream count. The caller must call endTransfer when that stream has
-// ended.
+// beginTransfer returns the current session and increments its stream count. The caller must call endTransfer when that
+// stream has ended.
 func (p *Peer) beginTransfer() (*session, error) {
 	st := p.link.Load()
 	if st.session == nil {
@@ -219,8 +219,8 @@ func (s *session) refuseCalls(reason string, cause error) bool {
 	return true
 }
 
-// endIfRestarted ends the session if start exceeds the start number in the session's handshake, which means that the peer has
-// restarted. Answers from the peer's previous process must be ignored from then on.
+// endIfRestarted ends the session if start exceeds the start number in the session's handshake, which means that the
+// peer has restarted. Answers from the peer's previous process must be ignored from then on.
 func (p *Peer) endIfRestarted(start uint64) {
 	if s := p.link.Load().session; s != nil && s.handshake.GetStart() < start {
 		s.end(DownBroken, errRestarted)

@@ -31,8 +31,8 @@ func (p *Peers) dial(ctx context.Context, address string) (net.Conn, error) {
 	return c, err
 }
 
-// limitUnsentBytes limits how many unsent bytes wait in the kernel. On a slow network, a heartbeat would otherwise wait there
-// behind megabytes of data. If the limit cannot be set, the connection is used without it.
+// limitUnsentBytes limits how many unsent bytes wait in the kernel. On a slow network, a heartbeat would otherwise wait
+// there behind megabytes of data. If the limit cannot be set, the connection is used without it.
 func limitUnsentBytes(c net.Conn) {
 	for below, is := c.(interface{ NetConn() net.Conn }); is; below, is = c.(interface{ NetConn() net.Conn }) {
 		c = below.NetConn()

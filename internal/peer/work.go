@@ -158,8 +158,8 @@ func (w *inboundOperation) do() (*wire.Envelope, error) {
 	return w.buildReadAnswer(local.Read(w.ctx, k))
 }
 
-// buildReadAnswer builds the answer to a read: a record and its value. If the value is long, or the outbox already holds more
-// than answersBytes, the answer only says that the caller must fetch the value.
+// buildReadAnswer builds the answer to a read: a record and its value. If the value is long, or the outbox already
+// holds more than answersBytes, the answer only says that the caller must fetch the value.
 func (w *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
 	if err != nil {
 		return nil, err

@@ -112,9 +112,9 @@ func (p *Delegation) Answer(assignment int, r Report) {
 	}
 }
 
-// markInFlight records that Accept messages from the current coordinator may still be in flight, with ballots up to its last
-// ballot. The coordinator's clock may be ahead of the entry node's, so the coordinator may already have reached its
-// last ballot. The next coordinator must use higher ballots.
+// markInFlight records that Accept messages from the current coordinator may still be in flight, with ballots up to its
+// last ballot. The coordinator's clock may be ahead of the entry node's, so the coordinator may already have reached
+// its last ballot. The next coordinator must use higher ballots.
 func (p *Delegation) markInFlight() {
 	p.sent = true
 	p.passed = max(p.passed, p.last.Time)

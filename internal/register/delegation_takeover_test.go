@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// An assignment is one coordinator's attempt at a write. The next coordinator must know whether an accept may have been sent
-// in an earlier assignment. If so, it must use higher ballots than that assignment could.
+// An assignment is one coordinator's attempt at a write. The next coordinator must know whether an accept may have been
+// sent in an earlier assignment. If so, it must use higher ballots than that assignment could.
 func TestNextCoordinatorKnowsOfEarlierAssignment(t *testing.T) {
 	failed := errors.New("no way to the others")
 	unknown := &UnknownError{Cause: failed}

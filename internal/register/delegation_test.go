@@ -35,9 +35,9 @@ func told(r Report) string {
 	return "nothing there"
 }
 
-// An assignment is one coordinator's attempt at the write. Each case starts assignments with elsewhere (a remote coordinator) or
-// here (the node that received the write), and then calls Answer, Overdue or GiveUp. A "taker" is a coordinator that is
-// told that an earlier coordinator may have sent an accept.
+// An assignment is one coordinator's attempt at the write. Each case starts assignments with elsewhere (a remote
+// coordinator) or here (the node that received the write), and then calls Answer, Overdue or GiveUp. A "taker" is a
+// coordinator that is told that an earlier coordinator may have sent an accept.
 func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 	elsewhere := func(p *Delegation, last Time) string {
 		assignment, e := p.BeginAssignment(LastBallot(last))

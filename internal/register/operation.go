@@ -12,7 +12,7 @@ import (
 const (
 	roundsMax      = 64                   // rounds before the operation gives up
 	roundsForTable = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
-	looksMax       = 2                    // retries before a read that finds differing states starts a Paxos round
+	looksMax       = 2                    // how often a read retries when replicas disagree, before it starts a Paxos round
 	pauseFirst     = 2 * time.Millisecond // longest pause after the first round; doubles with each round
 	doublings      = 5                    // maximum number of times that the pause doubles
 )
@@ -35,7 +35,7 @@ type Entry struct {
 //
 //	for !op.Decided() {
 //		if op.Idle() {
-//			wait up to op.Pause(); draw a ballot above op.Rests() if op.NeedsBallot(); op.Begin(set, ballot)
+//			wait up to op.Pause(); if op.NeedsBallot(), generate a ballot above op.Rests(), the highest ballot reported in a refusal; op.Begin(set, ballot)
 //		}
 //		send op.Outbox()
 //		op.Deliver(answer), or op.Fail(no answer), or op.Timeout() when the round takes too long, or op.Expire()
@@ -58,7 +58,7 @@ type Operation struct {
 	lineage  Lineage // used by writes only; may be nil
 
 	look  bool // the next round sends Look instead of Prepare; set only for reads
-	looks int  // number of Look rounds that found differing states since the read last tried to settle
+	looks int  // Look rounds in which the replicas disagreed; reset when the read tries to settle
 
 	end end // set once the operation is decided
 }
@@ -79,7 +79,7 @@ type roundState struct {
 	rounds         int // rounds begun so far
 	ballot         Stamp
 	refused        bool  // a replica refused in this round
-	highestRefusal Stamp // highest Answer.Rests of any refusal; the next ballot must lie above it
+	highestRefusal Stamp // highest ballot that a refusing replica reported; the next ballot must lie above it
 	cause          error // the latest replica error, or errBallotLimit
 	answered       int   // replicas that showed their state in the latest phase
 	quorums        int   // phases that reached their quorum
@@ -101,7 +101,7 @@ type latestProposal struct {
 	proposals int           // rounds that reached the accept phase, to write a new record or to settle a state
 	sources   []ring.NodeID // replicas that have the value's bytes, if the proposal settles an existing state
 	settling  bool          // the proposal repeats a state found at the replicas, to make it chosen
-	blind     bool          // the proposal replaces a state lost in damaged copies
+	blind     bool          // the proposal overwrites a state that is unknown because too many copies are damaged
 	then      end           // the outcome, once the proposal is accepted
 
 	oneRecord Record // holds the first proposal, to save an allocation
@@ -124,7 +124,7 @@ type end struct {
 	record  *Record
 	floor   Time // highest Answer.Floor in the quorum, if a mend found no record
 	err     error
-	changed bool // the change was applied; if false, record is the state that decided the outcome
+	changed bool // whether the write was applied; if not, record holds the key's existing state
 	lost    bool // the outcome is unknown, and no further attempt could determine it
 }
 
@@ -136,9 +136,9 @@ func (o *Operation) Decided() bool { return o.stage == decided }
 // If the key has a single replica, Outcome may return that replica's error.
 func (o *Operation) Outcome() (Outcome, error) { return o.end.outcome, o.end.err }
 
-// State returns the chosen state on which the result of a decided operation is based. For a read, that is the key's
-// state. If the operation proposed nothing, the record comes from a replica's answer and may be incomplete (see
-// Answer.Record). The errors are the same as for Outcome.
+// State returns the chosen record that the result is based on. Call it after the operation has finished. For a read,
+// that is the key's state. If the operation proposed nothing, the record comes from a replica's answer and may be
+// incomplete (see Answer.Record). The errors are the same as for Outcome.
 func (o *Operation) State() (Record, error) {
 	if o.end.record == nil {
 		return Record{}, o.end.err

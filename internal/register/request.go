@@ -299,8 +299,8 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// replyWithRecord answers with the record. The floor must be read after the record. If there is no record, the coordinator takes
-// the floor as an upper bound of any purged version.
+// replyWithRecord answers with the record. The floor must be read after the record. If there is no record, the
+// coordinator takes the floor as an upper bound of any purged version.
 func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.a.floor
 	q.answer.Proven = q.a.proves(q.Key, &q.answer.Record, q.Message.Epoch)

@@ -256,8 +256,9 @@ func (o *Operation) whole(r *Record) *Record {
 	return &own
 }
 
-// successorHistory returns the history of a record that replaces r. If r is the zero Record, earlier records may have been purged
-// or lost. Their versions were all at or below floor, so the history gets a single entry whose Version is floor.
+// successorHistory returns the history of a record that replaces r. If r is the zero Record, earlier records may have
+// been purged or lost. Their versions were all at or below floor, so the history gets a single entry whose Version is
+// floor.
 func (r *Record) successorHistory(floor Stamp) []Past {
 	if r.Ballot.IsZero() {
 		return []Past{{Version: floor}}

@@ -88,7 +88,7 @@ func TestGovernorForgetsWhatItKnewBeforeALongRest(t *testing.T) {
 	}
 }
 
-func TestHiccupInAPauseDoesNotCountAsUsual(t *testing.T) {
+func TestLatencySpikeDoesNotRaiseBaseline(t *testing.T) {
 	var g governor
 	for _, tc := range []struct{ measured, want time.Duration }{
 		{10, 10}, {200, 10}, {12, 12}, {0, 0}, {200, 200}, {15, 15}, {20, 15}, {30, 20},

@@ -47,8 +47,8 @@ func (h *hints) note(node ring.NodeID, k key.Key) bool {
 	return true
 }
 
-// take removes up to n keys from the queue, to be replayed. The caller must call h.recordAttempt for each key. If the replica
-// misses another write to one of these keys meanwhile, the key is queued again.
+// take removes up to n keys from the queue, to be replayed. The caller must call h.recordAttempt for each key. If the
+// replica misses another write to one of these keys meanwhile, the key is queued again.
 func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	q := h.queues[node]
 	if q == nil || len(q.keys) == 0 {
@@ -65,8 +65,8 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	return taken
 }
 
-// recordAttempt records the result of an attempt to replay a key. It returns true if the caller should pause, usually because
-// the key was requeued. What happens after a failure depends on its cause:
+// recordAttempt records the result of an attempt to replay a key. It returns true if the caller should pause, usually
+// because the key was requeued. What happens after a failure depends on its cause:
 //
 //   - The replica cannot be reached: the hint stays.
 //   - The replica refused the update, or the update came too late: the hint stays, for up to hintTries attempts.

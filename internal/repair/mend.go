@@ -20,8 +20,8 @@ type sweep struct {
 	blocked       map[Obstacle]int // keys that cannot be repaired for now, counted by cause
 }
 
-// mend repairs this node's damaged copies in periodic sweeps. It backs off while all repairs fail, for example because
-// other nodes are down.
+// mend is the background loop that repairs this node's damaged copies. It backs off while all repairs fail, for example
+// because other nodes are down.
 func (r *Repairer) mend(ctx context.Context) {
 	wait := mendFirst
 	for sleep(ctx, wait) {
@@ -102,8 +102,8 @@ func (r *Repairer) mendKeys(ctx context.Context, w *sweep, keys []key.Key, cause
 	return len(keys), failed
 }
 
-// mendLeaf repairs the keys of a suspect leaf (a hash in the digest that does not match this node's files). It then
-// marks the leaf as healthy.
+// mendLeaf repairs the keys covered by a suspect leaf. A leaf is suspect if its hash does not match those keys' files.
+// It then marks the leaf as healthy.
 func (r *Repairer) mendLeaf(ctx context.Context, w *sweep, s inventory.Suspect) error {
 	t := r.c.Table()
 	l := NewLeafRepair(s, r.c.Node, t.Sets[s.Partition], time.Now())

@@ -70,9 +70,9 @@ func (p *pace) give(keys, bytes float64) {
 	p.bytes.level += bytes
 }
 
-// acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends first; then
-// nothing is reserved. Callers that need bytes queue up. When a caller reaches the front of the queue, its wait is
-// computed from the current rate. So a long value is never delayed by the values queued behind it.
+// acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
+// first; then nothing is reserved. Callers that need bytes queue up. When a caller reaches the front of the queue, its
+// wait is computed from the current rate. So a long value is never delayed by the values queued behind it.
 func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64) bool {
 	if bytes > 0 {
 		select {
@@ -111,10 +111,10 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 	return r.pace.take(now, keys, float64(bytes), l), false
 }
 
-// waitForGroup batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key on its own costs
-// several times as much CPU time as repairing it in a group. The keys of a group share messages, wake-ups and journal
-// syncs, here and at the other nodes. Groups are small, so they delay client requests only briefly. If ctx ends first,
-// waitForGroup returns false and gives back what r.acquireTokens reserved for the key.
+// waitForGroup batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key on its own
+// costs several times as much CPU time as repairing it in a group. The keys of a group share messages, wake-ups and
+// journal syncs, here and at the other nodes. Groups are small, so they delay client requests only briefly. If ctx ends
+// first, waitForGroup returns false and gives back what r.acquireTokens reserved for the key.
 func (r *Repairer) waitForGroup(ctx context.Context) bool {
 	if !r.c.Busy() {
 		return true
@@ -127,8 +127,8 @@ func (r *Repairer) waitForGroup(ctx context.Context) bool {
 	return false
 }
 
-// acquirePurgeToken works like r.acquireTokens, but for a purge. Only one purge at a time may wait in r.acquireTokens, so repairs get most of the
-// budget. While there is nothing to repair, purges get all of it.
+// acquirePurgeToken works like r.acquireTokens, but for a purge. Only one purge at a time may wait in r.acquireTokens,
+// so repairs get most of the budget. While there is nothing to repair, purges get all of it.
 func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	select {
 	case r.purging <- struct{}{}:

@@ -62,8 +62,8 @@ func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []P
 	return list
 }
 
-// Tried records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is dropped, because
-// the replica's copy is probably damaged. Purging starts over once that copy is repaired.
+// Tried records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is dropped,
+// because the replica's copy is probably damaged. Purging starts over once that copy is repaired.
 func (u PurgeRetries) Tried(now time.Time, tried PurgeRetry, delivered bool) {
 	t := u[tried.to()]
 	if t == nil {

@@ -39,7 +39,8 @@ func newSchedule(jitter func(time.Duration) time.Duration) schedule {
 	return schedule{turns: map[ring.NodeID]*turn{}, jitter: jitter}
 }
 
-// updatePeers updates the schedule's list of peers. The map has an entry for each peer, which is true if the peer is reachable.
+// updatePeers updates the schedule's list of peers. The map has an entry for each peer, which is true if the peer is
+// reachable.
 func (o *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
 	if !o.begun {
 		o.begun, o.catchUpStart = true, now

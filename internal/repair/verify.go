@@ -43,7 +43,8 @@ func NewVerification(node ring.NodeID) Verification {
 	return Verification{node: node, moves: map[int]*move{}, asked: map[ring.NodeID]int{}}
 }
 
-// UpdateMoves updates the moves from the ring table. If a partition's epoch has changed, its earlier comparisons are discarded.
+// UpdateMoves updates the moves from the ring table. If a partition's epoch has changed, its earlier comparisons are
+// discarded.
 func (v *Verification) UpdateMoves(t *ring.Table) {
 	for part, s := range t.Sets {
 		m := v.moves[part]

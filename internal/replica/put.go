@@ -47,8 +47,8 @@ func isNothingWritten(err error) bool {
 	return false
 }
 
-// unwrapUnknown strips the *register.UnknownError wrapper from a store error. Only the coordinator, which sees all replicas, can
-// tell whether a write's outcome is unknown.
+// unwrapUnknown strips the *register.UnknownError wrapper from a store error. Only the coordinator, which sees all
+// replicas, can tell whether a write's outcome is unknown.
 func unwrapUnknown(err error) error {
 	if unknown, is := errors.AsType[*register.UnknownError](err); is {
 		return unknown.Cause

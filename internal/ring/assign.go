@@ -180,8 +180,8 @@ func (a *assignment) neediest(i int, target, lack []int) int {
 	return best
 }
 
-// compareNeed returns a positive number if node m needs a replica of partition i more than node n does. A zone's need is its
-// shortfall, divided by the number of replicas that it can take from one partition.
+// compareNeed returns a positive number if node m needs a replica of partition i more than node n does. A zone's need
+// is its shortfall, divided by the number of replicas that it can take from one partition.
 func (a *assignment) compareNeed(m, n, i int, target, lack []int) int {
 	zm, zn := a.zone[m], a.zone[n]
 	return cmp.Or(

@@ -1,8 +1,8 @@
 // Package security handles authentication and authorization: the tokens of clients, and the certificates of nodes.
 //
-// Certificates are files in one folder, named as in Kubernetes and cert-manager: ca.crt, tls.crt and tls.key. Issue
-// creates such folders. OpenCertificates loads a folder, and Watch reloads it when the files change. network.go
-// implements TLS between nodes.
+// Certificates are files in one folder, named as in Kubernetes and cert-manager: ca.crt, tls.crt and tls.key. The
+// function [Issue] creates such folders. OpenCertificates loads a folder, and Watch reloads it when the files change.
+// network.go implements TLS between nodes.
 //
 // The token file holds each token's hash and permissions, never its secret (tokenfile.go). Tokens.Find looks up a
 // client's token, and package api enforces the permissions. places.go keeps unauthenticated clients from using up a

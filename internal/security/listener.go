@@ -91,8 +91,8 @@ func (h *handshakeListener) Close() error {
 // IsTLS reports whether a connection's first byte starts a TLS handshake (RFC 8446, section 5.1).
 func IsTLS(first byte) bool { return first == 0x16 }
 
-// IsProbeError reports whether a handshake failed because the client hung up or sent nothing. Probes do that to see whether a
-// port is open.
+// IsProbeError reports whether a handshake failed because the client hung up or sent nothing. Probes do that to see
+// whether a port is open.
 func IsProbeError(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
 }

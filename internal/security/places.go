@@ -30,8 +30,8 @@ type evictableConn struct {
 	since time.Time
 }
 
-// NewConnLimiter returns a ConnLimiter with the given capacity. The evict callback must close the given connection immediately. The
-// connection's handler then calls Release.
+// NewConnLimiter returns a ConnLimiter with the given capacity. The evict callback must close the given connection
+// immediately. The connection's handler then calls Release.
 func NewConnLimiter(most int, evict func(net.Conn)) *ConnLimiter {
 	return &ConnLimiter{taken: make(chan struct{}, most), evict: evict, at: map[net.Conn]*list.Element{}}
 }

@@ -13,8 +13,8 @@ const room = 12 << 10
 // Grow enlarges the calling goroutine's stack enough for the deepest operation. Call it at the start of the goroutine.
 func Grow() { grow(false) }
 
-// grow has a large frame, so the runtime enlarges the stack at the call. Grow passes false, so the array is never
-// zeroed.
+// grow has a large frame, so the runtime enlarges the stack at the call. The array below only makes the frame large.
+// Grow passes false, to skip the cost of zeroing it.
 //
 //go:noinline
 func grow(use bool) {

@@ -55,8 +55,8 @@ func (m *machine) askCheckpoint() {
 	}
 }
 
-// runCheckpointStep runs the next checkpoint step, if one is due. It returns whether a step ran, and how long to pause before
-// the next call.
+// runCheckpointStep runs the next checkpoint step, if one is due. It returns whether a step ran, and how long to pause
+// before the next call.
 func (s *Store) runCheckpointStep() (bool, time.Duration) {
 	s.mu.Lock()
 	st, ok := s.m.nextStep()

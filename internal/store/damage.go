@@ -14,8 +14,8 @@ import (
 
 // A read that finds a damaged copy reports the damage at once and queues the file for markNextDamaged, which runs in the
 // background. If no write of the key is pending, markNextDamaged verifies the file again. If the file is still damaged,
-// markNextDamaged writes a mark: a journal entry that declares the copy damaged. Until the mark is durable, each read detects
-// the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
+// markNextDamaged writes a mark: a journal entry that declares the copy damaged. Until the mark is durable, each read
+// detects the damage itself. Afterwards the mark makes reads fail, whatever happens to the file.
 //
 // After the mark is durable, the file moves to the quarantine folder. The move is an ordinary writeback job: it never
 // runs concurrently with another job for the same key. A newer journal entry for the key supersedes the job.
@@ -95,8 +95,8 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 	return it
 }
 
-// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result seq is
-// the key's stripe.seq from before the check. The caller uses seq to detect a concurrent write.
+// confirmDamage checks that a copy is still damaged before it is marked, and returns errNotDamaged if not. The result
+// seq is the key's stripe.seq from before the check. The caller uses seq to detect a concurrent write.
 func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq

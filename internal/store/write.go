@@ -331,8 +331,8 @@ func isFull(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }
 
-// isResourceShortage reports whether the process or the system lacks descriptors or memory at the moment. The call that failed did
-// nothing. These errors never come from a sync.
+// isResourceShortage reports whether the process or the system lacks descriptors or memory at the moment. The call that
+// failed did nothing. These errors never come from a sync.
 func isResourceShortage(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM)
 }

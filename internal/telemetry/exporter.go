@@ -28,8 +28,8 @@ const (
 	errorLogInterval = 30 * time.Second // pause between two log lines about failed exports
 )
 
-// newResource returns the OpenTelemetry resource, which describes this process in every export. OTEL_RESOURCE_ATTRIBUTES and
-// OTEL_SERVICE_NAME override the attributes set here.
+// newResource returns the OpenTelemetry resource, which describes this process in every export.
+// OTEL_RESOURCE_ATTRIBUTES and OTEL_SERVICE_NAME override the attributes set here.
 func newResource(cfg TraceConfig) (*resource.Resource, error) {
 	own := []attribute.KeyValue{
 		semconv.ServiceName("estorajed"),

@@ -20,8 +20,8 @@ const (
 	scrapeTimeout = 10 * time.Second
 )
 
-// omittedRuntimeMetrics matches the fine-grained Go runtime histograms, which the registry omits. They add many series, and help only
-// the runtime's developers.
+// omittedRuntimeMetrics matches the fine-grained Go runtime histograms, which the registry omits. They add many series,
+// and help only the runtime's developers.
 var omittedRuntimeMetrics = regexp.MustCompile(`^/gc/heap/.*-by-size:|^/sched/pauses/(stopping/|total/other:)`)
 
 // Metrics holds a registry and this package's own metrics. Each Metrics has a registry of its own, so that two nodes

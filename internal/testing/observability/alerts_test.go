@@ -105,7 +105,7 @@ func (r *rig) checkAlerts(t *testing.T) {
 
 	nodes[0].Kill()
 	nodes[1].Kill()
-	leave := load(t, r.balancer.Address(), crowd)
+	leave := load(t, r.balancer.Address(), alertClients)
 	r.fire(t, "EstorajedNothingScraped", "EstorajedBalancerWithoutNodes", "EstorajedBalancerErrors")
 	leave()
 

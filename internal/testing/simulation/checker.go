@@ -326,9 +326,9 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 	return true
 }
 
-// isConsistentWith reports whether the record that a node's store returns is consistent with the given version. That is the case
-// if the record has that version or descends from it. It is also the case if a blind write has replaced that version,
-// even if the blind write is not chosen yet.
+// isConsistentWith reports whether the record that a node's store returns is consistent with the given version. That is
+// the case if the record has that version or descends from it. It is also the case if a blind write has replaced that
+// version, even if the blind write is not chosen yet.
 func (c *checker) isConsistentWith(version, ballot register.Stamp, shown *register.Record) bool {
 	newest := c.newestTombstone(shown)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)

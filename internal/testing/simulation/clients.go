@@ -111,7 +111,7 @@ func (a *clientOp) end(w *world, r result) {
 	a.then()
 }
 
-// endWithoutEffect ends an operation whose client is told that it had no effect.
+// endWithoutEffect ends an operation and reports 'no effect' to the client.
 func (a *clientOp) endWithoutEffect(w *world, why string) {
 	w.logf("client %d is told that the operation had no effect: %s", a.client, why)
 	a.end(w, noEffect)
@@ -167,7 +167,7 @@ func (w *world) succeeded(e *entry, r register.Report) {
 		return
 	}
 	w.checkReturned(c, a.before, a.version, a.kind.String())
-	a.replaced, a.exact = r.Outcome.Replaced, e.delegation.Assignments() == 1 && !c.blindWrites[a.version] // unknown after a takeover or a blind write
+	a.replaced, a.exact = r.Outcome.Replaced, e.delegation.Assignments() == 1 && !c.blindWrites[a.version] // a.replaced is unreliable after a takeover, or if the old value was unreadable
 	if a.kind != del && a.kind != delIfMatch {
 		w.noteVersion(a, a.version, a.value)
 	}

@@ -117,8 +117,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 
 // forgetLostCopies tells the invariant checkers that a node has lost the copies in a suspect leaf, although it had
 // acknowledged them. By the time the leaf is ready for repair, all operations that relied on these acknowledgements
-// have ended. So if other nodes store the same record later, the lost copies must not count towards that record's
-// quorum.
+// have ended. So a lost copy must not count towards a quorum, even if other nodes later store the record it held.
 func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
 	marked := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
@@ -194,8 +193,8 @@ func (w *world) mendKeys(n *node, keys []key.Key, then func(failed int)) {
 	}
 }
 
-// raiseFloor durably raises a node's floor to the value that other nodes reported. The floor is the time up to which a
-// node refuses all ballots.
+// raiseFloor durably raises a node's floor to the value that other nodes reported. A node refuses any ballot whose
+// timestamp is at or below its floor.
 func (w *world) raiseFloor(n *node, floor register.Time, then func(error)) {
 	if err := n.clock.Merge(floor, w.wallClock(n)); err != nil {
 		then(err)

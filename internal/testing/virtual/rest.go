@@ -18,8 +18,8 @@ const (
 	lookLimit  = 20 * time.Second // for reading one key at one node
 )
 
-// checkConvergence runs after the faults have ended. It checks that the cluster converges: all keys are readable, all copies are
-// equal and undamaged, nothing is staged, and all nodes are idle.
+// checkConvergence runs after the faults have ended. It checks that the cluster converges: all keys are readable, all
+// copies are equal and undamaged, nothing is staged, and all nodes are idle.
 func (w *world) checkConvergence() {
 	w.until(equalLimit, w.unequal)
 	looker := &client{world: w, id: 100, rng: newRNG(w.seed, 5), seen: map[key.Key]observation{}}

@@ -152,8 +152,8 @@ func (c *campaign) print(format string, args ...any) {
 	fmt.Fprintf(c.out, "%7.1f s  %s\n", time.Since(c.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// requestRecorder returns a callback that counts a client's requests in the report. If the client uses the hot keys, the callback
-// also appends the requests to c.seen.
+// requestRecorder returns a callback that counts a client's requests in the report. If the client uses the hot keys,
+// the callback also appends the requests to c.seen.
 func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 	return func(r harness.Request) {
 		c.mu.Lock()
