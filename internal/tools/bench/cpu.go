@@ -10,8 +10,7 @@ import (
 
 // A cpuComparison holds the CPU time per request of several clusters (sides). The first side is the baseline.
 type cpuComparison struct {
-	requests int         // number of requests that each side gets in each round
-	costs    [][]float64 // milliseconds per request, by side and round
+	costs [][]float64 // milliseconds per request, by side and round
 }
 
 // compareCPU measures each side's CPU time per request. In each round, it puts the sides under load one after the
@@ -23,21 +22,19 @@ type cpuComparison struct {
 //     work in the same rounds.
 //   - Key files are written after the responses. So a side is charged for all its CPU time until its next load starts.
 //     Its idle CPU use between two loads is subtracted. Including that would pull all ratios towards 1.
-func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rounds int, loadDuration time.Duration) (cpuComparison, error) {
-	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length}
+//     The parameter idle is the result of idleCost.
+func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, idle float64, rounds int, loadDuration time.Duration) (cpuComparison, error) {
+	l := load{Method: op.method, Eventual: op.eventual, Conns: bestConns, Keys: sharedKeys, Value: b.value, Length: b.length / 2}
 	c := cpuComparison{costs: make([][]float64, len(sides))}
+	requests := 0
 	for _, s := range sides { // warms up, and finds out how many requests fit into a round
 		r, err := b.load(ctx, s.withTarget(l))
 		if err != nil {
 			return c, fmt.Errorf("%s: %w", s.name, err)
 		}
-		c.requests = max(c.requests, int(r.rate()*loadDuration.Seconds()), l.Conns)
+		requests = max(requests, int(r.rate()*loadDuration.Seconds()), l.Conns)
 	}
-	l.Count, l.Length = c.requests, 0
-	idle, err := idleCost(ctx, sides[0])
-	if err != nil {
-		return c, err
-	}
+	l.Count, l.Length = requests, 0
 
 	order := make([]int, len(sides))
 	for i := range order {
@@ -52,7 +49,7 @@ func (b *bench) compareCPU(ctx context.Context, op operation, sides []*side, rou
 			}
 			if round > 0 {
 				cost := used - usedBefore[i] - idle*time.Since(loadEnded[i]).Seconds()
-				c.costs[i] = append(c.costs[i], cost/float64(c.requests))
+				c.costs[i] = append(c.costs[i], cost/float64(requests))
 			}
 			if _, err := b.load(ctx, sides[i].withTarget(l)); err != nil {
 				return c, fmt.Errorf("%s: %w", sides[i].name, err)
@@ -90,9 +87,14 @@ func idleCost(ctx context.Context, s *side) (float64, error) {
 	return median(costs), nil
 }
 
-// method formats the number of rounds and the requests per round, for a table cell.
-func (c cpuComparison) method() string {
-	return fmt.Sprintf("%d, with %d requests each", len(c.costs[0]), c.requests)
+// add appends the rounds of another comparison of the same sides.
+func (c *cpuComparison) add(more cpuComparison) {
+	if c.costs == nil {
+		c.costs = make([][]float64, len(more.costs))
+	}
+	for side, costs := range more.costs {
+		c.costs[side] = append(c.costs[side], costs...)
+	}
 }
 
 // ratio formats a side's cost relative to the baseline: the median of all rounds with its confidence interval, and then

@@ -30,9 +30,9 @@ func (b *bench) measureCatchUp(ctx context.Context) error {
 	if _, err := b.load(ctx, fill); err != nil {
 		return err
 	}
-	fmt.Printf("The cluster has %d keys. The third node is killed, %d keys are overwritten, and the node is restarted. %d connections send requests throughout. Their p99 is taken over periods of %v, and the median is shown. "+
+	fmt.Printf("The cluster has %d keys. The third node is killed, %d keys are overwritten, and the node is restarted. %d connections send requests throughout. The p99 latency is measured for each period of %v. The table shows the median of these values. "+
 		"A restart alone also adds latency, so a restart without missed writes is measured for comparison.\n\n", awayKeys, awayWrites, easyConns, 2*b.length)
-	fmt.Println("| operation | p99 before, ms | p99 after a start with nothing missed, ms | p99 while it is repaired, ms | ratio to before | target | ratio to nothing missed | copies equal after, s | target |")
+	fmt.Println("| operation | p99 before, ms | p99 after a start with nothing missed, ms | p99 during repair, ms | ratio to before | target | ratio to a restart alone | copies equal after, s | target |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: | ---: | ---: | ---: | ---: |")
 	for _, method := range []string{http.MethodGet, http.MethodPost} {
 		if err := b.measureRejoin(ctx, s, method); err != nil {

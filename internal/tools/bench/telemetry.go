@@ -12,6 +12,9 @@ import (
 
 // telemetry measures the CPU cost of metrics and traces. Three clusters ("sides") are put under load in turn. The first
 // is built without telemetry, the second samples no traces, and the third samples all traces.
+//
+// Two clusters of the same build can differ by a few percent for as long as they run. So the measurement is repeated
+// with new clusters, and the rounds of all repetitions are pooled.
 func (b *bench) telemetry(ctx context.Context) error {
 	dir, err := b.folder("unobserved")
 	if err != nil {
@@ -26,47 +29,73 @@ func (b *bench) telemetry(ctx context.Context) error {
 		return err
 	}
 	defer collector.stop()
-	sides := []*side{{name: "without"}, {name: "unsampled"}, {name: "sampled"}}
-	for i, s := range sides {
-		defer s.stop()
-		ports, err := harness.FreePorts()
-		if err != nil {
+	results := make([]cpuComparison, len(operations()))
+	var sides []*side
+	stop := func() {
+		for _, s := range sides {
+			s.stop()
+		}
+		sides = nil
+	}
+	defer stop()
+	for repetition := range b.rounds {
+		stop()
+		for _, variant := range []struct {
+			name, flag string
+			build      *bench
+		}{{"without", "-trace-sample=0", &without}, {"unsampled", "-trace-sample=0", b}, {"sampled", "-trace-sample=1", b}} {
+			ports, err := harness.FreePorts()
+			if err != nil {
+				return err
+			}
+			s := &side{name: fmt.Sprint(variant.name, "-", repetition)}
+			sides = append(sides, s)
+			if err := variant.build.startCluster(ctx, s, ports, collector.url, variant.flag); err != nil {
+				return fmt.Errorf("%s: %w", s.name, err)
+			}
+		}
+		if err := b.compareTelemetry(ctx, sides, results); err != nil {
 			return err
-		}
-		by, share := b, "-trace-sample=0"
-		switch i {
-		case 0:
-			by = &without
-		case len(sides) - 1:
-			share = "-trace-sample=1"
-		}
-		if err := by.startCluster(ctx, s, ports, collector.url, share); err != nil {
-			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
 	fmt.Println("| processor time per request | rounds | without telemetry, ms | metrics, traces unsampled | every trace sampled |")
 	fmt.Println("| --- | ---: | ---: | ---: | ---: |")
-	for _, op := range operations() {
-		length := b.length / 8
-		if op.method == http.MethodPost {
-			length = b.length / 2 // writes are slower, so they need longer rounds to amortize connection setup
-		}
-		c, err := b.compareCPU(ctx, op, sides, 20*b.rounds, length)
-		if err != nil {
-			return err
-		}
-		fmt.Printf("| %s | %s | %.3f | %s | %s |\n", op.title, c.method(), median(c.costs[0]), c.ratio(1), c.ratio(2))
-	}
-	if err := sides[2].reportSpans(); err != nil {
-		return err
+	for i, op := range operations() {
+		c := results[i]
+		fmt.Printf("| %s | %d | %.3f | %s | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.ratio(1), c.ratio(2))
 	}
 	fmt.Println("\n| scrape | time, ms | bytes |\n| --- | ---: | ---: |")
 	return b.scrapes(ctx, sides[1])
 }
 
-// reportSpans prints how many of a side's spans were exported. It fails if any were lost, because that would make tracing
-// look cheaper than it is.
-func (s *side) reportSpans() error {
+// The number of rounds in each repetition.
+const (
+	readRounds  = 30
+	writeRounds = 12
+)
+
+// compareTelemetry measures each operation on the three sides, and adds the rounds to that operation's result.
+func (b *bench) compareTelemetry(ctx context.Context, sides []*side, results []cpuComparison) error {
+	idle, err := idleCost(ctx, sides[0])
+	if err != nil {
+		return err
+	}
+	for i, op := range operations() {
+		rounds, length := readRounds, b.length/8
+		if op.method == http.MethodPost {
+			rounds, length = writeRounds, b.length/2 // writes are slower, so they need longer rounds to amortize connection setup
+		}
+		c, err := b.compareCPU(ctx, op, sides, idle, rounds, length)
+		if err != nil {
+			return err
+		}
+		results[i].add(c)
+	}
+	return sides[2].checkSpans()
+}
+
+// checkSpans fails unless the side has exported all its spans. Lost spans would make tracing look cheaper than it is.
+func (s *side) checkSpans() error {
 	spans := map[string]float64{}
 	for _, server := range s.servers {
 		for _, result := range []string{"exported", "dropped", "failed"} {
@@ -80,7 +109,6 @@ func (s *side) reportSpans() error {
 	if lost := spans["dropped"] + spans["failed"]; lost > 0 || spans["exported"] == 0 {
 		return fmt.Errorf("%.0f spans were exported and %.0f were lost, so the figures are too low", spans["exported"], lost)
 	}
-	fmt.Printf("\n%.0f spans were exported, and none was lost.\n", spans["exported"])
 	return nil
 }
 

@@ -57,14 +57,18 @@ func (b *bench) tls(ctx context.Context) error {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
 	}
+	idle, err := idleCost(ctx, sides[0])
+	if err != nil {
+		return err
+	}
 	fmt.Println("| processor time per request | rounds | without TLS, ms | with TLS on every port |")
 	fmt.Println("| --- | ---: | ---: | ---: |")
 	for _, op := range operations() {
-		c, err := b.compareCPU(ctx, op, sides, 2*b.rounds, b.length) // long rounds, so that handshakes matter little
+		c, err := b.compareCPU(ctx, op, sides, idle, 2*b.rounds, b.length) // long rounds, so that handshakes matter little
 		if err != nil {
 			return err
 		}
-		fmt.Printf("| %s | %s | %.3f | %s |\n", op.title, c.method(), median(c.costs[0]), c.ratio(1))
+		fmt.Printf("| %s | %d | %.3f | %s |\n", op.title, len(c.costs[0]), median(c.costs[0]), c.ratio(1))
 	}
 	return nil
 }
