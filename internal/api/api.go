@@ -114,7 +114,7 @@ type Limits struct {
 	Transfers    int
 	Stalled      int           // maximum clients that are making no progress; further ones are disconnected
 	AdmitTimeout time.Duration // how long a request waits for a slot before it gets 429
-	Refusals     int           // maximum 429 responses being written at once; other timed-out requests keep waiting
+	Refusals     int           // limit on concurrent responses with status 429; other timed-out requests keep waiting
 	GuessDelay   time.Duration // delay before a wrong token is refused
 	Guesses      int           // maximum clients waiting out GuessDelay at once; further ones are disconnected
 }

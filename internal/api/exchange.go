@@ -25,6 +25,7 @@ type exchange struct {
 	http.ResponseWriter
 	server      *Server
 	request     *http.Request
+	conn        *conn           // nil unless the request has the connection to itself; see connFor
 	ctx         context.Context // the request's context, with its trace
 	traceID     string
 	route       string
@@ -39,7 +40,7 @@ type exchange struct {
 }
 
 func (s *Server) exchange(w http.ResponseWriter, r *http.Request, route string) *exchange {
-	return &exchange{ResponseWriter: w, server: s, request: r, route: route, began: time.Now()}
+	return &exchange{ResponseWriter: w, server: s, request: r, conn: connFor(r), route: route, began: time.Now()}
 }
 
 // run answers a request with the given endpoint, and handles the steps common to all requests: events, tracing,
@@ -58,7 +59,7 @@ func (x *exchange) run(do endpoint) {
 			x.body.stream = x
 		}
 	}
-	if c := x.conn(); c != nil {
+	if c := x.conn; c != nil {
 		c.request.Store(x)
 	}
 	err := x.authorize()
@@ -78,8 +79,6 @@ func connFor(r *http.Request) *conn {
 	}
 	return nil
 }
-
-func (x *exchange) conn() *conn { return connFor(x.request) }
 
 // below(r) returns the connection on which r arrived, even for HTTP/2. It returns nil in tests that bring their own
 // ResponseWriter.

@@ -14,7 +14,7 @@ func (x *exchange) writeTrace() {
 	parent, x.traceID = x.server.config.Trace(x.ctx)
 	switch {
 	case parent == "":
-	case x.conn() == nil:
+	case x.conn == nil:
 		x.headerLine("Traceresponse", parent)
 		x.headerLine("Server-Timing", serverTiming(parent))
 	default:
@@ -48,14 +48,14 @@ func (x *exchange) writeHop() {
 }
 
 // Every response has diagnostic headers, such as the trace and the coordinator. For speed, they bypass http.Header:
-// they are kept as raw text in exchange.lines, and the connection inserts them after the status line. Together with the
-// headers that describe a value, they would push the http.Header map past eight entries, the capacity of a small Go
-// map. The map would have to grow twice per response, which costs as much as recording all metrics for the request.
+// they are kept as raw text in exchange.lines, and the connection inserts them after the status line. If http.Header
+// held them as well as the value's headers, it would exceed eight entries, the capacity of a small Go map. The map
+// would have to grow twice per response, which costs as much as recording all metrics for the request.
 
 // headerLine adds a diagnostic header to the response. If the request has no connection of its own (HTTP/2, and some
 // tests), the header goes into http.Header instead.
 func (x *exchange) headerLine(name, value string) {
-	if x.conn() == nil {
+	if x.conn == nil {
 		x.Header()[name] = []string{value}
 		return
 	}

@@ -94,7 +94,7 @@ func (x *exchange) checkLength() error {
 	if _, sent := x.request.Header["Content-Length"]; sent || x.request.ProtoAtLeast(1, 1) {
 		return nil
 	}
-	if c := x.conn(); c != nil {
+	if c := x.conn; c != nil {
 		c.refused.Store(true)
 	}
 	return &refusal{
