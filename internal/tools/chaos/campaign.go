@@ -33,8 +33,8 @@ const (
 	clientRest     = time.Second
 	ledgerPause    = 100 * time.Millisecond
 	clientPatience = 10 * time.Second
-	// quiet is the pause between two steps. It lets the nodes write their journaled records to key files, which idle
-	// nodes do within a second.
+	// quiet is the pause between two steps. It lets the nodes write their journaled records to key files. An idle node
+	// does this within a second.
 	quiet = 1200 * time.Millisecond
 )
 
@@ -46,9 +46,9 @@ const (
 	readWithin   = time.Minute      // to read the keys of one step at one node
 	repairWithin = 5 * time.Minute  // from the end of the last fault until all damage is found by a scrub and repaired
 	auditWithin  = 10 * time.Minute // to read all keys at one node
-	// A campaign with a requested duration of at least commonWithin must inject all required faults (see
+	// A campaign with a requested duration of at least fullCampaignMin must inject all required faults (see
 	// schedule.incomplete). It runs longer than requested if necessary.
-	commonWithin = 3 * time.Minute
+	fullCampaignMin = 2 * time.Minute
 )
 
 // A campaign is one run of this command: a series of steps, each of which injects faults under client load.
@@ -79,7 +79,7 @@ func (c *campaign) run(ctx context.Context, steps *schedule, lasts time.Duration
 	}
 	c.judging.SetLimit(1)
 	var err error
-	for n := 0; (time.Since(c.began) < lasts || lasts >= commonWithin && steps.incomplete()) && err == nil && !c.broken(); n++ {
+	for n := 0; (time.Since(c.began) < lasts || lasts >= fullCampaignMin && steps.incomplete()) && err == nil && !c.broken(); n++ {
 		err = c.reportViolation(c.runStep(ctx, n, c.keepDamageAtOneNode(ctx, steps.next())))
 	}
 	_ = c.judging.Wait() // always nil: campaign.judge adds its findings to the report
@@ -252,7 +252,7 @@ func (c *campaign) readEra(ctx context.Context, e era) error {
 		err := e.history.Witness(m, c.rng(e.number, 2), c.requestRecorder(false, true)).ReadAll(within)
 		cancel()
 		if err != nil {
-			return violationf("read the hot keys after the cluster had recovered: %w", err)
+			return violationf("could not read the hot keys after the cluster had recovered: %w", err)
 		}
 	}
 	return nil
