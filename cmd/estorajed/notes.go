@@ -9,8 +9,7 @@ import (
 // A Note warns about a setting that is accepted, but may not do what the user expects.
 type Note struct{ Setting, Why string }
 
-// notes lists settings that have no effect or may surprise the user. Such settings are not errors, because a later
-// version may support them.
+// notes lists settings that have no effect or may surprise the user. They are not errors.
 func (c Config) notes(getenv func(string) string) (list []Note) {
 	note := func(name, why string) { list = append(list, Note{"-" + name, why}) }
 	changed := func(name string) bool {

@@ -70,7 +70,7 @@ usage: estorajed [flags]                run a node
        estorajed undrain NODE [flags]   give a drained node its share of the partitions back
        estorajed remove NODE [flags]    drain a node, then remove it from the cluster; a dead node can be removed, too
        estorajed plan COMMAND... [flags]
-                                        show what drain, undrain, remove or weight would move and how long it would take; changes nothing
+                                        dry run of drain, undrain, remove or weight: show what would move and how long it would take
        estorajed forget NODE [-yes] [flags]
                                         go on without a node whose disk is lost, and say which keys are lost with it
        estorajed certs [-client] [NAME=HOST...] [flags]

@@ -176,7 +176,7 @@ func TestFormedClusterChecksInitialClusterList(t *testing.T) {
 		{"longer list", known("n1", "n2", "n3"), "n1 n2 n3 n4", 3, "strangers=n4", ""},
 		{"shorter list", known("n1", "n2", "n3"), "n1 n2", 2, "fewer", ""},
 		{"one node differs", known("n1", "n2", "n3"), "n1 n2 n4", 2, "strangers=n4", ""},
-		{"all other nodes unknown", known("n1", "n2", "n3"), "n1 m2 m3", 3, "", "names m2, m3 and no other member"},
+		{"all other nodes unknown", known("n1", "n2", "n3"), "n1 m2 m3", 3, "", "names m2, m3 instead of this node's peers"},
 		{"single node, list names only that node", known("n1"), "n1", 1, "", ""},
 		{"single node, list names other nodes", known("n1"), "n1 n2 n3", 3, "", "belongs to a single-node cluster, but -initialCluster names n2, n3"},
 	} {

@@ -33,8 +33,8 @@ func (n *Node) loadStoredView() (*cluster.View, error) {
 }
 
 // checkInitialCluster checks -initialCluster against the cluster that the directory belongs to. The flag never changes the
-// membership of an existing cluster. A mismatch usually causes only a warning, because otherwise editing the list would
-// keep every node from restarting. A list that names unknown nodes is an error in only two cases. In the first, this
+// membership of an existing cluster. A mismatch is usually only a warning. If it were an error, no node could restart
+// after an edit to -initialCluster. A list that names unknown nodes is an error in only two cases. In the first, this
 // node is a single-node cluster, and would silently keep running alone. In the second, the list names no other current
 // member, which suggests the wrong data directory.
 func (n *Node) checkInitialCluster(known *cluster.View) error {
@@ -59,11 +59,11 @@ func (n *Node) checkInitialCluster(known *cluster.View) error {
 	case len(strangers) > 0 && len(known.Members) == 1:
 		return n.config.Directory.Errorf(
 			"belongs to a single-node cluster, but -initialCluster names %s, too; nothing was changed. "+
-				"On this node, list only the node itself in -initialCluster, and let the others join it: start them with -add", more,
+				"Remove the other nodes from this node's -initialCluster. To let them join this node, start them with -add", more,
 		)
 	case len(strangers) > 0 && len(fellows) == 0:
 		return n.config.Directory.Errorf(
-			"belongs to the cluster of %s, and -initialCluster names %s and no other member of that cluster: give the data directory of the intended cluster, or correct -initialCluster", names(known.Members), more,
+			"belongs to the cluster of %s, and -initialCluster names %s instead of this node's peers: give the data directory of the intended cluster, or correct -initialCluster", names(known.Members), more,
 		)
 	case len(strangers) > 0:
 		n.logger.Warn("-initialCluster names nodes that are not members; the membership is unchanged; to add those nodes, start them with -add", "strangers", more, "members", names(known.Members))
@@ -130,7 +130,7 @@ func (n *Node) form(ctx context.Context) error {
 	return n.build(&view)
 }
 
-// When logWaiting logs its first line, and how often it logs after that.
+// The delay before logWaiting's first line, and the interval between later lines.
 const (
 	tellFirst = 2 * time.Second // a cluster usually forms within this time if all its nodes are up
 	tellEvery = 5 * time.Second

@@ -28,10 +28,10 @@ const (
 	askLimit    = 2 * time.Second  // timeout for collecting the progress of moves
 	movesAtOnce = 64               // maximum number of concurrent moves per node
 	goneAfter   = 30 * time.Second // moves stop waiting for a node that has been down this long
-	// failoverInterval is the failover interval. After each such interval without a new table, one more live node may
+	// After each failoverInterval without a new table, one more live node may
 	// publish, in order of node number.
 	failoverInterval = 30 * time.Second
-	planPause        = 10 * time.Second // minimum interval between plans for unchanged members
+	planPause        = 10 * time.Second // minimum time before replanning, unless the members change
 	// Rings with more than sizeShare partitions publish tables less often. Their tables are large, and etcd keeps every
 	// table for an hour.
 	sizeShare = 8192

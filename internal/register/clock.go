@@ -14,8 +14,9 @@ type Time uint64
 
 const counterBits = 16
 
-// While hybrid time is ahead of the wall clock, the counter advances by one for every 32 ns of real time. One counter
-// step represents 15 ns (1 ms / 65536), so hybrid time runs at just under half speed until the wall clock catches up.
+// While hybrid time is ahead of the wall clock, the counter advances by one for every 32 ns of real time. Each step
+// adds only 15 ns of hybrid time (1 ms / 65536), so hybrid time runs at just under half speed until the wall clock
+// catches up.
 const counterTick = 32 * time.Nanosecond
 
 // maxElapsed caps the elapsed time between two readings of the wall clock. A longer jump may be a clock correction.
@@ -72,9 +73,8 @@ func (c *Clock) Time(wall time.Time) Time {
 	return c.last
 }
 
-// Merge advances the clock to a time that another node sent. If that time is ahead of this clock and more than MaxAhead
-// in the future, Merge fails with *SkewError and changes nothing. The caller must then ignore the message that carried
-// the time.
+// Merge advances the clock to a time that another node sent. If that time exceeds both the hybrid time and the wall
+// clock plus MaxAhead, Merge rejects it with *SkewError. The caller must then ignore the message that carried the time.
 func (c *Clock) Merge(heard Time, wall time.Time) error {
 	if heard <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back

@@ -322,7 +322,7 @@ func (o *Operation) won() bool {
 	return true
 }
 
-// exclude excludes a replica from this round's quorum, and decides how to continue.
+// exclude removes a replica from this round's quorum, and decides how to continue.
 func (o *Operation) exclude(from ring.NodeID) {
 	o.refuseVote(from)
 	switch {

@@ -3,8 +3,8 @@ package register
 // A Step is what must happen before a request can be answered.
 type Step uint8
 
-// The steps. After each step except Done, the caller calls Request.Step again. For LoadRecord and the steps below it,
-// the caller must first report the result through one of the listed methods.
+// The steps. After each step except Done, the caller calls Request.Step again. For LoadRecord through ClearRecord, the
+// caller first reports the result by calling a method named in that step's comment.
 //
 // A key's turn is a per-key lock. The ceiling is a time, kept on disk, that lies above every ballot promised or
 // accepted here. The floor is a time at or below which the acceptor refuses all ballots.
@@ -81,11 +81,10 @@ func (q *Request) Loaded(newest Record) {
 	q.answer.Record, q.loaded, q.todo = newest, true, Done
 }
 
-// Unreadable reports that the key's copy is damaged, and returns whether the request continues. If not, the request is
-// over without an answer, because a damaged copy must never be reported as absent. These requests continue:
+// Unreadable reports that the key's copy is damaged, and returns whether the request continues. A request that cannot
+// continue ends without an answer, because a damaged copy must never be reported as absent. These requests continue:
 //   - A Mend, which repairs the copy.
-//   - A prepare for a change that does not depend on the old state (Unconditional). The replica can still promise a ballot
-//     higher than any that it may have accepted.
+//   - A prepare for a change that does not depend on the old state (Unconditional). Although the accepted ballot is unreadable, the replica can promise a ballot that is certain to be higher.
 //   - An accept after such a promise.
 func (q *Request) Unreadable() bool {
 	goesOn := q.Message.Phase == Mend
@@ -299,8 +298,8 @@ func (q *Request) acknowledge() Step {
 	return Done
 }
 
-// replyWithRecord answers with the record. The floor must be read after the record. If there is no record, the
-// coordinator takes the floor as an upper bound of any purged version.
+// replyWithRecord answers with the record. The floor is read only now, after the record was loaded. If there is no
+// record, the coordinator takes the floor as an upper bound of any purged version.
 func (q *Request) replyWithRecord(r Reply) Step {
 	q.answer.Reply, q.answer.Floor = r, q.a.floor
 	q.answer.Proven = q.a.proves(q.Key, &q.answer.Record, q.Message.Epoch)

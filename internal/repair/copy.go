@@ -24,9 +24,9 @@ var (
 // a state.
 //
 // A survey expires within seconds, because replicas refuse updates that are based on an old survey. Waiting for the
-// rate limit may take longer than that. So the first survey finds the value's size, and the repair waits until the rate
-// limit grants that many bytes. If the survey expires during the wait, the survey is repeated, and the state is then
-// sent immediately.
+// rate limit may take longer than that. A repair may therefore need two surveys. The first finds the value's size, and
+// the repair waits until the rate limit grants that many bytes. If the survey expires during the wait, the survey is
+// repeated, and the state is then sent immediately.
 type CopyRepair struct {
 	node ring.NodeID // holder of the copy
 	last ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
@@ -122,7 +122,7 @@ func (c *CopyRepair) Questions() []register.Message { return c.questions }
 // Deliver records an answer. It reports whether a state is now known to be chosen, so that further answers are not
 // needed.
 func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (proven bool) {
-	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // ignore replicas with an older ring table
+	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // c.stale is set only if the replica's epoch is newer than this node's
 	c.survey.Deliver(from, a)
 	verdict, _ := c.survey.Verdict()
 	return verdict == ring.Won

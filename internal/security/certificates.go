@@ -5,7 +5,7 @@
 // network.go implements TLS between nodes.
 //
 // The token file holds each token's hash and permissions, never its secret (tokenfile.go). Tokens.Find looks up a
-// client's token, and package api enforces the permissions. places.go keeps unauthenticated clients from using up a
+// client's token, and package api enforces the permissions. limiter.go keeps unauthenticated clients from using up a
 // port's connections.
 package security
 

@@ -10,7 +10,7 @@ commands=(
 	'drain:move a node'\''s partitions to other nodes so that it can be stopped; no requests fail'
 	'undrain:give a drained node its share of the partitions back'
 	'remove:drain a node, then remove it from the cluster; a dead node can be removed, too'
-	'plan:show what drain, undrain, remove or weight would move and how long it would take; changes nothing'
+	'plan:dry run of drain, undrain, remove or weight: show what would move and how long it would take'
 	'forget:go on without a node whose disk is lost, and say which keys are lost with it'
 	'certs:make a CA and a certificate for each node, for TLS; run it again to renew certificates or add a node'
 	'rescue:like forget, but for when etcd has permanently lost its majority; run it on a stopped surviving node'

@@ -14,8 +14,8 @@ const (
 
 // ConnLimiter limits the number of open connections on one port. Each connection occupies one slot. A
 // connection is evictable until its client has authenticated. If all slots are taken, a new connection evicts the
-// oldest of those. Eviction prevents an unauthenticated client from locking out others just by holding connections
-// open. The methods may run concurrently.
+// oldest unauthenticated connection. Eviction prevents an unauthenticated client from locking out others just by
+// holding connections open. The methods may run concurrently.
 type ConnLimiter struct {
 	taken chan struct{} // semaphore with one slot per connection
 	evict func(net.Conn)
