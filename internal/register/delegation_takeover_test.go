@@ -82,3 +82,18 @@ func TestGiveUpReportsPossibleWrite(t *testing.T) {
 		}
 	}
 }
+
+// A coordinator that completes another node's proposal cannot tell whether the key was new. The proposer can.
+func TestCompletedProposalStillReportsCreation(t *testing.T) {
+	proposed, other := Stamp{Time: 6, Node: 1}, Stamp{Time: 7, Node: 2}
+	for version, wantReplaced := range map[Stamp]bool{proposed: false, other: true} {
+		p := NewDelegation(Stamp{Time: 5, Node: 1})
+		p.BeginAssignment(Stamp{})
+		p.Answer(1, Report{Sent: true, Outcome: Outcome{Version: proposed}, Err: &UnknownError{}})
+		p.BeginAssignment(LastBallot(100))
+		p.Answer(2, Report{Changed: true, Outcome: Outcome{Version: version, Replaced: true}})
+		if got := p.Report().Outcome; !p.Decided() || got.Replaced != wantReplaced {
+			t.Errorf("version %v was chosen: the outcome is %+v, want Replaced = %v", version, got, wantReplaced)
+		}
+	}
+}
