@@ -30,8 +30,7 @@ VERSION    = $(shell git describe --tags --always --dirty 2>/dev/null || echo un
 REVISION   = $(shell git rev-parse -q --verify HEAD 2>/dev/null || echo unknown)
 TOOL      := go tool -modfile=.ci/tools.mod
 # Packages whose tests need no daemon of their own. The excluded ones build a daemon and depend on its timing.
-# Also left out are ring, dashboards and promql: they start no goroutine, and are slow under the race detector.
-PACKAGES   = $(shell go list ./... | grep -Ev '/internal/(testing/acceptance|ring|tools/(bench|devcluster|dashboards|promql))$$')
+PACKAGES   = $(shell go list ./... | grep -v -e /internal/testing/acceptance -e /internal/tools/bench -e /internal/tools/devcluster)
 
 # Binaries for releases and benchmarks are compiled with the profile in cmd/estorajed/default.pgo. These targets do
 # without it, so that they share their compiled packages. The tests of the image, the Debian package and the dashboards
@@ -155,7 +154,7 @@ test-observability: build caddy prometheus jaeger ## dashboards, alerts and trac
 test-install: ## 'go install' of HEAD from a repository, and basic use of the installed binary (needs curl)
 	go test -tags system -count=1 -timeout 15m ./internal/testing/install
 
-race: ## the tests of the concurrent packages under the race detector, with invariants checked (needs a C compiler)
+race: ## the tests of all packages under the race detector, with invariants checked (needs a C compiler)
 	go test -race -gcflags='all=-dwarf=false -c=1' -vet=off -timeout 30m $(PACKAGES)
 
 simulate: ## a whole cluster in one process, with random faults from a seed; SEED=42 replays one run, SECONDS=600 runs longer, BASE=7000 begins with that seed
