@@ -13,10 +13,10 @@
 //
 // A new cluster forms once, in this order:
 //
-//	meet       new voters contact each other on etcd's peer port, before any of them starts its etcd
-//	agree      a transaction stores the first settings proposed; all other nodes adopt them or refuse to start
-//	register   each node takes a node number that was never used before, and stores its name and address
-//	plan       once every node of -initialCluster has registered, the first ring table is created
+//  1. Meet. New voters contact each other on etcd's peer port, before any of them starts its etcd.
+//  2. Agree. A transaction stores the first settings proposed. All other nodes adopt them or refuse to start.
+//  3. Register. Each node takes a node number that was never used before, and stores its name and address.
+//  4. Plan. The first ring table is created once every node of -initialCluster has registered.
 //
 // The "meet" step guards against a fault that etcd may not detect. Suppose that a voter loses its files and restarts
 // with the same flags. It keeps its Raft identity, but has forgotten its votes. etcd notices that only if another voter

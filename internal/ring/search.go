@@ -10,11 +10,11 @@ import "slices"
 // rounded down. The pool is a vertex that limits how many shares are rounded up. These are the steps of a path, and
 // their costs:
 //
-//	partition -> node     gives an empty place to the node                0 if the node is a previous holder, else 1
-//	node -> slot          removes the node from a partition               0 if the node is a previous holder, else -1
-//	slot -> node          gives that place to another node of the zone    same as partition -> node
-//	slot -> partition     lets that place go to any zone                  0
-//	node -> pool -> node  rounds one node's share up, the other's down    0
+//   - Partition -> node gives an empty place to the node. It costs 0 if the node is a previous holder, else 1.
+//   - Node -> slot removes the node from a partition. It costs 0 if the node is a previous holder, else -1.
+//   - Slot -> node gives that place to another node of the zone. It costs the same as partition -> node.
+//   - Slot -> partition lets that place go to any zone. It costs 0.
+//   - Node -> pool -> node rounds one node's share up, and the other's down. It costs 0.
 //
 // A path begins at a partition with an empty place. It ends at a node that holds fewer than share.low partitions, or at
 // a node whose share can still be rounded up. If every path taken is a shortest one, the flow always has the minimum
