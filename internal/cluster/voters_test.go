@@ -1,0 +1,95 @@
+package cluster
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/estorajed/estorajed/internal/security"
+)
+
+func initial(names string) (list []Initial) {
+	for name := range strings.FieldsSeq(names) {
+		list = append(list, Initial{Name: name, Host: "h" + name, Port: 2380})
+	}
+	return list
+}
+
+func TestVoters(t *testing.T) {
+	for _, tc := range []struct {
+		name, nodes string
+		most        int
+		want        string
+	}{
+		{"a single node votes", "a", 5, "a"},
+		{"both of two nodes vote", "b a", 5, "a b"},
+		{"two nodes with a limit of one voter", "b a", 1, "a"},
+		{"all of three nodes vote", "c a b", 5, "a b c"},
+		{"four nodes have three voters", "d c b a", 5, "a b c"},
+		{"all of five nodes vote", "a b c d e", 5, "a b c d e"},
+		{"seven nodes with a limit of five voters", "g f e d c b a", 5, "a b c d e"},
+		{"seven nodes with a limit of seven voters", "g f e d c b a", 7, "a b c d e f g"},
+		{"an even limit is rounded down", "a b c d e", 4, "a b c"},
+		{"a limit of two gives three nodes one voter", "a b c", 2, "a"},
+		{"no nodes", "", 5, ""},
+	} {
+		t.Run(tc.name, func(t *testing.T) {
+			if got := strings.Join(names(votersOf(initial(tc.nodes), tc.most)), " "); got != tc.want {
+				t.Errorf("votersOf(%s, %d) = %s, want %s", tc.nodes, tc.most, got, tc.want)
+			}
+		})
+	}
+}
+
+func TestDifferencesOfInitialClusterLists(t *testing.T) {
+	for _, tc := range []struct{ mine, theirs, want string }{
+		{"a b", "a b", ""},
+		{"a b c", "a b", "it lacks c"},
+		{"a b", "a b c d", "it has c, d"},
+		{"a b", "a c", "it lacks b and it has c"},
+	} {
+		if got := differences(strings.Fields(tc.mine), strings.Fields(tc.theirs)); got != tc.want {
+			t.Errorf("differences(%s, %s) = %q, want %q", tc.mine, tc.theirs, got, tc.want)
+		}
+	}
+}
+
+// A node that joins later must not start an etcd of its own: the voters would not know it.
+func TestJoinedNodesDoNotVote(t *testing.T) {
+	list := []Initial{{Name: "a"}, {Name: "b"}, {Name: "c"}, {Name: "d"}}
+	joining := Config{Name: "a", Join: true, Initial: list, Wanted: Settings{MaxVoters: 5}}
+	if got := names(joining.voters()); !slices.Equal(got, []string{"b", "c", "d"}) {
+		t.Errorf("a node that joins looks for etcd at %v, want all others", got)
+	}
+	known := Config{Name: "a", Join: true, Initial: list, Known: &View{
+		Settings: Settings{MaxVoters: 5},
+		Members:  []Member{{Name: "a", Joined: true}, {Name: "b"}, {Name: "c"}, {Name: "d"}},
+	}}
+	if got := names(known.voters()); !slices.Equal(got, []string{"b", "c", "d"}) {
+		t.Errorf("after node a has joined, the voters are %v; want b, c and d", got)
+	}
+}
+
+// Voters speak plain text with each other until all of them have certificates. A node that refused plain text any
+// earlier would cut itself off. Nodes that do not vote do not matter.
+func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
+	strict := security.NewNetwork(nil, false, nil)
+	for _, tc := range []struct {
+		name    string
+		members []Member
+		refused bool
+	}{
+		{"a voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: "1"}, {Name: "c", TLS: true}}, true},
+		{"a non-voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: noVote}, {Name: "c", TLS: true}}, false},
+	} {
+		c := &Cluster{config: Config{Name: "a", Network: strict}}
+		if got := c.secured(tc.members); got == tc.refused {
+			t.Errorf("%s: secured = %v, want %v", tc.name, got, !tc.refused)
+		}
+		_, err := Start(t.Context(), Config{Name: "a", Dir: t.TempDir(), Network: strict, Known: &View{Members: tc.members}})
+		if refusal, is := errors.AsType[*RefusalError](err); is != tc.refused || is && !strings.Contains(refusal.What, "b votes in etcd") {
+			t.Errorf("%s: Start returned %v; want a refusal that names b: %v", tc.name, err, tc.refused)
+		}
+	}
+}
