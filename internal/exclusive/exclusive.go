@@ -18,27 +18,27 @@ import (
 // interfaces, as in package net. Errors are one-line messages that tell the user which flag to change.
 func Port(ctx context.Context, flag, bind string, port int) (net.Listener, error) {
 	l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", net.JoinHostPort(bind, strconv.Itoa(port)))
-	shown := bind
+	displayAddr := bind
 	if bind == "" {
-		shown = "all interfaces"
+		displayAddr = "all interfaces"
 	}
-	var unknown *net.DNSError
+	var dnsErr *net.DNSError
 	switch {
 	case err == nil:
 		return l, nil
 	case errors.Is(err, syscall.EADDRINUSE):
 		if holder := PortHolder(bind, port); holder != "" {
-			return nil, fmt.Errorf("-%s %d is in use on %s by %s: stop that process, or give another -%s", flag, port, shown, holder, flag)
+			return nil, fmt.Errorf("-%s %d is in use on %s by %s: stop that process, or give another -%s", flag, port, displayAddr, holder, flag)
 		}
-		return nil, fmt.Errorf("-%s %d is in use on %s: stop the process that listens on that port (run 'ss -tlnp' as root to find it), or give another -%s", flag, port, shown, flag)
+		return nil, fmt.Errorf("-%s %d is in use on %s: stop the process that listens on that port (run 'ss -tlnp' as root to find it), or give another -%s", flag, port, displayAddr, flag)
 	case errors.Is(err, syscall.EACCES):
 		return nil, fmt.Errorf("-%s %d needs privileges that this process lacks: give a -%s above 1023", flag, port, flag)
 	case errors.Is(err, syscall.EADDRNOTAVAIL):
 		return nil, fmt.Errorf("-bind %s is not an address of this machine: correct -bind or -host (-bind defaults to -host); if that address is forwarded to this machine (for example by NAT), add -bind '*'", bind)
-	case errors.As(err, &unknown):
+	case errors.As(err, &dnsErr):
 		return nil, fmt.Errorf("-bind %s cannot be resolved: give an address of this machine, or * for all interfaces", bind)
 	}
-	return nil, fmt.Errorf("-bind %s, -%s %d: %w: give an address of this machine", shown, flag, port, err)
+	return nil, fmt.Errorf("-bind %s, -%s %d: %w: give an address of this machine", displayAddr, flag, port, err)
 }
 
 // A HeldError says which process has locked a file.

@@ -11,8 +11,8 @@ import (
 	"testing"
 )
 
-// self returns the name and ID of this process, formatted as in this package's errors.
-func self(t *testing.T) string {
+// describeSelf returns the name and ID of this process, formatted as in this package's errors.
+func describeSelf(t *testing.T) string {
 	t.Helper()
 	name, err := os.ReadFile("/proc/self/comm")
 	if err != nil {
@@ -22,7 +22,7 @@ func self(t *testing.T) string {
 }
 
 func TestErrorForTakenPortNamesHolderAndFlag(t *testing.T) {
-	for _, tc := range []struct{ held, bind, shown string }{
+	for _, tc := range []struct{ held, bind, displayAddr string }{
 		{"127.0.0.1", "127.0.0.1", "127.0.0.1"},
 		{"127.0.0.1", "", "all interfaces"},
 		{"", "127.0.0.1", "127.0.0.1"},
@@ -36,7 +36,7 @@ func TestErrorForTakenPortNamesHolderAndFlag(t *testing.T) {
 			}
 			defer l.Close()
 			port := l.Addr().(*net.TCPAddr).Port
-			want := fmt.Sprintf("-peer-port %d is in use on %s by %s: stop that process, or give another -peer-port", port, tc.shown, self(t))
+			want := fmt.Sprintf("-peer-port %d is in use on %s by %s: stop that process, or give another -peer-port", port, tc.displayAddr, describeSelf(t))
 			if _, err := Port(t.Context(), "peer-port", tc.bind, port); err == nil || err.Error() != want {
 				t.Errorf("got %v\nwant %s", err, want)
 			}
@@ -70,8 +70,8 @@ func TestErrorForLockedFileNamesHolder(t *testing.T) {
 		t.Fatal(err)
 	}
 	var held *HeldError
-	if err := Lock(second); !errors.As(err, &held) || held.Holder != self(t) {
-		t.Errorf("got %v, want %s", err, self(t))
+	if err := Lock(second); !errors.As(err, &held) || held.Holder != describeSelf(t) {
+		t.Errorf("got %v, want %s", err, describeSelf(t))
 	}
 	first.Close()
 	if err := Lock(second); err != nil {
@@ -93,7 +93,7 @@ func TestHolderListensAtTheSameAddress(t *testing.T) {
 		{strings.Replace(line, " 0A ", " 01 ", 1), "127.0.0.2", 8000, ""}, // a connected socket, not a listener
 		{"  sl  local_address rem_address   st tx_queue rx_queue tr tm->when retrnsmt   uid  timeout inode", "127.0.0.2", 8000, ""},
 	} {
-		inode, listens := listener(tc.line, netip.MustParseAddr(tc.wanted), tc.port)
+		inode, listens := matchListener(tc.line, netip.MustParseAddr(tc.wanted), tc.port)
 		if listens != (tc.inode != "") || listens && inode != tc.inode {
 			t.Errorf("%s:%d in %q: inode %q, %v; want %q", tc.wanted, tc.port, tc.line, inode, listens, tc.inode)
 		}
@@ -103,7 +103,7 @@ func TestHolderListensAtTheSameAddress(t *testing.T) {
 func FuzzListener(f *testing.F) {
 	f.Add("0: 0200007F:1F40 00000000:0000 0A 0 0 0 0 0 4711", 8000)
 	f.Fuzz(func(t *testing.T, line string, port int) {
-		if _, listens := listener(line, netip.Addr{}, port); listens && (port < 0 || port > 65535) {
+		if _, listens := matchListener(line, netip.Addr{}, port); listens && (port < 0 || port > 65535) {
 			t.Errorf("found a listener on the invalid port %d in %q", port, line)
 		}
 	})

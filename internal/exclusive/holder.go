@@ -20,7 +20,7 @@ func PortHolder(bind string, port int) string {
 	for _, table := range []string{"/proc/self/net/tcp", "/proc/self/net/tcp6"} {
 		text, _ := os.ReadFile(table)
 		for line := range strings.Lines(string(text)) {
-			if inode, listens := listener(line, wanted, port); listens {
+			if inode, listens := matchListener(line, wanted, port); listens {
 				if holder := socketHolder(inode); holder != "" {
 					return holder
 				}
@@ -30,26 +30,26 @@ func PortHolder(bind string, port int) string {
 	return ""
 }
 
-// listener reads a line of /proc/net/tcp (proc_pid_net(5)). It reports whether the line's socket listens on the port,
+// matchListener reads a line of /proc/net/tcp (proc_pid_net(5)). It reports whether the line's socket listens on the port,
 // at an address that overlaps the wanted address. If so, it also returns the socket's inode.
-func listener(line string, wanted netip.Addr, port int) (inode string, listens bool) {
-	const listening = "0A"
+func matchListener(line string, wanted netip.Addr, port int) (inode string, listens bool) {
+	const stateListen = "0A"
 	fields := strings.Fields(line)
-	if len(fields) < 10 || fields[3] != listening {
+	if len(fields) < 10 || fields[3] != stateListen {
 		return "", false
 	}
-	address, at, _ := strings.Cut(fields[1], ":")
-	number, err := strconv.ParseUint(at, 16, 16)
-	if err != nil || int(number) != port {
+	hexAddr, hexPort, _ := strings.Cut(fields[1], ":")
+	localPort, err := strconv.ParseUint(hexPort, 16, 16)
+	if err != nil || int(localPort) != port {
 		return "", false
 	}
-	has := addressOf(address)
-	meets := !wanted.IsValid() || wanted.IsUnspecified() || has.IsUnspecified() || has == wanted.WithZone("").Unmap()
-	return fields[9], meets && has.IsValid()
+	localAddr := parseProcAddr(hexAddr)
+	overlaps := !wanted.IsValid() || wanted.IsUnspecified() || localAddr.IsUnspecified() || localAddr == wanted.WithZone("").Unmap()
+	return fields[9], overlaps && localAddr.IsValid()
 }
 
-// addressOf decodes an address from /proc/net/tcp: words of 32 bits, each in the machine's byte order.
-func addressOf(text string) netip.Addr {
+// parseProcAddr decodes an address from /proc/net/tcp: words of 32 bits, each in the machine's byte order.
+func parseProcAddr(text string) netip.Addr {
 	b, err := hex.DecodeString(text)
 	if err != nil || len(b)%4 != 0 {
 		return netip.Addr{}
@@ -64,8 +64,8 @@ func addressOf(text string) netip.Addr {
 func socketHolder(inode string) string {
 	files, _ := filepath.Glob("/proc/[0-9]*/fd/*")
 	for _, file := range files {
-		if to, err := os.Readlink(file); err == nil && to == "socket:["+inode+"]" {
-			return process(strings.Split(file, "/")[2])
+		if target, err := os.Readlink(file); err == nil && target == "socket:["+inode+"]" {
+			return describeProcess(strings.Split(file, "/")[2])
 		}
 	}
 	return ""
@@ -73,26 +73,26 @@ func socketHolder(inode string) string {
 
 // lockHolder names the process that holds a lock on the file, according to /proc/locks (proc_locks(5)).
 func lockHolder(f *os.File) string {
-	var at unix.Stat_t
-	if unix.Fstat(int(f.Fd()), &at) != nil {
+	var stat unix.Stat_t
+	if unix.Fstat(int(f.Fd()), &stat) != nil {
 		return ""
 	}
 	text, _ := os.ReadFile("/proc/locks")
 	for line := range strings.Lines(string(text)) {
 		fields := strings.Fields(line)
-		if len(fields) == 8 && fields[1] == "FLOCK" && strings.HasSuffix(fields[5], fmt.Sprintf(":%d", at.Ino)) {
-			return process(fields[4])
+		if len(fields) == 8 && fields[1] == "FLOCK" && strings.HasSuffix(fields[5], fmt.Sprintf(":%d", stat.Ino)) {
+			return describeProcess(fields[4])
 		}
 	}
 	return ""
 }
 
-// process returns the name and ID of a process, for an error message. It returns "" if /proc does not show the process,
+// describeProcess returns the name and ID of a process, for an error message. It returns "" if /proc does not show the process,
 // for example because it runs in another container.
-func process(id string) string {
-	name, err := os.ReadFile("/proc/" + id + "/comm")
+func describeProcess(pid string) string {
+	name, err := os.ReadFile("/proc/" + pid + "/comm")
 	if err != nil {
 		return ""
 	}
-	return fmt.Sprintf("%s (process %s)", strings.TrimSpace(string(name)), id)
+	return fmt.Sprintf("%s (process %s)", strings.TrimSpace(string(name)), pid)
 }

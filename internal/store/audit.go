@@ -32,16 +32,16 @@ type audit struct {
 	folder string
 
 	// The store's lock guards the fields below, except audit.files. The maps are indexed by key hash.
-	digest      [leafCount]uint64 // the digest when the audit began
-	tally       journal.Tally     // the partition's record and byte counts when the audit began
-	shares      map[uint64]share  // each key's initial state
-	touched     []key.Key         // keys with entries that became durable during the audit
-	newer       map[uint64]bool   // keys that have entries newer than their initial state
-	bad         map[uint64]bool   // keys that have an unreadable file
-	discarded   bool              // the partition was discarded
-	recount     bool              // the partition's tally was corrected during the audit
-	provisional bool              // the result assumes that the queued entries become durable
-	unsure      [leafCount]bool   // leaves for which this audit is inconclusive
+	digest         [leafCount]uint64 // the digest when the audit began
+	tally          journal.Tally     // the partition's record and byte counts when the audit began
+	shares         map[uint64]share  // each key's initial state
+	touched        []key.Key         // keys with entries that became durable during the audit
+	hasNewer       map[uint64]bool   // keys that have entries newer than their initial state
+	unreadable     map[uint64]bool   // keys that have an unreadable file
+	discarded      bool              // the partition was discarded
+	tallyCorrected bool              // the partition's tally was corrected during the audit
+	provisional    bool              // the result assumes that the queued entries become durable
+	inconclusive   [leafCount]bool   // leaves for which this audit is inconclusive
 
 	files []listedFile // files not examined yet
 }
@@ -49,17 +49,17 @@ type audit struct {
 // A share is what a record adds to the digest of its leaf and to the partition's tally.
 type share struct {
 	journal.Prior
-	mixed uint64
-	fixed bool // true if taken from memory or a journal entry; the key's file is then ignored
+	contribution  uint64
+	overridesFile bool // true if taken from memory or a journal entry; the key's file is then ignored
 }
 
-func shareOf(hash uint64, was journal.Prior, fixed bool) share {
-	return share{was, mix(hash, was.Ballot), fixed}
+func shareOf(hash uint64, prior journal.Prior, overridesFile bool) share {
+	return share{prior, recordHash(hash, prior.Ballot), overridesFile}
 }
 
 // audit starts an audit, which the caller must close. It lists the folders, but reads no file yet.
 func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
-	a := &audit{s: s, part: part, wanted: wanted, shares: make(map[uint64]share), newer: make(map[uint64]bool), bad: make(map[uint64]bool)}
+	a := &audit{s: s, part: part, wanted: wanted, shares: make(map[uint64]share), hasNewer: make(map[uint64]bool), unreadable: make(map[uint64]bool)}
 	s.mu.Lock()
 	p := &s.m.state.parts[part]
 	a.gen, a.folder, a.digest, a.tally = p.gen, folderName(part, p.gen), p.leaves(), p.Tally
@@ -76,15 +76,15 @@ func (s *Store) audit(part int, wanted func(leaf int) bool) (*audit, error) {
 	}
 	s.audits = append(s.audits, a)
 	s.mu.Unlock()
-	if err := a.list(); err != nil {
+	if err := a.listFiles(); err != nil {
 		a.close()
 		return nil, err
 	}
 	return a, nil
 }
 
-// list collects the names of the files that may belong to the wanted leaves.
-func (a *audit) list() error {
+// listFiles collects the names of the files that may belong to the wanted leaves.
+func (a *audit) listFiles() error {
 	// List tombstones first: audit.next reads the list backwards, and must see values before tombstones.
 	for _, kind := range []register.Kind{register.Tombstone, register.Data} {
 		err := a.s.fs.Walk(parent(listedFile{kind: kind}.path(a.folder)), func(name string) error {
@@ -135,86 +135,86 @@ type fileReport struct {
 
 // next checks one file. It reads the whole file if readValues is set, and otherwise only the metadata at its end. It
 // returns false if no file was left.
-func (a *audit) next(readValues bool, pace func(bytes int64) error) (seen fileReport, more bool, err error) {
+func (a *audit) next(readValues bool, pace func(bytes int64) error) (report fileReport, more bool, err error) {
 	if len(a.files) == 0 {
 		return fileReport{}, false, nil
 	}
 	f := a.files[len(a.files)-1]
-	if seen, err = a.look(f, readValues, pace); err != nil {
-		return seen, true, err
+	if report, err = a.checkFile(f, readValues, pace); err != nil {
+		return report, true, err
 	}
 	a.files = a.files[:len(a.files)-1]
-	return seen, true, nil
+	return report, true, nil
 }
 
-func (a *audit) look(f listedFile, readValues bool, pace func(bytes int64) error) (fileReport, error) {
-	seen := fileReport{path: f.path(a.folder)}
+func (a *audit) checkFile(f listedFile, readValues bool, pace func(bytes int64) error) (fileReport, error) {
+	report := fileReport{path: f.path(a.folder)}
 	k, known, err := key.FromFileName(f.name)
 	switch {
 	case err != nil:
-		seen.stray = !isInternalName(f.name)
-		return seen, nil
+		report.stray = !isInternalName(f.name)
+		return report, nil
 	case known:
-		seen.key = k
+		report.key = k
 	default:
-		if k, err = a.keyIn(seen.path); err != nil || k == "" {
-			seen.damage = err
-			return seen, unlessDamage(err)
+		if k, err = a.readKey(report.path); err != nil || k == "" {
+			report.damage = err
+			return report, ignoreDamage(err)
 		}
-		seen.key = k
+		report.key = k
 	}
-	hash, part := a.s.cfg.Locate(seen.key)
+	hash, part := a.s.cfg.Locate(report.key)
 	if part != a.part {
-		seen.stray = true
-		return seen, nil
+		report.stray = true
+		return report, nil
 	}
-	if seen.wanted = a.wanted(leafOf(hash)); !seen.wanted {
-		return seen, nil
+	if report.wanted = a.wanted(leafOf(hash)); !report.wanted {
+		return report, nil
 	}
-	seen.rec, err = a.s.readConsistent(seen.key, func() (register.Record, error) {
+	report.rec, err = a.s.readConsistent(report.key, func() (register.Record, error) {
 		if readValues {
-			return a.s.verify(seen.path, seen.key, pace)
+			return a.s.verifyFile(report.path, report.key, pace)
 		}
-		return a.s.readTrailer(seen.path, seen.key)
+		return a.s.readTrailer(report.path, report.key)
 	})
-	if seen.damage = err; unlessDamage(err) != nil {
-		return seen, err
+	if report.damage = err; ignoreDamage(err) != nil {
+		return report, err
 	}
-	if seen.damage != nil {
+	if report.damage != nil {
 		a.s.mu.Lock()
-		a.bad[hash] = true
+		a.unreadable[hash] = true
 		a.s.mu.Unlock()
-	} else if seen.rec.Kind != register.None {
+	} else if report.rec.Kind != register.None {
 		a.s.mu.Lock()
 		// If a key has both a value file and a tombstone file, the value file is read first and takes precedence.
 		if _, counted := a.shares[hash]; !counted {
-			a.shares[hash] = shareOf(hash, journal.PriorOf(&seen.rec), false)
+			a.shares[hash] = shareOf(hash, journal.PriorOf(&report.rec), false)
 		}
 		a.s.mu.Unlock()
 	}
-	return seen, nil
+	return report, nil
 }
 
-// keyIn reads the key from a file with a hashed name. It returns "" if there is no such file.
-func (a *audit) keyIn(path string) (key.Key, error) {
+// readKey reads the key from a file with a hashed name. It returns "" if there is no such file.
+func (a *audit) readKey(path string) (key.Key, error) {
 	f, err := a.s.fs.Open(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", nil
 	}
 	if isCorruption(err) {
-		return "", damaged(path, err)
+		return "", damageError(path, err)
 	}
 	if err != nil {
 		return "", diskError("open a key file", err)
 	}
 	defer f.Close()
-	f.Forget()
+	f.DropCache()
 	t, err := keyfile.ReadTrailer(f)
 	if err == nil && a.s.fileName(t.Key) != path[len(parent(path))+1:] {
 		err = fmt.Errorf("the file belongs to a different key, %q", string(t.Key))
 	}
 	if err != nil {
-		return "", damaged(path, err)
+		return "", damageError(path, err)
 	}
 	return t.Key, nil
 }
@@ -227,16 +227,16 @@ func (s *Store) readConsistent(k key.Key, read func() (register.Record, error)) 
 		rec, err := read()
 		after, _ := s.view(k)
 		switch {
-		case !isDamage(err), before.seq == after.seq && before.unfiled == nil && after.unfiled == nil:
+		case !isDamage(err), before.seq == after.seq && before.unwritten == nil && after.unwritten == nil:
 			return rec, err
-		case after.unfiled != nil:
+		case after.unwritten != nil:
 			return register.Record{}, nil
 		}
 	}
 }
 
-// touch notifies the audit of an entry just before the entry takes effect. The caller holds the store's lock.
-func (a *audit) touch(it *item) {
+// observe notifies the audit of an entry just before the entry takes effect. The caller holds the store's lock.
+func (a *audit) observe(it *item) {
 	if it.Part != a.part {
 		return
 	}
@@ -244,17 +244,17 @@ func (a *audit) touch(it *item) {
 	case it.Kind == journal.Discard:
 		a.discarded = true
 	case it.Kind == journal.ClearSuspect || it.Kind == journal.Recheck:
-		a.unsure[it.Leaf] = true
-		a.recount = a.recount || it.Kind == journal.ClearSuspect
-	case it.OfKey() && a.wanted(leafOf(it.hash)):
-		if !a.newer[it.hash] {
+		a.inconclusive[it.Leaf] = true
+		a.tallyCorrected = a.tallyCorrected || it.Kind == journal.ClearSuspect
+	case it.HasKey() && a.wanted(leafOf(it.hash)):
+		if !a.hasNewer[it.hash] {
 			a.touched = append(a.touched, it.Key)
 		}
-		a.newer[it.hash] = true
-		if it.Kind == journal.Mark && it.Prior.Ballot.IsZero() && a.shares[it.hash].fixed {
-			a.unsure[leafOf(it.hash)] = true // without a ballot, the damaged copy's share cannot be computed
+		a.hasNewer[it.hash] = true
+		if it.Kind == journal.Mark && it.Prior.Ballot.IsZero() && a.shares[it.hash].overridesFile {
+			a.inconclusive[leafOf(it.hash)] = true // without a ballot, the damaged copy's share cannot be computed
 		}
-		if !a.shares[it.hash].fixed {
+		if !a.shares[it.hash].overridesFile {
 			a.shares[it.hash] = shareOf(it.hash, it.Prior, true)
 		}
 	}
@@ -263,64 +263,64 @@ func (a *audit) touch(it *item) {
 // differences returns, for each leaf, the stored digest XORed with the digest computed from the files. Inconclusive
 // leaves get 0. It returns false if the partition was discarded. The caller must have checked all files with
 // audit.next, and must hold the store's lock.
-func (a *audit) differences() (off [leafCount]uint64, current bool) {
+func (a *audit) differences() (diffs [leafCount]uint64, valid bool) {
 	if a.discarded || a.s.m.gens[a.part] != a.gen {
-		return off, false
+		return diffs, false
 	}
 	if f := a.s.m.inFlight; f != nil {
 		a.assumeDurable(f.items)
 	}
 	a.assumeDurable(a.s.m.queue)
-	off = a.digest
+	diffs = a.digest
 	for hash, sh := range a.shares {
-		off[leafOf(hash)] ^= sh.mixed
+		diffs[leafOf(hash)] ^= sh.contribution
 	}
-	for leaf := range off {
-		if a.unsure[leaf] || !a.wanted(leaf) {
-			off[leaf] = 0
+	for leaf := range diffs {
+		if a.inconclusive[leaf] || !a.wanted(leaf) {
+			diffs[leaf] = 0
 		}
 	}
-	return off, true
+	return diffs, true
 }
 
 // surplus returns the partition's tally minus the tally computed from its files. The audit must cover all leaves. ok is
 // false if a file's damage is not recorded in the journal yet, or if the tally was corrected during the audit. The
 // preconditions of audit.differences apply.
-func (a *audit) surplus() (off journal.Tally, ok bool) {
-	off = a.tally
+func (a *audit) surplus() (diff journal.Tally, ok bool) {
+	diff = a.tally
 	for hash, sh := range a.shares {
-		if a.bad[hash] && !sh.fixed {
+		if a.unreadable[hash] && !sh.overridesFile {
 			return journal.Tally{}, false
 		}
-		off.Count(sh.Kind, sh.Length, -1)
+		diff.Count(sh.Kind, sh.Length, -1)
 	}
-	for hash := range a.bad {
+	for hash := range a.unreadable {
 		if _, counted := a.shares[hash]; !counted {
 			return journal.Tally{}, false
 		}
 	}
-	return off, !a.recount
+	return diff, !a.tallyCorrected
 }
 
 // assumeDurable treats queued entries as if they were already durable. An entry for a key will remove the key's
 // previous record from the digest, so the audit must account for that record. The caller holds the store's lock.
 func (a *audit) assumeDurable(items []*item) {
 	for _, it := range items {
-		a.provisional = a.provisional || it.OfKey() && it.Part == a.part
-		a.touch(it)
+		a.provisional = a.provisional || it.HasKey() && it.Part == a.part
+		a.observe(it)
 	}
 }
 
-// stale returns the hashes of a suspect leaf's trusted keys whose files lack the latest write. A key is trusted if it
+// staleHashes returns the hashes of a suspect leaf's trusted keys whose files lack the latest write. A key is trusted if it
 // was rewritten after the leaf became suspect. stale skips keys written during the audit: their records are still in
 // memory, or a later audit will check them. The preconditions of audit.differences apply.
-func (a *audit) stale(leaf int) (hashes []uint64) {
-	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
-	if u == nil || a.unsure[leaf] {
+func (a *audit) staleHashes(leaf int) (hashes []uint64) {
+	susp := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+	if susp == nil || a.inconclusive[leaf] {
 		return nil
 	}
-	for hash, want := range u.trusted {
-		if sh := a.shares[hash]; !a.newer[hash] && (sh.mixed != want || a.bad[hash] && !sh.fixed) {
+	for hash, want := range susp.trusted {
+		if sh := a.shares[hash]; !a.hasNewer[hash] && (sh.contribution != want || a.unreadable[hash] && !sh.overridesFile) {
 			hashes = append(hashes, hash)
 		}
 	}
@@ -328,21 +328,21 @@ func (a *audit) stale(leaf int) (hashes []uint64) {
 	return hashes
 }
 
-// unrepaired reports whether a suspect leaf still has a file from before the leaf became suspect. Copies that are
+// hasUnrepairedFile reports whether a suspect leaf still has a file from before the leaf became suspect. Copies that are
 // marked as damaged are ignored. The preconditions of audit.differences apply.
-func (a *audit) unrepaired(leaf int) bool {
-	u := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
-	unknown := func(hash uint64) bool {
-		_, trusted := u.trusted[hash]
-		return leafOf(hash) == leaf && !trusted && !a.newer[hash] && !a.shares[hash].fixed
+func (a *audit) hasUnrepairedFile(leaf int) bool {
+	susp := a.s.m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+	isUnrepaired := func(hash uint64) bool {
+		_, trusted := susp.trusted[hash]
+		return leafOf(hash) == leaf && !trusted && !a.hasNewer[hash] && !a.shares[hash].overridesFile
 	}
 	for hash := range a.shares {
-		if unknown(hash) {
+		if isUnrepaired(hash) {
 			return true
 		}
 	}
-	for hash := range a.bad {
-		if unknown(hash) {
+	for hash := range a.unreadable {
+		if isUnrepaired(hash) {
 			return true
 		}
 	}

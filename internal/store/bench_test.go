@@ -79,10 +79,10 @@ func BenchmarkRead(b *testing.B) {
 		runtime.Gosched()
 	}
 	cache := s.cache
-	for _, from := range []string{"memory", "file"} {
-		b.Run(from, func(b *testing.B) {
+	for _, source := range []string{"memory", "file"} {
+		b.Run(source, func(b *testing.B) {
 			s.cache = cache
-			if from == "file" {
+			if source == "file" {
 				s.cache = nil
 			}
 			b.ReportAllocs()

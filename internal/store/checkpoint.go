@@ -13,13 +13,13 @@ import (
 type phase int
 
 const (
-	phaseIdle     phase = iota
-	phaseCreating       // the next segment is being created
-	phaseWaiting        // waiting for the batch in flight; later batches go to the next segment
-	phaseFiling         // waiting until all records of the old segments are written to their key files
-	phaseSyncing        // those files are being made durable
-	phaseSaving         // the snapshot (checkpointer.state) is being saved
-	phaseDropping       // the old segments are being removed
+	phaseIdle      phase = iota
+	phaseCreating        // the next segment is being created
+	phaseWaiting         // waiting for the batch in flight; later batches go to the next segment
+	phaseWriteback       // waiting until all records of the old segments are written to their key files
+	phaseSyncing         // those files are being made durable
+	phaseSaving          // the snapshot (checkpointer.state) is being saved
+	phaseDropping        // the old segments are being removed
 )
 
 func (p phase) String() string {
@@ -28,30 +28,30 @@ func (p phase) String() string {
 
 // checkpointer is the part of the store's state machine that runs checkpoints, which limit the journal's size.
 type checkpointer struct {
-	phase phase
-	began time.Time // when the first step began; runCheckpointStep sets it for Events
-	busy  bool      // the step of this phase is being carried out
-	asked bool      // a checkpoint was requested although the segment is not full
+	phase     phase
+	began     time.Time // when the first step began; runCheckpointStep sets it for Events
+	busy      bool      // the step of this phase is being carried out
+	requested bool      // a checkpoint was requested although the segment is not full
 	// fileFailed is true if a key file could not be written. nextFile then stops limiting writeback to the files that
 	// the checkpoint waits for, because other pending jobs may delete files and free space.
-	fileFailed bool
-	next       uint64        // ID of the segment being created
-	state      snapshot      // snapshot taken when the journal switched to the new segment
-	dropped    journal.Place // the end of the last segment that was dropped
+	fileFailed  bool
+	nextSegment uint64           // ID of the segment being created
+	state       snapshot         // snapshot taken when the journal switched to the new segment
+	droppedEnd  journal.Position // the end of the last segment that was dropped
 }
 
-// A step is one piece of work of a checkpoint. Its result is reported to stepDone.
-type step struct {
+// A checkpointStep is one piece of work of a checkpoint. Its result is reported to stepDone.
+type checkpointStep struct {
 	phase    phase
 	segment  uint64   // the segment to create
 	snapshot snapshot // the state to save
-	drop     []uint64 // the segments to drop
+	dropIDs  []uint64 // the segments to drop
 }
 
-// askCheckpoint requests a checkpoint even if the segment is not full. It does nothing if the journal is empty.
-func (m *machine) askCheckpoint() {
+// requestCheckpoint requests a checkpoint even if the segment is not full. It does nothing if the journal is empty.
+func (m *machine) requestCheckpoint() {
 	if m.entries > 0 {
-		m.check.asked = true
+		m.checkpoint.requested = true
 	}
 }
 
@@ -61,7 +61,7 @@ func (s *Store) runCheckpointStep() (bool, time.Duration) {
 	s.mu.Lock()
 	st, ok := s.m.nextStep()
 	if ok && st.phase == phaseCreating {
-		s.m.check.began = time.Now()
+		s.m.checkpoint.began = time.Now()
 	}
 	s.mu.Unlock()
 	if !ok {
@@ -76,40 +76,40 @@ func (s *Store) runCheckpointStep() (bool, time.Duration) {
 }
 
 // nextStep returns the next step of a checkpoint, if one is due and none is under way.
-func (m *machine) nextStep() (step, bool) {
-	c := &m.check
+func (m *machine) nextStep() (checkpointStep, bool) {
+	c := &m.checkpoint
 	if c.busy || m.failed != nil {
-		return step{}, false
+		return checkpointStep{}, false
 	}
 	switch c.phase {
 	case phaseIdle:
-		cur := m.current()
-		if !c.asked && cur.end < m.limits.segmentBytes && cur.entries < m.limits.segmentEntries {
-			return step{}, false
+		cur := m.currentSegment()
+		if !c.requested && cur.end < m.limits.segmentBytes && cur.entries < m.limits.segmentEntries {
+			return checkpointStep{}, false
 		}
-		c.asked = false
+		c.requested = false
 		c.phase = phaseCreating
-		c.next = cur.id + 1
+		c.nextSegment = cur.id + 1
 	case phaseWaiting:
-		return step{}, false
-	case phaseFiling:
-		if m.awaited() > 0 {
-			return step{}, false
+		return checkpointStep{}, false
+	case phaseWriteback:
+		if m.checkpointBacklog() > 0 {
+			return checkpointStep{}, false
 		}
 		c.phase = phaseSyncing
 	}
 	c.busy = true
-	st := step{phase: c.phase, segment: c.next, snapshot: c.state}
+	st := checkpointStep{phase: c.phase, segment: c.nextSegment, snapshot: c.state}
 	if c.phase == phaseDropping {
 		for _, s := range m.segments[:len(m.segments)-1] {
-			st.drop = append(st.drop, s.id)
+			st.dropIDs = append(st.dropIDs, s.id)
 		}
 	}
 	return st, true
 }
 
 // executeStep performs the disk I/O of one checkpoint step.
-func (s *Store) executeStep(st step) error {
+func (s *Store) executeStep(st checkpointStep) error {
 	switch st.phase {
 	case phaseCreating:
 		return s.createSegment(st.segment)
@@ -118,7 +118,7 @@ func (s *Store) executeStep(st step) error {
 	case phaseSaving:
 		return s.saveCheckpoint(&st.snapshot)
 	case phaseDropping:
-		return s.dropSegments(st.drop)
+		return s.dropSegments(st.dropIDs)
 	}
 	return fmt.Errorf("unexpected checkpoint phase %q", st.phase)
 }
@@ -146,7 +146,7 @@ func (s *Store) createSegment(id uint64) error {
 		return errors.Join(err, s.removeFile(name))
 	}
 	s.mu.Lock()
-	s.journal[id] = f
+	s.segmentFiles[id] = f
 	s.mu.Unlock()
 	return nil
 }
@@ -155,8 +155,8 @@ func (s *Store) createSegment(id uint64) error {
 func (s *Store) dropSegments(ids []uint64) error {
 	for _, id := range ids {
 		s.mu.Lock()
-		f := s.journal[id]
-		delete(s.journal, id)
+		f := s.segmentFiles[id]
+		delete(s.segmentFiles, id)
 		s.mu.Unlock()
 		if f != nil {
 			f.Close()
@@ -168,17 +168,17 @@ func (s *Store) dropSegments(ids []uint64) error {
 	return nil
 }
 
-func (s *Store) finishStep(st step, err error) {
+func (s *Store) finishStep(st checkpointStep, err error) {
 	s.mu.Lock()
 	s.m.stepDone(st, err == nil)
-	s.stall(err)
+	s.updateStall(err)
 	if err == nil && (st.phase == phaseCreating || st.phase == phaseDropping) {
 		s.wakeWriters()
 	}
 	if err == nil && st.phase == phaseSaving {
-		s.saved = time.Now()
+		s.lastCheckpointAt = time.Now()
 	}
-	took := time.Since(s.m.check.began)
+	took := time.Since(s.m.checkpoint.began)
 	s.mu.Unlock()
 	notify(s.journalWork)
 	notify(s.fileWork) // the checkpoint may now be waiting for key files to be written
@@ -191,8 +191,8 @@ func (s *Store) finishStep(st step, err error) {
 }
 
 // stepDone records that a step was carried out. If ok is false, the step must be tried again.
-func (m *machine) stepDone(st step, ok bool) {
-	c := &m.check
+func (m *machine) stepDone(st checkpointStep, ok bool) {
+	c := &m.checkpoint
 	c.busy = false
 	if !ok {
 		return
@@ -207,7 +207,7 @@ func (m *machine) stepDone(st step, ok bool) {
 		c.phase = phaseDropping
 		c.state = snapshot{}
 	case phaseDropping:
-		m.drop()
+		m.dropOldSegments()
 		c.phase = phaseIdle
 	}
 }
@@ -215,24 +215,24 @@ func (m *machine) stepDone(st step, ok bool) {
 // switchSegment directs batches to the next segment, once no batch of the old segment is under way. Waiting for that
 // batch ensures that the snapshot covers exactly the entries of the old segments.
 func (m *machine) switchSegment() {
-	c := &m.check
+	c := &m.checkpoint
 	if c.phase != phaseWaiting || m.inFlight != nil {
 		return
 	}
-	m.segments = append(m.segments, &segment{id: c.next})
+	m.segments = append(m.segments, &segment{id: c.nextSegment})
 	m.sealed = false
 	c.state = m.state.clone()
-	c.state.first = c.next
-	c.phase, c.fileFailed = phaseFiling, false
+	c.state.firstSegment = c.nextSegment
+	c.phase, c.fileFailed = phaseWriteback, false
 }
 
-// drop removes the old segments from the machine's state.
-func (m *machine) drop() {
+// dropOldSegments removes the old segments from the machine's state.
+func (m *machine) dropOldSegments() {
 	old := m.segments[:len(m.segments)-1]
 	for _, s := range old {
-		m.live -= s.end
+		m.liveBytes -= s.end
 		m.entries -= s.entries
-		m.check.dropped = journal.Place{Segment: s.id, Offset: s.end}
+		m.checkpoint.droppedEnd = journal.Position{Segment: s.id, Offset: s.end}
 	}
 	m.segments = m.segments[len(m.segments)-1:]
 }

@@ -28,7 +28,7 @@ func (s *Store) newBatchWriter() func() (more bool, pause time.Duration) {
 		if f := s.cfg.Events.Synced; f != nil {
 			f(event)
 		}
-		if cap(buf) > bufferKept {
+		if cap(buf) > maxRetainedBuffer {
 			buf = nil
 		}
 		return true, 0
@@ -51,38 +51,38 @@ func (m *machine) nextBatch() (*batch, bool) {
 		m.queue = nil // the batch owns the array now
 	}
 	m.batches++
-	cur := m.current()
+	cur := m.currentSegment()
 	m.inFlight = &batch{
-		header: journal.Header{At: journal.Place{Segment: cur.id, Offset: cur.end}, Durable: m.durable, Before: m.before(), Number: m.batches},
+		header: journal.Header{At: journal.Position{Segment: cur.id, Offset: cur.end}, Durable: m.durable, Before: m.prevSegmentEnd(), Number: m.batches},
 		items:  items,
 		bytes:  bytes,
 	}
 	return m.inFlight, true
 }
 
-// The method machine.before returns the end of the previous segment.
-func (m *machine) before() journal.Place {
+// The method machine.prevSegmentEnd returns the end of the previous segment.
+func (m *machine) prevSegmentEnd() journal.Position {
 	if len(m.segments) < 2 {
-		return m.check.dropped
+		return m.checkpoint.droppedEnd
 	}
 	s := m.segments[len(m.segments)-2]
-	return journal.Place{Segment: s.id, Offset: s.end}
+	return journal.Position{Segment: s.id, Offset: s.end}
 }
 
 // writeBatch appends a batch to the journal with one write and one sync.
 func (s *Store) writeBatch(b *batch, buf []byte) (Synced, error) {
 	s.mu.RLock()
-	f := s.journal[b.header.At.Segment]
+	f := s.segmentFiles[b.header.At.Segment]
 	s.mu.RUnlock()
 	ev := Synced{Batch: b.header.Number, Entries: len(b.items), Bytes: int64(len(buf)), Started: time.Now()}
 	if s.cfg.Events.Synced != nil {
-		for _, it := range b.items[:min(len(b.items), membersKept)] {
+		for _, it := range b.items[:min(len(b.items), maxSyncedMembers)] {
 			ev.Members = append(ev.Members, it.ctx)
 		}
 	}
 	if s.cfg.Events.Durable != nil {
 		for _, it := range b.items {
-			it.waited = ev.Started.Sub(it.queued)
+			it.waited = ev.Started.Sub(it.queuedAt)
 		}
 	}
 	_, err := f.WriteAt(buf, b.header.At.Offset)
@@ -100,12 +100,12 @@ func (s *Store) writeBatch(b *batch, buf []byte) (Synced, error) {
 }
 
 // finishBatch records the result of writeBatch, and sends that result to each caller with an entry in the batch.
-func (s *Store) finishBatch(b *batch, length int64, failure error) {
-	if failure != nil {
+func (s *Store) finishBatch(b *batch, length int64, writeErr error) {
+	if writeErr != nil {
 		s.mu.Lock()
 		s.m.batchFailed()
 		s.mu.Unlock()
-		err := &register.UnknownError{Cause: s.fail(failure)}
+		err := &register.UnknownError{Cause: s.fail(writeErr)}
 		for _, it := range b.items {
 			it.done <- err
 		}
@@ -126,8 +126,8 @@ func (s *Store) finishBatch(b *batch, length int64, failure error) {
 			s.recent.discard(it.Part)
 		}
 	}
-	s.written = time.Now()
-	if s.m.room() { // entries often take less space than was estimated for them, so there may be room again
+	s.lastBatchAt = time.Now()
+	if s.m.hasRoom() { // entries often take less space than was estimated for them, so there may be room again
 		s.wakeWriters()
 	}
 	s.mu.Unlock()
@@ -139,20 +139,20 @@ func (s *Store) finishBatch(b *batch, length int64, failure error) {
 		it.done <- nil
 	}
 	notify(s.fileWork)
-	notify(s.stepWork)
+	notify(s.checkpointWork)
 }
 
 // invalidate drops the cached state that the item makes stale. It runs when the item becomes durable. The caller holds
 // mu.
 func (s *Store) invalidate(it *item) {
 	for _, a := range s.audits {
-		a.touch(it)
+		a.observe(it)
 	}
 	switch it.Kind {
 	case journal.Put, journal.Staged, journal.Purge, journal.Mark:
 		st := s.stripe(it.hash)
 		st.seq++
-		st.memo = nil
+		st.lastHead = nil
 		// Do not cache the new record yet. cacheWritten does that once the key file is written, which means fewer cache
 		// updates for frequently written keys.
 		if s.cache != nil {
@@ -161,7 +161,7 @@ func (s *Store) invalidate(it *item) {
 	case journal.Discard, journal.ClearSuspect:
 		for i := range s.stripes {
 			s.stripes[i].seq++
-			s.stripes[i].memo = nil
+			s.stripes[i].lastHead = nil
 		}
 		// A discard need not clear the cache, because reads ignore records that were cached before their partition was
 		// discarded.
@@ -176,13 +176,13 @@ func (s *Store) invalidate(it *item) {
 func (m *machine) batchDone(length int64) {
 	b := m.inFlight
 	m.inFlight = nil
-	m.queued -= b.bytes
-	cur := m.current()
+	m.queuedBytes -= b.bytes
+	cur := m.currentSegment()
 	cur.end += length
 	cur.entries += int64(len(b.items))
-	m.live += length
+	m.liveBytes += length
 	m.entries += int64(len(b.items))
-	m.durable = journal.Place{Segment: cur.id, Offset: cur.end}
+	m.durable = journal.Position{Segment: cur.id, Offset: cur.end}
 	m.lsn.Store(m.durable.LSN())
 	for _, it := range b.items {
 		it.segment = cur.id

@@ -17,10 +17,10 @@ import (
 )
 
 func TestOneSyncCommitsAllQueuedWrites(t *testing.T) {
-	d := simulated(t)
+	d := newSimDisk(t)
 	gate := make(chan struct{})
 	var syncs atomic.Int64
-	s := start(t, Config{FS: d, SegmentBytes: 1 << 20})
+	s := startStore(t, Config{FS: d, SegmentBytes: 1 << 20})
 	d.Inject(func(op, name string) error {
 		if op == "sync" && strings.HasPrefix(name, journal.Dir) {
 			syncs.Add(1)
@@ -29,8 +29,8 @@ func TestOneSyncCommitsAllQueuedWrites(t *testing.T) {
 	})
 	slow := &slowFS{FS: d, gate: gate}
 	s.mu.Lock()
-	for id, f := range s.journal {
-		s.journal[id] = &slowFile{File: f, fs: slow}
+	for id, f := range s.segmentFiles {
+		s.segmentFiles[id] = &slowFile{File: f, fs: slow}
 	}
 	s.mu.Unlock()
 	const writers = 64
@@ -38,7 +38,7 @@ func TestOneSyncCommitsAllQueuedWrites(t *testing.T) {
 	for i := range writers {
 		wg.Go(func() { s.mustPut(key.Key(fmt.Sprintf("k%d", i)), 1, []byte("v")) })
 	}
-	until(t, "all writers wait", func() bool {
+	waitFor(t, "all writers wait", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return len(s.m.slots) == writers
@@ -67,21 +67,21 @@ func (f *slowFile) Sync() error {
 }
 
 func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
-	for _, failing := range []string{journal.Dir, "."} {
-		t.Run(failing, func(t *testing.T) {
-			d := simulated(t)
+	for _, failingPath := range []string{journal.Dir, "."} {
+		t.Run(failingPath, func(t *testing.T) {
+			d := newSimDisk(t)
 			var reported atomic.Int64
-			s := start(t, Config{FS: d, Events: Events{Failed: func(error) { reported.Add(1) }}})
+			s := startStore(t, Config{FS: d, Events: Events{Failed: func(error) { reported.Add(1) }}})
 			s.mustPut("before", 1, []byte("kept"))
-			var first sync.Once
+			var once sync.Once
 			d.Inject(func(op, name string) (err error) {
-				if (op == "sync" || op == "syncall") && strings.HasPrefix(name, failing) {
+				if (op == "sync" || op == "syncall") && strings.HasPrefix(name, failingPath) {
 					// Fail only once: a real retry succeeds despite the lost data.
-					first.Do(func() { err = syscall.EIO })
+					once.Do(func() { err = syscall.EIO })
 				}
 				return err
 			})
-			if failing == journal.Dir {
+			if failingPath == journal.Dir {
 				err := s.put("during", 2, []byte("lost"))
 				var unknown *register.UnknownError
 				if !errors.As(err, &unknown) || !errors.Is(err, register.ErrFailed) {
@@ -89,20 +89,20 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 				}
 			} else {
 				s.mu.Lock()
-				s.m.askCheckpoint()
+				s.m.requestCheckpoint()
 				s.mu.Unlock()
 				s.notifyAll()
 			}
-			until(t, "the store fails", func() bool { return s.Status().Failed != nil })
+			waitFor(t, "the store fails", func() bool { return s.Status().Failed != nil })
 			d.Inject(nil)
 			if err := s.put("after", 3, []byte("x")); !errors.Is(err, register.ErrFailed) {
 				t.Errorf("a later write got %v, want ErrFailed", err)
 			}
 			s.mustGet("before", []byte("kept"))
-			if rec, _, err := s.get("during"); rec.Kind != register.None || errors.Is(err, register.ErrFailed) != (failing == journal.Dir) {
+			if rec, _, err := s.get("during"); rec.Kind != register.None || errors.Is(err, register.ErrFailed) != (failingPath == journal.Dir) {
 				t.Errorf("the read returned kind %v, error %v; want no record, with ErrFailed exactly if the key's own sync failed", rec.Kind, err)
 			}
-			until(t, "the failure is reported", func() bool { return reported.Load() > 0 })
+			waitFor(t, "the failure is reported", func() bool { return reported.Load() > 0 })
 			if reported.Load() != 1 {
 				t.Errorf("the failure was reported %d times, want once", reported.Load())
 			}
@@ -111,19 +111,19 @@ func TestFailedSyncStopsAllLaterWrites(t *testing.T) {
 }
 
 func TestFailureAnswersAllQueuedWrites(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	gate := make(chan struct{})
 	slow := &slowFS{FS: d, gate: gate}
 	s.mu.Lock()
-	for id, f := range s.journal {
-		s.journal[id] = &slowFile{File: f, fs: slow}
+	for id, f := range s.segmentFiles {
+		s.segmentFiles[id] = &slowFile{File: f, fs: slow}
 	}
 	s.mu.Unlock()
 	results := make(chan error, 10)
 	for i := range 10 {
 		go func() { results <- s.put(key.Key("k"+string(rune('0'+i))), 1, []byte("v")) }()
-		until(t, "the first write is in a batch and the others are queued behind it", func() bool {
+		waitFor(t, "the first write is in a batch and the others are queued behind it", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
 			return s.m.inFlight != nil && len(s.m.slots) == i+1
@@ -160,40 +160,40 @@ func TestFailureAnswersAllQueuedWrites(t *testing.T) {
 // the scenario.
 func TestRefusedWritersAreWokenWhenThereIsRoom(t *testing.T) {
 	for range 20 {
-		turnWritersAway(t)
+		writeBeyondJournalLimit(t)
 	}
 }
 
-func turnWritersAway(t *testing.T) {
-	s := start(t, Config{FS: simulated(t), SegmentBytes: 64 << 10, IdleCheckpoint: time.Hour})
+func writeBeyondJournalLimit(t *testing.T) {
+	s := startStore(t, Config{FS: newSimDisk(t), SegmentBytes: 64 << 10, IdleCheckpoint: time.Hour})
 	defer s.stop()
 	results := make(chan error, 300)
 	for i := range cap(results) {
 		go func() { results <- s.put(key.Key(fmt.Sprintf("k%d", i)), 1, []byte("v")) }()
 	}
-	late := time.After(20 * time.Second)
+	timeout := time.After(20 * time.Second)
 	for i := range cap(results) {
 		select {
 		case err := <-results:
 			if err != nil {
 				t.Fatal(err)
 			}
-		case <-late:
+		case <-timeout:
 			t.Fatalf("only %d of %d writers were answered", i, cap(results))
 		}
 	}
 }
 
 func TestStoreWithFullJournalStopsAtOnce(t *testing.T) {
-	d := simulated(t)
-	start(t, Config{FS: d}).stop()
+	d := newSimDisk(t)
+	startStore(t, Config{FS: d}).stop()
 	d.Inject(func(op, _ string) error {
 		if op == "allocate" {
 			return syscall.ENOSPC
 		}
 		return nil
 	})
-	s := start(t, Config{FS: d})
+	s := startStore(t, Config{FS: d})
 	began := time.Now()
 	s.stop()
 	if took := time.Since(began); took > drainTimeout/2 {
@@ -205,7 +205,7 @@ func TestStoreWithFullJournalStopsAtOnce(t *testing.T) {
 // collection would cost several times as much.
 func TestDurableRecordKeepsNothingOfItsRequest(t *testing.T) {
 	r := newRig(t)
-	r.journal("k", 1)
+	r.putJournalOnly("k", 1)
 	if it := r.s.m.slots["k"].durable; it == nil || it.ctx != nil {
 		t.Errorf("the pending item is %+v, want an item without a context", it)
 	}

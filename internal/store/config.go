@@ -44,7 +44,7 @@ type Config struct {
 const (
 	segmentBytesMin       = 16 << 20
 	segmentBytesMax       = 64 << 20
-	segmentShare          = 128 // one segment takes 1/128 of the disk
+	segmentSizeDivisor    = 128 // one segment takes 1/128 of the disk
 	defaultSegmentEntries = 64 << 10
 	defaultBatchBytes     = 1 << 20
 	defaultCacheBytes     = 32 << 20
@@ -53,15 +53,15 @@ const (
 )
 
 func (c Config) withDefaults() Config {
-	set := func(v *int64, d int64) {
+	setDefault := func(v *int64, d int64) {
 		if *v == 0 {
 			*v = d
 		}
 	}
-	set(&c.SegmentBytes, segmentBytesFor(c.FS))
-	set(&c.SegmentEntries, defaultSegmentEntries)
-	set(&c.BatchBytes, defaultBatchBytes)
-	set(&c.CacheBytes, defaultCacheBytes)
+	setDefault(&c.SegmentBytes, segmentBytesFor(c.FS))
+	setDefault(&c.SegmentEntries, defaultSegmentEntries)
+	setDefault(&c.BatchBytes, defaultBatchBytes)
+	setDefault(&c.CacheBytes, defaultCacheBytes)
 	if c.Salt == nil {
 		c.Salt = func() uint32 {
 			var b [4]byte
@@ -89,7 +89,7 @@ func segmentBytesFor(fs vfs.FS) int64 {
 	if err != nil {
 		return segmentBytesMin
 	}
-	return min(max(usage.Size/segmentShare, segmentBytesMin), segmentBytesMax)
+	return min(max(usage.Size/segmentSizeDivisor, segmentBytesMin), segmentBytesMax)
 }
 
 // segmentSize is the size of a segment's file. A checkpoint begins before the file is full, so that the batch under way

@@ -19,7 +19,7 @@ import (
 // TestStoreMeetsReplicaContract checks that this store provides what a replica needs. It runs the shared contract tests
 // on both the simulated and the real file system.
 func TestStoreMeetsReplicaContract(t *testing.T) {
-	for name, fs := range map[string]func(t *testing.T) (vfs.FS, bool){
+	for name, newFS := range map[string]func(t *testing.T) (vfs.FS, bool){
 		"simulated disk": func(*testing.T) (vfs.FS, bool) { return disktest.New(rand.New(rand.NewPCG(1, 2))), false },
 		"disk": func(t *testing.T) (vfs.FS, bool) {
 			d, err := disk.Open(t.TempDir())
@@ -40,8 +40,8 @@ func TestStoreMeetsReplicaContract(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			replicatest.Run(t, func(t *testing.T) replica.Store {
-				d, each := fs(t)
-				return serve(t, store.Config{FS: d, SyncEach: each, Partitions: 8, Locate: func(k key.Key) (uint64, int) {
+				d, syncEach := newFS(t)
+				return startStore(t, store.Config{FS: d, SyncEach: syncEach, Partitions: 8, Locate: func(k key.Key) (uint64, int) {
 					h := xxhash.Sum64String(string(k))
 					return h, int(h >> 61)
 				}})
@@ -50,7 +50,7 @@ func TestStoreMeetsReplicaContract(t *testing.T) {
 	}
 }
 
-func serve(t *testing.T, c store.Config) *store.Store {
+func startStore(t *testing.T, c store.Config) *store.Store {
 	s, err := store.Open(c)
 	if err != nil {
 		t.Fatal(err)

@@ -20,30 +20,30 @@ import (
 // After the mark is durable, the file moves to the quarantine folder. The move is an ordinary writeback job: it never
 // runs concurrently with another job for the same key. A newer journal entry for the key supersedes the job.
 
-// foundMax is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a later read
+// maxDamagedFiles is the maximum number of damaged files that wait for markNextDamaged. Further files are not queued; a later read
 // will find their damage again.
-const foundMax = 1024
+const maxDamagedFiles = 1024
 
-// A finding is a file that a read found damaged.
-type finding struct {
+// A damagedFile is a file that a read found damaged.
+type damagedFile struct {
 	key  key.Key
 	name string
 }
 
-// damage returns err unchanged. If err is a *register.DamageError, it also calls Events.Damaged and queues the file for
+// reportDamage returns err unchanged. If err is a *register.DamageError, it also calls Events.Damaged and queues the file for
 // markNextDamaged. It skips both steps if the file is already queued or marked.
-func (s *Store) damage(ctx context.Context, k key.Key, err error) error {
+func (s *Store) reportDamage(ctx context.Context, k key.Key, err error) error {
 	var d *register.DamageError
 	if !errors.As(err, &d) {
 		return err
 	}
 	s.mu.Lock()
-	_, known := s.found[d.Where]
+	_, known := s.damagedFiles[d.Where]
 	_, marked := s.m.state.doubts.marks[k]
 	known = known || marked // the key may have been marked after this read began
-	if !known && len(s.found) < foundMax {
-		s.found[d.Where] = &finding{key: k, name: d.Where}
-		s.toMark = append(s.toMark, s.found[d.Where])
+	if !known && len(s.damagedFiles) < maxDamagedFiles {
+		s.damagedFiles[d.Where] = &damagedFile{key: k, name: d.Where}
+		s.toMark = append(s.toMark, s.damagedFiles[d.Where])
 	}
 	s.mu.Unlock()
 	if f := s.cfg.Events.Damaged; f != nil && !known {
@@ -64,10 +64,10 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 	f := s.toMark[0]
 	s.toMark = s.toMark[1:]
 	s.mu.Unlock()
-	_ = write(ctx, s.markFor(ctx, f.key)) // if this fails, the next read of the damaged file triggers a retry
+	_ = write(ctx, s.newMarkItem(ctx, f.key)) // if this fails, the next read of the damaged file triggers a retry
 	s.mu.Lock()
-	if s.found[f.name] == f {
-		delete(s.found, f.name)
+	if s.damagedFiles[f.name] == f {
+		delete(s.damagedFiles, f.name)
 	}
 	s.mu.Unlock()
 	return true
@@ -76,9 +76,9 @@ func (s *Store) markNextDamaged(ctx context.Context, write func(context.Context,
 // errNotDamaged means that the copy is no longer damaged, or that a write to its key is pending.
 var errNotDamaged = errors.New("the copy is not damaged, or is no longer damaged")
 
-// markFor returns the item that marks the copy of a key as damaged. If there are too many marks already, the key's
+// newMarkItem returns the item that marks the copy of a key as damaged. If there are too many marks already, the key's
 // whole leaf becomes suspect instead.
-func (s *Store) markFor(ctx context.Context, k key.Key) *item {
+func (s *Store) newMarkItem(ctx context.Context, k key.Key) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Mark, Key: k, Damaged: true}, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
 	it.decide = func() (journal.Entry, error) {
@@ -87,7 +87,7 @@ func (s *Store) markFor(ctx context.Context, k key.Key) *item {
 		switch {
 		case marked || s.m.slots[k] != nil || s.m.gens[it.Part] != s.m.state.parts[it.Part].gen:
 			return it.Entry, errNotDamaged
-		case len(marks) >= marksMax:
+		case len(marks) >= maxMarks:
 			return journal.Entry{Kind: journal.Suspect, Part: it.Part, Leaf: leafOf(it.hash)}, nil
 		}
 		return it.Entry, nil
@@ -101,14 +101,14 @@ func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 	s.mu.RLock()
 	seq = s.stripe(it.hash).seq
 	folder := s.folders[it.Part]
-	busy := s.m.slots[it.Key] != nil
+	writePending := s.m.slots[it.Key] != nil
 	s.mu.RUnlock()
-	if busy {
+	if writePending {
 		return seq, errNotDamaged
 	}
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
 		name := s.keyPath(folder, it.Key, kind)
-		rec, err := s.verify(name, it.Key, nil)
+		rec, err := s.verifyFile(name, it.Key, nil)
 		it.Prior = journal.PriorOf(&rec)
 		if it.Prior.Kind == register.None {
 			it.Prior.Kind = kind
@@ -127,7 +127,7 @@ func (s *Store) confirmDamage(it *item) (seq uint64, err error) {
 // record that replaces them.
 func (s *Store) quarantine(job fileJob) error {
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
-		_, err := s.verify(s.keyPath(job.folder, job.key, kind), job.key, nil)
+		_, err := s.verifyFile(s.keyPath(job.folder, job.key, kind), job.key, nil)
 		if isDamage(err) {
 			err = s.moveToQuarantine(job, kind)
 		}
@@ -135,7 +135,7 @@ func (s *Store) quarantine(job fileJob) error {
 			return err
 		}
 		s.mu.Lock()
-		delete(s.found, s.keyPath(job.folder, job.key, kind))
+		delete(s.damagedFiles, s.keyPath(job.folder, job.key, kind))
 		s.mu.Unlock()
 	}
 	return nil
@@ -156,9 +156,9 @@ func (s *Store) moveToQuarantine(job fileJob, kind register.Kind) error {
 		return err
 	}
 	for n := 1; ; n++ {
-		aside := fmt.Sprintf("%s.%d.%v.%s", job.folder[len(keysDir)+1:], n, kind, s.fileName(job.key))
-		aside = quarantineDir + "/" + aside[:min(len(aside), nameMax)]
-		f, err := s.fs.Open(aside)
+		target := fmt.Sprintf("%s.%d.%v.%s", job.folder[len(keysDir)+1:], n, kind, s.fileName(job.key))
+		target = quarantineDir + "/" + target[:min(len(target), nameMax)]
+		f, err := s.fs.Open(target)
 		if err == nil {
 			f.Close()
 			continue
@@ -167,12 +167,12 @@ func (s *Store) moveToQuarantine(job fileJob, kind register.Kind) error {
 			return err
 		}
 		s.dirty.add(quarantineDir)
-		return s.fs.Rename(name, aside)
+		return s.fs.Rename(name, target)
 	}
 }
 
 // Damaged yields the keys whose copies are marked as damaged. A key in a suspect leaf is included only if it has a
-// mark. At most marksMax keys are marked; further damage makes whole leaves suspect.
+// mark. At most maxMarks keys are marked; further damage makes whole leaves suspect.
 func (s *Store) Damaged(yield func(k key.Key) bool) {
 	s.mu.RLock()
 	keys := make([]key.Key, 0, len(s.m.state.doubts.marks))
@@ -191,7 +191,7 @@ func (s *Store) Damaged(yield func(k key.Key) bool) {
 // countDamaged counts the copies that are marked as damaged or soon will be. The caller holds mu.
 func (s *Store) countDamaged() int {
 	n := len(s.m.state.doubts.marks)
-	for _, f := range s.found {
+	for _, f := range s.damagedFiles {
 		if _, marked := s.m.state.doubts.marks[f.key]; !marked {
 			n++
 		}

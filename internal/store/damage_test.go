@@ -27,16 +27,16 @@ func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
 		size   int
 		damage func(path string, size int64) error
 	}{
-		{"a byte of a small value", 1000, flip(10)},
-		{"a byte of a large value", 300_000, flip(200_000)},
-		{"a byte of the trailer", 1000, flip(1010)},
-		{"a byte of the footer", 1000, flip(-40)},
+		{"a byte of a small value", 1000, flipBit(10)},
+		{"a byte of a large value", 300_000, flipBit(200_000)},
+		{"a byte of the trailer", 1000, flipBit(1010)},
+		{"a byte of the footer", 1000, flipBit(-40)},
 		{"half of the file gone", 1000, func(path string, size int64) error { return os.Truncate(path, size/2) }},
 		{"the file emptied", 1000, func(path string, _ int64) error { return os.Truncate(path, 0) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := t.TempDir()
-			s := start(t, Config{FS: onDisk(t, dir), CacheBytes: -1})
+			s := startStore(t, Config{FS: openDisk(t, dir), CacheBytes: -1})
 			s.mustPut("k", 1, pattern(tc.size))
 			s.stop()
 			var path string
@@ -54,7 +54,7 @@ func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
 				t.Fatal(err)
 			}
 			var found atomic.Int64
-			s = start(t, Config{FS: onDisk(t, dir), CacheBytes: -1, Events: Events{
+			s = startStore(t, Config{FS: openDisk(t, dir), CacheBytes: -1, Events: Events{
 				Damaged: func(context.Context, string, string, string) { found.Add(1) },
 			}})
 			for range 2 {
@@ -70,9 +70,9 @@ func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
 			s.mustPut("k", 2, []byte("anew"))
 			s.mustGet("k", []byte("anew"))
 			s.stop()
-			aside, _ := os.ReadDir(filepath.Join(dir, quarantineDir))
-			if len(aside) != 1 || !strings.HasSuffix(aside[0].Name(), ".value.k-k") {
-				t.Errorf("in quarantine: %v, want the damaged file", aside)
+			quarantined, _ := os.ReadDir(filepath.Join(dir, quarantineDir))
+			if len(quarantined) != 1 || !strings.HasSuffix(quarantined[0].Name(), ".value.k-k") {
+				t.Errorf("in quarantine: %v, want the damaged file", quarantined)
 			}
 			if st := s.Status(); st.Damaged != 0 || st.Keys != 1 {
 				t.Errorf("%d damaged files of %d keys, want 0 of 1", st.Damaged, st.Keys)
@@ -84,27 +84,27 @@ func TestDamagedCopyIsNotServedUntilRewritten(t *testing.T) {
 // The file of a large value vanishes after it was renamed to its final path, while its entry is still in the journal.
 // The store must report the copy as damaged, and keep working.
 func TestVanishedLargeValueIsReportedAsDamage(t *testing.T) {
-	dir, after := t.TempDir(), t.TempDir()
-	s := start(t, Config{FS: onDisk(t, dir), CacheBytes: -1})
+	dir, copyDir := t.TempDir(), t.TempDir()
+	s := startStore(t, Config{FS: openDisk(t, dir), CacheBytes: -1})
 	s.mustPut("k", 1, pattern(300_000))
-	var placed []string
-	until(t, "the file is at its final path", func() bool {
-		placed, _ = filepath.Glob(filepath.Join(dir, keysDir, "*", key.FileName("k")))
-		return len(placed) == 1 && s.Status().Pending == 0
+	var paths []string
+	waitFor(t, "the file is at its final path", func() bool {
+		paths, _ = filepath.Glob(filepath.Join(dir, keysDir, "*", key.FileName("k")))
+		return len(paths) == 1 && s.Status().Pending == 0
 	})
-	if err := os.CopyFS(after, os.DirFS(dir)); err != nil { // as if the process had been killed
+	if err := os.CopyFS(copyDir, os.DirFS(dir)); err != nil { // as if the process had been killed
 		t.Fatal(err)
 	}
 	s.stop()
-	name, err := filepath.Rel(dir, placed[0])
+	name, err := filepath.Rel(dir, paths[0])
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := os.Remove(filepath.Join(after, name)); err != nil {
+	if err := os.Remove(filepath.Join(copyDir, name)); err != nil {
 		t.Fatal(err)
 	}
-	s = start(t, Config{FS: onDisk(t, after), CacheBytes: -1})
-	until(t, "the journal is replayed", func() bool { return s.Status().Pending == 0 || s.Status().Failed != nil })
+	s = startStore(t, Config{FS: openDisk(t, copyDir), CacheBytes: -1})
+	waitFor(t, "the journal is replayed", func() bool { return s.Status().Pending == 0 || s.Status().Failed != nil })
 	s.mustPut("other", 2, []byte("v"))
 	if _, got, err := s.get("k"); !isDamage(err) {
 		t.Errorf("got %d bytes and %v, want a DamageError", len(got), err)
@@ -113,20 +113,20 @@ func TestVanishedLargeValueIsReportedAsDamage(t *testing.T) {
 	s.mustGet("k", []byte("anew"))
 }
 
-// flip returns a function that flips one bit at the given offset of a file. A negative offset counts from the end.
-func flip(at int64) func(string, int64) error {
+// flipBit returns a function that flips one bit at the given offset of a file. A negative offset counts from the end.
+func flipBit(off int64) func(string, int64) error {
 	return func(path string, size int64) error {
 		f, err := os.OpenFile(path, os.O_RDWR, 0)
 		if err != nil {
 			return err
 		}
-		if at < 0 {
-			at += size
+		if off < 0 {
+			off += size
 		}
 		b := make([]byte, 1)
-		_, err = f.ReadAt(b, at)
+		_, err = f.ReadAt(b, off)
 		b[0] ^= 0x10
-		_, err2 := f.WriteAt(b, at)
+		_, err2 := f.WriteAt(b, off)
 		return errors.Join(err, err2, f.Close())
 	}
 }
@@ -134,14 +134,14 @@ func flip(at int64) func(string, int64) error {
 // The store marks a damaged copy by recording the damage in the journal. If marking fails, the next read must trigger
 // another attempt.
 func TestMarkingOfDamageIsRetried(t *testing.T) {
-	d := simulated(t)
+	d := newSimDisk(t)
 	// Run is not active, so only this test marks copies.
 	s, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate, CacheBytes: -1})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.found["f"] = &finding{key: "k", name: "f"}
-	s.toMark = []*finding{s.found["f"]}
+	s.damagedFiles["f"] = &damagedFile{key: "k", name: "f"}
+	s.toMark = []*damagedFile{s.damagedFiles["f"]}
 	d.Inject(func(op, _ string) error {
 		if op == "open" {
 			return syscall.EMFILE
@@ -150,11 +150,11 @@ func TestMarkingOfDamageIsRetried(t *testing.T) {
 	})
 	s.markNextDamaged(context.Background(), s.write)
 	d.Inject(nil)
-	if len(s.found) > 0 {
+	if len(s.damagedFiles) > 0 {
 		t.Error("the damage still counts as known after marking failed; want it forgotten, so that it is retried")
 	}
 	var damage error = &register.DamageError{Where: "f"}
-	_ = s.damage(t.Context(), "k", damage)
+	_ = s.reportDamage(t.Context(), "k", damage)
 	if len(s.toMark) != 1 {
 		t.Error("the next read did not queue the copy for marking")
 	}
@@ -163,50 +163,50 @@ func TestMarkingOfDamageIsRetried(t *testing.T) {
 // A damaged file is rewritten after the scrub has read it, but before the scrub marks it as damaged. The new file must
 // not be marked.
 func TestCopyRewrittenDuringScrubIsNotMarked(t *testing.T) {
-	d := simulated(t)
-	h := &hooked{FS: d}
-	s := start(t, Config{FS: h, CacheBytes: -1})
+	d := newSimDisk(t)
+	h := &hookedFS{FS: d}
+	s := startStore(t, Config{FS: h, CacheBytes: -1})
 	s.mustPut("k", 1, pattern(1000))
-	s.settle()
+	s.waitForWriteback()
 	_, part := simLocate("k")
-	if !d.Rot(folderName(part, 1)+"/k-k", 10) {
+	if !d.Corrupt(folderName(part, 1)+"/k-k", 10) {
 		t.Fatal("there is no key file to damage")
 	}
 	h.once("close", "/k-k", func() {
 		s.mustPut("k", 2, []byte("anew"))
-		s.settle()
+		s.waitForWriteback()
 	})
-	if at := s.pass(); at.Suspects+at.Damaged > 0 {
-		t.Errorf("the scrub found %+v, want no damage", at)
+	if status := s.scrubOnce(); status.Suspects+status.Damaged > 0 {
+		t.Errorf("the scrub found %+v, want no damage", status)
 	}
 	s.mustGet("k", []byte("anew"))
 }
 
 // A read finds the damage. The file is written again before markNextDamaged looks at it, so it must not be marked.
 func TestCopyRewrittenBeforeMarkingIsNotMarked(t *testing.T) {
-	d := simulated(t)
-	s, name := filedTwice(t, d)
+	d := newSimDisk(t)
+	s, name := newOverwrittenStore(t, d)
 	clear(s.s.stripes[:])
-	if !d.Rot(name, -1) {
+	if !d.Corrupt(name, -1) {
 		t.Fatal("there is no key file to damage")
 	}
 	if _, err := s.Head("k"); !isDamage(err) {
 		t.Fatalf("Head of a corrupt copy returned %v, want a DamageError", err)
 	}
-	s.Put("k", 1, data(3, []byte("anew")), func(err error) {
+	s.Put("k", 1, dataRecord(3, []byte("anew")), func(err error) {
 		if err != nil {
 			t.Error(err)
 		}
 	})
-	work(s)
+	runUntilIdle(s)
 	mark, ok := s.MarkDamage()
 	if !ok {
 		t.Fatal("the damaged copy was not queued for marking")
 	}
 	for mark.Step() {
-		work(s)
+		runUntilIdle(s)
 	}
-	if rec, err := s.Head("k"); err != nil || rec.Ballot != data(3, nil).Ballot {
+	if rec, err := s.Head("k"); err != nil || rec.Ballot != dataRecord(3, nil).Ballot {
 		t.Errorf("Head returned ballot %v, error %v; want ballot 3", rec.Ballot, err)
 	}
 }
@@ -217,21 +217,21 @@ func TestDamagedFileIsQuarantinedAfterCrash(t *testing.T) {
 	r := newRig(t)
 	b := register.Stamp{Time: 1, Node: 1}
 	r.put(b, register.Value{Length: 3, Inline: []byte("old")})
-	for do, ok := r.Checkpoint(); ok; do, ok = r.Checkpoint() {
-		do()
+	for run, ok := r.NextCheckpointStep(); ok; run, ok = r.NextCheckpointStep() {
+		run()
 	}
 	_, part := simLocate("k")
-	if !r.disk.Rot(keyPath(folderName(part, 1), "k", register.Data), -20) {
+	if !r.disk.Corrupt(keyPath(folderName(part, 1), "k", register.Data), -20) {
 		t.Fatal("there is no key file to damage")
 	}
 	next := register.Stamp{Time: 2, Node: 1}
 	r.Put("k", 1, register.Record{Ballot: next, Version: next, Operation: next, Kind: register.Data, Value: register.Value{Length: 3, Inline: []byte("new")}}, func(error) {})
-	do, _ := r.Batch()
-	do()
-	r.kill()
-	r.file()
-	if kept := r.disk.Names(quarantineDir); len(kept) != 1 || !strings.HasSuffix(kept[0], ".value.k-k") {
-		t.Errorf("in quarantine: %v, want the damaged file", kept)
+	run, _ := r.NextBatch()
+	run()
+	r.killAndReopen()
+	r.writeNextFile()
+	if quarantined := r.disk.Names(quarantineDir); len(quarantined) != 1 || !strings.HasSuffix(quarantined[0], ".value.k-k") {
+		t.Errorf("in quarantine: %v, want the damaged file", quarantined)
 	}
 }
 
@@ -243,9 +243,9 @@ func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 	b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
 	r.put(b, register.Value{Length: 3, Inline: []byte("old")})
 	hash, part := simLocate("k")
-	at := inventory.Suspect{Partition: part, Leaf: leafOf(hash)}
+	leafID := inventory.Suspect{Partition: part, Leaf: leafOf(hash)}
 	r.checkpoint()
-	r.s.stripe(hash).memo = nil
+	r.s.stripe(hash).lastHead = nil
 	r.disk.Inject(func(op, _ string) error {
 		if op == "read" {
 			return syscall.EIO
@@ -254,32 +254,32 @@ func TestWriteOverUnreadableCopyMakesLeafSuspect(t *testing.T) {
 	})
 	r.Put("k", 1, register.Record{Ballot: next, Version: next, Operation: next, Kind: register.Tombstone}, func(error) {})
 	r.disk.Inject(nil)
-	do, _ := r.Batch()
-	do()
+	run, _ := r.NextBatch()
+	run()
 	check := func(when string, suspects ...inventory.Suspect) {
 		t.Helper()
-		if got := r.s.m.state.doubts.leaves(); !slices.Equal(got, suspects) {
+		if got := r.s.m.state.doubts.suspectLeaves(); !slices.Equal(got, suspects) {
 			t.Errorf("%s: suspects %v, want %v", when, got, suspects)
 		}
 		if rec, err := r.Head("k"); rec.Ballot != next || err != nil {
 			t.Errorf("%s: Head returned ballot %v, error %v; want ballot 2", when, rec.Ballot, err)
 		}
 	}
-	check("at once", at)
-	r.kill()
-	check("after a restart", at)
-	r.file()
-	check("after the file was written", at)
+	check("at once", leafID)
+	r.killAndReopen()
+	check("after a restart", leafID)
+	r.writeNextFile()
+	check("after the file was written", leafID)
 	r.checkpoint()
-	if err := r.s.clearSuspect(t.Context(), at, time.Now().Add(clearAfter), r.now); err != nil {
+	if err := r.s.clearSuspect(t.Context(), leafID, time.Now().Add(suspectRepairDelay), r.writeNow); err != nil {
 		t.Fatal(err)
 	}
 	for _, when := range []string{"after a recount", "after a recount and a restart"} {
 		check(when)
-		if got, want := r.s.m.state.parts[part].leaves()[at.Leaf], mix(hash, next); got != want {
+		if got, want := r.s.m.state.parts[part].leaves()[leafID.Leaf], recordHash(hash, next); got != want {
 			t.Errorf("%s: the digest holds %x, want %x", when, got, want)
 		}
-		r.kill()
+		r.killAndReopen()
 	}
 }
 
@@ -288,40 +288,40 @@ func TestExamineFindsAllDamage(t *testing.T) {
 	value := make([]byte, 3*keyfile.BlockSize/2)
 	rec := register.Record{Ballot: register.Stamp{Time: 7, Node: 1}, Version: register.Stamp{Time: 7, Node: 1}, Kind: register.Data}
 	rec.Value.Length = int64(len(value))
-	whole := keyfile.AppendTrailer(value, k, &rec, keyfile.Checksums(value))
-	flipped := func(at int) []byte {
-		b := append([]byte{}, whole...)
-		b[at] ^= 1
+	encoded := keyfile.AppendTrailer(value, k, &rec, keyfile.Checksums(value))
+	flipped := func(off int) []byte {
+		b := append([]byte{}, encoded...)
+		b[off] ^= 1
 		return b
 	}
 	for _, tc := range []struct {
 		name    string
 		file    string
 		content []byte
-		sound   bool
+		intact  bool
 	}{
-		{"intact", key.FileName(k), whole, true},
+		{"intact", key.FileName(k), encoded, true},
 		{"flipped bit in the value", key.FileName(k), flipped(keyfile.BlockSize + 1), false},
 		{"flipped bit in the trailer", key.FileName(k), flipped(len(value) + 3), false},
-		{"truncated", key.FileName(k), whole[:len(whole)-1], false},
+		{"truncated", key.FileName(k), encoded[:len(encoded)-1], false},
 		{"empty", key.FileName(k), nil, false},
-		{"another key's name", key.FileName("another"), whole, false},
+		{"another key's name", key.FileName("another"), encoded, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			root := t.TempDir()
-			files, err := disk.Open(root)
+			fsys, err := disk.Open(root)
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer files.Close()
+			defer fsys.Close()
 			if err := os.WriteFile(filepath.Join(root, tc.file), tc.content, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			gotKey, got, err := Examine(files, tc.file)
-			if damage := (*register.DamageError)(nil); err != nil && !errors.As(err, &damage) || (err == nil) != tc.sound {
-				t.Fatalf("Examine returned error %v; the file is intact: %v", err, tc.sound)
+			gotKey, got, err := VerifyKeyFile(fsys, tc.file)
+			if damage := (*register.DamageError)(nil); err != nil && !errors.As(err, &damage) || (err == nil) != tc.intact {
+				t.Fatalf("Examine returned error %v; the file is intact: %v", err, tc.intact)
 			}
-			if tc.sound && (gotKey != k || got.Ballot != rec.Ballot) {
+			if tc.intact && (gotKey != k || got.Ballot != rec.Ballot) {
 				t.Errorf("the file holds %q at %v, want %q at %v", gotKey, got.Ballot, k, rec.Ballot)
 			}
 		})

@@ -35,20 +35,20 @@ func (p *partition) leaves() digest {
 	return *p.digest
 }
 
-// toggle XORs a value into a leaf. Because XOR is its own inverse, the same call adds or removes a record.
-func (p *partition) toggle(leaf int, by uint64) {
-	if by == 0 {
+// xorLeaf XORs a value into a leaf. Because XOR is its own inverse, the same call adds or removes a record.
+func (p *partition) xorLeaf(leaf int, delta uint64) {
+	if delta == 0 {
 		return
 	}
 	if p.digest == nil {
 		p.digest = new(digest)
 	}
-	p.digest[leaf] ^= by
+	p.digest[leaf] ^= delta
 }
 
 // replace removes the old record of a key from the digest and the record counts, and adds rec.
 func (p *partition) replace(hash uint64, old journal.Prior, rec *register.Record) {
-	p.toggle(leafOf(hash), mix(hash, old.Ballot)^mix(hash, rec.Ballot))
+	p.xorLeaf(leafOf(hash), recordHash(hash, old.Ballot)^recordHash(hash, rec.Ballot))
 	p.Count(old.Kind, old.Length, -1)
 	p.Count(rec.Kind, rec.Value.Length, +1)
 }
@@ -56,9 +56,9 @@ func (p *partition) replace(hash uint64, old journal.Prior, rec *register.Record
 // leafOf returns the leaf of a key. It uses the low bits of the hash, because the high bits choose the partition.
 func leafOf(hash uint64) int { return int(hash % leafCount) }
 
-// mix combines a key's hash with a ballot; the zero ballot of a missing record gives 0. The constants are those of
+// recordHash combines a key's hash with a ballot; the zero ballot of a missing record gives 0. The constants are those of
 // splitmix64 (Steele and others, 2014).
-func mix(hash uint64, ballot register.Stamp) uint64 {
+func recordHash(hash uint64, ballot register.Stamp) uint64 {
 	if ballot.IsZero() {
 		return 0
 	}
@@ -97,32 +97,32 @@ func (s *Store) Tally(part int) journal.Tally {
 // state. A record that exists throughout the call is always yielded. List does not read values. It holds no lock during
 // disk I/O or calls to yield. Errors come from the disk, ctx or yield.
 func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, yield func(e inventory.Entry) error) error {
-	shown := make(map[key.Key]bool)
+	yielded := make(map[key.Key]bool)
 	a, err := s.audit(part, wanted)
 	if err != nil {
 		return err
 	}
 	defer a.close()
 	for _, e := range a.inMemoryEntries() {
-		shown[e.Key] = true
+		yielded[e.Key] = true
 		if err := yield(e); err != nil {
 			return err
 		}
 	}
 	for more := true; more; {
-		var seen fileReport
-		if seen, more, err = a.next(false, nil); err == nil {
+		var report fileReport
+		if report, more, err = a.next(false, nil); err == nil {
 			err = ctx.Err()
 		}
 		if err != nil {
 			return err
 		}
-		if !seen.wanted || seen.rec.Kind == register.None && seen.damage == nil || shown[seen.key] {
+		if !report.wanted || report.rec.Kind == register.None && report.damage == nil || yielded[report.key] {
 			continue
 		}
-		e := s.entryOf(seen.key, &seen.rec)
-		if seen.damage != nil {
-			_ = s.damage(ctx, seen.key, seen.damage)
+		e := s.inventoryEntry(report.key, &report.rec)
+		if report.damage != nil {
+			_ = s.reportDamage(ctx, report.key, report.damage)
 			e.Damaged = true
 		}
 		if err := yield(e); err != nil {
@@ -136,13 +136,13 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 	// tombstone folders.
 	for _, k := range touched {
 		rec, err := s.Head(ctx, k)
-		if unlessDamage(err) != nil {
+		if ignoreDamage(err) != nil {
 			return err
 		}
 		if rec.Kind == register.None && err == nil {
 			continue
 		}
-		if err := yield(s.entryOf(k, &rec)); err != nil {
+		if err := yield(s.inventoryEntry(k, &rec)); err != nil {
 			return err
 		}
 	}
@@ -153,9 +153,9 @@ func (s *Store) List(ctx context.Context, part int, wanted func(leaf int) bool, 
 // that are written meanwhile. It does not touch the disk if the partition has no tombstones.
 func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, ballot register.Stamp) error) error {
 	s.mu.RLock()
-	none := s.m.state.parts[part].Tombstones == 0
+	noTombstones := s.m.state.parts[part].Tombstones == 0
 	s.mu.RUnlock()
-	if none {
+	if noTombstones {
 		return nil
 	}
 	a, err := s.audit(part, func(int) bool { return true })
@@ -173,29 +173,29 @@ func (s *Store) Tombstones(ctx context.Context, part int, yield func(k key.Key, 
 	}
 	a.files = slices.DeleteFunc(a.files, func(f listedFile) bool { return f.kind != register.Tombstone })
 	for more := true; more; {
-		var seen fileReport
-		if seen, more, err = a.next(false, nil); err == nil {
+		var report fileReport
+		if report, more, err = a.next(false, nil); err == nil {
 			err = ctx.Err()
 		}
 		if err != nil {
 			return err
 		}
-		if seen.rec.Kind != register.Tombstone || s.entryOf(seen.key, &seen.rec).Damaged {
+		if report.rec.Kind != register.Tombstone || s.inventoryEntry(report.key, &report.rec).Damaged {
 			continue
 		}
-		if err := yield(seen.key, seen.rec.Ballot); err != nil {
+		if err := yield(report.key, report.rec.Ballot); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func (s *Store) entryOf(k key.Key, rec *register.Record) inventory.Entry {
+func (s *Store) inventoryEntry(k key.Key, rec *register.Record) inventory.Entry {
 	hash, part := s.cfg.Locate(k)
 	s.mu.RLock()
-	doubted := s.m.state.doubts.untrustedReason(part, hash, k) != ""
+	untrusted := s.m.state.doubts.untrustedReason(part, hash, k) != ""
 	s.mu.RUnlock()
-	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: doubted}
+	return inventory.Entry{Key: k, Ballot: rec.Ballot, Kind: rec.Kind, Length: rec.Value.Length, Damaged: untrusted}
 }
 
 // inMemoryEntries returns the audited entries that are known without reading a file: records that await writeback, and
@@ -209,8 +209,8 @@ func (a *audit) inMemoryEntries() (entries []inventory.Entry) {
 		if it == nil || it.Part != a.part || it.Gen != a.gen || !a.wanted(leafOf(it.hash)) || it.Rec.Kind == register.None {
 			continue
 		}
-		doubted := s.m.state.doubts.untrustedReason(a.part, it.hash, k) != ""
-		entries = append(entries, inventory.Entry{Key: k, Ballot: it.Rec.Ballot, Kind: it.Rec.Kind, Length: it.Rec.Value.Length, Damaged: doubted})
+		untrusted := s.m.state.doubts.untrustedReason(a.part, it.hash, k) != ""
+		entries = append(entries, inventory.Entry{Key: k, Ballot: it.Rec.Ballot, Kind: it.Rec.Kind, Length: it.Rec.Value.Length, Damaged: untrusted})
 	}
 	for k, m := range s.m.state.doubts.marks {
 		if m.part == a.part && a.wanted(m.leaf) {

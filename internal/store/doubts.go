@@ -26,18 +26,18 @@ import (
 // quarantine only after such an entry is durable. A power cut may undo the move, but the doubt survives, so the file is
 // still not trusted.
 type doubts struct {
-	marks       map[key.Key]mark // at most marksMax; beyond that, a damaged copy makes its whole leaf suspect
+	marks       map[key.Key]mark // at most maxMarks; beyond that, a damaged copy makes its whole leaf suspect
 	suspects    map[inventory.Suspect]*suspicion
 	trustedKeys int       // number of trusted keys in all suspect leaves
 	now         time.Time // when the batch that is being applied became durable; set by Store.finishBatch
 }
 
 const (
-	marksMax = 4096 // maximum number of damaged copies that are marked individually
+	maxMarks = 4096 // maximum number of damaged copies that are marked individually
 	// A key in a suspect leaf becomes trusted again when it is rewritten. maxTrustedKeys limits the total number of such
 	// keys. At this limit, the store refuses writes that would replace an untrusted copy.
 	maxTrustedKeys = 1 << 20
-	staleMax       = 4 << 10 // maximum number of keys in one Recheck entry
+	maxRecheckKeys = 4 << 10 // maximum number of keys in one Recheck entry
 )
 
 // A mark stands for one damaged copy.
@@ -45,22 +45,22 @@ type mark struct {
 	part  int
 	leaf  int
 	prior journal.Prior // the copy's state, as far as it could be read
-	// known is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the copy's
+	// shareKnown is true if mark.prior is exactly the record that the digest includes for this key. Otherwise the copy's
 	// share is unknown, and the leaf can be corrected only by recomputing it from the files.
-	known bool
+	shareKnown bool
 }
 
 // A suspicion holds the state of one suspect leaf.
 type suspicion struct {
-	trusted trusted
+	trusted trustedShares
 	since   time.Time // when the leaf became suspect or was last rechecked; reset at startup
 	segment uint64    // journal segment of the leaf's latest Suspect or Recheck entry; 0 if loaded from the checkpoint
 }
 
-// trusted holds the keys that have been written since their leaf became suspect. It maps the hash of each key
+// trustedShares holds the keys that have been written since their leaf became suspect. It maps the hash of each key
 // to the record's share of the digest, which is 0 if the record was removed. If the key's file yields a different
 // share, the file was changed outside the store.
-type trusted map[uint64]uint64
+type trustedShares map[uint64]uint64
 
 func newDoubts() doubts {
 	return doubts{marks: make(map[key.Key]mark), suspects: make(map[inventory.Suspect]*suspicion)}
@@ -68,8 +68,8 @@ func newDoubts() doubts {
 
 func (d *doubts) clone() doubts {
 	c := doubts{marks: maps.Clone(d.marks), suspects: make(map[inventory.Suspect]*suspicion, len(d.suspects)), trustedKeys: d.trustedKeys}
-	for at, u := range d.suspects {
-		c.suspects[at] = &suspicion{maps.Clone(u.trusted), u.since, u.segment}
+	for leafID, susp := range d.suspects {
+		c.suspects[leafID] = &suspicion{maps.Clone(susp.trusted), susp.since, susp.segment}
 	}
 	return c
 }
@@ -82,8 +82,8 @@ func (d *doubts) untrustedReason(part int, hash uint64, k key.Key) string {
 	if _, marked := d.marks[k]; marked {
 		return "the key's file was found damaged and has not been rewritten since"
 	}
-	if u := d.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]; u != nil {
-		if _, ok := u.trusted[hash]; !ok {
+	if susp := d.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]; susp != nil {
+		if _, ok := susp.trusted[hash]; !ok {
 			return "files in the same digest leaf as this key vanished or reverted to older versions, and the key has not been rewritten since"
 		}
 	}
@@ -95,16 +95,16 @@ func (d *doubts) untrustedReason(part int, hash uint64, k key.Key) string {
 func (d *doubts) knowsShare(it *item) bool {
 	m, marked := d.marks[it.Key]
 	if marked {
-		return m.known
+		return m.shareKnown
 	}
 	return !it.Damaged || !it.Prior.Ballot.IsZero() || it.Prior.Kind == register.None
 }
 
 // mark records that a copy is damaged.
 func (d *doubts) mark(it *item) {
-	d.marks[it.Key] = mark{part: it.Part, leaf: leafOf(it.hash), prior: it.Prior, known: !it.Prior.Ballot.IsZero()}
-	if u := d.suspects[inventory.Suspect{Partition: it.Part, Leaf: leafOf(it.hash)}]; u != nil {
-		d.forget(u, it.hash)
+	d.marks[it.Key] = mark{part: it.Part, leaf: leafOf(it.hash), prior: it.Prior, shareKnown: !it.Prior.Ballot.IsZero()}
+	if susp := d.suspects[inventory.Suspect{Partition: it.Part, Leaf: leafOf(it.hash)}]; susp != nil {
+		d.revokeTrust(susp, it.hash)
 	}
 }
 
@@ -115,52 +115,52 @@ func (d *doubts) trust(it *item) {
 		it.Prior, it.Damaged = m.prior, true
 		delete(d.marks, it.Key)
 	}
-	if u := d.suspects[inventory.Suspect{Partition: it.Part, Leaf: leafOf(it.hash)}]; u != nil {
-		d.trustedKeys -= len(u.trusted)
-		u.trusted[it.hash] = mix(it.hash, it.Rec.Ballot)
-		d.trustedKeys += len(u.trusted)
+	if susp := d.suspects[inventory.Suspect{Partition: it.Part, Leaf: leafOf(it.hash)}]; susp != nil {
+		d.trustedKeys -= len(susp.trusted)
+		susp.trusted[it.hash] = recordHash(it.hash, it.Rec.Ballot)
+		d.trustedKeys += len(susp.trusted)
 	}
 }
 
-// suspect makes a leaf suspect. Records that are in memory stay trusted, because they are newer than any file.
-func (d *doubts) suspect(at inventory.Suspect, inMemory trusted, segment uint64) {
-	if d.suspects[at] == nil {
-		d.suspects[at] = &suspicion{inMemory, d.now, segment}
+// addSuspect makes a leaf suspect. Records that are in memory stay trusted, because they are newer than any file.
+func (d *doubts) addSuspect(leafID inventory.Suspect, inMemory trustedShares, segment uint64) {
+	if d.suspects[leafID] == nil {
+		d.suspects[leafID] = &suspicion{inMemory, d.now, segment}
 		d.trustedKeys += len(inMemory)
 	}
 }
 
 // recheck makes the keys with the given hashes untrusted again in a suspect leaf. Keys whose records are in memory stay
 // trusted.
-func (d *doubts) recheck(at inventory.Suspect, hashes []uint64, inMemory trusted, segment uint64) {
-	u := d.suspects[at]
-	if u == nil {
+func (d *doubts) recheck(leafID inventory.Suspect, hashes []uint64, inMemory trustedShares, segment uint64) {
+	susp := d.suspects[leafID]
+	if susp == nil {
 		return
 	}
-	u.since, u.segment = d.now, segment
+	susp.since, susp.segment = d.now, segment
 	for _, hash := range hashes {
 		if _, ok := inMemory[hash]; !ok {
-			d.forget(u, hash)
+			d.revokeTrust(susp, hash)
 		}
 	}
 }
 
-func (d *doubts) forget(u *suspicion, hash uint64) {
-	d.trustedKeys -= len(u.trusted)
-	delete(u.trusted, hash)
-	d.trustedKeys += len(u.trusted)
+func (d *doubts) revokeTrust(susp *suspicion, hash uint64) {
+	d.trustedKeys -= len(susp.trusted)
+	delete(susp.trusted, hash)
+	d.trustedKeys += len(susp.trusted)
 }
 
-// clear removes a leaf from d.suspects. The leaf has just been recomputed from the files, leaving out unreadable
+// clearSuspect removes a leaf from d.suspects. The leaf has just been recomputed from the files, leaving out unreadable
 // copies. So the share of every marked copy in the leaf is now known.
-func (d *doubts) clear(at inventory.Suspect) {
-	if u := d.suspects[at]; u != nil {
-		d.trustedKeys -= len(u.trusted)
+func (d *doubts) clearSuspect(leafID inventory.Suspect) {
+	if susp := d.suspects[leafID]; susp != nil {
+		d.trustedKeys -= len(susp.trusted)
 	}
-	delete(d.suspects, at)
+	delete(d.suspects, leafID)
 	for k, m := range d.marks {
-		if m.part == at.Partition && m.leaf == at.Leaf {
-			m.known = true
+		if m.part == leafID.Partition && m.leaf == leafID.Leaf {
+			m.shareKnown = true
 			d.marks[k] = m
 		}
 	}
@@ -169,30 +169,30 @@ func (d *doubts) clear(at inventory.Suspect) {
 // discard forgets everything about a partition.
 func (d *doubts) discard(part int) {
 	maps.DeleteFunc(d.marks, func(_ key.Key, m mark) bool { return m.part == part })
-	for at, u := range d.suspects {
-		if at.Partition == part {
-			d.trustedKeys -= len(u.trusted)
-			delete(d.suspects, at)
+	for leafID, susp := range d.suspects {
+		if leafID.Partition == part {
+			d.trustedKeys -= len(susp.trusted)
+			delete(d.suspects, leafID)
 		}
 	}
 }
 
-// begin starts the waiting period before repair (see clearAfter) for all suspect leaves that were restored at startup.
-func (d *doubts) begin(now time.Time) {
-	for _, u := range d.suspects {
-		u.since = now
+// startRepairDelay starts the waiting period before repair (see suspectRepairDelay) for all suspect leaves that were restored at startup.
+func (d *doubts) startRepairDelay(now time.Time) {
+	for _, susp := range d.suspects {
+		susp.since = now
 	}
 }
 
-// leaves returns the suspect leaves, sorted.
-func (d *doubts) leaves() []inventory.Suspect {
+// suspectLeaves returns the suspect leaves, sorted.
+func (d *doubts) suspectLeaves() []inventory.Suspect {
 	return slices.SortedFunc(maps.Keys(d.suspects), func(a, b inventory.Suspect) int {
 		return cmp.Or(cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Leaf, b.Leaf))
 	})
 }
 
 // Suspects returns the suspect leaves that are ready for repair. Two conditions must hold. First, the leaf has been
-// suspect for at least clearAfter, so other nodes can be asked what the leaf should hold (see ClearSuspect). Second, a
+// suspect for at least suspectRepairDelay, so other nodes can be asked what the leaf should hold (see ClearSuspect). Second, a
 // checkpoint has dropped the journal entries from before the leaf became suspect. If no such checkpoint has run yet,
 // Suspects requests one.
 func (s *Store) Suspects() []inventory.Suspect {
@@ -200,36 +200,36 @@ func (s *Store) Suspects() []inventory.Suspect {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	d := &s.m.state.doubts
-	return slices.DeleteFunc(d.leaves(), func(at inventory.Suspect) bool {
-		u := d.suspects[at]
-		if s.m.mayReplay(u) {
-			s.m.askCheckpoint()
-			notify(s.stepWork)
+	return slices.DeleteFunc(d.suspectLeaves(), func(leafID inventory.Suspect) bool {
+		susp := d.suspects[leafID]
+		if s.m.mayReplay(susp) {
+			s.m.requestCheckpoint()
+			notify(s.checkpointWork)
 			return true
 		}
-		return now.Sub(u.since) < clearAfter
+		return now.Sub(susp.since) < suspectRepairDelay
 	})
 }
 
 // Doubted reports whether a leaf is suspect. A suspect leaf may have lost files.
-func (s *Store) Doubted(at inventory.Suspect) bool {
+func (s *Store) Doubted(leafID inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.m.state.doubts.suspects[at] != nil
+	return s.m.state.doubts.suspects[leafID] != nil
 }
 
-// clearAfter is how long repair waits before it asks other nodes for the keys of a suspect leaf. A recheck restarts the
+// suspectRepairDelay is how long repair waits before it asks other nodes for the keys of a suspect leaf. A recheck restarts the
 // wait.
 //
 // The wait is needed because this node may have acknowledged a record and then lost it. The record may still be queued
 // at another node, which would not list it yet. A record stays queued for at most a coordinator's timeout.
-const clearAfter = 6 * time.Second
+const suspectRepairDelay = 6 * time.Second
 
 var (
-	errTooSoon   = errors.New("the suspect leaf's keys were listed too early: the lists from other nodes may omit writes that were still in flight")
-	errReplay    = errors.New("the suspect leaf cannot be cleared until a checkpoint has dropped the leaf's older writes from the journal")
-	errUncounted = errors.New("the partition's records cannot be counted now: damage to a file is not recorded in the journal yet, or another suspect leaf was cleared during the count")
-	errChanged   = errors.New("key files in the suspect leaf have changed since they were repaired")
+	errListedTooSoon   = errors.New("the suspect leaf's keys were listed too early: the lists from other nodes may omit writes that were still in flight")
+	errNeedsCheckpoint = errors.New("the suspect leaf cannot be cleared until a checkpoint has dropped the leaf's older writes from the journal")
+	errCannotCount     = errors.New("the partition's records cannot be counted now: damage to a file is not recorded in the journal yet, or another suspect leaf was cleared during the count")
+	errFilesChanged    = errors.New("key files in the suspect leaf have changed since they were repaired")
 )
 
 // errDiscarded means that the partition was discarded, or that the leaf being cleared is no longer suspect.
@@ -243,86 +243,86 @@ var errDiscarded = errors.New("the partition was discarded meanwhile")
 // untrusted again. Lost files also make the partition's record counts (journal.Tally) wrong. The counts are corrected
 // when the partition's last suspect leaf is cleared.
 //
-// ClearSuspect may return errTooSoon, errReplay, errUncounted, errChanged, any error of Put, or a disk error.
-func (s *Store) ClearSuspect(ctx context.Context, at inventory.Suspect, listedAt time.Time) error {
-	return s.clearSuspect(ctx, at, listedAt, s.write)
+// ClearSuspect may return errListedTooSoon, errNeedsCheckpoint, errCannotCount, errFilesChanged, any error of Put, or a disk error.
+func (s *Store) ClearSuspect(ctx context.Context, leafID inventory.Suspect, listedAt time.Time) error {
+	return s.clearSuspect(ctx, leafID, listedAt, s.write)
 }
 
-func (s *Store) clearSuspect(ctx context.Context, at inventory.Suspect, listed time.Time, write func(context.Context, *item) error) error {
-	last := s.isLast(at) // clearing the last suspect leaf also recounts all records of the partition
-	a, err := s.audit(at.Partition, func(leaf int) bool { return last || leaf == at.Leaf })
+func (s *Store) clearSuspect(ctx context.Context, leafID inventory.Suspect, listedAt time.Time, write func(context.Context, *item) error) error {
+	lastSuspect := s.isLastSuspect(leafID) // clearing the last suspect leaf also recounts all records of the partition
+	a, err := s.audit(leafID.Partition, func(leaf int) bool { return lastSuspect || leaf == leafID.Leaf })
 	if err != nil {
 		return err
 	}
 	defer a.close()
 	for more := true; more; {
-		var seen fileReport
-		if seen, more, err = a.next(false, nil); err != nil {
+		var report fileReport
+		if report, more, err = a.next(false, nil); err != nil {
 			return err
 		}
-		if seen.damage != nil && seen.key != "" {
-			_ = s.damage(ctx, seen.key, seen.damage) // the copy gets a mark, and a later attempt clears the leaf
+		if report.damage != nil && report.key != "" {
+			_ = s.reportDamage(ctx, report.key, report.damage) // the copy gets a mark, and a later attempt clears the leaf
 		}
 		if err := ctx.Err(); err != nil {
 			return err
 		}
 	}
-	it := &item{ctx: ctx, decide: func() (journal.Entry, error) { return s.clearance(a, at, last, listed) }}
+	it := &item{ctx: ctx, decide: func() (journal.Entry, error) { return s.decideClearSuspect(a, leafID, lastSuspect, listedAt) }}
 	err = write(ctx, it)
 	switch {
 	case errors.Is(err, errDiscarded):
 		return nil // there is nothing left to clear
 	case err == nil && it.Kind == journal.Recheck:
-		return errChanged
+		return errFilesChanged
 	}
 	return err
 }
 
-// clearance evaluates an audit, which has compared a suspect leaf with its files. It returns the journal entry to
+// decideClearSuspect evaluates an audit, which has compared a suspect leaf with its files. It returns the journal entry to
 // write: ClearSuspect, or Recheck if some files have changed. If lastSuspect is set, the partition has no other suspect
 // leaf, and the audit covers the whole partition. The caller holds mu.
-func (s *Store) clearance(a *audit, at inventory.Suspect, lastSuspect bool, listed time.Time) (none journal.Entry, err error) {
-	off, current := a.differences()
-	u := s.m.state.doubts.suspects[at]
-	if !current || u == nil {
-		return none, errDiscarded
+func (s *Store) decideClearSuspect(a *audit, leafID inventory.Suspect, lastSuspect bool, listedAt time.Time) (zero journal.Entry, err error) {
+	diffs, valid := a.differences()
+	susp := s.m.state.doubts.suspects[leafID]
+	if !valid || susp == nil {
+		return zero, errDiscarded
 	}
-	stale := a.stale(at.Leaf)
+	stale := a.staleHashes(leafID.Leaf)
 	switch {
-	case listed.Sub(u.since) < clearAfter:
-		return none, errTooSoon
+	case listedAt.Sub(susp.since) < suspectRepairDelay:
+		return zero, errListedTooSoon
 	case len(stale) > 0:
-		return recheckOf(at, stale), nil
-	case a.unsure[at.Leaf] || a.unrepaired(at.Leaf):
-		return none, errChanged
-	case s.m.mayReplay(u):
-		return none, errReplay
+		return newRecheckEntry(leafID, stale), nil
+	case a.inconclusive[leafID.Leaf] || a.hasUnrepairedFile(leafID.Leaf):
+		return zero, errFilesChanged
+	case s.m.mayReplay(susp):
+		return zero, errNeedsCheckpoint
 	}
-	cleared := journal.Entry{Kind: journal.ClearSuspect, Part: at.Partition, Leaf: at.Leaf, Delta: off[at.Leaf]}
+	entry := journal.Entry{Kind: journal.ClearSuspect, Part: leafID.Partition, Leaf: leafID.Leaf, Delta: diffs[leafID.Leaf]}
 	if lastSuspect {
-		var known bool
-		cleared.Surplus, known = a.surplus()
+		var counted bool
+		entry.Surplus, counted = a.surplus()
 		// The records cannot be counted while a damaged file is unmarked, so the caller should retry later. But if the
-		// limit of marksMax is reached, the file cannot be marked. In that case, leave the tally uncorrected.
-		if !known && len(s.m.state.doubts.marks) < marksMax {
-			return none, errUncounted
+		// limit of maxMarks is reached, the file cannot be marked. In that case, leave the tally uncorrected.
+		if !counted && len(s.m.state.doubts.marks) < maxMarks {
+			return zero, errCannotCount
 		}
 	}
-	return cleared, nil
+	return entry, nil
 }
 
-// recheckOf returns the Recheck entry that makes a suspect leaf's stale keys untrusted again. A key is stale if its
+// newRecheckEntry returns the Recheck entry that makes a suspect leaf's stale keys untrusted again. A key is stale if its
 // file does not hold its latest write.
-func recheckOf(at inventory.Suspect, stale []uint64) journal.Entry {
-	return journal.Entry{Kind: journal.Recheck, Part: at.Partition, Leaf: at.Leaf, Hashes: stale[:min(len(stale), staleMax)]}
+func newRecheckEntry(leafID inventory.Suspect, stale []uint64) journal.Entry {
+	return journal.Entry{Kind: journal.Recheck, Part: leafID.Partition, Leaf: leafID.Leaf, Hashes: stale[:min(len(stale), maxRecheckKeys)]}
 }
 
-// isLast reports whether a leaf is the only suspect one of its partition.
-func (s *Store) isLast(at inventory.Suspect) bool {
+// isLastSuspect reports whether a leaf is the only suspect one of its partition.
+func (s *Store) isLastSuspect(leafID inventory.Suspect) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for other := range s.m.state.doubts.suspects {
-		if other.Partition == at.Partition && other != at {
+		if other.Partition == leafID.Partition && other != leafID {
 			return false
 		}
 	}

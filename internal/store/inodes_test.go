@@ -13,26 +13,26 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// inodes is a file system with few inodes. Removing a file or a folder frees its inode.
-type inodes struct {
+// inodeLimitFS is a file system with few inodes. Removing a file or a folder frees its inode.
+type inodeLimitFS struct {
 	vfs.FS
-	left chan struct{} // holds one token for each free inode
+	free chan struct{} // holds one token for each free inode
 }
 
-func newInodes(fs vfs.FS, n int) *inodes {
-	f := &inodes{fs, make(chan struct{}, n)}
+func newInodeLimitFS(fs vfs.FS, n int) *inodeLimitFS {
+	f := &inodeLimitFS{fs, make(chan struct{}, n)}
 	for range n {
-		f.left <- struct{}{}
+		f.free <- struct{}{}
 	}
 	return f
 }
 
-func (f *inodes) take(make func() error) error {
+func (f *inodeLimitFS) withInode(create func() error) error {
 	select {
-	case <-f.left:
-		err := make()
+	case <-f.free:
+		err := create()
 		if err != nil {
-			f.left <- struct{}{}
+			f.free <- struct{}{}
 		}
 		return err
 	default:
@@ -40,43 +40,43 @@ func (f *inodes) take(make func() error) error {
 	}
 }
 
-func (f *inodes) Create(name string) (file vfs.File, err error) {
-	err = f.take(func() error { file, err = f.FS.Create(name); return err })
+func (f *inodeLimitFS) Create(name string) (file vfs.File, err error) {
+	err = f.withInode(func() error { file, err = f.FS.Create(name); return err })
 	return file, err
 }
 
-func (f *inodes) Mkdir(name string) error {
+func (f *inodeLimitFS) Mkdir(name string) error {
 	if _, err := f.FS.List(name); err == nil {
 		return fs.ErrExist
 	}
-	return f.take(func() error { return f.FS.Mkdir(name) })
+	return f.withInode(func() error { return f.FS.Mkdir(name) })
 }
 
-func (f *inodes) Remove(name string) error {
+func (f *inodeLimitFS) Remove(name string) error {
 	err := f.FS.Remove(name)
 	if err == nil {
-		f.left <- struct{}{}
+		f.free <- struct{}{}
 	}
 	return err
 }
 
-func (f *inodes) Rename(from, to string) error {
+func (f *inodeLimitFS) Rename(from, to string) error {
 	old, err := f.FS.Open(to)
 	if err == nil {
 		old.Close()
-		f.left <- struct{}{}
+		f.free <- struct{}{}
 	}
 	return f.FS.Rename(from, to)
 }
 
-func (f *inodes) Usage() (vfs.Usage, error) {
-	return vfs.Usage{Size: 1 << 40, Free: 1 << 39, Inodes: int64(cap(f.left)), FreeInodes: int64(len(f.left))}, nil
+func (f *inodeLimitFS) Usage() (vfs.Usage, error) {
+	return vfs.Usage{Size: 1 << 40, Free: 1 << 39, Inodes: int64(cap(f.free)), FreeInodes: int64(len(f.free))}, nil
 }
 
 func TestDeletesFreeInodes(t *testing.T) {
-	d := simulated(t)
-	few := newInodes(d, 300)
-	s := start(t, Config{FS: few})
+	d := newSimDisk(t)
+	limited := newInodeLimitFS(d, 300)
+	s := startStore(t, Config{FS: limited})
 	n := 0
 	for ; ; n++ {
 		err := s.put(key.Key(fmt.Sprint(n)), uint64(n+1), []byte("v"))
@@ -87,7 +87,7 @@ func TestDeletesFreeInodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	until(t, "every accepted record is written to its file", func() bool { return s.Status().Pending == 0 })
+	waitFor(t, "every accepted record is written to its file", func() bool { return s.Status().Pending == 0 })
 	ballot := uint64(n + 2)
 	for i := range n / 2 {
 		k := key.Key(fmt.Sprint(i))
@@ -99,11 +99,11 @@ func TestDeletesFreeInodes(t *testing.T) {
 		}
 		ballot++
 	}
-	until(t, "there is room again", func() bool {
+	waitFor(t, "there is room again", func() bool {
 		ballot++
 		return s.put("new", ballot, []byte("v")) == nil
 	})
-	if free := len(few.left); free < n/2-n/8 {
+	if free := len(limited.free); free < n/2-n/8 {
 		t.Errorf("%d of %d keys were deleted, but only %d inodes are free", n/2, n, free)
 	}
 	folders, err := d.List(keysDir)

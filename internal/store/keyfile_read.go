@@ -42,13 +42,13 @@ func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, e
 		return nil, nil
 	}
 	if isCorruption(err) {
-		return nil, damaged(name, err)
+		return nil, damageError(name, err)
 	}
 	if err != nil {
 		return nil, diskError("open a key file", err)
 	}
 	if bypassCache {
-		f.Forget()
+		f.DropCache()
 	}
 	t, err := keyfile.ReadTrailer(f)
 	if err == nil && t.Key != k {
@@ -56,13 +56,13 @@ func (s *Store) openFile(name string, k key.Key, bypassCache bool) (*openFile, e
 	}
 	if err != nil {
 		f.Close()
-		return nil, damaged(name, err)
+		return nil, damageError(name, err)
 	}
 	return &openFile{File: f, Trailer: t, name: name}, nil
 }
 
-// openFresh opens a key file so that it is read from the disk, not from the page cache.
-func (s *Store) openFresh(name string, k key.Key) (*openFile, error) {
+// openUncached opens a key file so that it is read from the disk, not from the page cache.
+func (s *Store) openUncached(name string, k key.Key) (*openFile, error) {
 	f, err := s.openFile(name, k, true)
 	if f != nil && strings.Contains(name, "/"+deletedDir+"/") != (f.Rec.Kind == register.Tombstone) {
 		f.Close()
@@ -73,7 +73,7 @@ func (s *Store) openFresh(name string, k key.Key) (*openFile, error) {
 
 // readTrailer reads the trailer of a key file.
 func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
-	f, err := s.openFresh(name, k)
+	f, err := s.openUncached(name, k)
 	if f == nil || err != nil {
 		return register.Record{}, err
 	}
@@ -81,27 +81,27 @@ func (s *Store) readTrailer(name string, k key.Key) (register.Record, error) {
 	return f.Rec, nil
 }
 
-// verify reads a whole key file from the disk and returns the record in its trailer, even if the value is damaged. If
+// verifyFile reads a whole key file from the disk and returns the record in its trailer, even if the value is damaged. If
 // there is no such file, it returns the zero Record and no error. If the pace callback is not nil, verify calls it
 // after each block with the number of bytes read.
-func (s *Store) verify(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
-	f, err := s.openFresh(name, k)
+func (s *Store) verifyFile(name string, k key.Key, pace func(bytes int64) error) (register.Record, error) {
+	f, err := s.openUncached(name, k)
 	if f == nil || err != nil {
 		return register.Record{}, err
 	}
 	defer f.Close()
-	err = f.checkAll(pace)
+	err = f.verifyBlocks(pace)
 	// A scan must not evict hot files from the page cache.
-	f.Forget()
+	f.DropCache()
 	return f.Rec, err
 }
 
-// checkAll reads every block and returns an error for the first damaged one. If pace is not nil, checkAll calls it
+// verifyBlocks reads every block and returns an error for the first damaged one. If pace is not nil, verifyBlocks calls it
 // after each block with the number of bytes read.
-func (f *openFile) checkAll(pace func(bytes int64) error) error {
+func (f *openFile) verifyBlocks(pace func(bytes int64) error) error {
 	buf := make([]byte, keyfile.BlockSize)
 	for i := range f.Blocks {
-		b, err := f.block(i, buf)
+		b, err := f.readBlock(i, buf)
 		if err != nil {
 			return err
 		}
@@ -115,27 +115,27 @@ func (f *openFile) checkAll(pace func(bytes int64) error) error {
 	return nil
 }
 
-// block reads one block into buf. It returns a *register.DamageError if the block is damaged.
-func (f *openFile) block(i int, buf []byte) ([]byte, error) {
+// readBlock reads one block into buf. It returns a *register.DamageError if the block is damaged.
+func (f *openFile) readBlock(i int, buf []byte) ([]byte, error) {
 	b, err := f.ReadBlock(f.File, i, buf)
 	if err != nil {
-		return nil, damaged(f.name, err)
+		return nil, damageError(f.name, err)
 	}
 	return b, nil
 }
 
-// value reads a value that fits into one block.
-func (f *openFile) value() ([]byte, error) {
+// readValue reads a value that fits into one block.
+func (f *openFile) readValue() ([]byte, error) {
 	if f.Rec.Value.Length == 0 {
 		return []byte{}, nil
 	}
-	return f.block(0, make([]byte, f.Rec.Value.Length))
+	return f.readBlock(0, make([]byte, f.Rec.Value.Length))
 }
 
-// Examine verifies a whole key file. It returns the key, and the record without the value. It needs no open store. It
+// VerifyKeyFile verifies a whole key file. It returns the key, and the record without the value. It needs no open store. It
 // returns a *register.DamageError if the file is damaged, or if its name does not match the key inside it.
-func Examine(files vfs.FS, name string) (key.Key, register.Record, error) {
-	f, err := files.Open(name)
+func VerifyKeyFile(fsys vfs.FS, name string) (key.Key, register.Record, error) {
+	f, err := fsys.Open(name)
 	if err != nil {
 		return "", register.Record{}, err
 	}
@@ -147,7 +147,7 @@ func Examine(files vfs.FS, name string) (key.Key, register.Record, error) {
 	if base := path.Base(name); base != key.FileName(t.Key) && base != key.FoldedName(t.Key) {
 		return t.Key, t.Rec, &register.DamageError{Where: name, What: "the file's name does not match the key stored in the file"}
 	}
-	return t.Key, t.Rec, (&openFile{File: f, Trailer: t, name: name}).checkAll(nil)
+	return t.Key, t.Rec, (&openFile{File: f, Trailer: t, name: name}).verifyBlocks(nil)
 }
 
 // memoryBody reads a value that is in memory.
@@ -155,7 +155,7 @@ type memoryBody struct{ bytes.Reader }
 
 func (*memoryBody) Close() error { return nil }
 
-func inMemory(rec *register.Record) io.ReadSeekCloser {
+func newMemoryBody(rec *register.Record) io.ReadSeekCloser {
 	if !rec.Present() {
 		return nil
 	}
@@ -170,39 +170,39 @@ type fileBody struct {
 	ctx   context.Context
 	store *Store
 
-	at     int64                    // offset of the next byte to return
-	number int                      // index of the block that was read last
-	block  []byte                   // that block's bytes, backed by buf; nil if no block is loaded
-	buf    *[keyfile.BlockSize]byte // from the store's pool, nil until the first read
+	off        int64                    // offset of the next byte to return
+	blockIndex int                      // index of the block that was read last
+	block      []byte                   // that block's bytes, backed by buf; nil if no block is loaded
+	buf        *[keyfile.BlockSize]byte // from the store's pool, nil until the first read
 }
 
 // Read reads from at most one block per call. It returns a *register.DamageError if the block is damaged.
 func (b *fileBody) Read(p []byte) (int, error) {
-	if b.at >= b.Rec.Value.Length {
+	if b.off >= b.Rec.Value.Length {
 		return 0, io.EOF
 	}
-	if i := int(b.at / keyfile.BlockSize); b.block == nil || b.number != i {
+	if i := int(b.off / keyfile.BlockSize); b.block == nil || b.blockIndex != i {
 		if b.buf == nil {
 			b.buf = b.store.blocks.get()
 		}
 		var err error
-		if b.block, err = b.openFile.block(i, b.buf[:]); err != nil {
-			return 0, b.store.damage(b.ctx, b.Key, err)
+		if b.block, err = b.openFile.readBlock(i, b.buf[:]); err != nil {
+			return 0, b.store.reportDamage(b.ctx, b.Key, err)
 		}
-		b.number = i
+		b.blockIndex = i
 	}
-	n := copy(p, b.block[b.at%keyfile.BlockSize:])
-	b.at += int64(n)
+	n := copy(p, b.block[b.off%keyfile.BlockSize:])
+	b.off += int64(n)
 	return n, nil
 }
 
 // Seek sets where the next Read begins.
 func (b *fileBody) Seek(offset int64, whence int) (int64, error) {
-	offset, err := valueio.Position(b.at, b.Rec.Value.Length, offset, whence)
+	offset, err := valueio.Position(b.off, b.Rec.Value.Length, offset, whence)
 	if err != nil {
 		return offset, err
 	}
-	b.at = offset
+	b.off = offset
 	return offset, nil
 }
 

@@ -18,7 +18,7 @@ import (
 //	checkpoint                  digests, generations and the first live segment
 //	checkpoint.copy             a copy of the checkpoint
 //	scrub                       the progress of the scrub
-//	folded                      an empty marker file; exists if the file system is case-insensitive (see detectFolding)
+//	folded                      an empty marker file; exists if the file system is case-insensitive (see detectCaseFolding)
 //	journal/0000000000000001    segments
 //	keys/p0311.g7/k-NAME        values of partition 311, generation 7
 //	keys/p0311.g7/deleted/k-NAME  tombstones of the same partition
@@ -26,14 +26,14 @@ import (
 //	staging/                    large values: u-ID until a record refers to them, then s-ID
 //	quarantine/                 files that were found damaged
 const (
-	checkpointName = "checkpoint"
-	checkpointCopy = "checkpoint.copy"
-	checkpointTemp = "staging/checkpoint"
-	foldedName     = "folded"
-	keysDir        = "keys"
-	stagingDir     = "staging"
-	quarantineDir  = "quarantine"
-	deletedDir     = "deleted"
+	checkpointName   = "checkpoint"
+	checkpointCopy   = "checkpoint.copy"
+	checkpointTemp   = "staging/checkpoint"
+	foldedMarkerName = "folded"
+	keysDir          = "keys"
+	stagingDir       = "staging"
+	quarantineDir    = "quarantine"
+	deletedDir       = "deleted"
 )
 
 // nameMax is the longest file name that file systems accept, in bytes (NAME_MAX).
@@ -94,9 +94,9 @@ func uploadPath(id register.Stamp) string { return stagingDir + "/u-" + id.Strin
 // ballot. In both cases it is unique, so a delayed removal can never delete a newer file of the same name.
 func stagePath(id register.Stamp) string { return stagingDir + "/s-" + id.String() }
 
-// tempOf returns the temporary path at which a key file is written before it is renamed to target. The path is in the
+// tempPath returns the temporary path at which a key file is written before it is renamed to target. The path is in the
 // same folder as target, and no other key uses it.
-func tempOf(target string) string {
+func tempPath(target string) string {
 	i := strings.LastIndexByte(target, '/') + 1
 	return target[:i] + "t" + target[i:i+1] + target[i+2:]
 }
@@ -110,19 +110,19 @@ func (s *Store) removeFile(name string) error {
 	return nil
 }
 
-// dropEmpty removes a folder of tombstones if it is empty. It relies on Remove failing for a non-empty folder. Keeping
+// removeIfEmpty removes a folder of tombstones if it is empty. It relies on Remove failing for a non-empty folder. Keeping
 // an empty folder in every partition would use more inodes than the tombstones themselves.
-func (s *Store) dropEmpty(folder string) {
+func (s *Store) removeIfEmpty(folder string) {
 	if s.fs.Remove(folder) == nil {
 		s.dirty.add(parent(folder))
 	}
 }
 
-// errMissing reports that a file or folder is missing from an initialized data directory.
-var errMissing = errors.New("a part of the data directory is missing: restore the data directory from a backup, or start with an empty directory")
+// errIncompleteDataDir reports that a file or folder is missing from an initialized data directory.
+var errIncompleteDataDir = errors.New("a part of the data directory is missing: restore the data directory from a backup, or start with an empty directory")
 
-// layOut creates the folders that are missing. keys/ and journal/ may be missing only if there was never a checkpoint.
-func (s *Store) layOut() error {
+// createLayout creates the folders that are missing. keys/ and journal/ may be missing only if there was never a checkpoint.
+func (s *Store) createLayout() error {
 	initialized := s.cfg.Existing
 	f, err := s.fs.Open(checkpointName)
 	switch {
@@ -132,12 +132,12 @@ func (s *Store) layOut() error {
 	case !errors.Is(err, fs.ErrNotExist):
 		return err
 	case initialized:
-		return s.lostCheckpoint()
+		return s.missingCheckpointError()
 	}
 	for _, dir := range []string{keysDir, journal.Dir, stagingDir, quarantineDir} {
 		if initialized && (dir == keysDir || dir == journal.Dir) {
 			if _, err := s.fs.List(dir); errors.Is(err, fs.ErrNotExist) {
-				return fmt.Errorf("%s/: %w", dir, errMissing)
+				return fmt.Errorf("%s/: %w", dir, errIncompleteDataDir)
 			}
 		}
 		if err := s.fs.Mkdir(dir); err != nil && !errors.Is(err, fs.ErrExist) {
@@ -147,9 +147,9 @@ func (s *Store) layOut() error {
 	return nil
 }
 
-// lostCheckpoint returns the error for a missing checkpoint. If nothing else is missing, it tells the operator to
+// missingCheckpointError returns the error for a missing checkpoint. If nothing else is missing, it tells the operator to
 // restore the checkpoint from its copy.
-func (s *Store) lostCheckpoint() error {
+func (s *Store) missingCheckpointError() error {
 	b, err := s.readFile(checkpointCopy)
 	if err == nil {
 		_, err = decodeSnapshot(b)
@@ -160,12 +160,12 @@ func (s *Store) lostCheckpoint() error {
 		}
 	}
 	if err != nil {
-		return fmt.Errorf("%s: %w", checkpointName, errMissing)
+		return fmt.Errorf("%s: %w", checkpointName, errIncompleteDataDir)
 	}
 	return fmt.Errorf("the file %[1]s is missing from the data directory, but a backup copy exists: in that directory, copy %[2]s to %[1]s", checkpointName, checkpointCopy)
 }
 
-func (s *Store) firstCheckpoint() (snapshot, error) {
+func (s *Store) createFirstCheckpoint() (snapshot, error) {
 	segments, err := s.segmentIDs()
 	if err != nil {
 		return snapshot{}, err
@@ -175,21 +175,21 @@ func (s *Store) firstCheckpoint() (snapshot, error) {
 		return snapshot{}, err
 	}
 	if len(folders) > 0 {
-		return snapshot{}, fmt.Errorf("%s: %w", checkpointName, errMissing)
+		return snapshot{}, fmt.Errorf("%s: %w", checkpointName, errIncompleteDataDir)
 	}
 	for _, id := range segments { // left by a first start that was interrupted
-		p, err := s.readSegment(id, 0)
+		seg, err := s.readSegment(id, 0)
 		if err != nil {
 			return snapshot{}, err
 		}
-		if p.Stray > 0 || len(p.Chain) > 0 {
-			return snapshot{}, fmt.Errorf("%s: %w", checkpointName, errMissing)
+		if seg.Stray > 0 || len(seg.Chain) > 0 {
+			return snapshot{}, fmt.Errorf("%s: %w", checkpointName, errIncompleteDataDir)
 		}
 		if err := s.fs.Remove(journal.FileName(id)); err != nil {
 			return snapshot{}, err
 		}
 	}
-	state := snapshot{first: 1, salt: s.cfg.Salt(), parts: make([]partition, s.cfg.Partitions)}
+	state := snapshot{firstSegment: 1, salt: s.cfg.Salt(), parts: make([]partition, s.cfg.Partitions)}
 	for i := range state.parts {
 		state.parts[i].gen = 1
 	}
@@ -203,21 +203,21 @@ func (s *Store) firstCheckpoint() (snapshot, error) {
 // and is an option of ext4 and XFS. On such a file system, keys that contain a capital letter get a file name derived
 // from the key's hash.
 
-// detectFolding finds out whether the file system ignores case, and renames key files to the matching naming scheme.
+// detectCaseFolding finds out whether the file system ignores case, and renames key files to the matching naming scheme.
 // Files may follow the wrong scheme if the directory was copied from another file system, or written by a release
-// without this check. A marker file (foldedName) records that the directory uses case-insensitive names.
-func (s *Store) detectFolding() error {
+// without this check. A marker file (foldedMarkerName) records that the directory uses case-insensitive names.
+func (s *Store) detectCaseFolding() error {
 	_, err := s.fs.List(strings.ToUpper(journal.Dir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	s.caseInsensitive = err == nil
-	marked, err := s.isFolded()
-	if err != nil || !s.caseInsensitive && !marked {
+	hasMarker, err := s.hasFoldedMarker()
+	if err != nil || !s.caseInsensitive && !hasMarker {
 		return err
 	}
-	if s.caseInsensitive && !marked {
-		if err := s.markFolded(); err != nil {
+	if s.caseInsensitive && !hasMarker {
+		if err := s.createFoldedMarker(); err != nil {
 			return err
 		}
 	}
@@ -227,7 +227,7 @@ func (s *Store) detectFolding() error {
 	}
 	for _, folder := range folders {
 		for _, dir := range []string{keysDir + "/" + folder, keysDir + "/" + folder + "/" + deletedDir} {
-			if err := s.renameAll(dir); err != nil {
+			if err := s.fixFileNames(dir); err != nil {
 				return err
 			}
 		}
@@ -239,11 +239,11 @@ func (s *Store) detectFolding() error {
 	if err := s.syncFiles(); err != nil {
 		return err
 	}
-	return s.removeFile(foldedName)
+	return s.removeFile(foldedMarkerName)
 }
 
-func (s *Store) isFolded() (bool, error) {
-	f, err := s.fs.Open(foldedName)
+func (s *Store) hasFoldedMarker() (bool, error) {
+	f, err := s.fs.Open(foldedMarkerName)
 	if errors.Is(err, fs.ErrNotExist) {
 		return false, nil
 	}
@@ -253,10 +253,10 @@ func (s *Store) isFolded() (bool, error) {
 	return true, f.Close()
 }
 
-// markFolded creates the marker file foldedName. It runs before any key file gets a case-insensitive name. If the disk
+// createFoldedMarker creates the marker file foldedMarkerName. It runs before any key file gets a case-insensitive name. If the disk
 // is full, the next start tries again.
-func (s *Store) markFolded() error {
-	f, err := s.fs.Create(foldedName)
+func (s *Store) createFoldedMarker() error {
+	f, err := s.fs.Create(foldedMarkerName)
 	if err == nil {
 		err = errors.Join(f.Close(), s.syncDir("."))
 	}
@@ -266,10 +266,10 @@ func (s *Store) markFolded() error {
 	return nil
 }
 
-// renameAll makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
-// two keys that differ only in case shared one file. For a damaged file, renameAll takes the key from the old name.
+// fixFileNames makes the name of each file in a folder match the key inside the file. Name and contents may disagree if
+// two keys that differ only in case shared one file. For a damaged file, fixFileNames takes the key from the old name.
 // Reads then report that key as damaged, not as missing.
-func (s *Store) renameAll(dir string) error {
+func (s *Store) fixFileNames(dir string) error {
 	names, err := s.fs.List(dir)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil

@@ -15,8 +15,8 @@ import (
 
 func TestListingHasEveryKey(t *testing.T) {
 	d := disktest.New(rand.New(rand.NewPCG(3, 3)))
-	h := &hooked{FS: d}
-	s := start(t, Config{FS: h, CacheBytes: -1})
+	h := &hookedFS{FS: d}
+	s := startStore(t, Config{FS: h, CacheBytes: -1})
 	long := key.Key(bytes.Repeat([]byte("long/"), 100))
 	_, part := simLocate("k")
 	_, longPart := simLocate(long)
@@ -24,7 +24,7 @@ func TestListingHasEveryKey(t *testing.T) {
 	if err := s.remove("k", 1); err != nil {
 		t.Fatal(err)
 	}
-	s.settle()
+	s.waitForWriteback()
 	list := func(part int) map[key.Key]register.Kind {
 		all := map[key.Key]register.Kind{}
 		err := s.List(t.Context(), part, func(int) bool { return true }, func(e inventory.Entry) error { all[e.Key] = e.Kind; return nil })
@@ -38,24 +38,24 @@ func TestListingHasEveryKey(t *testing.T) {
 	}
 	h.once("open", "/deleted/k-k", func() { // the record moves to a folder that was already listed
 		s.mustPut("k", 2, []byte("v"))
-		s.settle()
+		s.waitForWriteback()
 	})
 	if all := list(part); all["k"] == register.None {
 		t.Errorf("the listing lacks the key whose file moved: %v", all)
 	}
-	graves := 0
+	tombstones := 0
 	if err := s.remove("k", 3); err != nil {
 		t.Fatal(err)
 	}
-	s.settle()
+	s.waitForWriteback()
 	err := s.Tombstones(t.Context(), part, func(k key.Key, b register.Stamp) error {
 		if k == "k" && b.Time == 3 {
-			graves++
+			tombstones++
 		}
 		return nil
 	})
-	if err != nil || graves != 1 {
-		t.Errorf("the tombstone was listed %d times, error %v; want once", graves, err)
+	if err != nil || tombstones != 1 {
+		t.Errorf("the tombstone was listed %d times, error %v; want once", tombstones, err)
 	}
 }
 
@@ -63,20 +63,20 @@ func TestListingHasEveryKey(t *testing.T) {
 // wrongly stop being suspect. In this test, the key's newest record is only in memory when the listing starts. Its file
 // is written before the folder is listed, and is overwritten again while the listing reads it.
 func TestListingHasKeyUnderConstantWrites(t *testing.T) {
-	fs := &updates{hooked: &hooked{FS: simulated(t)}}
-	s := start(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})
-	filed := func() bool { return s.Status().Pending == 0 }
+	fs := &overwriteHookFS{hookedFS: &hookedFS{FS: newSimDisk(t)}}
+	s := startStore(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate})
+	writtenBack := func() bool { return s.Status().Pending == 0 }
 	s.mustPut("k", 1, pattern(10))
-	until(t, "the first value is written to its file", filed)
+	waitFor(t, "the first value is written to its file", writtenBack)
 	s.mustPut("k", 2, pattern(10))
-	halfway, goOn := make(chan bool), make(chan bool)
-	fs.walks = func() {
-		until(t, "the second value is written to its file", filed)
-		var first sync.Once
-		fs.written = func(name string) error {
+	halfway, resume := make(chan bool), make(chan bool)
+	fs.beforeWalk = func() {
+		waitFor(t, "the second value is written to its file", writtenBack)
+		var once sync.Once
+		fs.afterWrite = func(name string) error {
 			if strings.HasSuffix(name, "/k-k") {
-				first.Do(func() { close(halfway) })
-				<-goOn
+				once.Do(func() { close(halfway) })
+				<-resume
 			}
 			return nil
 		}
@@ -93,7 +93,7 @@ func TestListingHasKeyUnderConstantWrites(t *testing.T) {
 		}
 		return nil
 	})
-	close(goOn)
+	close(resume)
 	if listed == 0 || err != nil {
 		t.Errorf("the key was listed %d times, error %v; want at least once", listed, err)
 	}

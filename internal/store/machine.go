@@ -27,26 +27,26 @@ type machine struct {
 	gens []uint32
 
 	// slots holds the keys whose newest record is not in its file yet. The journal's size limits their number.
-	slots    map[key.Key]*slot
-	queue    []*item       // items waiting for a batch
-	queued   int64         // estimated bytes of the queue and of the batch in flight
-	inFlight *batch        // the batch that is being written and synced; one at a time
-	batches  uint64        // number of batches started
-	durable  journal.Place // the end of the synced part of the journal
-	lsn      atomic.Uint64 // see Store.LSN
+	slots       map[key.Key]*slot
+	queue       []*item          // items waiting for a batch
+	queuedBytes int64            // estimated bytes of the queue and of the batch in flight
+	inFlight    *batch           // the batch that is being written and synced; one at a time
+	batches     uint64           // number of batches started
+	durable     journal.Position // the end of the synced part of the journal
+	lsn         atomic.Uint64    // see Store.LSN
 
-	files  []key.Key  // keys with a durable record whose key file is still to be written, oldest first
-	filing int        // number of key files being written
-	sweeps []sweepJob // obsolete files and folders to remove
+	writebackQueue []key.Key  // keys with a durable record whose key file is still to be written, oldest first
+	filesInFlight  int        // number of key files being written
+	sweeps         []sweepJob // obsolete files and folders to remove
 
 	segments []*segment // live segments, oldest first; batches go to the last
 	// sealed means that the disk had no space for a new segment at startup. The last segment then belongs to an earlier
 	// run and takes no batches.
-	sealed       bool
-	unfiledBytes int64 // bytes of values whose files are still to be written
-	live         int64 // bytes in segments
-	entries      int64 // entries in segments
-	check        checkpointer
+	sealed         bool
+	unwrittenBytes int64 // bytes of values whose files are still to be written
+	liveBytes      int64 // bytes in segments
+	entries        int64 // entries in segments
+	checkpoint     checkpointer
 
 	failed error // the first sync failure or other disk error that stopped all writes; never cleared
 }
@@ -63,8 +63,8 @@ type slot struct {
 	last     *item // the newest submitted item; nil once it is durable and its key file is written
 	unsynced int   // number of submitted items whose journal entry is not durable yet
 	durable  *item // the newest durable item, which serves reads; nil once its key file is written
-	filing   *item // the item whose file is being written
-	enqueued bool  // the key is in machine.files
+	writing  *item // the item whose file is being written
+	enqueued bool  // the key is in machine.writebackQueue
 }
 
 // An item is an entry on its way to the journal, and then to its key file.
@@ -82,25 +82,25 @@ type item struct {
 	// before the item is queued. If decide is nil, the entry is written as it is.
 	decide func() (journal.Entry, error)
 
-	ctx    context.Context
-	queued time.Time     // when the item was queued; used only for Events
-	waited time.Duration // how long the item waited for its batch; used only for Events
-	done   chan error    // gets exactly one result
+	ctx      context.Context
+	queuedAt time.Time     // when the item was queued; used only for Events
+	waited   time.Duration // how long the item waited for its batch; used only for Events
+	done     chan error    // gets exactly one result
 }
 
 // A segment is one file of the journal.
 type segment struct {
-	id      uint64
-	end     int64 // length of the valid part, in bytes
-	entries int64
-	unfiled int // number of records that still need a key file, excluding superseded records
+	id        uint64
+	end       int64 // length of the valid part, in bytes
+	entries   int64
+	unwritten int // number of records that still need a key file, excluding superseded records
 }
 
 // A batch is one group commit. The Store writes and syncs its entries, then calls batchDone or batchFailed.
 type batch struct {
 	header journal.Header
 	items  []*item
-	bytes  int64 // estimated size of the items, as counted in machine.queued
+	bytes  int64 // estimated size of the items, as counted in machine.queuedBytes
 }
 
 func (b *batch) entries() iter.Seq[*journal.Entry] {
@@ -152,17 +152,17 @@ func (m *machine) submit(it *item) {
 		m.gens[it.Part] = max(m.gens[it.Part], it.Gen)
 	}
 	m.queue = append(m.queue, it)
-	m.queued += it.Size()
+	m.queuedBytes += it.Size()
 }
 
-func (m *machine) current() *segment { return m.segments[len(m.segments)-1] }
+func (m *machine) currentSegment() *segment { return m.segments[len(m.segments)-1] }
 
-// room reports whether the journal may grow. A full segment takes no more entries: its disk space was allocated in
+// hasRoom reports whether the journal may grow. A full segment takes no more entries: its disk space was allocated in
 // advance, and a write beyond that space could fail. Writes then wait until the checkpoint has created the next
 // segment.
-func (m *machine) room() bool {
-	cur := m.current()
-	return !m.sealed && cur.end+m.queued < m.limits.segmentBytes && cur.entries+int64(len(m.queue)) < m.limits.segmentEntries
+func (m *machine) hasRoom() bool {
+	cur := m.currentSegment()
+	return !m.sealed && cur.end+m.queuedBytes < m.limits.segmentBytes && cur.entries+int64(len(m.queue)) < m.limits.segmentEntries
 }
 
 // apply updates the state with a durable item.
@@ -174,17 +174,17 @@ func (m *machine) apply(it *item) {
 		m.discard(it.Part, it.Gen)
 	case journal.Suspect:
 		if it.Gen == m.state.parts[it.Part].gen {
-			m.suspect(it.Part, it.Leaf, it.segment)
+			m.addSuspect(it.Part, it.Leaf, it.segment)
 		}
 	case journal.Recheck:
 		if it.Gen == m.state.parts[it.Part].gen {
-			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.inMemory(it.Part, it.Leaf), it.segment)
+			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)
 		}
 	case journal.ClearSuspect:
 		if it.Gen == m.state.parts[it.Part].gen {
-			m.state.parts[it.Part].toggle(it.Leaf, it.Delta)
+			m.state.parts[it.Part].xorLeaf(it.Leaf, it.Delta)
 			m.state.parts[it.Part].Subtract(it.Surplus)
-			m.state.doubts.clear(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf})
+			m.state.doubts.clearSuspect(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf})
 		}
 	default:
 		m.makeVisible(it)
@@ -197,7 +197,7 @@ func (m *machine) makeVisible(it *item) {
 	s := m.slots[it.Key]
 	s.unsynced--
 	if !m.state.doubts.knowsShare(it) { // the old copy's contribution to the digest is unknown
-		m.suspect(it.Part, leafOf(it.hash), it.segment)
+		m.addSuspect(it.Part, leafOf(it.hash), it.segment)
 	}
 	if it.Kind == journal.Mark {
 		m.state.doubts.mark(it)
@@ -210,19 +210,19 @@ func (m *machine) makeVisible(it *item) {
 		it.mayHaveOtherFile = it.mayHaveOtherFile || old.mayHaveOtherFile || old.Rec.Kind != it.Rec.Kind
 		it.recovered = it.recovered || old.recovered
 		it.Damaged = it.Damaged || old.Damaged
-		m.replaced(s, old)
+		m.supersede(s, old)
 	}
 	s.durable = it
-	m.segmentOf(it).unfiled++
-	m.unfiledBytes += int64(len(it.Rec.Value.Inline))
-	m.enqueue(it.Key, s)
+	m.segmentOf(it).unwritten++
+	m.unwrittenBytes += int64(len(it.Rec.Value.Inline))
+	m.enqueueFile(it.Key, s)
 }
 
-// replaced records that the old item needs no key file any more, because a newer durable record has replaced it.
-func (m *machine) replaced(s *slot, old *item) {
-	m.segmentOf(old).unfiled--
-	m.unfiledBytes -= int64(len(old.Rec.Value.Inline))
-	if old.Kind == journal.Staged && s.filing != old {
+// supersede records that the old item needs no key file any more, because a newer durable record has replaced it.
+func (m *machine) supersede(s *slot, old *item) {
+	m.segmentOf(old).unwritten--
+	m.unwrittenBytes -= int64(len(old.Rec.Value.Inline))
+	if old.Kind == journal.Staged && s.writing != old {
 		m.sweeps = append(m.sweeps, sweepJob{file: stagePath(old.Rec.Value.Stage)})
 	}
 }
@@ -255,32 +255,32 @@ func (m *machine) discard(part int, gen uint32) {
 	for _, k := range keys {
 		s := m.slots[k]
 		old := s.durable
-		m.replaced(s, old)
+		m.supersede(s, old)
 		if s.last == old {
 			s.last = nil
 		}
 		s.durable = nil
-		m.release(k, s)
+		m.releaseSlot(k, s)
 	}
 }
 
-// release removes a slot that has nothing pending.
-func (m *machine) release(k key.Key, s *slot) {
-	if s.unsynced == 0 && s.durable == nil && s.filing == nil {
+// releaseSlot removes a slot that has nothing pending.
+func (m *machine) releaseSlot(k key.Key, s *slot) {
+	if s.unsynced == 0 && s.durable == nil && s.writing == nil {
 		delete(m.slots, k)
 	}
 }
 
-func (m *machine) suspect(part, leaf int, segment uint64) {
-	m.state.doubts.suspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.inMemory(part, leaf), segment)
+func (m *machine) addSuspect(part, leaf int, segment uint64) {
+	m.state.doubts.addSuspect(inventory.Suspect{Partition: part, Leaf: leaf}, m.unwrittenShares(part, leaf), segment)
 }
 
-// inMemory finds a leaf's records that await writeback, and returns what each contributes to the digest.
-func (m *machine) inMemory(part, leaf int) trusted {
-	t := make(trusted)
+// unwrittenShares finds a leaf's records that await writeback, and returns what each contributes to the digest.
+func (m *machine) unwrittenShares(part, leaf int) trustedShares {
+	t := make(trustedShares)
 	for _, s := range m.slots {
 		if it := s.durable; it != nil && it.Kind != journal.Mark && it.Part == part && leafOf(it.hash) == leaf {
-			t[it.hash] = mix(it.hash, it.Rec.Ballot)
+			t[it.hash] = recordHash(it.hash, it.Rec.Ballot)
 		}
 	}
 	return t
@@ -291,24 +291,24 @@ func (m *machine) inMemory(part, leaf int) trusted {
 // their files were lost, and the recomputed digest would then be wrong.
 func (m *machine) mayReplay(u *suspicion) bool { return u.segment >= m.segments[0].id }
 
-// pending reports whether the newest record of k is not in its file yet. In that case, a new write can take its
+// isPending reports whether the newest record of k is not in its file yet. In that case, a new write can take its
 // item.Prior from memory instead of reading the file.
-func (m *machine) pending(k key.Key) bool {
+func (m *machine) isPending(k key.Key) bool {
 	s := m.slots[k]
 	return s != nil && s.last != nil
 }
 
-// unfiled returns the newest durable record of k if its file is still to be written.
-func (m *machine) unfiled(k key.Key) *item {
+// unwritten returns the newest durable record of k if its file is still to be written.
+func (m *machine) unwritten(k key.Key) *item {
 	if s := m.slots[k]; s != nil {
 		return s.durable
 	}
 	return nil
 }
 
-// unsettled returns an error if the state of k is unknown. That happens if the store failed during a write of k.
+// checkSettled returns an error if the state of k is unknown. That happens if the store failed during a write of k.
 // Recovery may still find that write, so the older record must not be served.
-func (m *machine) unsettled(k key.Key) error {
+func (m *machine) checkSettled(k key.Key) error {
 	if m.failed == nil {
 		return nil
 	}
@@ -318,9 +318,9 @@ func (m *machine) unsettled(k key.Key) error {
 	return fmt.Errorf("%w: %w: %w", register.ErrUnsettled, register.ErrFailed, m.failed)
 }
 
-// holds reports whether k's newest record is the tombstone with the given ballot. onDisk describes the record in k's
+// holdsTombstone reports whether k's newest record is the tombstone with the given ballot. onDisk describes the record in k's
 // file. It is ignored if a record of k is pending.
-func (m *machine) holds(k key.Key, ballot register.Stamp, onDisk journal.Prior) bool {
+func (m *machine) holdsTombstone(k key.Key, ballot register.Stamp, onDisk journal.Prior) bool {
 	if s := m.slots[k]; s != nil && s.last != nil {
 		onDisk = journal.PriorOf(&s.last.Rec)
 	}
@@ -329,7 +329,7 @@ func (m *machine) holds(k key.Key, ballot register.Stamp, onDisk journal.Prior) 
 
 // idle reports whether nothing is queued or being made durable, and no checkpoint is under way.
 func (m *machine) idle() bool {
-	return m.inFlight == nil && len(m.queue) == 0 && m.check.phase == phaseIdle && !m.check.asked
+	return m.inFlight == nil && len(m.queue) == 0 && m.checkpoint.phase == phaseIdle && !m.checkpoint.requested
 }
 
 // isDrained reports whether shutdown has nothing left to wait for. That is the case when all key files are written and the
@@ -347,12 +347,12 @@ func (m *machine) fail(err error) {
 	}
 }
 
-// refuse empties the queue and returns its items. It does not affect the batch in flight.
-func (m *machine) refuse() []*item {
+// takeQueue empties the queue and returns its items. It does not affect the batch in flight.
+func (m *machine) takeQueue() []*item {
 	refused := m.queue
 	m.queue = nil
 	for _, it := range refused {
-		if it.OfKey() {
+		if it.HasKey() {
 			m.slots[it.Key].unsynced--
 		}
 	}

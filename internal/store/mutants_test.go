@@ -16,27 +16,27 @@ import (
 // interleaving of goroutines.
 type mutant struct {
 	name, file, old, new string
-	by                   string // name prefix of the tests that must catch the bug; empty for TestSimulation
+	caughtBy             string // name prefix of the tests that must catch the bug; empty for TestSimulation
 }
 
 var mutants = []mutant{
-	{name: "recovery trusts the page cache after a failed sync", file: "recover.go", old: "	f.Forget()\n", new: ""},
-	{name: "read does not retry when it finds no file", file: "read.go", old: "sound := rec.Kind != register.None && ", new: "sound := ", by: "TestReadFindsRecordWhoseFileMoves"},
-	{name: "Head reports a half-written file as damaged", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", by: "TestReadDuringOverwriteReportsNoDamage"},
-	{name: "Read reports a half-written value as damaged", file: "read.go", old: "err != nil && !isDamage(err) {", new: "err != nil {", by: "TestReadDuringOverwriteReportsNoDamage"},
-	{name: "audit reports a half-written file as damaged", file: "audit.go", old: "case !isDamage(err), before.seq == after.seq && before.unfiled == nil && after.unfiled == nil:", new: "case true, before.seq == after.seq:", by: "TestReadDuringOverwriteReportsNoDamage"},
-	{name: "listing omits records that were in memory", file: "audit.go", old: "		if !a.newer[it.hash] {", new: "		if !a.shares[it.hash].fixed {", by: "TestListingHasKeyUnderConstantWrites"},
-	{name: "large file overwritten in place", file: "place.go", old: "size <= register.InlineMax\n", new: "size <= 100*register.InlineMax\n", by: "TestReadOfReplacedLargeValueFinishes"},
-	{name: "overwritten file not truncated", file: "place.go", old: "err == nil && size > int64(len(b)) {", new: "err != nil {", by: "TestSmallRecordOverwritesExistingFile"},
-	{name: "read caches a stale record", file: "read.go", old: "if s.stripe(v.hash).seq == v.seq {", new: "if true {", by: "TestStaleRecordIsNotCached"},
-	{name: "stale result of Head kept in memory", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", by: "TestStaleRecordIsNotCached"},
-	{name: "write leaves the key's old value in the cache", file: "commit.go", old: "			s.cache.Invalidate(it.Key)", new: "			_ = 0", by: "TestLargeValueEvictsCachedSmallOne"},
-	{name: "failed sync retried", file: "commit.go", old: "err = f.Sync()\n", new: "if err = f.Sync(); err != nil {\n			err = f.Sync()\n		}\n", by: "TestFailedSyncStopsAllLaterWrites"},
-	{name: "queued writes get no answer after the store fails", file: "run.go", old: "	s.refuseQueue(err)\n", new: "", by: "TestFailureAnswersAllQueuedWrites"},
-	{name: "writers waiting for journal space not woken", file: "commit.go", old: "if s.m.room() { // entries", new: "if false { // entries", by: "TestRefusedWritersAreWokenWhenThereIsRoom"},
-	{name: "segment grows beyond its allocated space", file: "machine.go", old: "cur.end+m.queued < m.limits.segmentBytes", new: "cur.end+m.queued < 1000*m.limits.segmentBytes", by: "TestFullJournalRefusesWritesAtOnce"},
-	{name: "file trusted although the disk lost its last write", file: "sync.go", old: "	if f, ok := r.since[hash]; ok {", new: "	if true {\n\t\treturn journal.Prior{}\n\t}\n\tif f, ok := r.since[hash]; ok {", by: "TestRevertedFileIsNotTakenForNewest"},
-	{name: "key readable after its sync failed", file: "machine.go", old: "	if m.failed == nil {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", new: "	if true {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", by: "TestKeyWithFailedSyncCannotBeRead"},
+	{name: "recovery trusts the page cache after a failed sync", file: "recover.go", old: "	f.DropCache()\n", new: ""},
+	{name: "read does not retry when it finds no file", file: "read.go", old: "upToDate := rec.Kind != register.None && ", new: "upToDate := ", caughtBy: "TestReadFindsRecordWhoseFileMoves"},
+	{name: "Head reports a half-written file as damaged", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", caughtBy: "TestReadDuringOverwriteReportsNoDamage"},
+	{name: "Read reports a half-written value as damaged", file: "read.go", old: "err != nil && !isDamage(err) {", new: "err != nil {", caughtBy: "TestReadDuringOverwriteReportsNoDamage"},
+	{name: "audit reports a half-written file as damaged", file: "audit.go", old: "case !isDamage(err), before.seq == after.seq && before.unwritten == nil && after.unwritten == nil:", new: "case true, before.seq == after.seq:", caughtBy: "TestReadDuringOverwriteReportsNoDamage"},
+	{name: "listing omits records that were in memory", file: "audit.go", old: "		if !a.hasNewer[it.hash] {", new: "		if !a.shares[it.hash].overridesFile {", caughtBy: "TestListingHasKeyUnderConstantWrites"},
+	{name: "large file overwritten in place", file: "place.go", old: "size <= register.InlineMax\n", new: "size <= 100*register.InlineMax\n", caughtBy: "TestReadOfReplacedLargeValueFinishes"},
+	{name: "overwritten file not truncated", file: "place.go", old: "err == nil && size > int64(len(b)) {", new: "err != nil {", caughtBy: "TestSmallRecordOverwritesExistingFile"},
+	{name: "read caches a stale record", file: "read.go", old: "if s.stripe(v.hash).seq == v.seq {", new: "if true {", caughtBy: "TestStaleRecordIsNotCached"},
+	{name: "stale result of Head kept in memory", file: "read.go", old: "	if st.seq != v.seq {", new: "	if false {", caughtBy: "TestStaleRecordIsNotCached"},
+	{name: "write leaves the key's old value in the cache", file: "commit.go", old: "			s.cache.Invalidate(it.Key)", new: "			_ = 0", caughtBy: "TestLargeValueEvictsCachedSmallOne"},
+	{name: "failed sync retried", file: "commit.go", old: "err = f.Sync()\n", new: "if err = f.Sync(); err != nil {\n			err = f.Sync()\n		}\n", caughtBy: "TestFailedSyncStopsAllLaterWrites"},
+	{name: "queued writes get no answer after the store fails", file: "run.go", old: "	s.failQueued(err)\n", new: "", caughtBy: "TestFailureAnswersAllQueuedWrites"},
+	{name: "writers waiting for journal space not woken", file: "commit.go", old: "if s.m.hasRoom() { // entries", new: "if false { // entries", caughtBy: "TestRefusedWritersAreWokenWhenThereIsRoom"},
+	{name: "segment grows beyond its allocated space", file: "machine.go", old: "cur.end+m.queuedBytes < m.limits.segmentBytes", new: "cur.end+m.queuedBytes < 1000*m.limits.segmentBytes", caughtBy: "TestFullJournalRefusesWritesAtOnce"},
+	{name: "file trusted although the disk lost its last write", file: "sync.go", old: "	if f, ok := r.sinceSync[hash]; ok {", new: "\tif true {\n\t\treturn journal.Prior{}\n\t}\n\tif f, ok := r.sinceSync[hash]; ok {", caughtBy: "TestRevertedFileIsNotTakenForNewest"},
+	{name: "key readable after its sync failed", file: "machine.go", old: "	if m.failed == nil {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", new: "	if true {\n\t\treturn nil\n\t}\n\tif s := m.slots[k]; s == nil", caughtBy: "TestKeyWithFailedSyncCannotBeRead"},
 	{"no sync before the acknowledgement", "commit.go", "err = f.Sync()\n", "err = nil\n", ""},
 	{"key file written before its journal entry is durable", "commit.go", "_, err := f.WriteAt(buf, b.header.At.Offset)", `for _, it := range b.items {
 		if it.Kind == journal.Put || it.Kind == journal.Staged {
@@ -45,42 +45,42 @@ var mutants = []mutant{
 	}
 	_, err := f.WriteAt(buf, b.header.At.Offset)`, ""},
 	{"journal dropped before the checkpoint's sync", "checkpoint.go", "return s.syncFiles()", "return nil", ""},
-	{"journal dropped before the checkpoint is saved", "checkpoint.go", "return s.saveCheckpoint(&st.snapshot)", "return s.dropSegments([]uint64{st.snapshot.first - 1})", ""},
-	{"journal dropped before its records have files", "checkpoint.go", "if m.awaited() > 0 {", "if m.awaited() < 0 {", ""},
+	{"journal dropped before the checkpoint is saved", "checkpoint.go", "return s.saveCheckpoint(&st.snapshot)", "return s.dropSegments([]uint64{st.snapshot.firstSegment - 1})", ""},
+	{"journal dropped before its records have files", "checkpoint.go", "if m.checkpointBacklog() > 0 {", "if m.checkpointBacklog() < 0 {", ""},
 	{"replay replaces a record with one that has a lower ballot", "recover.go", "!s.durable.Rec.Ballot.Less(e.Rec.Ballot)", "s.durable.Rec.Ballot.Less(e.Rec.Ballot)", ""},
 	{"discard is not written to the journal", "journal/entry.go", "b = append(b, byte(e.Kind))\n\tif e.Kind == Ceiling {", "if e.Kind == Discard {\n\t\treturn binary.LittleEndian.AppendUint64(append(b, byte(Ceiling)), 0)\n\t}\n\tb = append(b, byte(e.Kind))\n\tif e.Kind == Ceiling {", ""},
-	{"staging cleared before the replay", "recover.go", "if err := journal.Trim(parsed); err != nil {", "if err := s.clearStaging(&got); err != nil {\n\t\treturn got, err\n\t}\n\tif err := journal.Trim(parsed); err != nil {", ""},
+	{"staging cleared before the replay", "recover.go", "if err := journal.Trim(parsed); err != nil {", "if err := s.clearStaging(&stats); err != nil {\n\t\treturn stats, err\n\t}\n\tif err := journal.Trim(parsed); err != nil {", ""},
 	{"staged value not synced", "stage.go", "if err := s.syncFile(st.file, name); err != nil {\n\t\treturn err\n\t}", "", ""},
 	{"staging folder not synced", "stage.go", "if err := s.syncDir(stagingDir); err != nil {\n\t\treturn err\n\t}", "", ""},
 	{"recovery serves journal entries without syncing them", "recover.go", "if err := f.Sync(); err != nil {", "if err := error(nil); err != nil {", ""},
-	{"torn batch treated as complete", "journal/batch.go", "le.Uint32(b[4:]) != crc32.Update(salt, castagnoli, b[8:whole])", "false", ""},
+	{"torn batch treated as complete", "journal/batch.go", "le.Uint32(b[4:]) != crc32.Update(salt, castagnoli, b[8:length])", "false", ""},
 	{"segment used before its directory entry is durable", "checkpoint.go", "err = s.syncDir(journal.Dir)", "err = nil", ""},
-	{name: "backup copy of a damaged checkpoint ignored", file: "snapshot.go", old: "	state, err := decodeSnapshot(b)\n	if err != nil {\n		return snapshot{}, damage", new: "	state, err := decodeSnapshot(b)\n	if true {\n		return snapshot{}, damage", by: "TestDamagedCheckpointIsReadFromItsCopy"},
+	{name: "backup copy of a damaged checkpoint ignored", file: "snapshot.go", old: "	state, err := decodeSnapshot(b)\n	if err != nil {\n		return snapshot{}, damage", new: "	state, err := decodeSnapshot(b)\n	if true {\n		return snapshot{}, damage", caughtBy: "TestDamagedCheckpointIsReadFromItsCopy"},
 	{"checkpoint not synced before its rename", "snapshot.go", "err = s.syncFile(f, temp)", "err = nil", ""},
 	{"file of a replaced tombstone left behind", "machine.go", "it.mayHaveOtherFile = it.recovered || it.Damaged ||", "it.mayHaveOtherFile = it.Damaged ||", ""},
 	{"staged value renamed into a folder that is not durable", "place.go", "if err := s.syncDir(keysDir); err != nil {\n\t\treturn err\n\t}", "", ""},
 	{"purge is not written to the journal", "journal/entry.go", "	b = append(b, byte(e.Kind))\n	if e.Kind == Ceiling {", "	if e.Kind == Purge {\n		return binary.LittleEndian.AppendUint64(append(b, byte(Ceiling)), 0)\n	}\n	b = append(b, byte(e.Kind))\n	if e.Kind == Ceiling {", ""},
-	{"purge removes a newer record", "write.go", "if it.Damaged || !s.m.holds(k, ballot, it.Prior) {", "if false {", ""},
+	{"purge removes a newer record", "write.go", "if it.Damaged || !s.m.holdsTombstone(k, ballot, it.Prior) {", "if false {", ""},
 	{"purge removes the tombstone file but leaves the old value file", "write.go", "[]register.Kind{register.Data, register.Tombstone}", "[]register.Kind{register.Tombstone}", ""},
-	{"replay ignores purges", "recover.go", "	if e.OfKey() {", "	if e.Kind == journal.Purge {\n		return\n	}\n	if e.OfKey() {", ""},
+	{"replay ignores purges", "recover.go", "	if e.HasKey() {", "	if e.Kind == journal.Purge {\n		return\n	}\n	if e.HasKey() {", ""},
 	{"replayed purge does not remove the key's files", "write.go", "	case it.recovered:\n", "	case it.recovered:\n		return nil\n	case it.recovered:\n", ""},
 	{"damage mark forgotten at restart", "snapshot.go", "		d.marks[k] = m\n	}\n	for range", "		_, _ = k, m\n	}\n	for range", "TestScrubDetectsChangedFiles"},
-	{"suspect leaf forgotten at restart", "snapshot.go", "		d.suspects[at] = &suspicion{trusted: t}\n		d.trustedKeys += n\n	}\n	if len(b)", "	}\n	if len(b)", ""},
+	{"suspect leaf forgotten at restart", "snapshot.go", "		d.suspects[leafID] = &suspicion{trusted: t}\n		d.trustedKeys += n\n	}\n	if len(b)", "	}\n	if len(b)", ""},
 	{"file quarantined without a damage mark", "machine.go", "		m.state.doubts.mark(it)\n", "", "TestScrubDetectsChangedFiles"},
-	{"vanished files not noticed", "scrub.go", "		if off[leaf] == 0 {", "		if true {", "TestScrubDetectsChangedFiles"},
-	{"vanished files of a suspect leaf not noticed", "audit.go", "sh.mixed != want", "false && sh.mixed != want", "TestVanishedFileOfSuspectLeafIsDetected"},
-	{"Recheck entry does not revoke trust in its keys", "machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.inMemory(it.Part, it.Leaf), it.segment)\n", "", "TestVanishedFileOfSuspectLeafIsDetected"},
+	{"vanished files not noticed", "scrub.go", "		if diffs[leaf] == 0 {", "		if true {", "TestScrubDetectsChangedFiles"},
+	{"vanished files of a suspect leaf not noticed", "audit.go", "sh.contribution != want", "false && sh.contribution != want", "TestVanishedFileOfSuspectLeafIsDetected"},
+	{"Recheck entry does not revoke trust in its keys", "machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)\n", "", "TestVanishedFileOfSuspectLeafIsDetected"},
 	{"suspect leaf cleared despite stale files", "doubts.go", "	case len(stale) > 0:", "	case false:", ""},
 	{"clearing a suspect leaf does not correct the record counts", "machine.go", "			m.state.parts[it.Part].Subtract(it.Surplus)\n", "", ""},
 	{"scrub relies on queued writes without waiting until they are durable", "scrub.go", "	if !provisional {", "	if true || !provisional {", "TestScrubDoesNotCountPendingWrites"},
-	{"audit ignores concurrent writes", "commit.go", "		a.touch(it)\n", "		_ = a\n", ""},
+	{"audit ignores concurrent writes", "commit.go", "		a.observe(it)\n", "		_ = a\n", ""},
 	{"intact copy marked as damaged without a recheck", "damage.go", "		if isDamage(err) {\n			return seq, nil", "		if true {\n			return seq, nil", "TestCopyRewritten"},
-	{"replaced record not removed from the digest", "digest.go", "mix(hash, old.Ballot)^mix(hash, rec.Ballot)", "mix(hash, rec.Ballot)", ""},
+	{"replaced record not removed from the digest", "digest.go", "recordHash(hash, old.Ballot)^recordHash(hash, rec.Ballot)", "recordHash(hash, rec.Ballot)", ""},
 	{"dropped staged value still tracked", "stage.go", "	delete(s.staged, id)\n", "", ""},
-	{"staged value never expires", "stage.go", "now.Sub(st.since) >= register.StageLife", "now.Sub(st.since) < 0", ""},
-	{"staged value expires too early", "stage.go", "now.Sub(st.since) >= register.StageLife", "now.Sub(st.since) >= 0", "TestStagedValueExpiresWithoutAccept"},
+	{"staged value never expires", "stage.go", "now.Sub(st.stagedAt) >= register.StageLife", "now.Sub(st.stagedAt) < 0", ""},
+	{"staged value expires too early", "stage.go", "now.Sub(st.stagedAt) >= register.StageLife", "now.Sub(st.stagedAt) >= 0", "TestStagedValueExpiresWithoutAccept"},
 	{"file of a dropped staged value left behind", "stage.go", "		_ = s.fs.Remove(uploadPath(id)) // recovery", "		_ = 0 // recovery", ""},
-	{"records are readable before they are durable", "machine.go", "m.queued += it.Size()", "m.queued += it.Size()\n\tif it.Key != \"\" {\n\t\tm.slots[it.Key].durable, it.segment = it, m.current().id\n\t\tm.current().unfiled++\n\t}", ""},
+	{"records are readable before they are durable", "machine.go", "m.queuedBytes += it.Size()", "m.queuedBytes += it.Size()\n\tif it.Key != \"\" {\n\t\tm.slots[it.Key].durable, it.segment = it, m.currentSegment().id\n\t\tm.currentSegment().unwritten++\n\t}", ""},
 }
 
 func (m *mutant) change() mutation.Change {
@@ -93,8 +93,8 @@ func TestMutants(t *testing.T) {
 		t.Run(m.name, func(t *testing.T) {
 			out, failed := runMutant(t, m)
 			caught := `after \d+ runs seed \d+ fails|panic: store: |panic: test timed out`
-			if m.by != "" {
-				caught += "|--- FAIL: " + m.by
+			if m.caughtBy != "" {
+				caught += "|--- FAIL: " + m.caughtBy
 			}
 			found := regexp.MustCompile(caught).FindString(out)
 			if !failed || found == "" {
@@ -107,9 +107,9 @@ func TestMutants(t *testing.T) {
 
 func runMutant(t *testing.T, m mutant) (string, bool) {
 	limit := 75 * time.Second
-	if m.by != "" {
+	if m.caughtBy != "" {
 		limit = 30 * time.Second // a mutant may make the test hang
 	}
 	binary := mutation.Build(t, "store", m.change())
-	return mutation.Run(t, "store", binary, "^"+cmp.Or(m.by, "TestSimulation$"), limit, "-base=1", "-seconds=60")
+	return mutation.Run(t, "store", binary, "^"+cmp.Or(m.caughtBy, "TestSimulation$"), limit, "-base=1", "-seconds=60")
 }

@@ -15,14 +15,14 @@ import (
 // writeFile writes or removes a key file, as the job requires. The file needs no sync of its own, because the journal
 // holds the record until the next checkpoint.
 func (s *Store) writeFile(job fileJob) error {
-	err := s.tryFile(job)
-	if err != nil && s.discarded(job.item) {
+	err := s.runFileJob(job)
+	if err != nil && s.isDiscarded(job.item) {
 		return nil // the partition was discarded, so its folder may have been removed meanwhile
 	}
 	return err
 }
 
-func (s *Store) tryFile(job fileJob) error {
+func (s *Store) runFileJob(job fileJob) error {
 	it := job.item
 	if it.Kind == journal.Purge || it.Kind == journal.Mark {
 		return s.unlink(job)
@@ -43,30 +43,30 @@ func (s *Store) tryFile(job fileJob) error {
 	if it.Rec.Kind == register.Tombstone {
 		other = s.keyPath(job.folder, job.key, register.Data)
 	}
-	err := s.place(job, target)
+	err := s.install(job, target)
 	if isFull(err) && it.mayHaveOtherFile && it.Rec.Kind == register.Tombstone {
 		// Remove the value to make space for its tombstone. The journal holds the tombstone, and reads see it already.
 		if err = s.removeFile(other); err == nil {
-			err = s.place(job, target)
+			err = s.install(job, target)
 		}
 	}
 	if err != nil || !it.mayHaveOtherFile {
 		return err
 	}
-	return s.removeOther(it, target, other)
+	return s.removeOtherFile(it, target, other)
 }
 
-// removeOther removes the key's file of the other kind: the value that a tombstone replaced, or the reverse.
-func (s *Store) removeOther(it *item, target, other string) error {
+// removeOtherFile removes the key's file of the other kind: the value that a tombstone replaced, or the reverse.
+func (s *Store) removeOtherFile(it *item, target, other string) error {
 	if err := s.removeFile(other); err != nil {
 		return err
 	}
 	if it.Rec.Kind != register.Tombstone {
-		s.dropEmpty(parent(other))
+		s.removeIfEmpty(parent(other))
 	}
 	s.dirty.add(parent(other))
 	if it.recovered {
-		return errors.Join(s.removeFile(tempOf(other)), s.removeFile(tempOf(target)))
+		return errors.Join(s.removeFile(tempPath(other)), s.removeFile(tempPath(target)))
 	}
 	return nil
 }
@@ -90,20 +90,20 @@ func (s *Store) newerOnDisk(job fileJob) (bool, error) {
 	return ballot.Less(file.Rec.Ballot), nil
 }
 
-// discarded reports whether the item's partition was discarded after the item was written.
-func (s *Store) discarded(it *item) bool {
+// isDiscarded reports whether the item's partition was discarded after the item was written.
+func (s *Store) isDiscarded(it *item) bool {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	return it.Gen < s.m.state.parts[it.Part].gen
 }
 
-// place stores the record in the key file at the target path.
-func (s *Store) place(job fileJob, target string) error {
+// install stores the record in the key file at the target path.
+func (s *Store) install(job fileJob, target string) error {
 	var err error
 	if job.item.Kind == journal.Staged {
-		err = s.placeStaged(job, target)
+		err = s.installStaged(job, target)
 	} else {
-		err = s.placeInline(job, target)
+		err = s.installInline(job, target)
 	}
 	if err == nil {
 		s.dirty.add(parent(target))
@@ -111,7 +111,7 @@ func (s *Store) place(job fileJob, target string) error {
 	return err
 }
 
-func (s *Store) placeStaged(job fileJob, target string) error {
+func (s *Store) installStaged(job fileJob, target string) error {
 	if err := s.makeFolderDurable(job); err != nil {
 		return err
 	}
@@ -119,19 +119,19 @@ func (s *Store) placeStaged(job fileJob, target string) error {
 	if !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if placed, err := s.isPlaced(job, target); placed || err != nil {
+	if installed, err := s.isInstalled(job, target); installed || err != nil {
 		return err // the file was already renamed, or checking the target failed
 	}
-	return s.placeEmpty(job, target)
+	return s.installEmpty(job, target)
 }
 
 // makeFolderDurable makes a partition's folder durable before a staged value is renamed into it. The journal does not
 // hold the bytes of such a value, so the value would be lost if a power cut undid the creation of the folder.
 func (s *Store) makeFolderDurable(job fileJob) error {
 	s.mu.RLock()
-	kept := s.durableGens[job.item.Part] == job.item.Gen
+	durable := s.durableGens[job.item.Part] == job.item.Gen
 	s.mu.RUnlock()
-	if kept {
+	if durable {
 		return nil
 	}
 	if err := s.mkdir(job.folder); err != nil {
@@ -146,10 +146,10 @@ func (s *Store) makeFolderDurable(job fileJob) error {
 	return nil
 }
 
-// isPlaced reports whether the staged file was already renamed to target. It is called only when the staged file is
-// gone. If target is damaged, isPlaced assumes that the rename happened, so that the store can keep running. Reads will
+// isInstalled reports whether the staged file was already renamed to target. It is called only when the staged file is
+// gone. If target is damaged, isInstalled assumes that the rename happened, so that the store can keep running. Reads will
 // report the damage.
-func (s *Store) isPlaced(job fileJob, target string) (bool, error) {
+func (s *Store) isInstalled(job fileJob, target string) (bool, error) {
 	file, err := s.openFile(target, job.key, false)
 	if isDamage(err) {
 		return true, nil
@@ -174,9 +174,9 @@ func (s *Store) isRenamed(it *item) bool {
 	return errors.Is(err, fs.ErrNotExist)
 }
 
-// placeEmpty puts an empty file in place of a value whose bytes this node has lost. Reads then report damage rather
+// installEmpty puts an empty file in place of a value whose bytes this node has lost. Reads then report damage rather
 // than a missing key, and the store need not fail. Any existing file holds an older record and is moved to quarantine.
-func (s *Store) placeEmpty(job fileJob, target string) error {
+func (s *Store) installEmpty(job fileJob, target string) error {
 	if err := s.moveToQuarantine(job, job.item.Rec.Kind); err != nil {
 		return err
 	}
@@ -187,27 +187,27 @@ func (s *Store) placeEmpty(job fileJob, target string) error {
 	return f.Close()
 }
 
-// trailerRoom is the buffer space, in bytes, for the metadata that follows the value in a key file. It is enough for
+// trailerSizeHint is the buffer space, in bytes, for the metadata that follows the value in a key file. It is enough for
 // most records. Space for the key is added separately.
-const trailerRoom = 450
+const trailerSizeHint = 450
 
-// placeInline writes the file of a record whose value is in memory.
-func (s *Store) placeInline(job fileJob, target string) error {
+// installInline writes the file of a record whose value is in memory.
+func (s *Store) installInline(job fileJob, target string) error {
 	rec := &job.item.Rec
 	value := rec.Value.Inline
-	b := make([]byte, 0, len(value)+len(job.key)+trailerRoom)
+	b := make([]byte, 0, len(value)+len(job.key)+trailerSizeHint)
 	b = append(b, value...)
 	b = keyfile.AppendTrailer(b, job.key, rec, keyfile.Checksums(value))
 	if done, err := s.overwrite(target, b); done {
 		return err
 	}
-	return s.replace(target, b)
+	return s.replaceKeyFile(target, b)
 }
 
 // overwrite writes the new contents into the existing file. This costs a fraction of creating a new file and removing
 // the old one. The journal holds the record until the next checkpoint. If a crash tears the file, recovery rewrites it
 // before any read uses it. A concurrent reader detects the write through a sequence number, and retries (see
-// Store.overlapped and Store.readConsistent).
+// Store.racedWithWrite and Store.readConsistent).
 //
 // overwrite returns false if the caller must replace the file instead:
 //   - There is no file yet.
@@ -221,7 +221,7 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 	if !key.Tells(target[len(parent(target))+1:]) {
 		return false, nil
 	}
-	f, err := s.fs.Update(target)
+	f, err := s.fs.OpenReadWrite(target)
 	if err != nil {
 		return false, nil
 	}
@@ -242,16 +242,16 @@ func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error)
 	return overwritten && closed, nil
 }
 
-// folderTries bounds how often a missing folder is created for one file. A second try is needed only if dropEmpty
+// maxMkdirAttempts bounds how often a missing folder is created for one file. A second try is needed only if removeIfEmpty
 // removed the folder again. The limit prevents an endless loop on file systems that report 'not found' for a name that
 // they cannot store.
-const folderTries = 100
+const maxMkdirAttempts = 100
 
-// replace writes a temporary file beside the target and renames it. One common folder for temporary files would be
+// replaceKeyFile writes a temporary file beside the target and renames it. One common folder for temporary files would be
 // slow: ext4 puts the files of a folder into one region of the disk. Searching that region for free blocks would cost
 // more than the rest of the write.
-func (s *Store) replace(target string, b []byte) error {
-	temp := tempOf(target)
+func (s *Store) replaceKeyFile(target string, b []byte) error {
+	temp := tempPath(target)
 	f, err := s.fs.Create(temp)
 	if errors.Is(err, fs.ErrExist) { // left by a process that ended before the rename
 		if err := s.removeFile(temp); err != nil {
@@ -259,7 +259,7 @@ func (s *Store) replace(target string, b []byte) error {
 		}
 		f, err = s.fs.Create(temp)
 	}
-	for tries := 0; errors.Is(err, fs.ErrNotExist) && tries < folderTries; tries++ {
+	for tries := 0; errors.Is(err, fs.ErrNotExist) && tries < maxMkdirAttempts; tries++ {
 		if err := s.makeFolder(target); err != nil {
 			return err
 		}
@@ -268,7 +268,7 @@ func (s *Store) replace(target string, b []byte) error {
 	if err != nil {
 		return err
 	}
-	err = s.fillTemp(f, temp, b)
+	err = s.writeAndClose(f, temp, b)
 	if err == nil {
 		err = s.fs.Rename(temp, target)
 	}
@@ -278,7 +278,7 @@ func (s *Store) replace(target string, b []byte) error {
 	return nil
 }
 
-func (s *Store) fillTemp(f vfs.File, name string, b []byte) error {
+func (s *Store) writeAndClose(f vfs.File, name string, b []byte) error {
 	_, err := f.WriteAt(b, 0)
 	if err == nil && s.cfg.SyncEach {
 		err = s.syncFile(f, name)

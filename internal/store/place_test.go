@@ -13,27 +13,27 @@ import (
 // If the existing file cannot be overwritten, for example because of a bad block or missing permission, a new file must
 // replace it. The store must not fail.
 func TestFileThatCannotBeOverwrittenIsReplaced(t *testing.T) {
-	failing := func(errs ...error) func(string) error {
+	failWith := func(errs ...error) func(string) error {
 		return func(string) error {
 			err := errs[0]
 			errs = append(errs[1:], nil)
 			return err
 		}
 	}
-	for name, fs := range map[string]*updates{
-		"I/O error on write": {written: failing(syscall.EIO)},
-		"permission denied":  {opened: failing(syscall.EACCES)},
-		"I/O error on open":  {opened: failing(syscall.EIO)},
+	for name, fs := range map[string]*overwriteHookFS{
+		"I/O error on write": {afterWrite: failWith(syscall.EIO)},
+		"permission denied":  {beforeOpen: failWith(syscall.EACCES)},
+		"I/O error on open":  {beforeOpen: failWith(syscall.EIO)},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			fs.hooked = &hooked{FS: simulated(t)}
-			s := start(t, Config{FS: fs, CacheBytes: -1})
-			filed := func() bool { return s.Status().Pending == 0 }
+			fs.hookedFS = &hookedFS{FS: newSimDisk(t)}
+			s := startStore(t, Config{FS: fs, CacheBytes: -1})
+			writtenBack := func() bool { return s.Status().Pending == 0 }
 			s.mustPut("k", 1, pattern(10))
-			until(t, "the value is written to its file", filed)
+			waitFor(t, "the value is written to its file", writtenBack)
 			s.mustPut("k", 2, pattern(3000))
-			until(t, "the second value is written to its file", filed)
+			waitFor(t, "the second value is written to its file", writtenBack)
 			s.mustGet("k", pattern(3000))
 			if err := s.Status().Failed; err != nil {
 				t.Error(err)
@@ -45,8 +45,8 @@ func TestFileThatCannotBeOverwrittenIsReplaced(t *testing.T) {
 // A small record is written into the existing file, which then takes no more space than it needs.
 func TestSmallRecordOverwritesExistingFile(t *testing.T) {
 	long := key.Key(strings.Repeat("long/", 100))
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	for _, k := range []key.Key{"k", long} {
 		_, part := s.cfg.Locate(k)
 		name := keyPath(folderName(part, 1), k, register.Data)
@@ -57,14 +57,14 @@ func TestSmallRecordOverwritesExistingFile(t *testing.T) {
 				return nil
 			})
 			s.mustPut(k, uint64(b+1), pattern(size))
-			until(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+			waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
 			d.Inject(nil)
 			// A long key always gets a new file. Its file name is a hash, so after a torn overwrite the store could
 			// not tell which key the file belongs to.
 			if want := b == 0 || k == long; created != want {
 				t.Errorf("%.10q, %d bytes: created a file: %v, want %v", k, size, created, want)
 			}
-			_, rec, err := Examine(d, name)
+			_, rec, err := VerifyKeyFile(d, name)
 			if err != nil || rec.Value.Length != int64(size) {
 				t.Errorf("%.10q: its file holds %d bytes, want %d: %v", k, rec.Value.Length, size, err)
 			}
@@ -73,8 +73,8 @@ func TestSmallRecordOverwritesExistingFile(t *testing.T) {
 }
 
 func TestDiscardWaitsForFileBeingWritten(t *testing.T) {
-	fs := &hooked{FS: simulated(t)}
-	s := start(t, Config{FS: fs})
+	fs := &hookedFS{FS: newSimDisk(t)}
+	s := startStore(t, Config{FS: fs})
 	k := key.Key("key/1")
 	_, part := simLocate(k)
 	fs.once("rename", "/k-key%2F1", func() { // the temporary file is in the folder that is removed
@@ -82,14 +82,14 @@ func TestDiscardWaitsForFileBeingWritten(t *testing.T) {
 			t.Error(err)
 		}
 		s.notifyAll()
-		until(t, "the removal of the folder overlaps the file write", func() bool {
+		waitFor(t, "the removal of the folder overlaps the file write", func() bool {
 			s.mu.RLock()
 			defer s.mu.RUnlock()
-			return s.m.failed != nil || len(s.m.sweeps) == 0 || s.m.filing == 1
+			return s.m.failed != nil || len(s.m.sweeps) == 0 || s.m.filesInFlight == 1
 		})
 	})
 	s.mustPut(k, 1, []byte("v"))
-	until(t, "the discarded folder is removed", func() bool {
+	waitFor(t, "the discarded folder is removed", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
 		return len(s.m.slots) == 0 && len(s.m.sweeps) == 0
@@ -109,34 +109,34 @@ func TestVanishedStagedValueDoesNotFailTheStore(t *testing.T) {
 	b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
 	r.put(b, register.Value{Length: 3, Inline: []byte("old")})
 	r.Put("k", 1, register.Record{Ballot: next, Version: next, Operation: next, Kind: register.Data, Value: r.stage(next, "value")}, func(error) {})
-	do, _ := r.Batch()
-	do()
+	run, _ := r.NextBatch()
+	run()
 	for _, name := range r.disk.Names(stagingDir) {
-		r.disk.Vanish(name)
+		r.disk.DeleteFile(name)
 	}
 	if rec, _, err := r.Read("k"); !isDamage(err) {
 		t.Errorf("Read returned ballot %v, error %v; want a DamageError, because the file is outdated", rec.Ballot, err)
 	}
 	_, part := simLocate("k")
 	name := keyPath(folderName(part, 1), "k", register.Data)
-	r.disk.Inject(func(op, at string) error {
-		if op == "open" && at == name {
+	r.disk.Inject(func(op, path string) error {
+		if op == "open" && path == name {
 			return syscall.EMFILE
 		}
 		return nil
 	})
-	if file, ok := r.File(); ok {
+	if file, ok := r.NextFile(); ok {
 		file()
 	}
 	if r.disk.Inject(nil); len(r.disk.Names(quarantineDir)) > 0 {
 		t.Error("a temporarily unreadable file was quarantined; want it left alone")
 	}
-	r.file()
+	r.writeNextFile()
 	if _, err := r.Head("k"); !isDamage(err) || r.Failed() != nil {
 		t.Errorf("Head returned %v and Failed returned %v; want a DamageError and nil", err, r.Failed())
 	}
-	if kept := r.disk.Names(quarantineDir); len(kept) != 1 {
-		t.Errorf("in quarantine: %v, want one file", kept)
+	if quarantined := r.disk.Names(quarantineDir); len(quarantined) != 1 {
+		t.Errorf("in quarantine: %v, want one file", quarantined)
 	}
 }
 
@@ -147,11 +147,11 @@ func TestReplayOfDamagedCopyDoesNotFailTheStore(t *testing.T) {
 	b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
 	r.put(b, r.stage(b, "value"))
 	_, part := simLocate("k")
-	if !r.disk.Rot(keyPath(folderName(part, 1), "k", register.Data), -1) {
+	if !r.disk.Corrupt(keyPath(folderName(part, 1), "k", register.Data), -1) {
 		t.Fatal("there is no key file to damage")
 	}
-	r.kill()
-	r.file()
+	r.killAndReopen()
+	r.writeNextFile()
 	if _, err := r.Head("k"); !isDamage(err) || r.Failed() != nil {
 		t.Fatalf("Head returned %v and Failed returned %v; want a DamageError and nil", err, r.Failed())
 	}
@@ -168,7 +168,7 @@ func TestValueStagedAgainDoesNotReplaceAcceptedOne(t *testing.T) {
 	b := register.Stamp{Time: 1, Node: 1}
 	r.put(b, r.stage(b, "value"))
 	r.stage(b, "value")
-	r.kill()
+	r.killAndReopen()
 	check := func(when string) {
 		t.Helper()
 		rec, body, err := r.Read("k")
@@ -180,7 +180,7 @@ func TestValueStagedAgainDoesNotReplaceAcceptedOne(t *testing.T) {
 		}
 	}
 	check("after the restart")
-	r.file()
+	r.writeNextFile()
 	check("after its file was written")
 	if r.Failed() != nil {
 		t.Error(r.Failed())
@@ -194,12 +194,12 @@ func TestValueStagedAgainDoesNotReplaceAcceptedOne(t *testing.T) {
 // space.
 func TestUnwritableFileDelaysNoOtherFile(t *testing.T) {
 	r := newRig(t)
-	r.journal("a", 1)
-	r.segment()
+	r.putJournalOnly("a", 1)
+	r.rotateSegment()
 	m := r.s.m
 	job, _ := m.nextFile(false)
 	m.fileDone(job, false)
-	r.journal("b", 1)
+	r.putJournalOnly("b", 1)
 	for _, want := range []key.Key{"a", "b"} {
 		if job, ok := m.nextFile(false); !ok || job.key != want {
 			t.Errorf("the next file job is for key %q, want %q", job.key, want)
@@ -209,25 +209,25 @@ func TestUnwritableFileDelaysNoOtherFile(t *testing.T) {
 
 func TestCheckpointWritesOnlyTheFilesItNeeds(t *testing.T) {
 	r := newRig(t)
-	r.journal("a", 1)
-	r.journal("b", 1)
-	r.segment()
-	r.journal("a", 2)
-	if _, ok := r.Checkpoint(); ok {
+	r.putJournalOnly("a", 1)
+	r.putJournalOnly("b", 1)
+	r.rotateSegment()
+	r.putJournalOnly("a", 2)
+	if _, ok := r.NextCheckpointStep(); ok {
 		t.Error("the checkpoint continued before the file of key b was written")
 	}
-	r.file()
-	if _, ok := r.File(); ok {
+	r.writeNextFile()
+	if _, ok := r.NextFile(); ok {
 		t.Error("the file of key a is due during the checkpoint, although its record is in the new segment")
 	}
-	for do, ok := r.Checkpoint(); ok; do, ok = r.Checkpoint() {
-		do()
+	for run, ok := r.NextCheckpointStep(); ok; run, ok = r.NextCheckpointStep() {
+		run()
 	}
 	if n := len(r.s.m.segments); n != 1 {
 		t.Errorf("%d segments are left, want 1", n)
 	}
-	r.file()
-	r.kill()
+	r.writeNextFile()
+	r.killAndReopen()
 	for _, k := range []key.Key{"a", "b"} {
 		if rec, err := r.Head(k); err != nil || rec.Kind != register.Data || k == "a" && rec.Ballot.Time != 2 {
 			t.Errorf("%s after a kill: %+v, %v", k, rec, err)

@@ -37,27 +37,27 @@ func (s *Store) head(ctx context.Context, k key.Key, allowUntrusted bool) (rec r
 		if err != nil {
 			return register.Record{}, v.seq, err
 		}
-		if v.unfiled != nil {
-			return v.unfiled.Rec, v.seq, nil
+		if v.unwritten != nil {
+			return v.unwritten.Rec, v.seq, nil
 		}
-		if v.doubt == "" { // read an untrusted copy from disk: digest updates need the file's real contents
+		if v.untrustedReason == "" { // read an untrusted copy from disk: digest updates need the file's real contents
 			if rec, ok := s.cachedHead(&v); ok {
 				return rec, v.seq, nil
 			}
 		}
 		rec, err := s.readHead(&v)
 		outdated := rec.Ballot.Less(v.lastWritten.Ballot)
-		if !s.cacheHead(&v, &rec, err == nil && !outdated && v.doubt == "") {
+		if !s.cacheHead(&v, &rec, err == nil && !outdated && v.untrustedReason == "") {
 			continue
 		}
 		switch {
 		case err != nil:
-			return register.Record{}, v.seq, s.damage(ctx, k, err)
+			return register.Record{}, v.seq, s.reportDamage(ctx, k, err)
 		// The file is outdated. Return the record that it should hold, because the digest includes that record.
 		case outdated && allowUntrusted:
 			return register.Record{Ballot: v.lastWritten.Ballot, Kind: v.lastWritten.Kind, Value: register.Value{Length: v.lastWritten.Length}}, v.seq, nil
 		case outdated:
-			return register.Record{}, v.seq, s.outdated(v.folder, k)
+			return register.Record{}, v.seq, s.reportOutdated(v.folder, k)
 		}
 		return rec, v.seq, nil
 	}
@@ -76,18 +76,18 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 			return register.Record{}, nil, err
 		}
 		if rec, ok := s.cachedValue(&v); ok {
-			return rec, inMemory(&rec), nil
+			return rec, newMemoryBody(&rec), nil
 		}
 		rec, body, err := s.readValue(ctx, &v)
-		again := s.overlapped(&v, &rec, err)
+		retry := s.racedWithWrite(&v, &rec, err)
 		switch {
-		case again:
+		case retry:
 		case err != nil:
-			err = s.damage(ctx, k, err)
-		case v.unfiled != nil && rec.Ballot.Less(v.unfiled.Rec.Ballot):
+			err = s.reportDamage(ctx, k, err)
+		case v.unwritten != nil && rec.Ballot.Less(v.unwritten.Rec.Ballot):
 			err = &register.DamageError{Where: s.keyPath(v.folder, k, register.Data), What: "the file is gone"}
 		case rec.Ballot.Less(v.lastWritten.Ballot):
-			err = s.outdated(v.folder, k)
+			err = s.reportOutdated(v.folder, k)
 		default:
 			s.cacheRecord(&v, &rec)
 			return rec, body, nil
@@ -95,7 +95,7 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 		if body != nil {
 			body.Close()
 		}
-		if !again {
+		if !retry {
 			return register.Record{}, nil, err
 		}
 	}
@@ -103,15 +103,15 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 
 // A view is a snapshot of a key's in-memory state.
 type view struct {
-	key         key.Key
-	hash        uint64
-	gen         uint32           // the partition's generation, which rises with each discard
-	seq         uint64           // the sequence number of the key's stripe
-	unfiled     *item            // the newest durable record, if its file is still to be written
-	head        *register.Record // the file's record, if the stripe has cached it
-	folder      string
-	doubt       string        // why the copy is not trusted; "" for a trusted copy
-	lastWritten journal.Prior // the record recently written to the key's file; the file must not be older
+	key             key.Key
+	hash            uint64
+	gen             uint32           // the partition's generation, which rises with each discard
+	seq             uint64           // the sequence number of the key's stripe
+	unwritten       *item            // the newest durable record, if its file is still to be written
+	head            *register.Record // the file's record, if the stripe has cached it
+	folder          string
+	untrustedReason string        // why the copy is not trusted; "" for a trusted copy
+	lastWritten     journal.Prior // the record recently written to the key's file; the file must not be older
 }
 
 // view returns the view of k. It returns an error if a failed write has left the key's state unknown.
@@ -121,29 +121,29 @@ func (s *Store) view(k key.Key) (view, error) {
 	defer s.mu.RUnlock()
 	st := s.stripe(hash)
 	v := view{
-		key: k, hash: hash, gen: s.generations[part].Load(), seq: st.seq, unfiled: s.m.unfiled(k), folder: s.folders[part],
-		doubt: s.m.state.doubts.untrustedReason(part, hash, k), lastWritten: s.recent.lookup(hash),
+		key: k, hash: hash, gen: s.generations[part].Load(), seq: st.seq, unwritten: s.m.unwritten(k), folder: s.folders[part],
+		untrustedReason: s.m.state.doubts.untrustedReason(part, hash, k), lastWritten: s.recent.lookup(hash),
 	}
-	if st.memo != nil && st.memo.key == k {
-		v.head = &st.memo.rec
+	if st.lastHead != nil && st.lastHead.key == k {
+		v.head = &st.lastHead.rec
 	}
-	return v, s.m.unsettled(k)
+	return v, s.m.checkSettled(k)
 }
 
 // checkTrusted returns an error if the copy of the key is not trusted.
 func (s *Store) checkTrusted(v *view) error {
-	if v.doubt == "" {
+	if v.untrustedReason == "" {
 		return nil
 	}
-	return &register.DamageError{Where: s.keyPath(v.folder, v.key, register.Data), What: v.doubt}
+	return &register.DamageError{Where: s.keyPath(v.folder, v.key, register.Data), What: v.untrustedReason}
 }
 
-// overlapped reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
+// racedWithWrite reports whether a concurrent write may explain why a file was damaged, missing or outdated. The file may
 // have been half written, or may have moved between the value and tombstone folders. No retry is needed if rec is at
-// least as new as both v.lastWritten and v.unfiled.
-func (s *Store) overlapped(v *view, rec *register.Record, err error) bool {
-	sound := rec.Kind != register.None && !rec.Ballot.Less(v.lastWritten.Ballot) && (v.unfiled == nil || !rec.Ballot.Less(v.unfiled.Rec.Ballot))
-	if err == nil && sound || err != nil && !isDamage(err) {
+// least as new as both v.lastWritten and v.unwritten.
+func (s *Store) racedWithWrite(v *view, rec *register.Record, err error) bool {
+	upToDate := rec.Kind != register.None && !rec.Ballot.Less(v.lastWritten.Ballot) && (v.unwritten == nil || !rec.Ballot.Less(v.unwritten.Rec.Ballot))
+	if err == nil && upToDate || err != nil && !isDamage(err) {
 		return false
 	}
 	s.mu.RLock()
@@ -166,8 +166,8 @@ func (s *Store) readHead(v *view) (register.Record, error) {
 func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.ReadSeekCloser, error) {
 	var file *openFile
 	var err error
-	if v.unfiled != nil {
-		file, err = s.openFile(stagePath(v.unfiled.Rec.Value.Stage), v.key, false)
+	if v.unwritten != nil {
+		file, err = s.openFile(stagePath(v.unwritten.Rec.Value.Stage), v.key, false)
 	}
 	if file == nil && err == nil {
 		file, err = s.openKey(v.folder, v.key)
@@ -184,20 +184,20 @@ func (s *Store) readValue(ctx context.Context, v *view) (register.Record, io.Rea
 	}
 	defer file.Close()
 	rec := file.Rec
-	if rec.Value.Inline, err = file.value(); err != nil {
+	if rec.Value.Inline, err = file.readValue(); err != nil {
 		return register.Record{}, nil, err
 	}
-	return rec, inMemory(&rec), nil
+	return rec, newMemoryBody(&rec), nil
 }
 
-// Type cached is a cache entry: a record with its value inline. Its cost method estimates the memory that it takes, in
+// Type cacheEntry is a cache entry: a record with its value inline. Its cost method estimates the memory that it takes, in
 // bytes.
-type cached struct {
+type cacheEntry struct {
 	rec register.Record
 	gen uint32 // the partition's generation; a discard invalidates the record
 }
 
-func (c cached) cost(k key.Key) uint32 {
+func (c cacheEntry) cost(k key.Key) uint32 {
 	n := 256 + 2*len(k) + len(c.rec.Value.Inline) + len(c.rec.History)*32
 	for _, f := range c.rec.Metadata {
 		n += len(f.Name) + len(f.Value) + 32
@@ -205,14 +205,14 @@ func (c cached) cost(k key.Key) uint32 {
 	return uint32(n)
 }
 
-func newCache(bytes int64, evictions *atomic.Int64) *otter.Cache[key.Key, cached] {
+func newCache(bytes int64, evictions *atomic.Int64) *otter.Cache[key.Key, cacheEntry] {
 	if bytes < 0 {
 		return nil
 	}
-	return otter.Must(&otter.Options[key.Key, cached]{
+	return otter.Must(&otter.Options[key.Key, cacheEntry]{
 		MaximumWeight: uint64(bytes),
-		Weigher:       func(k key.Key, c cached) uint32 { return c.cost(k) },
-		OnAtomicDeletion: func(e otter.DeletionEvent[key.Key, cached]) {
+		Weigher:       func(k key.Key, c cacheEntry) uint32 { return c.cost(k) },
+		OnAtomicDeletion: func(e otter.DeletionEvent[key.Key, cacheEntry]) {
 			if e.WasEvicted() {
 				evictions.Add(1)
 			}
@@ -237,10 +237,10 @@ func (s *Store) cachedHead(v *view) (register.Record, bool) {
 
 // cachedValue returns the key's record if both the record and its value are in memory.
 func (s *Store) cachedValue(v *view) (rec register.Record, ok bool) {
-	if v.unfiled != nil && v.unfiled.Kind != journal.Staged {
-		rec, ok = v.unfiled.Rec, true
+	if v.unwritten != nil && v.unwritten.Kind != journal.Staged {
+		rec, ok = v.unwritten.Rec, true
 	} else if s.cache != nil {
-		var c cached
+		var c cacheEntry
 		c, ok = s.cache.GetIfPresent(v.key)
 		rec, ok = c.rec, ok && c.gen == v.gen
 	}
@@ -260,7 +260,7 @@ func (s *Store) cacheHead(v *view, rec *register.Record, cacheable bool) bool {
 		return false
 	}
 	if cacheable {
-		st.memo = &memo{v.key, *rec}
+		st.lastHead = &headEntry{v.key, *rec}
 	}
 	return true
 }
@@ -277,7 +277,7 @@ func (s *Store) cacheRecord(v *view, rec *register.Record) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	if s.stripe(v.hash).seq == v.seq {
-		s.cache.Set(v.key, cached{*rec, v.gen})
+		s.cache.Set(v.key, cacheEntry{*rec, v.gen})
 	}
 }
 
@@ -288,8 +288,8 @@ func (s *Store) cacheWritten(job fileJob) {
 	if s.cache == nil || job.item.Kind != journal.Put || job.item.recovered { // a replayed item may be stale
 		return
 	}
-	if s.m.unfiled(job.key) == job.item {
-		s.cache.Set(job.key, cached{job.item.Rec, job.item.Gen})
+	if s.m.unwritten(job.key) == job.item {
+		s.cache.Set(job.key, cacheEntry{job.item.Rec, job.item.Gen})
 	}
 }
 
@@ -298,8 +298,8 @@ func (s *Store) cacheWritten(job fileJob) {
 // for Read instead.
 func (s *Store) Glance(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
 	v, _ := s.view(k)
-	if v.unfiled != nil {
-		return v.unfiled.Rec.Ballot, v.unfiled.Kind != journal.Staged || !withValue
+	if v.unwritten != nil {
+		return v.unwritten.Rec.Ballot, v.unwritten.Kind != journal.Staged || !withValue
 	}
 	if s.cache != nil {
 		if c, ok := s.cache.GetEntryQuietly(k); ok && c.Value.gen == v.gen {

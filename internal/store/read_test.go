@@ -16,19 +16,19 @@ import (
 // Values and tombstones have different paths, which a read tries in turn. The read must not miss a record that moves
 // from one path to the other between the two lookups.
 func TestReadFindsRecordWhoseFileMoves(t *testing.T) {
-	fs := &hooked{FS: simulated(t)}
-	s := start(t, Config{FS: fs, CacheBytes: -1})
+	fs := &hookedFS{FS: newSimDisk(t)}
+	s := startStore(t, Config{FS: fs, CacheBytes: -1})
 	if err := s.remove("k", 1); err != nil {
 		t.Fatal(err)
 	}
-	filed := func() bool { return s.Status().Pending == 0 }
-	until(t, "the tombstone is written to its file", filed)
+	writtenBack := func() bool { return s.Status().Pending == 0 }
+	waitFor(t, "the tombstone is written to its file", writtenBack)
 	if err := s.syncAll(); err != nil { // so that the store forgets which record the file must hold
 		t.Fatal(err)
 	}
 	fs.once("open", deletedDir+"/k-k", func() {
 		s.mustPut("k", 2, []byte("v"))
-		until(t, "the value is written to its file", filed)
+		waitFor(t, "the value is written to its file", writtenBack)
 	})
 	s.mustGet("k", []byte("v"))
 }
@@ -36,10 +36,10 @@ func TestReadFindsRecordWhoseFileMoves(t *testing.T) {
 // If a record is removed while it is being read, the read must not return it. The next write must not treat the removed
 // record as its predecessor either.
 func TestReadDoesNotReturnRecordRemovedMeanwhile(t *testing.T) {
-	h := &hooked{FS: simulated(t)}
-	s := start(t, Config{FS: h, CacheBytes: -1})
+	h := &hookedFS{FS: newSimDisk(t)}
+	s := startStore(t, Config{FS: h, CacheBytes: -1})
 	s.mustPut("k", 1, []byte("old"))
-	s.settle()
+	s.waitForWriteback()
 	_, part := simLocate("k")
 	h.once("opened", "/k-k", func() {
 		if err := s.Discard(t.Context(), part, 2); err != nil {
@@ -50,18 +50,18 @@ func TestReadDoesNotReturnRecordRemovedMeanwhile(t *testing.T) {
 		t.Errorf("Head returned ballot %v, %v; want no record", rec.Ballot, err)
 	}
 	s.mustPut("k", 2, []byte("new"))
-	s.settle()
-	if got, want := s.Digest(part), s.recounted(part); !equal(got, want) {
+	s.waitForWriteback()
+	if got, want := s.Digest(part), s.recomputeDigest(part); !equal(got, want) {
 		t.Error("the digest does not match the records")
 	}
 }
 
 // A reader that overlaps a write into the same file must not report damage. It must retry.
 func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
-	for name, look := range map[string]func(t *testing.T, s *running) error{
-		"head": func(t *testing.T, s *running) error { _, err := s.Head(t.Context(), "k"); return err },
-		"read": func(_ *testing.T, s *running) error { _, _, err := s.get("k"); return err },
-		"list": func(t *testing.T, s *running) error {
+	for name, read := range map[string]func(t *testing.T, s *runningStore) error{
+		"head": func(t *testing.T, s *runningStore) error { _, err := s.Head(t.Context(), "k"); return err },
+		"read": func(_ *testing.T, s *runningStore) error { _, _, err := s.get("k"); return err },
+		"list": func(t *testing.T, s *runningStore) error {
 			_, part := simLocate("k")
 			return s.List(t.Context(), part, func(int) bool { return true }, func(e inventory.Entry) error {
 				if e.Damaged {
@@ -70,16 +70,16 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 				return nil
 			})
 		},
-		"scrub": func(t *testing.T, s *running) error {
-			c := &scrubber{s: s.Store, write: s.write}
-			for over := false; !over; {
+		"scrub": func(t *testing.T, s *runningStore) error {
+			sc := &scrubber{s: s.Store, write: s.write}
+			for passDone := false; !passDone; {
 				var err error
-				if _, over, err = c.step(t.Context(), nil); err != nil {
+				if _, passDone, err = sc.step(t.Context(), nil); err != nil {
 					return err
 				}
 			}
-			if c.status.Damaged+c.status.Suspects > 0 {
-				return fmt.Errorf("the scrub found %+v, want no damage", c.status)
+			if sc.status.Damaged+sc.status.Suspects > 0 {
+				return fmt.Errorf("the scrub found %+v, want no damage", sc.status)
 			}
 			return nil
 		},
@@ -88,23 +88,23 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 			for _, sizes := range [][2]int{{3000, 10}, {10, 3000}, {700, 701}} {
 				t.Run(fmt.Sprintf("%s, read %d, %d then %d bytes", name, nth+1, sizes[0], sizes[1]), func(t *testing.T) {
 					t.Parallel()
-					fs := &hooked{FS: simulated(t)}
-					s := start(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate, Events: Events{
-						Damaged: func(_ context.Context, where, what, by string) {
-							t.Errorf("the %s finds damage in %s: %s", by, where, what)
+					fs := &hookedFS{FS: newSimDisk(t)}
+					s := startStore(t, Config{FS: fs, CacheBytes: -1, Partitions: simPartitions, Locate: simLocate, Events: Events{
+						Damaged: func(_ context.Context, where, what, foundBy string) {
+							t.Errorf("the %s finds damage in %s: %s", foundBy, where, what)
 						},
 					}})
-					filed := func() bool { return s.Status().Pending == 0 }
+					writtenBack := func() bool { return s.Status().Pending == 0 }
 					s.mustPut("k", 1, pattern(sizes[0]))
-					until(t, "the old value is written to its file", filed)
+					waitFor(t, "the old value is written to its file", writtenBack)
 					s.mu.Lock()
 					clear(s.stripes[:])
 					s.mu.Unlock()
-					fs.nth(nth+1, "read", "/k-k", func() {
+					fs.onNth(nth+1, "read", "/k-k", func() {
 						s.mustPut("k", 2, pattern(sizes[1]))
-						until(t, "the new value is written to its file", filed)
+						waitFor(t, "the new value is written to its file", writtenBack)
 					})
-					if err := look(t, s); err != nil {
+					if err := read(t, s); err != nil {
 						t.Error(err)
 					}
 				})
@@ -116,17 +116,17 @@ func TestReadDuringOverwriteReportsNoDamage(t *testing.T) {
 // A large value is read block by block. Its replacement is written to a new file, so a reader of the old value can
 // finish.
 func TestReadOfReplacedLargeValueFinishes(t *testing.T) {
-	s := start(t, Config{FS: simulated(t)})
-	filed := func() bool { return s.Status().Pending == 0 }
+	s := startStore(t, Config{FS: newSimDisk(t)})
+	writtenBack := func() bool { return s.Status().Pending == 0 }
 	s.mustPut("k", 1, pattern(200_000))
-	until(t, "the large value is at its final path", filed)
+	waitFor(t, "the large value is at its final path", writtenBack)
 	_, body, err := s.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.Close()
 	s.mustPut("k", 2, []byte("small"))
-	until(t, "the small value is written to its file", filed)
+	waitFor(t, "the small value is written to its file", writtenBack)
 	if got, err := io.ReadAll(body); err != nil || !bytes.Equal(got, pattern(200_000)) {
 		t.Errorf("read %d bytes, error %v; want the whole old value", len(got), err)
 	}
@@ -136,7 +136,7 @@ func TestReadOfReplacedLargeValueFinishes(t *testing.T) {
 // While a key is being written, reads are answered from memory, without the cache. The cache gets the record once its
 // file is written.
 func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
-	fs := &hooked{FS: simulated(t)}
+	fs := &hookedFS{FS: newSimDisk(t)}
 	d, err := OpenStepped(Config{FS: fs, Partitions: simPartitions, Locate: simLocate})
 	if err != nil {
 		t.Fatal(err)
@@ -151,10 +151,10 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 	if !cached() {
 		t.Error("the cache lacks a record whose file was just written")
 	}
-	open := func(op, name string) { t.Errorf("a read of a pending record accessed the disk: %s %s", op, name) }
-	fs.before.Store(&open)
+	failOnAccess := func(op, name string) { t.Errorf("a read of a pending record accessed the disk: %s %s", op, name) }
+	fs.hook.Store(&failOnAccess)
 	for n := uint64(2); n < 5; n++ {
-		r.journal("k", n)
+		r.putJournalOnly("k", n)
 		if cached() {
 			t.Errorf("the cache holds the key while record %d waits for its file", n)
 		}
@@ -166,8 +166,8 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 			t.Errorf("head %v, %v; want ballot %d", rec.Ballot, err, n)
 		}
 	}
-	fs.before.Store(nil)
-	r.file()
+	fs.hook.Store(nil)
+	r.writeNextFile()
 	if !cached() {
 		t.Error("the cache lacks the last record after its file was written")
 	}
@@ -176,25 +176,25 @@ func TestKeyBeingWrittenIsReadFromMemory(t *testing.T) {
 // A slow reader may still hold an old record when a newer one becomes durable. The old record must get neither into the
 // cache nor into the memo, where Head keeps the last record that it read from a file.
 func TestStaleRecordIsNotCached(t *testing.T) {
-	fs := &hooked{FS: simulated(t)}
-	s := start(t, Config{FS: fs})
-	filed := func() bool { return s.Status().Pending == 0 }
-	for i, look := range []func(){
+	fs := &hookedFS{FS: newSimDisk(t)}
+	s := startStore(t, Config{FS: fs})
+	writtenBack := func() bool { return s.Status().Pending == 0 }
+	for i, read := range []func(){
 		func() { _, _, _ = s.get("k") },
 		func() { _, _ = s.Head(t.Context(), "k") },
 	} {
 		b := uint64(10 * (i + 1))
 		s.mustPut("k", b, []byte("old"))
-		until(t, "the old value is written to its file", filed)
+		waitFor(t, "the old value is written to its file", writtenBack)
 		s.cache.InvalidateAll()
 		s.mu.Lock()
 		clear(s.stripes[:])
 		s.mu.Unlock()
 		fs.once("close", "/k-k", func() { // the reader has read everything that it needs
 			s.mustPut("k", b+1, []byte("new"))
-			until(t, "the new value is written to its file", filed)
+			waitFor(t, "the new value is written to its file", writtenBack)
 		})
-		look()
+		read()
 		s.mustGet("k", []byte("new"))
 		if rec, err := s.Head(t.Context(), "k"); err != nil || rec.Ballot.Time != register.Time(b+1) {
 			t.Errorf("Head returned ballot %v, %v; want %d", rec.Ballot, err, b+1)
@@ -203,9 +203,9 @@ func TestStaleRecordIsNotCached(t *testing.T) {
 }
 
 func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
-	s := start(t, Config{FS: simulated(t)})
+	s := startStore(t, Config{FS: newSimDisk(t)})
 	s.mustPut("k", 1, []byte("small"))
-	until(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+	waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("k", []byte("small"))
 	s.mustGet("k", []byte("small"))
 	s.mustPut("k", 2, pattern(200_000))
@@ -219,13 +219,13 @@ func TestLargeValueEvictsCachedSmallOne(t *testing.T) {
 }
 
 func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
-	near := func(when string, k key.Key, ballot uint64, head, bytes bool) {
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
+	near := func(when string, k key.Key, ballot uint64, wantHead, wantValue bool) {
 		t.Helper()
-		b, h := s.Glance(k, false)
-		if _, full := s.Glance(k, true); h != head || full != bytes || b.Time != register.Time(ballot) {
-			t.Errorf("%s: Glance(%q) returned ballot %v, record in memory %v, value in memory %v; want ballot %d, %v, %v", when, k, b, h, full, ballot, head, bytes)
+		b, gotHead := s.Glance(k, false)
+		if _, gotValue := s.Glance(k, true); gotHead != wantHead || gotValue != wantValue || b.Time != register.Time(ballot) {
+			t.Errorf("%s: Glance(%q) returned ballot %v, record in memory %v, value in memory %v; want ballot %d, %v, %v", when, k, b, gotHead, gotValue, ballot, wantHead, wantValue)
 		}
 	}
 	near("never asked for", "none", 0, false, false)
@@ -236,7 +236,7 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 	s.mustPut("small", 1, []byte("small"))
 	s.mustPut("large", 1, pattern(200_000))
 	near("durable, file not written yet", "small", 1, true, true)
-	until(t, "the files are written", func() bool { return s.Status().Pending == 0 })
+	waitFor(t, "the files are written", func() bool { return s.Status().Pending == 0 })
 	near("kept by the cache", "small", 1, true, true)
 	near("in its file", "large", 0, false, false)
 	if _, err := s.Head(t.Context(), "large"); err != nil {
@@ -244,8 +244,8 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 	}
 	near("after a call of Head", "large", 1, true, false)
 	s.stop()
-	again := start(t, Config{FS: d})
-	if b, near := again.Glance("small", false); near || !b.IsZero() {
+	restarted := startStore(t, Config{FS: d})
+	if b, near := restarted.Glance("small", false); near || !b.IsZero() {
 		t.Error("Glance found the key in memory after a restart; want a miss")
 	}
 }

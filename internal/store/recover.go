@@ -13,49 +13,49 @@ import (
 
 // load reads the checkpoint and the journal into the store's state machine, or initializes an empty data directory.
 func (s *Store) load() (Recovered, error) {
-	var got Recovered
-	if err := s.layOut(); err != nil {
-		return got, err
+	var stats Recovered
+	if err := s.createLayout(); err != nil {
+		return stats, err
 	}
 	for _, dir := range []string{".", journal.Dir} { // a killed process may have left these folders unsynced
 		if err := s.syncDir(dir); err != nil {
-			return got, err
+			return stats, err
 		}
 	}
-	if err := s.detectFolding(); err != nil {
-		return got, err
+	if err := s.detectCaseFolding(); err != nil {
+		return stats, err
 	}
-	state, err := s.loadCheckpoint(&got)
+	state, err := s.loadCheckpoint(&stats)
 	if err != nil {
-		return got, err
+		return stats, err
 	}
 	segments, err := s.segmentIDs()
 	if err != nil {
-		return got, err
+		return stats, err
 	}
 	s.m = newMachine(s.limits(), state)
-	old, live := split(segments, state.first)
-	if err := consecutive(live, state.first); err != nil {
-		return got, err
+	old, live := splitSegments(segments, state.firstSegment)
+	if err := checkConsecutive(live, state.firstSegment); err != nil {
+		return stats, err
 	}
 	parsed := make([]journal.Segment, 0, len(live))
 	for _, id := range live {
-		p, err := s.readSegment(id, state.salt)
+		seg, err := s.readSegment(id, state.salt)
 		if err != nil {
-			return got, err
+			return stats, err
 		}
-		got.Bytes += p.End
-		got.Torn += p.Stray
-		parsed = append(parsed, p)
+		stats.Bytes += seg.End
+		stats.Torn += seg.Stray
+		parsed = append(parsed, seg)
 	}
 	if err := journal.Trim(parsed); err != nil {
-		return got, err
+		return stats, err
 	}
-	if got.Batches, got.Entries, err = s.m.replay(parsed, s.hash); err != nil {
-		return got, err
+	if stats.Batches, stats.Entries, err = s.m.replay(parsed, s.hash); err != nil {
+		return stats, err
 	}
-	got.Segments, got.Pending = len(live), len(s.m.slots)
-	return got, s.begin(segments[len(segments)-1]+1, old, &got)
+	stats.Segments, stats.Pending = len(live), len(s.m.slots)
+	return stats, s.finishRecovery(segments[len(segments)-1]+1, old, &stats)
 }
 
 func (s *Store) segmentIDs() ([]uint64, error) {
@@ -75,15 +75,15 @@ func (s *Store) segmentIDs() ([]uint64, error) {
 	return ids, nil
 }
 
-// split separates the segments that the checkpoint covers from those that must be replayed.
-func split(ids []uint64, first uint64) (old, live []uint64) {
-	at, _ := slices.BinarySearch(ids, first)
-	return ids[:at], ids[at:]
+// splitSegments separates the segments that the checkpoint covers from those that must be replayed.
+func splitSegments(ids []uint64, first uint64) (old, live []uint64) {
+	i, _ := slices.BinarySearch(ids, first)
+	return ids[:i], ids[i:]
 }
 
-// consecutive checks that none of the segments to be replayed is missing. Segments are created one after the other, and
+// checkConsecutive checks that none of the segments to be replayed is missing. Segments are created one after the other, and
 // only a checkpoint drops them.
-func consecutive(live []uint64, first uint64) error {
+func checkConsecutive(live []uint64, first uint64) error {
 	for i := range max(len(live), 1) {
 		if want := first + uint64(i); i >= len(live) || live[i] != want {
 			return &journal.Error{File: journal.FileName(want), Offset: 0, What: "the file is missing"}
@@ -103,16 +103,16 @@ func (s *Store) readSegment(id uint64, salt uint32) (journal.Segment, error) {
 	if err := f.Sync(); err != nil {
 		return journal.Segment{}, fmt.Errorf("sync %s: %w", journal.FileName(id), err)
 	}
-	f.Forget()
+	f.DropCache()
 	size, err := f.Size()
 	if err != nil {
 		return journal.Segment{}, err
 	}
-	p, err := journal.Parse(id, salt, f, size)
+	seg, err := journal.Parse(id, salt, f, size)
 	if err != nil {
 		return journal.Segment{}, fmt.Errorf("read %s: %w", journal.FileName(id), err)
 	}
-	return p, nil
+	return seg, nil
 }
 
 // replay applies the entries of the segments to the state machine, which must already hold the checkpoint's state.
@@ -120,7 +120,7 @@ func (m *machine) replay(segments []journal.Segment, hash func(key.Key) uint64) 
 	for _, s := range segments {
 		seg := &segment{id: s.ID, end: s.End}
 		m.segments = append(m.segments, seg)
-		m.live += s.End
+		m.liveBytes += s.End
 		for _, b := range s.Chain {
 			for e, err := range b.Entries() {
 				if err == nil && e.Kind != journal.Ceiling && (uint(e.Part) >= uint(len(m.state.parts)) || uint(e.Leaf) >= leafCount) {
@@ -147,7 +147,7 @@ func (m *machine) replay(segments []journal.Segment, hash func(key.Key) uint64) 
 // of older generations are ignored. For each key, the higher ballot wins.
 func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) uint64) {
 	it := &item{Entry: e, segment: seg.id, recovered: true}
-	if e.OfKey() {
+	if e.HasKey() {
 		if e.Gen < m.state.parts[e.Part].gen {
 			// This cannot happen, because entries of an older generation come before the discard. The check is a
 			// safeguard: such an entry would bring back discarded records.
@@ -174,52 +174,52 @@ func (m *machine) replayEntry(seg *segment, e journal.Entry, hash func(key.Key) 
 	m.apply(it)
 }
 
-// begin creates the journal segment that this process will append to, and removes what recovery no longer needs. The
+// finishRecovery creates the journal segment that this process will append to, and removes what recovery no longer needs. The
 // removal must come after the replay.
-func (s *Store) begin(next uint64, old []uint64, got *Recovered) error {
+func (s *Store) finishRecovery(next uint64, old []uint64, stats *Recovered) error {
 	m := s.m
-	last := m.current()
-	m.durable = journal.Place{Segment: last.id, Offset: last.end}
-	m.lsn.Store(m.recovered().LSN())
+	last := m.currentSegment()
+	m.durable = journal.Position{Segment: last.id, Offset: last.end}
+	m.lsn.Store(m.recoveredPosition().LSN())
 	switch err := s.createSegment(next); {
 	case err == nil:
 		m.segments = append(m.segments, &segment{id: next})
-		m.askCheckpoint()
+		m.requestCheckpoint()
 	case retryable(err): // reads work now; writes resume once the disk has space
-		m.sealed, m.check.asked = true, true
-		s.stalled = err
+		m.sealed, m.checkpoint.requested = true, true
+		s.stallErr = err
 	default:
 		return err
 	}
 	if err := s.dropSegments(old); err != nil {
 		return err
 	}
-	if err := s.clearStaging(got); err != nil {
+	if err := s.clearStaging(stats); err != nil {
 		return err
 	}
 	return s.sweepOldFolders()
 }
 
-// recovered returns the journal position that determines the log sequence number (LSN) after a replay. It is the end of
+// recoveredPosition returns the journal position that determines the log sequence number (LSN) after a replay. It is the end of
 // the last entry, or the start of the first segment if the journal is empty.
 //
 // Empty segments are ignored, because every start creates one. Otherwise a node restored from an old backup could raise
 // its LSN just by restarting. Other nodes would then fail to detect the rollback.
-func (m *machine) recovered() journal.Place {
+func (m *machine) recoveredPosition() journal.Position {
 	for _, s := range slices.Backward(m.segments) {
 		if s.entries > 0 {
-			return journal.Place{Segment: s.id, Offset: s.end}
+			return journal.Position{Segment: s.id, Offset: s.end}
 		}
 	}
-	return journal.Place{Segment: m.state.first, Offset: 0}
+	return journal.Position{Segment: m.state.firstSegment, Offset: 0}
 }
 
 // clearStaging removes the staged files that no durable record refers to.
-func (s *Store) clearStaging(got *Recovered) error {
-	wanted := make(map[string]bool)
+func (s *Store) clearStaging(stats *Recovered) error {
+	referenced := make(map[string]bool)
 	for _, sl := range s.m.slots {
 		if sl.durable != nil && sl.durable.Kind == journal.Staged {
-			wanted[stagePath(sl.durable.Rec.Value.Stage)] = true
+			referenced[stagePath(sl.durable.Rec.Value.Stage)] = true
 		}
 	}
 	names, err := s.fs.List(stagingDir)
@@ -228,13 +228,13 @@ func (s *Store) clearStaging(got *Recovered) error {
 	}
 	for _, name := range names {
 		path := stagingDir + "/" + name
-		if wanted[path] {
+		if referenced[path] {
 			continue
 		}
 		if err := s.fs.Remove(path); err != nil {
 			return err
 		}
-		got.Staged++
+		stats.Staged++
 	}
 	return nil
 }

@@ -16,9 +16,9 @@ import (
 )
 
 func TestOpenDetectsMissingFiles(t *testing.T) {
-	filled := func(t *testing.T) vfs.FS {
-		d := simulated(t)
-		s := start(t, Config{FS: d})
+	populatedFS := func(t *testing.T) vfs.FS {
+		d := newSimDisk(t)
+		s := startStore(t, Config{FS: d})
 		s.mustPut("k", 1, []byte("v"))
 		s.stop()
 		return d
@@ -38,7 +38,7 @@ func TestOpenDetectsMissingFiles(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	for name, vanish := range map[string]func(t *testing.T, d vfs.FS){
+	for name, removeFiles := range map[string]func(t *testing.T, d vfs.FS){
 		"the keys":    func(t *testing.T, d vfs.FS) { remove(t, d, keysDir) },
 		"the journal": func(t *testing.T, d vfs.FS) { remove(t, d, journal.Dir) },
 		"everything": func(t *testing.T, d vfs.FS) {
@@ -50,11 +50,11 @@ func TestOpenDetectsMissingFiles(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			d := filled(t)
-			vanish(t, d)
+			d := populatedFS(t)
+			removeFiles(t, d)
 			for range 2 { // a failed Open must not change the disk so that the next Open succeeds
 				_, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate, Existing: true})
-				if !errors.Is(err, errMissing) {
+				if !errors.Is(err, errIncompleteDataDir) {
 					t.Errorf("Open returned %v, want errMissing", err)
 				}
 			}
@@ -62,21 +62,21 @@ func TestOpenDetectsMissingFiles(t *testing.T) {
 	}
 	t.Run("a segment in the middle", func(t *testing.T) {
 		var damage *journal.Error
-		if err := consecutive([]uint64{3, 5}, 3); !errors.As(err, &damage) || damage.File != journal.FileName(4) {
+		if err := checkConsecutive([]uint64{3, 5}, 3); !errors.As(err, &damage) || damage.File != journal.FileName(4) {
 			t.Errorf("segments 3 and 5: got %v, want a journal error for segment 4", err)
 		}
-		if err := consecutive(nil, 3); !errors.As(err, &damage) {
+		if err := checkConsecutive(nil, 3); !errors.As(err, &damage) {
 			t.Errorf("no segments: got %v, want a journal error", err)
 		}
-		if err := consecutive([]uint64{3, 4}, 3); err != nil {
+		if err := checkConsecutive([]uint64{3, 4}, 3); err != nil {
 			t.Errorf("segments 3 and 4: got %v, want no error", err)
 		}
 	})
 }
 
 func TestOpenRefusesOtherPartitionCount(t *testing.T) {
-	d := simulated(t)
-	start(t, Config{FS: d}).stop()
+	d := newSimDisk(t)
+	startStore(t, Config{FS: d}).stop()
 	_, err := Open(Config{FS: d, Partitions: 8, Locate: simLocate})
 	if err == nil || !strings.Contains(err.Error(), "4 partitions, not 8") {
 		t.Errorf("Open with a different partition count returned %v, want an error that names both counts", err)
@@ -84,21 +84,21 @@ func TestOpenRefusesOtherPartitionCount(t *testing.T) {
 	if err := d.Remove(checkpointName); err != nil {
 		t.Fatal(err)
 	}
-	s := start(t, Config{FS: d}) // with nothing written, this looks like an interrupted first start
+	s := startStore(t, Config{FS: d}) // with nothing written, this looks like an interrupted first start
 	s.mustPut("k", 1, []byte("v"))
 	s.stop()
 	if err := d.Remove(checkpointName); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate}); !errors.Is(err, errMissing) {
+	if _, err := Open(Config{FS: d, Partitions: simPartitions, Locate: simLocate}); !errors.Is(err, errIncompleteDataDir) {
 		t.Errorf("Open with keys but no checkpoint returned %v, want errMissing", err)
 	}
 }
 
 func TestRepeatedOpenUsesNoMoreSpace(t *testing.T) {
-	d := simulated(t)
+	d := newSimDisk(t)
 	c := Config{FS: d, Partitions: simPartitions, Locate: simLocate}
-	first := start(t, c)
+	first := startStore(t, c)
 	if err := first.Put(t.Context(), "k", 1, register.Record{Ballot: stampOf(1), Version: stampOf(1), Kind: register.Tombstone}); err != nil {
 		t.Fatal(err)
 	}
@@ -113,11 +113,11 @@ func TestRepeatedOpenUsesNoMoreSpace(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if now := d.Names(journal.Dir); !slices.Equal(now, before) {
-		t.Errorf("the journal files changed from %v to %v; want no change", before, now)
+	if got := d.Names(journal.Dir); !slices.Equal(got, before) {
+		t.Errorf("the journal files changed from %v to %v; want no change", before, got)
 	}
-	again := start(t, c)
-	if rec, err := again.Head(t.Context(), "k"); err != nil || rec.Ballot != stampOf(1) {
+	restarted := startStore(t, c)
+	if rec, err := restarted.Head(t.Context(), "k"); err != nil || rec.Ballot != stampOf(1) {
 		t.Errorf("head: %+v, %v", rec, err)
 	}
 }
@@ -126,34 +126,34 @@ func TestRepeatedOpenUsesNoMoreSpace(t *testing.T) {
 func TestLSNGrowsWithWritesNotWithRestarts(t *testing.T) {
 	r := newRig(t)
 	last := r.s.LSN()
-	grown := func(when string) {
+	checkIncreased := func(when string) {
 		t.Helper()
-		if now := r.s.LSN(); now <= last {
-			t.Errorf("%s the LSN is %x, want more than %x", when, now, last)
+		if got := r.s.LSN(); got <= last {
+			t.Errorf("%s the LSN is %x, want more than %x", when, got, last)
 		}
 		last = r.s.LSN()
 	}
 	value := func(s string) register.Value { return register.Value{Length: int64(len(s)), Inline: []byte(s)} }
 	r.put(stampOf(1), value("a"))
-	grown("after a write")
+	checkIncreased("after a write")
 	r.put(stampOf(2), value("b"))
-	grown("after another write")
+	checkIncreased("after another write")
 	for range 5 {
-		r.kill()
-		if now := r.s.LSN(); now != last {
-			t.Errorf("after a restart the LSN is %x, want %x", now, last)
+		r.killAndReopen()
+		if got := r.s.LSN(); got != last {
+			t.Errorf("after a restart the LSN is %x, want %x", got, last)
 		}
 	}
 	r.put(stampOf(3), value("c"))
-	grown("after a restart and a write")
-	r.AskCheckpoint()
-	for do, due := r.Checkpoint(); due; do, due = r.Checkpoint() {
-		do()
+	checkIncreased("after a restart and a write")
+	r.RequestCheckpoint()
+	for run, due := r.NextCheckpointStep(); due; run, due = r.NextCheckpointStep() {
+		run()
 	}
 	for i := range 5 {
-		r.kill()
-		if now := r.s.LSN(); now < last {
-			t.Errorf("after a checkpoint and a restart the LSN is %x, want at least %x", now, last)
+		r.killAndReopen()
+		if got := r.s.LSN(); got < last {
+			t.Errorf("after a checkpoint and a restart the LSN is %x, want at least %x", got, last)
 		}
 		if i > 0 && r.s.LSN() != last {
 			t.Errorf("a restart moved the LSN of an empty journal from %x to %x", last, r.s.LSN())
@@ -161,24 +161,24 @@ func TestLSNGrowsWithWritesNotWithRestarts(t *testing.T) {
 		last = r.s.LSN()
 	}
 	r.put(stampOf(4), value("d"))
-	grown("after a write to an empty journal")
+	checkIncreased("after a write to an empty journal")
 }
 
 func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
-	s := snapshot{first: 7, parts: make([]partition, 4)}
-	sound := s.encode()
-	if got, err := decodeSnapshot(sound); err != nil || got.first != 7 {
+	s := snapshot{firstSegment: 7, parts: make([]partition, 4)}
+	intact := s.encode()
+	if got, err := decodeSnapshot(intact); err != nil || got.firstSegment != 7 {
 		t.Fatalf("%+v, %v", got, err)
 	}
-	older := bytes.Replace(sound[:len(sound)-4], []byte("checkpoint 3"), []byte("checkpoint 2"), 1)
+	older := bytes.Replace(intact[:len(intact)-4], []byte("checkpoint 3"), []byte("checkpoint 2"), 1)
 	older = binary.LittleEndian.AppendUint32(older, checksum(older))
-	if _, err := decodeSnapshot(older); !errors.Is(err, errFormat) {
+	if _, err := decodeSnapshot(older); !errors.Is(err, errCheckpointVersion) {
 		t.Errorf("checkpoint of an older version: got %v, want errFormat", err)
 	}
-	rotten := bytes.Clone(sound)
-	rotten[len(rotten)/2] ^= 1
-	for _, b := range [][]byte{nil, sound[:40], rotten, bytes.Replace(sound, []byte("estorajed"), []byte("something"), 1)} {
-		if _, err := decodeSnapshot(b); !errors.Is(err, errCheckpoint) {
+	corrupt := bytes.Clone(intact)
+	corrupt[len(corrupt)/2] ^= 1
+	for _, b := range [][]byte{nil, intact[:40], corrupt, bytes.Replace(intact, []byte("estorajed"), []byte("something"), 1)} {
+		if _, err := decodeSnapshot(b); !errors.Is(err, errCheckpointDamaged) {
 			t.Errorf("damaged checkpoint of %d bytes: got %v, want errCheckpoint", len(b), err)
 		}
 	}
@@ -188,7 +188,7 @@ func TestCheckpointOfOtherVersionIsNotReportedAsDamaged(t *testing.T) {
 func TestCheckpointOfLargeRingIsSmall(t *testing.T) {
 	s := snapshot{parts: make([]partition, 2*maxDensePartitions), doubts: newDoubts()}
 	s.parts[5] = partition{gen: 3, Tally: journal.Tally{Keys: 1, Bytes: 9}}
-	s.parts[5].toggle(7, 8)
+	s.parts[5].xorLeaf(7, 8)
 	b := s.encode()
 	got, err := decodeSnapshot(b)
 	if err != nil || !reflect.DeepEqual(got, s) || len(b) > 40*len(s.parts) {
@@ -202,15 +202,15 @@ func TestCheckpointOfLargeRingIsSmall(t *testing.T) {
 }
 
 func TestCheckpointRoundTripAndDamage(t *testing.T) {
-	s := snapshot{first: 9, salt: 3, ceiling: 12, parts: make([]partition, 4), doubts: newDoubts()}
+	s := snapshot{firstSegment: 9, salt: 3, ceiling: 12, parts: make([]partition, 4), doubts: newDoubts()}
 	p := journal.Prior{Ballot: register.Stamp{Time: 5, Node: 2}, Kind: register.Tombstone}
-	s.doubts.marks["k"] = mark{part: 3, leaf: 31, prior: p, known: true}
+	s.doubts.marks["k"] = mark{part: 3, leaf: 31, prior: p, shareKnown: true}
 	s.doubts.marks["l"] = mark{part: 2, leaf: 255, prior: journal.Prior{Kind: register.Data, Length: 1 << 40}}
-	s.doubts.suspects[inventory.Suspect{Partition: 2, Leaf: 255}] = &suspicion{trusted: trusted{7: 8, 1 << 63: 0}}
-	s.doubts.suspects[inventory.Suspect{Partition: 0, Leaf: 0}], s.doubts.trustedKeys = &suspicion{trusted: trusted{}}, 2
+	s.doubts.suspects[inventory.Suspect{Partition: 2, Leaf: 255}] = &suspicion{trusted: trustedShares{7: 8, 1 << 63: 0}}
+	s.doubts.suspects[inventory.Suspect{Partition: 0, Leaf: 0}], s.doubts.trustedKeys = &suspicion{trusted: trustedShares{}}, 2
 	for i := range s.parts {
 		s.parts[i] = partition{gen: uint32(i + 1), Tally: journal.Tally{Keys: 5, Tombstones: 6, Bytes: 1 << 40}}
-		s.parts[i].toggle(31, 1<<63)
+		s.parts[i].xorLeaf(31, 1<<63)
 	}
 	b := s.encode()
 	got, err := decodeSnapshot(b)
@@ -227,42 +227,42 @@ func TestCheckpointRoundTripAndDamage(t *testing.T) {
 }
 
 func TestDamagedCheckpointIsReadFromItsCopy(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	s.mustPut("k", 1, []byte("v"))
 	s.stop()
 	for _, name := range []string{checkpointName, checkpointCopy} {
-		if !d.Rot(name, 100) {
+		if !d.Corrupt(name, 100) {
 			t.Fatalf("there is no %s to damage", name)
 		}
-		spare := false
-		s = start(t, Config{FS: d, Events: Events{Recovered: func(r Recovered) { spare = r.Spare }}})
+		usedCopy := false
+		s = startStore(t, Config{FS: d, Events: Events{Recovered: func(r Recovered) { usedCopy = r.Spare }}})
 		s.mustGet("k", []byte("v"))
 		s.stop() // the last checkpoint rewrites both files
-		if spare != (name == checkpointName) {
-			t.Errorf("with %s damaged, Recovered.Spare is %v; want the copy used only if the main checkpoint is damaged", name, spare)
+		if usedCopy != (name == checkpointName) {
+			t.Errorf("with %s damaged, Recovered.Spare is %v; want the copy used only if the main checkpoint is damaged", name, usedCopy)
 		}
 	}
 }
 
 func TestDamagedVersionOfCheckpointDoesNotStopTheStart(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	s.mustPut("k", 1, []byte("v"))
 	s.stop()
-	for at := range int64(len(checkpointMagic)) {
-		if !d.Rot(checkpointName, at) {
+	for off := range int64(len(checkpointMagic)) {
+		if !d.Corrupt(checkpointName, off) {
 			t.Fatal("there is no checkpoint to damage")
 		}
-		s = start(t, Config{FS: d})
+		s = startStore(t, Config{FS: d})
 		s.mustGet("k", []byte("v"))
 		s.stop()
 	}
 }
 
 func TestMissingCheckpointIsToldFromMissingDirectory(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	s.mustPut("k", 1, []byte("v"))
 	s.stop()
 	if err := d.Remove(checkpointName); err != nil {
@@ -275,6 +275,6 @@ func TestMissingCheckpointIsToldFromMissingDirectory(t *testing.T) {
 	if err := d.Rename(checkpointCopy, checkpointName); err != nil {
 		t.Fatal(err)
 	}
-	s = start(t, Config{FS: d, Existing: true})
+	s = startStore(t, Config{FS: d, Existing: true})
 	s.mustGet("k", []byte("v"))
 }

@@ -34,8 +34,8 @@ func (r *rig) open() {
 	r.Stepped = d
 }
 
-// kill simulates killing the process, and then reopens the store.
-func (r *rig) kill() {
+// killAndReopen simulates killing the process, and then reopens the store.
+func (r *rig) killAndReopen() {
 	r.disk = r.disk.Kill()
 	r.open()
 }
@@ -45,36 +45,36 @@ func (r *rig) put(b register.Stamp, v register.Value) {
 	r.Helper()
 	err := errors.New("not durable yet")
 	r.Put("k", 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: v}, func(e error) { err = e })
-	do, _ := r.Batch()
-	do()
+	run, _ := r.NextBatch()
+	run()
 	if err != nil {
 		r.Fatal(err)
 	}
-	r.file()
+	r.writeNextFile()
 }
 
-// file writes the next pending key file.
-func (r *rig) file() {
+// writeNextFile writes the next pending key file.
+func (r *rig) writeNextFile() {
 	r.Helper()
-	do, ok := r.File()
+	run, ok := r.NextFile()
 	if !ok {
 		r.Fatal("no key file is waiting to be written; want one")
 	}
-	do()
+	run()
 }
 
 func (r *rig) checkpoint() {
-	r.AskCheckpoint()
-	for do, ok := r.Checkpoint(); ok; do, ok = r.Checkpoint() {
-		do()
+	r.RequestCheckpoint()
+	for run, ok := r.NextCheckpointStep(); ok; run, ok = r.NextCheckpointStep() {
+		run()
 	}
 }
 
-// run runs a task to completion, and writes the journal batches that the task queues.
-func (r *rig) run(t *Task) {
+// runTask runs a task to completion, and writes the journal batches that the task queues.
+func (r *rig) runTask(t *Task) {
 	for t.Step() {
-		if do, ok := r.Batch(); ok {
-			do()
+		if run, ok := r.NextBatch(); ok {
+			run()
 		}
 	}
 }
@@ -88,28 +88,28 @@ func (r *rig) stage(id register.Stamp, content string) register.Value {
 	return v
 }
 
-// now queues an item and immediately writes it to the journal.
-func (r *rig) now(ctx context.Context, it *item) error {
+// writeNow queues an item and immediately writes it to the journal.
+func (r *rig) writeNow(ctx context.Context, it *item) error {
 	it.done = make(chan error, 1)
 	if _, err := r.s.enqueue(ctx, it); err != nil {
 		return err
 	}
-	do, _ := r.Batch()
-	do()
+	run, _ := r.NextBatch()
+	run()
 	return <-it.done
 }
 
-// journal makes a record durable in the journal, but does not write its key file.
-func (r *rig) journal(k key.Key, n uint64) {
+// putJournalOnly makes a record durable in the journal, but does not write its key file.
+func (r *rig) putJournalOnly(k key.Key, n uint64) {
 	b := register.Stamp{Time: register.Time(n), Node: 1}
 	r.Put(k, 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: register.Value{Inline: []byte("v"), Length: 1}}, func(error) {})
-	do, _ := r.Batch()
-	do()
+	run, _ := r.NextBatch()
+	run()
 }
 
-// segment starts a checkpoint and stops after it has created a new segment.
-func (r *rig) segment() {
-	r.AskCheckpoint()
-	do, _ := r.Checkpoint()
-	do()
+// rotateSegment starts a checkpoint and stops after it has created a new segment.
+func (r *rig) rotateSegment() {
+	r.RequestCheckpoint()
+	run, _ := r.NextCheckpointStep()
+	run()
 }

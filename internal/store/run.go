@@ -12,12 +12,12 @@ import (
 
 // Timing and limits of the store's background goroutines.
 const (
-	retryPause         = 500 * time.Millisecond // pause before a retryable operation is tried again
-	writebackIdleDelay = 100 * time.Millisecond // writeback starts once the journal has been idle this long
-	housekeep          = time.Second            // interval between rounds of housekeeping
-	drainTimeout       = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
-	bufferKept         = 2 * defaultBatchBytes  // size in bytes of the largest batch buffer kept for reuse
-	membersKept        = 128                    // maximum number of callers listed in a Synced event
+	retryPause           = 500 * time.Millisecond // pause before a retryable operation is tried again
+	writebackIdleDelay   = 100 * time.Millisecond // writeback starts once the journal has been idle this long
+	housekeepingInterval = time.Second            // interval between rounds of housekeeping
+	drainTimeout         = 20 * time.Second       // time limit for the last key files and the checkpoint at shutdown
+	maxRetainedBuffer    = 2 * defaultBatchBytes  // size in bytes of the largest batch buffer kept for reuse
+	maxSyncedMembers     = 128                    // maximum number of callers listed in a Synced event
 )
 
 // Run serves writes until ctx ends. It then refuses new writes, writes all key files, drops the journal with a
@@ -25,44 +25,44 @@ const (
 // sync error.
 func (s *Store) Run(ctx context.Context) error {
 	var g errgroup.Group
-	work, stop := context.WithCancel(context.WithoutCancel(ctx))
+	workCtx, stop := context.WithCancel(context.WithoutCancel(ctx))
 	defer stop()
-	g.Go(func() error { s.loop(work, s.journalWork, s.newBatchWriter()); return nil })
+	g.Go(func() error { s.runWorker(workCtx, s.journalWork, s.newBatchWriter()); return nil })
 	for range s.cfg.FileWriters {
-		g.Go(func() error { s.loop(work, s.fileWork, s.writeNextFile); return nil })
+		g.Go(func() error { s.runWorker(workCtx, s.fileWork, s.writeNextFile); return nil })
 	}
-	g.Go(func() error { s.loop(work, s.stepWork, s.runCheckpointStep); return nil })
+	g.Go(func() error { s.runWorker(workCtx, s.checkpointWork, s.runCheckpointStep); return nil })
 	g.Go(func() error {
-		s.loop(work, s.markWork, func() (bool, time.Duration) { return s.markNextDamaged(work, s.write), 0 })
+		s.runWorker(workCtx, s.markWork, func() (bool, time.Duration) { return s.markNextDamaged(workCtx, s.write), 0 })
 		return nil
 	})
-	g.Go(func() error { s.housekeeping(work); return nil })
+	g.Go(func() error { s.housekeeping(workCtx); return nil })
 	<-ctx.Done()
 	s.drain()
 	stop()
-	s.refuseQueue(register.ErrStopped)
+	s.failQueued(register.ErrStopped)
 	err := g.Wait()
 	s.closeJournal()
 	return err
 }
 
-// loop calls turn() repeatedly while there is more to do, then waits for a signal on the work channel. After a failure,
+// runWorker calls turn() repeatedly while there is more to do, then waits for a signal on the work channel. After a failure,
 // turn() may return a pause; loop then waits that long instead of waiting for a signal.
-func (s *Store) loop(ctx context.Context, work chan struct{}, turn func() (more bool, pause time.Duration)) {
+func (s *Store) runWorker(ctx context.Context, wake chan struct{}, runOnce func() (more bool, pause time.Duration)) {
 	for ctx.Err() == nil {
-		more, pause := turn()
+		more, pause := runOnce()
 		if more && pause == 0 {
 			continue
 		}
-		reminder, again := work, (<-chan time.Time)(nil)
+		wakeC, retryC := wake, (<-chan time.Time)(nil)
 		if pause > 0 {
-			reminder, again = nil, time.After(pause)
+			wakeC, retryC = nil, time.After(pause)
 		}
 		select {
 		case <-ctx.Done():
 			return
-		case <-reminder:
-		case <-again:
+		case <-wakeC:
+		case <-retryC:
 		}
 	}
 }
@@ -78,12 +78,12 @@ func (s *Store) drain() {
 	defer tick.Stop()
 	for deadline := time.Now().Add(drainTimeout); time.Now().Before(deadline); {
 		s.mu.Lock()
-		resting := s.m.isDrained()
-		if !resting && s.m.idle() {
-			s.m.askCheckpoint()
+		drained := s.m.isDrained()
+		if !drained && s.m.idle() {
+			s.m.requestCheckpoint()
 		}
 		s.mu.Unlock()
-		if resting {
+		if drained {
 			return
 		}
 		s.notifyAll()
@@ -94,15 +94,15 @@ func (s *Store) drain() {
 func (s *Store) notifyAll() {
 	notify(s.journalWork)
 	notify(s.fileWork)
-	notify(s.stepWork)
+	notify(s.checkpointWork)
 }
 
 // wakeWriters wakes all writers that are waiting for room in the journal. The caller holds mu.
 func (s *Store) wakeWriters() {
-	if !s.writersWait {
+	if !s.writersWaiting {
 		return
 	}
-	s.writersWait = false
+	s.writersWaiting = false
 	close(s.journalRoom)
 	s.journalRoom = make(chan struct{})
 }
@@ -116,27 +116,27 @@ func (s *Store) fail(err error) error {
 	s.wakeWriters()
 	s.mu.Unlock()
 	err = fmt.Errorf("%w: %w", register.ErrFailed, err)
-	s.refuseQueue(err)
+	s.failQueued(err)
 	if f := s.cfg.Events.Failed; f != nil && first {
 		f(err)
 	}
 	return err
 }
 
-// refuseQueue fails all queued writes with the given error.
-func (s *Store) refuseQueue(cause error) {
+// failQueued fails all queued writes with the given error.
+func (s *Store) failQueued(cause error) {
 	s.mu.Lock()
-	refused := s.m.refuse()
+	refused := s.m.takeQueue()
 	s.mu.Unlock()
 	for _, it := range refused {
-		it.done <- s.giveUp(it, cause)
+		it.done <- s.abandonItem(it, cause)
 	}
 }
 
 // housekeeping checks the free space, starts a checkpoint when the journal is idle, and removes staged values that no
 // write has claimed.
 func (s *Store) housekeeping(ctx context.Context) {
-	tick := time.NewTicker(housekeep)
+	tick := time.NewTicker(housekeepingInterval)
 	defer tick.Stop()
 	full := false
 	for {
@@ -146,19 +146,19 @@ func (s *Store) housekeeping(ctx context.Context) {
 		case <-tick.C:
 		}
 		s.mu.Lock()
-		if s.m.idle() && time.Since(s.written) > s.cfg.IdleCheckpoint {
-			s.m.askCheckpoint()
+		if s.m.idle() && time.Since(s.lastBatchAt) > s.cfg.IdleCheckpoint {
+			s.m.requestCheckpoint()
 		}
 		s.mu.Unlock()
-		notify(s.stepWork)
+		notify(s.checkpointWork)
 		notify(s.fileWork)
 		s.expireStaged()
-		if s.space.look() != nil {
+		if s.space.refresh() != nil {
 			continue
 		}
-		usage, now := s.space.now()
-		if now != full {
-			full = now
+		usage, nowFull := s.space.lastUsage()
+		if nowFull != full {
+			full = nowFull
 			report := s.cfg.Events.Room
 			if full {
 				report = s.cfg.Events.Full
@@ -174,9 +174,9 @@ func (s *Store) housekeeping(ctx context.Context) {
 func (s *Store) closeJournal() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for id, f := range s.journal {
+	for id, f := range s.segmentFiles {
 		f.Close()
-		delete(s.journal, id)
+		delete(s.segmentFiles, id)
 	}
 }
 
@@ -184,7 +184,7 @@ func (s *Store) closeJournal() {
 // node in a restart loop would fill its disk.
 func (s *Store) Abandon() error {
 	defer s.closeJournal()
-	cur := s.m.current()
+	cur := s.m.currentSegment()
 	if s.m.sealed || cur.end > 0 || len(s.m.segments) < 2 { // a replay needs at least one segment
 		return nil
 	}

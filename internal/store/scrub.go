@@ -26,14 +26,14 @@ const (
 	sliceFiles = 4096    // files in one slice, roughly
 	sliceBytes = 1 << 30 // bytes in one slice, roughly
 
-	scrubRateMin  = 64 << 10         // minimum rate in bytes per second, so a small store finishes its pass early
-	scrubShare    = 0.8              // planned duration of a pass, as a fraction of the period
-	planEvery     = time.Minute      // interval between updates of the planned rate
-	saveEvery     = 30 * time.Second // interval between saves of the progress
-	scrubRetry    = 10 * time.Second // pause after an error that interrupts a pass
-	progressName  = "scrub"
-	progressTemp  = stagingDir + "/scrub"
-	progressMagic = "estorajed scrub 1"
+	scrubRateMin        = 64 << 10         // minimum rate in bytes per second, so a small store finishes its pass early
+	scrubPeriodFraction = 0.8              // planned duration of a pass, as a fraction of the period
+	scrubPlanInterval   = time.Minute      // interval between updates of the planned rate
+	scrubSaveInterval   = 30 * time.Second // interval between saves of the progress
+	scrubRetryPause     = 10 * time.Second // pause after an error that interrupts a pass
+	progressName        = "scrub"
+	progressTemp        = stagingDir + "/scrub"
+	progressMagic       = "estorajed scrub 1"
 )
 
 // DefaultScrubRate is the default limit on a scrub's read rate, in bytes per second.
@@ -59,122 +59,122 @@ type ScrubStatus struct {
 
 // scrubber holds the progress of a scrub. Both Store.Scrub and the simulations drive it by calling step.
 type scrubber struct {
-	s      *Store
-	write  func(context.Context, *item) error // Store.write, or its counterpart in a simulation
-	status ScrubStatus
-	part   int    // the partition of the next slice
-	leaf   int    // the first leaf of the next slice
-	end    int    // the end of the current slice's range of leaves, exclusive
-	slice  *audit // nil between slices
+	s       *Store
+	write   func(context.Context, *item) error // Store.write, or its counterpart in a simulation
+	status  ScrubStatus
+	part    int    // the partition of the next slice
+	leaf    int    // the first leaf of the next slice
+	endLeaf int    // the end of the current slice's range of leaves, exclusive
+	slice   *audit // nil between slices
 }
 
 // step checks one file, or finishes the current slice if no file is left. After an error, the next call restarts the
 // slice.
-func (c *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sliceDone, passDone bool, err error) {
-	if c.slice == nil {
-		if err := c.begin(); err != nil {
+func (sc *scrubber) step(ctx context.Context, pace func(bytes int64) error) (sliceDone, passDone bool, err error) {
+	if sc.slice == nil {
+		if err := sc.beginSlice(); err != nil {
 			return false, false, err
 		}
 	}
-	seen, more, err := c.slice.next(true, pace)
+	report, more, err := sc.slice.next(true, pace)
 	switch {
 	case err != nil:
 	case more:
-		err = c.report(ctx, &seen, pace)
+		err = sc.recordResult(ctx, &report, pace)
 	default:
-		err = c.compare(ctx)
+		err = sc.compareDigest(ctx)
 	}
 	if err == nil && more {
 		return false, false, nil
 	}
-	c.slice.close()
-	c.slice = nil
+	sc.slice.close()
+	sc.slice = nil
 	if err != nil {
 		return false, false, err
 	}
-	return true, c.advance(), nil
+	return true, sc.advance(), nil
 }
 
-// begin starts the next slice. It first syncs recently written files, because the scrub reads what is on the disk.
-func (c *scrubber) begin() (err error) {
-	if err := c.s.syncPartition(c.part); err != nil {
+// beginSlice starts the next slice. It first syncs recently written files, because the scrub reads what is on the disk.
+func (sc *scrubber) beginSlice() (err error) {
+	if err := sc.s.syncPartition(sc.part); err != nil {
 		return err
 	}
-	c.end = min(c.leaf+c.width(), leafCount)
-	from, end := c.leaf, c.end
-	c.slice, err = c.s.audit(c.part, func(leaf int) bool { return from <= leaf && leaf < end })
+	sc.endLeaf = min(sc.leaf+sc.sliceWidth(), leafCount)
+	from, end := sc.leaf, sc.endLeaf
+	sc.slice, err = sc.s.audit(sc.part, func(leaf int) bool { return from <= leaf && leaf < end })
 	return err
 }
 
-// width returns the number of leaves of one slice.
-func (c *scrubber) width() int {
-	c.s.mu.RLock()
-	p := &c.s.m.state.parts[c.part]
+// sliceWidth returns the number of leaves of one slice.
+func (sc *scrubber) sliceWidth() int {
+	sc.s.mu.RLock()
+	p := &sc.s.m.state.parts[sc.part]
 	files, bytes := p.Keys+p.Tombstones, p.Bytes
-	c.s.mu.RUnlock()
+	sc.s.mu.RUnlock()
 	// After files are lost, these counts may be wrong or even negative until the partition is recounted.
-	slices := 1 + max(0, files/sliceFiles, bytes/sliceBytes)
-	return max(1, int(leafCount/slices))
+	numSlices := 1 + max(0, files/sliceFiles, bytes/sliceBytes)
+	return max(1, int(leafCount/numSlices))
 }
 
 // advance moves on to the next slice. It returns true if no slice is left in this pass.
-func (c *scrubber) advance() (passDone bool) {
-	c.leaf = c.end
-	if c.leaf < leafCount {
+func (sc *scrubber) advance() (passDone bool) {
+	sc.leaf = sc.endLeaf
+	if sc.leaf < leafCount {
 		return false
 	}
-	c.part, c.leaf = c.part+1, 0
-	return c.part >= c.s.cfg.Partitions
+	sc.part, sc.leaf = sc.part+1, 0
+	return sc.part >= sc.s.cfg.Partitions
 }
 
-// report adds the audit's result for one file to c.status, and journals any damage.
-func (c *scrubber) report(ctx context.Context, seen *fileReport, pace func(bytes int64) error) error {
-	events := &c.s.cfg.Events
-	if seen.stray && c.leaf == 0 { // every slice of a partition sees the same stray files; count them once
-		c.status.Strays++
+// recordResult adds the audit's result for one file to c.status, and journals any damage.
+func (sc *scrubber) recordResult(ctx context.Context, report *fileReport, pace func(bytes int64) error) error {
+	events := &sc.s.cfg.Events
+	if report.stray && sc.leaf == 0 { // every slice of a partition sees the same stray files; count them once
+		sc.status.Strays++
 		if events.Stray != nil {
-			events.Stray(seen.path)
+			events.Stray(report.path)
 		}
 	}
-	if !seen.wanted && seen.damage == nil {
+	if !report.wanted && report.damage == nil {
 		return nil
 	}
 	if pace != nil {
-		if err := pace(fileCost); err != nil {
+		if err := pace(fileOverhead); err != nil {
 			return err
 		}
 	}
-	if seen.damage != nil {
-		if found, err := c.mark(ctx, seen); !found || err != nil {
+	if report.damage != nil {
+		if found, err := sc.markDamaged(ctx, report); !found || err != nil {
 			return err
 		}
-		c.status.Damaged++
+		sc.status.Damaged++
 	}
-	c.status.Files++
-	c.status.Bytes += seen.rec.Value.Length
+	sc.status.Files++
+	sc.status.Bytes += report.rec.Value.Length
 	if events.Scrubbed != nil {
-		events.Scrubbed(seen.rec.Value.Length, seen.damage)
+		events.Scrubbed(report.rec.Value.Length, report.damage)
 	}
 	return nil
 }
 
-// mark journals that a copy is damaged. It returns false if the key is being written or its copy can be read now.
-func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err error) {
-	s := c.s
-	damage, _ := errors.AsType[*register.DamageError](seen.damage)
+// markDamaged journals that a copy is damaged. It returns false if the key is being written or its copy can be read now.
+func (sc *scrubber) markDamaged(ctx context.Context, report *fileReport) (found bool, err error) {
+	s := sc.s
+	damage, _ := errors.AsType[*register.DamageError](report.damage)
 	// If the file's key is unknown, no copy can be marked. The damage is still detected: the audit leaves the file out
 	// of the hashes that it computes, so one leaf will not match the digest.
-	if seen.key == "" {
-		if c.leaf > 0 {
+	if report.key == "" {
+		if sc.leaf > 0 {
 			return false, nil
 		}
 	} else {
-		err = c.write(ctx, s.markFor(ctx, seen.key))
+		err = sc.write(ctx, s.newMarkItem(ctx, report.key))
 		if errors.Is(err, errNotDamaged) {
-			hash, _ := s.cfg.Locate(seen.key)
+			hash, _ := s.cfg.Locate(report.key)
 			s.mu.Lock()
-			if !c.slice.shares[hash].fixed {
-				c.slice.unsure[leafOf(hash)] = true
+			if !sc.slice.shares[hash].overridesFile {
+				sc.slice.inconclusive[leafOf(hash)] = true
 			}
 			s.mu.Unlock()
 			return false, nil
@@ -184,7 +184,7 @@ func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err 
 		}
 	}
 	s.mu.Lock()
-	_, reported := s.found[seen.path]
+	_, reported := s.damagedFiles[report.path]
 	s.mu.Unlock()
 	if f := s.cfg.Events.Damaged; f != nil && !reported {
 		f(ctx, damage.Where, damage.What, "scrub")
@@ -192,31 +192,31 @@ func (c *scrubber) mark(ctx context.Context, seen *fileReport) (found bool, err 
 	return true, nil
 }
 
-// compare compares the digest with the files of a slice, after all of them have been read. Leaves that do not match
+// compareDigest compares the digest with the files of a slice, after all of them have been read. Leaves that do not match
 // become suspect.
-func (c *scrubber) compare(ctx context.Context) error {
-	s, a := c.s, c.slice
+func (sc *scrubber) compareDigest(ctx context.Context) error {
+	s, a := sc.s, sc.slice
 	s.mu.Lock()
-	off, current := a.differences()
+	diffs, valid := a.differences()
 	var changed []int // suspect leaves in which a repaired key has lost its latest write
-	for at := range s.m.state.doubts.suspects {
-		if current && at.Partition == a.part && a.wanted(at.Leaf) && len(a.stale(at.Leaf)) > 0 {
-			changed = append(changed, at.Leaf)
+	for leafID := range s.m.state.doubts.suspects {
+		if valid && leafID.Partition == a.part && a.wanted(leafID.Leaf) && len(a.staleHashes(leafID.Leaf)) > 0 {
+			changed = append(changed, leafID.Leaf)
 		}
 	}
 	provisional := a.provisional
 	s.mu.Unlock()
 	slices.Sort(changed)
 	for _, leaf := range changed {
-		if err := c.suspect(ctx, leaf, a.recheck); err != nil {
+		if err := sc.suspect(ctx, leaf, a.decideRecheck); err != nil {
 			return err
 		}
 	}
-	for leaf := range off {
-		if off[leaf] == 0 {
+	for leaf := range diffs {
+		if diffs[leaf] == 0 {
 			continue
 		}
-		if err := c.suspect(ctx, leaf, a.suspect); err != nil {
+		if err := sc.suspect(ctx, leaf, a.suspect); err != nil {
 			return err
 		}
 	}
@@ -225,22 +225,22 @@ func (c *scrubber) compare(ctx context.Context) error {
 	}
 	// The audit assumed that the queued journal entries will become durable. To confirm that, queue a no-op entry
 	// behind them and wait until it is durable.
-	return c.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
+	return sc.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling}, ctx: ctx})
 }
 
 // suspect journals the entry returned by decide(leaf). That call is made when the entry is queued, so it sees the
 // latest state.
-func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
-	err := c.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
+func (sc *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) (journal.Entry, error)) error {
+	err := sc.write(ctx, &item{ctx: ctx, decide: func() (journal.Entry, error) { return decide(leaf) }})
 	if errors.Is(err, errNotDamaged) {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	c.status.Suspects++
-	if f := c.s.cfg.Events.Suspected; f != nil {
-		f(c.slice.folder, leaf)
+	sc.status.Suspects++
+	if f := sc.s.cfg.Events.Suspected; f != nil {
+		f(sc.slice.folder, leaf)
 	}
 	return nil
 }
@@ -248,20 +248,20 @@ func (c *scrubber) suspect(ctx context.Context, leaf int, decide func(leaf int) 
 // suspect returns the entry that makes a leaf suspect, unless the leaf is already suspect.
 func (a *audit) suspect(leaf int) (journal.Entry, error) {
 	m := a.s.m
-	_, known := m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
-	if known || a.discarded || a.unsure[leaf] || m.gens[a.part] != a.gen {
+	_, alreadySuspect := m.state.doubts.suspects[inventory.Suspect{Partition: a.part, Leaf: leaf}]
+	if alreadySuspect || a.discarded || a.inconclusive[leaf] || m.gens[a.part] != a.gen {
 		return journal.Entry{}, errNotDamaged
 	}
 	return journal.Entry{Kind: journal.Suspect, Part: a.part, Leaf: leaf}, nil
 }
 
-// recheck returns the entry that marks repaired keys of a suspect leaf as untrusted again. The entry lists the keys
-// whose files lack the latest write (see audit.stale).
-func (a *audit) recheck(leaf int) (journal.Entry, error) {
-	_, current := a.differences()
-	stale := a.stale(leaf)
-	if !current || len(stale) == 0 {
+// decideRecheck returns the entry that marks repaired keys of a suspect leaf as untrusted again. The entry lists the keys
+// whose files lack the latest write (see audit.staleHashes).
+func (a *audit) decideRecheck(leaf int) (journal.Entry, error) {
+	_, valid := a.differences()
+	stale := a.staleHashes(leaf)
+	if !valid || len(stale) == 0 {
 		return journal.Entry{}, errNotDamaged
 	}
-	return recheckOf(inventory.Suspect{Partition: a.part, Leaf: leaf}, stale), nil
+	return newRecheckEntry(inventory.Suspect{Partition: a.part, Leaf: leaf}, stale), nil
 }

@@ -15,71 +15,71 @@ import (
 // Scrub reads all key files repeatedly, at the given pace, until ctx ends. After a restart, it resumes from the saved
 // progress.
 func (s *Store) Scrub(ctx context.Context, pace Pace) error {
-	c := &scrubber{s: s, write: s.write}
-	c.load()
+	sc := &scrubber{s: s, write: s.write}
+	sc.load()
 	defer func() {
-		if c.slice != nil {
-			c.slice.close()
+		if sc.slice != nil {
+			sc.slice.close()
 		}
 	}()
 	var p pacer
-	spend := func(bytes int64) error {
+	throttle := func(bytes int64) error {
 		now := time.Now()
-		if now.Sub(p.planned) >= planEvery {
-			p.planned, p.rate = now, pace.rate(s.contents())
+		if now.Sub(p.plannedAt) >= scrubPlanInterval {
+			p.plannedAt, p.rate = now, pace.rate(s.totals())
 		}
-		return sleep(ctx, p.spend(now, bytes))
+		return sleep(ctx, p.reserve(now, bytes))
 	}
 	for ctx.Err() == nil {
-		if c.status.Done == 1 {
-			wait := time.Until(c.status.Started.Add(pace.Period))
+		if sc.status.Done == 1 {
+			wait := time.Until(sc.status.Started.Add(pace.Period))
 			if wait > pace.Period { // the last pass has a start time in the future: the clock was wrong, so do not wait
 				wait = 0
 			}
 			if sleep(ctx, wait) != nil {
 				break
 			}
-			c.status = ScrubStatus{Finished: c.status.Finished}
+			sc.status = ScrubStatus{Finished: sc.status.Finished}
 		}
-		if c.status.Started.IsZero() {
-			c.status.Started = time.Now()
+		if sc.status.Started.IsZero() {
+			sc.status.Started = time.Now()
 		}
-		err := c.pass(ctx, spend)
+		err := sc.runPass(ctx, throttle)
 		if err != nil && ctx.Err() == nil {
 			if f := s.cfg.Events.ScrubFailed; f != nil {
 				f(err)
 			}
-			_ = sleep(ctx, scrubRetry)
+			_ = sleep(ctx, scrubRetryPause)
 		}
 	}
 	return nil
 }
 
-// pass continues the current scrub pass until all key files have been read.
-func (c *scrubber) pass(ctx context.Context, spend func(bytes int64) error) error {
-	saved := time.Now()
+// runPass continues the current scrub pass until all key files have been read.
+func (sc *scrubber) runPass(ctx context.Context, throttle func(bytes int64) error) error {
+	lastSave := time.Now()
 	for {
-		sliced, over, err := c.step(ctx, spend)
+		sliceDone, passDone, err := sc.step(ctx, throttle)
 		if err != nil {
 			return err
 		}
-		if over {
-			c.part, c.leaf = 0, 0
-			c.status.Finished, c.status.Done = time.Now(), 1
+		if passDone {
+			sc.part, sc.leaf = 0, 0
+			sc.status.Finished, sc.status.Done = time.Now(), 1
 		}
-		if !sliced {
+		if !sliceDone {
 			continue
 		}
-		c.publish()
-		if over || time.Since(saved) >= saveEvery {
-			saved = time.Now()
-			if err := c.save(); err != nil {
+		sc.publish()
+		if passDone || time.Since(lastSave) >= scrubSaveInterval {
+			lastSave = time.Now()
+			if err := sc.save(); err != nil {
 				return err
 			}
 		}
-		if over {
-			if f := c.s.cfg.Events.ScrubPassed; f != nil {
-				f(c.status)
+		if passDone {
+			if f := sc.s.cfg.Events.ScrubPassed; f != nil {
+				f(sc.status)
 			}
 			return nil
 		}
@@ -91,28 +91,28 @@ func (c *scrubber) pass(ctx context.Context, spend func(bytes int64) error) erro
 
 // A pacer spreads reading over time.
 type pacer struct {
-	free    time.Time // when reading may resume
-	rate    float64   // bytes per second
-	planned time.Time // when rate was computed
+	resumeAt  time.Time // when reading may resume
+	rate      float64   // bytes per second
+	plannedAt time.Time // when rate was computed
 }
 
-// spend returns how long to pause after reading the given number of bytes. Idle time does not allow a later burst.
-func (p *pacer) spend(now time.Time, bytes int64) time.Duration {
-	if p.free.Before(now) {
-		p.free = now
+// reserve returns how long to pause after reading the given number of bytes. Idle time does not allow a later burst.
+func (p *pacer) reserve(now time.Time, bytes int64) time.Duration {
+	if p.resumeAt.Before(now) {
+		p.resumeAt = now
 	}
-	p.free = p.free.Add(time.Duration(float64(bytes) / p.rate * float64(time.Second)))
-	return p.free.Sub(now)
+	p.resumeAt = p.resumeAt.Add(time.Duration(float64(bytes) / p.rate * float64(time.Second)))
+	return p.resumeAt.Sub(now)
 }
 
 // rate returns the read rate for a pass, in bytes per second.
 func (p Pace) rate(bytes, files int64) float64 {
-	planned := float64(bytes+files*fileCost) / (p.Period.Seconds() * scrubShare)
+	planned := float64(bytes+files*fileOverhead) / (p.Period.Seconds() * scrubPeriodFraction)
 	return max(min(planned, float64(p.BytesPerSecond)), scrubRateMin)
 }
 
-// contents returns the total size of the store's values and the number of its key files.
-func (s *Store) contents() (bytes, files int64) {
+// totals returns the total size of the store's values and the number of its key files.
+func (s *Store) totals() (bytes, files int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for i := range s.m.state.parts {
@@ -138,24 +138,24 @@ func sleep(ctx context.Context, d time.Duration) error {
 }
 
 // publish makes the progress visible in Status.
-func (c *scrubber) publish() {
-	if c.status.Done < 1 {
-		c.status.Done = (float64(c.part) + float64(c.leaf)/leafCount) / float64(c.s.cfg.Partitions)
+func (sc *scrubber) publish() {
+	if sc.status.Done < 1 {
+		sc.status.Done = (float64(sc.part) + float64(sc.leaf)/leafCount) / float64(sc.s.cfg.Partitions)
 	}
-	c.s.mu.Lock()
-	c.s.scrubbed = c.status
-	c.s.mu.Unlock()
+	sc.s.mu.Lock()
+	sc.s.scrubStatus = sc.status
+	sc.s.mu.Unlock()
 }
 
-// progressLine is the format of the progress file's first line. The second line is a checksum.
-const progressLine = progressMagic + " started %d finished %d over %t partition %d leaf %d files %d bytes %d damaged %d suspects %d strays %d\n"
+// progressFormat is the format of the progress file's first line. The second line is a checksum.
+const progressFormat = progressMagic + " started %d finished %d over %t partition %d leaf %d files %d bytes %d damaged %d suspects %d strays %d\n"
 
 // save writes the progress to a file. All damage found so far is already in the journal. If the file is lost or torn,
 // the pass begins again.
-func (c *scrubber) save() error {
-	s := c.s
-	line := fmt.Sprintf(progressLine, seconds(c.status.Started), seconds(c.status.Finished), c.status.Done == 1, c.part, c.leaf,
-		c.status.Files, c.status.Bytes, c.status.Damaged, c.status.Suspects, c.status.Strays)
+func (sc *scrubber) save() error {
+	s := sc.s
+	line := fmt.Sprintf(progressFormat, toUnixSeconds(sc.status.Started), toUnixSeconds(sc.status.Finished), sc.status.Done == 1, sc.part, sc.leaf,
+		sc.status.Files, sc.status.Bytes, sc.status.Damaged, sc.status.Suspects, sc.status.Strays)
 	line += fmt.Sprintf("%08x\n", checksum([]byte(line)))
 	if err := s.replaceFile(progressName, progressTemp, []byte(line)); err != nil {
 		return diskError("save the scrub's progress", err)
@@ -164,8 +164,8 @@ func (c *scrubber) save() error {
 }
 
 // load restores the saved progress. If there is none, or it cannot be read, the scrub starts from the beginning.
-func (c *scrubber) load() {
-	b, err := c.s.readFile(progressName)
+func (sc *scrubber) load() {
+	b, err := sc.s.readFile(progressName)
 	if errors.Is(err, fs.ErrNotExist) || err != nil {
 		return
 	}
@@ -174,24 +174,24 @@ func (c *scrubber) load() {
 	if !ok || sum != fmt.Sprintf("%08x\n", checksum([]byte(line))) {
 		return
 	}
-	var at ScrubStatus
+	var status ScrubStatus
 	var started, finished int64
-	var over bool
+	var passDone bool
 	var part, leaf int
-	n, err := fmt.Sscanf(line, progressLine, &started, &finished, &over, &part, &leaf,
-		&at.Files, &at.Bytes, &at.Damaged, &at.Suspects, &at.Strays)
-	if err != nil || n < 10 || part < 0 || part >= c.s.cfg.Partitions || leaf < 0 || leaf >= leafCount {
+	n, err := fmt.Sscanf(line, progressFormat, &started, &finished, &passDone, &part, &leaf,
+		&status.Files, &status.Bytes, &status.Damaged, &status.Suspects, &status.Strays)
+	if err != nil || n < 10 || part < 0 || part >= sc.s.cfg.Partitions || leaf < 0 || leaf >= leafCount {
 		return
 	}
-	at.Started, at.Finished = fromUnixSeconds(started), fromUnixSeconds(finished)
-	if over {
-		at.Done = 1
+	status.Started, status.Finished = fromUnixSeconds(started), fromUnixSeconds(finished)
+	if passDone {
+		status.Done = 1
 	}
-	c.status, c.part, c.leaf = at, part, leaf
-	c.publish()
+	sc.status, sc.part, sc.leaf = status, part, leaf
+	sc.publish()
 }
 
-func seconds(t time.Time) int64 {
+func toUnixSeconds(t time.Time) int64 {
 	if t.IsZero() {
 		return 0
 	}

@@ -14,40 +14,40 @@ import (
 )
 
 func TestScrubResumesAfterRestart(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d, CacheBytes: -1})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d, CacheBytes: -1})
 	for i := range 40 {
 		s.mustPut(key.Key(fmt.Sprint(i)), 1, []byte("v"))
 	}
-	s.settle()
-	c := &scrubber{s: s.Store, write: s.write}
+	s.waitForWriteback()
+	sc := &scrubber{s: s.Store, write: s.write}
 	for slices := 0; slices < 2; {
-		sliced, _, err := c.step(t.Context(), nil)
+		sliceDone, _, err := sc.step(t.Context(), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if sliced {
+		if sliceDone {
 			slices++
 		}
 	}
-	c.status.Started = time.Unix(1_700_000_000, 0)
-	if err := c.save(); err != nil {
+	sc.status.Started = time.Unix(1_700_000_000, 0)
+	if err := sc.save(); err != nil {
 		t.Fatal(err)
 	}
 	s.stop()
-	s = start(t, Config{FS: d, CacheBytes: -1})
-	again := &scrubber{s: s.Store, write: s.write}
-	again.load()
-	if again.part != 2 || again.leaf != 0 || again.status.Files != c.status.Files || !again.status.Started.Equal(c.status.Started) {
-		t.Errorf("the scrub resumes at partition %d, leaf %d, with %+v; want partition 2 with %+v", again.part, again.leaf, again.status, c.status)
+	s = startStore(t, Config{FS: d, CacheBytes: -1})
+	resumed := &scrubber{s: s.Store, write: s.write}
+	resumed.load()
+	if resumed.part != 2 || resumed.leaf != 0 || resumed.status.Files != sc.status.Files || !resumed.status.Started.Equal(sc.status.Started) {
+		t.Errorf("the scrub resumes at partition %d, leaf %d, with %+v; want partition 2 with %+v", resumed.part, resumed.leaf, resumed.status, sc.status)
 	}
-	if !d.Rot(progressName, 20) {
+	if !d.Corrupt(progressName, 20) {
 		t.Fatal("there is no progress file to damage")
 	}
-	anew := &scrubber{s: s.Store, write: s.write}
-	anew.load()
-	if anew.part != 0 || anew.status.Files != 0 {
-		t.Errorf("a damaged progress file was used: partition %d, %+v; want a fresh start", anew.part, anew.status)
+	fresh := &scrubber{s: s.Store, write: s.write}
+	fresh.load()
+	if fresh.part != 0 || fresh.status.Files != 0 {
+		t.Errorf("a damaged progress file was used: partition %d, %+v; want a fresh start", fresh.part, fresh.status)
 	}
 }
 
@@ -55,7 +55,7 @@ func TestScrubKeepsItsPace(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var mu sync.Mutex
 		var ends []time.Time
-		s := start(t, Config{FS: simulated(t), CacheBytes: -1, Events: Events{ScrubPassed: func(ScrubStatus) {
+		s := startStore(t, Config{FS: newSimDisk(t), CacheBytes: -1, Events: Events{ScrubPassed: func(ScrubStatus) {
 			mu.Lock()
 			ends = append(ends, time.Now())
 			mu.Unlock()
@@ -64,8 +64,8 @@ func TestScrubKeepsItsPace(t *testing.T) {
 		for i := range n {
 			s.mustPut(key.Key(fmt.Sprint(i)), 1, pattern(20_000))
 		}
-		s.settle()
-		begin := time.Now()
+		s.waitForWriteback()
+		began := time.Now()
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- s.Scrub(ctx, Pace{Period: 24 * time.Hour, BytesPerSecond: 1 << 20}) }()
@@ -76,9 +76,9 @@ func TestScrubKeepsItsPace(t *testing.T) {
 		}
 		mu.Lock()
 		defer mu.Unlock()
-		least := time.Duration(n*(20_000+fileCost)) * time.Second / scrubRateMin
-		if len(ends) != 4 || ends[0].Sub(begin) < least*9/10 || ends[0].Sub(begin) > 2*least || ends[1].Sub(ends[0]) < 23*time.Hour {
-			t.Errorf("passes ended at %v, and the scrub started at %v; want 4 daily passes, the first taking about %v", ends, begin, least)
+		minDuration := time.Duration(n*(20_000+fileOverhead)) * time.Second / scrubRateMin
+		if len(ends) != 4 || ends[0].Sub(began) < minDuration*9/10 || ends[0].Sub(began) > 2*minDuration || ends[1].Sub(ends[0]) < 23*time.Hour {
+			t.Errorf("passes ended at %v, and the scrub started at %v; want 4 daily passes, the first taking about %v", ends, began, minDuration)
 		}
 	})
 }
@@ -86,9 +86,9 @@ func TestScrubKeepsItsPace(t *testing.T) {
 func TestScrubRunsAfterClockWasSetBack(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var passes atomic.Int64
-		s := start(t, Config{FS: simulated(t), CacheBytes: -1, Events: Events{ScrubPassed: func(ScrubStatus) { passes.Add(1) }}})
-		ahead := time.Now().Add(1000 * time.Hour)
-		last := &scrubber{s: s.Store, status: ScrubStatus{Started: ahead, Finished: ahead, Done: 1}}
+		s := startStore(t, Config{FS: newSimDisk(t), CacheBytes: -1, Events: Events{ScrubPassed: func(ScrubStatus) { passes.Add(1) }}})
+		future := time.Now().Add(1000 * time.Hour)
+		last := &scrubber{s: s.Store, status: ScrubStatus{Started: future, Finished: future, Done: 1}}
 		if err := last.save(); err != nil {
 			t.Fatal(err)
 		}
@@ -113,7 +113,7 @@ func TestScrubPaceFollowsFromPeriodAndData(t *testing.T) {
 		want         float64
 	}{
 		{0, 0, scrubRateMin},
-		{1 << 40, 0, (1 << 40) / (100 * 3600 * scrubShare)},
+		{1 << 40, 0, (1 << 40) / (100 * 3600 * scrubPeriodFraction)},
 		{1 << 50, 0, 10 << 20},
 		{0, 1 << 30, 10 << 20},
 	} {
@@ -123,14 +123,14 @@ func TestScrubPaceFollowsFromPeriodAndData(t *testing.T) {
 	}
 }
 
-// manyFiles is a file system that simulates one huge folder by generating its file names on demand.
-type manyFiles struct {
+// largeFolderFS is a file system that simulates one huge folder by generating its file names on demand.
+type largeFolderFS struct {
 	vfs.FS
 	dir   string
 	names func(yield func(name string) error) error
 }
 
-func (m manyFiles) Walk(dir string, yield func(name string) error) error {
+func (m largeFolderFS) Walk(dir string, yield func(name string) error) error {
 	if dir != m.dir {
 		return m.FS.Walk(dir, yield)
 	}
@@ -141,7 +141,7 @@ func (m manyFiles) Walk(dir string, yield func(name string) error) error {
 func TestScrubSliceOfLargeFolderIsSmall(t *testing.T) {
 	const n = 100_000
 	dir := folderName(0, 1)
-	fs := manyFiles{simulated(t), dir, func(yield func(name string) error) error {
+	fs := largeFolderFS{newSimDisk(t), dir, func(yield func(name string) error) error {
 		for i := range n {
 			if err := yield(key.FileName(key.Key(fmt.Sprint(i)))); err != nil {
 				return err
@@ -149,24 +149,24 @@ func TestScrubSliceOfLargeFolderIsSmall(t *testing.T) {
 		}
 		return nil
 	}}
-	s := start(t, Config{FS: fs, Partitions: 1, Locate: func(k key.Key) (uint64, int) { h, _ := simLocate(k); return h, 0 }})
+	s := startStore(t, Config{FS: fs, Partitions: 1, Locate: func(k key.Key) (uint64, int) { h, _ := simLocate(k); return h, 0 }})
 	s.mu.Lock()
 	s.m.state.parts[0].Keys = n
 	s.mu.Unlock()
-	c := &scrubber{s: s.Store}
-	looked := 0
-	for c.part == 0 {
-		if err := c.begin(); err != nil {
+	sc := &scrubber{s: s.Store}
+	listed := 0
+	for sc.part == 0 {
+		if err := sc.beginSlice(); err != nil {
 			t.Fatal(err)
 		}
-		if names := len(c.slice.files); names > 2*sliceFiles {
-			t.Errorf("a slice of %d leaves holds %d names, want at most 2*sliceFiles", c.end-c.leaf, names)
+		if names := len(sc.slice.files); names > 2*sliceFiles {
+			t.Errorf("a slice of %d leaves holds %d names, want at most 2*sliceFiles", sc.endLeaf-sc.leaf, names)
 		}
-		looked += len(c.slice.files)
-		c.slice.close()
-		c.advance()
+		listed += len(sc.slice.files)
+		sc.slice.close()
+		sc.advance()
 	}
-	if looked != n {
-		t.Errorf("the slices hold %d names, want %d", looked, n)
+	if listed != n {
+		t.Errorf("the slices hold %d names, want %d", listed, n)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// A written is the model's description of a submitted record.
-type written struct {
+// A modelRecord is the model's description of a submitted record.
+type modelRecord struct {
 	gen     uint32
 	kind    register.Kind
 	content string
@@ -20,20 +20,20 @@ type written struct {
 }
 
 // A modelKey describes what a read of one key may return: any submitted record whose ballot is not below
-// modelKey.least.
+// modelKey.minBallot.
 type modelKey struct {
-	allowed map[register.Stamp]written // the submitted records that may still exist, by ballot
-	least   register.Stamp             // the highest ballot acknowledged or read in generation leastG; zero if none
-	leastG  uint32                     // a generation of the key's partition; each discard starts a new one
-	purged  register.Stamp             // the highest ballot whose purge was submitted; the purge may not have happened
-	touched bool                       // the key's file was damaged, replaced or removed in this run
-	unseen  bool                       // the file was replaced or removed, and the store need not have noticed yet
-	clears  int                        // number of unanswered requests to drop the damaged copy
+	allowed       map[register.Stamp]modelRecord // the submitted records that may still exist, by ballot
+	minBallot     register.Stamp                 // the highest ballot acknowledged or read in generation minBallotGen; zero if none
+	minBallotGen  uint32                         // a generation of the key's partition; each discard starts a new one
+	purged        register.Stamp                 // the highest ballot whose purge was submitted; the purge may not have happened
+	tampered      bool                           // the key's file was damaged, replaced or removed in this run
+	undetected    bool                           // the file was replaced or removed, and the store need not have noticed yet
+	pendingClears int                            // number of unanswered requests to drop the damaged copy
 }
 
-// answers updates the model with the calls that were answered.
-func (w *simWorld) answers() {
-	w.waiting = slices.DeleteFunc(w.waiting, func(a waiting) bool {
+// collectResults updates the model with the calls that were answered.
+func (w *simWorld) collectResults() {
+	w.pending = slices.DeleteFunc(w.pending, func(a pendingItem) bool {
 		select {
 		case err := <-a.it.done:
 			if err != nil {
@@ -51,36 +51,36 @@ func (w *simWorld) answers() {
 			w.ceiling = max(w.ceiling, a.it.Ceiling)
 		case journal.Purge:
 			if a.it.Damaged {
-				w.cleared(a.k)
+				w.recordCleared(a.k)
 				break
 			}
 			w.counts.purges++
-			w.gone(a.k, a.it.Gen, a.it.Prior.Ballot)
+			w.recordPurged(a.k, a.it.Gen, a.it.Prior.Ballot)
 		default:
-			w.shown(a.k, a.it.Rec.Ballot, a.it.Gen)
+			w.recordObserved(a.k, a.it.Rec.Ballot, a.it.Gen)
 		}
 		return true
 	})
 }
 
-// shown records that ballot b of k was acknowledged or read. Later reads must not return an older record.
-func (w *simWorld) shown(k key.Key, b register.Stamp, gen uint32) {
+// recordObserved records that ballot b of k was acknowledged or read. Later reads must not return an older record.
+func (w *simWorld) recordObserved(k key.Key, b register.Stamp, gen uint32) {
 	m := w.model[k]
-	if gen > m.leastG || gen == m.leastG && m.least.Less(b) {
-		m.least, m.leastG = b, gen
+	if gen > m.minBallotGen || gen == m.minBallotGen && m.minBallot.Less(b) {
+		m.minBallot, m.minBallotGen = b, gen
 	}
 }
 
-// gone records a completed purge. Later reads must not return the purged record or an older one.
-func (w *simWorld) gone(k key.Key, gen uint32, purged register.Stamp) {
+// recordPurged records a completed purge. Later reads must not return the purged record or an older one.
+func (w *simWorld) recordPurged(k key.Key, gen uint32, purged register.Stamp) {
 	m := w.model[k]
 	for b, x := range m.allowed {
 		if x.gen == gen && !purged.Less(b) {
 			delete(m.allowed, b)
 		}
 	}
-	if m.leastG == gen && !purged.Less(m.least) {
-		m.least = register.Stamp{}
+	if m.minBallotGen == gen && !purged.Less(m.minBallot) {
+		m.minBallot = register.Stamp{}
 	}
 }
 
@@ -90,11 +90,11 @@ func (w *simWorld) read(k key.Key) {
 	if w.disk.Crashed() || errors.Is(err, register.ErrOverload) {
 		return
 	}
-	if isDamage(err) && w.mayDoubt(k) {
-		w.counts.doubted++
+	if isDamage(err) && w.mayReportDamage(k) {
+		w.counts.damagedReads++
 		return
 	}
-	if errors.Is(err, register.ErrFailed) && w.s.m.unsettled(k) != nil {
+	if errors.Is(err, register.ErrFailed) && w.s.m.checkSettled(k) != nil {
 		w.counts.unsettled++
 		return
 	}
@@ -105,21 +105,21 @@ func (w *simWorld) read(k key.Key) {
 	_, part := w.locate(k)
 	gen := w.s.m.state.parts[part].gen
 	m := w.model[k]
-	if m.unseen {
+	if m.undetected {
 		if body != nil {
 			body.Close()
 		}
 		return
 	}
 	if rec.Kind == register.None {
-		if m.leastG == gen && !m.least.IsZero() && !m.purged.Less(m.least) {
-			w.gone(k, gen, m.purged)
+		if m.minBallotGen == gen && !m.minBallot.IsZero() && !m.purged.Less(m.minBallot) {
+			w.recordPurged(k, gen, m.purged)
 		}
-		if m.clears > 0 {
+		if m.pendingClears > 0 {
 			return
 		}
-		if m.leastG == gen && !m.least.IsZero() {
-			w.failf("%q: the read found no record, but ballot %v was acknowledged", k, m.least)
+		if m.minBallotGen == gen && !m.minBallot.IsZero() {
+			w.failf("%q: the read found no record, but ballot %v was acknowledged", k, m.minBallot)
 		}
 		return
 	}
@@ -130,8 +130,8 @@ func (w *simWorld) read(k key.Key) {
 		return
 	case want.gen != gen:
 		w.failf("%q: ballot %v belongs to generation %d, which was discarded (now %d)", k, rec.Ballot, want.gen, gen)
-	case want.gen == m.leastG && rec.Ballot.Less(m.least):
-		w.failf("%q: ballot %v is older than the acknowledged %v", k, rec.Ballot, m.least)
+	case want.gen == m.minBallotGen && rec.Ballot.Less(m.minBallot):
+		w.failf("%q: ballot %v is older than the acknowledged %v", k, rec.Ballot, m.minBallot)
 	case want.kind != rec.Kind:
 		w.failf("%q: ballot %v is a %v, want %v", k, rec.Ballot, rec.Kind, want.kind)
 	}
@@ -141,14 +141,14 @@ func (w *simWorld) read(k key.Key) {
 		if w.disk.Crashed() {
 			return
 		}
-		if isDamage(err) && w.mayDoubt(k) {
+		if isDamage(err) && w.mayReportDamage(k) {
 			return
 		}
 		if err != nil || string(got) != want.content {
 			w.failf("%q: ballot %v has %d bytes that differ from the %d written: %v", k, rec.Ballot, len(got), len(want.content), err)
 		}
 	}
-	w.shown(k, rec.Ballot, gen)
+	w.recordObserved(k, rec.Ballot, gen)
 }
 
 // checkRecovered checks the store's whole state after a recovery. It then narrows the model: reads may return only the
@@ -169,11 +169,11 @@ func (w *simWorld) checkRecovered() {
 		w.read(k)
 		m := w.model[k]
 		rec, err := w.s.Head(w.ctx, k)
-		if m.clears > 0 && err == nil && rec.Kind == register.None {
-			m.least = register.Stamp{} // a clear that was not answered may have happened
+		if m.pendingClears > 0 && err == nil && rec.Kind == register.None {
+			m.minBallot = register.Stamp{} // a clear that was not answered may have happened
 		}
-		m.clears = 0
-		if isDamage(err) && w.mayDoubt(k) || m.unseen {
+		m.pendingClears = 0
+		if isDamage(err) && w.mayReportDamage(k) || m.undetected {
 			continue
 		}
 		if err != nil {
@@ -186,7 +186,7 @@ func (w *simWorld) checkRecovered() {
 			}
 		}
 		if rec.Kind == register.None {
-			m.least, m.leastG = register.Stamp{}, w.gens[part]
+			m.minBallot, m.minBallotGen = register.Stamp{}, w.gens[part]
 		}
 		m.purged = register.Stamp{}
 	}
@@ -198,12 +198,12 @@ func (w *simWorld) checkRecovered() {
 // only if exactTallies is set.
 func (w *simWorld) checkDigests(exactTallies bool) {
 	var want [simPartitions]partition
-	var off [simPartitions][leafCount]bool
+	var skip [simPartitions][leafCount]bool
 	for _, k := range w.keys {
 		hash, part := w.locate(k)
 		rec, err := w.s.Head(w.ctx, k)
-		if w.mayDoubt(k) && (isDamage(err) || w.offBy(k)) {
-			off[part][leafOf(hash)] = true
+		if w.mayReportDamage(k) && (isDamage(err) || w.digestMayDiffer(k)) {
+			skip[part][leafOf(hash)] = true
 			continue
 		}
 		if err != nil {
@@ -217,10 +217,10 @@ func (w *simWorld) checkDigests(exactTallies bool) {
 		if w.tampers && !exactTallies {
 			got.Tally = want[p].Tally // lost files leave the tally wrong until their leaves are cleared
 		}
-		kept, seen := got.leaves(), want[p].leaves()
-		for leaf := range kept {
-			if !off[p][leaf] && kept[leaf] != seen[leaf] {
-				w.failf("partition %d: leaf %d of the store's digest is %x, reading the keys gives %x", p, leaf, kept[leaf], seen[leaf])
+		gotLeaves, wantLeaves := got.leaves(), want[p].leaves()
+		for leaf := range gotLeaves {
+			if !skip[p][leaf] && gotLeaves[leaf] != wantLeaves[leaf] {
+				w.failf("partition %d: leaf %d of the store's digest is %x, reading the keys gives %x", p, leaf, gotLeaves[leaf], wantLeaves[leaf])
 			}
 		}
 		if got.Tally != want[p].Tally || got.gen != want[p].gen {
@@ -230,8 +230,8 @@ func (w *simWorld) checkDigests(exactTallies bool) {
 	}
 }
 
-// rest finishes all pending work. It then checks that the files on disk match the records, with none left over.
-func (w *simWorld) rest() {
+// drainAndCheck finishes all pending work. It then checks that the files on disk match the records, with none left over.
+func (w *simWorld) drainAndCheck() {
 	w.disk.CrashAfter(-1)
 	w.disk.Inject(nil)
 	if w.s.m.failed != nil {
@@ -247,17 +247,17 @@ func (w *simWorld) rest() {
 	w.s.stopped = true
 	for i := 0; !w.s.m.isDrained(); i++ {
 		if i > 10_000 {
-			w.failf("the store does not become idle: %d slots, %d entries, checkpoint %v", len(w.s.m.slots), w.s.m.entries, w.s.m.check.phase)
+			w.failf("the store does not become idle: %d slots, %d entries, checkpoint %v", len(w.s.m.slots), w.s.m.entries, w.s.m.checkpoint.phase)
 			return
 		}
 		if w.s.m.idle() {
-			w.s.m.askCheckpoint()
+			w.s.m.requestCheckpoint()
 		}
-		w.journal()
-		w.file()
-		w.checkpoint()
-		w.d.Sweep()
-		w.answers()
+		w.stepJournal()
+		w.stepWriteback()
+		w.stepCheckpoint()
+		w.stepped.Sweep()
+		w.collectResults()
 	}
 	if w.s.m.failed != nil {
 		w.failf("the store failed: %v", w.s.m.failed)
@@ -275,25 +275,25 @@ func (w *simWorld) rest() {
 		name := keyPath(folderName(part, w.s.m.state.parts[part].gen), k, rec.Kind)
 		found[name] = true
 		b, err := w.s.readFile(name)
-		if w.tampers && w.model[k].touched {
+		if w.tampers && w.model[k].tampered {
 			continue // the file may have been tampered with since
 		}
 		if err != nil || !bytes.HasPrefix(b, []byte(w.model[k].allowed[rec.Ballot].content)) {
 			w.failf("after all work is done, %s does not begin with the value of %q: %v", name, k, err)
 		}
 	}
-	for _, name := range w.list(keysDir) {
-		if !found[name] && !w.isTouched(name) {
+	for _, name := range w.listFiles(keysDir) {
+		if !found[name] && !w.isTampered(name) {
 			w.failf("after all work is done, a file remains that belongs to no key: %s", name)
 		}
 	}
-	if left := w.list(stagingDir); len(left) > 0 && w.s.m.batches > 0 {
+	if left := w.listFiles(stagingDir); len(left) > 0 && w.s.m.batches > 0 {
 		w.failf("after all work is done, staged files remain: %v", left)
 	}
 }
 
-// list returns all files below a folder.
-func (w *simWorld) list(dir string) []string {
+// listFiles returns all files below a folder.
+func (w *simWorld) listFiles(dir string) []string {
 	var all []string
 	names, err := w.s.fs.List(dir)
 	if err != nil {
@@ -302,7 +302,7 @@ func (w *simWorld) list(dir string) []string {
 	for _, name := range names {
 		path := dir + "/" + name
 		if _, _, isFolder := parseFolder(name); isFolder || name == deletedDir {
-			all = append(all, w.list(path)...)
+			all = append(all, w.listFiles(path)...)
 			continue
 		}
 		all = append(all, path)

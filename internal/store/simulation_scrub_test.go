@@ -13,36 +13,36 @@ import (
 	"github.com/estorajed/estorajed/internal/store/vfs"
 )
 
-// busyDisk is the simulation's disk. When a scrub opens a file, busyDisk may first run other operations, so that they
+// interleavingDisk is the simulation's disk. When a scrub opens a file, interleavingDisk may first run other operations, so that they
 // interleave with the scrub.
-type busyDisk struct {
+type interleavingDisk struct {
 	*disktest.Disk
 	w *simWorld
 }
 
-func (m busyDisk) Open(name string) (vfs.File, error) {
-	if w := m.w; w.busy && w.rng.IntN(3) == 0 {
-		w.busy = false
+func (d interleavingDisk) Open(name string) (vfs.File, error) {
+	if w := d.w; w.interleave && w.rng.IntN(3) == 0 {
+		w.interleave = false
 		for range 1 + w.rng.IntN(6) {
 			switch n := w.rng.IntN(10); {
 			case n < 3:
 				w.put()
 			case n < 6:
-				w.journal()
+				w.stepJournal()
 			case n < 9:
-				w.file()
+				w.stepWriteback()
 			default:
 				w.discard()
 			}
-			w.answers()
+			w.collectResults()
 		}
-		w.busy = true
+		w.interleave = true
 	}
-	return m.Disk.Open(name)
+	return d.Disk.Open(name)
 }
 
-// scrubTurn does one of three things at random: it advances the scrub, damages files, or repairs detected damage.
-func (w *simWorld) scrubTurn() {
+// randomScrubAction does one of three things at random: it advances the scrub, damages files, or repairs detected damage.
+func (w *simWorld) randomScrubAction() {
 	switch n := w.rng.IntN(20); {
 	case n < 2:
 		if w.tampers {
@@ -51,7 +51,7 @@ func (w *simWorld) scrubTurn() {
 			}
 		}
 	case n < 4:
-		w.clear()
+		w.clearDamaged()
 	case n < 8:
 		w.clearSuspect(w.tampers)
 	default:
@@ -67,8 +67,8 @@ type oldFile struct {
 	bytes  []byte
 }
 
-// remember keeps the current file of a key, so that tamperWith can put it back later.
-func (w *simWorld) remember(k key.Key) {
+// saveOldFile keeps the current file of a key, so that tamperWith can put it back later.
+func (w *simWorld) saveOldFile(k key.Key) {
 	if !w.tampers || w.s.m.slots[k] != nil || w.rng.IntN(2) == 0 {
 		return
 	}
@@ -92,22 +92,22 @@ func (w *simWorld) isTrusted(k key.Key) bool {
 	return ok
 }
 
-// isTouched reports whether a file belongs to a key whose files were tampered with.
-func (w *simWorld) isTouched(name string) bool {
+// isTampered reports whether a file belongs to a key whose files were tampered with.
+func (w *simWorld) isTampered(name string) bool {
 	k, known, err := key.FromFileName(name[strings.LastIndexByte(name, '/')+1:])
-	return err == nil && known && w.model[k] != nil && w.model[k].touched
+	return err == nil && known && w.model[k] != nil && w.model[k].tampered
 }
 
 // tamper damages the file of a key, removes it or puts an older one in its place. It prefers keys that were just
 // repaired.
 func (w *simWorld) tamper() {
-	among := w.keys
+	candidates := w.keys
 	if w.rng.IntN(2) == 0 {
-		if among = slices.DeleteFunc(slices.Clone(w.keys), func(k key.Key) bool { return !w.isTrusted(k) }); len(among) == 0 {
+		if candidates = slices.DeleteFunc(slices.Clone(w.keys), func(k key.Key) bool { return !w.isTrusted(k) }); len(candidates) == 0 {
 			return
 		}
 	}
-	w.tamperWith(among[w.rng.IntN(len(among))])
+	w.tamperWith(candidates[w.rng.IntN(len(candidates))])
 }
 
 func (w *simWorld) tamperWith(k key.Key) {
@@ -119,65 +119,65 @@ func (w *simWorld) tamperWith(k key.Key) {
 		return
 	}
 	name := keyPath(folder, k, rec.Kind)
-	done := false
+	tampered := false
 	switch old := w.oldFiles[k]; w.rng.IntN(5) {
 	case 0:
-		done = w.disk.Rot(name, int64(w.rng.IntN(100)))
+		tampered = w.disk.Corrupt(name, int64(w.rng.IntN(100)))
 	case 1:
-		done = w.disk.Rot(name, -1-int64(w.rng.IntN(200)))
+		tampered = w.disk.Corrupt(name, -1-int64(w.rng.IntN(200)))
 	case 2:
 		if old.gen == w.s.m.state.parts[part].gen && old.ballot.Less(rec.Ballot) && (old.kind == register.Data || old.kind == rec.Kind) {
-			done = w.disk.Plant(keyPath(folder, k, old.kind), old.bytes)
+			tampered = w.disk.WriteFile(keyPath(folder, k, old.kind), old.bytes)
 		}
-		if done {
-			w.counts.older++
-			w.hide(k, hash)
+		if tampered {
+			w.counts.reverted++
+			w.recordUndetected(k, hash)
 		}
 	default:
-		if done = w.disk.Vanish(name); done {
-			w.hide(k, hash)
+		if tampered = w.disk.DeleteFile(name); tampered {
+			w.recordUndetected(k, hash)
 		}
 	}
-	if done {
+	if tampered {
 		if w.isTrusted(k) {
-			w.counts.again++
+			w.counts.tamperedAfterRepair++
 		}
-		m.touched = true
+		m.tampered = true
 		w.counts.tampered++
 		w.logf("tampered with %s", name)
 	}
 }
 
-// hide records in the model that the file of k was removed or replaced without the store noticing. Until the store
+// recordUndetected records in the model that the file of k was removed or replaced without the store noticing. Until the store
 // notices, it may still trust the copy.
-func (w *simWorld) hide(k key.Key, hash uint64) {
-	w.s.stripe(hash).memo = nil
-	w.model[k].unseen = true
-	delete(w.ahead, k)
+func (w *simWorld) recordUndetected(k key.Key, hash uint64) {
+	w.s.stripe(hash).lastHead = nil
+	w.model[k].undetected = true
+	delete(w.undetectedAtSliceStart, k)
 }
 
-// mayDoubt reports whether the store is allowed to report k as damaged. That is the case if a file in the same leaf was
+// mayReportDamage reports whether the store is allowed to report k as damaged. That is the case if a file in the same leaf was
 // tampered with, or if the disk has crashed.
-func (w *simWorld) mayDoubt(k key.Key) bool {
+func (w *simWorld) mayReportDamage(k key.Key) bool {
 	if w.disk.Crashed() {
 		return true
 	}
 	hash, part := w.locate(k)
 	for other, m := range w.model {
 		h, p := w.locate(other)
-		if m.touched && p == part && leafOf(h) == leafOf(hash) {
+		if m.tampered && p == part && leafOf(h) == leafOf(hash) {
 			return true
 		}
 	}
 	return false
 }
 
-// offBy reports whether the digest is allowed to disagree with a read of k. That is the case while tampering is still
+// digestMayDiffer reports whether the digest is allowed to disagree with a read of k. That is the case while tampering is still
 // unnoticed, or while the key's leaf is suspect.
-func (w *simWorld) offBy(k key.Key) bool {
+func (w *simWorld) digestMayDiffer(k key.Key) bool {
 	hash, part := w.locate(k)
 	_, suspect := w.s.m.state.doubts.suspects[inventory.Suspect{Partition: part, Leaf: leafOf(hash)}]
-	return suspect || w.model[k].unseen
+	return suspect || w.model[k].undetected
 }
 
 // scrubStep does one step of a scrub.
@@ -185,36 +185,36 @@ func (w *simWorld) scrubStep() {
 	if w.scrub == nil {
 		w.scrub = &scrubber{s: w.s, write: w.writeNow}
 	}
-	c := w.scrub
-	if c.slice == nil {
-		w.ahead = make(map[key.Key]bool)
+	sc := w.scrub
+	if sc.slice == nil {
+		w.undetectedAtSliceStart = make(map[key.Key]bool)
 		for _, k := range w.keys {
-			w.ahead[k] = w.model[k].unseen
+			w.undetectedAtSliceStart[k] = w.model[k].undetected
 		}
-		if err := c.begin(); err != nil {
+		if err := sc.beginSlice(); err != nil {
 			w.logf("scrub: %v", err)
 			return
 		}
 	}
-	part, a := c.part, c.slice
-	w.busy = w.s.m.failed == nil
-	sliced, over, err := c.step(w.ctx, nil)
-	w.busy = false
+	part, a := sc.part, sc.slice
+	w.interleave = w.s.m.failed == nil
+	sliceDone, passDone, err := sc.step(w.ctx, nil)
+	w.interleave = false
 	if err != nil || w.disk.Crashed() {
 		w.logf("scrub: %v", err)
 		return
 	}
-	if !sliced {
+	if !sliceDone {
 		return
 	}
 	w.counts.slices++
-	for k, unseen := range w.ahead {
-		if hash, p := w.locate(k); unseen && p == part && !a.discarded && !a.unsure[leafOf(hash)] && w.s.m.gens[part] == a.gen {
-			w.model[k].unseen = false // the scrub has seen the change, so reads must not ignore it from here on
+	for k, undetected := range w.undetectedAtSliceStart {
+		if hash, p := w.locate(k); undetected && p == part && !a.discarded && !a.inconclusive[leafOf(hash)] && w.s.m.gens[part] == a.gen {
+			w.model[k].undetected = false // the scrub has seen the change, so reads must not ignore it from here on
 		}
 	}
-	w.logf("scrubbed to partition %d, leaf %d", c.part, c.leaf)
-	if over {
+	w.logf("scrubbed to partition %d, leaf %d", sc.part, sc.leaf)
+	if passDone {
 		w.counts.passes++
 		w.scrub = nil
 	}
@@ -233,7 +233,7 @@ func (w *simWorld) writeNow(_ context.Context, it *item) error {
 	}
 	w.logf("submit kind %d %q part %d leaf %d", it.Kind, it.Key, it.Part, it.Leaf)
 	for range 10 {
-		w.journal()
+		w.stepJournal()
 		select {
 		case err := <-it.done:
 			return err
@@ -243,59 +243,59 @@ func (w *simWorld) writeNow(_ context.Context, it *item) error {
 	return errors.New("the entry is still not durable after 10 journal steps")
 }
 
-// clear picks a random key, and drops its copy if the store reports it as damaged.
-func (w *simWorld) clear() {
+// clearDamaged picks a random key, and drops its copy if the store reports it as damaged.
+func (w *simWorld) clearDamaged() {
 	k := w.keys[w.rng.IntN(len(w.keys))]
 	if _, err := w.s.Head(w.ctx, k); !isDamage(err) {
 		return
 	}
-	it := w.s.purgeFor(w.ctx, k, register.Stamp{})
+	it := w.s.newPurgeItem(w.ctx, k, register.Stamp{})
 	w.submit(it)
 	if it.Gen != 0 {
-		w.model[k].clears++
+		w.model[k].pendingClears++
 	}
 }
 
-// cleared records in the model that the damaged copy of k was dropped. The key now has no record, unless a write was
+// recordCleared records in the model that the damaged copy of k was dropped. The key now has no record, unless a write was
 // submitted later.
-func (w *simWorld) cleared(k key.Key) {
-	w.counts.cleared++
+func (w *simWorld) recordCleared(k key.Key) {
+	w.counts.copiesCleared++
 	m := w.model[k]
-	m.clears--
-	m.least = register.Stamp{}
-	m.unseen = false
+	m.pendingClears--
+	m.minBallot = register.Stamp{}
+	m.undetected = false
 }
 
 // clearSuspect asks the store to trust a suspect leaf again, once all keys of the leaf have been repaired. If mayTamper
 // is set, it may tamper with some of those keys first.
 func (w *simWorld) clearSuspect(mayTamper bool) {
-	for _, at := range w.s.Suspects() {
-		if !w.repaired(at) {
-			w.repairOne(at)
+	for _, leafID := range w.s.Suspects() {
+		if !w.isRepaired(leafID) {
+			w.repairOne(leafID)
 			continue
 		}
 		for _, k := range w.keys {
-			if hash, part := w.locate(k); mayTamper && at == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && w.rng.IntN(3) == 0 {
+			if hash, part := w.locate(k); mayTamper && leafID == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && w.rng.IntN(3) == 0 {
 				w.tamperWith(k)
 			}
 		}
-		var unseen []key.Key
+		var undetected []key.Key
 		for _, k := range w.keys {
-			if hash, part := w.locate(k); w.model[k].unseen && at == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) {
-				unseen = append(unseen, k)
+			if hash, part := w.locate(k); w.model[k].undetected && leafID == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) {
+				undetected = append(undetected, k)
 			}
 		}
-		w.busy = w.s.m.failed == nil
-		err := w.s.clearSuspect(w.ctx, at, w.now, w.writeNow)
-		w.busy = false
-		w.logf("clear %v: %v", at, err)
-		if errors.Is(err, errChanged) {
-			w.counts.refused++
+		w.interleave = w.s.m.failed == nil
+		err := w.s.clearSuspect(w.ctx, leafID, w.now, w.writeNow)
+		w.interleave = false
+		w.logf("clear %v: %v", leafID, err)
+		if errors.Is(err, errFilesChanged) {
+			w.counts.clearsRefused++
 		}
-		if err == nil && w.s.m.state.doubts.suspects[at] == nil { // a pending discard keeps the leaf suspect
-			w.counts.believed++
-			for _, k := range unseen {
-				w.model[k].unseen = false // the store trusts this copy from here on, so it must be right
+		if err == nil && w.s.m.state.doubts.suspects[leafID] == nil { // a pending discard keeps the leaf suspect
+			w.counts.suspectsCleared++
+			for _, k := range undetected {
+				w.model[k].undetected = false // the store trusts this copy from here on, so it must be right
 				w.read(k)
 			}
 		}
@@ -304,20 +304,20 @@ func (w *simWorld) clearSuspect(mayTamper bool) {
 }
 
 // repairOne repairs one untrusted key of a suspect leaf by writing it.
-func (w *simWorld) repairOne(at inventory.Suspect) {
+func (w *simWorld) repairOne(leafID inventory.Suspect) {
 	for _, k := range w.keys {
 		hash, part := w.locate(k)
-		if _, err := w.s.Head(w.ctx, k); at == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && isDamage(err) {
+		if _, err := w.s.Head(w.ctx, k); leafID == (inventory.Suspect{Partition: part, Leaf: leafOf(hash)}) && isDamage(err) {
 			w.putKey(k)
 			return
 		}
 	}
 }
 
-func (w *simWorld) repaired(at inventory.Suspect) bool {
+func (w *simWorld) isRepaired(leafID inventory.Suspect) bool {
 	for _, k := range w.keys {
 		hash, part := w.locate(k)
-		if _, err := w.s.Head(w.ctx, k); part == at.Partition && leafOf(hash) == at.Leaf && err != nil {
+		if _, err := w.s.Head(w.ctx, k); part == leafID.Partition && leafOf(hash) == leafID.Leaf && err != nil {
 			return false
 		}
 	}
@@ -331,55 +331,55 @@ func (w *simWorld) scrubAll() {
 		if len(w.s.m.slots) == 0 {
 			break
 		}
-		w.journal()
-		w.file()
-		w.checkpoint()
+		w.stepJournal()
+		w.stepWriteback()
+		w.stepCheckpoint()
 	}
-	c := &scrubber{s: w.s, write: w.writeNow}
+	sc := &scrubber{s: w.s, write: w.writeNow}
 	for range 10_000 {
-		_, over, err := c.step(w.ctx, nil)
-		if over {
+		_, passDone, err := sc.step(w.ctx, nil)
+		if passDone {
 			break
 		}
 		if err != nil {
 			for range 50 { // the journal may be full
-				w.journal()
-				w.file()
-				w.checkpoint()
+				w.stepJournal()
+				w.stepWriteback()
+				w.stepCheckpoint()
 			}
 		}
 	}
-	if c.part < simPartitions {
-		w.failf("an undisturbed scrub did not finish; it stopped at partition %d, leaf %d", c.part, c.leaf)
+	if sc.part < simPartitions {
+		w.failf("an undisturbed scrub did not finish; it stopped at partition %d, leaf %d", sc.part, sc.leaf)
 	}
 	for _, m := range w.model {
-		m.unseen = false
+		m.undetected = false
 	}
-	w.answers()
+	w.collectResults()
 }
 
 // repairAll repairs all untrusted copies, as package repair would. If mayTamper is set, it tampers with repaired keys
 // during the first 10 iterations.
 func (w *simWorld) repairAll(mayTamper bool) {
 	for i := range 1000 {
-		bad := false
+		anyDamaged := false
 		for _, k := range w.keys {
 			if _, err := w.s.Head(w.ctx, k); isDamage(err) {
-				bad = true
+				anyDamaged = true
 				w.putKey(k)
 			}
 		}
-		w.now = w.now.Add(clearAfter)
+		w.now = w.now.Add(suspectRepairDelay)
 		w.clearSuspect(mayTamper && i < 10)
 		for range 20 {
-			w.journal()
-			w.file()
-			w.checkpoint()
+			w.stepJournal()
+			w.stepWriteback()
+			w.stepCheckpoint()
 		}
-		w.answers()
-		if !bad && len(w.s.m.state.doubts.suspects) == 0 {
+		w.collectResults()
+		if !anyDamaged && len(w.s.m.state.doubts.suspects) == 0 {
 			return
 		}
 	}
-	w.failf("the repair did not finish; leaves still suspect: %v", w.s.m.state.doubts.leaves())
+	w.failf("the repair did not finish; leaves still suspect: %v", w.s.m.state.doubts.suspectLeaves())
 }

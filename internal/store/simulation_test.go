@@ -45,9 +45,9 @@ func TestSimulation(t *testing.T) {
 	}
 	base := cmp.Or(*simBase, uint64(time.Now().UnixNano()))
 	var total simCounts
-	length := time.Duration(*simSeconds) * time.Second
+	duration := time.Duration(*simSeconds) * time.Second
 	began, runs := time.Now(), uint64(0)
-	for ; time.Since(began) < length || !total.enough() && time.Since(began) < 10*length; runs++ {
+	for ; time.Since(began) < duration || !total.coversAll() && time.Since(began) < 10*duration; runs++ {
 		w := runSim(t, base+runs)
 		if t.Failed() {
 			t.Fatalf("after %d runs seed %d fails; its last steps:\n%s\nreplay with: make simulate-store SEED=%d",
@@ -56,7 +56,7 @@ func TestSimulation(t *testing.T) {
 		total.add(w.counts)
 	}
 	t.Logf("%d runs from seed %d: %+v", runs, base, total)
-	if !total.enough() {
+	if !total.coversAll() {
 		t.Errorf("some kinds of event never occurred, so the runs prove too little: %+v", total)
 	}
 }
@@ -72,13 +72,13 @@ func TestSimulationIsDeterministic(t *testing.T) {
 }
 
 type simCounts struct {
-	steps, calls, acknowledged, recoveries, broken, kills, checkpoints, discards, staged, purges  int
-	passes, slices, tampered, doubted, believed, refused, cleared, older, again, ended, unsettled int
+	steps, calls, acknowledged, recoveries, recoveryCrashes, kills, checkpoints, discards, staged, purges                                    int
+	passes, slices, tampered, damagedReads, suspectsCleared, clearsRefused, copiesCleared, reverted, tamperedAfterRepair, expired, unsettled int
 }
 
-// enough reports whether every kind of event that the simulation must cover has occurred at least once.
-func (c *simCounts) enough() bool {
-	return min(c.recoveries, c.broken, c.acknowledged, c.checkpoints, c.discards, c.staged, c.purges, c.passes, c.tampered, c.doubted, c.believed, c.refused, c.cleared, c.older, c.again, c.ended, c.unsettled) > 0
+// coversAll reports whether every kind of event that the simulation must cover has occurred at least once.
+func (c *simCounts) coversAll() bool {
+	return min(c.recoveries, c.recoveryCrashes, c.acknowledged, c.checkpoints, c.discards, c.staged, c.purges, c.passes, c.tampered, c.damagedReads, c.suspectsCleared, c.clearsRefused, c.copiesCleared, c.reverted, c.tamperedAfterRepair, c.expired, c.unsettled) > 0
 }
 
 func (c *simCounts) add(o simCounts) {
@@ -86,7 +86,7 @@ func (c *simCounts) add(o simCounts) {
 	c.calls += o.calls
 	c.acknowledged += o.acknowledged
 	c.recoveries += o.recoveries
-	c.broken += o.broken
+	c.recoveryCrashes += o.recoveryCrashes
 	c.kills += o.kills
 	c.checkpoints += o.checkpoints
 	c.discards += o.discards
@@ -95,52 +95,52 @@ func (c *simCounts) add(o simCounts) {
 	c.passes += o.passes
 	c.slices += o.slices
 	c.tampered += o.tampered
-	c.doubted += o.doubted
+	c.damagedReads += o.damagedReads
 	c.unsettled += o.unsettled
-	c.believed += o.believed
-	c.refused += o.refused
-	c.cleared += o.cleared
-	c.older += o.older
-	c.again += o.again
-	c.ended += o.ended
+	c.suspectsCleared += o.suspectsCleared
+	c.clearsRefused += o.clearsRefused
+	c.copiesCleared += o.copiesCleared
+	c.reverted += o.reverted
+	c.tamperedAfterRepair += o.tamperedAfterRepair
+	c.expired += o.expired
 }
 
 // A simWorld is the state of one run: the store, its disk, and a model of what reads may return.
 type simWorld struct {
-	t    *testing.T
-	rng  *rand.Rand
-	disk *disktest.Disk
-	d    *Stepped
-	s    *Store // the store inside d
+	t       *testing.T
+	rng     *rand.Rand
+	disk    *disktest.Disk
+	stepped *Stepped
+	s       *Store // the store inside d
 
-	keys         []key.Key
-	model        map[key.Key]*modelKey
-	gens         [simPartitions]uint32 // acknowledged generation of each partition; a discard raises it
-	ceiling      register.Time         // acknowledged upper bound on ballot times
-	lsn          uint64                // the highest log sequence number seen
-	ballot       uint64
-	waiting      []waiting
-	ctx          context.Context
-	batch        func()      // journal write that the store has handed out, but that has not run yet
-	files        []func()    // key file writes that have not run yet
-	step         func() bool // checkpoint step that has not run yet
-	early        *early      // staged value that awaits its write, or nil
-	syncEach     bool
-	tampers      bool                        // the run damages files, removes some and puts older ones back
-	sharedLeaves bool                        // several keys map to the same digest leaf
-	now          time.Time                   // the simulated time
-	oldFiles     map[key.Key]oldFile         // files that were replaced
-	scrub        *scrubber                   // the scrub in progress, or nil
-	ahead        map[key.Key]bool            // keys with unnoticed tampering when the scrub started its current slice
-	busy         bool                        // other operations may interrupt the scrub
-	fault        func(op, name string) error // injects the errors of a full or failing disk; nil for a healthy disk
+	keys                   []key.Key
+	model                  map[key.Key]*modelKey
+	gens                   [simPartitions]uint32 // acknowledged generation of each partition; a discard raises it
+	ceiling                register.Time         // acknowledged upper bound on ballot times
+	lsn                    uint64                // the highest log sequence number seen
+	ballot                 uint64
+	pending                []pendingItem
+	ctx                    context.Context
+	batchJob               func()        // journal write that the store has handed out, but that has not run yet
+	fileJobs               []func()      // key file writes that have not run yet
+	checkpointJob          func() bool   // checkpoint step that has not run yet
+	staged                 *stagedUpload // staged value that awaits its write, or nil
+	syncEach               bool
+	tampers                bool                        // the run damages files, removes some and puts older ones back
+	sharedLeaves           bool                        // several keys map to the same digest leaf
+	now                    time.Time                   // the simulated time
+	oldFiles               map[key.Key]oldFile         // files that were replaced
+	scrub                  *scrubber                   // the scrub in progress, or nil
+	undetectedAtSliceStart map[key.Key]bool            // keys with unnoticed tampering when the scrub started its current slice
+	interleave             bool                        // other operations may interrupt the scrub
+	fault                  func(op, name string) error // injects the errors of a full or failing disk; nil for a healthy disk
 
 	trace  []string
 	counts simCounts
 }
 
-// waiting is a submitted item whose answer is still to come.
-type waiting struct {
+// pendingItem is a submitted item whose answer is still to come.
+type pendingItem struct {
 	it *item
 	k  key.Key
 }
@@ -163,14 +163,14 @@ func runSim(t *testing.T, seed uint64) *simWorld {
 	rng := rand.New(rand.NewPCG(seed, 1))
 	w := &simWorld{t: t, rng: rng, disk: disktest.New(rng), model: make(map[key.Key]*modelKey), oldFiles: make(map[key.Key]oldFile), ctx: context.Background()}
 	w.syncEach = rng.IntN(4) == 0
-	w.fault = faults(rng)
+	w.fault = randomFaults(rng)
 	w.tampers = rng.IntN(2) == 0
 	w.sharedLeaves = rng.IntN(3) > 0
 	w.now = time.Unix(1e9, 0)
 	for i := range simKeys {
 		k := key.Key(fmt.Sprintf("key/%d", i))
 		w.keys = append(w.keys, k)
-		w.model[k] = &modelKey{allowed: make(map[register.Stamp]written)}
+		w.model[k] = &modelKey{allowed: make(map[register.Stamp]modelRecord)}
 	}
 	for p := range w.gens {
 		w.gens[p] = 1
@@ -181,7 +181,7 @@ func runSim(t *testing.T, seed uint64) *simWorld {
 			return w
 		}
 		w.counts.steps++
-		w.turn()
+		w.randomAction()
 		w.checkLSN()
 		if w.s.m.failed != nil && !w.disk.Crashed() && w.rng.IntN(4) == 0 {
 			for _, k := range w.keys { // keys in an unknown state must give an error
@@ -193,7 +193,7 @@ func runSim(t *testing.T, seed uint64) *simWorld {
 			w.crash()
 		}
 	}
-	w.rest()
+	w.drainAndCheck()
 	w.counts.calls += w.disk.Calls()
 	return w
 }
@@ -209,7 +209,7 @@ func (w *simWorld) failf(format string, args ...any) {
 
 func (w *simWorld) config() Config {
 	return Config{
-		FS: busyDisk{w.disk, w}, Partitions: simPartitions, Locate: w.locate, Clock: func() time.Time { return w.now }, SyncEach: w.syncEach,
+		FS: interleavingDisk{w.disk, w}, Partitions: simPartitions, Locate: w.locate, Clock: func() time.Time { return w.now }, SyncEach: w.syncEach,
 		Salt: w.rng.Uint32, SegmentBytes: 8 << 10, SegmentEntries: 12, CacheBytes: -1,
 	}
 }
@@ -225,9 +225,9 @@ func (w *simWorld) open() {
 		d, err := OpenStepped(w.config())
 		if err == nil {
 			w.disk.CrashAfter(-1)
-			w.d, w.s = d, d.s
-			for _, g := range d.s.m.segments {
-				w.logf("recovered segment %d: %d bytes, %d entries", g.id, g.end, g.entries)
+			w.stepped, w.s = d, d.s
+			for _, seg := range d.s.m.segments {
+				w.logf("recovered segment %d: %d bytes, %d entries", seg.id, seg.end, seg.entries)
 			}
 			break
 		}
@@ -235,7 +235,7 @@ func (w *simWorld) open() {
 			w.failf("recovery failed: %v", err)
 			return
 		}
-		w.counts.broken++
+		w.counts.recoveryCrashes++
 		w.logf("crash during recovery: %v", err)
 		w.restart()
 	}
@@ -246,16 +246,16 @@ func (w *simWorld) open() {
 
 // checkLSN checks that the LSN never falls, whatever the disk loses.
 func (w *simWorld) checkLSN() {
-	now := w.s.LSN()
-	if now < w.lsn {
-		w.failf("the LSN fell from %x to %x", w.lsn, now)
+	lsn := w.s.LSN()
+	if lsn < w.lsn {
+		w.failf("the LSN fell from %x to %x", w.lsn, lsn)
 	}
-	w.lsn = now
+	w.lsn = lsn
 }
 
-// faults chooses the disk errors to inject during one run. For most runs it returns nil, which means no errors.
-func faults(rng *rand.Rand) func(op, name string) error {
-	once := func(ops string, errs ...error) func(op, name string) error {
+// randomFaults chooses the disk errors to inject during one run. For most runs it returns nil, which means no errors.
+func randomFaults(rng *rand.Rand) func(op, name string) error {
+	failSometimes := func(ops string, errs ...error) func(op, name string) error {
 		return func(op, _ string) error {
 			if strings.Contains(ops, op+" ") && rng.IntN(40) == 0 {
 				return errs[rng.IntN(len(errs))]
@@ -265,11 +265,11 @@ func faults(rng *rand.Rand) func(op, name string) error {
 	}
 	switch rng.IntN(8) {
 	case 0:
-		return once("create allocate mkdir rename ", syscall.ENOSPC, syscall.EMFILE)
+		return failSometimes("create allocate mkdir rename ", syscall.ENOSPC, syscall.EMFILE)
 	case 1:
-		return once("create open syncdir list ", syscall.EMFILE)
+		return failSometimes("create open syncdir list ", syscall.EMFILE)
 	case 2:
-		return once("sync syncdir syncall ", syscall.EIO)
+		return failSometimes("sync syncdir syncall ", syscall.EIO)
 	}
 	return nil
 }
@@ -281,13 +281,13 @@ func (w *simWorld) restart() {
 		w.disk = w.disk.Kill()
 		return
 	}
-	w.disk = w.disk.Cut()
+	w.disk = w.disk.PowerCut()
 }
 
 func (w *simWorld) crash() {
 	w.logf("CRASH")
 	w.counts.recoveries++
-	w.waiting, w.batch, w.files, w.step, w.early, w.scrub = nil, nil, nil, nil, nil, nil
+	w.pending, w.batchJob, w.fileJobs, w.checkpointJob, w.staged, w.scrub = nil, nil, nil, nil, nil, nil
 	w.restart()
 	w.open()
 }

@@ -14,22 +14,22 @@ import (
 	"github.com/estorajed/estorajed/internal/store/journal"
 )
 
-// An early is a value that was staged ahead of its write. The write may come before the value expires, after it
+// A stagedUpload is a value that was staged ahead of its write. The write may come before the value expires, after it
 // expires, or never.
-type early struct {
-	k       key.Key
-	value   register.Value
-	content string
-	since   time.Time
+type stagedUpload struct {
+	k        key.Key
+	value    register.Value
+	content  string
+	stagedAt time.Time
 }
 
-// turn advances the clock and performs one randomly chosen action.
-func (w *simWorld) turn() {
+// randomAction advances the clock and performs one randomly chosen action.
+func (w *simWorld) randomAction() {
 	w.now = w.now.Add(time.Duration(w.rng.IntN(2000)) * time.Millisecond)
 	w.s.expireStaged()
 	if w.rng.IntN(4) == 0 {
-		w.scrubTurn()
-		w.answers()
+		w.randomScrubAction()
+		w.collectResults()
 		return
 	}
 	switch n := w.rng.IntN(100); {
@@ -40,15 +40,15 @@ func (w *simWorld) turn() {
 	case n < 24:
 		w.discard()
 	case n < 26:
-		w.raise()
+		w.raiseCeiling()
 	case n < 45:
-		w.journal()
+		w.stepJournal()
 	case n < 65:
-		w.file()
+		w.stepWriteback()
 	case n < 80:
-		w.checkpoint()
+		w.stepCheckpoint()
 	case n < 83:
-		w.d.Sweep()
+		w.stepped.Sweep()
 	case n < 95:
 		w.read(w.keys[w.rng.IntN(len(w.keys))])
 	case n < 97:
@@ -57,17 +57,17 @@ func (w *simWorld) turn() {
 		w.disk.CrashAfter(1)
 		_ = w.disk.SyncDir(".")
 	case n < 99:
-		w.d.AskCheckpoint()
+		w.stepped.RequestCheckpoint()
 	default:
 		w.upload()
 	}
-	w.answers()
+	w.collectResults()
 }
 
 func (w *simWorld) put() { w.putKey(w.keys[w.rng.IntN(len(w.keys))]) }
 
 func (w *simWorld) putKey(k key.Key) {
-	w.remember(k)
+	w.saveOldFile(k)
 	w.ballot++
 	b := register.Stamp{Time: register.Time(w.ballot), Node: 1}
 	rec := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data}
@@ -88,27 +88,27 @@ func (w *simWorld) putKey(k key.Key) {
 		}
 		w.counts.staged++
 	}
-	it, err := w.s.entryFor(w.ctx, k, newest, rec)
+	it, err := w.s.newPutItem(w.ctx, k, maxEpoch, rec)
 	if err != nil {
 		return
 	}
 	w.submit(it)
 	if it.Gen != 0 {
-		w.model[k].allowed[b] = written{it.Gen, rec.Kind, content, it.Kind == journal.Staged}
+		w.model[k].allowed[b] = modelRecord{it.Gen, rec.Kind, content, it.Kind == journal.Staged}
 	}
 }
 
 // upload stages a value, or submits the write of the value that was staged last.
 func (w *simWorld) upload() {
-	e := w.early
-	w.early = nil
+	staged := w.staged
+	w.staged = nil
 	w.ballot++
 	b := register.Stamp{Time: register.Time(w.ballot), Node: 1}
-	if e == nil {
+	if staged == nil {
 		content := strings.Repeat(fmt.Sprintf("early@%d|", w.ballot), 1+w.rng.IntN(90))
 		value := register.Value{Length: int64(len(content)), Sum: xxhash.Sum64String(content), Stage: b}
 		if w.stage(b, content) {
-			w.early = &early{w.keys[w.rng.IntN(len(w.keys))], value, content, w.now}
+			w.staged = &stagedUpload{w.keys[w.rng.IntN(len(w.keys))], value, content, w.now}
 		}
 		return
 	}
@@ -116,24 +116,24 @@ func (w *simWorld) upload() {
 		w.now = w.now.Add(register.StageLife)
 		w.s.expireStaged()
 	}
-	over := w.now.Sub(e.since) >= register.StageLife
-	if there := w.s.staged[e.value.Stage] != nil; there == over {
-		w.failf("value staged %v ago: present is %v, want the opposite", w.now.Sub(e.since), there)
+	expired := w.now.Sub(staged.stagedAt) >= register.StageLife
+	if present := w.s.staged[staged.value.Stage] != nil; present == expired {
+		w.failf("value staged %v ago: present is %v, want the opposite", w.now.Sub(staged.stagedAt), present)
 	}
-	w.remember(e.k)
-	it, err := w.s.entryFor(w.ctx, e.k, newest, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: e.value})
+	w.saveOldFile(staged.k)
+	it, err := w.s.newPutItem(w.ctx, staged.k, maxEpoch, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: staged.value})
 	switch {
-	case err == nil && over:
-		w.failf("a write was accepted although its value, staged %v ago, had expired", w.now.Sub(e.since))
-	case errors.Is(err, register.ErrNoBytes) && over:
-		w.counts.ended++
+	case err == nil && expired:
+		w.failf("a write was accepted although its value, staged %v ago, had expired", w.now.Sub(staged.stagedAt))
+	case errors.Is(err, register.ErrNoBytes) && expired:
+		w.counts.expired++
 	}
 	if err != nil {
 		return
 	}
 	w.submit(it)
 	if it.Gen != 0 {
-		w.model[e.k].allowed[b] = written{it.Gen, register.Data, e.content, true}
+		w.model[staged.k].allowed[b] = modelRecord{it.Gen, register.Data, staged.content, true}
 	}
 }
 
@@ -143,11 +143,11 @@ func (w *simWorld) stage(id register.Stamp, content string) bool {
 	if err != nil {
 		return false
 	}
-	v, err := w.s.fill(w.ctx, f, strings.NewReader(content))
+	v, err := w.s.writeBlocks(w.ctx, f, strings.NewReader(content))
 	if err != nil {
 		return false
 	}
-	v.since = w.now
+	v.stagedAt = w.now
 	w.s.staged[id] = v
 	return true
 }
@@ -158,11 +158,11 @@ func (w *simWorld) submit(it *item) {
 	wait, err := w.s.enqueue(w.ctx, it)
 	if wait != nil || err != nil {
 		it.Gen = 0
-		_ = w.s.giveUp(it, err)
+		_ = w.s.abandonItem(it, err)
 		return
 	}
 	w.logf("submit kind %d %q part %d gen %d ballot %v after %v", it.Kind, it.Key, it.Part, it.Gen, it.Rec.Ballot, it.Prior.Ballot)
-	w.waiting = append(w.waiting, waiting{it, it.Key})
+	w.pending = append(w.pending, pendingItem{it, it.Key})
 }
 
 // purge submits the purge of a record that is durable, pending, or already replaced.
@@ -181,7 +181,7 @@ func (w *simWorld) purge() {
 	if ballot.IsZero() {
 		return
 	}
-	it := w.s.purgeFor(w.ctx, k, ballot)
+	it := w.s.newPurgeItem(w.ctx, k, ballot)
 	w.submit(it)
 	if it.Gen != 0 {
 		m.purged = ballot
@@ -193,54 +193,54 @@ func (w *simWorld) discard() {
 	w.submit(&item{Entry: journal.Entry{Kind: journal.Discard, Part: part, Gen: w.s.m.gens[part] + 1}})
 }
 
-func (w *simWorld) raise() {
+func (w *simWorld) raiseCeiling() {
 	w.ballot++
 	w.submit(&item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: register.Time(w.ballot)}})
 }
 
-// journal writes the batch that its previous call fetched from the store. If there is none, it fetches the next batch.
+// stepJournal writes the batch that its previous call fetched from the store. If there is none, it fetches the next batch.
 // Using two calls lets other actions happen in between.
-func (w *simWorld) journal() {
-	if w.batch == nil {
-		w.batch, _ = w.d.Batch()
+func (w *simWorld) stepJournal() {
+	if w.batchJob == nil {
+		w.batchJob, _ = w.stepped.NextBatch()
 		return
 	}
-	do := w.batch
-	w.batch = nil
-	do()
+	run := w.batchJob
+	w.batchJob = nil
+	run()
 	w.logf("batch %d of segment %d ends at %d", w.s.m.batches, w.s.m.durable.Segment, w.s.m.durable.Offset)
 }
 
-// file either fetches a key file write from the store, or runs a write that was fetched earlier.
-func (w *simWorld) file() {
+// stepWriteback either fetches a key file write from the store, or runs a write that was fetched earlier.
+func (w *simWorld) stepWriteback() {
 	if w.rng.IntN(2) == 0 {
-		if do, ok := w.d.File(); ok {
-			w.files = append(w.files, do)
+		if run, ok := w.stepped.NextFile(); ok {
+			w.fileJobs = append(w.fileJobs, run)
 		}
 		return
 	}
-	if len(w.files) == 0 {
+	if len(w.fileJobs) == 0 {
 		return
 	}
-	i := w.rng.IntN(len(w.files))
-	do := w.files[i]
-	w.files = slices.Delete(w.files, i, i+1)
-	do()
+	i := w.rng.IntN(len(w.fileJobs))
+	run := w.fileJobs[i]
+	w.fileJobs = slices.Delete(w.fileJobs, i, i+1)
+	run()
 	w.logf("ran a file job; %d slots are left", len(w.s.m.slots))
 }
 
-// checkpoint runs the checkpoint step that its previous call fetched from the store. If there is none, it fetches the
+// stepCheckpoint runs the checkpoint step that its previous call fetched from the store. If there is none, it fetches the
 // next step.
-func (w *simWorld) checkpoint() {
-	if w.step == nil {
-		w.step, _ = w.d.Checkpoint()
+func (w *simWorld) stepCheckpoint() {
+	if w.checkpointJob == nil {
+		w.checkpointJob, _ = w.stepped.NextCheckpointStep()
 		return
 	}
-	do, phase := w.step, w.s.m.check.phase
-	w.step = nil
-	over := do()
-	w.logf("checkpoint went from phase %v to %v", phase, w.s.m.check.phase)
-	if over {
+	run, phase := w.checkpointJob, w.s.m.checkpoint.phase
+	w.checkpointJob = nil
+	done := run()
+	w.logf("checkpoint went from phase %v to %v", phase, w.s.m.checkpoint.phase)
+	if done {
 		w.counts.checkpoints++
 	}
 }

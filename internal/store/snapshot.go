@@ -19,11 +19,11 @@ import (
 // A snapshot is the state that a checkpoint saves. This state cannot be rebuilt from the key files, so it must be saved
 // before the journal is dropped.
 type snapshot struct {
-	first   uint64        // the segment at which replay begins; older segments are obsolete
-	salt    uint32        // seeds the journal's checksums; chosen once, then constant
-	ceiling register.Time // upper bound on the time of all promised ballots; see Store.Ceiling
-	parts   []partition
-	doubts  doubts // the copies and leaves that are not trusted
+	firstSegment uint64        // the segment at which replay begins; older segments are obsolete
+	salt         uint32        // seeds the journal's checksums; chosen once, then constant
+	ceiling      register.Time // upper bound on the time of all promised ballots; see Store.Ceiling
+	parts        []partition
+	doubts       doubts // the copies and leaves that are not trusted
 }
 
 func (s *snapshot) clone() snapshot {
@@ -33,7 +33,7 @@ func (s *snapshot) clone() snapshot {
 			parts[i].digest = new(*d)
 		}
 	}
-	return snapshot{first: s.first, salt: s.salt, ceiling: s.ceiling, parts: parts, doubts: s.doubts.clone()}
+	return snapshot{firstSegment: s.firstSegment, salt: s.salt, ceiling: s.ceiling, parts: parts, doubts: s.doubts.clone()}
 }
 
 // saveCheckpoint durably replaces the checkpoint file, and then its backup copy. The copy is kept because the store
@@ -81,10 +81,10 @@ func (s *Store) replaceFile(name, temp string, b []byte) error {
 
 // loadCheckpoint reads the checkpoint. If there is none, the directory must be empty and loadCheckpoint writes the
 // first checkpoint.
-func (s *Store) loadCheckpoint(got *Recovered) (snapshot, error) {
+func (s *Store) loadCheckpoint(stats *Recovered) (snapshot, error) {
 	b, err := s.readFile(checkpointName)
 	if errors.Is(err, fs.ErrNotExist) {
-		return s.firstCheckpoint()
+		return s.createFirstCheckpoint()
 	}
 	var state snapshot
 	if err == nil {
@@ -92,12 +92,12 @@ func (s *Store) loadCheckpoint(got *Recovered) (snapshot, error) {
 	}
 	switch {
 	case err == nil:
-		err = s.mendCopy(b)
-	case errors.Is(err, errCheckpoint) || isCorruption(err):
-		state, err = s.spareCheckpoint(err)
-		got.Spare = err == nil
+		err = s.repairCheckpointCopy(b)
+	case errors.Is(err, errCheckpointDamaged) || isCorruption(err):
+		state, err = s.loadCheckpointCopy(err)
+		stats.Spare = err == nil
 	}
-	if errors.Is(err, errCheckpoint) || errors.Is(err, errFormat) {
+	if errors.Is(err, errCheckpointDamaged) || errors.Is(err, errCheckpointVersion) {
 		return snapshot{}, fmt.Errorf("%w: restore the data directory from a backup, or start with an empty one", err)
 	}
 	if err != nil {
@@ -109,9 +109,9 @@ func (s *Store) loadCheckpoint(got *Recovered) (snapshot, error) {
 	return state, nil
 }
 
-// mendCopy rewrites the backup copy if it differs from the checkpoint file. A full disk is not an error: the next
+// repairCheckpointCopy rewrites the backup copy if it differs from the checkpoint file. A full disk is not an error: the next
 // checkpoint will write the copy.
-func (s *Store) mendCopy(checkpoint []byte) error {
+func (s *Store) repairCheckpointCopy(checkpoint []byte) error {
 	if b, err := s.readFile(checkpointCopy); err == nil && bytes.Equal(b, checkpoint) {
 		return nil
 	}
@@ -121,10 +121,10 @@ func (s *Store) mendCopy(checkpoint []byte) error {
 	return nil
 }
 
-// spareCheckpoint falls back to the backup copy when the checkpoint is damaged, and rewrites both files. The copy may
+// loadCheckpointCopy falls back to the backup copy when the checkpoint is damaged, and rewrites both files. The copy may
 // be older than the damaged checkpoint. In that case, the journal segments written since the copy should still exist.
 // Recovery reports any that are missing.
-func (s *Store) spareCheckpoint(damage error) (snapshot, error) {
+func (s *Store) loadCheckpointCopy(damage error) (snapshot, error) {
 	b, err := s.readFile(checkpointCopy)
 	if err != nil {
 		return snapshot{}, damage
@@ -140,10 +140,10 @@ func (s *Store) spareCheckpoint(damage error) (snapshot, error) {
 }
 
 const (
-	checkpointKind  = "estorajed checkpoint "
-	checkpointMagic = checkpointKind + "3\n"
+	checkpointMagicPrefix = "estorajed checkpoint "
+	checkpointMagic       = checkpointMagicPrefix + "3\n"
 	// sparseMagic starts the sparse format, which omits the leaves of empty partitions.
-	sparseMagic = checkpointKind + "4\n"
+	sparseMagic = checkpointMagicPrefix + "4\n"
 	// maxDensePartitions is the largest number of partitions for which checkpoints use the dense format, which stores all
 	// leaves. The first release supports only that format, and at most maxDensePartitions partitions. Larger rings use the
 	// sparse format.
@@ -152,8 +152,8 @@ const (
 
 // Sizes of the fixed parts of an encoded checkpoint, in bytes.
 const (
-	snapshotHead  = 8 + 4 + 8 + 4
-	partitionSize = 4 + 3*8 + leafCount*8
+	snapshotHeaderSize = 8 + 4 + 8 + 4
+	partitionSize      = 4 + 3*8 + leafCount*8
 )
 
 func (s *snapshot) encode() []byte {
@@ -161,10 +161,10 @@ func (s *snapshot) encode() []byte {
 	if sparse {
 		magic, size = sparseMagic, len(s.parts)*(partitionSize-leafCount*8+1)
 	}
-	b := make([]byte, 0, len(magic)+snapshotHead+size+4)
+	b := make([]byte, 0, len(magic)+snapshotHeaderSize+size+4)
 	b = append(b, magic...)
 	le := binary.LittleEndian
-	b = le.AppendUint64(b, s.first)
+	b = le.AppendUint64(b, s.firstSegment)
 	b = le.AppendUint32(b, s.salt)
 	b = le.AppendUint64(b, uint64(s.ceiling))
 	b = le.AppendUint32(b, uint32(len(s.parts)))
@@ -200,13 +200,13 @@ func (d *doubts) append(b []byte) []byte {
 		b = le.AppendUint32(b, uint32(m.leaf))
 		b = binary.AppendUvarint(b, uint64(len(k)))
 		b = append(b, k...)
-		b = m.prior.Append(b, m.known)
+		b = m.prior.Append(b, m.shareKnown)
 	}
 	b = le.AppendUint32(b, uint32(len(d.suspects)))
-	for _, at := range d.leaves() {
-		b = le.AppendUint32(b, uint32(at.Partition))
-		b = le.AppendUint32(b, uint32(at.Leaf))
-		t := d.suspects[at].trusted
+	for _, leafID := range d.suspectLeaves() {
+		b = le.AppendUint32(b, uint32(leafID.Partition))
+		b = le.AppendUint32(b, uint32(leafID.Leaf))
+		t := d.suspects[leafID].trusted
 		b = le.AppendUint32(b, uint32(len(t)))
 		for _, hash := range slices.Sorted(maps.Keys(t)) {
 			b = le.AppendUint64(b, hash)
@@ -217,64 +217,64 @@ func (d *doubts) append(b []byte) []byte {
 }
 
 var (
-	errCheckpoint = errors.New("the checkpoint file is damaged")
-	errFormat     = errors.New("the checkpoint file comes from another version of estorajed: start the version that wrote it")
+	errCheckpointDamaged = errors.New("the checkpoint file is damaged")
+	errCheckpointVersion = errors.New("the checkpoint file comes from another version of estorajed: start the version that wrote it")
 )
 
 func decodeSnapshot(b []byte) (snapshot, error) {
 	le := binary.LittleEndian
-	head := len(checkpointMagic) + snapshotHead
+	headerSize := len(checkpointMagic) + snapshotHeaderSize
 	switch {
-	case len(b) < head+4, !bytes.HasPrefix(b, []byte(checkpointKind)):
-		return snapshot{}, errCheckpoint
+	case len(b) < headerSize+4, !bytes.HasPrefix(b, []byte(checkpointMagicPrefix)):
+		return snapshot{}, errCheckpointDamaged
 	case !bytes.HasPrefix(b, []byte(checkpointMagic)) && !bytes.HasPrefix(b, []byte(sparseMagic)):
-		return snapshot{}, unknownVersion(b)
+		return snapshot{}, unknownVersionError(b)
 	}
 	sparse := bytes.HasPrefix(b, []byte(sparseMagic))
 	if le.Uint32(b[len(b)-4:]) != checksum(b[:len(b)-4]) {
-		return snapshot{}, errCheckpoint
+		return snapshot{}, errCheckpointDamaged
 	}
-	f := b[len(checkpointMagic):]
-	s := snapshot{first: le.Uint64(f), salt: le.Uint32(f[8:]), ceiling: register.Time(le.Uint64(f[12:]))}
-	count := int(le.Uint32(f[20:]))
-	f = f[snapshotHead:]
-	least := partitionSize
+	rest := b[len(checkpointMagic):]
+	s := snapshot{firstSegment: le.Uint64(rest), salt: le.Uint32(rest[8:]), ceiling: register.Time(le.Uint64(rest[12:]))}
+	count := int(le.Uint32(rest[20:]))
+	rest = rest[snapshotHeaderSize:]
+	minPartitionSize := partitionSize
 	if sparse {
-		least = partitionSize - leafCount*8 + 1
+		minPartitionSize = partitionSize - leafCount*8 + 1
 	}
-	if count < 0 || len(f) < count*least+4 {
-		return snapshot{}, errCheckpoint
+	if count < 0 || len(rest) < count*minPartitionSize+4 {
+		return snapshot{}, errCheckpointDamaged
 	}
 	s.parts = make([]partition, count)
 	for i := range s.parts {
 		p := &s.parts[i]
-		if len(f) < least {
-			return snapshot{}, errCheckpoint
+		if len(rest) < minPartitionSize {
+			return snapshot{}, errCheckpointDamaged
 		}
-		p.gen = le.Uint32(f)
-		p.Keys = int64(le.Uint64(f[4:]))
-		p.Tombstones = int64(le.Uint64(f[12:]))
-		p.Bytes = int64(le.Uint64(f[20:]))
-		f = f[partitionSize-leafCount*8:]
+		p.gen = le.Uint32(rest)
+		p.Keys = int64(le.Uint64(rest[4:]))
+		p.Tombstones = int64(le.Uint64(rest[12:]))
+		p.Bytes = int64(le.Uint64(rest[20:]))
+		rest = rest[partitionSize-leafCount*8:]
 		if sparse {
-			has := f[0] == 1
-			if f = f[1:]; !has {
+			hasLeaves := rest[0] == 1
+			if rest = rest[1:]; !hasLeaves {
 				continue
 			}
 		}
-		if len(f) < leafCount*8 {
-			return snapshot{}, errCheckpoint
+		if len(rest) < leafCount*8 {
+			return snapshot{}, errCheckpointDamaged
 		}
 		for j := range leafCount {
-			p.toggle(j, le.Uint64(f[8*j:]))
+			p.xorLeaf(j, le.Uint64(rest[8*j:]))
 		}
-		f = f[leafCount*8:]
+		rest = rest[leafCount*8:]
 	}
-	if len(f) < 4 {
-		return snapshot{}, errCheckpoint
+	if len(rest) < 4 {
+		return snapshot{}, errCheckpointDamaged
 	}
 	var err error
-	s.doubts, err = decodeDoubts(f[:len(f)-4], count)
+	s.doubts, err = decodeDoubts(rest[:len(rest)-4], count)
 	return s, err
 }
 
@@ -282,7 +282,7 @@ func decodeSnapshot(b []byte) (snapshot, error) {
 func decodeDoubts(b []byte, parts int) (doubts, error) {
 	d := newDoubts()
 	le := binary.LittleEndian
-	fixed := func(n int) []byte {
+	take := func(n int) []byte {
 		if len(b) < n {
 			b = nil
 			return make([]byte, n)
@@ -291,35 +291,35 @@ func decodeDoubts(b []byte, parts int) (doubts, error) {
 		b = b[n:]
 		return f
 	}
-	for range le.Uint32(fixed(4)) {
-		m := mark{part: int(le.Uint32(fixed(4))), leaf: int(le.Uint32(fixed(4)))}
+	for range le.Uint32(take(4)) {
+		m := mark{part: int(le.Uint32(take(4))), leaf: int(le.Uint32(take(4)))}
 		n, width := binary.Uvarint(b)
 		if width <= 0 || n < 1 || n > key.Max || uint64(len(b)-width) < n || m.part >= parts || m.leaf >= leafCount {
-			return d, errCheckpoint
+			return d, errCheckpointDamaged
 		}
 		k, rest := key.Key(b[width:width+int(n)]), b[width+int(n):]
 		var err error
-		if m.prior, m.known, b, err = journal.DecodePrior(rest); err != nil {
-			return d, errCheckpoint
+		if m.prior, m.shareKnown, b, err = journal.DecodePrior(rest); err != nil {
+			return d, errCheckpointDamaged
 		}
 		d.marks[k] = m
 	}
-	for range le.Uint32(fixed(4)) {
-		at := inventory.Suspect{Partition: int(le.Uint32(fixed(4))), Leaf: int(le.Uint32(fixed(4)))}
-		n := int(le.Uint32(fixed(4)))
-		if at.Partition >= parts || at.Leaf >= leafCount || len(b) < 16*n {
-			return d, errCheckpoint
+	for range le.Uint32(take(4)) {
+		leafID := inventory.Suspect{Partition: int(le.Uint32(take(4))), Leaf: int(le.Uint32(take(4)))}
+		n := int(le.Uint32(take(4)))
+		if leafID.Partition >= parts || leafID.Leaf >= leafCount || len(b) < 16*n {
+			return d, errCheckpointDamaged
 		}
-		t := make(trusted, n)
+		t := make(trustedShares, n)
 		for range n {
-			hash := le.Uint64(fixed(8))
-			t[hash] = le.Uint64(fixed(8))
+			hash := le.Uint64(take(8))
+			t[hash] = le.Uint64(take(8))
 		}
-		d.suspects[at] = &suspicion{trusted: t}
+		d.suspects[leafID] = &suspicion{trusted: t}
 		d.trustedKeys += n
 	}
 	if len(b) > 0 {
-		return d, errCheckpoint
+		return d, errCheckpointDamaged
 	}
 	return d, nil
 }
@@ -328,14 +328,14 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
 func checksum(b []byte) uint32 { return crc32.Checksum(b, castagnoli) }
 
-// unknownVersion returns the error for a checkpoint with an unknown version number. Either another release wrote the
+// unknownVersionError returns the error for a checkpoint with an unknown version number. Either another release wrote the
 // file, or the number is damaged. If the checksum matches after substituting a known version, the number is damaged.
-func unknownVersion(b []byte) error {
+func unknownVersionError(b []byte) error {
 	contents, sum := b[len(checkpointMagic):len(b)-4], binary.LittleEndian.Uint32(b[len(b)-4:])
 	for _, magic := range []string{checkpointMagic, sparseMagic} {
 		if checksum(append([]byte(magic), contents...)) == sum {
-			return errCheckpoint
+			return errCheckpointDamaged
 		}
 	}
-	return errFormat
+	return errCheckpointVersion
 }

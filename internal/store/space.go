@@ -12,100 +12,100 @@ import (
 // disk (at most reserveBytesMax), plus the size of one journal segment. A partition's folder is created only when its
 // first key is written. So if inodes are scarce, the reserve includes one inode for each missing folder.
 const (
-	reserveShare     = 20
+	reserveDivisor   = 20
 	reserveBytesMax  = 1 << 30
 	reserveInodesMax = 10_000
-	fileCost         = 4 << 10 // bytes that a file takes besides its contents
+	fileOverhead     = 4 << 10 // bytes that a file takes besides its contents
 )
 
-// space tracks the free space of the disk. It queries the file system only occasionally (see space.look). Between
+// space tracks the free space of the disk. It queries the file system only occasionally (see space.refresh). Between
 // queries, it deducts the store's own writes from a budget.
 type space struct {
 	fs            vfs.FS
-	segment       int64 // size of a journal segment, in bytes
+	segmentSize   int64 // size of a journal segment, in bytes
 	partitions    int
-	pendingWrites func() (bytes, files int64)
+	pendingWrites func() (byteBudget, files int64)
 
-	mu     sync.Mutex
-	usage  Usage
-	bytes  int64 // bytes that may be written before the next query
-	inodes int64
-	full   bool
+	mu          sync.Mutex
+	usage       Usage
+	byteBudget  int64 // bytes that may be written before the next query
+	inodeBudget int64
+	full        bool
 }
 
-func newSpace(fs vfs.FS, segment int64, partitions int, owed func() (bytes, files int64)) (*space, error) {
-	sp := &space{fs: fs, segment: segment, partitions: partitions, pendingWrites: owed}
-	return sp, sp.look()
+func newSpace(fs vfs.FS, segmentSize int64, partitions int, pendingWrites func() (bytes, files int64)) (*space, error) {
+	sp := &space{fs: fs, segmentSize: segmentSize, partitions: partitions, pendingWrites: pendingWrites}
+	return sp, sp.refresh()
 }
 
-// look asks the file system for its free space.
-func (sp *space) look() error {
-	now, err := sp.fs.Usage()
+// refresh asks the file system for its free space.
+func (sp *space) refresh() error {
+	fsUsage, err := sp.fs.Usage()
 	if err != nil {
 		return fmt.Errorf("free space: %w", err)
 	}
-	u := Usage{Usage: now}
+	u := Usage{Usage: fsUsage}
 	bytes, files := sp.pendingWrites()
-	u.Free -= bytes + files*fileCost
+	u.Free -= bytes + files*fileOverhead
 	u.FreeInodes -= files
-	u.ReserveBytes = min(u.Size/reserveShare, reserveBytesMax) + sp.segment
-	u.ReserveInodes = min(u.Inodes/reserveShare, reserveInodesMax)
+	u.ReserveBytes = min(u.Size/reserveDivisor, reserveBytesMax) + sp.segmentSize
+	u.ReserveInodes = min(u.Inodes/reserveDivisor, reserveInodesMax)
 	if u.Inodes > 0 && u.FreeInodes < u.ReserveInodes+int64(sp.partitions) {
-		made, err := sp.fs.List(keysDir)
+		folders, err := sp.fs.List(keysDir)
 		if err != nil {
 			return fmt.Errorf("free space: %w", err)
 		}
-		u.ReserveInodes += int64(max(0, sp.partitions-len(made)))
+		u.ReserveInodes += int64(max(0, sp.partitions-len(folders)))
 	}
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	sp.usage = u
 	// Other programs may use the disk too. Budget only a quarter of the available space, so that the next query detects
 	// their writes in time.
-	sp.bytes = (u.Free - u.ReserveBytes) / 4
-	sp.inodes = (u.FreeInodes - u.ReserveInodes) / 4
+	sp.byteBudget = (u.Free - u.ReserveBytes) / 4
+	sp.inodeBudget = (u.FreeInodes - u.ReserveInodes) / 4
 	if u.Inodes == 0 {
-		sp.inodes = 1 << 30
+		sp.inodeBudget = 1 << 30
 	}
-	sp.full = u.checkFits(fileCost, 1) != nil
+	sp.full = u.checkFits(fileOverhead, 1) != nil
 	return nil
 }
 
 // The reserve method claims space for the given number of bytes and new files. It fails if the disk is full.
 func (sp *space) reserve(bytes, files int64) error {
-	bytes += files * fileCost
-	if sp.spend(bytes, files) {
+	bytes += files * fileOverhead
+	if sp.trySpend(bytes, files) {
 		return nil
 	}
-	if err := sp.look(); err != nil {
+	if err := sp.refresh(); err != nil {
 		return err
 	}
-	if sp.spend(bytes, files) {
+	if sp.trySpend(bytes, files) {
 		return nil
 	}
 	return sp.check(bytes, files)
 }
 
-func (sp *space) spend(bytes, files int64) bool {
+func (sp *space) trySpend(bytes, files int64) bool {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
-	if sp.bytes < bytes || files > 0 && sp.inodes < files {
+	if sp.byteBudget < bytes || files > 0 && sp.inodeBudget < files {
 		return false
 	}
-	sp.bytes -= bytes
-	sp.inodes -= files
+	sp.byteBudget -= bytes
+	sp.inodeBudget -= files
 	return true
 }
 
-// fits returns an error if a file of the given size would not fit.
-func (sp *space) fits(size int64) error {
-	if sp.check(size+fileCost, 1) == nil {
+// checkFileFits returns an error if a file of the given size would not fit.
+func (sp *space) checkFileFits(size int64) error {
+	if sp.check(size+fileOverhead, 1) == nil {
 		return nil
 	}
-	if err := sp.look(); err != nil {
+	if err := sp.refresh(); err != nil {
 		return err
 	}
-	return sp.check(size+fileCost, 1)
+	return sp.check(size+fileOverhead, 1)
 }
 
 // check returns an error if the bytes and files would cut into the reserve. It uses the result of the last query.
@@ -127,7 +127,7 @@ func (u *Usage) checkFits(bytes, files int64) error {
 	return nil
 }
 
-func (sp *space) now() (Usage, bool) {
+func (sp *space) lastUsage() (Usage, bool) {
 	sp.mu.Lock()
 	defer sp.mu.Unlock()
 	return sp.usage, sp.full

@@ -13,8 +13,8 @@ import (
 )
 
 func TestFullDiskRefusesValuesAndAcceptsDeletes(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	s.mustPut("a", 1, []byte("v"))
 	for _, tc := range []struct {
 		name  string
@@ -24,7 +24,7 @@ func TestFullDiskRefusesValuesAndAcceptsDeletes(t *testing.T) {
 		{"out of inodes", vfs.Usage{Size: 1 << 30, Free: 1 << 29, Inodes: 1 << 20, FreeInodes: 100}},
 	} {
 		d.SetUsage(tc.usage)
-		if err := s.space.look(); err != nil {
+		if err := s.space.refresh(); err != nil {
 			t.Fatal(err)
 		}
 		if err := s.put("b", 2, []byte("v")); !errors.Is(err, register.ErrFull) {
@@ -46,9 +46,9 @@ func TestFullDiskRefusesValuesAndAcceptsDeletes(t *testing.T) {
 }
 
 func TestWritebackIsRetriedAfterFullDisk(t *testing.T) {
-	d := simulated(t)
+	d := newSimDisk(t)
 	var refused atomic.Int64
-	s := start(t, Config{FS: d})
+	s := startStore(t, Config{FS: d})
 	d.Inject(func(op, name string) error {
 		if op == "create" && strings.HasPrefix(name, keysDir) {
 			refused.Add(1)
@@ -58,17 +58,17 @@ func TestWritebackIsRetriedAfterFullDisk(t *testing.T) {
 	})
 	s.mustPut("a", 1, []byte("v"))
 	s.mustGet("a", []byte("v"))
-	until(t, "creating the file fails", func() bool { return refused.Load() > 0 })
+	waitFor(t, "creating the file fails", func() bool { return refused.Load() > 0 })
 	d.Inject(nil)
-	until(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+	waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("a", []byte("v"))
 }
 
 func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d, CacheBytes: -1})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d, CacheBytes: -1})
 	s.mustPut("a", 1, []byte("v"))
-	until(t, "the file is written", func() bool { return s.Status().Pending == 0 })
+	waitFor(t, "the file is written", func() bool { return s.Status().Pending == 0 })
 	d.Inject(func(op, name string) error {
 		if op == "create" || op == "open" || op == "syncdir" {
 			return syscall.EMFILE
@@ -82,17 +82,17 @@ func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
 		t.Errorf("a large write without descriptors got %v, want ErrOverload", err)
 	}
 	s.mu.Lock()
-	s.m.askCheckpoint()
+	s.m.requestCheckpoint()
 	s.mu.Unlock()
 	s.notifyAll()
-	until(t, "the checkpoint runs out of file descriptors", func() bool {
+	waitFor(t, "the checkpoint runs out of file descriptors", func() bool {
 		s.mu.RLock()
 		defer s.mu.RUnlock()
-		return s.stalled != nil
+		return s.stallErr != nil
 	})
 	d.Inject(nil)
 	s.mustPut("b", 3, []byte("v"))
-	until(t, "all files are written", func() bool { return s.Status().Pending == 0 })
+	waitFor(t, "all files are written", func() bool { return s.Status().Pending == 0 })
 	s.mustGet("a", []byte("v"))
 	if err := s.Status().Failed; err != nil {
 		t.Errorf("the store failed permanently: %v", err)
@@ -100,8 +100,8 @@ func TestStoreRecoversFromShortageOfDescriptors(t *testing.T) {
 }
 
 func TestFullJournalRefusesWritesAtOnce(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d, SegmentBytes: 4 << 10})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d, SegmentBytes: 4 << 10})
 	d.Inject(func(op, _ string) error {
 		if op == "create" {
 			return syscall.ENOSPC
@@ -109,25 +109,25 @@ func TestFullJournalRefusesWritesAtOnce(t *testing.T) {
 		return nil
 	})
 	b := uint64(1)
-	until(t, "removals are refused", func() bool {
+	waitFor(t, "removals are refused", func() bool {
 		b++
 		return errors.Is(s.remove("k", b), register.ErrFull)
 	})
 	s.mu.RLock()
-	if end := s.m.current().end; end > s.cfg.segmentSize() || b > 200 {
+	if end := s.m.currentSegment().end; end > s.cfg.segmentSize() || b > 200 {
 		t.Errorf("%d removals grew the segment to %d bytes; want at most 200 removals and the %d bytes allocated", b, end, s.cfg.segmentSize())
 	}
 	s.mu.RUnlock()
 	d.Inject(nil)
-	until(t, "removals are accepted again", func() bool {
+	waitFor(t, "removals are accepted again", func() bool {
 		b++
 		return s.remove("k", b) == nil
 	})
 }
 
 func TestStoreOpensOnFullDisk(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	s.mustPut("k", 1, []byte("v"))
 	s.stop()
 	d.Inject(func(op, _ string) error {
@@ -136,7 +136,7 @@ func TestStoreOpensOnFullDisk(t *testing.T) {
 		}
 		return nil
 	})
-	s = start(t, Config{FS: d})
+	s = startStore(t, Config{FS: d})
 	s.mustGet("k", []byte("v"))
 	if err := s.put("k", 2, []byte("w")); !errors.Is(err, register.ErrFull) {
 		t.Errorf("a write got %v, want ErrFull", err)
@@ -145,17 +145,17 @@ func TestStoreOpensOnFullDisk(t *testing.T) {
 		t.Errorf("a removal got %v, want ErrFull", err)
 	}
 	d.Inject(nil)
-	until(t, "writes are accepted again", func() bool { return s.put("k", 4, []byte("w")) == nil })
+	waitFor(t, "writes are accepted again", func() bool { return s.put("k", 4, []byte("w")) == nil })
 	s.mustGet("k", []byte("w"))
 	s.stop()
-	s = start(t, Config{FS: d})
+	s = startStore(t, Config{FS: d})
 	s.mustGet("k", []byte("w"))
 }
 
 func TestImpossibleFileNameStopsAllLaterWrites(t *testing.T) {
-	d := simulated(t)
+	d := newSimDisk(t)
 	failed := make(chan error, 1)
-	s := start(t, Config{FS: d, Events: Events{Failed: func(err error) { failed <- err }}})
+	s := startStore(t, Config{FS: d, Events: Events{Failed: func(err error) { failed <- err }}})
 	d.Inject(func(op, name string) error {
 		if op == "create" && strings.HasPrefix(name, keysDir) {
 			return syscall.ENOENT // although the folder exists
@@ -171,31 +171,31 @@ func TestImpossibleFileNameStopsAllLaterWrites(t *testing.T) {
 
 func TestSmallValueCanBeReplacedOnFullDisk(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		usage vfs.Usage
-		grow  bool // whether a value may grow by a few disk blocks
+		name    string
+		usage   vfs.Usage
+		mayGrow bool // whether a value may grow by a few disk blocks
 	}{
 		{"out of space", vfs.Usage{Size: 1 << 30, Free: 1000, Inodes: 1 << 20, FreeInodes: 1 << 19}, false},
 		{"out of inodes", vfs.Usage{Size: 1 << 40, Free: 1 << 39, Inodes: 1000, FreeInodes: 1}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			d := simulated(t)
-			s := start(t, Config{FS: d})
+			d := newSimDisk(t)
+			s := startStore(t, Config{FS: d})
 			s.mustPut("k", 1, []byte("old"))
 			s.mustPut("large", 2, pattern(register.InlineMax+1))
 			d.SetUsage(tc.usage)
-			if err := s.space.look(); err != nil {
+			if err := s.space.refresh(); err != nil {
 				t.Fatal(err)
 			}
 			s.mustPut("k", 3, []byte("new"))
 			s.mustGet("k", []byte("new"))
-			for _, refused := range []struct {
-				key  key.Key
-				size int
-				yes  bool
-			}{{"another", 3, true}, {"large", 3, true}, {"k", register.InlineMax + 1, true}, {"k", 20_000, !tc.grow}} {
-				if err := s.put(refused.key, 4, pattern(refused.size)); errors.Is(err, register.ErrFull) != refused.yes {
-					t.Errorf("writing %d bytes to %q returned %v; want ErrFull exactly if the write needs the exhausted resource", refused.size, refused.key, err)
+			for _, write := range []struct {
+				key      key.Key
+				size     int
+				wantFull bool
+			}{{"another", 3, true}, {"large", 3, true}, {"k", register.InlineMax + 1, true}, {"k", 20_000, !tc.mayGrow}} {
+				if err := s.put(write.key, 4, pattern(write.size)); errors.Is(err, register.ErrFull) != write.wantFull {
+					t.Errorf("writing %d bytes to %q returned %v; want ErrFull exactly if the write needs the exhausted resource", write.size, write.key, err)
 				}
 			}
 		})

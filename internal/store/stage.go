@@ -20,11 +20,11 @@ import (
 
 // A stagedValue is a large value on the disk that no record refers to yet.
 type stagedValue struct {
-	file   vfs.File
-	length int64
-	sum    uint64
-	blocks []uint32
-	since  time.Time
+	file      vfs.File
+	length    int64
+	sum       uint64
+	blockSums []uint32
+	stagedAt  time.Time
 }
 
 // Stage reads a value's bytes from body before any record refers to them. Values of up to register.InlineMax bytes are
@@ -32,45 +32,45 @@ type stagedValue struct {
 // expected length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, or an error from reading body. After
 // an error, no file is left behind.
 func (s *Store) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	head, whole, err := readHead(body, size)
+	prefix, eof, err := readPrefix(body, size)
 	if err != nil {
 		return register.Value{}, err
 	}
-	if whole {
-		return register.Value{Length: int64(len(head)), Sum: xxhash.Sum64(head), Inline: head}, nil
+	if eof {
+		return register.Value{Length: int64(len(prefix)), Sum: xxhash.Sum64(prefix), Inline: prefix}, nil
 	}
 	if err := s.Writable(max(size, register.InlineMax+1)); err != nil {
 		return register.Value{}, err
 	}
-	return s.stageFile(ctx, id, io.MultiReader(bytes.NewReader(head), body))
+	return s.stageFile(ctx, id, io.MultiReader(bytes.NewReader(prefix), body))
 }
 
-// readHead reads at most register.InlineMax+1 bytes. It also reports whether those bytes are the whole body.
-func readHead(body io.Reader, size int64) (head []byte, whole bool, err error) {
-	room := int64(bufferGuess)
+// readPrefix reads at most register.InlineMax+1 bytes. It also reports whether those bytes are the whole body.
+func readPrefix(body io.Reader, size int64) (prefix []byte, eof bool, err error) {
+	bufSize := int64(initialBufferSize)
 	if size >= 0 {
-		room = min(register.InlineMax, size) + 1
+		bufSize = min(register.InlineMax, size) + 1
 	}
-	head = make([]byte, room)
+	prefix = make([]byte, bufSize)
 	for n := 0; ; {
-		m, whole, err := readBlock(body, head[n:])
+		m, eof, err := readBlock(body, prefix[n:])
 		n += m
-		if err != nil || whole {
+		if err != nil || eof {
 			if size < 0 {
 				// The value stays in memory for a while, so do not keep the spare capacity.
-				return bytes.Clone(head[:n]), whole, err
+				return bytes.Clone(prefix[:n]), eof, err
 			}
-			return head[:n:n], whole, err
+			return prefix[:n:n], eof, err
 		}
 		if n > register.InlineMax {
-			return head, false, nil
+			return prefix, false, nil
 		}
-		head = append(head, make([]byte, min(n, register.InlineMax+1-n))...)
+		prefix = append(prefix, make([]byte, min(n, register.InlineMax+1-n))...)
 	}
 }
 
-// bufferGuess is the size of the first buffer for a value of unknown length, in bytes.
-const bufferGuess = 4 << 10
+// initialBufferSize is the size of the first buffer for a value of unknown length, in bytes.
+const initialBufferSize = 4 << 10
 
 // readBlock calls valueio.Fill and adds context to its error.
 func readBlock(r io.Reader, b []byte) (n int, last bool, err error) {
@@ -87,7 +87,7 @@ func (s *Store) stageFile(ctx context.Context, id register.Stamp, body io.Reader
 	if err != nil {
 		return register.Value{}, diskError("stage a value", err)
 	}
-	v, err := s.fill(ctx, f, body)
+	v, err := s.writeBlocks(ctx, f, body)
 	if err == nil {
 		err = s.syncFile(f, name)
 	}
@@ -95,15 +95,15 @@ func (s *Store) stageFile(ctx context.Context, id register.Stamp, body io.Reader
 		f.Close()
 		return register.Value{}, errors.Join(diskError("stage a value", err), s.fs.Remove(name))
 	}
-	v.since = s.cfg.Clock()
+	v.stagedAt = s.cfg.Clock()
 	s.mu.Lock()
 	s.staged[id] = v
 	s.mu.Unlock()
 	return register.Value{Length: v.length, Sum: v.sum, Stage: id}, nil
 }
 
-// fill writes a body to f, block by block.
-func (s *Store) fill(ctx context.Context, f vfs.File, body io.Reader) (*stagedValue, error) {
+// writeBlocks writes a body to f, block by block.
+func (s *Store) writeBlocks(ctx context.Context, f vfs.File, body io.Reader) (*stagedValue, error) {
 	v := &stagedValue{file: f}
 	sum := xxhash.New()
 	buf := s.blocks.get()
@@ -126,7 +126,7 @@ func (s *Store) fill(ctx context.Context, f vfs.File, body io.Reader) (*stagedVa
 		if _, err := f.WriteAt(buf[:n], v.length); err != nil {
 			return nil, err
 		}
-		v.blocks = append(v.blocks, keyfile.Checksum(buf[:n]))
+		v.blockSums = append(v.blockSums, keyfile.Checksum(buf[:n]))
 		sum.Write(buf[:n])
 		v.length += int64(n)
 	}
@@ -160,16 +160,16 @@ func (s *Store) unstage(id register.Stamp) *stagedValue {
 // is refused. If the write races with the expiry, exactly one of them gets the value.
 func (s *Store) expireStaged() {
 	now := s.cfg.Clock()
-	var over []register.Stamp
+	var expired []register.Stamp
 	s.mu.RLock()
 	for id, st := range s.staged {
-		if now.Sub(st.since) >= register.StageLife {
-			over = append(over, id)
+		if now.Sub(st.stagedAt) >= register.StageLife {
+			expired = append(expired, id)
 		}
 	}
 	s.mu.RUnlock()
 	files, bytes := 0, int64(0)
-	for _, id := range over {
+	for _, id := range expired {
 		if st := s.unstage(id); st != nil {
 			files++
 			bytes += st.length
@@ -210,7 +210,7 @@ func (s *Store) stageBytes(ctx context.Context, it *item) error {
 // seal appends the trailer (key, record fields and checksums) to a staged file, then syncs and renames the file. The
 // new name lets recovery distinguish the file from an unfinished upload.
 func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, name string) error {
-	trailer := keyfile.AppendTrailer(nil, k, rec, st.blocks)
+	trailer := keyfile.AppendTrailer(nil, k, rec, st.blockSums)
 	if _, err := st.file.WriteAt(trailer, st.length); err != nil {
 		return err
 	}
@@ -230,7 +230,7 @@ func (s *Store) seal(k key.Key, rec *register.Record, st *stagedValue, upload, n
 // whose Version must equal it.Rec.Version. A small value becomes inline; a large one is staged again.
 func (s *Store) reuseBytes(ctx context.Context, it *item) (*stagedValue, error) {
 	cur, body, err := s.Read(ctx, it.Key)
-	if damage, is := errors.AsType[*register.DamageError](err); is {
+	if damage, ok := errors.AsType[*register.DamageError](err); ok {
 		return nil, fmt.Errorf("version %v: %w: %w", it.Rec.Version, register.ErrNoBytes, damage)
 	}
 	if err != nil {
@@ -253,7 +253,7 @@ func (s *Store) reuseBytes(ctx context.Context, it *item) (*stagedValue, error) 
 	if err != nil {
 		return nil, diskError("stage a value", err)
 	}
-	st, err := s.fill(ctx, f, body)
+	st, err := s.writeBlocks(ctx, f, body)
 	if err != nil {
 		f.Close()
 		return nil, errors.Join(diskError("stage a value", err), s.fs.Remove(name))

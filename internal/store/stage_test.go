@@ -18,9 +18,9 @@ import (
 // longer than any write takes, and no earlier. An accept that arrives later is refused, and the older record stays.
 func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d := simulated(t)
+		d := newSimDisk(t)
 		var files, size atomic.Int64
-		s := start(t, Config{FS: d, Events: Events{Unclaimed: func(n int, bytes int64) { files.Add(int64(n)); size.Add(bytes) }}})
+		s := startStore(t, Config{FS: d, Events: Events{Unclaimed: func(n int, bytes int64) { files.Add(int64(n)); size.Add(bytes) }}})
 		value := pattern(3 * register.InlineMax)
 		stage := func(n uint64, body io.Reader) register.Record {
 			t.Helper()
@@ -33,28 +33,28 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 		}
 		s.mustPut("late", 1, []byte("before"))
 		late, prompt := stage(2, bytes.NewReader(value)), stage(3, bytes.NewReader(value))
-		time.Sleep(register.StageLife - 2*housekeep)
+		time.Sleep(register.StageLife - 2*housekeepingInterval)
 		if err := s.Put(t.Context(), "prompt", 1, prompt); err != nil {
 			t.Errorf("a write before the expiry failed: %v", err)
 		}
 		if n := s.Status().Staged; n != 1 {
 			t.Errorf("%d values are staged before the expiry, want 1", n)
 		}
-		time.Sleep(4 * housekeep)
-		if at, left := s.Status(), d.Names(stagingDir); at.Staged != 0 || at.StagedBytes != 0 || len(left) > 0 {
-			t.Errorf("%d values (%d bytes) are still staged after the expiry, in files %q; want none", at.Staged, at.StagedBytes, left)
+		time.Sleep(4 * housekeepingInterval)
+		if status, left := s.Status(), d.Names(stagingDir); status.Staged != 0 || status.StagedBytes != 0 || len(left) > 0 {
+			t.Errorf("%d values (%d bytes) are still staged after the expiry, in files %q; want none", status.Staged, status.StagedBytes, left)
 		}
 		if files.Load() != 1 || size.Load() != int64(len(value)) {
 			t.Errorf("%d files of %d bytes were reported as removed, want 1 of %d", files.Load(), size.Load(), len(value))
 		}
-		var nothing *register.NothingError
-		if err := s.Put(t.Context(), "late", 1, late); !errors.As(err, &nothing) || !errors.Is(err, register.ErrNoBytes) {
+		var nothingErr *register.NothingError
+		if err := s.Put(t.Context(), "late", 1, late); !errors.As(err, &nothingErr) || !errors.Is(err, register.ErrNoBytes) {
 			t.Errorf("an accept after the expiry: got %v, want a NothingError that wraps ErrNoBytes", err)
 		}
 		s.mustGet("late", []byte("before"))
 		s.mustGet("prompt", value)
 
-		slow := &pausing{bytes.NewReader(value), 2 * register.StageLife}
+		slow := &slowReader{bytes.NewReader(value), 2 * register.StageLife}
 		if err := s.Put(t.Context(), "slow", 1, stage(4, slow)); err != nil {
 			t.Errorf("a write whose upload took longer than StageLife failed: %v", err)
 		}
@@ -62,20 +62,20 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	})
 }
 
-// pausing is a reader that waits before each read.
-type pausing struct {
+// slowReader is a reader that waits before each read.
+type slowReader struct {
 	io.Reader
 	pause time.Duration
 }
 
-func (p *pausing) Read(b []byte) (int, error) {
-	time.Sleep(p.pause)
-	return p.Reader.Read(b)
+func (r *slowReader) Read(b []byte) (int, error) {
+	time.Sleep(r.pause)
+	return r.Reader.Read(b)
 }
 
 func TestRefusedLargeValueLeavesNoFile(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	b := register.Stamp{Time: 5, Node: 1}
 	v, err := s.Stage(t.Context(), b, bytes.NewReader(pattern(200_000)), -1)
 	if err != nil {
@@ -83,23 +83,23 @@ func TestRefusedLargeValueLeavesNoFile(t *testing.T) {
 	}
 	s.mu.Lock()
 	s.m.sealed = true // simulate a journal that cannot grow because the disk is full
-	s.stalled = register.ErrFull
+	s.stallErr = register.ErrFull
 	s.mu.Unlock()
 	err = s.Put(t.Context(), "k", 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: v})
-	var nothing *register.NothingError
-	if !errors.As(err, &nothing) {
+	var nothingErr *register.NothingError
+	if !errors.As(err, &nothingErr) {
 		t.Errorf("got %v, want a NothingError", err)
 	}
 	if names, _ := d.List(stagingDir); len(names) != 0 {
 		t.Errorf("staged files left behind: %v; want none", names)
 	}
 	s.mu.Lock()
-	s.m.sealed, s.stalled = false, nil
+	s.m.sealed, s.stallErr = false, nil
 	s.mu.Unlock()
 }
 
 func TestStagingUnknownLengthAllocatesOnlyForItsBytes(t *testing.T) {
-	s := start(t, Config{FS: simulated(t)})
+	s := startStore(t, Config{FS: newSimDisk(t)})
 	for _, n := range []int{0, 10, 5000, register.InlineMax} {
 		v, err := s.Stage(t.Context(), register.Stamp{Time: 1, Node: 1}, bytes.NewReader(pattern(n)), -1)
 		if err != nil || len(v.Inline) != n || cap(v.Inline) > n+n/4+64 {
@@ -109,7 +109,7 @@ func TestStagingUnknownLengthAllocatesOnlyForItsBytes(t *testing.T) {
 }
 
 func TestStageIgnoresWrongAnnouncedLength(t *testing.T) {
-	s := start(t, Config{FS: simulated(t)})
+	s := startStore(t, Config{FS: newSimDisk(t)})
 	for _, tc := range []struct{ announced, actual int }{
 		{10, 20}, {10, register.InlineMax + 10}, {100_000, 5}, {-1, 70_000}, {0, 1}, {register.InlineMax, register.InlineMax + 1}, {1 << 20, 100_000},
 	} {
@@ -129,10 +129,10 @@ func TestStageIgnoresWrongAnnouncedLength(t *testing.T) {
 }
 
 func TestInterruptedUploadLeavesNoFile(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	for _, n := range []int{0, 100, 200_000} {
-		broken := io.MultiReader(bytes.NewReader(pattern(n)), &failing{io.ErrUnexpectedEOF})
+		broken := io.MultiReader(bytes.NewReader(pattern(n)), &failingReader{io.ErrUnexpectedEOF})
 		_, err := s.Stage(t.Context(), register.Stamp{Time: 5, Node: 1}, broken, -1)
 		if !errors.Is(err, io.ErrUnexpectedEOF) {
 			t.Errorf("after %d bytes: %v, want the reader's error", n, err)
@@ -143,6 +143,6 @@ func TestInterruptedUploadLeavesNoFile(t *testing.T) {
 	}
 }
 
-type failing struct{ err error }
+type failingReader struct{ err error }
 
-func (f *failing) Read([]byte) (int, error) { return 0, f.err }
+func (f *failingReader) Read([]byte) (int, error) { return 0, f.err }

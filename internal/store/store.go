@@ -54,11 +54,11 @@ const stripeCount = 1024
 
 // A stripe is the state that all keys of one hash bucket share.
 type stripe struct {
-	seq  uint64 // rises whenever an entry for one of its keys becomes durable
-	memo *memo  // the last record that Store.head read from a file; nil once a write invalidates it
+	seq      uint64     // rises whenever an entry for one of its keys becomes durable
+	lastHead *headEntry // the last record that Store.head read from a file; nil once a write invalidates it
 }
 
-type memo struct {
+type headEntry struct {
 	key key.Key
 	rec register.Record
 }
@@ -71,17 +71,17 @@ type Store struct {
 	dirty           dirtyFolders // used only if Config.SyncEach is set
 	blocks          blockPool
 	evictions       atomic.Int64 // number of cache evictions
-	waiters         sync.Pool    // result channels (chan error) that Store.write reuses
+	resultChans     sync.Pool    // result channels (chan error) that Store.write reuses
 	caseInsensitive bool         // the file system is case-insensitive; set by open, then constant
-	syncing         sync.Mutex   // held while the whole file system is synced
+	syncMu          sync.Mutex   // held while the whole file system is synced
 
 	generations []atomic.Uint32 // per partition, the current generation; changed under mu
 
 	// Each of these channels wakes a worker goroutine when there may be work for it. Each has capacity 1.
-	journalWork chan struct{}
-	fileWork    chan struct{}
-	stepWork    chan struct{}
-	markWork    chan struct{}
+	journalWork    chan struct{}
+	fileWork       chan struct{}
+	checkpointWork chan struct{}
+	markWork       chan struct{}
 
 	mu          sync.RWMutex // guards the fields below; never held during I/O
 	m           *machine
@@ -90,20 +90,20 @@ type Store struct {
 	stripes     [stripeCount]stripe
 	// The cache never holds outdated records. Writers update it under the write lock of mu. Readers add a record under
 	// the read lock, and only if the sequence number of the key's stripe is unchanged.
-	cache       *otter.Cache[key.Key, cached]
-	recent      recentWrites // key files written since the last sync of the whole file system
-	staged      map[register.Stamp]*stagedValue
-	journal     map[uint64]vfs.File // the open segment files that this process created, by segment ID
-	found       map[string]*finding // damaged files found by reads and not yet journalled; at most foundMax
-	toMark      []*finding          // the entries of Store.found that markNextDamaged has not examined yet
-	audits      []*audit            // running checks of files against a digest; notified of each durable entry
-	scrubbed    ScrubStatus
-	journalRoom chan struct{} // closed and replaced when the journal has room again
-	stalled     error         // last retryable writeback or checkpoint error; nil after a success
-	writersWait bool          // true while a writer waits for journalRoom
-	stopped     bool
-	written     time.Time // when the last batch became durable
-	saved       time.Time // when the last checkpoint was saved
+	cache            *otter.Cache[key.Key, cacheEntry]
+	recent           recentWrites // key files written since the last sync of the whole file system
+	staged           map[register.Stamp]*stagedValue
+	segmentFiles     map[uint64]vfs.File     // the open segment files that this process created, by segment ID
+	damagedFiles     map[string]*damagedFile // damaged files found by reads and not yet journalled; at most maxDamagedFiles
+	toMark           []*damagedFile          // the entries of Store.damagedFiles that markNextDamaged has not examined yet
+	audits           []*audit                // running checks of files against a digest; notified of each durable entry
+	scrubStatus      ScrubStatus
+	journalRoom      chan struct{} // closed and replaced when the journal has room again
+	stallErr         error         // last retryable writeback or checkpoint error; nil after a success
+	writersWaiting   bool          // true while a writer waits for journalRoom
+	stopped          bool
+	lastBatchAt      time.Time // when the last batch became durable
+	lastCheckpointAt time.Time // when the last checkpoint was saved
 }
 
 // Open recovers the store of a data directory, or initializes an empty directory. Writes wait until Run is called.
@@ -120,20 +120,20 @@ func open(cfg Config) (*Store, error) {
 	cfg = cfg.withDefaults()
 	s := &Store{
 		cfg: cfg, fs: cfg.FS,
-		staged: make(map[register.Stamp]*stagedValue), journal: make(map[uint64]vfs.File), found: make(map[string]*finding),
+		staged: make(map[register.Stamp]*stagedValue), segmentFiles: make(map[uint64]vfs.File), damagedFiles: make(map[string]*damagedFile),
 		journalRoom: make(chan struct{}),
-		journalWork: make(chan struct{}, 1), fileWork: make(chan struct{}, 1), stepWork: make(chan struct{}, 1), markWork: make(chan struct{}, 1),
+		journalWork: make(chan struct{}, 1), fileWork: make(chan struct{}, 1), checkpointWork: make(chan struct{}, 1), markWork: make(chan struct{}, 1),
 	}
-	s.waiters.New = func() any { return make(chan error, 1) }
+	s.resultChans.New = func() any { return make(chan error, 1) }
 	s.m = newMachine(s.limits(), snapshot{})
 	s.cache = newCache(cfg.CacheBytes, &s.evictions)
-	s.dirty.each = cfg.SyncEach
+	s.dirty.enabled = cfg.SyncEach
 	start := time.Now()
-	got, err := s.load()
+	stats, err := s.load()
 	if err != nil {
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
-	s.m.state.doubts.begin(cfg.Clock())
+	s.m.state.doubts.startRepairDelay(cfg.Clock())
 	s.durableGens = make([]uint32, cfg.Partitions)
 	s.folders = make([]string, cfg.Partitions)
 	s.generations = make([]atomic.Uint32, cfg.Partitions)
@@ -141,23 +141,23 @@ func open(cfg Config) (*Store, error) {
 		s.folders[p] = folderName(p, s.m.state.parts[p].gen)
 		s.generations[p].Store(s.m.state.parts[p].gen)
 	}
-	s.space, err = newSpace(cfg.FS, cfg.segmentSize(), cfg.Partitions, s.unfiled)
+	s.space, err = newSpace(cfg.FS, cfg.segmentSize(), cfg.Partitions, s.pendingWrites)
 	if err != nil {
 		return nil, fmt.Errorf("open the store: %w", err)
 	}
-	got.Took = time.Since(start)
-	s.saved, s.written = start, start
+	stats.Took = time.Since(start)
+	s.lastCheckpointAt, s.lastBatchAt = start, start
 	if f := cfg.Events.Recovered; f != nil {
-		f(got)
+		f(stats)
 	}
 	return s, nil
 }
 
-// unfiled returns the space that pending key files will take.
-func (s *Store) unfiled() (bytes, files int64) {
+// pendingWrites returns the space that pending key files will take.
+func (s *Store) pendingWrites() (bytes, files int64) {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	return s.m.unfiledBytes, int64(len(s.m.slots))
+	return s.m.unwrittenBytes, int64(len(s.m.slots))
 }
 
 func (s *Store) limits() limits {
@@ -236,7 +236,7 @@ type Usage struct {
 // Status returns the state of the store at this moment.
 func (s *Store) Status() Status {
 	st := Status{SyncsFiles: s.cfg.SyncEach, JournalLimit: 2 * s.cfg.SegmentBytes, CacheLimit: max(s.cfg.CacheBytes, 0)}
-	st.Usage, st.Full = s.space.now()
+	st.Usage, st.Full = s.space.lastUsage()
 	s.mu.RLock()
 	defer s.mu.RUnlock()
 	for i := range s.m.state.parts {
@@ -245,10 +245,10 @@ func (s *Store) Status() Status {
 		st.Tombstones += p.Tombstones
 		st.Bytes += p.Bytes
 	}
-	st.JournalBytes, st.JournalEntries, st.JournalQueue = s.m.live, s.m.entries, len(s.m.queue)
+	st.JournalBytes, st.JournalEntries, st.JournalQueue = s.m.liveBytes, s.m.entries, len(s.m.queue)
 	st.Segments, st.Pending = len(s.m.segments), len(s.m.slots)
 	st.Staged, st.Damaged = len(s.staged), s.countDamaged()
-	st.Suspects, st.Scrub = len(s.m.state.doubts.suspects), s.scrubbed
+	st.Suspects, st.Scrub = len(s.m.state.doubts.suspects), s.scrubStatus
 	for _, v := range s.staged {
 		st.StagedBytes += v.length
 	}
@@ -257,6 +257,6 @@ func (s *Store) Status() Status {
 	}
 	st.Evictions = s.evictions.Load()
 	st.Failed = s.m.failed
-	st.CheckpointAge = time.Since(s.saved)
+	st.CheckpointAge = time.Since(s.lastCheckpointAt)
 	return st
 }

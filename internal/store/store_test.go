@@ -25,18 +25,18 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// running is a store whose Run is active.
-type running struct {
+// runningStore is a store whose Run is active.
+type runningStore struct {
 	*Store
 	t    *testing.T
 	stop func()
 }
 
-// newest is the highest possible epoch. A discarded partition refuses writes from earlier epochs, so tests write with
+// maxEpoch is the highest possible epoch. A discarded partition refuses writes from earlier epochs, so tests write with
 // this epoch to avoid being refused.
-const newest = 1<<64 - 1
+const maxEpoch = 1<<64 - 1
 
-func start(t *testing.T, c Config) *running {
+func startStore(t *testing.T, c Config) *runningStore {
 	t.Helper()
 	if c.Partitions == 0 {
 		c.Partitions, c.Locate = simPartitions, simLocate
@@ -48,7 +48,7 @@ func start(t *testing.T, c Config) *running {
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() { done <- s.Run(ctx) }()
-	r := &running{Store: s, t: t}
+	r := &runningStore{Store: s, t: t}
 	r.stop = sync.OnceFunc(func() {
 		cancel()
 		if err := <-done; err != nil {
@@ -59,7 +59,7 @@ func start(t *testing.T, c Config) *running {
 	return r
 }
 
-func onDisk(t *testing.T, dir string) *disk.FS {
+func openDisk(t *testing.T, dir string) *disk.FS {
 	t.Helper()
 	d, err := disk.Open(dir)
 	if err != nil {
@@ -69,7 +69,7 @@ func onDisk(t *testing.T, dir string) *disk.FS {
 	return d
 }
 
-func simulated(t *testing.T) *disktest.Disk {
+func newSimDisk(t *testing.T) *disktest.Disk {
 	t.Helper()
 	return disktest.New(rand.New(rand.NewPCG(1, 2)))
 }
@@ -77,28 +77,28 @@ func simulated(t *testing.T) *disktest.Disk {
 func stampOf(n uint64) register.Stamp { return register.Stamp{Time: register.Time(n), Node: 3} }
 
 // put stages and puts a value, as a replica does.
-func (r *running) put(k key.Key, ballot uint64, value []byte) error {
+func (r *runningStore) put(k key.Key, ballot uint64, value []byte) error {
 	b := register.Stamp{Time: register.Time(ballot), Node: 1}
 	v, err := r.Stage(context.Background(), b, bytes.NewReader(value), int64(len(value)))
 	if err != nil {
 		return err
 	}
-	return r.Put(context.Background(), k, newest, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: v})
+	return r.Put(context.Background(), k, maxEpoch, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: v})
 }
 
-func (r *running) remove(k key.Key, ballot uint64) error {
+func (r *runningStore) remove(k key.Key, ballot uint64) error {
 	b := register.Stamp{Time: register.Time(ballot), Node: 1}
-	return r.Put(context.Background(), k, newest, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Tombstone})
+	return r.Put(context.Background(), k, maxEpoch, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Tombstone})
 }
 
-func (r *running) mustPut(k key.Key, ballot uint64, value []byte) {
+func (r *runningStore) mustPut(k key.Key, ballot uint64, value []byte) {
 	r.t.Helper()
 	if err := r.put(k, ballot, value); err != nil {
 		r.t.Fatalf("put %q: %v", k, err)
 	}
 }
 
-func (r *running) get(k key.Key) (register.Record, []byte, error) {
+func (r *runningStore) get(k key.Key) (register.Record, []byte, error) {
 	rec, body, err := r.Read(context.Background(), k)
 	if err != nil || body == nil {
 		return rec, nil, err
@@ -107,7 +107,7 @@ func (r *running) get(k key.Key) (register.Record, []byte, error) {
 	return rec, b, errors.Join(err, body.Close())
 }
 
-func (r *running) mustGet(k key.Key, want []byte) {
+func (r *runningStore) mustGet(k key.Key, want []byte) {
 	r.t.Helper()
 	rec, got, err := r.get(k)
 	if err != nil || !rec.Present() || !bytes.Equal(got, want) {
@@ -115,12 +115,12 @@ func (r *running) mustGet(k key.Key, want []byte) {
 	}
 }
 
-// until polls ok until it returns true. It fails the test after 20 seconds.
-func until(t *testing.T, what string, ok func() bool) {
+// waitFor polls ok until it returns true. It fails the test after 20 seconds.
+func waitFor(t *testing.T, what string, cond func() bool) {
 	t.Helper()
 	tick := time.NewTicker(2 * time.Millisecond)
 	defer tick.Stop()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); <-tick.C {
+	for deadline := time.Now().Add(20 * time.Second); !cond(); <-tick.C {
 		if time.Now().After(deadline) {
 			t.Fatalf("timed out after 20s waiting until %s", what)
 		}
@@ -138,14 +138,14 @@ func pattern(n int) []byte {
 func TestValuesOfAllSizesSurviveARestart(t *testing.T) {
 	dir := t.TempDir()
 	sizes := []int{0, 1, register.InlineMax - 1, register.InlineMax, register.InlineMax + 1, 3*keyfile.BlockSize + 5, 2 << 20}
-	s := start(t, Config{FS: onDisk(t, dir)})
+	s := startStore(t, Config{FS: openDisk(t, dir)})
 	for i, n := range sizes {
 		k := key.Key(fmt.Sprintf("size/%d", n))
 		s.mustPut(k, uint64(i+1), pattern(n))
 		s.mustGet(k, pattern(n))
 	}
 	s.stop()
-	s = start(t, Config{FS: onDisk(t, dir)})
+	s = startStore(t, Config{FS: openDisk(t, dir)})
 	for _, n := range sizes {
 		s.mustGet(key.Key(fmt.Sprintf("size/%d", n)), pattern(n))
 	}
@@ -157,7 +157,7 @@ func TestValuesOfAllSizesSurviveARestart(t *testing.T) {
 // Each key has one writer and several readers. A read must never return a record older than the last acknowledged one,
 // whether it is served from the cache, from pending writes or from a file.
 func TestReadersNeverSeeOlderRecords(t *testing.T) {
-	s := start(t, Config{FS: onDisk(t, t.TempDir()), SegmentBytes: 256 << 10, SegmentEntries: 500, CacheBytes: 64 << 10})
+	s := startStore(t, Config{FS: openDisk(t, t.TempDir()), SegmentBytes: 256 << 10, SegmentEntries: 500, CacheBytes: 64 << 10})
 	const keys, writes = 24, 150
 	var acked [keys]atomic.Uint64
 	var writers, readers sync.WaitGroup
@@ -187,13 +187,13 @@ func TestReadersNeverSeeOlderRecords(t *testing.T) {
 				default:
 				}
 				i := n % keys
-				least := acked[i].Load()
+				minBallot := acked[i].Load()
 				rec, value, err := s.get(key.Key(fmt.Sprintf("k%d", i)))
 				switch {
 				case err != nil:
 					t.Errorf("get k%d: %v", i, err)
-				case uint64(rec.Ballot.Time) < least:
-					t.Errorf("k%d shows ballot %d after %d was acknowledged", i, rec.Ballot.Time, least)
+				case uint64(rec.Ballot.Time) < minBallot:
+					t.Errorf("k%d shows ballot %d after %d was acknowledged", i, rec.Ballot.Time, minBallot)
 				case rec.Present() && !bytes.HasPrefix(value, fmt.Appendf(nil, "%d|", rec.Ballot.Time)):
 					t.Errorf("k%d returned a value that does not belong to ballot %d", i, rec.Ballot.Time)
 				}
@@ -206,7 +206,7 @@ func TestReadersNeverSeeOlderRecords(t *testing.T) {
 }
 
 func TestRecordWithHigherBallotKeepsItsBytes(t *testing.T) {
-	s := start(t, Config{FS: onDisk(t, t.TempDir())})
+	s := startStore(t, Config{FS: openDisk(t, t.TempDir())})
 	for _, n := range []int{100, 200_000} {
 		k := key.Key(fmt.Sprint(n))
 		s.mustPut(k, 1, pattern(n))
@@ -231,8 +231,8 @@ func TestRecordWithHigherBallotKeepsItsBytes(t *testing.T) {
 }
 
 func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d, CacheBytes: 1 << 20})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d, CacheBytes: 1 << 20})
 	for i := range 40 {
 		k := key.Key(fmt.Sprintf("k%d", i))
 		s.mustPut(k, 1, []byte("v"))
@@ -249,7 +249,7 @@ func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
 			t.Errorf("%s in partition %d: got kind %v, error %v; want only partition 2 to be empty", k, part, rec.Kind, err)
 		}
 	}
-	until(t, "the old folder is gone", func() bool {
+	waitFor(t, "the old folder is gone", func() bool {
 		_, err := d.List(folderName(2, 1))
 		return errors.Is(err, fs.ErrNotExist)
 	})
@@ -259,8 +259,8 @@ func TestDiscardEmptiesPartitionAndRemovesFolder(t *testing.T) {
 // record back. The same record may be sent again in the new epoch. Removing the discarded copy must not remove that
 // newly staged value.
 func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d, CacheBytes: 1 << 20})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d, CacheBytes: 1 << 20})
 	b, large := stampOf(1), pattern(register.InlineMax+1)
 	_, part := simLocate("k")
 	put := func(id, epoch uint64) error {
@@ -280,8 +280,8 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	if rec, _, err := s.get("k"); err != nil || rec.Kind != register.None || !s.Empty(part) {
 		t.Errorf("after the discard: got kind %v, error %v; want an empty partition", rec.Kind, err)
 	}
-	nothing := (*register.NothingError)(nil)
-	if err := put(11, 4); !errors.As(err, &nothing) {
+	nothingErr := (*register.NothingError)(nil)
+	if err := put(11, 4); !errors.As(err, &nothingErr) {
 		t.Errorf("Put with an earlier epoch returned %v, want a NothingError", err)
 	}
 	if err := put(12, 5); err != nil {
@@ -290,14 +290,14 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	if err := s.Discard(t.Context(), part, 5); err != nil {
 		t.Error(err)
 	}
-	s.settle()
-	until(t, "the earlier copy is removed", func() bool {
+	s.waitForWriteback()
+	waitFor(t, "the earlier copy is removed", func() bool {
 		_, err := d.List(folderName(part, 1))
 		return errors.Is(err, fs.ErrNotExist)
 	})
 	s.mustGet("k", large)
 	s.stop()
-	s = start(t, Config{FS: d})
+	s = startStore(t, Config{FS: d})
 	s.mustGet("k", large)
 	if s.Generation(part) != 5 {
 		t.Errorf("generation %d after a restart, want 5", s.Generation(part))
@@ -306,13 +306,13 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 
 // The ceiling is a durable upper bound on the time of every ballot that the node has promised, accepted or issued.
 func TestCeilingSurvivesRestart(t *testing.T) {
-	d := simulated(t)
-	s := start(t, Config{FS: d})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d})
 	if err := s.RaiseCeiling(t.Context(), 77); err != nil {
 		t.Fatal(err)
 	}
 	s.stop()
-	if got := start(t, Config{FS: d}).Ceiling(); got != 77 {
+	if got := startStore(t, Config{FS: d}).Ceiling(); got != 77 {
 		t.Errorf("the ceiling is %d, want 77", got)
 	}
 }

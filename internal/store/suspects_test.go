@@ -22,32 +22,32 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 		h, part := simLocate(k)
 		return h &^ (leafCount - 1), part
 	}
-	for _, end := range []string{"put", "clear"} {
-		t.Run(end, func(t *testing.T) {
+	for _, repairOp := range []string{"put", "clear"} {
+		t.Run(repairOp, func(t *testing.T) {
 			dir := t.TempDir()
-			var names []key.Key // keys that share one partition
-			for i := 0; len(names) < 3; i++ {
+			var keys []key.Key // keys that share one partition
+			for i := 0; len(keys) < 3; i++ {
 				k := key.Key(string(rune('a' + i)))
 				if _, part := simLocate(k); part == 0 {
-					names = append(names, k)
+					keys = append(keys, k)
 				}
 			}
-			lost, k, other := names[0], names[1], names[2]
-			s := start(t, Config{FS: onDisk(t, dir), CacheBytes: -1, Partitions: simPartitions, Locate: oneLeaf})
+			lost, k, other := keys[0], keys[1], keys[2]
+			s := startStore(t, Config{FS: openDisk(t, dir), CacheBytes: -1, Partitions: simPartitions, Locate: oneLeaf})
 			file := func(k key.Key) string { return filepath.Join(dir, folderName(0, 1), key.FileName(k)) }
-			for i, k := range names {
+			for i, k := range keys {
 				s.mustPut(k, uint64(i+1), pattern(100))
 			}
-			s.settle()
+			s.waitForWriteback()
 			older, err := os.ReadFile(file(k))
 			if err := errors.Join(err, os.Remove(file(lost))); err != nil {
 				t.Fatal(err)
 			}
-			if at := s.pass(); at.Suspects != 1 {
-				t.Fatalf("the scrub found %+v, want one suspect leaf", at)
+			if found := s.scrubOnce(); found.Suspects != 1 {
+				t.Fatalf("the scrub found %+v, want one suspect leaf", found)
 			}
 			repair := func(k key.Key, ballot uint64) {
-				if end == "clear" {
+				if repairOp == "clear" {
 					if err := s.Clear(t.Context(), k); err != nil {
 						t.Fatal(err)
 					}
@@ -58,12 +58,12 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 			repair(lost, 10)
 			repair(k, 11)
 			s.mustPut(other, 12, []byte("other"))
-			s.settle()
+			s.waitForWriteback()
 			if err := os.WriteFile(file(k), older, 0o600); err != nil {
 				t.Fatal(err)
 			}
-			at, later := inventory.Suspect{Partition: 0, Leaf: 0}, time.Now().Add(clearAfter+time.Second)
-			if err := s.ClearSuspect(t.Context(), at, later); !errors.Is(err, errChanged) {
+			found, later := inventory.Suspect{Partition: 0, Leaf: 0}, time.Now().Add(suspectRepairDelay+time.Second)
+			if err := s.ClearSuspect(t.Context(), found, later); !errors.Is(err, errFilesChanged) {
 				t.Errorf("ClearSuspect returned %v, want errChanged", err)
 			}
 			if rec, err := s.Head(t.Context(), k); !isDamage(err) {
@@ -72,10 +72,10 @@ func TestClearSuspectDetectsLaterChanges(t *testing.T) {
 			s.mustGet(other, []byte("other"))
 			repair(k, 20)
 			s.checkpoint()
-			if err := s.ClearSuspect(t.Context(), at, later.Add(time.Minute)); err != nil || len(s.suspects()) > 0 {
+			if err := s.ClearSuspect(t.Context(), found, later.Add(time.Minute)); err != nil || len(s.suspects()) > 0 {
 				t.Errorf("the leaf was not cleared although all its keys are repaired: %v", err)
 			}
-			if got, want := s.Digest(0), s.recounted(0); !equal(got, want) {
+			if got, want := s.Digest(0), s.recomputeDigest(0); !equal(got, want) {
 				t.Error("the digest does not match the records")
 			}
 		})
@@ -89,46 +89,46 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 	r := newRig(t) // a rig marks a copy as damaged only when the test asks it to
 	write := func(k key.Key, n uint64) {
 		t.Helper()
-		r.journal(k, n)
-		r.file()
+		r.putJournalOnly(k, n)
+		r.writeNextFile()
 		r.checkpoint()
 	}
-	clearSuspect := func(at inventory.Suspect) (err error) {
-		later := time.Now().Add(clearAfter + time.Second)
-		r.run(r.ClearSuspect(at, later, func() {}, func(e error) { err = e }))
+	clearSuspect := func(leafID inventory.Suspect) (err error) {
+		later := time.Now().Add(suspectRepairDelay + time.Second)
+		r.runTask(r.ClearSuspect(leafID, later, func() {}, func(e error) { err = e }))
 		return err
 	}
-	var names []key.Key // in one partition, each in its own leaf
-	for i := 0; len(names) < 2; i++ {
+	var keys []key.Key // in one partition, each in its own leaf
+	for i := 0; len(keys) < 2; i++ {
 		k := key.Key(fmt.Sprint("k", i))
 		if _, part := simLocate(k); part == 0 {
-			names = append(names, k)
+			keys = append(keys, k)
 		}
 	}
-	lost, rotten := names[0], names[1]
-	for i, k := range names {
+	lost, corrupt := keys[0], keys[1]
+	for i, k := range keys {
 		write(k, uint64(i+1))
 	}
-	r.disk.Vanish(keyPath(folderName(0, 1), lost, register.Data))
-	r.run(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
-	at := r.AllSuspects()[0]
+	r.disk.DeleteFile(keyPath(folderName(0, 1), lost, register.Data))
+	r.runTask(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
+	leafID := r.AllSuspects()[0]
 	write(lost, 10)
 	if got := r.Status(); got.Keys != 3 {
 		t.Fatalf("%d keys are counted; want 3, with the lost key counted twice", got.Keys)
 	}
-	r.disk.Rot(keyPath(folderName(0, 1), rotten, register.Data), -1)
-	if err := clearSuspect(at); !errors.Is(err, errUncounted) {
+	r.disk.Corrupt(keyPath(folderName(0, 1), corrupt, register.Data), -1)
+	if err := clearSuspect(leafID); !errors.Is(err, errCannotCount) {
 		t.Errorf("ClearSuspect with an unreadable file in the partition returned %v, want errUncounted", err)
 	}
 	mark, ok := r.MarkDamage()
 	if !ok {
 		t.Fatal("the unreadable file was not queued for marking")
 	}
-	r.run(mark)
-	if got := slices.Collect(r.Damaged); !slices.Equal(got, []key.Key{rotten}) {
-		t.Errorf("damaged: %v, want %v", got, rotten)
+	r.runTask(mark)
+	if got := slices.Collect(r.Damaged); !slices.Equal(got, []key.Key{corrupt}) {
+		t.Errorf("damaged: %v, want %v", got, corrupt)
 	}
-	write(rotten, 11)
+	write(corrupt, 11)
 	// The unreadable copy's contribution to the digest was unknown, so its leaf became suspect too.
 	for _, leaf := range r.AllSuspects() {
 		if err := clearSuspect(leaf); err != nil {
@@ -141,29 +141,29 @@ func TestClearingLastSuspectCorrectsTally(t *testing.T) {
 }
 
 // A write that this node acknowledged and then lost may still be on its way to other nodes. Their listings would miss
-// it, so listings taken too early must not be used to clear a leaf. The store therefore waits for clearAfter before it
+// it, so listings taken too early must not be used to clear a leaf. The store therefore waits for suspectRepairDelay before it
 // offers the leaf for repair.
 func TestSuspectIsNotClearedTooSoon(t *testing.T) {
 	now := time.Unix(1e9, 0)
-	d := simulated(t)
-	s := start(t, Config{FS: d, CacheBytes: -1, Clock: func() time.Time { return now }})
+	d := newSimDisk(t)
+	s := startStore(t, Config{FS: d, CacheBytes: -1, Clock: func() time.Time { return now }})
 	s.mustPut("k", 1, []byte("v"))
-	s.settle()
+	s.waitForWriteback()
 	_, part := simLocate("k")
-	d.Vanish(keyPath(folderName(part, 1), "k", register.Data))
-	s.pass()
-	at := s.suspects()[0]
+	d.DeleteFile(keyPath(folderName(part, 1), "k", register.Data))
+	s.scrubOnce()
+	leafID := s.suspects()[0]
 	s.stop()
 	now = now.Add(time.Hour)
-	s = start(t, Config{FS: d, CacheBytes: -1, Clock: func() time.Time { return now }})
-	if err := s.ClearSuspect(t.Context(), at, now.Add(clearAfter-1)); !errors.Is(err, errTooSoon) || len(s.Suspects()) > 0 {
+	s = startStore(t, Config{FS: d, CacheBytes: -1, Clock: func() time.Time { return now }})
+	if err := s.ClearSuspect(t.Context(), leafID, now.Add(suspectRepairDelay-1)); !errors.Is(err, errListedTooSoon) || len(s.Suspects()) > 0 {
 		t.Errorf("before clearAfter: ClearSuspect = %v, Suspects = %v; want errTooSoon and no leaves", err, s.Suspects())
 	}
-	now = now.Add(clearAfter)
-	if got := s.Suspects(); len(got) != 1 || got[0] != at {
+	now = now.Add(suspectRepairDelay)
+	if got := s.Suspects(); len(got) != 1 || got[0] != leafID {
 		t.Errorf("after clearAfter: Suspects = %v, want the key's leaf", got)
 	}
-	if err := s.ClearSuspect(t.Context(), at, now); err != nil || len(s.suspects()) > 0 {
+	if err := s.ClearSuspect(t.Context(), leafID, now); err != nil || len(s.suspects()) > 0 {
 		t.Errorf("after clearAfter: ClearSuspect = %v, want the leaf cleared", err)
 	}
 }
@@ -178,25 +178,25 @@ func TestReplayDoesNotRestoreRecordsOfClearedLeaf(t *testing.T) {
 	b := register.Stamp{Time: 1, Node: 1}
 	r.put(b, register.Value{Length: 3, Inline: []byte("old")})
 	hash, part := simLocate("k")
-	r.disk.Vanish(keyPath(folderName(part, 1), "k", register.Data))
-	r.run(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
+	r.disk.DeleteFile(keyPath(folderName(part, 1), "k", register.Data))
+	r.runTask(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
 	if len(r.AllSuspects()) != 1 {
 		t.Fatalf("after the scrub the suspect leaves are %v, want exactly one", r.AllSuspects())
 	}
-	clear := func() (result error) {
+	clearSuspect := func() (result error) {
 		result = errors.New("ClearSuspect did not finish")
-		r.run(r.ClearSuspect(r.Leaf("k"), now, func() {}, func(err error) { result = err }))
+		r.runTask(r.ClearSuspect(r.Leaf("k"), now, func() {}, func(err error) { result = err }))
 		return result
 	}
-	now = now.Add(clearAfter)
-	if err := clear(); err == nil || len(r.Suspects()) > 0 {
+	now = now.Add(suspectRepairDelay)
+	if err := clearSuspect(); err == nil || len(r.Suspects()) > 0 {
 		t.Errorf("the leaf was cleared or offered for repair while the journal holds the record: %v", err)
 	}
 	r.checkpoint()
 	if got := r.Suspects(); len(got) != 1 {
 		t.Errorf("after a checkpoint Suspects = %v, want one leaf", got)
 	}
-	if err := clear(); err != nil {
+	if err := clearSuspect(); err != nil {
 		t.Error(err)
 	}
 	for _, when := range []string{"cleared", "after a restart"} {
@@ -204,7 +204,7 @@ func TestReplayDoesNotRestoreRecordsOfClearedLeaf(t *testing.T) {
 		if got := r.Digest(part)[leafOf(hash)]; rec.Kind != register.None || err != nil || got != 0 {
 			t.Errorf("%s: Head returned %v, %v, and the digest holds %x; want no record and 0", when, rec.Ballot, err, got)
 		}
-		r.kill()
+		r.killAndReopen()
 	}
 }
 
@@ -215,33 +215,33 @@ func TestClearSuspectKeepsDigestRightAfterLateDamage(t *testing.T) {
 	r := newRig(t)
 	now := time.Unix(1e9, 0)
 	r.s.cfg.Clock = func() time.Time { return now }
-	at := func(n uint64) register.Stamp { return register.Stamp{Time: register.Time(n), Node: 1} }
+	stamp := func(n uint64) register.Stamp { return register.Stamp{Time: register.Time(n), Node: 1} }
 	write := func(n uint64) {
-		r.Put("k", 1, register.Record{Ballot: at(n), Version: at(n), Operation: at(n), Kind: register.Data, Value: register.Value{Length: 3, Inline: []byte("new")}}, func(error) {})
-		do, _ := r.Batch()
-		do()
+		r.Put("k", 1, register.Record{Ballot: stamp(n), Version: stamp(n), Operation: stamp(n), Kind: register.Data, Value: register.Value{Length: 3, Inline: []byte("new")}}, func(error) {})
+		run, _ := r.NextBatch()
+		run()
 	}
 	hash, part := simLocate("k")
 	name := keyPath(folderName(part, 1), "k", register.Data)
-	r.put(at(1), register.Value{Length: 3, Inline: []byte("old")})
-	r.disk.Vanish(name)
-	r.run(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
+	r.put(stamp(1), register.Value{Length: 3, Inline: []byte("old")})
+	r.disk.DeleteFile(name)
+	r.runTask(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
 	r.checkpoint()
 	write(2)
-	now = now.Add(clearAfter)
+	now = now.Add(suspectRepairDelay)
 	clearing := r.ClearSuspect(r.Leaf("k"), now, func() {}, func(error) {})
 	clearing.Step()
-	r.file()
-	r.disk.Rot(name, -1)
-	r.s.stripe(hash).memo = nil
+	r.writeNextFile()
+	r.disk.Corrupt(name, -1)
+	r.s.stripe(hash).lastHead = nil
 	if _, err := r.Head("k"); !isDamage(err) {
 		t.Fatalf("Head of the corrupt file returned %v, want a DamageError", err)
 	}
 	mark, _ := r.MarkDamage()
-	r.run(mark)
-	r.run(clearing)
+	r.runTask(mark)
+	r.runTask(clearing)
 	write(3)
-	if got, want := r.Digest(part)[leafOf(hash)], mix(hash, at(3)); got != want && !r.Doubted(r.Leaf("k")) {
+	if got, want := r.Digest(part)[leafOf(hash)], recordHash(hash, stamp(3)); got != want && !r.Doubted(r.Leaf("k")) {
 		t.Errorf("the digest holds %x, want %x", got, want)
 	}
 }
@@ -256,70 +256,70 @@ func TestClearSuspectRefusesUnrepairedFile(t *testing.T) {
 	_, part := simLocate("k")
 	name := keyPath(folderName(part, 1), "k", register.Data)
 	bytes := r.disk.Bytes(name)
-	r.disk.Vanish(name)
-	r.run(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
+	r.disk.DeleteFile(name)
+	r.runTask(r.Scrub(func(int) {}, func(int, func(int) bool) {}, func(error) {}))
 	r.checkpoint()
-	now = now.Add(clearAfter)
-	r.disk.Plant(name, bytes)
+	now = now.Add(suspectRepairDelay)
+	r.disk.WriteFile(name, bytes)
 	var err error
-	r.run(r.ClearSuspect(r.Leaf("k"), now, func() {}, func(e error) { err = e }))
-	if _, head := r.Head("k"); !errors.Is(err, errChanged) || !isDamage(head) {
-		t.Errorf("ClearSuspect returned %v and Head returned %v; want errChanged and a DamageError", err, head)
+	r.runTask(r.ClearSuspect(r.Leaf("k"), now, func() {}, func(e error) { err = e }))
+	if _, headErr := r.Head("k"); !errors.Is(err, errFilesChanged) || !isDamage(headErr) {
+		t.Errorf("ClearSuspect returned %v and Head returned %v; want errChanged and a DamageError", err, headErr)
 	}
 }
 
 // A key of a suspect leaf is written again, and then its new file vanishes, too. Neither a scrub nor the clearing of
 // the leaf may treat the key as absent.
 func TestVanishedFileOfSuspectLeafIsDetected(t *testing.T) {
-	for _, how := range []string{"scrub", "clear"} {
+	for _, detectBy := range []string{"scrub", "clear"} {
 		r := newRig(t)
 		_, part := simLocate("k")
 		name := keyPath(folderName(part, 1), "k", register.Data)
-		at := inventory.Suspect{Partition: part, Leaf: leafOf(r.s.hash("k"))}
+		leafID := inventory.Suspect{Partition: part, Leaf: leafOf(r.s.hash("k"))}
 		scrub := func() {
-			c := &scrubber{s: r.s, write: r.now}
-			for over := false; !over; {
+			sc := &scrubber{s: r.s, write: r.writeNow}
+			for passDone := false; !passDone; {
 				var err error
-				if _, over, err = c.step(t.Context(), nil); err != nil {
+				if _, passDone, err = sc.step(t.Context(), nil); err != nil {
 					t.Fatal(err)
 				}
 			}
 		}
-		vanish := func() {
+		deleteFile := func() {
 			t.Helper()
-			for do, ok := r.Checkpoint(); ok; do, ok = r.Checkpoint() {
-				do()
+			for run, ok := r.NextCheckpointStep(); ok; run, ok = r.NextCheckpointStep() {
+				run()
 			}
-			if !r.disk.Vanish(name) {
+			if !r.disk.DeleteFile(name) {
 				t.Fatal("there is no key file to remove")
 			}
-			r.kill()
+			r.killAndReopen()
 		}
 		b, next := register.Stamp{Time: 1, Node: 1}, register.Stamp{Time: 2, Node: 1}
 		r.put(b, register.Value{Length: 3, Inline: []byte("old")})
-		r.AskCheckpoint()
-		vanish()
+		r.RequestCheckpoint()
+		deleteFile()
 		scrub()
 		r.put(next, register.Value{Length: 3, Inline: []byte("new")})
 		scrub()
 		if rec, err := r.Head("k"); rec.Ballot != next || err != nil {
-			t.Errorf("%s: after the rewrite, Head returned %v, %v; want ballot 2", how, rec.Ballot, err)
+			t.Errorf("%s: after the rewrite, Head returned %v, %v; want ballot 2", detectBy, rec.Ballot, err)
 		}
-		r.AskCheckpoint()
-		vanish()
-		if how == "scrub" {
+		r.RequestCheckpoint()
+		deleteFile()
+		if detectBy == "scrub" {
 			scrub()
-		} else if err := r.s.clearSuspect(t.Context(), at, time.Now().Add(clearAfter), r.now); !errors.Is(err, errChanged) {
+		} else if err := r.s.clearSuspect(t.Context(), leafID, time.Now().Add(suspectRepairDelay), r.writeNow); !errors.Is(err, errFilesChanged) {
 			t.Fatal(err)
 		}
 		for range 2 {
 			if rec, err := r.Head("k"); !isDamage(err) {
-				t.Errorf("%s: Head of a vanished copy returned %v, %v; want a DamageError", how, rec.Ballot, err)
+				t.Errorf("%s: Head of a vanished copy returned %v, %v; want a DamageError", detectBy, rec.Ballot, err)
 			}
-			if got := r.s.m.state.doubts.leaves(); !slices.Equal(got, []inventory.Suspect{at}) {
-				t.Errorf("%s: the suspect leaves are %v, want only the key's leaf", how, got)
+			if got := r.s.m.state.doubts.suspectLeaves(); !slices.Equal(got, []inventory.Suspect{leafID}) {
+				t.Errorf("%s: the suspect leaves are %v, want only the key's leaf", detectBy, got)
 			}
-			r.kill()
+			r.killAndReopen()
 		}
 	}
 }

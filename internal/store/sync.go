@@ -23,48 +23,48 @@ import (
 // tracked here.
 type recentWrites struct {
 	// Both maps are indexed by key hash. The journal's size limits the number of their entries.
-	since  map[uint64]filedRecord // written since the latest sync began
-	before map[uint64]filedRecord // written before the latest sync began; kept until the sync has succeeded
+	sinceSync  map[uint64]writtenRecord // written since the latest sync began
+	beforeSync map[uint64]writtenRecord // written before the latest sync began; kept until the sync has succeeded
 }
 
-// A filedRecord describes the record that was written to a key's file.
-type filedRecord struct {
+// A writtenRecord describes the record that was written to a key's file.
+type writtenRecord struct {
 	journal.Prior
 	part int
 }
 
-// note records that the item's file was written or removed.
-func (r *recentWrites) note(it *item) {
+// add records that the item's file was written or removed.
+func (r *recentWrites) add(it *item) {
 	if it.Kind == journal.Purge || it.Kind == journal.Mark {
-		delete(r.since, it.hash)
-		delete(r.before, it.hash)
+		delete(r.sinceSync, it.hash)
+		delete(r.beforeSync, it.hash)
 		return
 	}
-	if r.since == nil {
-		r.since = make(map[uint64]filedRecord)
+	if r.sinceSync == nil {
+		r.sinceSync = make(map[uint64]writtenRecord)
 	}
-	r.since[it.hash] = filedRecord{journal.PriorOf(&it.Rec), it.Part}
+	r.sinceSync[it.hash] = writtenRecord{journal.PriorOf(&it.Rec), it.Part}
 }
 
 // lookup returns the record that was last written to the key's file. It returns the zero Prior if the
 // file was not written recently. The file is outdated if its record is older than the returned one.
 func (r *recentWrites) lookup(hash uint64) journal.Prior {
-	if f, ok := r.since[hash]; ok {
+	if f, ok := r.sinceSync[hash]; ok {
 		return f.Prior
 	}
-	return r.before[hash].Prior
+	return r.beforeSync[hash].Prior
 }
 
 // beginSync records the start of a sync of the whole file system.
-func (r *recentWrites) beginSync() { r.before, r.since = r.since, nil }
+func (r *recentWrites) beginSync() { r.beforeSync, r.sinceSync = r.sinceSync, nil }
 
 // endSync records that the sync succeeded.
-func (r *recentWrites) endSync() { r.before = nil }
+func (r *recentWrites) endSync() { r.beforeSync = nil }
 
-// has reports whether any recently written file belongs to the partition.
-func (r *recentWrites) has(part int) bool {
-	for _, filings := range []map[uint64]filedRecord{r.since, r.before} {
-		for _, f := range filings {
+// hasPartition reports whether any recently written file belongs to the partition.
+func (r *recentWrites) hasPartition(part int) bool {
+	for _, records := range []map[uint64]writtenRecord{r.sinceSync, r.beforeSync} {
+		for _, f := range records {
 			if f.part == part {
 				return true
 			}
@@ -74,15 +74,15 @@ func (r *recentWrites) has(part int) bool {
 }
 
 func (r *recentWrites) discard(part int) {
-	for _, filings := range []map[uint64]filedRecord{r.since, r.before} {
-		maps.DeleteFunc(filings, func(_ uint64, f filedRecord) bool { return f.part == part })
+	for _, records := range []map[uint64]writtenRecord{r.sinceSync, r.beforeSync} {
+		maps.DeleteFunc(records, func(_ uint64, f writtenRecord) bool { return f.part == part })
 	}
 }
 
 // syncAll ensures that everything written before the call is durable.
 func (s *Store) syncAll() error {
-	s.syncing.Lock()
-	defer s.syncing.Unlock()
+	s.syncMu.Lock()
+	defer s.syncMu.Unlock()
 	s.mu.Lock()
 	// Do not sync again after a failure. The kernel reports an error only once, so a second sync would succeed even if
 	// data was lost.
@@ -104,7 +104,7 @@ func (s *Store) syncAll() error {
 // syncPartition calls syncAll if a recently written file belongs to the partition.
 func (s *Store) syncPartition(part int) error {
 	s.mu.RLock()
-	recent := s.recent.has(part)
+	recent := s.recent.hasPartition(part)
 	s.mu.RUnlock()
 	if !recent {
 		return nil
@@ -112,26 +112,26 @@ func (s *Store) syncPartition(part int) error {
 	return s.syncAll()
 }
 
-// outdated returns the error for a copy whose file is missing or lacks the latest write. It also requests a checkpoint,
+// reportOutdated returns the error for a copy whose file is missing or lacks the latest write. It also requests a checkpoint,
 // whose sync reveals the cause. If the disk lost the write, the sync fails, and the next start recovers the record from
 // the journal. If the sync succeeds, the file was changed outside the store.
-func (s *Store) outdated(folder string, k key.Key) error {
+func (s *Store) reportOutdated(folder string, k key.Key) error {
 	s.mu.Lock()
-	s.m.askCheckpoint()
+	s.m.requestCheckpoint()
 	s.mu.Unlock()
-	notify(s.stepWork)
+	notify(s.checkpointWork)
 	return &register.DamageError{Where: s.keyPath(folder, k, register.Data), What: "the file is missing, or does not contain the latest write"}
 }
 
 // dirtyFolders are the folders whose entries a checkpoint must sync. They are tracked only if Config.SyncEach is set.
 type dirtyFolders struct {
-	each bool
-	mu   sync.Mutex
-	set  map[string]bool
+	enabled bool
+	mu      sync.Mutex
+	set     map[string]bool
 }
 
 func (d *dirtyFolders) add(folder string) {
-	if !d.each {
+	if !d.enabled {
 		return
 	}
 	d.mu.Lock()

@@ -25,7 +25,7 @@ import (
 // ErrFailed, ErrStopped, ErrOverload, ctx.Err(), or a problem with the value's bytes. A *register.UnknownError means
 // that the sync failed, so the record may or may not be on the disk.
 func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
-	it, err := s.entryFor(ctx, k, epoch, rec)
+	it, err := s.newPutItem(ctx, k, epoch, rec)
 	if err != nil {
 		return &register.NothingError{Cause: err}
 	}
@@ -50,8 +50,8 @@ func (s *Store) RaiseCeiling(ctx context.Context, t register.Time) error {
 	return s.write(ctx, &item{Entry: journal.Entry{Kind: journal.Ceiling, Ceiling: t}, ctx: ctx})
 }
 
-// entryFor makes the journal entry of a record. It first reserves disk space and stages the value if necessary.
-func (s *Store) entryFor(ctx context.Context, k key.Key, epoch uint64, rec register.Record) (*item, error) {
+// newPutItem makes the journal entry of a record. It first reserves disk space and stages the value if necessary.
+func (s *Store) newPutItem(ctx context.Context, k key.Key, epoch uint64, rec register.Record) (*item, error) {
 	it := &item{Entry: journal.Entry{Kind: journal.Put, Key: k, Rec: rec}, epoch: epoch, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
 	if rec.Kind != register.Tombstone { // deletes may use the disk space that is kept in reserve
@@ -72,31 +72,31 @@ func (s *Store) entryFor(ctx context.Context, k key.Key, epoch uint64, rec regis
 // small value, because it is written into the existing file.
 func (s *Store) reserve(ctx context.Context, k key.Key, rec *register.Record) error {
 	length := int64(len(rec.Value.Inline))
-	full := s.space.reserve(length, 1)
-	if !errors.Is(full, register.ErrFull) || rec.Value.Length > length {
-		return full
+	reserveErr := s.space.reserve(length, 1)
+	if !errors.Is(reserveErr, register.ErrFull) || rec.Value.Length > length {
+		return reserveErr
 	}
 	old, err := s.Head(ctx, k)
 	if err != nil || old.Kind != register.Data || old.Value.Length > register.InlineMax {
-		return full
+		return reserveErr
 	}
-	if grown := blocks(length) - blocks(old.Value.Length); grown > 0 {
-		return s.space.reserve(grown*fileCost, 0)
+	if extraBlocks := diskBlocks(length) - diskBlocks(old.Value.Length); extraBlocks > 0 {
+		return s.space.reserve(extraBlocks*fileOverhead, 0)
 	}
 	return nil
 }
 
-// blocks returns the maximum number of disk blocks that a small value takes.
-func blocks(length int64) int64 { return (length + fileCost - 1) / fileCost }
+// diskBlocks returns the maximum number of disk blocks that a small value takes.
+func diskBlocks(length int64) int64 { return (length + fileOverhead - 1) / fileOverhead }
 
 // write queues an item once the journal has room, and waits until the item is durable.
 func (s *Store) write(ctx context.Context, it *item) error {
-	it.done = s.waiters.Get().(chan error)
-	defer s.waiters.Put(it.done)
+	it.done = s.resultChans.Get().(chan error)
+	defer s.resultChans.Put(it.done)
 	for {
 		wait, err := s.enqueue(ctx, it)
 		if err != nil {
-			return s.giveUp(it, err)
+			return s.abandonItem(it, err)
 		}
 		if wait == nil {
 			notify(s.journalWork)
@@ -105,7 +105,7 @@ func (s *Store) write(ctx context.Context, it *item) error {
 		select {
 		case <-wait:
 		case <-ctx.Done():
-			return s.giveUp(it, ctx.Err())
+			return s.abandonItem(it, ctx.Err())
 		}
 	}
 }
@@ -117,7 +117,7 @@ func (s *Store) enqueue(ctx context.Context, it *item) (wait <-chan struct{}, er
 		switch {
 		case it.Kind == journal.Mark:
 			seq, err = s.confirmDamage(it)
-		case it.OfKey():
+		case it.HasKey():
 			seq, err = s.loadPrior(ctx, it)
 		}
 		if err != nil {
@@ -142,14 +142,14 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 	if err := s.writable(); err != nil {
 		return nil, err
 	}
-	if !s.m.room() {
-		if s.stalled != nil {
-			return nil, diskError("the journal is waiting for room on the disk", s.stalled)
+	if !s.m.hasRoom() {
+		if s.stallErr != nil {
+			return nil, diskError("the journal is waiting for room on the disk", s.stallErr)
 		}
-		s.writersWait = true
+		s.writersWaiting = true
 		return s.journalRoom, nil
 	}
-	if it.OfKey() && !s.m.pending(it.Key) && s.stripe(it.hash).seq != seq {
+	if it.HasKey() && !s.m.isPending(it.Key) && s.stripe(it.hash).seq != seq {
 		return nil, errStalePrior
 	}
 	if (it.Kind == journal.Put || it.Kind == journal.Staged) && it.epoch < uint64(s.m.gens[it.Part]) {
@@ -160,11 +160,11 @@ func (s *Store) submit(it *item, seq uint64) (wait <-chan struct{}, err error) {
 			return nil, err
 		}
 	}
-	if it.OfKey() && it.Damaged && s.m.state.doubts.trustedKeys >= maxTrustedKeys {
+	if it.HasKey() && it.Damaged && s.m.state.doubts.trustedKeys >= maxTrustedKeys {
 		return nil, fmt.Errorf("%w: this node cannot overwrite more damaged copies until background repair catches up", register.ErrOverload)
 	}
 	if s.cfg.Events.Durable != nil {
-		it.queued = time.Now()
+		it.queuedAt = time.Now()
 	}
 	s.m.submit(it)
 	return nil, nil
@@ -191,17 +191,17 @@ func (s *Store) loadPrior(ctx context.Context, it *item) (seq uint64, err error)
 	}
 	s.mu.RLock()
 	it.Damaged = s.m.state.doubts.untrustedReason(it.Part, it.hash, it.Key) != ""
-	if len(s.found) > 0 { // a read may have found the value damaged although the metadata is intact
-		_, found := s.found[s.keyPath(s.folders[it.Part], it.Key, rec.Kind)]
+	if len(s.damagedFiles) > 0 { // a read may have found the value damaged although the metadata is intact
+		_, found := s.damagedFiles[s.keyPath(s.folders[it.Part], it.Key, rec.Kind)]
 		it.Damaged = it.Damaged || found
 	}
 	s.mu.RUnlock()
 	return seq, err
 }
 
-// giveUp abandons an item that will not be written. It removes the item's staged file, if any, and returns the error to
+// abandonItem abandons an item that will not be written. It removes the item's staged file, if any, and returns the error to
 // report to the writer.
-func (s *Store) giveUp(it *item, cause error) error {
+func (s *Store) abandonItem(it *item, cause error) error {
 	if it.Kind == journal.Staged {
 		_ = s.removeFile(stagePath(it.Rec.Value.Stage)) // if this fails, the next start removes the file
 	}
@@ -217,7 +217,7 @@ func (s *Store) Writable(size int64) error {
 	if err != nil || size <= register.InlineMax {
 		return err
 	}
-	return s.space.fits(size)
+	return s.space.checkFileFits(size)
 }
 
 // writable returns nil while the store accepts writes. The caller holds mu.
@@ -242,13 +242,13 @@ func (s *Store) writable() error {
 // Purge removes the tombstone with the given ballot if it is the newest record of k. Otherwise it does nothing. It
 // returns when its journal entry is on stable storage, and takes effect at that moment. Errors as for Put.
 func (s *Store) Purge(ctx context.Context, k key.Key, ballot register.Stamp) error {
-	return ignoreNothingToPurge(s.write(ctx, s.purgeFor(ctx, k, ballot)))
+	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, ballot)))
 }
 
 // Clear drops the damaged copy of k. When it returns, there is no record of k here. If the copy is not damaged, or a
 // write of it is pending, Clear returns an error and does nothing. Errors as for Put.
 func (s *Store) Clear(ctx context.Context, k key.Key) error {
-	return ignoreNothingToPurge(s.write(ctx, s.purgeFor(ctx, k, register.Stamp{})))
+	return ignoreNothingToPurge(s.write(ctx, s.newPurgeItem(ctx, k, register.Stamp{})))
 }
 
 // errNothingToPurge means that the tombstone is not the key's newest record.
@@ -261,9 +261,9 @@ func ignoreNothingToPurge(err error) error {
 	return err
 }
 
-// purgeFor returns the item that purges the tombstone with the given ballot. If ballot is zero, the item drops a
+// newPurgeItem returns the item that purges the tombstone with the given ballot. If ballot is zero, the item drops a
 // damaged copy instead.
-func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) *item {
+func (s *Store) newPurgeItem(ctx context.Context, k key.Key, ballot register.Stamp) *item {
 	it := &item{Entry: journal.Entry{Kind: journal.Purge, Key: k}, ctx: ctx}
 	it.hash, it.Part = s.cfg.Locate(k)
 	it.decide = func() (journal.Entry, error) {
@@ -271,12 +271,12 @@ func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) 
 			return it.Entry, errNothingToPurge
 		}
 		if ballot.IsZero() {
-			if pending := s.m.pending(k) && s.m.slots[k].last.Kind != journal.Mark; pending || !it.Damaged {
+			if pending := s.m.isPending(k) && s.m.slots[k].last.Kind != journal.Mark; pending || !it.Damaged {
 				return it.Entry, errNotDamaged // Clear must fail, because the copy is not removed
 			}
 			return it.Entry, nil
 		}
-		if it.Damaged || !s.m.holds(k, ballot, it.Prior) {
+		if it.Damaged || !s.m.holdsTombstone(k, ballot, it.Prior) {
 			return it.Entry, errNothingToPurge
 		}
 		return it.Entry, nil
@@ -288,10 +288,10 @@ func (s *Store) purgeFor(ctx context.Context, k key.Key, ballot register.Stamp) 
 // a value file and a tombstone file. If a tombstone is purged before writeback, the old value's file still exists.
 func (s *Store) unlink(job fileJob) error {
 	it := job.item
-	gone := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }
+	remove := func(kind register.Kind) error { return s.removeFile(s.keyPath(job.folder, job.key, kind)) }
 	switch {
 	case it.Prior.Ballot.IsZero() || it.Damaged:
-		gone = func(kind register.Kind) error { return s.moveToQuarantine(job, kind) }
+		remove = func(kind register.Kind) error { return s.moveToQuarantine(job, kind) }
 	case it.recovered:
 		newer, err := s.newerOnDisk(job)
 		if newer || err != nil {
@@ -299,31 +299,31 @@ func (s *Store) unlink(job fileJob) error {
 		}
 	}
 	for _, kind := range []register.Kind{register.Data, register.Tombstone} {
-		if err := gone(kind); err != nil {
+		if err := remove(kind); err != nil {
 			return err
 		}
 		name := s.keyPath(job.folder, job.key, kind)
 		if it.recovered {
-			if err := s.removeFile(tempOf(name)); err != nil {
+			if err := s.removeFile(tempPath(name)); err != nil {
 				return err
 			}
 		}
 		s.dirty.add(parent(name))
 	}
-	s.dropEmpty(job.folder + "/" + deletedDir)
+	s.removeIfEmpty(job.folder + "/" + deletedDir)
 	return nil
 }
 
 // diskError prefixes err with a description of the failed operation. A full disk becomes register.ErrFull. A lack of
 // descriptors or memory becomes register.ErrOverload. Neither means that the disk is broken.
-func diskError(doing string, err error) error {
+func diskError(op string, err error) error {
 	switch {
 	case isFull(err):
-		return fmt.Errorf("%s: %w: %w", doing, register.ErrFull, err)
+		return fmt.Errorf("%s: %w: %w", op, register.ErrFull, err)
 	case isResourceShortage(err):
-		return fmt.Errorf("%s: %w: %w", doing, register.ErrOverload, err)
+		return fmt.Errorf("%s: %w: %w", op, register.ErrOverload, err)
 	}
-	return fmt.Errorf("%s: %w", doing, err)
+	return fmt.Errorf("%s: %w", op, err)
 }
 
 // isFull reports whether the file system has no space at the moment.
@@ -346,8 +346,8 @@ func isCorruption(err error) bool {
 	return errors.Is(err, syscall.EIO) || errors.Is(err, syscall.EUCLEAN) || errors.Is(err, syscall.EBADMSG)
 }
 
-// damaged turns a read error into a *register.DamageError. A lack of descriptors or memory is not damage.
-func damaged(name string, err error) error {
+// damageError turns a read error into a *register.DamageError. A lack of descriptors or memory is not damage.
+func damageError(name string, err error) error {
 	if isResourceShortage(err) {
 		return diskError("read "+name, err)
 	}
@@ -355,11 +355,11 @@ func damaged(name string, err error) error {
 }
 
 func isDamage(err error) bool {
-	_, is := errors.AsType[*register.DamageError](err)
-	return is
+	_, ok := errors.AsType[*register.DamageError](err)
+	return ok
 }
 
-func unlessDamage(err error) error {
+func ignoreDamage(err error) error {
 	if isDamage(err) {
 		return nil
 	}

@@ -22,10 +22,10 @@ type fileJob struct {
 // writeNextFile writes one key file, or removes something obsolete if no file is due.
 func (s *Store) writeNextFile() (bool, time.Duration) {
 	s.mu.Lock()
-	due := s.m.filesDue(s.stopped || time.Since(s.written) > writebackIdleDelay)
+	due := s.m.filesDue(s.stopped || time.Since(s.lastBatchAt) > writebackIdleDelay)
 	var job fileJob
 	if due {
-		job, due = s.m.nextFile(isFull(s.stalled))
+		job, due = s.m.nextFile(isFull(s.stallErr))
 	}
 	s.mu.Unlock()
 	if !due {
@@ -47,13 +47,13 @@ func (s *Store) writeNextFile() (bool, time.Duration) {
 // filesDue reports whether it is time to write key files. While the journal is busy, writeback is deferred, up to a
 // memory limit. Deferring lets several writes of one key share a single file write, and leaves the CPU free for
 // requests.
-func (m *machine) filesDue(resting bool) bool {
-	return resting || m.check.phase == phaseFiling || m.overMemoryLimit()
+func (m *machine) filesDue(idle bool) bool {
+	return idle || m.checkpoint.phase == phaseWriteback || m.overMemoryLimit()
 }
 
 // overMemoryLimit reports whether pending records use so much memory that writeback must start now.
 func (m *machine) overMemoryLimit() bool {
-	return int64(len(m.slots)) > m.limits.segmentEntries/4 || m.unfiledBytes > m.limits.segmentBytes/4
+	return int64(len(m.slots)) > m.limits.segmentEntries/4 || m.unwrittenBytes > m.limits.segmentBytes/4
 }
 
 // nextFile returns the job for the key that has waited longest for writeback.
@@ -64,57 +64,59 @@ func (m *machine) overMemoryLimit() bool {
 // (see checkpointer.fileFailed).
 //
 // On a full disk, deletions come first, because they free space for the other files.
-func (m *machine) nextFile(full bool) (fileJob, bool) {
-	if full {
-		m.deletionFirst()
+func (m *machine) nextFile(diskFull bool) (fileJob, bool) {
+	if diskFull {
+		m.rotateToDeletion()
 	}
-	checkpointOnly := m.check.phase == phaseFiling && !m.check.fileFailed && !m.overMemoryLimit()
-	if checkpointOnly && m.awaited() <= m.filing {
+	checkpointOnly := m.checkpoint.phase == phaseWriteback && !m.checkpoint.fileFailed && !m.overMemoryLimit()
+	if checkpointOnly && m.checkpointBacklog() <= m.filesInFlight {
 		return fileJob{}, false // every file that the checkpoint waits for is already being written
 	}
-	for tries := len(m.files); tries > 0 && m.failed == nil; tries-- {
-		k := m.files[0]
-		m.files = m.files[1:]
+	for tries := len(m.writebackQueue); tries > 0 && m.failed == nil; tries-- {
+		k := m.writebackQueue[0]
+		m.writebackQueue = m.writebackQueue[1:]
 		s := m.slots[k]
 		if s == nil || !s.enqueued {
 			continue // discarded meanwhile
 		}
-		if checkpointOnly && s.durable != nil && s.durable.segment == m.current().id {
-			m.files = append(m.files, k)
+		if checkpointOnly && s.durable != nil && s.durable.segment == m.currentSegment().id {
+			m.writebackQueue = append(m.writebackQueue, k)
 			continue
 		}
 		s.enqueued = false
-		if s.durable == nil || s.filing != nil {
+		if s.durable == nil || s.writing != nil {
 			continue
 		}
-		s.filing = s.durable
-		m.filing++
+		s.writing = s.durable
+		m.filesInFlight++
 		return fileJob{key: k, item: s.durable, folder: folderName(s.durable.Part, s.durable.Gen)}, true
 	}
-	if len(m.files) == 0 {
-		m.files = nil
+	if len(m.writebackQueue) == 0 {
+		m.writebackQueue = nil
 	}
 	return fileJob{}, false
 }
 
-// deletionFirst rotates the queue of files until a deletion comes first, if there is one. The skipped keys go to the
+// rotateToDeletion rotates the queue of files until a deletion comes first, if there is one. The skipped keys go to the
 // end, so the next call need not look at them again.
-func (m *machine) deletionFirst() {
-	for range m.files {
-		if s := m.slots[m.files[0]]; s != nil && s.durable != nil && s.filing == nil && s.durable.deletes() {
+func (m *machine) rotateToDeletion() {
+	for range m.writebackQueue {
+		if s := m.slots[m.writebackQueue[0]]; s != nil && s.durable != nil && s.writing == nil && s.durable.isDeletion() {
 			return
 		}
-		m.files = append(m.files[1:], m.files[0])
+		m.writebackQueue = append(m.writebackQueue[1:], m.writebackQueue[0])
 	}
 }
 
-// deletes reports whether the item's file job frees space.
-func (it *item) deletes() bool { return it.Kind == journal.Purge || it.Rec.Kind == register.Tombstone }
+// isDeletion reports whether the item's file job frees space.
+func (it *item) isDeletion() bool {
+	return it.Kind == journal.Purge || it.Rec.Kind == register.Tombstone
+}
 
-// awaited returns how many files a checkpoint waits for.
-func (m *machine) awaited() (n int) {
+// checkpointBacklog returns how many files a checkpoint waits for.
+func (m *machine) checkpointBacklog() (n int) {
 	for _, s := range m.segments[:len(m.segments)-1] {
-		n += s.unfiled
+		n += s.unwritten
 	}
 	return n
 }
@@ -126,51 +128,51 @@ func (s *Store) finishFile(job fileJob, err error) {
 	if err == nil {
 		s.cacheWritten(job)
 		if !s.cfg.SyncEach && job.item.Gen == s.m.state.parts[job.item.Part].gen {
-			s.recent.note(job.item)
+			s.recent.add(job.item)
 		}
 	}
 	s.m.fileDone(job, err == nil)
-	if err != nil || !job.item.deletes() { // a successful deletion does not prove that the disk has space
-		s.stall(err)
+	if err != nil || !job.item.isDeletion() { // a successful deletion does not prove that the disk has space
+		s.updateStall(err)
 	}
-	checkpointWaits := s.m.check.phase == phaseFiling
+	checkpointWaits := s.m.checkpoint.phase == phaseWriteback
 	s.mu.Unlock()
 	if err != nil && !retryable(err) && !errors.Is(err, register.ErrFailed) {
 		_ = s.fail(fmt.Errorf("write a key file: %w", err))
 	}
 	if checkpointWaits {
-		notify(s.stepWork)
+		notify(s.checkpointWork)
 	}
 }
 
-// stall records whether writeback is stalled. During a stall, writers get an error instead of waiting for a journal
+// updateStall records whether writeback is stalled. During a stall, writers get an error instead of waiting for a journal
 // that cannot be emptied. The caller holds mu.
-func (s *Store) stall(err error) {
+func (s *Store) updateStall(err error) {
 	if err != nil && retryable(err) {
-		s.stalled = err
+		s.stallErr = err
 		s.wakeWriters()
 		return
 	}
-	s.stalled = nil
+	s.stallErr = nil
 }
 
 // fileDone records the end of a fileJob. If ok is false, the file must be tried again.
 func (m *machine) fileDone(job fileJob, ok bool) {
-	m.filing--
-	m.check.fileFailed = m.check.fileFailed || !ok
+	m.filesInFlight--
+	m.checkpoint.fileFailed = m.checkpoint.fileFailed || !ok
 	s := m.slots[job.key]
-	s.filing = nil
+	s.writing = nil
 	switch {
 	case s.durable == nil: // discarded meanwhile
 	case ok && s.durable == job.item:
-		m.segmentOf(job.item).unfiled--
-		m.unfiledBytes -= int64(len(job.item.Rec.Value.Inline))
+		m.segmentOf(job.item).unwritten--
+		m.unwrittenBytes -= int64(len(job.item.Rec.Value.Inline))
 		if s.last == job.item {
 			s.last = nil
 		}
 		s.durable = nil
 	default:
-		m.enqueue(job.key, s)
+		m.enqueueFile(job.key, s)
 	}
 	if job.item.Kind == journal.Staged && s.durable != job.item {
 		// The staged file is obsolete, if it is still there.
@@ -179,13 +181,13 @@ func (m *machine) fileDone(job fileJob, ok bool) {
 	if job.item.Gen < m.state.parts[job.item.Part].gen {
 		m.sweeps = append(m.sweeps, sweepJob{folder: job.folder}) // the job may have created the folder again
 	}
-	m.release(job.key, s)
+	m.releaseSlot(job.key, s)
 }
 
-func (m *machine) enqueue(k key.Key, s *slot) {
-	if s.filing == nil && !s.enqueued {
+func (m *machine) enqueueFile(k key.Key, s *slot) {
+	if s.writing == nil && !s.enqueued {
 		s.enqueued = true
-		m.files = append(m.files, k)
+		m.writebackQueue = append(m.writebackQueue, k)
 	}
 }
 
@@ -207,14 +209,14 @@ func (s *Store) sweepNext() (bool, time.Duration) {
 	switch {
 	case err == nil && more:
 		s.mu.Lock()
-		s.m.sweepAgain(job)
+		s.m.requeueSweep(job)
 		s.mu.Unlock()
 		return true, 0
 	case err == nil:
 		return true, 0
 	case retryable(err) || errors.Is(err, syscall.ENOTEMPTY): // a file was being written there
 		s.mu.Lock()
-		s.m.sweepAgain(job)
+		s.m.requeueSweep(job)
 		s.mu.Unlock()
 		return false, 0 // the sweep is retried when a worker is next woken
 	}
@@ -231,11 +233,11 @@ func (m *machine) nextSweep() (sweepJob, bool) {
 	return job, true
 }
 
-// sweepAgain requeues an unfinished sweep.
-func (m *machine) sweepAgain(job sweepJob) { m.sweeps = append(m.sweeps, job) }
+// requeueSweep requeues an unfinished sweep.
+func (m *machine) requeueSweep(job sweepJob) { m.sweeps = append(m.sweeps, job) }
 
-// sweptAtOnce is the number of files that a sweep removes before it yields to writeback.
-const sweptAtOnce = 256
+// sweepBatchSize is the number of files that a sweep removes before it yields to writeback.
+const sweepBatchSize = 256
 
 // sweep carries out a sweepJob, or a part of it.
 func (s *Store) sweep(job sweepJob) (more bool, err error) {
@@ -245,15 +247,15 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 	for _, dir := range []string{job.folder + "/" + deletedDir, job.folder} {
 		var names []string
 		err := s.fs.Walk(dir, func(name string) error {
-			if names = append(names, name); len(names) == sweptAtOnce {
-				return errEnough
+			if names = append(names, name); len(names) == sweepBatchSize {
+				return errSweepLimit
 			}
 			return nil
 		})
 		if errors.Is(err, fs.ErrNotExist) {
 			continue
 		}
-		if err != nil && !errors.Is(err, errEnough) {
+		if err != nil && !errors.Is(err, errSweepLimit) {
 			return false, err
 		}
 		for _, name := range names {
@@ -261,7 +263,7 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 				return false, err
 			}
 		}
-		if len(names) == sweptAtOnce {
+		if len(names) == sweepBatchSize {
 			return true, nil
 		}
 		if err := s.removeFile(dir); err != nil {
@@ -271,4 +273,4 @@ func (s *Store) sweep(job sweepJob) (more bool, err error) {
 	return false, nil
 }
 
-var errEnough = errors.New("the sweep reached its file limit")
+var errSweepLimit = errors.New("the sweep reached its file limit")

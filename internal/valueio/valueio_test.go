@@ -10,7 +10,7 @@ import (
 func TestOnlyEOFEndsAValue(t *testing.T) {
 	for _, tc := range []struct {
 		name, text string
-		then       error
+		readErr    error
 		n          int
 		last       bool
 		err        error
@@ -19,7 +19,7 @@ func TestOnlyEOFEndsAValue(t *testing.T) {
 		{"a short last block", "ab", io.EOF, 2, true, nil},
 		{"a body that was cut off", "ab", io.ErrUnexpectedEOF, 2, false, io.ErrUnexpectedEOF},
 	} {
-		r := iotest.OneByteReader(io.MultiReader(strings.NewReader(tc.text), iotest.ErrReader(tc.then)))
+		r := iotest.OneByteReader(io.MultiReader(strings.NewReader(tc.text), iotest.ErrReader(tc.readErr)))
 		if n, last, err := Fill(r, make([]byte, 4)); n != tc.n || last != tc.last || err != tc.err {
 			t.Errorf("%s: Fill = %d, %v, %v; want %d, %v, %v", tc.name, n, last, err, tc.n, tc.last, tc.err)
 		}
@@ -31,9 +31,9 @@ func TestPositionAgreesWithTheStandardLibrary(t *testing.T) {
 		for offset := int64(-6); offset <= 6; offset++ {
 			r := strings.NewReader("abcd")
 			_, _ = r.ReadByte()
-			want, refused := r.Seek(offset, whence)
-			if got, err := Position(1, 4, offset, whence); (err == nil) != (refused == nil) || err == nil && got != want {
-				t.Errorf("offset %d, whence %d: Position = %d, %v; want %d, %v", offset, whence, got, err, want, refused)
+			want, wantErr := r.Seek(offset, whence)
+			if got, err := Position(1, 4, offset, whence); (err == nil) != (wantErr == nil) || err == nil && got != want {
+				t.Errorf("offset %d, whence %d: Position = %d, %v; want %d, %v", offset, whence, got, err, want, wantErr)
 			}
 		}
 	}

@@ -28,15 +28,15 @@ const (
 
 // FS is a file system rooted at one directory. Create an FS with Open.
 type FS struct {
-	root string
-	fd   int // descriptor of root
-	kind string
-	each bool
+	root     string
+	fd       int // descriptor of root
+	kind     string
+	syncEach bool
 }
 
-// trusted reports whether a file system's syncfs writes everything and reports errors. The magic argument is the file
+// hasReliableSyncfs reports whether a file system's syncfs writes everything and reports errors. The magic argument is the file
 // system's type number from statfs.
-func trusted(magic int64) (kind string, ok bool) {
+func hasReliableSyncfs(magic int64) (kind string, ok bool) {
 	switch magic {
 	case unix.EXT4_SUPER_MAGIC:
 		return "ext4", true
@@ -61,23 +61,23 @@ func Open(root string) (*FS, error) {
 		unix.Close(fd)
 		return nil, &os.PathError{Op: "statfs", Path: root, Err: err}
 	}
-	var system unix.Utsname
-	if err := unix.Uname(&system); err != nil {
+	var uname unix.Utsname
+	if err := unix.Uname(&uname); err != nil {
 		unix.Close(fd)
 		return nil, os.NewSyscallError("uname", err)
 	}
-	release := unix.ByteSliceToString(system.Release[:])
-	kind, ok := trusted(st.Type)
-	if !reportsErrors(release) {
+	release := unix.ByteSliceToString(uname.Release[:])
+	kind, ok := hasReliableSyncfs(st.Type)
+	if !syncfsReportsErrors(release) {
 		kind, ok = kind+" on Linux "+release, false
 	}
-	return &FS{root: root, fd: fd, kind: kind, each: !ok}, nil
+	return &FS{root: root, fd: fd, kind: kind, syncEach: !ok}, nil
 }
 
-// reportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback errors
-// since 5.8, and errors of the file system's journal since 5.17. If release cannot be parsed, reportsErrors returns
+// syncfsReportsErrors returns true if syncfs reports all errors in the given kernel release. Linux reports writeback errors
+// since 5.8, and errors of the file system's journal since 5.17. If release cannot be parsed, syncfsReportsErrors returns
 // false.
-func reportsErrors(release string) bool {
+func syncfsReportsErrors(release string) bool {
 	var major, minor int
 	if n, _ := fmt.Sscanf(release, "%d.%d", &major, &minor); n < 2 {
 		return false
@@ -88,13 +88,13 @@ func reportsErrors(release string) bool {
 // Kind returns the type of the file system, plus the kernel release if the kernel is too old for a reliable syncfs.
 // SyncEach reports whether files must be synced individually, because syncfs is not trusted.
 func (d *FS) Kind() string   { return d.kind }
-func (d *FS) SyncEach() bool { return d.each }
+func (d *FS) SyncEach() bool { return d.syncEach }
 
 // Close closes the root's descriptor.
 func (d *FS) Close() error { return unix.Close(d.fd) }
 
-// The method FS.at adds the operation and the file's path to the error of a system call.
-func (d *FS) at(op, name string, err error) error {
+// The method FS.wrapErr adds the operation and the file's path to the error of a system call.
+func (d *FS) wrapErr(op, name string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -115,21 +115,21 @@ func (d *FS) open(name string, flags int) (fd int, err error) {
 		fd, err = unix.Openat(d.fd, name, flags|unix.O_CLOEXEC, fileMode)
 		return err
 	})
-	return fd, d.at("open", name, err)
+	return fd, d.wrapErr("open", name, err)
 }
 
 // Create creates a new file.
 func (d *FS) Create(name string) (vfs.File, error) {
-	return d.file(name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL)
+	return d.openFile(name, unix.O_RDWR|unix.O_CREAT|unix.O_EXCL)
 }
 
 // Open opens a file for reading.
-func (d *FS) Open(name string) (vfs.File, error) { return d.file(name, unix.O_RDONLY) }
+func (d *FS) Open(name string) (vfs.File, error) { return d.openFile(name, unix.O_RDONLY) }
 
-// Update opens a file for reading and writing.
-func (d *FS) Update(name string) (vfs.File, error) { return d.file(name, unix.O_RDWR) }
+// OpenReadWrite opens a file for reading and writing.
+func (d *FS) OpenReadWrite(name string) (vfs.File, error) { return d.openFile(name, unix.O_RDWR) }
 
-func (d *FS) file(name string, flags int) (vfs.File, error) {
+func (d *FS) openFile(name string, flags int) (vfs.File, error) {
 	fd, err := d.open(name, flags)
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func (d *FS) file(name string, flags int) (vfs.File, error) {
 
 // Rename atomically gives a file a new name, and replaces any file of that name.
 func (d *FS) Rename(from, to string) error {
-	return d.at("rename", from, retryOnEINTR(func() error { return unix.Renameat(d.fd, from, d.fd, to) }))
+	return d.wrapErr("rename", from, retryOnEINTR(func() error { return unix.Renameat(d.fd, from, d.fd, to) }))
 }
 
 // Remove removes a file or an empty folder.
@@ -148,12 +148,12 @@ func (d *FS) Remove(name string) error {
 	if err == unix.EISDIR || err == unix.EPERM {
 		err = retryOnEINTR(func() error { return unix.Unlinkat(d.fd, name, unix.AT_REMOVEDIR) })
 	}
-	return d.at("remove", name, err)
+	return d.wrapErr("remove", name, err)
 }
 
 // Mkdir creates one folder.
 func (d *FS) Mkdir(name string) error {
-	return d.at("mkdir", name, retryOnEINTR(func() error { return unix.Mkdirat(d.fd, name, folderMode) }))
+	return d.wrapErr("mkdir", name, retryOnEINTR(func() error { return unix.Mkdirat(d.fd, name, folderMode) }))
 }
 
 // List returns the names in a folder.
@@ -167,8 +167,8 @@ func (d *FS) List(dir string) ([]string, error) {
 	return f.Readdirnames(-1)
 }
 
-// walkNames is the number of directory entries that Walk reads at a time.
-const walkNames = 1024
+// walkBatchSize is the number of directory entries that Walk reads at a time.
+const walkBatchSize = 1024
 
 // Walk yields the names in a folder one by one.
 func (d *FS) Walk(dir string, yield func(name string) error) error {
@@ -179,7 +179,7 @@ func (d *FS) Walk(dir string, yield func(name string) error) error {
 	f := os.NewFile(uintptr(fd), d.root+"/"+dir)
 	defer f.Close()
 	for {
-		names, err := f.Readdirnames(walkNames)
+		names, err := f.Readdirnames(walkBatchSize)
 		for _, name := range names {
 			if err := yield(name); err != nil {
 				return err
@@ -200,7 +200,7 @@ func (d *FS) SyncDir(dir string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(d.at("fsync", dir, retryOnEINTR(func() error { return unix.Fsync(fd) })), d.at("close", dir, unix.Close(fd)))
+	return errors.Join(d.wrapErr("fsync", dir, retryOnEINTR(func() error { return unix.Fsync(fd) })), d.wrapErr("close", dir, unix.Close(fd)))
 }
 
 // SyncAll ensures that everything written to the file system is durable.

@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-func temporary(t *testing.T) *FS {
+func openTempFS(t *testing.T) *FS {
 	t.Helper()
 	d, err := Open(t.TempDir())
 	if err != nil {
@@ -20,7 +20,7 @@ func temporary(t *testing.T) *FS {
 }
 
 func TestFileRoundTrip(t *testing.T) {
-	d := temporary(t)
+	d := openTempFS(t)
 	f, err := d.Create("a")
 	if err != nil {
 		t.Fatal(err)
@@ -46,16 +46,16 @@ func TestFileRoundTrip(t *testing.T) {
 	if size != 1003 || err != nil || string(b[:n]) != "\x00\x00hello" || rerr != io.EOF {
 		t.Errorf("Size = %d, %v; ReadAt(996) = %q, %v; want size 1003, then two zeros, hello and EOF", size, err, b[:n], rerr)
 	}
-	f.Forget()
+	f.DropCache()
 	if n, err := f.ReadAt(b[:5], 998); n != 5 || err != nil {
 		t.Errorf("after Forget, ReadAt = %d, %v; want 5 bytes", n, err)
 	}
-	again, err := d.Update("b")
+	rw, err := d.OpenReadWrite("b")
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, err = again.WriteAt([]byte("HE"), 998)
-	if err = errors.Join(err, again.Truncate(1001), again.Close()); err != nil {
+	_, err = rw.WriteAt([]byte("HE"), 998)
+	if err = errors.Join(err, rw.Truncate(1001), rw.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if n, err := f.ReadAt(b, 998); string(b[:n]) != "HEl" || err != io.EOF {
@@ -64,7 +64,7 @@ func TestFileRoundTrip(t *testing.T) {
 }
 
 func TestFolders(t *testing.T) {
-	d := temporary(t)
+	d := openTempFS(t)
 	if err := d.Mkdir("x"); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func TestFolders(t *testing.T) {
 }
 
 func TestErrorsWrapErrno(t *testing.T) {
-	d := temporary(t)
+	d := openTempFS(t)
 	f, err := d.Create("there")
 	if err != nil {
 		t.Fatal(err)
@@ -97,7 +97,7 @@ func TestErrorsWrapErrno(t *testing.T) {
 	}
 	for _, tc := range []struct {
 		name string
-		do   func() error
+		fn   func() error
 		want error
 	}{
 		{"open a missing file", func() error { _, err := d.Open("no"); return err }, fs.ErrNotExist},
@@ -110,7 +110,7 @@ func TestErrorsWrapErrno(t *testing.T) {
 		{"list a missing folder", func() error { _, err := d.List("no"); return err }, fs.ErrNotExist},
 		{"sync a missing folder", func() error { return d.SyncDir("no") }, fs.ErrNotExist},
 	} {
-		if err := tc.do(); !errors.Is(err, tc.want) {
+		if err := tc.fn(); !errors.Is(err, tc.want) {
 			t.Errorf("%s: %v, want %v", tc.name, err, tc.want)
 		}
 	}
@@ -122,7 +122,7 @@ func TestSyncfsIsTrustedWhereItReportsAllErrors(t *testing.T) {
 		"5.17.0": true, "5.19.0-50-generic": true, "6.1.0-37-amd64": true, "6.18.44": true, "10.0": true,
 		"": false, "six": false, "6": false,
 	} {
-		if got := reportsErrors(release); got != want {
+		if got := syncfsReportsErrors(release); got != want {
 			t.Errorf("reportsErrors(%q) = %v, want the opposite", release, got)
 		}
 	}

@@ -13,20 +13,20 @@ type file struct {
 	name string
 }
 
-func (f *file) wrap(op string, err error) error {
+func (f *file) wrapErr(op string, err error) error {
 	return &os.PathError{Op: op, Path: f.name, Err: err}
 }
 
 // ReadAt fills b from the offset. It returns io.EOF if the file is too short.
-func (f *file) ReadAt(b []byte, at int64) (int, error) {
+func (f *file) ReadAt(b []byte, off int64) (int, error) {
 	done := 0
 	for done < len(b) {
-		n, err := unix.Pread(f.fd, b[done:], at+int64(done))
+		n, err := unix.Pread(f.fd, b[done:], off+int64(done))
 		if err == unix.EINTR {
 			continue
 		}
 		if err != nil {
-			return done, f.wrap("read", err)
+			return done, f.wrapErr("read", err)
 		}
 		if n == 0 {
 			return done, io.EOF
@@ -37,15 +37,15 @@ func (f *file) ReadAt(b []byte, at int64) (int, error) {
 }
 
 // WriteAt writes all of b at the offset.
-func (f *file) WriteAt(b []byte, at int64) (int, error) {
+func (f *file) WriteAt(b []byte, off int64) (int, error) {
 	done := 0
 	for done < len(b) {
-		n, err := unix.Pwrite(f.fd, b[done:], at+int64(done))
+		n, err := unix.Pwrite(f.fd, b[done:], off+int64(done))
 		if err == unix.EINTR {
 			continue
 		}
 		if err != nil {
-			return done, f.wrap("write", err)
+			return done, f.wrapErr("write", err)
 		}
 		done += n
 	}
@@ -56,7 +56,7 @@ func (f *file) WriteAt(b []byte, at int64) (int, error) {
 func (f *file) Size() (int64, error) {
 	var st unix.Stat_t
 	if err := unix.Fstat(f.fd, &st); err != nil {
-		return 0, f.wrap("stat", err)
+		return 0, f.wrapErr("stat", err)
 	}
 	return st.Size, nil
 }
@@ -64,7 +64,7 @@ func (f *file) Size() (int64, error) {
 // Truncate shortens the file to size bytes.
 func (f *file) Truncate(size int64) error {
 	if err := retryOnEINTR(func() error { return unix.Ftruncate(f.fd, size) }); err != nil {
-		return f.wrap("truncate", err)
+		return f.wrapErr("truncate", err)
 	}
 	return nil
 }
@@ -79,16 +79,16 @@ func (f *file) Allocate(size int64) error {
 		case unix.EINTR:
 			continue
 		case unix.EOPNOTSUPP, unix.ENOSYS:
-			return f.zero(size)
+			return f.writeZeros(size)
 		}
-		return f.wrap("fallocate", err)
+		return f.wrapErr("fallocate", err)
 	}
 }
 
-func (f *file) zero(size int64) error {
+func (f *file) writeZeros(size int64) error {
 	zeros := make([]byte, 1<<20)
-	for at := int64(0); at < size; at += int64(len(zeros)) {
-		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-at)], at); err != nil {
+	for off := int64(0); off < size; off += int64(len(zeros)) {
+		if _, err := f.WriteAt(zeros[:min(int64(len(zeros)), size-off)], off); err != nil {
 			return err
 		}
 	}
@@ -104,14 +104,14 @@ func (f *file) Sync() error {
 			continue
 		}
 		if err != nil {
-			return f.wrap("fdatasync", err)
+			return f.wrapErr("fdatasync", err)
 		}
 		return nil
 	}
 }
 
-// Forget asks the kernel to drop the file's clean pages.
-func (f *file) Forget() { _ = unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED) }
+// DropCache asks the kernel to drop the file's clean pages.
+func (f *file) DropCache() { _ = unix.Fadvise(f.fd, 0, 0, unix.FADV_DONTNEED) }
 
 // Close closes the descriptor. A second Close does nothing, even if the first one failed, because the kernel may
 // already have reused the descriptor's number.
@@ -122,7 +122,7 @@ func (f *file) Close() error {
 	fd := f.fd
 	f.fd = -1
 	if err := unix.Close(fd); err != nil {
-		return f.wrap("close", err)
+		return f.wrapErr("close", err)
 	}
 	return nil
 }

@@ -14,7 +14,7 @@ import (
 func (d *Disk) Create(name string) (vfs.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("create", name); err != nil {
+	if err := d.checkFault("create", name); err != nil {
 		return nil, err
 	}
 	if _, err := d.find("create", parent(name)); err != nil {
@@ -25,30 +25,30 @@ func (d *Disk) Create(name string) (vfs.File, error) {
 	}
 	node := newInode()
 	d.change(change{{name, node}})
-	return d.handle(node, name), nil
+	return d.newHandle(node, name), nil
 }
 
 // Open opens a file for reading.
 func (d *Disk) Open(name string) (vfs.File, error) { return d.open("open", name) }
 
-// Update opens a file for reading and writing.
-func (d *Disk) Update(name string) (vfs.File, error) { return d.open("update", name) }
+// OpenReadWrite opens a file for reading and writing.
+func (d *Disk) OpenReadWrite(name string) (vfs.File, error) { return d.open("update", name) }
 
 func (d *Disk) open(op, name string) (vfs.File, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter(op, name); err != nil {
+	if err := d.checkFault(op, name); err != nil {
 		return nil, err
 	}
 	node, err := d.find(op, name)
 	if err != nil {
 		return nil, err
 	}
-	return d.handle(node, name), nil
+	return d.newHandle(node, name), nil
 }
 
-func (d *Disk) handle(node *inode, name string) *handle {
-	d.handles++
+func (d *Disk) newHandle(node *inode, name string) *handle {
+	d.openFiles++
 	return &handle{d: d, node: node, name: name}
 }
 
@@ -56,7 +56,7 @@ func (d *Disk) handle(node *inode, name string) *handle {
 func (d *Disk) Rename(from, to string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("rename", to); err != nil {
+	if err := d.checkFault("rename", to); err != nil {
 		return err
 	}
 	node, err := d.find("rename", from)
@@ -74,7 +74,7 @@ func (d *Disk) Rename(from, to string) error {
 func (d *Disk) Remove(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("remove", name); err != nil {
+	if err := d.checkFault("remove", name); err != nil {
 		return err
 	}
 	node, err := d.find("remove", name)
@@ -92,7 +92,7 @@ func (d *Disk) Remove(name string) error {
 func (d *Disk) Mkdir(name string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("mkdir", name); err != nil {
+	if err := d.checkFault("mkdir", name); err != nil {
 		return err
 	}
 	if _, err := d.find("mkdir", parent(name)); err != nil {
@@ -109,7 +109,7 @@ func (d *Disk) Mkdir(name string) error {
 func (d *Disk) List(dir string) ([]string, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("list", dir); err != nil {
+	if err := d.checkFault("list", dir); err != nil {
 		return nil, err
 	}
 	if _, err := d.find("list", dir); err != nil {
@@ -144,7 +144,7 @@ func (d *Disk) children(dir string) []string {
 func (d *Disk) SyncDir(dir string) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("syncdir", dir); err != nil {
+	if err := d.checkFault("syncdir", dir); err != nil {
 		return err
 	}
 	if _, err := d.find("syncdir", dir); err != nil {
@@ -158,11 +158,11 @@ func (d *Disk) SyncDir(dir string) error {
 func (d *Disk) SyncAll() error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("syncall", "."); err != nil {
-		if !d.dead {
+	if err := d.checkFault("syncall", "."); err != nil {
+		if !d.crashed {
 			for _, name := range slices.Sorted(maps.Keys(d.entries)) { // sorted, to make runs reproducible
 				if node := d.entries[name]; d.dirty[node] {
-					node.fail(d.rng)
+					node.failSync(d.rng)
 				}
 			}
 		}
@@ -183,7 +183,7 @@ func (d *Disk) SyncAll() error {
 func (d *Disk) Usage() (vfs.Usage, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if err := d.enter("usage", "."); err != nil {
+	if err := d.checkFault("usage", "."); err != nil {
 		return vfs.Usage{}, err
 	}
 	return d.usage, nil

@@ -32,21 +32,21 @@ type Disk struct {
 	pending         []change          // unsynced changes, in order; applying them to Disk.durable gives Disk.entries
 	dirty           map[*inode]bool   // files with unsynced contents
 	callsUntilCrash int               // calls until the host crashes; 0 or less means no crash
-	dead            bool
+	crashed         bool
 	inject          func(op, name string) error
 	usage           vfs.Usage
 	calls           int
-	handles         int // open files
+	openFiles       int // open files
 }
 
-// An op changes one entry of a folder: it binds a name to an inode. A nil inode removes the entry.
-type op struct {
+// An entryOp changes one entry of a folder: it binds a name to an inode. A nil inode removes the entry.
+type entryOp struct {
 	name string
 	node *inode
 }
 
 // A change holds the ops of one file system call. It reaches the disk as a whole or not at all.
-type change []op
+type change []entryOp
 
 // New creates an empty disk with plenty of space.
 func New(rng *rand.Rand) *Disk {
@@ -70,7 +70,7 @@ func (d *Disk) CrashAfter(n int) {
 func (d *Disk) Crashed() bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.dead
+	return d.crashed
 }
 
 // Inject installs a hook that runs before each file system call. If f returns an error, the call fails with that error.
@@ -96,11 +96,11 @@ func (d *Disk) Calls() int {
 	return d.calls
 }
 
-// Handles returns the number of open files.
-func (d *Disk) Handles() int {
+// OpenFiles returns the number of open files.
+func (d *Disk) OpenFiles() int {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.handles
+	return d.openFiles
 }
 
 // Kill simulates a process crash and returns the disk for the next process. Unsynced data stays in the page cache. Old
@@ -108,55 +108,55 @@ func (d *Disk) Handles() int {
 func (d *Disk) Kill() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.dead = true
+	d.crashed = true
 	return &Disk{
 		rng: d.rng, callsUntilCrash: -1, usage: d.usage,
 		entries: d.entries, durable: d.durable, pending: d.pending, dirty: d.dirty,
 	}
 }
 
-// Cut simulates a power cut and returns the disk as it is after the reboot.
-func (d *Disk) Cut() *Disk {
+// PowerCut simulates a power cut and returns the disk as it is after the reboot.
+func (d *Disk) PowerCut() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.dead = true
-	left := d.durable
+	d.crashed = true
+	surviving := d.durable
 	for _, c := range d.pending {
 		if d.rng.IntN(2) == 0 {
 			continue
 		}
-		apply(left, c)
+		apply(surviving, c)
 	}
-	n := &Disk{rng: d.rng, callsUntilCrash: -1, usage: d.usage, dirty: make(map[*inode]bool)}
-	n.durable = make(map[string]*inode, len(left))
-	n.entries = make(map[string]*inode, len(left))
-	for _, name := range slices.Sorted(keys(left)) {
-		node := left[name]
-		if !reachable(left, name) {
+	rebooted := &Disk{rng: d.rng, callsUntilCrash: -1, usage: d.usage, dirty: make(map[*inode]bool)}
+	rebooted.durable = make(map[string]*inode, len(surviving))
+	rebooted.entries = make(map[string]*inode, len(surviving))
+	for _, name := range slices.Sorted(keys(surviving)) {
+		node := surviving[name]
+		if !reachable(surviving, name) {
 			continue
 		}
 		if d.dirty[node] || len(node.lost) > 0 {
 			node.tear(d.rng)
 			delete(d.dirty, node) // tear each inode only once, even if it has several names
 		}
-		n.durable[name], n.entries[name] = node, node
+		rebooted.durable[name], rebooted.entries[name] = node, node
 	}
-	return n
+	return rebooted
 }
 
-// Image returns a copy of the disk as the host sees it now. A test can use it later to simulate restoring an old
+// Clone returns a copy of the disk as the host sees it now. A test can use it later to simulate restoring an old
 // backup.
-func (d *Disk) Image() *Disk {
+func (d *Disk) Clone() *Disk {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	n := &Disk{rng: d.rng, callsUntilCrash: -1, usage: d.usage, dirty: make(map[*inode]bool), entries: make(map[string]*inode), durable: make(map[string]*inode)}
+	clone := &Disk{rng: d.rng, callsUntilCrash: -1, usage: d.usage, dirty: make(map[*inode]bool), entries: make(map[string]*inode), durable: make(map[string]*inode)}
 	for name, node := range d.entries {
 		c := newInode()
-		c.folder, c.size, c.oldSize = node.folder, node.size, node.size
-		c.sectors, c.old = maps.Clone(node.sectors), maps.Clone(node.sectors) // a folder has no sectors
-		n.entries[name], n.durable[name] = c, c
+		c.folder, c.size, c.durableSize = node.folder, node.size, node.size
+		c.sectors, c.durable = maps.Clone(node.sectors), maps.Clone(node.sectors) // a folder has no sectors
+		clone.entries[name], clone.durable[name] = c, c
 	}
-	return n
+	return clone
 }
 
 func keys(m map[string]*inode) func(func(string) bool) {
@@ -196,23 +196,23 @@ func parent(name string) string {
 	return "."
 }
 
-// enter counts a file system call, and returns an error if the host has crashed or a fault is injected. The caller
+// checkFault counts a file system call, and returns an error if the host has crashed or a fault is injected. The caller
 // holds mu.
-func (d *Disk) enter(op, name string) error {
-	_, err := d.begin(op, name)
+func (d *Disk) checkFault(op, name string) error {
+	_, err := d.beginCall(op, name)
 	return err
 }
 
-// begin works like enter, but also reports whether the host crashes during this file system call. A call interrupted by
+// beginCall works like enter, but also reports whether the host crashes during this file system call. A call interrupted by
 // the crash may take partial effect; later calls have no effect. The caller holds mu.
-func (d *Disk) begin(op, name string) (crashesNow bool, err error) {
+func (d *Disk) beginCall(op, name string) (crashesNow bool, err error) {
 	d.calls++
-	if d.callsUntilCrash > 0 && !d.dead {
+	if d.callsUntilCrash > 0 && !d.crashed {
 		d.callsUntilCrash--
 		crashesNow = d.callsUntilCrash == 0
-		d.dead = crashesNow
+		d.crashed = crashesNow
 	}
-	if d.dead {
+	if d.crashed {
 		return crashesNow, fmt.Errorf("%s %s: %w", op, name, ErrCrashed)
 	}
 	if d.inject != nil {
@@ -241,11 +241,11 @@ func (d *Disk) find(op, name string) (*inode, error) {
 func (d *Disk) persistEntries(dir string) {
 	// Earlier changes to the same names become durable, too. If they stayed pending, applying them later could undo the
 	// changes synced here.
-	along := make([]bool, len(d.pending))
+	persist := make([]bool, len(d.pending))
 	names := make(map[string]bool)
 	for i, c := range slices.Backward(d.pending) {
-		along[i] = slices.ContainsFunc(c, func(o op) bool { return parent(o.name) == dir || names[o.name] })
-		if along[i] {
+		persist[i] = slices.ContainsFunc(c, func(o entryOp) bool { return parent(o.name) == dir || names[o.name] })
+		if persist[i] {
 			for _, o := range c {
 				names[o.name] = true
 			}
@@ -253,7 +253,7 @@ func (d *Disk) persistEntries(dir string) {
 	}
 	var rest []change
 	for i, c := range d.pending {
-		if along[i] {
+		if persist[i] {
 			apply(d.durable, c)
 			continue
 		}

@@ -10,7 +10,7 @@ import (
 // After a host has crashed, later calls must do nothing, not even a part of their work.
 func TestCrashedHostWritesNothing(t *testing.T) {
 	for _, tc := range []struct {
-		how   string
+		name  string
 		crash func(d *Disk)
 	}{
 		{"crash in an earlier call", func(d *Disk) {
@@ -24,7 +24,7 @@ func TestCrashedHostWritesNothing(t *testing.T) {
 			d.Kill()
 		}},
 	} {
-		t.Run(tc.how, func(t *testing.T) {
+		t.Run(tc.name, func(t *testing.T) {
 			d := New(rand.New(rand.NewPCG(1, 1)))
 			f, err := d.Create("f")
 			if err != nil {
@@ -34,11 +34,11 @@ func TestCrashedHostWritesNothing(t *testing.T) {
 			if n, err := f.WriteAt(make([]byte, 10*sectorSize), 0); n != 0 || !errors.Is(err, ErrCrashed) {
 				t.Errorf("WriteAt = %d, %v; want 0, ErrCrashed", n, err)
 			}
-			after, err := d.Kill().Open("f")
+			reopened, err := d.Kill().Open("f")
 			if err != nil {
 				t.Fatal(err)
 			}
-			if size, err := after.Size(); size != 0 || err != nil {
+			if size, err := reopened.Size(); size != 0 || err != nil {
 				t.Errorf("after the crash the file has %d bytes, error %v; want an empty file", size, err)
 			}
 		})
@@ -46,7 +46,7 @@ func TestCrashedHostWritesNothing(t *testing.T) {
 }
 
 func TestCrashDuringWriteLeavesAnyPartOfIt(t *testing.T) {
-	parts := make(map[int64]bool)
+	seenSizes := make(map[int64]bool)
 	d := New(rand.New(rand.NewPCG(1, 1)))
 	for range 100 {
 		f, err := d.Create("f")
@@ -58,21 +58,21 @@ func TestCrashDuringWriteLeavesAnyPartOfIt(t *testing.T) {
 			t.Fatalf("WriteAt returned %v, want ErrCrashed", err)
 		}
 		d = d.Kill()
-		after, err := d.Open("f")
+		reopened, err := d.Open("f")
 		if err != nil {
 			t.Fatal(err)
 		}
-		size, err := after.Size()
+		size, err := reopened.Size()
 		if err != nil {
 			t.Fatal(err)
 		}
-		parts[size] = true
+		seenSizes[size] = true
 		if err := d.Remove("f"); err != nil {
 			t.Fatal(err)
 		}
 	}
 	for size := range int64(4) {
-		if !parts[size] {
+		if !seenSizes[size] {
 			t.Errorf("none of 100 interrupted writes left %d bytes; want every length to occur", size)
 		}
 	}

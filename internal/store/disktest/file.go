@@ -18,64 +18,64 @@ type inode struct {
 	size    int64
 	sectors map[int64]*sector
 
-	oldSize int64             // the size as of the last sync
-	old     map[int64]*sector // the sectors as they are on the disk
-	touched map[int64]bool    // sectors written since the last sync
+	durableSize int64             // the size as of the last sync
+	durable     map[int64]*sector // the sectors as they are on the disk
+	dirty       map[int64]bool    // sectors written since the last sync
 	// lost holds the sectors that a sync failed to write. The page cache treats them as clean, so reads return data
 	// that is not on the disk.
 	lost map[int64]bool
 }
 
 func newInode() *inode {
-	return &inode{sectors: make(map[int64]*sector), old: make(map[int64]*sector), touched: make(map[int64]bool), lost: make(map[int64]bool)}
+	return &inode{sectors: make(map[int64]*sector), durable: make(map[int64]*sector), dirty: make(map[int64]bool), lost: make(map[int64]bool)}
 }
 
 func (n *inode) sync() {
-	n.oldSize = n.size
-	for i := range n.touched {
-		n.old[i] = n.sectors[i]
+	n.durableSize = n.size
+	for i := range n.dirty {
+		n.durable[i] = n.sectors[i]
 	}
-	clear(n.touched)
+	clear(n.dirty)
 }
 
-// fail simulates a failed sync, which writes all, some or none of the dirty sectors. Later syncs do not retry the
+// failSync simulates a failed sync, which writes all, some or none of the dirty sectors. Later syncs do not retry the
 // unwritten sectors (Rebello and others, 'Can Applications Recover from fsync Failures?', 2020).
-func (n *inode) fail(rng *rand.Rand) {
-	share := rng.IntN(3) // 0: nothing is written; 1: about half of the sectors; 2: everything
-	for _, i := range slices.Sorted(maps.Keys(n.touched)) {
-		if rng.IntN(2) < share {
-			n.old[i] = n.sectors[i]
+func (n *inode) failSync(rng *rand.Rand) {
+	halvesWritten := rng.IntN(3) // 0: nothing is written; 1: about half of the sectors; 2: everything
+	for _, i := range slices.Sorted(maps.Keys(n.dirty)) {
+		if rng.IntN(2) < halvesWritten {
+			n.durable[i] = n.sectors[i]
 			continue
 		}
 		n.lost[i] = true
 	}
-	clear(n.touched)
-	if share == 2 {
-		n.oldSize = n.size
+	clear(n.dirty)
+	if halvesWritten == 2 {
+		n.durableSize = n.size
 	}
 }
 
 // tear simulates the effect of a power cut on the file. Afterwards, each unsynced sector has its old contents, its new
 // ones, or rarely garbage. The file has its old or its new size.
 func (n *inode) tear(rng *rand.Rand) {
-	for _, i := range slices.Sorted(maps.Keys(n.touched)) {
+	for _, i := range slices.Sorted(maps.Keys(n.dirty)) {
 		switch rng.IntN(8) {
 		case 0, 1, 2:
-			n.old[i] = n.sectors[i]
+			n.durable[i] = n.sectors[i]
 		case 3:
 			var garbage sector
 			for j := range garbage {
 				garbage[j] = byte(rng.Uint32())
 			}
-			n.old[i] = &garbage
+			n.durable[i] = &garbage
 		}
 	}
 	if rng.IntN(2) == 0 {
-		n.oldSize = n.size
+		n.durableSize = n.size
 	}
-	n.size = n.oldSize
-	n.sectors = maps.Clone(n.old)
-	clear(n.touched)
+	n.size = n.durableSize
+	n.sectors = maps.Clone(n.durable)
+	clear(n.dirty)
 	clear(n.lost)
 }
 
@@ -87,18 +87,18 @@ type handle struct {
 }
 
 // ReadAt fills b from the offset. It returns io.EOF if the file is too short.
-func (h *handle) ReadAt(b []byte, at int64) (int, error) {
+func (h *handle) ReadAt(b []byte, off int64) (int, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	if err := h.d.enter("read", h.name); err != nil {
+	if err := h.d.checkFault("read", h.name); err != nil {
 		return 0, err
 	}
-	n := max(0, min(int64(len(b)), h.node.size-at))
+	n := max(0, min(int64(len(b)), h.node.size-off))
 	for done := int64(0); done < n; {
-		i, o := (at+done)/sectorSize, (at+done)%sectorSize
-		part := b[done:min(n, done+sectorSize-o)]
+		i, sectorOff := (off+done)/sectorSize, (off+done)%sectorSize
+		part := b[done:min(n, done+sectorSize-sectorOff)]
 		if s := h.node.sectors[i]; s != nil {
-			copy(part, s[o:])
+			copy(part, s[sectorOff:])
 		} else {
 			clear(part)
 		}
@@ -112,30 +112,30 @@ func (h *handle) ReadAt(b []byte, at int64) (int, error) {
 
 // WriteAt writes b at the offset. If the simulated machine crashes during this call, only a random prefix of b is
 // written.
-func (h *handle) WriteAt(b []byte, at int64) (int, error) {
+func (h *handle) WriteAt(b []byte, off int64) (int, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	now, err := h.d.begin("write", h.name)
-	if err != nil && !now {
+	crashesNow, err := h.d.beginCall("write", h.name)
+	if err != nil && !crashesNow {
 		return 0, err
 	}
-	if now {
+	if crashesNow {
 		b = b[:h.d.rng.IntN(len(b)+1)]
 	}
 	h.d.dirty[h.node] = true
 	for done := 0; done < len(b); {
-		i, o := (at+int64(done))/sectorSize, (at+int64(done))%sectorSize
+		i, sectorOff := (off+int64(done))/sectorSize, (off+int64(done))%sectorSize
 		s := new(sector)
 		if old := h.node.sectors[i]; old != nil {
 			*s = *old
 		}
-		n := copy(s[o:], b[done:])
+		n := copy(s[sectorOff:], b[done:])
 		h.node.sectors[i] = s
-		h.node.touched[i] = true
+		h.node.dirty[i] = true
 		delete(h.node.lost, i)
 		done += n
 	}
-	h.node.size = max(h.node.size, at+int64(len(b)))
+	h.node.size = max(h.node.size, off+int64(len(b)))
 	return len(b), err
 }
 
@@ -143,7 +143,7 @@ func (h *handle) WriteAt(b []byte, at int64) (int, error) {
 func (h *handle) Size() (int64, error) {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	if err := h.d.enter("size", h.name); err != nil {
+	if err := h.d.checkFault("size", h.name); err != nil {
 		return 0, err
 	}
 	return h.node.size, nil
@@ -153,7 +153,7 @@ func (h *handle) Size() (int64, error) {
 func (h *handle) Truncate(size int64) error {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	if err := h.d.enter("truncate", h.name); err != nil {
+	if err := h.d.checkFault("truncate", h.name); err != nil {
 		return err
 	}
 	h.d.dirty[h.node] = true
@@ -162,14 +162,14 @@ func (h *handle) Truncate(size int64) error {
 		case rest <= 0:
 			s = nil
 		case rest < sectorSize && s != nil:
-			cut := *s
-			clear(cut[rest:])
-			s = &cut
+			truncated := *s
+			clear(truncated[rest:])
+			s = &truncated
 		default:
 			continue
 		}
 		h.node.sectors[i] = s
-		h.node.touched[i] = true
+		h.node.dirty[i] = true
 	}
 	h.node.size = min(h.node.size, size)
 	return nil
@@ -179,7 +179,7 @@ func (h *handle) Truncate(size int64) error {
 func (h *handle) Allocate(size int64) error {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	if err := h.d.enter("allocate", h.name); err != nil {
+	if err := h.d.checkFault("allocate", h.name); err != nil {
 		return err
 	}
 	h.d.dirty[h.node] = true
@@ -191,9 +191,9 @@ func (h *handle) Allocate(size int64) error {
 func (h *handle) Sync() error {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	if err := h.d.enter("sync", h.name); err != nil {
-		if !h.d.dead {
-			h.node.fail(h.d.rng)
+	if err := h.d.checkFault("sync", h.name); err != nil {
+		if !h.d.crashed {
+			h.node.failSync(h.d.rng)
 		}
 		return err
 	}
@@ -202,15 +202,15 @@ func (h *handle) Sync() error {
 	return nil
 }
 
-// Forget evicts the sectors in inode.lost from the page cache, so reads return what the disk holds.
-func (h *handle) Forget() {
+// DropCache evicts the sectors in inode.lost from the page cache, so reads return what the disk holds.
+func (h *handle) DropCache() {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	if h.d.dead {
+	if h.d.crashed {
 		return
 	}
 	for i := range h.node.lost {
-		h.node.sectors[i] = h.node.old[i]
+		h.node.sectors[i] = h.node.durable[i]
 	}
 	clear(h.node.lost)
 }
@@ -219,6 +219,6 @@ func (h *handle) Forget() {
 func (h *handle) Close() error {
 	h.d.mu.Lock()
 	defer h.d.mu.Unlock()
-	h.d.handles--
-	return h.d.enter("close", h.name)
+	h.d.openFiles--
+	return h.d.checkFault("close", h.name)
 }

@@ -1,58 +1,58 @@
 package disktest
 
-// Rot simulates bit rot: it silently changes one byte of a file, both on the disk and in the page cache. A negative
+// Corrupt simulates bit rot: it silently changes one byte of a file, both on the disk and in the page cache. A negative
 // offset counts from the end. Rot returns false if there is no such byte.
-func (d *Disk) Rot(name string, at int64) bool {
+func (d *Disk) Corrupt(name string, off int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	node := d.entries[name]
-	if d.dead || node == nil || node.folder {
+	if d.crashed || node == nil || node.folder {
 		return false
 	}
-	if at < 0 {
-		at += node.size
+	if off < 0 {
+		off += node.size
 	}
-	if at < 0 || at >= node.size {
+	if off < 0 || off >= node.size {
 		return false
 	}
-	flip := byte(1 + d.rng.IntN(255))
-	for _, sectors := range []map[int64]*sector{node.sectors, node.old} {
+	mask := byte(1 + d.rng.IntN(255))
+	for _, sectors := range []map[int64]*sector{node.sectors, node.durable} {
 		var s sector
-		if old := sectors[at/sectorSize]; old != nil {
+		if old := sectors[off/sectorSize]; old != nil {
 			s = *old
 		}
-		s[at%sectorSize] ^= flip
-		sectors[at/sectorSize] = &s
+		s[off%sectorSize] ^= mask
+		sectors[off/sectorSize] = &s
 	}
 	return true
 }
 
-// Decay changes one byte on the disk only. Reads return the old byte while the file is in the page cache. Decay returns
+// CorruptOnDisk changes one byte on the disk only. Reads return the old byte while the file is in the page cache. Decay returns
 // false if that byte does not exist or has not been synced.
-func (d *Disk) Decay(name string, at int64) bool {
+func (d *Disk) CorruptOnDisk(name string, off int64) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	node := d.entries[name]
-	if d.dead || node == nil || node.folder || at < 0 || at >= min(node.size, node.oldSize) || node.touched[at/sectorSize] {
+	if d.crashed || node == nil || node.folder || off < 0 || off >= min(node.size, node.durableSize) || node.dirty[off/sectorSize] {
 		return false
 	}
 	var s sector
-	if old := node.old[at/sectorSize]; old != nil {
+	if old := node.durable[off/sectorSize]; old != nil {
 		s = *old
 	}
-	s[at%sectorSize] ^= byte(1 + d.rng.IntN(255))
-	node.old[at/sectorSize] = &s
-	node.lost[at/sectorSize] = true
+	s[off%sectorSize] ^= byte(1 + d.rng.IntN(255))
+	node.durable[off/sectorSize] = &s
+	node.lost[off/sectorSize] = true
 	return true
 }
 
-// Vanish durably removes a file without going through the store, as an operator might by hand. It returns false if
+// DeleteFile durably removes a file without going through the store, as an operator might by hand. It returns false if
 // there is no such file.
-func (d *Disk) Vanish(name string) bool {
+func (d *Disk) DeleteFile(name string) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	node := d.entries[name]
-	if d.dead || node == nil || node.folder {
+	if d.crashed || node == nil || node.folder {
 		return false
 	}
 	d.change(change{{name, nil}})
@@ -60,21 +60,21 @@ func (d *Disk) Vanish(name string) bool {
 	return true
 }
 
-// Plant durably writes a file without going through the store, as an operator might by hand. It returns false if the
+// WriteFile durably writes a file without going through the store, as an operator might by hand. It returns false if the
 // parent folder does not exist.
-func (d *Disk) Plant(name string, b []byte) bool {
+func (d *Disk) WriteFile(name string, b []byte) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if dir := d.entries[parent(name)]; d.dead || dir == nil || !dir.folder {
+	if dir := d.entries[parent(name)]; d.crashed || dir == nil || !dir.folder {
 		return false
 	}
 	node := newInode()
 	node.size = int64(len(b))
-	for at := int64(0); at < node.size; at += sectorSize {
+	for off := int64(0); off < node.size; off += sectorSize {
 		var s sector
-		copy(s[:], b[at:])
-		node.sectors[at/sectorSize] = &s
-		node.touched[at/sectorSize] = true
+		copy(s[:], b[off:])
+		node.sectors[off/sectorSize] = &s
+		node.dirty[off/sectorSize] = true
 	}
 	node.sync()
 	d.change(change{{name, node}})
@@ -82,16 +82,16 @@ func (d *Disk) Plant(name string, b []byte) bool {
 	return true
 }
 
-// Lose makes the disk silently drop what was written to a file since its last sync. Reads return the new contents until
+// DropUnsynced makes the disk silently drop what was written to a file since its last sync. Reads return the new contents until
 // the file leaves the page cache.
-func (d *Disk) Lose(name string) {
+func (d *Disk) DropUnsynced(name string) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	node := d.entries[name]
-	for i := range node.touched {
+	for i := range node.dirty {
 		node.lost[i] = true
 	}
-	clear(node.touched)
+	clear(node.dirty)
 }
 
 // Bytes returns the contents of a file, including unsynced writes. It works even after a simulated crash. It returns
@@ -105,8 +105,8 @@ func (d *Disk) Bytes(name string) []byte {
 	}
 	b := make([]byte, node.size)
 	for i, s := range node.sectors {
-		if at := i * sectorSize; s != nil && at < node.size {
-			copy(b[at:], s[:])
+		if off := i * sectorSize; s != nil && off < node.size {
+			copy(b[off:], s[:])
 		}
 	}
 	return b

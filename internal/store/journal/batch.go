@@ -11,19 +11,19 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // The journal is written in batches: a header, entries, and zeros up to the next sector. Recovery applies a batch
 // atomically.
 const (
-	batchMagic  = 0x316a6265 // "ebj1"
-	batchHeader = 72
+	batchMagic      = 0x316a6265 // "ebj1"
+	batchHeaderSize = 72
 	// Batches begin at sector boundaries, so that a new batch never shares a sector with a durable one.
 	sectorSize = 512
 )
 
-// A Place is a position in the journal.
-type Place struct {
+// A Position is a position in the journal.
+type Position struct {
 	Segment uint64
 	Offset  int64
 }
 
-func (p Place) before(q Place) bool {
+func (p Position) before(q Position) bool {
 	return p.Segment < q.Segment || p.Segment == q.Segment && p.Offset < q.Offset
 }
 
@@ -32,21 +32,21 @@ func (p Place) before(q Place) bool {
 const offsetBits = 32
 
 // LSN returns the log sequence number of the place. A later place has a higher number.
-func (p Place) LSN() uint64 { return p.Segment<<offsetBits | uint64(p.Offset) }
+func (p Position) LSN() uint64 { return p.Segment<<offsetBits | uint64(p.Offset) }
 
 // A Header records a batch's position, and how far the journal had been synced when the batch was written.
 type Header struct {
-	At      Place
-	Durable Place  // everything before this place had been synced
-	Before  Place  // where the valid part of the previous segment ends
-	Number  uint64 // sequence number of the batch; numbering begins again at each process start
+	At      Position
+	Durable Position // everything before this place had been synced
+	Before  Position // where the valid part of the previous segment ends
+	Number  uint64   // sequence number of the batch; numbering begins again at each process start
 }
 
 // EncodeBatch writes a batch of entries into buf[:0]. The checksum is seeded with the store's random salt and covers
 // the batch's position. So recovery cannot mistake bytes inside a client's value for a batch.
 func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []byte {
 	var zero [sectorSize]byte
-	b := append(buf[:0], zero[:batchHeader]...)
+	b := append(buf[:0], zero[:batchHeaderSize]...)
 	count := 0
 	for e := range entries {
 		b = e.append(b)
@@ -56,7 +56,7 @@ func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []
 	le.PutUint32(b[0:], batchMagic)
 	le.PutUint64(b[8:], h.At.Segment)
 	le.PutUint64(b[64:], uint64(h.At.Offset))
-	le.PutUint32(b[16:], uint32(len(b)-batchHeader))
+	le.PutUint32(b[16:], uint32(len(b)-batchHeaderSize))
 	le.PutUint32(b[20:], uint32(count))
 	le.PutUint64(b[24:], h.Durable.Segment)
 	le.PutUint64(b[32:], uint64(h.Durable.Offset))
@@ -64,38 +64,38 @@ func EncodeBatch(buf []byte, salt uint32, h Header, entries iter.Seq[*Entry]) []
 	le.PutUint64(b[48:], uint64(h.Before.Offset))
 	le.PutUint64(b[56:], h.Number)
 	le.PutUint32(b[4:], crc32.Update(salt, castagnoli, b[8:]))
-	if over := len(b) % sectorSize; over > 0 {
-		b = append(b, zero[:sectorSize-over]...)
+	if rem := len(b) % sectorSize; rem > 0 {
+		b = append(b, zero[:sectorSize-rem]...)
 	}
 	return b
 }
 
 // batchLength returns the length of the batch that begins with the header b. It returns false if b is not a header
 // written for the given place.
-func batchLength(b []byte, at Place) (int64, bool) {
+func batchLength(b []byte, pos Position) (int64, bool) {
 	le := binary.LittleEndian
-	if len(b) < batchHeader || le.Uint32(b) != batchMagic || le.Uint64(b[8:]) != at.Segment || le.Uint64(b[64:]) != uint64(at.Offset) {
+	if len(b) < batchHeaderSize || le.Uint32(b) != batchMagic || le.Uint64(b[8:]) != pos.Segment || le.Uint64(b[64:]) != uint64(pos.Offset) {
 		return 0, false
 	}
-	return batchHeader + int64(le.Uint32(b[16:])), true
+	return batchHeaderSize + int64(le.Uint32(b[16:])), true
 }
 
 // decodeBatch reads the batch at the start of b. size includes the padding. ok is false if b holds no complete batch
 // written for the given place.
-func decodeBatch(b []byte, at Place, salt uint32) (got Batch, size int64, ok bool) {
+func decodeBatch(b []byte, pos Position, salt uint32) (batch Batch, size int64, ok bool) {
 	le := binary.LittleEndian
-	whole, ok := batchLength(b, at)
-	if !ok || whole > int64(len(b)) || le.Uint32(b[4:]) != crc32.Update(salt, castagnoli, b[8:whole]) {
+	length, ok := batchLength(b, pos)
+	if !ok || length > int64(len(b)) || le.Uint32(b[4:]) != crc32.Update(salt, castagnoli, b[8:length]) {
 		return Batch{}, 0, false
 	}
 	h := Header{
-		At:      at,
-		Durable: Place{le.Uint64(b[24:]), int64(le.Uint64(b[32:]))},
-		Before:  Place{le.Uint64(b[40:]), int64(le.Uint64(b[48:]))},
+		At:      pos,
+		Durable: Position{le.Uint64(b[24:]), int64(le.Uint64(b[32:]))},
+		Before:  Position{le.Uint64(b[40:]), int64(le.Uint64(b[48:]))},
 		Number:  le.Uint64(b[56:]),
 	}
-	size = (whole + sectorSize - 1) / sectorSize * sectorSize
-	return Batch{h, int(le.Uint32(b[20:])), b[batchHeader:whole]}, size, true
+	size = (length + sectorSize - 1) / sectorSize * sectorSize
+	return Batch{h, int(le.Uint32(b[20:])), b[batchHeaderSize:length]}, size, true
 }
 
 // A Batch holds the header and the encoded entries of one batch read from a segment file.

@@ -47,8 +47,8 @@ type Entry struct {
 	Ceiling register.Time
 }
 
-// OfKey reports whether the entry is about one key.
-func (e *Entry) OfKey() bool {
+// HasKey reports whether the entry is about one key.
+func (e *Entry) HasKey() bool {
 	return e.Kind == Put || e.Kind == Staged || e.Kind == Purge || e.Kind == Mark
 }
 

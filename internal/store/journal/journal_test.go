@@ -33,7 +33,7 @@ func sampleEntries() []Entry {
 	}
 }
 
-func each(entries ...Entry) iter.Seq[*Entry] {
+func entrySeq(entries ...Entry) iter.Seq[*Entry] {
 	return func(yield func(*Entry) bool) {
 		for i := range entries {
 			if !yield(&entries[i]) {
@@ -45,12 +45,12 @@ func each(entries ...Entry) iter.Seq[*Entry] {
 
 func TestBatchRoundTrip(t *testing.T) {
 	want := sampleEntries()
-	h := Header{At: Place{4, 512}, Durable: Place{4, 512}, Before: Place{3, 1024}, Number: 6}
-	b := EncodeBatch(nil, 5, h, each(want...))
+	h := Header{At: Position{4, 512}, Durable: Position{4, 512}, Before: Position{3, 1024}, Number: 6}
+	b := EncodeBatch(nil, 5, h, entrySeq(want...))
 	if len(b)%sectorSize != 0 {
 		t.Errorf("a batch of %d bytes does not end on a sector boundary", len(b))
 	}
-	got, size, ok := decodeBatch(b, Place{4, 512}, 5)
+	got, size, ok := decodeBatch(b, Position{4, 512}, 5)
 	if !ok || size != int64(len(b)) || got.Header != h {
 		t.Fatalf("read back %+v, size %d, %v", got, size, ok)
 	}
@@ -69,23 +69,23 @@ func TestBatchRoundTrip(t *testing.T) {
 		t.Errorf("%d entries were read back, want %d", read, len(want))
 	}
 	for _, tc := range []struct {
-		at   Place
+		pos  Position
 		salt uint32
-	}{{Place{5, 512}, 5}, {Place{4, 1024}, 5}, {Place{4, 512}, 6}} {
-		if _, _, ok := decodeBatch(b, tc.at, tc.salt); ok {
-			t.Errorf("a batch was accepted at %v with salt %d; want it rejected, as it was written with another position or salt", tc.at, tc.salt)
+	}{{Position{5, 512}, 5}, {Position{4, 1024}, 5}, {Position{4, 512}, 6}} {
+		if _, _, ok := decodeBatch(b, tc.pos, tc.salt); ok {
+			t.Errorf("a batch was accepted at %v with salt %d; want it rejected, as it was written with another position or salt", tc.pos, tc.salt)
 		}
 	}
 }
 
 func TestEveryFlippedBitOfBatchIsDetected(t *testing.T) {
 	all := sampleEntries()
-	b := EncodeBatch(nil, 5, Header{At: Place{4, 0}}, each(all[0], all[3]))
-	got, _, _ := decodeBatch(b, Place{4, 0}, 5)
-	for i := range (batchHeader + len(got.bytes)) * 8 {
+	b := EncodeBatch(nil, 5, Header{At: Position{4, 0}}, entrySeq(all[0], all[3]))
+	got, _, _ := decodeBatch(b, Position{4, 0}, 5)
+	for i := range (batchHeaderSize + len(got.bytes)) * 8 {
 		c := bytes.Clone(b)
 		c[i/8] ^= 1 << (i % 8)
-		if _, _, ok := decodeBatch(c, Place{4, 0}, 5); ok {
+		if _, _, ok := decodeBatch(c, Position{4, 0}, 5); ok {
 			t.Fatalf("flipping bit %d of byte %d was not detected", i%8, i/8)
 		}
 	}
@@ -93,15 +93,15 @@ func TestEveryFlippedBitOfBatchIsDetected(t *testing.T) {
 
 // segmentOfBatches builds and parses a segment with one batch for each given durable position. It corrupts batch i if
 // broken[i] is set.
-func segmentOfBatches(t *testing.T, id uint64, before Place, broken map[int]bool, durable ...Place) Segment {
+func segmentOfBatches(t *testing.T, id uint64, before Position, corrupt map[int]bool, durable ...Position) Segment {
 	t.Helper()
 	var b []byte
 	for i, d := range durable {
-		one := EncodeBatch(nil, 5, Header{At: Place{id, int64(len(b))}, Durable: d, Before: before}, each(Entry{Kind: Ceiling, Ceiling: 1}))
-		if broken[i] {
-			one[80] ^= 1
+		batch := EncodeBatch(nil, 5, Header{At: Position{id, int64(len(b))}, Durable: d, Before: before}, entrySeq(Entry{Kind: Ceiling, Ceiling: 1}))
+		if corrupt[i] {
+			batch[80] ^= 1
 		}
-		b = append(b, one...)
+		b = append(b, batch...)
 	}
 	b = append(b, make([]byte, 3*sectorSize)...)
 	s, err := Parse(id, 5, bytes.NewReader(b), int64(len(b)))
@@ -113,8 +113,8 @@ func segmentOfBatches(t *testing.T, id uint64, before Place, broken map[int]bool
 
 func TestBadBatchIsTornEndOrDamage(t *testing.T) {
 	type segs = []Segment
-	first := func(broken map[int]bool) Segment {
-		return segmentOfBatches(t, 1, Place{}, broken, Place{1, 0}, Place{1, 512}, Place{1, 1024})
+	first := func(corrupt map[int]bool) Segment {
+		return segmentOfBatches(t, 1, Position{}, corrupt, Position{1, 0}, Position{1, 512}, Position{1, 1024})
 	}
 	for _, tc := range []struct {
 		name string
@@ -123,15 +123,15 @@ func TestBadBatchIsTornEndOrDamage(t *testing.T) {
 	}{
 		{"all batches are intact", segs{first(nil)}, []int64{1536}},
 		{"the last batch is torn", segs{first(map[int]bool{2: true})}, []int64{1024}},
-		{"the first of two unsynced batches is torn", segs{segmentOfBatches(t, 1, Place{}, map[int]bool{1: true}, Place{1, 0}, Place{1, 0}, Place{1, 512})}, []int64{512}},
+		{"the first of two unsynced batches is torn", segs{segmentOfBatches(t, 1, Position{}, map[int]bool{1: true}, Position{1, 0}, Position{1, 0}, Position{1, 512})}, []int64{512}},
 		{"a durable batch in the middle is corrupt", segs{first(map[int]bool{1: true})}, nil},
 		{"the durable first batch is corrupt", segs{first(map[int]bool{0: true})}, nil},
-		{"the next segment continues where the first ends", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1536})}, []int64{1536, 512}},
-		{"the next segment continues after the corrupt batch", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1024})}, nil},
-		{"the next segment records the corrupt batch as durable", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Place{1, 1024}, nil, Place{1, 1536})}, nil},
-		{"a batch dropped by an earlier recovery stays dropped", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1024}, nil, Place{1, 1024})}, []int64{1024, 512}},
-		{"a middle segment was skipped by an earlier recovery", segs{first(nil), segmentOfBatches(t, 2, Place{1, 1536}, nil, Place{1, 1536}), segmentOfBatches(t, 3, Place{1, 1536}, nil, Place{1, 1536})}, []int64{1536, 0, 512}},
-		{"an empty segment in between", segs{first(nil), segmentOfBatches(t, 2, Place{}, nil), segmentOfBatches(t, 3, Place{2, 0}, nil, Place{2, 0})}, []int64{1536, 0, 512}},
+		{"the next segment continues where the first ends", segs{first(nil), segmentOfBatches(t, 2, Position{1, 1536}, nil, Position{1, 1536})}, []int64{1536, 512}},
+		{"the next segment continues after the corrupt batch", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Position{1, 1536}, nil, Position{1, 1024})}, nil},
+		{"the next segment records the corrupt batch as durable", segs{first(map[int]bool{2: true}), segmentOfBatches(t, 2, Position{1, 1024}, nil, Position{1, 1536})}, nil},
+		{"a batch dropped by an earlier recovery stays dropped", segs{first(nil), segmentOfBatches(t, 2, Position{1, 1024}, nil, Position{1, 1024})}, []int64{1024, 512}},
+		{"a middle segment was skipped by an earlier recovery", segs{first(nil), segmentOfBatches(t, 2, Position{1, 1536}, nil, Position{1, 1536}), segmentOfBatches(t, 3, Position{1, 1536}, nil, Position{1, 1536})}, []int64{1536, 0, 512}},
+		{"an empty segment in between", segs{first(nil), segmentOfBatches(t, 2, Position{}, nil), segmentOfBatches(t, 3, Position{2, 0}, nil, Position{2, 0})}, []int64{1536, 0, 512}},
 	} {
 		err := Trim(tc.segs)
 		if tc.ends == nil {
@@ -163,15 +163,15 @@ func FuzzEntry(f *testing.F) {
 		if err != nil {
 			return
 		}
-		again, rest2, err := decode(append(e.append(nil), rest...))
-		if err != nil || !bytes.Equal(rest, rest2) || !reflect.DeepEqual(e, again) {
-			t.Errorf("after a round trip the entry is %+v, want %+v (error %v)", again, e, err)
+		decoded, rest2, err := decode(append(e.append(nil), rest...))
+		if err != nil || !bytes.Equal(rest, rest2) || !reflect.DeepEqual(e, decoded) {
+			t.Errorf("after a round trip the entry is %+v, want %+v (error %v)", decoded, e, err)
 		}
 	})
 }
 
 func FuzzSegment(f *testing.F) {
-	f.Add(EncodeBatch(nil, 5, Header{At: Place{1, 0}}, each(sampleEntries()[0])))
+	f.Add(EncodeBatch(nil, 5, Header{At: Position{1, 0}}, entrySeq(sampleEntries()[0])))
 	f.Fuzz(func(t *testing.T, b []byte) {
 		s, err := Parse(1, 5, bytes.NewReader(b), int64(len(b)))
 		if err != nil || s.End > s.size {

@@ -19,15 +19,15 @@ func PriorOf(rec *register.Record) Prior {
 	return Prior{rec.Ballot, rec.Kind, rec.Value.Length}
 }
 
-// flagged is the bit that Append sets in the encoded Kind if its flag argument is true.
-const flagged = 0x80
+// flagBit is the bit that Append sets in the encoded Kind if its flag argument is true.
+const flagBit = 0x80
 
 // Append appends the encoded Prior and a flag, whose meaning the caller defines.
 func (p Prior) Append(b []byte, flag bool) []byte {
 	b = p.Ballot.Append(b)
 	kind := byte(p.Kind)
 	if flag {
-		kind |= flagged
+		kind |= flagBit
 	}
 	b = append(b, kind)
 	return binary.AppendUvarint(b, uint64(p.Length))
@@ -39,7 +39,7 @@ func DecodePrior(b []byte) (p Prior, flag bool, rest []byte, err error) {
 		return p, false, nil, errMalformed
 	}
 	p.Ballot, b = register.DecodeStamp(b), b[register.StampSize:]
-	p.Kind, flag = register.Kind(b[0]&^flagged), b[0]&flagged != 0
+	p.Kind, flag = register.Kind(b[0]&^flagBit), b[0]&flagBit != 0
 	length, rest, err := takeUvarint(b[1:])
 	p.Length = int64(length)
 	return p, flag, rest, err

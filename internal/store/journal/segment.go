@@ -40,10 +40,10 @@ type Segment struct {
 	Chain []Batch
 	End   int64 // offset at which the chain ends
 	size  int64 // size of the file
-	// Each batch header records how far the journal was durable when the batch was written. Segment.claimed is the
+	// Each batch header records how far the journal was durable when the batch was written. Segment.maxDurable is the
 	// highest such position in any complete batch of this segment, even a batch outside the chain.
-	claimed Place
-	Stray   int64 // length of the leftover data after the chain, up to the last non-zero sector; 0 if none
+	maxDurable Position
+	Stray      int64 // length of the leftover data after the chain, up to the last non-zero sector; 0 if none
 }
 
 // Parse follows the chain of batches from the start of a segment. Then it searches the rest of the file for remains of
@@ -59,41 +59,41 @@ func Parse(id uint64, salt uint32, r io.ReaderAt, size int64) (Segment, error) {
 			break
 		}
 		s.Chain = append(s.Chain, b)
-		s.claim(b.Header)
+		s.updateMaxDurable(b.Header)
 		s.End = min(s.End+length, size)
 	}
-	return s, s.searchRest(r)
+	return s, s.scanTail(r)
 }
 
 // readBatch reads the batch at an offset. size is 0 if there is no complete batch.
-func (s *Segment) readBatch(r io.ReaderAt, at int64) (got Batch, size int64, err error) {
-	var head [batchHeader]byte
-	if s.size-at < batchHeader {
-		return got, 0, nil
+func (s *Segment) readBatch(r io.ReaderAt, off int64) (batch Batch, size int64, err error) {
+	var header [batchHeaderSize]byte
+	if s.size-off < batchHeaderSize {
+		return batch, 0, nil
 	}
-	if _, err := r.ReadAt(head[:], at); err != nil {
-		return got, 0, err
+	if _, err := r.ReadAt(header[:], off); err != nil {
+		return batch, 0, err
 	}
-	length, ok := batchLength(head[:], Place{s.ID, at})
-	if !ok || length > s.size-at {
-		return got, 0, nil
+	length, ok := batchLength(header[:], Position{s.ID, off})
+	if !ok || length > s.size-off {
+		return batch, 0, nil
 	}
 	b := make([]byte, length)
-	if _, err := r.ReadAt(b, at); err != nil {
-		return got, 0, err
+	if _, err := r.ReadAt(b, off); err != nil {
+		return batch, 0, err
 	}
-	got, size, _ = decodeBatch(b, Place{s.ID, at}, s.salt)
-	return got, size, nil
+	batch, size, _ = decodeBatch(b, Position{s.ID, off}, s.salt)
+	return batch, size, nil
 }
 
-// searchRest looks for batches after the end of the chain.
-func (s *Segment) searchRest(r io.ReaderAt) error {
-	const chunk = 128 * sectorSize
-	var buf [chunk]byte
+// scanTail looks for batches after the end of the chain.
+func (s *Segment) scanTail(r io.ReaderAt) error {
+	const chunkSize = 128 * sectorSize
+	var buf [chunkSize]byte
 	var zero [sectorSize]byte
-	for at := s.End; at < s.size; at += chunk {
-		part := buf[:min(chunk, s.size-at)]
-		if _, err := r.ReadAt(part, at); err != nil {
+	for off := s.End; off < s.size; off += chunkSize {
+		part := buf[:min(chunkSize, s.size-off)]
+		if _, err := r.ReadAt(part, off); err != nil {
 			return err
 		}
 		for o := 0; o < len(part); o += sectorSize {
@@ -101,26 +101,26 @@ func (s *Segment) searchRest(r io.ReaderAt) error {
 			if bytes.Equal(sector, zero[:len(sector)]) {
 				continue
 			}
-			s.Stray = at + int64(o+len(sector)) - s.End
-			if _, ok := batchLength(sector, Place{s.ID, at + int64(o)}); !ok {
+			s.Stray = off + int64(o+len(sector)) - s.End
+			if _, ok := batchLength(sector, Position{s.ID, off + int64(o)}); !ok {
 				continue
 			}
-			b, size, err := s.readBatch(r, at+int64(o))
+			b, size, err := s.readBatch(r, off+int64(o))
 			if err != nil {
 				return err
 			}
 			if size > 0 {
-				s.claim(b.Header)
+				s.updateMaxDurable(b.Header)
 			}
 		}
 	}
 	return nil
 }
 
-// claim advances s.claimed to the position that a batch header records as durable.
-func (s *Segment) claim(h Header) {
-	if s.claimed.before(h.Durable) {
-		s.claimed = h.Durable
+// updateMaxDurable advances s.maxDurable to the position that a batch header records as durable.
+func (s *Segment) updateMaxDurable(h Header) {
+	if s.maxDurable.before(h.Durable) {
+		s.maxDurable = h.Durable
 	}
 }
 
@@ -132,7 +132,7 @@ func Trim(segments []Segment) error {
 	for i := range segments {
 		s := &segments[i]
 		for _, later := range segments[i:] {
-			if later.claimed.Segment == s.ID && later.claimed.Offset > s.End {
+			if later.maxDurable.Segment == s.ID && later.maxDurable.Offset > s.End {
 				return &Error{FileName(s.ID), s.End, "the data at this offset is invalid, but a later batch shows that it had been synced"}
 			}
 		}
@@ -148,7 +148,7 @@ func Trim(segments []Segment) error {
 
 // trimEarlier truncates the earlier segments at the position end, which is Header.Before of the following segment's
 // first batch.
-func trimEarlier(earlier []Segment, end Place) error {
+func trimEarlier(earlier []Segment, end Position) error {
 	for i := range earlier {
 		s := &earlier[i]
 		switch {

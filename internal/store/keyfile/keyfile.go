@@ -28,7 +28,7 @@ const (
 	footerMagic = "\nestoraje1 "
 	footerSize  = len(footerMagic) + 9 + len(" length ") + 20 + len(" trailer ") + 8 +
 		len(" ballot ") + 25 + len(" version ") + 25 + len(" crc ") + 8 + 1
-	trailerMax = 1 << 20 // maximum trailer size in bytes; a larger size in the footer means that the file is damaged
+	maxTrailerSize = 1 << 20 // maximum trailer size in bytes; a larger size in the footer means that the file is damaged
 )
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -103,8 +103,8 @@ type File interface {
 	Size() (int64, error)
 }
 
-// tailGuess is the number of bytes that ReadTrailer first reads from the end of a file. Most trailers are shorter.
-const tailGuess = 1 << 10
+// initialTailSize is the number of bytes that ReadTrailer first reads from the end of a file. Most trailers are shorter.
+const initialTailSize = 1 << 10
 
 // ReadTrailer reads and checks the end of a file.
 func ReadTrailer(f File) (Trailer, error) {
@@ -115,38 +115,38 @@ func ReadTrailer(f File) (Trailer, error) {
 	if size < int64(footerSize) {
 		return Trailer{}, fmt.Errorf("the file has only %d bytes, too few for a key file", size)
 	}
-	tail := make([]byte, min(size, tailGuess))
+	tail := make([]byte, min(size, initialTailSize))
 	if err := readFull(f, tail, size-int64(len(tail))); err != nil {
 		return Trailer{}, err
 	}
-	trailer, err := trailerLength(tail[len(tail)-footerSize:], size)
+	trailerLen, err := trailerLength(tail[len(tail)-footerSize:], size)
 	if err != nil {
 		return Trailer{}, err
 	}
-	whole := trailer + footerSize
-	if whole > len(tail) {
-		tail = make([]byte, whole)
-		if err := readFull(f, tail, size-int64(whole)); err != nil {
+	tailLen := trailerLen + footerSize
+	if tailLen > len(tail) {
+		tail = make([]byte, tailLen)
+		if err := readFull(f, tail, size-int64(tailLen)); err != nil {
 			return Trailer{}, err
 		}
 	}
-	return parseTrailer(tail[len(tail)-whole:], size)
+	return parseTrailer(tail[len(tail)-tailLen:], size)
 }
 
-func readFull(f io.ReaderAt, b []byte, at int64) error {
-	n, err := f.ReadAt(b, at)
+func readFull(f io.ReaderAt, b []byte, off int64) error {
+	n, err := f.ReadAt(b, off)
 	if n == len(b) {
 		return nil
 	}
-	return fmt.Errorf("read %d bytes at %d: %w", len(b), at, err)
+	return fmt.Errorf("read %d bytes at %d: %w", len(b), off, err)
 }
 
 // ReadBlock reads one block of the value into buf and checks it. buf must have room for BlockSize bytes, or for the
 // whole value if that is shorter.
 func (t *Trailer) ReadBlock(f io.ReaderAt, block int, buf []byte) ([]byte, error) {
-	at := int64(block) * BlockSize
-	b := buf[:min(BlockSize, t.Rec.Value.Length-at)]
-	if err := readFull(f, b, at); err != nil {
+	off := int64(block) * BlockSize
+	b := buf[:min(BlockSize, t.Rec.Value.Length-off)]
+	if err := readFull(f, b, off); err != nil {
 		return nil, err
 	}
 	if Checksum(b) != t.Blocks[block] {
@@ -161,21 +161,21 @@ func trailerLength(footer []byte, size int64) (int, error) {
 	if len(footer) != footerSize || !bytes.HasPrefix(footer, []byte(footerMagic)) {
 		return 0, fmt.Errorf("the file of %d bytes does not end in a footer", size)
 	}
-	at := len(footerMagic) + 9 + len(" length ")
-	length, err1 := strconv.ParseUint(string(footer[at:at+20]), 10, 63)
-	at += 20 + len(" trailer ")
-	trailer, err2 := strconv.ParseUint(string(footer[at:at+8]), 10, 31)
-	if err1 != nil || err2 != nil || trailer > trailerMax || int64(length) != size-int64(trailer)-int64(footerSize) {
+	off := len(footerMagic) + 9 + len(" length ")
+	length, err1 := strconv.ParseUint(string(footer[off:off+20]), 10, 63)
+	off += 20 + len(" trailer ")
+	trailerLen, err2 := strconv.ParseUint(string(footer[off:off+8]), 10, 31)
+	if err1 != nil || err2 != nil || trailerLen > maxTrailerSize || int64(length) != size-int64(trailerLen)-int64(footerSize) {
 		return 0, fmt.Errorf("the file's size of %d bytes does not agree with the lengths in the footer", size)
 	}
-	return int(trailer), nil
+	return int(trailerLen), nil
 }
 
 // parseTrailer checks and decodes b, which holds a file's trailer and footer. size is the file's total length.
 func parseTrailer(b []byte, size int64) (Trailer, error) {
-	crcAt := len(b) - 9
-	var room [9]byte
-	if crc := append(appendPadded(room[:0], uint64(Checksum(b[:crcAt])), 16, 8), '\n'); !bytes.Equal(b[crcAt:], crc) {
+	crcOff := len(b) - 9
+	var buf [9]byte
+	if crc := append(appendPadded(buf[:0], uint64(Checksum(b[:crcOff])), 16, 8), '\n'); !bytes.Equal(b[crcOff:], crc) {
 		return Trailer{}, fmt.Errorf("the trailer's checksum is wrong")
 	}
 	b = b[:len(b)-footerSize]

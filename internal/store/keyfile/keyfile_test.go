@@ -65,7 +65,7 @@ func FuzzKeyFile(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if again := AppendTrailer(nil, got.Key, &got.Rec, got.Blocks); !bytes.HasSuffix(b, again) {
+		if encoded := AppendTrailer(nil, got.Key, &got.Rec, got.Blocks); !bytes.HasSuffix(b, encoded) {
 			t.Errorf("the trailer decodes to %+v, which encodes to different bytes", got)
 		}
 	})

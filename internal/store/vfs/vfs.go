@@ -12,8 +12,8 @@ type FS interface {
 	Create(name string) (File, error)
 	// Open opens a file for reading.
 	Open(name string) (File, error)
-	// Update opens an existing file for reading and writing.
-	Update(name string) (File, error)
+	// OpenReadWrite opens an existing file for reading and writing.
+	OpenReadWrite(name string) (File, error)
 	// Rename atomically gives a file a new name, and replaces any file of that name. The change is durable after
 	// SyncDir of both folders, or SyncAll.
 	Rename(from, to string) error
@@ -45,8 +45,8 @@ type File interface {
 	Truncate(size int64) error
 	// Sync makes the file's bytes and size durable, but not its name: for that, sync its folder.
 	Sync() error
-	// Forget drops the file from the page cache, so that the next read comes from the disk. It is only a hint.
-	Forget()
+	// DropCache drops the file from the page cache, so that the next read comes from the disk. It is only a hint.
+	DropCache()
 	Close() error
 }
 

@@ -277,7 +277,7 @@ func (s *script) purgeAll() {
 // it finds, or returns "" if there is none.
 func (s *script) findRemains() (left string) {
 	for _, n := range s.nodes {
-		n.store.AskCheckpoint()
+		n.store.RequestCheckpoint()
 		s.world.scheduleBackground(n)
 		for key, c := range s.checkers {
 			if path := s.find(n, ".", string(c.key)); path != "" && s.want[key] == 0 {

@@ -14,7 +14,7 @@ type image struct {
 // takeImage sometimes copies a node's disk. replaceDisk may restore the copy after a later crash.
 func (w *world) takeImage(n *node) {
 	if w.profile.wipes > 0 && n.image.disk == nil && w.percent(50) {
-		w.scheduleOn(n, w.upTo(w.profile.downMax), func() { n.image = image{n.disk.Image(), n.diskLife, n.diskTable} })
+		w.scheduleOn(n, w.upTo(w.profile.downMax), func() { n.image = image{n.disk.Clone(), n.diskLife, n.diskTable} })
 	}
 }
 

@@ -22,7 +22,7 @@ func (w *world) journal(n *node) {
 }
 
 func (w *world) batch(n *node) {
-	do, ok := n.store.Batch()
+	do, ok := n.store.NextBatch()
 	if !ok {
 		n.work.journal = false
 		return
@@ -67,7 +67,7 @@ func (w *world) backgroundStep(n *node) bool {
 		n.disk.CrashAfter(1 + w.rng.IntN(8))
 	}
 	if k.step == nil {
-		k.step, _ = n.store.Checkpoint()
+		k.step, _ = n.store.NextCheckpointStep()
 	}
 	switch {
 	case len(k.files) > 0 && (k.step == nil || w.percent(50)):
@@ -90,7 +90,7 @@ func (w *world) backgroundStep(n *node) bool {
 		w.runTask(n, t)
 		return true
 	}
-	if do, ok := n.store.File(); ok {
+	if do, ok := n.store.NextFile(); ok {
 		k.files = append(k.files, do)
 		return true
 	}

@@ -182,7 +182,7 @@ func (w *world) damageCopy(n *node, c *checker) {
 		return
 	}
 	for _, path := range w.files(n, c) {
-		if n.disk.Rot(path, -1-w.rng.Int64N(400)) {
+		if n.disk.Corrupt(path, -1-w.rng.Int64N(400)) {
 			c.damaged |= 1 << n.id
 			n.maybeSuspect[n.store.Leaf(c.key)] = true // the digest may no longer reflect what this copy held
 			w.counts.fault(copyDamaged)

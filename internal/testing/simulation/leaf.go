@@ -124,7 +124,7 @@ func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
 		marked[k] = true
 	}
 	for _, c := range w.checkers {
-		if n.store.Leaf(c.key) == at && n.store.Doubts(c.key) && !marked[c.key] {
+		if n.store.Leaf(c.key) == at && n.store.IsUntrusted(c.key) && !marked[c.key] {
 			w.forget(n, c)
 		}
 	}
@@ -234,7 +234,7 @@ func (w *world) noteCleared(n *node, at inventory.Suspect) {
 		if n.store.Leaf(c.key) != at {
 			continue
 		}
-		quiet = quiet && !n.unscrubbed[c] && c.damaged&(1<<n.id) == 0 && !n.store.Doubts(c.key)
+		quiet = quiet && !n.unscrubbed[c] && c.damaged&(1<<n.id) == 0 && !n.store.IsUntrusted(c.key)
 		r, err := n.store.Head(c.key)
 		if n.disk.Crashed() {
 			return

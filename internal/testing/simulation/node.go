@@ -184,7 +184,7 @@ func (w *world) restartDisk(n *node) {
 		return
 	}
 	w.counts.fault(powerCut)
-	n.disk = n.disk.Cut()
+	n.disk = n.disk.PowerCut()
 }
 
 // maybeCrashSoon sometimes crashes a node shortly after it has promised or stored something.

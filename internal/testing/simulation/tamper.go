@@ -40,7 +40,7 @@ func (w *world) tamperWith(n *node, c *checker, tries int) {
 	if w.healed || tries == 0 || n.unscrubbed[c] || n.store.Failed() != nil {
 		return
 	}
-	if !n.store.Filed(c.key) {
+	if !n.store.IsWrittenBack(c.key) {
 		w.scheduleOn(n, w.upTo(20*time.Millisecond), func() { w.tamperWith(n, c, tries-1) })
 		return
 	}
@@ -101,7 +101,7 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 		w.damageCopy(n, c)
 		return
 	case older && w.percent(60):
-		if !n.disk.Plant(old.path, old.bytes) {
+		if !n.disk.WriteFile(old.path, old.bytes) {
 			return
 		}
 		w.counts.fault(copyOlder)
@@ -109,7 +109,7 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 	default:
 		gone := false
 		for _, path := range w.files(n, c) {
-			gone = n.disk.Vanish(path) || gone
+			gone = n.disk.DeleteFile(path) || gone
 		}
 		if !gone {
 			return
@@ -169,7 +169,7 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 	}
 	// If a record's key file is not written yet, its staged bytes may be lost without the store knowing. The store
 	// finds out only when it writes the file.
-	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.Filed(c.key) {
+	if !n.maybeSuspect[n.store.Leaf(c.key)] || !n.up || !n.store.IsWrittenBack(c.key) {
 		return n.maybeSuspect[n.store.Leaf(c.key)]
 	}
 	_, err := n.store.Head(c.key)
@@ -183,7 +183,7 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 func (w *world) logDoubts(c *checker) {
 	for _, id := range c.members {
 		n := w.node(id)
-		w.logf("%v: up %v, %s doubted %v, unscrubbed %v, damaged %v, suspect leaves %v", id, n.up, c.key, n.store.Doubts(c.key), n.unscrubbed[c], c.damaged&(1<<id) != 0, n.store.AllSuspects())
+		w.logf("%v: up %v, %s doubted %v, unscrubbed %v, damaged %v, suspect leaves %v", id, n.up, c.key, n.store.IsUntrusted(c.key), n.unscrubbed[c], c.damaged&(1<<id) != 0, n.store.AllSuspects())
 	}
 }
 
@@ -212,14 +212,14 @@ func (w *world) scrub(n *node) {
 		ahead = make(map[*checker]register.Stamp)
 		for _, c := range w.checkers {
 			// Skip records whose key file is not written yet: their staged bytes may still turn out to be lost.
-			if n.unscrubbed[c] && c.part == part && n.store.Filed(c.key) {
+			if n.unscrubbed[c] && c.part == part && n.store.IsWrittenBack(c.key) {
 				ahead[c] = n.durable[c]
 			}
 		}
 	}, func(part int, sure func(leaf int) bool) {
 		w.counts.Slices++
 		for _, c := range w.checkers {
-			if held, is := ahead[c]; is && held == n.durable[c] && n.store.Filed(c.key) && sure(n.store.Leaf(c.key).Leaf) {
+			if held, is := ahead[c]; is && held == n.durable[c] && n.store.IsWrittenBack(c.key) && sure(n.store.Leaf(c.key).Leaf) {
 				w.scrubPassed(n, c)
 			}
 		}

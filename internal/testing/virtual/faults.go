@@ -109,7 +109,7 @@ func (l *life) rot(random *rng) {
 		files = append(files, l.disk.Names(folder)...)
 		files = append(files, l.disk.Names(folder+"/deleted")...)
 	}
-	if len(files) > 0 && l.disk.Rot(of(random, files...), int64(random.upTo(200))) {
+	if len(files) > 0 && l.disk.Corrupt(of(random, files...), int64(random.upTo(200))) {
 		l.counts.one("files that rot")
 	}
 }

@@ -121,7 +121,7 @@ func (s *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
 			return
 		}
 		s.counts.one(crashInRecovery.String())
-		disk = disk.Cut()
+		disk = disk.PowerCut()
 	}
 }
 
@@ -177,7 +177,7 @@ func (s *machine) crash(l *life, cutPower bool) bool {
 	s.life.CompareAndSwap(l, nil)
 	disk := (*disktest.Disk)(nil)
 	if cutPower {
-		disk = l.disk.Cut()
+		disk = l.disk.PowerCut()
 	} else {
 		disk = l.disk.Kill()
 	}

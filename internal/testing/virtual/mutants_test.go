@@ -59,7 +59,7 @@ var mutants = []mutant{
 	{"a read returns an already opened value without checking its version", one(reading, "own.body != nil && own.record.Version == state.Version", "own.body != nil")},
 	{"an interrupted read resumes with the bytes of another version", one("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
 	{"a staged value is removed although a record refers to it", []mutation.Change{
-		{File: staging, Old: "	since  time.Time\n", New: "	since  time.Time\n	name   string\n"},
+		{File: staging, Old: "	stagedAt  time.Time\n", New: "	stagedAt  time.Time\n	name   string\n"},
 		{File: staging, Old: "	delete(s.staged, it.Rec.Value.Stage)\n", New: ""},
 		{File: staging, Old: "	name := stagePath(it.Rec.Value.Stage)\n", New: "	name := stagePath(it.Rec.Value.Stage)\n	st.name = name\n"},
 		{File: staging, Old: "		st.file.Close()\n		_ = s.fs.Remove(uploadPath(id))", New: "		st.file.Close()\n		_ = s.fs.Remove(st.name)\n		_ = s.fs.Remove(uploadPath(id))"},

@@ -174,7 +174,7 @@ func examineAll(dataPath string) (found []keyFile, bad map[string]error, err err
 		if err != nil {
 			return err
 		}
-		k, rec, err := store.Examine(files, name)
+		k, rec, err := store.VerifyKeyFile(files, name)
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
 		case err != nil:
@@ -193,6 +193,6 @@ func examine(dataPath, name string) (keyFile, error) {
 		return keyFile{}, err
 	}
 	defer files.Close()
-	k, rec, err := store.Examine(files, name)
+	k, rec, err := store.VerifyKeyFile(files, name)
 	return keyFile{name, k, rec.Ballot}, err
 }
