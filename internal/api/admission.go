@@ -23,22 +23,22 @@ type semaphore chan struct{}
 func (x *exchange) acquire(sem *semaphore) error {
 	select {
 	case *sem <- struct{}{}:
-		x.hold(sem)
+		x.setSlot(sem)
 		return nil
 	default:
 	}
-	patience := time.NewTimer(x.server.limits.AdmitTimeout)
-	defer patience.Stop()
+	timer := time.NewTimer(x.server.limits.AdmitTimeout)
+	defer timer.Stop()
 	var refusals semaphore // a nil channel disables its select case; set when AdmitTimeout expires
 	for {
 		select {
 		case *sem <- struct{}{}:
-			x.hold(sem)
+			x.setSlot(sem)
 			return nil
-		case <-patience.C:
+		case <-timer.C:
 			refusals = x.server.refusals
 		case refusals <- struct{}{}:
-			x.hold(&x.server.refusals)
+			x.setSlot(&x.server.refusals)
 			return register.ErrOverload
 		case <-x.ctx.Done():
 			return x.ctx.Err()
@@ -46,23 +46,23 @@ func (x *exchange) acquire(sem *semaphore) error {
 	}
 }
 
-// hold frees the request's previous slot and records the new one.
-func (x *exchange) hold(sem *semaphore) {
+// setSlot frees the request's previous slot and records the new one.
+func (x *exchange) setSlot(sem *semaphore) {
 	x.release()
-	x.held.Store(sem)
+	x.slot.Store(sem)
 }
 
 // release frees the request's slot.
 func (x *exchange) release() {
-	if p := x.held.Swap(nil); p != nil {
-		<-*p
+	if sem := x.slot.Swap(nil); sem != nil {
+		<-*sem
 	}
 }
 
 // acquireTransfer moves a request to the transfers semaphore if the value's length is unknown or exceeds
 // register.InlineMax. Such requests have a separate limit, because their duration depends on the client's bandwidth.
 func (x *exchange) acquireTransfer(length int64) error {
-	if 0 <= length && length <= register.InlineMax || x.held.Load() == &x.server.transfers {
+	if 0 <= length && length <= register.InlineMax || x.slot.Load() == &x.server.transfers {
 		return nil
 	}
 	x.release() // holding the old slot while waiting would block short requests

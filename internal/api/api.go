@@ -12,7 +12,7 @@
 //
 // Every response carries the trace id in the headers Traceresponse and Server-Timing. Error responses have a JSON body,
 // except the 404 for a missing key. The body says what is wrong, what to do about it and whether anything was changed.
-// One function, answerTo (status.go), maps the errors of lower-level packages to status codes. net/http answers
+// One function, responseFor (status.go), maps the errors of lower-level packages to status codes. net/http answers
 // malformed requests before any handler runs. conn.go replaces net/http's own error text, so that those responses are
 // JSON too.
 //
@@ -120,23 +120,23 @@ type Limits struct {
 }
 
 const (
-	headerTimeout = 5 * time.Second
-	idleTimeout   = 60 * time.Second
-	stallTimeout  = 10 * time.Minute
-	stopTimeout   = 25 * time.Second
-	headerBytes   = 16 << 10
-	connections   = 4096
-	inFlight      = 256
-	transfers     = 512
-	stalled       = 256 // at most half of transfers, so that stalled clients cannot occupy all transfer slots
-	admitTimeout  = 4 * time.Second
-	refusals      = 4
-	guessDelay    = time.Second
-	guesses       = 64 // far below the connection limit, so that token guessers cannot exhaust it
+	headerTimeout      = 5 * time.Second
+	idleTimeout        = 60 * time.Second
+	stallTimeout       = 10 * time.Minute
+	stopTimeout        = 25 * time.Second
+	defaultHeaderBytes = 16 << 10
+	defaultConnections = 4096
+	defaultInFlight    = 256
+	defaultTransfers   = 512
+	defaultStalled     = 256 // at most half of transfers, so that stalled clients cannot occupy all transfer slots
+	admitTimeout       = 4 * time.Second
+	defaultRefusals    = 4
+	guessDelay         = time.Second
+	defaultGuesses     = 64 // far below the connection limit, so that token guessers cannot exhaust it
 
-	chunkBytes  = 64 << 10  // size of the buffer that a value streams through
-	fieldBytes  = 1 << 10   // size limit of a header that is stored with a value
-	unsentBytes = 256 << 10 // limit on unsent response bytes in the kernel's socket buffer
+	chunkBytes       = 64 << 10  // size of the buffer that a value streams through
+	maxMetadataBytes = 1 << 10   // size limit of a header that is stored with a value
+	maxUnsentBytes   = 256 << 10 // limit on unsent response bytes in the kernel's socket buffer
 
 	stalledAfter     = 10 * time.Second // time without progress after which a client counts as stalled
 	bodyDrainTimeout = 10 * time.Second // time limit for draining a body that is no longer needed
@@ -146,23 +146,23 @@ const (
 )
 
 func (l Limits) withDefaults() Limits {
-	set(&l.HeaderTimeout, headerTimeout)
-	set(&l.IdleTimeout, idleTimeout)
-	set(&l.StallTimeout, stallTimeout)
-	set(&l.StopTimeout, stopTimeout)
-	set(&l.HeaderBytes, headerBytes)
-	set(&l.Connections, connections)
-	set(&l.InFlight, inFlight)
-	set(&l.Transfers, transfers)
-	set(&l.Stalled, stalled)
-	set(&l.AdmitTimeout, admitTimeout)
-	set(&l.Refusals, refusals)
-	set(&l.GuessDelay, guessDelay)
-	set(&l.Guesses, guesses)
+	setDefault(&l.HeaderTimeout, headerTimeout)
+	setDefault(&l.IdleTimeout, idleTimeout)
+	setDefault(&l.StallTimeout, stallTimeout)
+	setDefault(&l.StopTimeout, stopTimeout)
+	setDefault(&l.HeaderBytes, defaultHeaderBytes)
+	setDefault(&l.Connections, defaultConnections)
+	setDefault(&l.InFlight, defaultInFlight)
+	setDefault(&l.Transfers, defaultTransfers)
+	setDefault(&l.Stalled, defaultStalled)
+	setDefault(&l.AdmitTimeout, admitTimeout)
+	setDefault(&l.Refusals, defaultRefusals)
+	setDefault(&l.GuessDelay, guessDelay)
+	setDefault(&l.Guesses, defaultGuesses)
 	return l
 }
 
-func set[T comparable](field *T, value T) {
+func setDefault[T comparable](field *T, value T) {
 	var zero T
 	if *field == zero {
 		*field = value
@@ -186,9 +186,9 @@ type Server struct {
 
 	aborting atomic.Bool // the server is stopping and cuts off unfinished requests
 
-	mu      sync.Mutex     // guards the ended field
-	ended   bool           // no new request may begin
-	serving sync.WaitGroup // requests in progress
+	mu       sync.Mutex     // guards the ended field
+	ended    bool           // no new request may begin
+	handlers sync.WaitGroup // requests in progress
 }
 
 // New checks the configuration and builds a server; it starts nothing.
@@ -205,6 +205,6 @@ func New(c Config) (*Server, error) {
 	s.guesses = make(semaphore, s.limits.Guesses)
 	s.buffers.New = func() any { return new([chunkBytes]byte) }
 	s.connLimiter = security.NewConnLimiter(s.limits.Connections, evict)
-	s.router = s.routes()
+	s.router = s.newRouter()
 	return s, nil
 }

@@ -14,21 +14,21 @@ import (
 func (x *exchange) authorize() error {
 	c := &x.server.config
 	// Load balancers send no token. If health checks required a token, balancers would consider every node down.
-	open := x.route == RouteHealth || x.route == RouteReady || x.route == RouteMetrics && c.OpenMetrics
-	if c.Tokens == nil || open {
+	public := x.route == RouteHealth || x.route == RouteReady || x.route == RouteMetrics && c.OpenMetrics
+	if c.Tokens == nil || public {
 		return nil
 	}
-	given, ok := security.Bearer(x.request.Header["Authorization"])
+	secret, ok := security.Bearer(x.request.Header["Authorization"])
 	if !ok {
 		return unauthorized("a token is needed: send the header 'Authorization: Bearer TOKEN'")
 	}
-	if t := c.Tokens.Find(given); t != nil {
-		if b := below(x.request); b != nil {
-			b.known.Store(true)
+	if t := c.Tokens.Find(secret); t != nil {
+		if clientConn := underlyingConn(x.request); clientConn != nil {
+			clientConn.authenticated.Store(true)
 		}
-		return x.permit(t)
+		return x.checkGrants(t)
 	}
-	return x.refuseGuess()
+	return x.refuseWrongToken()
 }
 
 func unauthorized(text string) *refusal {
@@ -38,10 +38,10 @@ func unauthorized(text string) *refusal {
 	}
 }
 
-// refuseGuess delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are delayed
-// at a time, so that attackers cannot occupy all connections. At the limit, refuseGuess answers at once and closes the
+// refuseWrongToken delays the answer to a wrong token, to slow down guessing. Only a limited number of answers are delayed
+// at a time, so that attackers cannot occupy all connections. At the limit, refuseWrongToken answers at once and closes the
 // connection.
-func (x *exchange) refuseGuess() error {
+func (x *exchange) refuseWrongToken() error {
 	r := unauthorized("this token is not known here; it may have been revoked")
 	select {
 	case x.server.guesses <- struct{}{}:
@@ -59,9 +59,9 @@ func (x *exchange) refuseGuess() error {
 	return r
 }
 
-// permit returns an error unless the token allows the request. For a request that matches no endpoint, any valid token
+// checkGrants returns an error unless the token allows the request. For a request that matches no endpoint, any valid token
 // will do.
-func (x *exchange) permit(t *security.Token) error {
+func (x *exchange) checkGrants(t *security.Token) error {
 	k, method := x.key, x.request.Method
 	switch x.route {
 	case RouteDelete:
@@ -75,7 +75,7 @@ func (x *exchange) permit(t *security.Token) error {
 		}
 		return nil
 	case RouteNodes:
-		k, _ = x.locatedKey() // the error can be ignored: the endpoint rejects an invalid key later
+		k, _ = x.keyToLocate() // the error can be ignored: the endpoint rejects an invalid key later
 		method = http.MethodGet
 	}
 	if k == "" {
@@ -83,28 +83,28 @@ func (x *exchange) permit(t *security.Token) error {
 	}
 	switch method {
 	case http.MethodGet, http.MethodHead:
-		return within(t, "read", t.Read, string(k))
+		return checkPrefixes(t, "read", t.Read, string(k))
 	case http.MethodPut, http.MethodPost, http.MethodDelete:
-		return within(t, "write", t.Write, string(k))
+		return checkPrefixes(t, "write", t.Write, string(k))
 	}
 	return nil
 }
 
-// within returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or "write".
-func within(t *security.Token, scope string, prefixes security.Prefixes, k string) error {
+// checkPrefixes returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or "write".
+func checkPrefixes(t *security.Token, scope string, prefixes security.Prefixes, k string) error {
 	if prefixes.Has(k) {
 		return nil
 	}
 	if len(prefixes) == 0 {
 		return forbidden(t, "lacks the scope "+scope)
 	}
-	var list []string
+	var quoted []string
 	for _, p := range prefixes {
-		list = append(list, fmt.Sprintf("%.64q", p))
+		quoted = append(quoted, fmt.Sprintf("%.64q", p))
 	}
-	return forbidden(t, fmt.Sprintf("may only %s keys that begin with %.500s", scope, strings.Join(list, " or ")))
+	return forbidden(t, fmt.Sprintf("may only %s keys that begin with %.500s", scope, strings.Join(quoted, " or ")))
 }
 
-func forbidden(t *security.Token, why string) error {
-	return refuse(http.StatusForbidden, ReasonForbidden, "the token %s %s; nothing was done", t.Name, why)
+func forbidden(t *security.Token, reason string) error {
+	return refuse(http.StatusForbidden, ReasonForbidden, "the token %s %s; nothing was done", t.Name, reason)
 }

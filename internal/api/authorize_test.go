@@ -19,20 +19,20 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// guarded returns a configuration that enables all endpoints and accepts the given tokens. It also returns the
+// configWithTokens returns a configuration that enables all endpoints and accepts the given tokens. It also returns the
 // Authorization header for each token, by token name.
-func guarded(t *testing.T, j *journal, tokens ...security.Token) (c Config, bearer map[string]http.Header) {
+func configWithTokens(t *testing.T, events *eventRecorder, tokens ...security.Token) (c Config, bearer map[string]http.Header) {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
 	bearer = map[string]http.Header{}
 	for _, token := range tokens {
-		made, err := security.AddToken(path, token)
+		secret, err := security.AddToken(path, token)
 		if err != nil {
 			t.Fatal(err)
 		}
-		bearer[token.Name] = headers("Authorization", "Bearer "+made)
+		bearer[token.Name] = headers("Authorization", "Bearer "+secret)
 	}
-	c = testConfig(&memory{}, j)
+	c = testConfig(&memKeys{}, events)
 	var err error
 	if c.Tokens, err = security.OpenTokens(path); err != nil {
 		t.Fatal(err)
@@ -46,62 +46,62 @@ func guarded(t *testing.T, j *journal, tokens ...security.Token) (c Config, bear
 }
 
 func TestTokenDecidesWhatARequestMayDo(t *testing.T) {
-	c, bearer := guarded(t, newJournal(),
+	c, bearer := configWithTokens(t, newEventRecorder(),
 		security.Token{Name: "reader", Read: security.Prefixes{""}},
 		security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a b"}, Write: security.Prefixes{"orders/"}},
 		security.Token{Name: "prometheus", Metrics: true},
 		security.Token{Name: "ops", Admin: true},
 	)
-	s := handler(t, c)
-	const none = ""
+	s := newTestServer(t, c)
+	const noToken = ""
 	for _, tc := range []struct {
 		method, path string
 		want         map[string]int // expected status, by token name
 	}{
-		{"GET", "/_health", map[string]int{none: 200, "shop": 200}},
-		{"GET", "/_ready", map[string]int{none: 200}},
-		{"OPTIONS", "/", map[string]int{none: 200}},
-		{"GET", "/orders/1", map[string]int{none: 401, "reader": 404, "shop": 404, "prometheus": 403, "ops": 403}},
+		{"GET", "/_health", map[string]int{noToken: 200, "shop": 200}},
+		{"GET", "/_ready", map[string]int{noToken: 200}},
+		{"OPTIONS", "/", map[string]int{noToken: 200}},
+		{"GET", "/orders/1", map[string]int{noToken: 401, "reader": 404, "shop": 404, "prometheus": 403, "ops": 403}},
 		{"GET", "/orders%2F1", map[string]int{"shop": 404}},
 		{"GET", "/a%20b", map[string]int{"shop": 404}},
-		{"HEAD", "/orders/1", map[string]int{none: 401, "reader": 404, "shop": 404, "prometheus": 403}},
-		{"PUT", "/orders/1", map[string]int{none: 401, "reader": 403, "shop": 201, "ops": 403}},
-		{"GET", "/orders/1", map[string]int{none: 401, "reader": 200, "prometheus": 403}},
-		{"POST", "/orders/2", map[string]int{none: 401, "reader": 403, "shop": 201}},
-		{"DELETE", "/orders/2", map[string]int{none: 401, "reader": 403, "shop": 204}},
+		{"HEAD", "/orders/1", map[string]int{noToken: 401, "reader": 404, "shop": 404, "prometheus": 403}},
+		{"PUT", "/orders/1", map[string]int{noToken: 401, "reader": 403, "shop": 201, "ops": 403}},
+		{"GET", "/orders/1", map[string]int{noToken: 401, "reader": 200, "prometheus": 403}},
+		{"POST", "/orders/2", map[string]int{noToken: 401, "reader": 403, "shop": 201}},
+		{"DELETE", "/orders/2", map[string]int{noToken: 401, "reader": 403, "shop": 204}},
 		{"GET", "/orders", map[string]int{"reader": 404, "shop": 403}},
 		{"GET", "//orders/1", map[string]int{"reader": 404, "shop": 403}},
 		{"PUT", "/Orders/1", map[string]int{"shop": 403}},
-		{"PATCH", "/orders/1", map[string]int{none: 401, "shop": 405}},
-		{"OPTIONS", "/orders/1", map[string]int{none: 401, "ops": 200}},
-		{"GET", "/", map[string]int{none: 401, "shop": 400}},
-		{"GET", "/_nodes/orders/1", map[string]int{none: 401, "reader": 200, "shop": 200, "ops": 403}},
-		{"GET", "/_nodes/x", map[string]int{none: 401, "reader": 200, "shop": 403}},
-		{"GET", "/_nodes/", map[string]int{none: 401, "shop": 400}},
-		{"GET", "/metrics", map[string]int{none: 401, "reader": 200, "shop": 403, "prometheus": 200, "ops": 200}},
-		{"GET", "/_cluster_status", map[string]int{none: 401, "reader": 200, "shop": 200, "prometheus": 200, "ops": 200}},
-		{"GET", "/_nodes_discovery", map[string]int{none: 401, "shop": 200}},
-		{"GET", "/_nodes_discovery_plain", map[string]int{none: 401, "shop": 200}},
-		{"GET", "/_none", map[string]int{none: 401, "shop": 404}},
-		{"PUT", "/_none", map[string]int{none: 401, "shop": 400}},
-		{"DELETE", "/_nodes/delete/n1", map[string]int{none: 401, "reader": 403, "shop": 403, "prometheus": 403, "ops": 202}},
+		{"PATCH", "/orders/1", map[string]int{noToken: 401, "shop": 405}},
+		{"OPTIONS", "/orders/1", map[string]int{noToken: 401, "ops": 200}},
+		{"GET", "/", map[string]int{noToken: 401, "shop": 400}},
+		{"GET", "/_nodes/orders/1", map[string]int{noToken: 401, "reader": 200, "shop": 200, "ops": 403}},
+		{"GET", "/_nodes/x", map[string]int{noToken: 401, "reader": 200, "shop": 403}},
+		{"GET", "/_nodes/", map[string]int{noToken: 401, "shop": 400}},
+		{"GET", "/metrics", map[string]int{noToken: 401, "reader": 200, "shop": 403, "prometheus": 200, "ops": 200}},
+		{"GET", "/_cluster_status", map[string]int{noToken: 401, "reader": 200, "shop": 200, "prometheus": 200, "ops": 200}},
+		{"GET", "/_nodes_discovery", map[string]int{noToken: 401, "shop": 200}},
+		{"GET", "/_nodes_discovery_plain", map[string]int{noToken: 401, "shop": 200}},
+		{"GET", "/_none", map[string]int{noToken: 401, "shop": 404}},
+		{"PUT", "/_none", map[string]int{noToken: 401, "shop": 400}},
+		{"DELETE", "/_nodes/delete/n1", map[string]int{noToken: 401, "reader": 403, "shop": 403, "prometheus": 403, "ops": 202}},
 	} {
 		for token, want := range tc.want {
-			if r := call(s, tc.method, tc.path, bearer[token], nil); r.Code != want {
+			if r := callHandler(s, tc.method, tc.path, bearer[token], nil); r.Code != want {
 				t.Errorf("%s %s with %q = %d %s, want %d", tc.method, tc.path, token, r.Code, r.Body, want)
 			}
 		}
 	}
 	c.OpenMetrics = true
-	if r := call(handler(t, c), "GET", "/metrics", nil, nil); r.Code != 200 {
+	if r := callHandler(newTestServer(t, c), "GET", "/metrics", nil, nil); r.Code != 200 {
 		t.Errorf("GET /metrics with OpenMetrics and no token = %d %s, want 200", r.Code, r.Body)
 	}
 }
 
 func TestRefusalsNameWhatIsMissing(t *testing.T) {
-	j := newJournal()
-	c, bearer := guarded(t, j, security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a\"\n"}})
-	addr := start(t, c)
+	events := newEventRecorder()
+	c, bearer := configWithTokens(t, events, security.Token{Name: "shop", Read: security.Prefixes{"orders/", "a\"\n"}})
+	addr := startServer(t, c)
 	for _, tc := range []struct {
 		method, path string
 		header       http.Header
@@ -115,20 +115,20 @@ func TestRefusalsNameWhatIsMissing(t *testing.T) {
 		{"GET", "/metrics", bearer["shop"], 403, "the token shop lacks the scope metrics"},
 		{"DELETE", "/_nodes/delete/n1", bearer["shop"], 403, "the token shop lacks the scope admin"},
 	} {
-		r := do(t, addr, tc.method, tc.path, tc.header, "")
+		r := doRequest(t, addr, tc.method, tc.path, tc.header, "")
 		if r.StatusCode != tc.status || !strings.Contains(r.body, tc.text) || (r.Header.Get("WWW-Authenticate") == "Bearer") != (tc.status == 401) {
 			t.Errorf("%s %s = %d %v %s, want %d %s", tc.method, tc.path, r.StatusCode, r.Header, r.body, tc.status, tc.text)
 		}
 	}
-	j.last(t, 6)
-	if want := "unauthorized unauthorized forbidden forbidden forbidden forbidden"; strings.Join(j.rejected, " ") != want {
-		t.Errorf("rejection reasons %v, want %s", j.rejected, want)
+	events.waitFinished(t, 6)
+	if want := "unauthorized unauthorized forbidden forbidden forbidden forbidden"; strings.Join(events.rejected, " ") != want {
+		t.Errorf("rejection reasons %v, want %s", events.rejected, want)
 	}
 }
 
 func TestRefusedUploadIsNotAskedFor(t *testing.T) {
-	c, _ := guarded(t, nil, security.Token{Name: "ops", Admin: true})
-	r := raw(t, start(t, c), "PUT", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
+	c, _ := configWithTokens(t, nil, security.Token{Name: "ops", Admin: true})
+	r := sendRaw(t, startServer(t, c), "PUT", "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\nExpect: 100-continue\r\n\r\n")
 	if r.StatusCode != 401 {
 		t.Errorf("PUT without a token = %d %s, want 401", r.StatusCode, r.body)
 	}
@@ -136,48 +136,48 @@ func TestRefusedUploadIsNotAskedFor(t *testing.T) {
 
 func TestWrongTokensWaitButOnlyAFew(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, bearer := guarded(t, nil, security.Token{Name: "reader", Read: security.Prefixes{""}})
+		c, bearer := configWithTokens(t, nil, security.Token{Name: "reader", Read: security.Prefixes{""}})
 		c.Limits.Guesses = 3
-		s := handler(t, c)
+		s := newTestServer(t, c)
 		wrong := headers("Authorization", "Bearer esto_reader_1")
-		var waiting sync.WaitGroup
+		var wg sync.WaitGroup
 		began := time.Now()
 		for range 3 {
-			waiting.Go(func() {
-				if r := call(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "" || time.Since(began) != guessDelay {
+			wg.Go(func() {
+				if r := callHandler(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "" || time.Since(began) != guessDelay {
 					t.Errorf("wrong token answered after %v with %d %v; want 401 after guessDelay, with the connection kept open", time.Since(began), r.Code, r.Header())
 				}
 			})
 		}
 		synctest.Wait()
-		if r := call(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "close" {
+		if r := callHandler(s, "GET", "/k", wrong, nil); r.Code != 401 || r.Header().Get("Connection") != "close" {
 			t.Errorf("wrong token over the Guesses limit: %d %v, want 401 and Connection: close", r.Code, r.Header())
 		}
-		if r := call(s, "GET", "/k", bearer["reader"], nil); r.Code != 404 {
+		if r := callHandler(s, "GET", "/k", bearer["reader"], nil); r.Code != 404 {
 			t.Errorf("valid token: %d %s, want 404", r.Code, r.Body)
 		}
 		if time.Since(began) != 0 {
 			t.Errorf("the last two requests took %v, want no delay", time.Since(began))
 		}
-		waiting.Wait()
+		wg.Wait()
 	})
 }
 
 func TestRevokedTokenIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "tokens.yaml")
-		made, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
+		secret, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
 		if err != nil {
 			t.Fatal(err)
 		}
-		c := testConfig(&memory{}, nil)
+		c := testConfig(&memKeys{}, nil)
 		if c.Tokens, err = security.OpenTokens(path); err != nil {
 			t.Fatal(err)
 		}
 		changed := make(chan error)
 		go c.Tokens.Watch(t.Context(), func(_ int, err error) { changed <- err })
-		s := handler(t, c)
-		if r := call(s, "GET", "/k", headers("Authorization", "Bearer "+made), nil); r.Code != 404 {
+		s := newTestServer(t, c)
+		if r := callHandler(s, "GET", "/k", headers("Authorization", "Bearer "+secret), nil); r.Code != 404 {
 			t.Errorf("before the token was revoked: %d %s, want 404", r.Code, r.Body)
 		}
 		if err := os.WriteFile(path, []byte("{}"), 0o600); err != nil {
@@ -186,7 +186,7 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 		if err := <-changed; err != nil {
 			t.Error(err)
 		}
-		if r := call(s, "GET", "/k", headers("Authorization", "Bearer "+made), nil); r.Code != 401 {
+		if r := callHandler(s, "GET", "/k", headers("Authorization", "Bearer "+secret), nil); r.Code != 401 {
 			t.Errorf("after the token was revoked: %d %s, want 401", r.Code, r.Body)
 		}
 	})
@@ -196,17 +196,17 @@ func TestRevokedTokenIsRefused(t *testing.T) {
 // Authenticated connections stay open.
 func TestStrangersDoNotKeepOthersOut(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
-	made, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
+	secret, err := security.AddToken(path, security.Token{Name: "a", Read: security.Prefixes{""}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	c := testConfig(&memory{}, nil)
+	c := testConfig(&memKeys{}, nil)
 	c.Limits.Connections, c.Limits.HeaderTimeout, c.Limits.IdleTimeout = 3, time.Minute, time.Minute
 	if c.Tokens, err = security.OpenTokens(path); err != nil {
 		t.Fatal(err)
 	}
-	addr := start(t, c)
-	ask := func(conn net.Conn, token string) string {
+	addr := startServer(t, c)
+	get := func(conn net.Conn, token string) string {
 		t.Helper()
 		_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
 		fmt.Fprintf(conn, "GET /k HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\n\r\n", token)
@@ -227,22 +227,22 @@ func TestStrangersDoNotKeepOthersOut(t *testing.T) {
 		return conn
 	}
 	first := dial()
-	if got := ask(first, made); got != "404" {
+	if got := get(first, secret); got != "404" {
 		t.Errorf("with a token: %s, want 404", got)
 	}
-	if got := ask(dial(), "esto_a_0"); got != "401" {
+	if got := get(dial(), "esto_a_0"); got != "401" {
 		t.Errorf("with a wrong token: %s, want 401", got)
 	}
 	dial() // this connection never sends a request
 	for range 3 {
 		another := dial()
-		if got := ask(another, made); got != "404" {
+		if got := get(another, secret); got != "404" {
 			t.Errorf("with a token, while unauthenticated connections fill the other slots: %s, want 404", got)
 		}
 		another.Close()
 		dial()
 	}
-	if got := ask(first, made); got != "404" {
+	if got := get(first, secret); got != "404" {
 		t.Errorf("on the first connection: %s, want 404", got)
 	}
 }

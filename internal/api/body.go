@@ -20,7 +20,7 @@ type body struct {
 	size      int64         // declared length, or -1 if unknown
 	bytesRead int64         // bytes read so far
 	digests   digests       // the client's checksums, verified at the end of the body
-	end       error         // sticky error that every later Read returns; io.EOF after a complete body
+	err       error         // sticky error that every later Read returns; io.EOF after a complete body
 }
 
 // open sets up b to read from r.Body. A body of undeclared length is limited to maxBytes.
@@ -31,29 +31,29 @@ func (b *body) open(w http.ResponseWriter, r *http.Request, maxBytes int64) {
 	if b.size < 0 {
 		b.source = http.MaxBytesReader(w, r.Body, maxBytes)
 	}
-	b.conn = connFor(r)
-	b.abandon()
+	b.conn = exclusiveConn(r)
+	b.setDrainDeadline()
 }
 
-// abandon sets a deadline for discarding the rest of a body that is no longer needed. net/http drains such a body
+// setDrainDeadline sets a deadline for discarding the rest of a body that is no longer needed. net/http drains such a body
 // before it sends the response.
-func (b *body) abandon() {
-	if b.conn == nil || b.source == nil || b.end == io.EOF {
+func (b *body) setDrainDeadline() {
+	if b.conn == nil || b.source == nil || b.err == io.EOF {
 		return
 	}
-	patience := bodyDrainTimeout
-	if errors.Is(b.end, os.ErrDeadlineExceeded) {
-		patience = 0 // a read has already timed out, so do not wait again
+	timeout := bodyDrainTimeout
+	if errors.Is(b.err, os.ErrDeadlineExceeded) {
+		timeout = 0 // a read has already timed out, so do not wait again
 	}
-	_ = b.conn.SetReadDeadline(time.Now().Add(patience))
+	_ = b.conn.SetReadDeadline(time.Now().Add(timeout))
 }
 
 func (b *body) Read(p []byte) (int, error) {
-	if b.source == nil && b.end == nil {
-		b.end = b.verify()
+	if b.source == nil && b.err == nil {
+		b.err = b.verify()
 	}
-	if b.end != nil {
-		return 0, b.end
+	if b.err != nil {
+		return 0, b.err
 	}
 	n, err := b.receive(p)
 	b.bytesRead += int64(n)
@@ -62,11 +62,11 @@ func (b *body) Read(p []byte) (int, error) {
 		return n, nil
 	}
 	if err != nil && !errors.Is(err, io.EOF) {
-		b.end = &bodyError{err}
-		return n, b.end
+		b.err = &bodyError{err}
+		return n, b.err
 	}
-	if b.end = b.verify(); b.end != io.EOF {
-		return 0, b.end
+	if b.err = b.verify(); b.err != io.EOF {
+		return 0, b.err
 	}
 	return n, err
 }
@@ -75,15 +75,15 @@ func (b *body) Read(p []byte) (int, error) {
 // byte, net/http keeps reading to detect a disconnect, and manages the deadline itself.
 func (b *body) receive(p []byte) (int, error) {
 	if b.conn != nil {
-		b.conn.reading.Store(true)
-		defer b.conn.reading.Store(false)
+		b.conn.readingBody.Store(true)
+		defer b.conn.readingBody.Store(false)
 	}
 	began := time.Now()
 	n, err := 0, error(nil)
 	if b.stream == nil {
 		n, err = b.source.Read(p)
 	} else {
-		n, err = b.stream.readFrames(b.source, p)
+		n, err = b.stream.readHTTP2(b.source, p)
 	}
 	b.waited += time.Since(began)
 	return n, err
@@ -101,10 +101,10 @@ func (b *body) verify() error {
 	return io.EOF
 }
 
-// fault returns the error from reading or verifying the body, or nil.
-func (b *body) fault() error {
-	if b.end == io.EOF {
+// readErr returns the error from reading or verifying the body, or nil.
+func (b *body) readErr() error {
+	if b.err == io.EOF {
 		return nil
 	}
-	return b.end
+	return b.err
 }

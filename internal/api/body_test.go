@@ -17,13 +17,13 @@ import (
 func upload(t *testing.T, addr, body, header string, chunked bool) response {
 	t.Helper()
 	if !chunked {
-		return raw(t, addr, "PUT", fmt.Sprintf("PUT /k HTTP/1.1\r\nHost: x\r\n%sContent-Length: %d\r\n\r\n%s", header, len(body), body))
+		return sendRaw(t, addr, "PUT", fmt.Sprintf("PUT /k HTTP/1.1\r\nHost: x\r\n%sContent-Length: %d\r\n\r\n%s", header, len(body), body))
 	}
-	frames := "0\r\n\r\n"
+	chunks := "0\r\n\r\n"
 	if body != "" {
-		frames = fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(body), body)
+		chunks = fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(body), body)
 	}
-	return raw(t, addr, "PUT", "PUT /k HTTP/1.1\r\nHost: x\r\n"+header+"Transfer-Encoding: chunked\r\n\r\n"+frames)
+	return sendRaw(t, addr, "PUT", "PUT /k HTTP/1.1\r\nHost: x\r\n"+header+"Transfer-Encoding: chunked\r\n\r\n"+chunks)
 }
 
 func TestOversizedBodyIsNotStored(t *testing.T) {
@@ -39,19 +39,19 @@ func TestOversizedBodyIsNotStored(t *testing.T) {
 		{1 << 20, 10, false, 413},
 		{1 << 20, 10, true, 413},
 	} {
-		keys := &memory{}
-		c := testConfig(keys, newJournal())
+		keys := &memKeys{}
+		c := testConfig(keys, newEventRecorder())
 		c.MaxValueSize = int64(tc.limit)
-		addr := start(t, c)
+		addr := startServer(t, c)
 		r := upload(t, addr, strings.Repeat("x", tc.length), "", tc.chunked)
 		if r.StatusCode != tc.status {
 			t.Errorf("%d bytes, limit %d, chunked %v = %d, want %d", tc.length, tc.limit, tc.chunked, r.StatusCode, tc.status)
 		}
-		if _, there := keys.get("k"); there != (tc.status == 201) {
-			t.Errorf("%d bytes, limit %d: stored %v", tc.length, tc.limit, there)
+		if _, exists := keys.get("k"); exists != (tc.status == 201) {
+			t.Errorf("%d bytes, limit %d: stored %v", tc.length, tc.limit, exists)
 		}
 		if tc.status == 413 {
-			expectProblem(t, r, "longer than 10 bytes")
+			expectErrorBody(t, r, "longer than 10 bytes")
 		}
 	}
 }
@@ -62,8 +62,8 @@ func TestTruncatedBodyIsNotStored(t *testing.T) {
 		"PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n5\r\n12345\r\n",
 		"PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\nwhat\r\n",
 	} {
-		keys, j := &memory{}, newJournal()
-		addr := start(t, testConfig(keys, j))
+		keys, events := &memKeys{}, newEventRecorder()
+		addr := startServer(t, testConfig(keys, events))
 		c, err := net.Dial("tcp", addr)
 		if err != nil {
 			t.Fatal(err)
@@ -75,15 +75,15 @@ func TestTruncatedBodyIsNotStored(t *testing.T) {
 		if err := c.(*net.TCPConn).CloseWrite(); err != nil {
 			t.Fatal(err)
 		}
-		r := receive(t, bufio.NewReader(c), "PUT")
+		r := readResponse(t, bufio.NewReader(c), "PUT")
 		if r.StatusCode != 400 {
 			t.Errorf("%q = %d, want 400", text, r.StatusCode)
 		}
-		expectProblem(t, r, "nothing was stored")
-		if s := j.last(t, 1); s.Status != 400 {
+		expectErrorBody(t, r, "nothing was stored")
+		if s := events.waitFinished(t, 1); s.Status != 400 {
 			t.Errorf("%q: request summary %+v, want status 400", text, s)
 		}
-		if v, there := keys.get("k"); there {
+		if v, exists := keys.get("k"); exists {
 			t.Errorf("%q stored %q, want nothing stored", text, v)
 		}
 	}
@@ -91,13 +91,13 @@ func TestTruncatedBodyIsNotStored(t *testing.T) {
 
 func TestClientDisconnectIsNotAFailure(t *testing.T) {
 	entered := make(chan bool)
-	keys, j := &memory{}, newJournal()
+	keys, events := &memKeys{}, newEventRecorder()
 	keys.beforeRead = func(ctx context.Context) error {
 		close(entered)
 		<-ctx.Done()
 		return ctx.Err()
 	}
-	addr := start(t, testConfig(keys, j))
+	addr := startServer(t, testConfig(keys, events))
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -105,8 +105,8 @@ func TestClientDisconnectIsNotAFailure(t *testing.T) {
 	fmt.Fprint(c, "GET /k HTTP/1.1\r\nHost: x\r\n\r\n")
 	<-entered
 	c.Close()
-	if s := j.last(t, 1); s.Status != StatusClientGone || len(j.failed) > 0 {
-		t.Errorf("request summary %+v, failures %v; want StatusClientGone and no failures", s, j.failed)
+	if s := events.waitFinished(t, 1); s.Status != StatusClientGone || len(events.failed) > 0 {
+		t.Errorf("request summary %+v, failures %v; want StatusClientGone and no failures", s, events.failed)
 	}
 }
 
@@ -132,13 +132,13 @@ func Test100ContinueIsSentOnlyForAcceptableBodies(t *testing.T) {
 		{"bad query", "/new?consistency=no", "", 5, nil, 400},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			keys := &memory{}
-			c := testConfig(keys, newJournal())
+			keys := &memKeys{}
+			c := testConfig(keys, newEventRecorder())
 			c.MaxValueSize, c.Writable = 100, nil
-			addr := start(t, c)
-			do(t, addr, "PUT", "/there", nil, "old")
+			addr := startServer(t, c)
+			doRequest(t, addr, "PUT", "/there", nil, "old")
 			c.Writable = tc.writable
-			addr = start(t, c)
+			addr = startServer(t, c)
 
 			conn, err := net.Dial("tcp", addr)
 			if err != nil {
@@ -148,19 +148,19 @@ func Test100ContinueIsSentOnlyForAcceptableBodies(t *testing.T) {
 			_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 			fmt.Fprintf(conn, "PUT %s HTTP/1.1\r\nHost: x\r\n%sExpect: 100-continue\r\nContent-Length: %d\r\n\r\n", tc.path, tc.header, tc.length)
 			reader := bufio.NewReader(conn)
-			r := receive(t, reader, "PUT")
+			r := readResponse(t, reader, "PUT")
 			if tc.status != 201 {
 				if r.StatusCode != tc.status || !r.Close {
 					t.Errorf("the first response is %d %s (close %v), want %d", r.StatusCode, r.body, r.Close, tc.status)
 				}
-				expectProblem(t, r, "")
+				expectErrorBody(t, r, "")
 				return
 			}
 			if r.StatusCode != 100 {
 				t.Fatalf("the first response is %d %s, want 100", r.StatusCode, r.body)
 			}
 			fmt.Fprint(conn, strings.Repeat("v", tc.length))
-			if r := receive(t, reader, "PUT"); r.StatusCode != 201 {
+			if r := readResponse(t, reader, "PUT"); r.StatusCode != 201 {
 				t.Errorf("the second response is %d %s, want 201", r.StatusCode, r.body)
 			}
 		})
@@ -168,16 +168,16 @@ func Test100ContinueIsSentOnlyForAcceptableBodies(t *testing.T) {
 }
 
 func TestFullDiskStillServesReadsAndDeletes(t *testing.T) {
-	keys := &memory{}
+	keys := &memKeys{}
 	c := testConfig(keys, nil)
-	call(handler(t, c), "PUT", "/k", nil, strings.NewReader("v"))
+	callHandler(newTestServer(t, c), "PUT", "/k", nil, strings.NewReader("v"))
 	c.Writable = func(int64) error { return register.ErrFull }
-	s := handler(t, c)
+	s := newTestServer(t, c)
 	for _, tc := range []struct {
 		method string
 		status int
 	}{{"PUT", 507}, {"GET", 200}, {"HEAD", 200}, {"DELETE", 204}} {
-		if r := call(s, tc.method, "/k", nil, bytes.NewReader([]byte("w"))); r.Code != tc.status {
+		if r := callHandler(s, tc.method, "/k", nil, bytes.NewReader([]byte("w"))); r.Code != tc.status {
 			t.Errorf("%s on a full disk = %d, want %d", tc.method, r.Code, tc.status)
 		}
 	}

@@ -16,8 +16,8 @@ type byteRange struct {
 	suffix      bool
 }
 
-// A span is a part of a value.
-type span struct{ start, length int64 }
+// A section is a part of a value.
+type section struct{ start, length int64 }
 
 // rangeOf reads the Range header. As the RFC allows, it ignores a header that is malformed, lists multiple ranges, or
 // uses a unit other than bytes. The client then gets the whole value with status 200. The header is also ignored if
@@ -38,39 +38,39 @@ func ifRangeMatches(h http.Header, record *register.Record) bool {
 		return true
 	}
 	date, ok := dateOf(h, "If-Range")
-	at := modTimeOf(record)
-	return ok && at.unique && at.second.Equal(date)
+	modified := modTimeOf(record)
+	return ok && modified.unique && modified.second.Equal(date)
 }
 
 func parseRange(text string) (r byteRange, ok bool) {
-	unit, set, ok := strings.Cut(text, "=")
+	unit, spec, ok := strings.Cut(text, "=")
 	if !ok || !strings.EqualFold(unit, "bytes") {
 		return byteRange{}, false
 	}
-	left, right, ok := strings.Cut(strings.Trim(set, " \t"), "-")
+	left, right, ok := strings.Cut(strings.Trim(spec, " \t"), "-")
 	if !ok {
 		return byteRange{}, false
 	}
 	if left == "" {
-		last, ok := position(right)
+		last, ok := parsePosition(right)
 		return byteRange{last: last, suffix: true}, ok
 	}
-	if r.first, ok = position(left); !ok {
+	if r.first, ok = parsePosition(left); !ok {
 		return byteRange{}, false
 	}
 	if right == "" {
 		r.last = math.MaxInt64
 		return r, true
 	}
-	if r.last, ok = position(right); !ok || r.last < r.first {
+	if r.last, ok = parsePosition(right); !ok || r.last < r.first {
 		return byteRange{}, false
 	}
 	return r, true
 }
 
-// position parses a byte position, which must consist of digits only. A number that is too large for an int64 becomes
+// parsePosition parses a byte position, which must consist of digits only. A number that is too large for an int64 becomes
 // the largest int64.
-func position(digits string) (int64, bool) {
+func parsePosition(digits string) (int64, bool) {
 	if digits == "" || strings.Trim(digits, "0123456789") != "" {
 		return 0, false
 	}
@@ -81,21 +81,21 @@ func position(digits string) (int64, bool) {
 	return n, true
 }
 
-// within applies the range to a value of the given length, and returns the selected part. It returns false if that part
+// resolve applies the range to a value of the given length, and returns the selected part. It returns false if that part
 // is empty.
-func (r byteRange) within(length int64) (span, bool) {
+func (r byteRange) resolve(length int64) (section, bool) {
 	if r.suffix {
 		n := min(r.last, length)
-		return span{length - n, n}, n > 0
+		return section{length - n, n}, n > 0
 	}
 	if r.first >= length {
-		return span{}, false
+		return section{}, false
 	}
-	return span{r.first, min(r.last, length-1) - r.first + 1}, true
+	return section{r.first, min(r.last, length-1) - r.first + 1}, true
 }
 
 // contentRange formats the span for Content-Range.
-func (s span) contentRange(length int64) string {
+func (s section) contentRange(length int64) string {
 	b := make([]byte, 0, 48)
 	b = append(b, "bytes "...)
 	b = strconv.AppendInt(b, s.start, 10)

@@ -43,7 +43,7 @@ func TestRangesAreParsedByTheRFC(t *testing.T) {
 		got := "all"
 		if r, ok := parseRange(tc.text); ok {
 			got = "none"
-			if part, ok := r.within(tc.length); ok {
+			if part, ok := r.resolve(tc.length); ok {
 				got = part.contentRange(tc.length)
 			}
 		}
@@ -63,16 +63,16 @@ func FuzzRange(f *testing.F) {
 		if !ok || length < 0 {
 			return
 		}
-		if part, ok := r.within(length); ok && (part.start < 0 || part.length <= 0 || part.start > length-part.length) {
+		if part, ok := r.resolve(length); ok && (part.start < 0 || part.length <= 0 || part.start > length-part.length) {
 			t.Fatalf("%q of %d bytes is %+v, want a non-empty range within the value", text, length, part)
 		}
 	})
 }
 
 func TestRangesAreServed(t *testing.T) {
-	s := handler(t, testConfig(&memory{}, newJournal()))
+	s := newTestServer(t, testConfig(&memKeys{}, newEventRecorder()))
 	value := strings.Repeat("0123456789", chunkBytes/5)
-	call(s, "PUT", "/k", nil, strings.NewReader(value))
+	callHandler(s, "PUT", "/k", nil, strings.NewReader(value))
 	for _, tc := range []struct {
 		name   string
 		method string
@@ -96,7 +96,7 @@ func TestRangesAreServed(t *testing.T) {
 		{"If-Range is the exact date", "GET", headers("Range", "bytes=3-5", "If-Range", "Thu, 01 Jan 1970 00:00:00 GMT"), 206, "345"},
 		{"If-Range is a later date", "GET", headers("Range", "bytes=3-5", "If-Range", "Thu, 01 Jan 1970 00:00:01 GMT"), 200, value},
 	} {
-		r := call(s, tc.method, "/k", tc.header, nil)
+		r := callHandler(s, tc.method, "/k", tc.header, nil)
 		if r.Code != tc.status || r.Code < 300 && r.Body.String() != tc.want {
 			t.Errorf("%s: %d with %d bytes %.20q, want %d with %d", tc.name, r.Code, r.Body.Len(), r.Body, tc.status, len(tc.want))
 		}
@@ -104,13 +104,13 @@ func TestRangesAreServed(t *testing.T) {
 			t.Errorf("%s: %d with Content-Range %q", tc.name, r.Code, got)
 		}
 	}
-	call(s, "PUT", "/empty", nil, nil)
-	for _, all := range []string{"bytes=0-", "bytes=0-99", "bytes=-5", "bytes=5-"} {
-		if r := call(s, "GET", "/empty", headers("Range", all), nil); r.Code != 200 || r.Header().Get("Content-Range") != "" {
-			t.Errorf("%s of an empty value: %d %v, want 200 without Content-Range", all, r.Code, r.Header())
+	callHandler(s, "PUT", "/empty", nil, nil)
+	for _, rangeHeader := range []string{"bytes=0-", "bytes=0-99", "bytes=-5", "bytes=5-"} {
+		if r := callHandler(s, "GET", "/empty", headers("Range", rangeHeader), nil); r.Code != 200 || r.Header().Get("Content-Range") != "" {
+			t.Errorf("%s of an empty value: %d %v, want 200 without Content-Range", rangeHeader, r.Code, r.Header())
 		}
 	}
-	if r := call(s, "GET", "/k", headers("Range", "bytes=3-5"), nil); r.Header().Get("Content-Length") != "3" || r.Header().Get("ETag") != `"1-1"` {
+	if r := callHandler(s, "GET", "/k", headers("Range", "bytes=3-5"), nil); r.Header().Get("Content-Length") != "3" || r.Header().Get("ETag") != `"1-1"` {
 		t.Errorf("the 206 response has headers %v, want Content-Length 3 and the value's ETag", r.Header())
 	}
 }

@@ -12,30 +12,30 @@ import (
 // is present. If-Modified-Since is ignored if If-None-Match is present.
 type condition struct {
 	register.Condition
-	unmodified time.Time // If-Unmodified-Since; zero if not sent
-	modified   time.Time // If-Modified-Since; zero if not sent; writes ignore it
+	unmodifiedSince time.Time // If-Unmodified-Since; zero if not sent
+	modifiedSince   time.Time // If-Modified-Since; zero if not sent; writes ignore it
 }
 
 func conditionOf(h http.Header) (c condition, err error) {
-	if c.IfMatch, err = tagsOf(h, "If-Match", false); err != nil {
+	if c.IfMatch, err = parseTags(h, "If-Match", false); err != nil {
 		return condition{}, err
 	}
-	if c.IfNoneMatch, err = tagsOf(h, "If-None-Match", true); err != nil {
+	if c.IfNoneMatch, err = parseTags(h, "If-None-Match", true); err != nil {
 		return condition{}, err
 	}
 	if !c.IfMatch.Sent {
-		c.unmodified, _ = dateOf(h, "If-Unmodified-Since")
+		c.unmodifiedSince, _ = dateOf(h, "If-Unmodified-Since")
 	}
 	if !c.IfNoneMatch.Sent {
-		c.modified, _ = dateOf(h, "If-Modified-Since")
+		c.modifiedSince, _ = dateOf(h, "If-Modified-Since")
 	}
 	return c, nil
 }
 
-// conditionOfChange is conditionOf for writes. It also refuses an If-None-Match of "*" in quotes. Under the RFC, a
+// writeConditionOf is conditionOf for writes. It also refuses an If-None-Match of "*" in quotes. Under the RFC, a
 // quoted star is an ordinary entity tag that no value has, so the condition would always hold. A client that meant to
 // create a key could then overwrite an existing value.
-func conditionOfChange(h http.Header) (condition, error) {
+func writeConditionOf(h http.Header) (condition, error) {
 	const name = "If-None-Match"
 	if lines := h[name]; len(lines) == 1 && strings.Trim(lines[0], " \t") == `"*"` {
 		return condition{}, refuse(http.StatusBadRequest, ReasonBadRequest, `%s: "*" in quotes matches nothing: write * without quotes; nothing was changed`, name)
@@ -43,36 +43,36 @@ func conditionOfChange(h http.Header) (condition, error) {
 	return conditionOf(h)
 }
 
-// status checks a read's conditions in the order given by RFC 9110, section 13.2.2. It returns the status to send
+// readStatus checks a read's conditions in the order given by RFC 9110, section 13.2.2. It returns the status to send
 // instead of the value, or 0 to send the value.
-func (c *condition) status(current *register.Record) int {
+func (c *condition) readStatus(current *register.Record) int {
 	switch {
-	case !(register.Condition{IfMatch: c.IfMatch}).Holds(current), !c.unmodified.IsZero() && !modTimeOf(current).notAfter(c.unmodified):
+	case !(register.Condition{IfMatch: c.IfMatch}).Holds(current), !c.unmodifiedSince.IsZero() && !modTimeOf(current).unchangedSince(c.unmodifiedSince):
 		return http.StatusPreconditionFailed
-	case !c.Holds(current), !c.modified.IsZero() && modTimeOf(current).notAfter(c.modified):
+	case !c.Holds(current), !c.modifiedSince.IsZero() && modTimeOf(current).unchangedSince(c.modifiedSince):
 		return http.StatusNotModified
 	}
 	return 0
 }
 
-// conditional reports whether c contains a precondition that applies to writes.
-func (c *condition) conditional() bool {
-	return c.IfMatch.Sent || c.IfNoneMatch.Sent || !c.unmodified.IsZero()
+// appliesToWrites reports whether c contains a precondition that applies to writes.
+func (c *condition) appliesToWrites() bool {
+	return c.IfMatch.Sent || c.IfNoneMatch.Sent || !c.unmodifiedSince.IsZero()
 }
 
-// pin checks a write's preconditions against the key's current record. It returns the condition that the write itself
+// checkWrite checks a write's preconditions against the key's current record. It returns the condition that the write itself
 // must check again, atomically. Writes compare only versions, not dates, so pin turns If-Unmodified-Since into an
 // If-Match for the current version.
-func (c *condition) pin(current *register.Record) (register.Condition, error) {
+func (c *condition) checkWrite(current *register.Record) (register.Condition, error) {
 	if !c.Holds(current) {
 		return c.Condition, register.ErrPrecondition
 	}
 	pinned := c.Condition
 	switch {
-	case c.unmodified.IsZero():
+	case c.unmodifiedSince.IsZero():
 	case !current.Present(): // a missing key has no date to compare, so the write requires it to still be missing
 		pinned.IfNoneMatch = register.Tags{Sent: true, Any: true}
-	case !modTimeOf(current).notAfter(c.unmodified):
+	case !modTimeOf(current).unchangedSince(c.unmodifiedSince):
 		return c.Condition, register.ErrPrecondition
 	default:
 		pinned.IfMatch = register.Tags{Sent: true, Versions: []register.Stamp{current.Version}}
@@ -80,10 +80,10 @@ func (c *condition) pin(current *register.Record) (register.Condition, error) {
 	return pinned, nil
 }
 
-// tagsOf parses the named header, whose value is either `*` or a list of entity tags. If allowWeak is true, a weak tag
+// parseTags parses the named header, whose value is either `*` or a list of entity tags. If allowWeak is true, a weak tag
 // (`W/"..."`) compares like a strong one; otherwise a weak tag matches nothing. Clients may send weak tags because a
 // proxy that compresses responses marks our tags as weak.
-func tagsOf(h http.Header, name string, allowWeak bool) (register.Tags, error) {
+func parseTags(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 	lines := h[name]
 	if len(lines) == 0 {
 		return register.Tags{}, nil
@@ -95,13 +95,13 @@ func tagsOf(h http.Header, name string, allowWeak bool) (register.Tags, error) {
 		return tags, nil
 	}
 	count := 0
-	for rest := nextTag(list); rest != ""; rest = nextTag(rest) {
+	for rest := trimSeparators(list); rest != ""; rest = trimSeparators(rest) {
 		tag, after, ok := cutTag(rest)
 		if !ok {
 			return register.Tags{}, badTags(name)
 		}
 		count++
-		if version, ours := tag.version(); ours && (allowWeak || !tag.weak) {
+		if version, valid := tag.version(); valid && (allowWeak || !tag.weak) {
 			tags.Versions = append(tags.Versions, version)
 		}
 		rest = after
@@ -119,8 +119,8 @@ func badTags(name string) error {
 		`%s is malformed: give * or a list of entity tags in double quotes, as in the ETag response header; nothing was changed`, name)
 }
 
-// nextTag drops white space and the commas between elements. The RFC allows any number of commas.
-func nextTag(list string) string { return strings.TrimLeft(list, " \t,") }
+// trimSeparators drops white space and the commas between elements. The RFC allows any number of commas.
+func trimSeparators(list string) string { return strings.TrimLeft(list, " \t,") }
 
 // A tag is one entity tag, without its quotes.
 type tag struct {

@@ -14,10 +14,10 @@ import (
 func TestEntityTagsAreParsedByTheRFC(t *testing.T) {
 	const a, b = "1f-1", "ff00ff-2a"
 	for _, tc := range []struct {
-		name  string
-		lines []string
-		match string // the tags that If-Match accepts; "bad" if the header is malformed
-		none  string // the same for If-None-Match
+		name        string
+		lines       []string
+		ifMatch     string // the tags that If-Match accepts; "bad" if the header is malformed
+		ifNoneMatch string // the same for If-None-Match
 	}{
 		{"one", []string{`"1f-1"`}, a, a},
 		{"two", []string{`"1f-1", "ff00ff-2a"`}, a + " " + b, a + " " + b},
@@ -39,15 +39,15 @@ func TestEntityTagsAreParsedByTheRFC(t *testing.T) {
 		{"only commas", []string{`, ,`}, "bad", "bad"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			for weak, want := range map[bool]string{false: tc.match, true: tc.none} {
-				tags, err := tagsOf(http.Header{"X": tc.lines}, "X", weak)
+			for weak, want := range map[bool]string{false: tc.ifMatch, true: tc.ifNoneMatch} {
+				tags, err := parseTags(http.Header{"X": tc.lines}, "X", weak)
 				if got := tagsText(tags, err); got != want {
 					t.Errorf("weak %v: %q means %q, want %q", weak, tc.lines, got, want)
 				}
 			}
 		})
 	}
-	if tags, err := tagsOf(http.Header{}, "X", true); tags.Sent || err != nil {
+	if tags, err := parseTags(http.Header{}, "X", true); tags.Sent || err != nil {
 		t.Errorf("without the header: got %+v, %v; want Sent false and no error", tags, err)
 	}
 }
@@ -72,8 +72,8 @@ func FuzzTags(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, text string) {
 		header := http.Header{"X": {text}}
-		strong, err := tagsOf(header, "X", false)
-		weak, weakErr := tagsOf(header, "X", true)
+		strong, err := parseTags(header, "X", false)
+		weak, weakErr := parseTags(header, "X", true)
 		if (err == nil) != (weakErr == nil) || len(strong.Versions) > len(weak.Versions) {
 			t.Fatalf("%q: strong parsing (%+v, %v) is inconsistent with weak parsing (%+v, %v)", text, strong, err, weak, weakErr)
 		}
@@ -84,10 +84,10 @@ func FuzzTags(f *testing.F) {
 		}
 		// Append one more tag. If the header still parses, the result must include the new tag. The only valid header
 		// that cannot be extended is `*`.
-		more, err := tagsOf(http.Header{"X": {text, `"7-7"`}}, "X", false)
-		seven := register.Stamp{Time: 7, Node: ring.NodeID(7)}
-		if err == nil && !slices.Contains(more.Versions, seven) {
-			t.Fatalf("%q plus the tag 7-7 was parsed as %+v, which lacks that tag", text, more)
+		extended, err := parseTags(http.Header{"X": {text, `"7-7"`}}, "X", false)
+		extraVersion := register.Stamp{Time: 7, Node: ring.NodeID(7)}
+		if err == nil && !slices.Contains(extended.Versions, extraVersion) {
+			t.Fatalf("%q plus the tag 7-7 was parsed as %+v, which lacks that tag", text, extended)
 		}
 	})
 }
@@ -96,7 +96,7 @@ func TestConditionsAreEvaluated(t *testing.T) {
 	const first, second = `"1-1"`, `"2-1"`
 	for _, tc := range []struct {
 		method      string
-		there       bool // whether the key exists before the request, with ETag "1-1"
+		exists      bool // whether the key exists before the request, with ETag "1-1"
 		name, value string
 		status      int
 	}{
@@ -129,45 +129,45 @@ func TestConditionsAreEvaluated(t *testing.T) {
 		{"DELETE", false, "If-Match", first, 412},
 		{"DELETE", true, "If-None-Match", "what", 400},
 	} {
-		keys := &memory{}
-		s := handler(t, testConfig(keys, newJournal()))
-		if tc.there {
-			call(s, "PUT", "/k", nil, strings.NewReader("old"))
+		keys := &memKeys{}
+		s := newTestServer(t, testConfig(keys, newEventRecorder()))
+		if tc.exists {
+			callHandler(s, "PUT", "/k", nil, strings.NewReader("old"))
 		}
-		r := call(s, tc.method, "/k", headers(tc.name, tc.value), strings.NewReader("new"))
+		r := callHandler(s, tc.method, "/k", headers(tc.name, tc.value), strings.NewReader("new"))
 		if r.Code != tc.status {
-			t.Errorf("%s with %s: %s (key exists: %v) = %d %s, want %d", tc.method, tc.name, tc.value, tc.there, r.Code, r.Body, tc.status)
+			t.Errorf("%s with %s: %s (key exists: %v) = %d %s, want %d", tc.method, tc.name, tc.value, tc.exists, r.Code, r.Body, tc.status)
 		}
 		if r.Code == 304 && (r.Header().Get("ETag") != first || r.Body.Len() > 0) {
 			t.Errorf("%s: 304 with ETag %s and %q", tc.method, r.Header().Get("ETag"), r.Body)
 		}
-		if _, there := keys.get("k"); r.Code >= 400 && there != tc.there {
+		if _, exists := keys.get("k"); r.Code >= 400 && exists != tc.exists {
 			t.Errorf("%s with %s: %s = %d, but the key changed", tc.method, tc.name, tc.value, r.Code)
 		}
 	}
 }
 
 func TestBothConditionsMustHold(t *testing.T) {
-	s := handler(t, testConfig(&memory{}, nil))
-	call(s, "PUT", "/k", nil, strings.NewReader("old"))
-	if r := call(s, "GET", "/k", headers("If-Match", `"9-9"`, "If-None-Match", `"1-1"`), nil); r.Code != 412 {
+	s := newTestServer(t, testConfig(&memKeys{}, nil))
+	callHandler(s, "PUT", "/k", nil, strings.NewReader("old"))
+	if r := callHandler(s, "GET", "/k", headers("If-Match", `"9-9"`, "If-None-Match", `"1-1"`), nil); r.Code != 412 {
 		t.Errorf("If-Match does not hold, nor does If-None-Match: %d, want 412", r.Code)
 	}
-	if r := call(s, "GET", "/k", headers("If-Match", `*`, "If-None-Match", `"1-1"`), nil); r.Code != 304 {
+	if r := callHandler(s, "GET", "/k", headers("If-Match", `*`, "If-None-Match", `"1-1"`), nil); r.Code != 304 {
 		t.Errorf("If-Match holds, If-None-Match does not: %d, want 304", r.Code)
 	}
 }
 
 func TestUploadWithFailedConditionIsRefusedBeforeItsBody(t *testing.T) {
-	keys := &memory{}
-	s := handler(t, testConfig(keys, nil))
-	call(s, "PUT", "/k", nil, strings.NewReader("old"))
+	keys := &memKeys{}
+	s := newTestServer(t, testConfig(keys, nil))
+	callHandler(s, "PUT", "/k", nil, strings.NewReader("old"))
 	keys.beforeWrite = func(context.Context) error {
 		t.Error("a write whose condition does not hold reached Keys.Write")
 		return nil
 	}
 	body := strings.NewReader(strings.Repeat("x", register.InlineMax+1))
-	if r := call(s, "PUT", "/k", headers("If-None-Match", "*"), body); r.Code != 412 || body.Len() != register.InlineMax+1 {
+	if r := callHandler(s, "PUT", "/k", headers("If-None-Match", "*"), body); r.Code != 412 || body.Len() != register.InlineMax+1 {
 		t.Errorf("PUT = %d, %d bytes left; want 412 and nothing read", r.Code, body.Len())
 	}
 }

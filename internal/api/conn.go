@@ -42,8 +42,8 @@ func (l *listener) Accept() (net.Conn, error) {
 		_ = tcp.SetKeepAliveConfig(net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 10 * time.Second, Count: 4})
 		limitUnsent(tcp)
 	}
-	accepted := &conn{Conn: c, server: l.server, fresh: true, release: sync.OnceFunc(l.server.connLimiter.Release)}
-	accepted.known.Store(l.server.config.Tokens == nil && l.server.config.TLS == nil)
+	accepted := &conn{Conn: c, server: l.server, awaitingFirstRequest: true, release: sync.OnceFunc(l.server.connLimiter.Release)}
+	accepted.authenticated.Store(l.server.config.Tokens == nil && l.server.config.TLS == nil)
 	accepted.markIdle()
 	return accepted, nil
 }
@@ -52,7 +52,7 @@ func (l *listener) Accept() (net.Conn, error) {
 func limitUnsent(c *net.TCPConn) {
 	if raw, err := c.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes)
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, maxUnsentBytes)
 		})
 	}
 }
@@ -73,47 +73,47 @@ type conn struct {
 	fixedDeadline atomic.Bool // set during a TLS handshake or close: writes use a fixed deadline, not the stall timeout
 	release       func()      // frees the connection's slot; idempotent
 	serving       atomic.Bool // true from the start of a handler until net/http has flushed its output
-	reading       atomic.Bool // a handler is waiting for more of the request's body
+	readingBody   atomic.Bool // a handler is waiting for more of the request's body
 	refused       atomic.Bool // a request was refused, and the client may still be sending it
 	aborted       atomic.Bool // the server is dropping the client, so Close does not wait for unsent data
 	closed        atomic.Bool
-	known         atomic.Bool // the client is authenticated, or needs no authentication
+	authenticated atomic.Bool // the client is authenticated, or needs no authentication
 
 	// The fields below are used only by the connection's serving goroutine and its helper goroutines.
-	fresh       bool                     // no byte of the first request has arrived yet
-	first       [1]byte                  // the connection's first byte; read ahead to recognise TLS
-	peeked      bool                     // the next read must return the byte that was read ahead
-	multiplexed bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
-	socketReads uint64                   // number of reads from Conn that returned data
-	request     atomic.Pointer[exchange] // the latest request
-	stalled     atomic.Bool              // the connection holds a slot in server.stalled
-	acked       uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
+	awaitingFirstRequest bool                     // no byte of the first request has arrived yet
+	firstByte            [1]byte                  // the connection's first byte; read ahead to recognise TLS
+	peeked               bool                     // the next read must return the byte that was read ahead
+	multiplexed          bool                     // true for HTTP/2, where net/http uses c.tls directly and c.request stays nil
+	socketReads          uint64                   // number of reads from Conn that returned data
+	request              atomic.Pointer[exchange] // the latest request
+	stalled              atomic.Bool              // the connection holds a slot in server.stalled
+	acked                uint64                   // bytes acknowledged by the client's TCP stack, as of the last progress check
 }
 
 // markIdle is called when a connection starts waiting for a request. If the client has not authenticated, the
 // connection is marked as evictable: it may be closed to make room for a new client.
 func (c *conn) markIdle() {
-	if !c.known.Load() {
+	if !c.authenticated.Load() {
 		c.server.connLimiter.MarkEvictable(c)
 	}
 }
 
 // evict closes a connection to free its slot for a new client.
 func evict(c net.Conn) {
-	stranger := c.(*conn)
-	stranger.aborted.Store(true)
-	stranger.Conn.Close() // the serving goroutine's read fails, and that goroutine frees the slot
+	victim := c.(*conn)
+	victim.aborted.Store(true)
+	victim.Conn.Close() // the serving goroutine's read fails, and that goroutine frees the slot
 }
 
 type connKey struct{}
 
 // connState is net/http's ConnState hook.
-func connState(c net.Conn, now http.ConnState) {
-	if c := connOf(c); c != nil && (now == http.StateIdle || now == http.StateClosed) {
+func connState(c net.Conn, state http.ConnState) {
+	if c := connOf(c); c != nil && (state == http.StateIdle || state == http.StateClosed) {
 		c.serving.Store(false)
 		c.request.Store(nil)
 		c.endStall()
-		if now == http.StateIdle {
+		if state == http.StateIdle {
 			c.markIdle()
 		}
 	}
@@ -123,17 +123,17 @@ func connState(c net.Conn, now http.ConnState) {
 // them itself, but only after a POST. No client is known to send empty lines after other methods.
 func (c *conn) Read(p []byte) (int, error) {
 	// net/http uses a one-byte read to detect a disconnect. That read starts before the body's last Read returns, while
-	// c.reading is still set, and must not be treated as a read of the body.
-	if c.reading.Load() && len(p) > 1 {
-		return c.receive(p)
+	// c.readingBody is still set, and must not be treated as a read of the body.
+	if c.readingBody.Load() && len(p) > 1 {
+		return c.readBody(p)
 	}
 	for {
 		n, err := c.readPlaintext(p)
-		if !c.fresh || n == 0 {
+		if !c.awaitingFirstRequest || n == 0 {
 			return n, err
 		}
 		if rest := bytes.TrimLeft(p[:n], "\r\n"); len(rest) > 0 || err != nil {
-			c.fresh = false
+			c.awaitingFirstRequest = false
 			return copy(p, rest), err
 		}
 	}
@@ -150,7 +150,7 @@ func (c *conn) readPlaintext(p []byte) (int, error) {
 func (c *conn) readSocket(p []byte) (int, error) {
 	if c.peeked && len(p) > 0 {
 		c.peeked = false
-		return copy(p, c.first[:]), nil
+		return copy(p, c.firstByte[:]), nil
 	}
 	n, err := c.Conn.Read(p)
 	if n > 0 {
@@ -161,9 +161,9 @@ func (c *conn) readSocket(p []byte) (int, error) {
 
 func (c *conn) Write(p []byte) (int, error) {
 	if c.serving.Load() {
-		return c.respond(p)
+		return c.writeResponse(p)
 	}
-	if _, err := c.send(c.server.malformed(c.RemoteAddr(), p)); err != nil {
+	if _, err := c.writePlaintext(c.server.replaceCannedResponse(c.RemoteAddr(), p)); err != nil {
 		return 0, err
 	}
 	c.linger()
@@ -185,8 +185,8 @@ func (c *conn) CloseWrite() error {
 	if c.tls != nil && !c.multiplexed && !c.aborted.Load() && !c.server.aborting.Load() {
 		_ = c.tls.CloseWrite() // without close_notify, the client must assume a truncation attack
 	}
-	if half, ok := c.Conn.(interface{ CloseWrite() error }); ok {
-		return half.CloseWrite()
+	if cw, ok := c.Conn.(interface{ CloseWrite() error }); ok {
+		return cw.CloseWrite()
 	}
 	return nil
 }

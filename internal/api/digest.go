@@ -17,8 +17,8 @@ import (
 // headers alike, because it stores the body as received, without decoding it.
 var digestFields = [...]string{"Content-Digest", "Repr-Digest"}
 
-// newSum returns the hash for an RFC 9530 algorithm name, or nil if the algorithm is unsupported or insecure.
-func newSum(algorithm string) hash.Hash {
+// newHash returns the hash for an RFC 9530 algorithm name, or nil if the algorithm is unsupported or insecure.
+func newHash(algorithm string) hash.Hash {
 	switch algorithm {
 	case "sha-256":
 		return sha256.New()
@@ -30,9 +30,9 @@ func newSum(algorithm string) hash.Hash {
 
 // digests holds the expected hashes of a body, and the running hashes to compare them with.
 type digests struct {
-	sums    []sum
-	wanted  []digest
-	trailer bool // the client has announced that it will send digests in the HTTP trailer
+	hashes           []sum
+	expected         []digest
+	trailerAnnounced bool // the client has announced that it will send digests in the HTTP trailer
 }
 
 // sum is the running hash of the body bytes read so far.
@@ -57,18 +57,18 @@ func digestsOf(r *http.Request) (digests, error) {
 			return digests{}, err
 		}
 		if _, announced := r.Trailer[field]; announced {
-			d.trailer = true
+			d.trailerAnnounced = true
 		}
 	}
 	if err := d.expectMD5(r.Header["Content-Md5"]); err != nil {
 		return digests{}, err
 	}
-	for _, w := range d.wanted {
-		d.add(w.algorithm)
+	for _, w := range d.expected {
+		d.addHash(w.algorithm)
 	}
-	if d.trailer { // the trailer's algorithm is not known yet, so compute both
-		d.add("sha-256")
-		d.add("sha-512")
+	if d.trailerAnnounced { // the trailer's algorithm is not known yet, so compute both
+		d.addHash("sha-256")
+		d.addHash("sha-512")
 	}
 	return d, nil
 }
@@ -83,19 +83,19 @@ func (d *digests) expectMD5(lines []string) error {
 	if err != nil || len(want) != md5.Size {
 		return refuse(http.StatusBadRequest, ReasonBadRequest, "Content-MD5 must be %d bytes in base64; nothing was stored", md5.Size)
 	}
-	d.wanted = append(d.wanted, digest{"Content-MD5", "md5", want})
-	d.sums = append(d.sums, sum{"md5", md5.New()})
+	d.expected = append(d.expected, digest{"Content-MD5", "md5", want})
+	d.hashes = append(d.hashes, sum{"md5", md5.New()})
 	return nil
 }
 
-func (d *digests) add(algorithm string) {
+func (d *digests) addHash(algorithm string) {
 	if d.sum(algorithm) == nil {
-		d.sums = append(d.sums, sum{algorithm, newSum(algorithm)})
+		d.hashes = append(d.hashes, sum{algorithm, newHash(algorithm)})
 	}
 }
 
 func (d *digests) sum(algorithm string) hash.Hash {
-	for _, s := range d.sums {
+	for _, s := range d.hashes {
 		if s.algorithm == algorithm {
 			return s.Hash
 		}
@@ -103,7 +103,7 @@ func (d *digests) sum(algorithm string) hash.Hash {
 	return nil
 }
 
-// expect parses one digest header and appends its digests to d.wanted. It does nothing if the header is absent.
+// expect parses one digest header and appends its digests to d.expected. It does nothing if the header is absent.
 func (d *digests) expect(field string, lines []string) error {
 	if len(lines) == 0 {
 		return nil
@@ -112,22 +112,22 @@ func (d *digests) expect(field string, lines []string) error {
 	if err != nil {
 		return refuse(http.StatusBadRequest, ReasonBadRequest, "%s is malformed (%v): write sha-256=:<base64>:; nothing was stored", field, err)
 	}
-	before := len(d.wanted)
+	before := len(d.expected)
 	for _, name := range members.Names() {
-		known := newSum(name)
-		if known == nil {
+		h := newHash(name)
+		if h == nil {
 			continue
 		}
 		member, _ := members.Get(name)
 		item, _ := member.(httpsfv.Item)
 		want, _ := item.Value.([]byte)
-		if len(want) != known.Size() {
+		if len(want) != h.Size() {
 			return refuse(http.StatusBadRequest, ReasonBadRequest,
-				"%s: %s must be %d bytes in base64 between colons; nothing was stored", field, name, known.Size())
+				"%s: %s must be %d bytes in base64 between colons; nothing was stored", field, name, h.Size())
 		}
-		d.wanted = append(d.wanted, digest{field, name, want})
+		d.expected = append(d.expected, digest{field, name, want})
 	}
-	if len(d.wanted) == before {
+	if len(d.expected) == before {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
 			"%s names no algorithm that is supported here: use sha-256 or sha-512; nothing was stored", field)
 	}
@@ -135,7 +135,7 @@ func (d *digests) expect(field string, lines []string) error {
 }
 
 func (d *digests) write(p []byte) {
-	for _, s := range d.sums {
+	for _, s := range d.hashes {
 		s.Write(p)
 	}
 }
@@ -146,7 +146,7 @@ func (d *digests) verify(trailer http.Header) error {
 	if err := d.addTrailer(trailer); err != nil {
 		return err
 	}
-	for _, w := range d.wanted {
+	for _, w := range d.expected {
 		if got := d.sum(w.algorithm).Sum(nil); !bytes.Equal(got, w.want) {
 			return refuse(http.StatusBadRequest, ReasonBadRequest,
 				"the body does not match %s: its %s is :%s:; nothing was stored", w.field, w.algorithm, base64.StdEncoding.EncodeToString(got))
@@ -160,14 +160,14 @@ func (d *digests) verify(trailer http.Header) error {
 // because a proxy dropped the trailer.
 func (d *digests) addTrailer(trailer http.Header) error {
 	for _, field := range digestFields {
-		lines, there := trailer[field]
+		lines, ok := trailer[field]
 		switch {
-		case !there:
+		case !ok:
 			continue
 		case len(lines) == 0:
 			return refuse(http.StatusBadRequest, ReasonBadRequest,
 				"%s was announced in the Trailer header but did not come after the body: a proxy may have dropped the trailer; send the digest as a header; nothing was stored", field)
-		case !d.trailer:
+		case !d.trailerAnnounced:
 			return refuse(http.StatusBadRequest, ReasonBadRequest,
 				"%s came in a trailer that was not announced: send 'Trailer: %s' before the body, or send the digest as a header; nothing was stored", field, field)
 		}
@@ -178,9 +178,9 @@ func (d *digests) addTrailer(trailer http.Header) error {
 	return nil
 }
 
-// algorithmWanted reads Want-Repr-Digest. It returns the supported algorithm that the client ranks highest, or "" if
+// preferredAlgorithm reads Want-Repr-Digest. It returns the supported algorithm that the client ranks highest, or "" if
 // there is none. It ignores a malformed header.
-func algorithmWanted(h http.Header) string {
+func preferredAlgorithm(h http.Header) string {
 	lines := h["Want-Repr-Digest"]
 	if len(lines) == 0 {
 		return ""
@@ -189,13 +189,13 @@ func algorithmWanted(h http.Header) string {
 	if err != nil {
 		return ""
 	}
-	best, liked := "", int64(0)
+	best, bestWeight := "", int64(0)
 	for _, name := range members.Names() {
 		member, _ := members.Get(name)
 		item, _ := member.(httpsfv.Item)
 		weight, _ := item.Value.(int64)
-		if name = strings.ToLower(name); weight > liked && weight <= 10 && newSum(name) != nil {
-			best, liked = name, weight
+		if name = strings.ToLower(name); weight > bestWeight && weight <= 10 && newHash(name) != nil {
+			best, bestWeight = name, weight
 		}
 	}
 	return best

@@ -26,7 +26,7 @@ func TestContentDigestIsChecked(t *testing.T) {
 	for _, tc := range []struct {
 		name, body, digest string
 		status             int
-		part               string
+		wantText           string
 	}{
 		{"sha-256", "v", sha256Of("v"), 201, ""},
 		{"sha-512", "v", sha512Of("v"), 201, ""},
@@ -47,17 +47,17 @@ func TestContentDigestIsChecked(t *testing.T) {
 	} {
 		for _, chunked := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%s, chunked %v", tc.name, chunked), func(t *testing.T) {
-				keys := &memory{}
-				addr := start(t, testConfig(keys, newJournal()))
+				keys := &memKeys{}
+				addr := startServer(t, testConfig(keys, newEventRecorder()))
 				r := upload(t, addr, tc.body, "Content-Digest: "+tc.digest+"\r\n", chunked)
 				if r.StatusCode != tc.status {
 					t.Errorf("PUT = %d %s, want %d", r.StatusCode, r.body, tc.status)
 				}
-				if v, there := keys.get("k"); there != (tc.status == 201) || there && v != tc.body {
-					t.Errorf("status %d, key stored: %v, with %d bytes; want the body stored only on success", r.StatusCode, there, len(v))
+				if v, exists := keys.get("k"); exists != (tc.status == 201) || exists && v != tc.body {
+					t.Errorf("status %d, key stored: %v, with %d bytes; want the body stored only on success", r.StatusCode, exists, len(v))
 				}
 				if tc.status == 400 {
-					expectProblem(t, r, tc.part)
+					expectErrorBody(t, r, tc.wantText)
 				}
 			})
 		}
@@ -70,7 +70,7 @@ func TestDigestInTrailerIsChecked(t *testing.T) {
 	for _, tc := range []struct {
 		name, header, trailer string
 		status                int
-		part                  string
+		wantText              string
 	}{
 		{"right", announced, "Content-Digest: " + sha256Of("hello") + "\r\n", 201, ""},
 		{"right with sha-512", announced, "content-digest: " + sha512Of("hello") + "\r\n", 201, ""},
@@ -84,17 +84,17 @@ func TestDigestInTrailerIsChecked(t *testing.T) {
 		{"another trailer", "Trailer: X\r\n", "X: y\r\nZ: 1\r\n", 201, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			keys := &memory{}
-			r := raw(t, start(t, testConfig(keys, newJournal())), "PUT",
+			keys := &memKeys{}
+			r := sendRaw(t, startServer(t, testConfig(keys, newEventRecorder())), "PUT",
 				"PUT /k HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n"+tc.header+"\r\n5\r\nhello\r\n0\r\n"+tc.trailer+"\r\n")
 			if r.StatusCode != tc.status {
 				t.Errorf("PUT = %d %s, want %d", r.StatusCode, r.body, tc.status)
 			}
-			if _, there := keys.get("k"); there != (tc.status == 201) {
-				t.Errorf("status %d, key stored: %v; want it stored only on success", r.StatusCode, there)
+			if _, exists := keys.get("k"); exists != (tc.status == 201) {
+				t.Errorf("status %d, key stored: %v; want it stored only on success", r.StatusCode, exists)
 			}
 			if tc.status == 400 {
-				expectProblem(t, r, tc.part)
+				expectErrorBody(t, r, tc.wantText)
 			}
 		})
 	}
@@ -112,19 +112,19 @@ func TestContentMD5IsChecked(t *testing.T) {
 		{"", "1B2M2Y8AsgTpgAmY7PhCfg==", 201},
 		{"", "XUFAKrxLKna5cZ2REBfFkg==", 400},
 	} {
-		keys := &memory{}
-		r := call(handler(t, testConfig(keys, nil)), "PUT", "/k", headers("Content-MD5", tc.md5), strings.NewReader(tc.value))
-		if _, there := keys.get("k"); r.Code != tc.status || there != (tc.status == 201) {
-			t.Errorf("%q with %q: %d %s, stored: %v", tc.value, tc.md5, r.Code, r.Body, there)
+		keys := &memKeys{}
+		r := callHandler(newTestServer(t, testConfig(keys, nil)), "PUT", "/k", headers("Content-MD5", tc.md5), strings.NewReader(tc.value))
+		if _, exists := keys.get("k"); r.Code != tc.status || exists != (tc.status == 201) {
+			t.Errorf("%q with %q: %d %s, stored: %v", tc.value, tc.md5, r.Code, r.Body, exists)
 		}
 	}
 }
 
 func TestReprDigestIsGivenOnRequest(t *testing.T) {
-	s := handler(t, testConfig(&memory{}, nil))
+	s := newTestServer(t, testConfig(&memKeys{}, nil))
 	value := strings.Repeat("x", 3*chunkBytes+5)
-	call(s, "PUT", "/k", nil, strings.NewReader(value))
-	call(s, "PUT", "/empty", nil, nil)
+	callHandler(s, "PUT", "/k", nil, strings.NewReader(value))
+	callHandler(s, "PUT", "/empty", nil, nil)
 	for _, tc := range []struct {
 		method, path string
 		header       []string
@@ -142,7 +142,7 @@ func TestReprDigestIsGivenOnRequest(t *testing.T) {
 		{"HEAD", "/k", []string{"Want-Repr-Digest", "=="}, ""},
 		{"HEAD", "/k", nil, ""},
 	} {
-		r := call(s, tc.method, tc.path, headers(tc.header...), nil)
+		r := callHandler(s, tc.method, tc.path, headers(tc.header...), nil)
 		if got := r.Header().Get("Repr-Digest"); got != tc.want || r.Code/100 != 2 {
 			t.Errorf("%s %s with %v = %d, Repr-Digest %q, want %q", tc.method, tc.path, tc.header, r.Code, got, tc.want)
 		}
@@ -168,14 +168,14 @@ func FuzzDigests(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
-		if algorithm := algorithmWanted(headers("Want-Repr-Digest", text)); algorithm != "" && newSum(algorithm) == nil {
+		if algorithm := preferredAlgorithm(headers("Want-Repr-Digest", text)); algorithm != "" && newHash(algorithm) == nil {
 			t.Fatalf("%q selects the unsupported algorithm %q", text, algorithm)
 		}
 		d, err := digestsOf(&http.Request{Header: headers("Content-Digest", text)})
-		if err == nil && len(d.wanted) == 0 {
+		if err == nil && len(d.expected) == 0 {
 			t.Fatalf("%q was accepted, but yields no digest to verify", text)
 		}
-		for _, w := range d.wanted {
+		for _, w := range d.expected {
 			if sum := d.sum(w.algorithm); sum == nil || sum.Size() != len(w.want) {
 				t.Fatalf("%q gives %+v, want a known algorithm and a digest of its length", text, w)
 			}

@@ -41,19 +41,19 @@ func Routes() []string {
 
 const endpointMethods = "GET, HEAD, OPTIONS"
 
-// routes registers the endpoints; all other paths go to serveKey. The router's automatic responses are disabled. In
+// newRouter registers the endpoints; all other paths go to serveKey. The router's automatic responses are disabled. In
 // particular, it must not redirect, because paths such as /a and /a/ are different keys.
-func (s *Server) routes() *httprouter.Router {
+func (s *Server) newRouter() *httprouter.Router {
 	r := httprouter.New()
 	r.RedirectTrailingSlash, r.RedirectFixedPath = false, false
 	r.HandleMethodNotAllowed, r.HandleOPTIONS = false, false
 	r.NotFound = http.HandlerFunc(s.serveKey)
-	add := func(route, pattern string, there bool, do endpoint) {
-		if !there {
+	add := func(route, pattern string, enabled bool, fn endpoint) {
+		if !enabled {
 			return
 		}
 		handle := func(w http.ResponseWriter, r *http.Request, _ httprouter.Params) {
-			s.exchange(w, r, route).run(do)
+			s.exchange(w, r, route).run(fn)
 		}
 		r.GET(pattern, handle)
 		r.HEAD(pattern, handle)
@@ -72,7 +72,7 @@ func (s *Server) routes() *httprouter.Router {
 		x.sendJSON(http.StatusOK, c.Status())
 		return nil
 	})
-	s.routeRemove(r)
+	s.addRemoveRoute(r)
 	return r
 }
 
@@ -80,18 +80,18 @@ const nodesPrefix = "/_nodes/"
 
 // probe answers a liveness or readiness check. If the check fails, the response is a 503 with the reason. If it passes,
 // the response is a 200 with okStatus and any problem that the trouble callback reports.
-func (x *exchange) probe(okStatus string, ask func() error, trouble func() string) error {
-	if ask != nil {
-		if err := ask(); err != nil {
+func (x *exchange) probe(okStatus string, check func() error, problemText func() string) error {
+	if check != nil {
+		if err := check(); err != nil {
 			reason := strings.ReplaceAll(err.Error(), "\n", "; ") // errors.Join separates errors by line breaks
 			return &refusal{status: http.StatusServiceUnavailable, text: "not " + okStatus + ": " + reason}
 		}
 	}
-	said := map[string]string{"status": okStatus}
-	if trouble != nil && trouble() != "" {
-		said["trouble"] = trouble()
+	resp := map[string]string{"status": okStatus}
+	if problemText != nil && problemText() != "" {
+		resp["trouble"] = problemText()
 	}
-	x.sendJSON(http.StatusOK, said)
+	x.sendJSON(http.StatusOK, resp)
 	return nil
 }
 
@@ -117,20 +117,20 @@ func (x *exchange) discoveryPlain() error {
 		return nil
 	}
 	if _, err := io.WriteString(x, b.String()); err != nil {
-		return &goneError{err}
+		return &clientGoneError{err}
 	}
 	return nil
 }
 
-// locatedKey returns the key in a /_nodes/{key} path. net/url has already decoded the path, so the key is escaped again
+// keyToLocate returns the key in a /_nodes/{key} path. net/url has already decoded the path, so the key is escaped again
 // for key.FromPath.
-func (x *exchange) locatedKey() (key.Key, error) {
+func (x *exchange) keyToLocate() (key.Key, error) {
 	return key.FromPath("/" + url.PathEscape(strings.TrimPrefix(x.request.URL.Path, nodesPrefix)))
 }
 
 // locate responds with a key's partition and replicas.
 func (x *exchange) locate() error {
-	k, err := x.locatedKey()
+	k, err := x.keyToLocate()
 	if err != nil {
 		return refuse(http.StatusBadRequest, ReasonBadKey, "%v", err)
 	}

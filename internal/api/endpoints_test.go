@@ -15,14 +15,14 @@ import (
 
 func TestEndpointsAnswer(t *testing.T) {
 	var located key.Key
-	var health, ready error
-	trouble := ""
-	c := testConfig(&memory{}, newJournal())
-	c.Health = func() error { return health }
-	c.Ready = func() error { return ready }
-	c.Trouble = func() string { return trouble }
+	var healthErr, readyErr error
+	problemText := ""
+	c := testConfig(&memKeys{}, newEventRecorder())
+	c.Health = func() error { return healthErr }
+	c.Ready = func() error { return readyErr }
+	c.Trouble = func() string { return problemText }
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.Context().Value(journalKey{}) == nil {
+		if r.Context().Value(testTraceKey{}) == nil {
 			t.Error("the metrics handler was called without the request's trace context")
 		}
 		io.WriteString(w, "up 1\n")
@@ -34,8 +34,8 @@ func TestEndpointsAnswer(t *testing.T) {
 		return Placement{Partition: 311, Epoch: 4, Replicas: nodes[1:]}, nil
 	}
 	c.Status = func() any { return map[string]any{"members": nodes[:1]} }
-	s := handler(t, c)
-	addr := start(t, c)
+	s := newTestServer(t, c)
+	addr := startServer(t, c)
 
 	const n1, n2 = `{"id":1,"name":"n1","address":"127.0.0.1:8000"}`, `{"id":2,"name":"n2","address":"127.0.0.2:8000"}`
 	for _, tc := range []struct {
@@ -59,67 +59,67 @@ func TestEndpointsAnswer(t *testing.T) {
 		{"/_nodes/" + strings.Repeat("x", key.Max), `*`, key.Key(strings.Repeat("x", key.Max))},
 	} {
 		located = ""
-		r := do(t, addr, "GET", tc.path, nil, "")
+		r := doRequest(t, addr, "GET", tc.path, nil, "")
 		if r.StatusCode != 200 || tc.want != "*" && strings.TrimSuffix(r.body, "\n") != tc.want || located != tc.key {
 			t.Errorf("GET %.40s = %d %s for key %q, want %s for %q", tc.path, r.StatusCode, r.body, located, tc.want, tc.key)
 		}
-		if r := call(s, "HEAD", tc.path, nil, nil); r.Code != 200 || r.Body.Len() > 0 && tc.path != "/metrics" {
+		if r := callHandler(s, "HEAD", tc.path, nil, nil); r.Code != 200 || r.Body.Len() > 0 && tc.path != "/metrics" {
 			t.Errorf("HEAD %.40s = %d %s", tc.path, r.Code, r.Body)
 		}
 	}
-	for path, part := range map[string]string{
+	for path, wantText := range map[string]string{
 		"/_nodes/": "empty", "/_nodes/_x": "reserved", "/_nodes/" + strings.Repeat("x", key.Max+1): "1025 bytes",
 	} {
-		r := do(t, addr, "GET", path, nil, "")
+		r := doRequest(t, addr, "GET", path, nil, "")
 		if r.StatusCode != 400 {
 			t.Errorf("GET %.40s = %d, want 400", path, r.StatusCode)
 		}
-		expectProblem(t, r, part)
+		expectErrorBody(t, r, wantText)
 	}
 
-	trouble = "etcd has no quorum"
-	if r := do(t, addr, "GET", "/_ready", nil, ""); r.StatusCode != 200 || strings.TrimSuffix(r.body, "\n") != `{"status":"ready","trouble":"etcd has no quorum"}` {
+	problemText = "etcd has no quorum"
+	if r := doRequest(t, addr, "GET", "/_ready", nil, ""); r.StatusCode != 200 || strings.TrimSuffix(r.body, "\n") != `{"status":"ready","trouble":"etcd has no quorum"}` {
 		t.Errorf("GET /_ready with Trouble set = %d %s, want 200 and the trouble text", r.StatusCode, r.body)
 	}
-	health = errors.New("no heartbeat for 40s")
-	ready = errors.Join(errors.New("the disk is full"), errors.New("n3 is missing"))
+	healthErr = errors.New("no heartbeat for 40s")
+	readyErr = errors.Join(errors.New("the disk is full"), errors.New("n3 is missing"))
 	for path, text := range map[string]string{
 		"/_health": "not live: no heartbeat for 40s", "/_ready": "not ready: the disk is full; n3 is missing",
 	} {
-		r := do(t, addr, "GET", path, nil, "")
+		r := doRequest(t, addr, "GET", path, nil, "")
 		if r.StatusCode != 503 {
 			t.Errorf("GET %s = %d, want 503", path, r.StatusCode)
 		}
-		expectProblem(t, r, text)
+		expectErrorBody(t, r, text)
 	}
 }
 
 func TestUnencodableStatusIsLogged(t *testing.T) {
-	j := newJournal()
-	c := testConfig(&memory{}, j)
+	events := newEventRecorder()
+	c := testConfig(&memKeys{}, events)
 	c.Status = func() any { return func() {} }
-	call(handler(t, c), "GET", "/_cluster_status", nil, nil)
-	if _, ok := errors.AsType[*json.UnsupportedTypeError](j.failed[0]); !ok {
-		t.Errorf("reported failures: %v, want an UnsupportedTypeError", j.failed)
+	callHandler(newTestServer(t, c), "GET", "/_cluster_status", nil, nil)
+	if _, ok := errors.AsType[*json.UnsupportedTypeError](events.failed[0]); !ok {
+		t.Errorf("reported failures: %v, want an UnsupportedTypeError", events.failed)
 	}
 }
 
 func TestErrorsOfHTTPLibraryBecomeEvents(t *testing.T) {
-	j := newJournal()
-	c := testConfig(&memory{}, j)
+	events := newEventRecorder()
+	c := testConfig(&memKeys{}, events)
 	c.Metrics = http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(200)
 		w.WriteHeader(200)
 	})
-	do(t, start(t, c), "GET", "/metrics", nil, "")
-	j.last(t, 1)
-	if len(j.failed) != 1 || !strings.Contains(j.failed[0].Error(), "superfluous") {
-		t.Errorf("reported failures: %v, want one about the superfluous WriteHeader", j.failed)
+	doRequest(t, startServer(t, c), "GET", "/metrics", nil, "")
+	events.waitFinished(t, 1)
+	if len(events.failed) != 1 || !strings.Contains(events.failed[0].Error(), "superfluous") {
+		t.Errorf("reported failures: %v, want one about the superfluous WriteHeader", events.failed)
 	}
 }
 
 func TestNewRefusesInvalidConfig(t *testing.T) {
-	for _, c := range []Config{{}, {MaxValueSize: 1}, {Keys: &memory{}}, {Keys: &memory{}, MaxValueSize: -1}} {
+	for _, c := range []Config{{}, {MaxValueSize: 1}, {Keys: &memKeys{}}, {Keys: &memKeys{}, MaxValueSize: -1}} {
 		if s, err := New(c); err == nil || s != nil {
 			t.Errorf("New(%+v) = %v, %v; want an error", c, s, err)
 		}
@@ -127,8 +127,8 @@ func TestNewRefusesInvalidConfig(t *testing.T) {
 }
 
 func TestCopyReportShowsReplicaState(t *testing.T) {
-	at := time.Date(2026, 12, 18, 5, 27, 8, 0, time.UTC)
-	version := register.Stamp{Time: register.TimeOf(at), Node: 3}
+	writeTime := time.Date(2026, 12, 18, 5, 27, 8, 0, time.UTC)
+	version := register.Stamp{Time: register.TimeOf(writeTime), Node: 3}
 	shown := func(kind register.Kind) register.Answer {
 		return register.Answer{Reply: register.Shown, Record: register.Record{
 			Version: version, Kind: kind, Metadata: []register.Field{{Name: register.ContentType, Value: "text/plain"}}, Value: register.Value{Length: 5},

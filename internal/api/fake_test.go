@@ -20,17 +20,17 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// memory implements Keys with a map, without replication. The func fields are optional hooks that Read and Write call.
-type memory struct {
+// memKeys implements Keys with a map, without replication. The func fields are optional hooks that Read and Write call.
+type memKeys struct {
 	beforeWrite func(ctx context.Context) error
 	afterBody   func() error
 	beforeRead  func(ctx context.Context) error
 	wrap        func(io.ReadSeeker) io.ReadSeeker
 
-	mu     sync.Mutex
-	clock  register.Time
-	values map[key.Key]entry
-	reads  []bool // for each Read, whether it asked for eventual consistency
+	mu            sync.Mutex
+	clock         register.Time
+	values        map[key.Key]entry
+	eventualReads []bool // for each Read, whether it asked for eventual consistency
 }
 
 type entry struct {
@@ -38,7 +38,7 @@ type entry struct {
 	bytes  []byte
 }
 
-func (m *memory) Write(ctx context.Context, k key.Key, c register.Change, body io.Reader, size int64) (register.Outcome, error) {
+func (m *memKeys) Write(ctx context.Context, k key.Key, c register.Change, body io.Reader, size int64) (register.Outcome, error) {
 	if m.beforeWrite != nil {
 		if err := m.beforeWrite(ctx); err != nil {
 			return register.Outcome{}, err
@@ -77,7 +77,7 @@ func (m *memory) Write(ctx context.Context, k key.Key, c register.Change, body i
 	return register.Outcome{Version: version, Replaced: old.record.Present()}, nil
 }
 
-func (m *memory) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
+func (m *memKeys) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
 	if m.beforeRead != nil {
 		if err := m.beforeRead(ctx); err != nil {
 			return register.Record{}, nil, err
@@ -85,7 +85,7 @@ func (m *memory) Read(ctx context.Context, k key.Key, eventual bool) (register.R
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.reads = append(m.reads, eventual)
+	m.eventualReads = append(m.eventualReads, eventual)
 	e := m.values[k]
 	if !e.record.Present() {
 		return e.record, nil, nil
@@ -94,14 +94,14 @@ func (m *memory) Read(ctx context.Context, k key.Key, eventual bool) (register.R
 	if m.wrap != nil {
 		value = m.wrap(value)
 	}
-	return e.record, closer{value}, nil
+	return e.record, nopCloser{value}, nil
 }
 
-type closer struct{ io.ReadSeeker }
+type nopCloser struct{ io.ReadSeeker }
 
-func (closer) Close() error { return nil }
+func (nopCloser) Close() error { return nil }
 
-func (m *memory) get(k key.Key) (string, bool) {
+func (m *memKeys) get(k key.Key) (string, bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	e := m.values[k]
@@ -109,85 +109,85 @@ func (m *memory) get(k key.Key) (string, bool) {
 }
 
 const (
-	testTrace  = "4bf92f3577b34da6a3ce929d0e0e4736"
-	testParent = "00-" + testTrace + "-00f067aa0ba902b7-01"
+	testTraceID     = "4bf92f3577b34da6a3ce929d0e0e4736"
+	testTraceparent = "00-" + testTraceID + "-00f067aa0ba902b7-01"
 )
 
-// journal records the server's calls to the Events callbacks. It is unrelated to the store's journal.
-type journal struct {
+// eventRecorder records the server's calls to the Events callbacks. It is unrelated to the store's journal.
+type eventRecorder struct {
 	mu       sync.Mutex
 	started  []string
 	finished []Summary
 	rejected []string
 	failed   []error
 	panicked []any
-	more     chan bool // is signalled when a request has finished
+	notify   chan bool // is signalled when a request has finished
 }
 
-func newJournal() *journal { return &journal{more: make(chan bool, 1)} }
+func newEventRecorder() *eventRecorder { return &eventRecorder{notify: make(chan bool, 1)} }
 
-func (j *journal) events() Events {
+func (rec *eventRecorder) events() Events {
 	locked := func(f func()) {
-		j.mu.Lock()
-		defer j.mu.Unlock()
+		rec.mu.Lock()
+		defer rec.mu.Unlock()
 		f()
 	}
 	return Events{
 		Started: func(ctx context.Context, r *http.Request, route string) context.Context {
-			locked(func() { j.started = append(j.started, route) })
-			return context.WithValue(ctx, journalKey{}, testParent)
+			locked(func() { rec.started = append(rec.started, route) })
+			return context.WithValue(ctx, testTraceKey{}, testTraceparent)
 		},
 		Finished: func(_ context.Context, s Summary) {
-			locked(func() { j.finished = append(j.finished, s) })
+			locked(func() { rec.finished = append(rec.finished, s) })
 			select {
-			case j.more <- true:
+			case rec.notify <- true:
 			default:
 			}
 		},
-		Rejected: func(_ context.Context, reason string) { locked(func() { j.rejected = append(j.rejected, reason) }) },
-		Failed:   func(_ context.Context, err error) { locked(func() { j.failed = append(j.failed, err) }) },
+		Rejected: func(_ context.Context, reason string) { locked(func() { rec.rejected = append(rec.rejected, reason) }) },
+		Failed:   func(_ context.Context, err error) { locked(func() { rec.failed = append(rec.failed, err) }) },
 		Panicked: func(_ context.Context, cause any, _ []byte) {
-			locked(func() { j.panicked = append(j.panicked, cause) })
+			locked(func() { rec.panicked = append(rec.panicked, cause) })
 		},
 	}
 }
 
-type journalKey struct{}
+type testTraceKey struct{}
 
-// last waits for the n-th request to finish, and returns its summary.
-func (j *journal) last(t *testing.T, n int) Summary {
+// waitFinished waits for the n-th request to finish, and returns its summary.
+func (rec *eventRecorder) waitFinished(t *testing.T, n int) Summary {
 	t.Helper()
 	for deadline := time.After(5 * time.Second); ; {
-		j.mu.Lock()
-		finished := j.finished
-		j.mu.Unlock()
+		rec.mu.Lock()
+		finished := rec.finished
+		rec.mu.Unlock()
 		if len(finished) >= n {
 			return finished[n-1]
 		}
 		select {
-		case <-j.more:
+		case <-rec.notify:
 		case <-deadline:
 			t.Fatalf("%d requests finished, want %d: %+v", len(finished), n, finished)
 		}
 	}
 }
 
-func testConfig(keys Keys, j *journal) Config {
+func testConfig(keys Keys, rec *eventRecorder) Config {
 	c := Config{Keys: keys, MaxValueSize: 64 << 20}
-	if j != nil {
-		c.Events = j.events()
+	if rec != nil {
+		c.Events = rec.events()
 		c.Trace = func(ctx context.Context) (string, string) {
-			if ctx.Value(journalKey{}) != testParent {
+			if ctx.Value(testTraceKey{}) != testTraceparent {
 				return "", "the context of Started is missing"
 			}
-			return testParent, testTrace
+			return testTraceparent, testTraceID
 		}
 	}
 	return c
 }
 
-// start serves c on a loopback port until the test ends, and returns the address.
-func start(t testing.TB, c Config) string {
+// startServer serves c on a loopback port until the test ends, and returns the address.
+func startServer(t testing.TB, c Config) string {
 	t.Helper()
 	s, err := New(c)
 	if err != nil {
@@ -213,8 +213,8 @@ func serve(t testing.TB, s *Server, l net.Listener) {
 	})
 }
 
-// do sends one request over its own connection, with the path exactly as given, and reads the whole response.
-func do(t testing.TB, addr, method, path string, header http.Header, body string) response {
+// doRequest sends one request over its own connection, with the path exactly as given, and reads the whole response.
+func doRequest(t testing.TB, addr, method, path string, header http.Header, body string) response {
 	t.Helper()
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s %s HTTP/1.1\r\nHost: x\r\nConnection: close\r\n", method, path)
@@ -222,7 +222,7 @@ func do(t testing.TB, addr, method, path string, header http.Header, body string
 		fmt.Fprintf(&b, "Content-Length: %d\r\n", len(body))
 	}
 	_ = header.Write(&b)
-	return raw(t, addr, method, b.String()+"\r\n"+body)
+	return sendRaw(t, addr, method, b.String()+"\r\n"+body)
 }
 
 type response struct {
@@ -230,8 +230,8 @@ type response struct {
 	body string
 }
 
-// raw sends text unchanged, and reads one response. The method is needed only to parse the response.
-func raw(t testing.TB, addr, method, text string) response {
+// sendRaw sends text unchanged, and reads one response. The method is needed only to parse the response.
+func sendRaw(t testing.TB, addr, method, text string) response {
 	t.Helper()
 	c, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -242,10 +242,10 @@ func raw(t testing.TB, addr, method, text string) response {
 	if _, err := io.WriteString(c, text); err != nil {
 		t.Fatal(err)
 	}
-	return receive(t, bufio.NewReader(c), method)
+	return readResponse(t, bufio.NewReader(c), method)
 }
 
-func receive(t testing.TB, r *bufio.Reader, method string) response {
+func readResponse(t testing.TB, r *bufio.Reader, method string) response {
 	t.Helper()
 	resp, err := http.ReadResponse(r, &http.Request{Method: method})
 	if err != nil {
@@ -258,8 +258,8 @@ func receive(t testing.TB, r *bufio.Reader, method string) response {
 	return response{resp, string(body)}
 }
 
-// call passes one request to the handler without a network.
-func call(h http.Handler, method, path string, header http.Header, body io.Reader) *httptest.ResponseRecorder {
+// callHandler passes one request to the handler without a network.
+func callHandler(h http.Handler, method, path string, header http.Header, body io.Reader) *httptest.ResponseRecorder {
 	r := httptest.NewRequest(method, path, body)
 	maps.Copy(r.Header, header)
 	w := httptest.NewRecorder()
@@ -271,7 +271,7 @@ func call(h http.Handler, method, path string, header http.Header, body io.Reade
 	return w
 }
 
-func handler(t testing.TB, c Config) *Server {
+func newTestServer(t testing.TB, c Config) *Server {
 	t.Helper()
 	s, err := New(c)
 	if err != nil {

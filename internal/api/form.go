@@ -16,18 +16,18 @@ import (
 // Read returns io.EOF only after the whole form was read. Nothing is therefore stored if the form is truncated or has
 // extra parts.
 type form struct {
-	raw      *body
-	parts    *multipart.Reader
-	overhead byteLimit // limits the bytes that are not file contents, such as boundaries and headers
-	file     *multipart.Part
-	bytes    io.Reader // the file's decoded contents
-	left     int64     // bytes left until the size limit
-	most     int64
-	end      error
+	raw       *body
+	parts     *multipart.Reader
+	overhead  limitedReader // limits the bytes that are not file contents, such as boundaries and headers
+	file      *multipart.Part
+	content   io.Reader // the file's decoded contents
+	remaining int64     // bytes left until the size limit
+	limit     int64
+	err       error
 }
 
-// formBytes is the size allowed for a form's boundaries and headers, in addition to the size of its file.
-const formBytes = 16 << 10
+// maxFormOverhead is the size allowed for a form's boundaries and headers, in addition to the size of its file.
+const maxFormOverhead = 16 << 10
 
 const formType = "multipart/form-data"
 
@@ -42,10 +42,10 @@ func (x *exchange) openForm() (*form, error) {
 	if err != nil || parameters["boundary"] == "" {
 		return nil, badForm("its Content-Type has no boundary")
 	}
-	f := &form{raw: &x.body, most: x.server.config.MaxValueSize, left: x.server.config.MaxValueSize}
-	f.overhead = byteLimit{f.raw, formBytes}
+	f := &form{raw: &x.body, limit: x.server.config.MaxValueSize, remaining: x.server.config.MaxValueSize}
+	f.overhead = limitedReader{f.raw, maxFormOverhead}
 	f.parts = multipart.NewReader(&f.overhead, parameters["boundary"])
-	if err := f.next(); err != nil {
+	if err := f.nextFile(); err != nil {
 		return nil, err
 	}
 	if f.file == nil {
@@ -60,12 +60,12 @@ func badForm(format string, args ...any) error {
 		fmt.Sprintf(format, args...))
 }
 
-// next sets f.file to the form's next file, or to nil if there is none. Browsers also send file fields that nobody
+// nextFile sets f.file to the form's next file, or to nil if there is none. Browsers also send file fields that nobody
 // filled in, with an empty filename and no content. Such fields are skipped.
-func (f *form) next() error {
+func (f *form) nextFile() error {
 	f.file = nil
 	for {
-		f.overhead.left = formBytes
+		f.overhead.remaining = maxFormOverhead
 		part, err := f.parts.NextPart()
 		if err == io.EOF {
 			return nil
@@ -81,24 +81,24 @@ func (f *form) next() error {
 		if !isFile {
 			return badForm("its field %.64q is not a file", parameters["name"])
 		}
-		f.overhead.left = unlimited
-		bytes := bufio.NewReaderSize(part, 16)
-		if _, err := bytes.Peek(1); name == "" && err == io.EOF {
+		f.overhead.remaining = unlimited
+		content := bufio.NewReaderSize(part, 16)
+		if _, err := content.Peek(1); name == "" && err == io.EOF {
 			continue
 		}
 		f.file = part
-		return f.decode(bytes)
+		return f.decode(content)
 	}
 }
 
-// decode sets f.bytes to a reader that decodes the part's Content-Transfer-Encoding, so that the original file is
+// decode sets f.content to a reader that decodes the part's Content-Transfer-Encoding, so that the original file is
 // stored. Package multipart decodes quoted-printable itself.
-func (f *form) decode(bytes io.Reader) error {
+func (f *form) decode(content io.Reader) error {
 	switch encoding := strings.ToLower(f.file.Header.Get("Content-Transfer-Encoding")); encoding {
 	case "", "binary", "8bit", "7bit":
-		f.bytes = bytes
+		f.content = content
 	case "base64":
-		f.bytes = base64.NewDecoder(base64.StdEncoding, bytes)
+		f.content = base64.NewDecoder(base64.StdEncoding, content)
 	default:
 		return badForm("its Content-Transfer-Encoding %.32q is not known", encoding)
 	}
@@ -107,33 +107,33 @@ func (f *form) decode(bytes io.Reader) error {
 
 // Read returns the file's bytes.
 func (f *form) Read(p []byte) (int, error) {
-	if f.end != nil {
-		return 0, f.end
+	if f.err != nil {
+		return 0, f.err
 	}
-	n, err := f.bytes.Read(p)
-	if f.left -= int64(n); f.left < 0 {
-		f.end = tooLarge(f.most)
-		return 0, f.end
+	n, err := f.content.Read(p)
+	if f.remaining -= int64(n); f.remaining < 0 {
+		f.err = tooLarge(f.limit)
+		return 0, f.err
 	}
 	if err == nil {
 		return n, nil
 	}
-	if f.end = f.rootCause(err); err == io.EOF {
-		f.end = f.finish()
+	if f.err = f.rootCause(err); err == io.EOF {
+		f.err = f.finish()
 	}
-	return n, f.end
+	return n, f.err
 }
 
 // finish reads the rest of the form, which must hold no further file. Reading to the end also verifies the client's
 // checksums, such as Content-Digest.
 func (f *form) finish() error {
-	if err := f.next(); err != nil {
+	if err := f.nextFile(); err != nil {
 		return err
 	}
 	if f.file != nil {
 		return badForm("it holds more than one file")
 	}
-	f.overhead.left = formBytes
+	f.overhead.remaining = maxFormOverhead
 	if _, err := io.Copy(io.Discard, &f.overhead); err != nil {
 		return f.rootCause(err)
 	}
@@ -143,31 +143,31 @@ func (f *form) finish() error {
 // rootCause returns the error to report when parsing the form fails. An error from the request body takes precedence,
 // because err is then only a consequence of it.
 func (f *form) rootCause(err error) error {
-	if fault := f.raw.fault(); fault != nil {
-		return fault
+	if bodyErr := f.raw.readErr(); bodyErr != nil {
+		return bodyErr
 	}
 	if errors.Is(err, errOverLimit) {
-		return badForm("there are more than %d bytes of boundaries and headers around its file", formBytes)
+		return badForm("there are more than %d bytes of boundaries and headers around its file", maxFormOverhead)
 	}
 	return badForm("%v", err)
 }
 
-// byteLimit is a reader that returns errOverLimit once its byte budget is used up.
-type byteLimit struct {
+// limitedReader is a reader that returns errOverLimit once its byte budget is used up.
+type limitedReader struct {
 	io.Reader
-	left int64
+	remaining int64
 }
 
 const unlimited = 1 << 62
 
 var errOverLimit = errors.New("too many bytes")
 
-func (a *byteLimit) Read(p []byte) (int, error) {
-	if a.left <= 0 {
+func (l *limitedReader) Read(p []byte) (int, error) {
+	if l.remaining <= 0 {
 		return 0, errOverLimit
 	}
-	n, err := a.Reader.Read(p)
-	a.left -= int64(n)
+	n, err := l.Reader.Read(p)
+	l.remaining -= int64(n)
 	return n, err
 }
 

@@ -14,17 +14,17 @@ import (
 )
 
 func TestResponseNamesTheCoordinator(t *testing.T) {
-	asked := false
-	keys := &memory{beforeWrite: func(context.Context) error {
-		asked = true
+	called := false
+	keys := &memKeys{beforeWrite: func(context.Context) error {
+		called = true
 		return nil
 	}, beforeRead: func(context.Context) error {
-		asked = true
+		called = true
 		return nil
 	}}
-	c := testConfig(keys, newJournal())
+	c := testConfig(keys, newEventRecorder())
 	c.Hop = func(ctx context.Context) (string, int) {
-		if !asked || ctx.Value(journalKey{}) != testParent {
+		if !called || ctx.Value(testTraceKey{}) != testTraceparent {
 			return "", 0
 		}
 		return "node_2", 1
@@ -46,7 +46,7 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 		{"PUT", "/k?consistency=none", "value", 400, false},
 		{"GET", "/_reserved", "", 404, false},
 	} {
-		asked = false
+		called = false
 		r := httptest.NewRecorder()
 		s.ServeHTTP(r, httptest.NewRequest(tc.method, tc.path, strings.NewReader(tc.body)))
 		name, hops := r.Header().Get("Estorajed-Coordinator"), r.Header().Get("Estorajed-Hops")
@@ -55,7 +55,7 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 		}
 	}
 	keys.beforeWrite = func(context.Context) error {
-		asked = true
+		called = true
 		return &register.UnknownError{Cause: register.ErrFailed}
 	}
 	r := httptest.NewRecorder()
@@ -68,38 +68,38 @@ func TestResponseNamesTheCoordinator(t *testing.T) {
 // Headers must not leak between the responses on one connection. The test mixes errors, a 100 Continue, and values that
 // themselves look like HTTP responses.
 func TestResponsesHaveTheirOwnTraceAndCoordinatorHeaders(t *testing.T) {
-	c := testConfig(&memory{}, newJournal())
+	c := testConfig(&memKeys{}, newEventRecorder())
 	c.Hop = func(context.Context) (string, int) { return "node\r\nX-Injected: 2", 1 }
-	conn, err := net.Dial("tcp", start(t, c))
+	conn, err := net.Dial("tcp", startServer(t, c))
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer conn.Close()
 	_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 	reader := bufio.NewReader(conn)
-	like := "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n"
+	fakeResponse := "HTTP/1.1 200 OK\r\nContent-Length: 1\r\n\r\n"
 	for _, tc := range []struct {
 		method, header, body string
 		status               int
 		want                 string
 	}{
-		{"PUT", "Expect: 100-continue\r\n", like + strings.Repeat("v", 100_000), 201, ""},
-		{"GET", "", "", 200, like + strings.Repeat("v", 100_000)},
-		{"GET", "Range: bytes=0-9\r\n", "", 206, like[:10]},
+		{"PUT", "Expect: 100-continue\r\n", fakeResponse + strings.Repeat("v", 100_000), 201, ""},
+		{"GET", "", "", 200, fakeResponse + strings.Repeat("v", 100_000)},
+		{"GET", "Range: bytes=0-9\r\n", "", 206, fakeResponse[:10]},
 		{"HEAD", "", "", 200, ""},
-		{"PUT", "", like, 200, ""},
-		{"GET", "", "", 200, like},
+		{"PUT", "", fakeResponse, 200, ""},
+		{"GET", "", "", 200, fakeResponse},
 		{"PUT", "If-None-Match: *\r\n", "v", 412, "*"},
 		{"DELETE", "", "", 204, ""},
 		{"GET", "", "", 404, ""},
 	} {
 		fmt.Fprintf(conn, "%s /k HTTP/1.1\r\nHost: x\r\n%sContent-Length: %d\r\n\r\n%s", tc.method, tc.header, len(tc.body), tc.body)
-		r := receive(t, reader, tc.method)
+		r := readResponse(t, reader, tc.method)
 		if r.StatusCode == 100 {
 			if len(r.Header) > 0 {
 				t.Errorf("an interim response has headers %v, want none", r.Header)
 			}
-			r = receive(t, reader, tc.method)
+			r = readResponse(t, reader, tc.method)
 		}
 		if r.StatusCode != tc.status || tc.want != "*" && r.body != tc.want {
 			t.Errorf("%s: %d with %d bytes, want %d with %d", tc.method, r.StatusCode, len(r.body), tc.status, len(tc.want))

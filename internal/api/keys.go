@@ -19,19 +19,19 @@ func (s *Server) serveKey(w http.ResponseWriter, r *http.Request) {
 	if err == nil {
 		x := s.exchange(w, r, RouteKey)
 		x.key = k
-		x.run((*exchange).operate)
+		x.run((*exchange).handleKey)
 		return
 	}
 	if r.Method == http.MethodOptions && (r.URL.Path == "/" || r.URL.Path == "*" || r.URL.Path == "") {
 		s.exchange(w, r, RouteReady).run((*exchange).serverOptions)
 		return
 	}
-	route, err := s.badName(r, err)
+	route, err := s.invalidKeyError(r, err)
 	s.exchange(w, r, route).run(func(*exchange) error { return err })
 }
 
-// operate waits until the concurrency limit admits the request, and then reads, writes or deletes the key.
-func (x *exchange) operate() error {
+// handleKey waits until the concurrency limit admits the request, and then reads, writes or deletes the key.
+func (x *exchange) handleKey() error {
 	method := x.request.Method
 	if method == http.MethodOptions {
 		return x.answerOptions(keyMethods)
@@ -54,20 +54,20 @@ func (x *exchange) operate() error {
 	return notAllowed(method, "a key", keyMethods)
 }
 
-func notAllowed(method, what, allow string) error {
+func notAllowed(method, target, allow string) error {
 	return &refusal{
 		status: http.StatusMethodNotAllowed, reason: ReasonMethod,
 		header: map[string]string{"Allow": allow},
-		text:   fmt.Sprintf("method %.32s is not allowed for %.64s; use one of %s; nothing was done", method, what, allow),
+		text:   fmt.Sprintf("method %.32s is not allowed for %.64s; use one of %s; nothing was done", method, target, allow),
 	}
 }
 
 // wantsEventual reports whether the query asks for eventual consistency. The only known parameter is "consistency", and it
 // affects only reads. Reads ignore all other parameters. Writes reject unknown parameters, because a client that writes
 // to /a?1 and /a?2 probably means two different keys.
-func wantsEventual(u *url.URL, changes bool) (bool, error) {
+func wantsEventual(u *url.URL, isWrite bool) (bool, error) {
 	if u.RawQuery == "" {
-		if u.ForceQuery && changes {
+		if u.ForceQuery && isWrite {
 			return false, unknownQueryError("")
 		}
 		return false, nil
@@ -77,7 +77,7 @@ func wantsEventual(u *url.URL, changes bool) (bool, error) {
 		return false, refuse(http.StatusBadRequest, ReasonBadRequest,
 			"the query is malformed: %v; if the key contains a question mark, encode it as %%3F; nothing was done", err)
 	}
-	if changes {
+	if isWrite {
 		for name := range query {
 			if name != "consistency" {
 				return false, unknownQueryError(u.RawQuery)
@@ -104,31 +104,31 @@ func unknownQueryError(query string) error {
 		"?%.64s is not part of the key, and writes accept no query parameter except consistency: if the key contains a question mark, encode it as %%3F; nothing was done", query)
 }
 
-// badName returns the route and the error for a path that names no key. A PUT or POST to a reserved name gets 400,
+// invalidKeyError returns the route and the error for a path that names no key. A PUT or POST to a reserved name gets 400,
 // whether or not an endpoint has that name.
-func (s *Server) badName(r *http.Request, fault error) (route string, err error) {
-	path, ok := errors.AsType[*key.PathError](fault)
-	if !ok || path.Fault != key.Reserved {
-		if !keyMethod(r.Method) && r.Method != http.MethodOptions {
+func (s *Server) invalidKeyError(r *http.Request, cause error) (route string, err error) {
+	pathErr, ok := errors.AsType[*key.PathError](cause)
+	if !ok || pathErr.Fault != key.Reserved {
+		if !isKeyMethod(r.Method) && r.Method != http.MethodOptions {
 			return RouteKey, notAllowed(r.Method, "a key", keyMethods)
 		}
-		return RouteKey, refuse(http.StatusBadRequest, ReasonBadKey, "%v; nothing was done", fault)
+		return RouteKey, refuse(http.StatusBadRequest, ReasonBadKey, "%v; nothing was done", cause)
 	}
 	endpoint, _, _ := s.router.Lookup(http.MethodGet, r.URL.Path)
 	switch {
 	case r.Method == http.MethodPut || r.Method == http.MethodPost:
-		err = refuse(http.StatusBadRequest, ReasonBadKey, "%v; nothing was written", fault)
+		err = refuse(http.StatusBadRequest, ReasonBadKey, "%v; nothing was written", cause)
 	case endpoint != nil:
 		err = notAllowed(r.Method, r.URL.Path, endpointMethods)
-	case keyMethod(r.Method), r.Method == http.MethodOptions:
-		err = refuse(http.StatusNotFound, ReasonBadKey, "there is no endpoint %.64q here; %v", r.URL.Path, fault)
+	case isKeyMethod(r.Method), r.Method == http.MethodOptions:
+		err = refuse(http.StatusNotFound, ReasonBadKey, "there is no endpoint %.64q here; %v", r.URL.Path, cause)
 	default:
 		err = notAllowed(r.Method, "reserved names", endpointMethods)
 	}
 	return RouteReserved, err
 }
 
-func keyMethod(method string) bool {
+func isKeyMethod(method string) bool {
 	switch method {
 	case http.MethodGet, http.MethodHead, http.MethodPut, http.MethodPost, http.MethodDelete:
 		return true

@@ -11,7 +11,7 @@ import (
 )
 
 func TestEachPathIsASeparateKey(t *testing.T) {
-	zoo := map[string]key.Key{
+	keysByPath := map[string]key.Key{
 		"/a": "a", "/a/": "a/", "/a//b": "a//b", "/a/b": "a/b", "//x": "/x", "///": "//", "/..": "..", "/../..": "../..",
 		"/a/../b": "a/../b", "/b": "b", "/.": ".", "/./a": "./a", "/A": "A", "/%00": "\x00", "/a%00b": "a\x00b", "/%20": " ",
 		"/a%20b": "a b", "/a+b": "a+b", "/%25": "%", "/%2525": "%25", "/%252F": "%2F", "/%c3%a9": "é", "/%ff%fe": "\xff\xfe",
@@ -21,33 +21,33 @@ func TestEachPathIsASeparateKey(t *testing.T) {
 		"/" + strings.Repeat("%ff", 1024):  key.Key(strings.Repeat("\xff", 1024)),
 		"/%0d%0aX:%20y":                    "\r\nX: y", "/*": "*", "/http://x/y": "http://x/y", "/ü": "ü", `/"<>{}|`: `"<>{}|`,
 	}
-	keys := &memory{}
-	addr := start(t, testConfig(keys, nil))
-	for path, k := range zoo {
-		if r := do(t, addr, "PUT", path, nil, "value of "+string(k)); r.StatusCode != 201 || r.body != "" {
+	keys := &memKeys{}
+	addr := startServer(t, testConfig(keys, nil))
+	for path, k := range keysByPath {
+		if r := doRequest(t, addr, "PUT", path, nil, "value of "+string(k)); r.StatusCode != 201 || r.body != "" {
 			t.Errorf("PUT %s = %d %q, want 201", path, r.StatusCode, r.body)
 		}
 	}
-	for path, k := range zoo {
+	for path, k := range keysByPath {
 		if v, _ := keys.get(k); v != "value of "+string(k) {
 			t.Errorf("key %q holds %q after PUT %s", k, v, path)
 		}
-		if r := do(t, addr, "GET", path, nil, ""); r.StatusCode != 200 || r.body != "value of "+string(k) {
+		if r := doRequest(t, addr, "GET", path, nil, ""); r.StatusCode != 200 || r.body != "value of "+string(k) {
 			t.Errorf("GET %s = %d %q", path, r.StatusCode, r.body)
 		}
 	}
-	if len(keys.values) != len(zoo) {
-		t.Errorf("%d keys, want %d", len(keys.values), len(zoo))
+	if len(keys.values) != len(keysByPath) {
+		t.Errorf("%d keys, want %d", len(keys.values), len(keysByPath))
 	}
-	for path, same := range map[string]key.Key{"/a%2Fb": "a/b", "/%61": "a", "/é": "é", "/%2e%2E": "..", "http://elsewhere/a": "a", "/b?x": "b"} {
-		if r := do(t, addr, "GET", path, nil, ""); r.body != "value of "+string(same) {
-			t.Errorf("GET %s = %d %q, want the value of %q", path, r.StatusCode, r.body, same)
+	for path, wantKey := range map[string]key.Key{"/a%2Fb": "a/b", "/%61": "a", "/é": "é", "/%2e%2E": "..", "http://elsewhere/a": "a", "/b?x": "b"} {
+		if r := doRequest(t, addr, "GET", path, nil, ""); r.body != "value of "+string(wantKey) {
+			t.Errorf("GET %s = %d %q, want the value of %q", path, r.StatusCode, r.body, wantKey)
 		}
 	}
 }
 
 func TestMethodsOnKeys(t *testing.T) {
-	s := handler(t, testConfig(&memory{}, newJournal()))
+	s := newTestServer(t, testConfig(&memKeys{}, newEventRecorder()))
 	etag := ""
 	for _, tc := range []struct {
 		method, path, body string
@@ -68,11 +68,11 @@ func TestMethodsOnKeys(t *testing.T) {
 		{"GET", "/k", "", 404, ""},
 		{"PUT", "/k", "three", 201, ""},
 	} {
-		r := call(s, tc.method, tc.path, nil, strings.NewReader(tc.body))
+		r := callHandler(s, tc.method, tc.path, nil, strings.NewReader(tc.body))
 		if r.Code != tc.status || r.Body.String() != tc.want {
 			t.Fatalf("%s %s = %d %q, want %d %q", tc.method, tc.path, r.Code, r.Body, tc.status, tc.want)
 		}
-		if got := r.Header().Get("Traceresponse"); got != testParent {
+		if got := r.Header().Get("Traceresponse"); got != testTraceparent {
 			t.Errorf("%s %s: traceresponse %q", tc.method, tc.path, got)
 		}
 		switch {
@@ -83,7 +83,7 @@ func TestMethodsOnKeys(t *testing.T) {
 			etag = r.Header().Get("ETag")
 		case r.Code == 200:
 			h := r.Header()
-			if h.Get("ETag") != etag || h.Get("Content-Type") != octets || h.Get("Accept-Ranges") != "bytes" || h.Get("Content-Length") == "" {
+			if h.Get("ETag") != etag || h.Get("Content-Type") != octetStream || h.Get("Accept-Ranges") != "bytes" || h.Get("Content-Length") == "" {
 				t.Errorf("%s %s: headers %v, want ETag %s", tc.method, tc.path, h, etag)
 			}
 		}
@@ -91,7 +91,7 @@ func TestMethodsOnKeys(t *testing.T) {
 }
 
 func TestUnknownMethodGetsAllowHeader(t *testing.T) {
-	addr := start(t, testConfig(&memory{}, newJournal()))
+	addr := startServer(t, testConfig(&memKeys{}, newEventRecorder()))
 	for _, tc := range []struct{ method, target, allow string }{
 		{"PATCH", "/k", keyMethods},
 		{"TRACE", "/k", keyMethods},
@@ -104,23 +104,23 @@ func TestUnknownMethodGetsAllowHeader(t *testing.T) {
 		{"DELETE", "/_health", endpointMethods},
 		{"PATCH", "/_nothing", endpointMethods},
 	} {
-		r := do(t, addr, tc.method, tc.target, nil, "")
+		r := doRequest(t, addr, tc.method, tc.target, nil, "")
 		if r.StatusCode != 405 || r.Header.Get("Allow") != tc.allow {
 			t.Errorf("%s %s = %d, Allow %q; want 405, %q", tc.method, tc.target, r.StatusCode, r.Header.Get("Allow"), tc.allow)
 		}
-		expectProblem(t, r, tc.method)
+		expectErrorBody(t, r, tc.method)
 	}
 }
 
-// expectProblem checks that r is a JSON error response with the test's trace ID, and that its message contains substr.
-func expectProblem(t testing.TB, r response, substr string) {
+// expectErrorBody checks that r is a JSON error response with the test's trace ID, and that its message contains substr.
+func expectErrorBody(t testing.TB, r response, substr string) {
 	t.Helper()
-	var p problem
+	var p errorBody
 	if err := json.Unmarshal([]byte(r.body), &p); err != nil {
 		t.Errorf("%d %q is not JSON: %v", r.StatusCode, r.body, err)
 	}
-	if r.Header.Get("Content-Type") != "application/json" || p.TraceID != testTrace || r.Header.Get("Traceresponse") != testParent ||
-		r.Header.Get("Server-Timing") != `traceparent;desc="`+testParent+`"` {
+	if r.Header.Get("Content-Type") != "application/json" || p.TraceID != testTraceID || r.Header.Get("Traceresponse") != testTraceparent ||
+		r.Header.Get("Server-Timing") != `traceparent;desc="`+testTraceparent+`"` {
 		t.Errorf("%d %q with headers %v lacks the JSON content type or the trace ID", r.StatusCode, r.body, r.Header)
 	}
 	if !strings.Contains(p.Error, substr) {
@@ -129,17 +129,17 @@ func expectProblem(t testing.TB, r response, substr string) {
 }
 
 func TestInvalidKeysAreRefused(t *testing.T) {
-	j := newJournal()
-	keys := &memory{beforeWrite: func(context.Context) error {
+	events := newEventRecorder()
+	keys := &memKeys{beforeWrite: func(context.Context) error {
 		t.Error("a write with an invalid key reached Keys.Write")
 		return nil
 	}}
-	c := testConfig(keys, j)
-	addr := start(t, c)
+	c := testConfig(keys, events)
+	addr := startServer(t, c)
 	for _, tc := range []struct {
 		method, path string
 		status       int
-		part         string
+		wantText     string
 	}{
 		{"PUT", "/", 400, "empty"},
 		{"GET", "/", 400, "empty"},
@@ -159,26 +159,26 @@ func TestInvalidKeysAreRefused(t *testing.T) {
 		{"DELETE", "/_new", 404, "no endpoint"},
 		{"DELETE", "/_nodes/delete/n1", 404, "no endpoint"},
 	} {
-		r := do(t, addr, tc.method, tc.path, nil, "")
+		r := doRequest(t, addr, tc.method, tc.path, nil, "")
 		if r.StatusCode != tc.status {
 			t.Errorf("%s %.40s = %d %q, want %d", tc.method, tc.path, r.StatusCode, r.body, tc.status)
 		}
-		expectProblem(t, r, tc.part)
+		expectErrorBody(t, r, tc.wantText)
 	}
-	for _, reason := range j.rejected {
+	for _, reason := range events.rejected {
 		if reason != ReasonBadKey {
 			t.Errorf("rejection reason %q, want ReasonBadKey", reason)
 		}
 	}
-	if r := do(t, addr, "HEAD", "/_new", nil, ""); r.StatusCode != 404 || r.body != "" {
+	if r := doRequest(t, addr, "HEAD", "/_new", nil, ""); r.StatusCode != 404 || r.body != "" {
 		t.Errorf("HEAD /_new = %d %q", r.StatusCode, r.body)
 	}
 }
 
 func TestUnknownConsistencyIsRefused(t *testing.T) {
-	keys := &memory{}
-	s := handler(t, testConfig(keys, nil))
-	call(s, "PUT", "/k", nil, strings.NewReader("v"))
+	keys := &memKeys{}
+	s := newTestServer(t, testConfig(keys, nil))
+	callHandler(s, "PUT", "/k", nil, strings.NewReader("v"))
 	for _, tc := range []struct {
 		query    string
 		status   int
@@ -196,13 +196,13 @@ func TestUnknownConsistencyIsRefused(t *testing.T) {
 		{"?consistency=%zz", 400, false},
 		{"?a;b", 400, false},
 	} {
-		keys.reads = nil
-		r := call(s, "GET", "/k"+tc.query, nil, nil)
+		keys.eventualReads = nil
+		r := callHandler(s, "GET", "/k"+tc.query, nil, nil)
 		if r.Code != tc.status {
 			t.Errorf("GET /k%s = %d, want %d", tc.query, r.Code, tc.status)
 		}
-		if tc.status == 200 && keys.reads[0] != tc.eventual {
-			t.Errorf("GET /k%s called Read with eventual = %v, want %v", tc.query, keys.reads[0], tc.eventual)
+		if tc.status == 200 && keys.eventualReads[0] != tc.eventual {
+			t.Errorf("GET /k%s called Read with eventual = %v, want %v", tc.query, keys.eventualReads[0], tc.eventual)
 		}
 	}
 }
@@ -210,12 +210,12 @@ func TestUnknownConsistencyIsRefused(t *testing.T) {
 // A client that writes to /p?1.jpg and /p?2.jpg means two keys. If the server ignored the query, both writes would
 // overwrite the key "p", so it refuses them.
 func TestUnescapedQuestionMarkIsRefused(t *testing.T) {
-	keys := &memory{}
-	s := handler(t, testConfig(keys, newJournal()))
-	call(s, "PUT", "/p", nil, strings.NewReader("old"))
+	keys := &memKeys{}
+	s := newTestServer(t, testConfig(keys, newEventRecorder()))
+	callHandler(s, "PUT", "/p", nil, strings.NewReader("old"))
 	for _, method := range []string{"PUT", "POST", "DELETE"} {
 		for _, query := range []string{"?1.jpg", "?a=b", "?", "?consistancy=eventual", "?consistency=eventual&v=2", "?a;b", "?%zz", "?Consistency=eventual"} {
-			r := call(s, method, "/p"+query, nil, strings.NewReader("new"))
+			r := callHandler(s, method, "/p"+query, nil, strings.NewReader("new"))
 			if r.Code != 400 || !strings.Contains(r.Body.String(), "%3F") {
 				t.Errorf("%s /p%s = %d %s, want 400 that names %%3F", method, query, r.Code, r.Body)
 			}
@@ -225,21 +225,21 @@ func TestUnescapedQuestionMarkIsRefused(t *testing.T) {
 		t.Errorf("the key holds %q, want the old value", v)
 	}
 	for _, query := range []string{"?consistency=eventual", "?consistency=linearizable"} {
-		if r := call(s, "PUT", "/p"+query, nil, strings.NewReader("new")); r.Code != 200 {
+		if r := callHandler(s, "PUT", "/p"+query, nil, strings.NewReader("new")); r.Code != 200 {
 			t.Errorf("PUT /p%s = %d %s", query, r.Code, r.Body)
 		}
 	}
-	if r := call(s, "GET", "/p?1.jpg", nil, nil); r.Code != 200 {
+	if r := callHandler(s, "GET", "/p?1.jpg", nil, nil); r.Code != 200 {
 		t.Errorf("GET /p?1.jpg = %d", r.Code)
 	}
 }
 
 func TestOptionsListsAllowedMethods(t *testing.T) {
-	c := testConfig(&memory{}, newJournal())
-	var ready error
-	c.Ready = func() error { return ready }
+	c := testConfig(&memKeys{}, newEventRecorder())
+	var readyErr error
+	c.Ready = func() error { return readyErr }
 	c.Limits.InFlight = 1
-	addr := start(t, c)
+	addr := startServer(t, c)
 	for _, tc := range []struct {
 		target string
 		status int
@@ -254,15 +254,15 @@ func TestOptionsListsAllowedMethods(t *testing.T) {
 		{"/" + strings.Repeat("x", key.Max+1), 400, ""},
 	} {
 		for _, version := range []string{"HTTP/1.0", "HTTP/1.1"} {
-			r := raw(t, addr, "OPTIONS", "OPTIONS "+tc.target+" "+version+"\r\nHost: x\r\n\r\n")
+			r := sendRaw(t, addr, "OPTIONS", "OPTIONS "+tc.target+" "+version+"\r\nHost: x\r\n\r\n")
 			if r.StatusCode != tc.status || r.Header.Get("Allow") != tc.allow || tc.status == 200 && (r.ContentLength != 0 || r.body != "") {
 				t.Errorf("OPTIONS %.20s %s = %d, Allow %q, length %d; want %d, %q", tc.target, version, r.StatusCode, r.Header.Get("Allow"), r.ContentLength, tc.status, tc.allow)
 			}
 		}
 	}
-	ready = errors.New("draining")
+	readyErr = errors.New("draining")
 	for target, status := range map[string]int{"/": 503, "*": 503, "/k": 200} {
-		if r := raw(t, addr, "OPTIONS", "OPTIONS "+target+" HTTP/1.0\r\n\r\n"); r.StatusCode != status {
+		if r := sendRaw(t, addr, "OPTIONS", "OPTIONS "+target+" HTTP/1.0\r\n\r\n"); r.StatusCode != status {
 			t.Errorf("OPTIONS %s on a draining node = %d, want %d", target, r.StatusCode, status)
 		}
 	}

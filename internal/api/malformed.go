@@ -13,10 +13,10 @@ import (
 	"time"
 )
 
-// malformed returns the response to a request that net/http could not read. It replaces net/http's canned response. The
+// replaceCannedResponse returns the response to a request that net/http could not read. It replaces net/http's canned response. The
 // first line of the canned response holds the status, sometimes followed by a colon and a description of the problem.
-func (s *Server) malformed(client net.Addr, canned []byte) []byte {
-	status, detail, ok := cannedStatus(canned)
+func (s *Server) replaceCannedResponse(client net.Addr, canned []byte) []byte {
+	status, detail, ok := parseCannedStatus(canned)
 	if !ok {
 		return canned
 	}
@@ -31,23 +31,23 @@ func (s *Server) refuseMalformed(client net.Addr, status int, text string) []byt
 		r.RemoteAddr = client.String()
 	}
 	ctx := s.config.Events.started(context.Background(), r, RouteMalformed)
-	var parent, traceID string
+	var traceparent, traceID string
 	if s.config.Trace != nil {
-		parent, traceID = s.config.Trace(ctx)
+		traceparent, traceID = s.config.Trace(ctx)
 	}
 	s.config.Events.rejected(ctx, ReasonMalformed)
 	// Encoding two strings cannot fail.
-	body, _ := json.Marshal(problem{Error: text, TraceID: traceID})
-	response := malformedResponse(status, parent, append(body, '\n'))
+	body, _ := json.Marshal(errorBody{Error: text, TraceID: traceID})
+	response := malformedResponse(status, traceparent, append(body, '\n'))
 	s.config.Events.finished(ctx, Summary{
 		Route: RouteMalformed, Method: MethodOther, Status: status, BytesOut: int64(len(body) + 1), Elapsed: time.Since(began),
 	})
 	return response
 }
 
-// cannedStatus parses the status line of net/http's canned response, for example "HTTP/1.1 400 Bad Request: missing
+// parseCannedStatus parses the status line of net/http's canned response, for example "HTTP/1.1 400 Bad Request: missing
 // required Host header\r\n...".
-func cannedStatus(canned []byte) (status int, detail string, ok bool) {
+func parseCannedStatus(canned []byte) (status int, detail string, ok bool) {
 	line, _, ok := bytes.Cut(canned, []byte("\r\n"))
 	if !ok || !bytes.HasPrefix(line, []byte("HTTP/1.")) {
 		return 0, "", false
@@ -63,7 +63,7 @@ func cannedStatus(canned []byte) (status int, detail string, ok bool) {
 }
 
 func (s *Server) malformedText(status int, detail string) string {
-	const nothing = "; nothing was done"
+	const nothingDone = "; nothing was done"
 	switch status {
 	case http.StatusBadRequest:
 		text := "the request line or a header is malformed"
@@ -71,17 +71,17 @@ func (s *Server) malformedText(status int, detail string) string {
 			text = "malformed request: " + detail
 		}
 		return text + "; in a path, a percent sign must be followed by two hexadecimal digits" +
-			" (%25 stands for a percent sign itself, %20 for a space)" + nothing
+			" (%25 stands for a percent sign itself, %20 for a space)" + nothingDone
 	case http.StatusRequestHeaderFieldsTooLarge:
-		return fmt.Sprintf("request line and headers are longer than %d bytes, the maximum allowed", s.limits.HeaderBytes) + nothing
+		return fmt.Sprintf("request line and headers are longer than %d bytes, the maximum allowed", s.limits.HeaderBytes) + nothingDone
 	case http.StatusNotImplemented:
-		return "the transfer encoding is not known: send the body chunked, or with its Content-Length" + nothing
+		return "the transfer encoding is not known: send the body chunked, or with its Content-Length" + nothingDone
 	case http.StatusExpectationFailed:
-		return "unknown expectation: the Expect header supports only 100-continue" + nothing
+		return "unknown expectation: the Expect header supports only 100-continue" + nothingDone
 	case http.StatusHTTPVersionNotSupported:
-		return "the protocol version is not known: use HTTP/1.1" + nothing
+		return "the protocol version is not known: use HTTP/1.1" + nothingDone
 	}
-	return strings.ToLower(http.StatusText(status)) + nothing
+	return strings.ToLower(http.StatusText(status)) + nothingDone
 }
 
 func malformedResponse(status int, traceparent string, body []byte) []byte {

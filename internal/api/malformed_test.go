@@ -15,7 +15,7 @@ func TestMalformedRequestsGetRegularErrors(t *testing.T) {
 	for _, tc := range []struct {
 		name, text string
 		status     int
-		part       string
+		wantText   string
 	}{
 		{"bad escape", "GET /%zz" + host, 400, "a percent sign must be followed by two hexadecimal digits"},
 		{"truncated escape", "GET /100%" + host, 400, "%25 stands for a percent sign itself"},
@@ -41,19 +41,19 @@ func TestMalformedRequestsGetRegularErrors(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			j := newJournal()
-			addr := start(t, testConfig(&memory{}, j))
-			r := raw(t, addr, "GET", tc.text)
+			events := newEventRecorder()
+			addr := startServer(t, testConfig(&memKeys{}, events))
+			r := sendRaw(t, addr, "GET", tc.text)
 			if r.StatusCode != tc.status || !r.Close || r.Header.Get("Date") == "" {
 				t.Errorf("%.60q = %d %v, want %d", tc.text, r.StatusCode, r.Header, tc.status)
 			}
-			expectProblem(t, r, tc.part)
-			s := j.last(t, 1)
-			if s.Route != RouteMalformed || s.Status != tc.status || s.BytesOut != int64(len(r.body)) || j.started[0] != RouteMalformed {
+			expectErrorBody(t, r, tc.wantText)
+			s := events.waitFinished(t, 1)
+			if s.Route != RouteMalformed || s.Status != tc.status || s.BytesOut != int64(len(r.body)) || events.started[0] != RouteMalformed {
 				t.Errorf("request summary %+v, want RouteMalformed, status %d and %d bytes out", s, tc.status, len(r.body))
 			}
-			if len(j.rejected) != 1 || j.rejected[0] != ReasonMalformed {
-				t.Errorf("rejection reasons %v, want only ReasonMalformed", j.rejected)
+			if len(events.rejected) != 1 || events.rejected[0] != ReasonMalformed {
+				t.Errorf("rejection reasons %v, want only ReasonMalformed", events.rejected)
 			}
 		})
 	}
@@ -64,10 +64,10 @@ func TestValueThatLooksLikeAnErrorResponseIsServedUnchanged(t *testing.T) {
 	// The value repeats one of net/http's built-in error responses. The loop tries every offset, so some write to the
 	// connection starts exactly like that response.
 	value := strings.Repeat(canned, 3*chunkBytes/len(canned))
-	addr := start(t, testConfig(&memory{}, nil))
-	do(t, addr, "PUT", "/k", nil, value)
+	addr := startServer(t, testConfig(&memKeys{}, nil))
+	doRequest(t, addr, "PUT", "/k", nil, value)
 	for offset := range int64(len(canned)) {
-		r := do(t, addr, "GET", "/k", headers("Range", fmt.Sprintf("bytes=%d-", offset)), "")
+		r := doRequest(t, addr, "GET", "/k", headers("Range", fmt.Sprintf("bytes=%d-", offset)), "")
 		if r.StatusCode != 206 || r.body != value[offset:] {
 			t.Fatalf("GET from byte %d = %d with %d bytes, want %d", offset, r.StatusCode, len(r.body), len(value)-int(offset))
 		}
@@ -91,21 +91,21 @@ func TestHTTP10BodyNeedsContentLength(t *testing.T) {
 		{"PUT", "Content-Length: 0\r\n", "", 200, ""},
 		{"PUT", "Content-Length: 3\r\nExpect: 100-continue\r\n", "new", 200, "new"},
 	} {
-		keys := &memory{}
-		addr := start(t, testConfig(keys, newJournal()))
-		do(t, addr, "PUT", "/k", nil, "precious")
-		r := raw(t, addr, tc.method, tc.method+" /k HTTP/1.0\r\n"+tc.header+"\r\n"+tc.body)
+		keys := &memKeys{}
+		addr := startServer(t, testConfig(keys, newEventRecorder()))
+		doRequest(t, addr, "PUT", "/k", nil, "precious")
+		r := sendRaw(t, addr, tc.method, tc.method+" /k HTTP/1.0\r\n"+tc.header+"\r\n"+tc.body)
 		if v, _ := keys.get("k"); r.StatusCode != tc.status || v != tc.want {
 			t.Errorf("%s with %q and %d bytes = %d, and the key holds %q; want %d, %q", tc.method, tc.header, len(tc.body), r.StatusCode, v, tc.status, tc.want)
 		}
 		if tc.status == 411 {
-			expectProblem(t, r, "needs a Content-Length")
+			expectErrorBody(t, r, "needs a Content-Length")
 		}
 	}
 }
 
 func TestHTTP10KeepsConnectionsThatAskForIt(t *testing.T) {
-	addr := start(t, testConfig(&memory{}, nil))
+	addr := startServer(t, testConfig(&memKeys{}, nil))
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -125,20 +125,20 @@ func TestHTTP10KeepsConnectionsThatAskForIt(t *testing.T) {
 		{"GET", "", "", 404, ""},
 	} {
 		fmt.Fprintf(conn, "%s /k HTTP/1.0\r\nConnection: keep-alive\r\n%s\r\n%s", tc.method, tc.header, tc.body)
-		if r := receive(t, reader, tc.method); r.StatusCode != tc.status || r.body != tc.want || r.TransferEncoding != nil {
+		if r := readResponse(t, reader, tc.method); r.StatusCode != tc.status || r.body != tc.want || r.TransferEncoding != nil {
 			t.Errorf("%s = %d %q, want %d %q", tc.method, r.StatusCode, r.body, tc.status, tc.want)
 		}
 	}
 }
 
 func TestEmptyLinesBeforeRequestAreIgnored(t *testing.T) {
-	for _, before := range []string{"\r\n", "\n", "\r\n\r\n\r\n"} {
-		addr := start(t, testConfig(&memory{}, nil))
-		r := raw(t, addr, "PUT", before+"PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\n\r\nv\r\n\n")
+	for _, prefix := range []string{"\r\n", "\n", "\r\n\r\n\r\n"} {
+		addr := startServer(t, testConfig(&memKeys{}, nil))
+		r := sendRaw(t, addr, "PUT", prefix+"PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 6\r\n\r\n\r\nv\r\n\n")
 		if r.StatusCode != 201 {
-			t.Errorf("PUT after %q = %d %s", before, r.StatusCode, r.body)
+			t.Errorf("PUT after %q = %d %s", prefix, r.StatusCode, r.body)
 		}
-		if r := do(t, addr, "GET", "/k", nil, ""); r.body != "\r\nv\r\n\n" {
+		if r := doRequest(t, addr, "GET", "/k", nil, ""); r.body != "\r\nv\r\n\n" {
 			t.Errorf("the value is %q, want its empty lines preserved", r.body)
 		}
 	}
@@ -146,7 +146,7 @@ func TestEmptyLinesBeforeRequestAreIgnored(t *testing.T) {
 
 // Scripts search for "ETag", as packaging/HTTP.md and the RFC spell it. Go's canonical spelling would be "Etag".
 func TestETagHeaderSpelling(t *testing.T) {
-	addr := start(t, testConfig(&memory{}, nil))
+	addr := startServer(t, testConfig(&memKeys{}, nil))
 	for _, request := range []string{
 		"PUT /k HTTP/1.1\r\nContent-Length: 0\r\n", "GET /k HTTP/1.1\r\n", "HEAD /k HTTP/1.1\r\n", "GET /k HTTP/1.1\r\nIf-None-Match: *\r\n",
 	} {
@@ -157,14 +157,14 @@ func TestETagHeaderSpelling(t *testing.T) {
 		defer conn.Close()
 		_ = conn.SetDeadline(time.Now().Add(10 * time.Second))
 		fmt.Fprint(conn, request+"Host: x\r\nConnection: close\r\n\r\n")
-		if said, err := io.ReadAll(conn); err != nil || !strings.Contains(string(said), "\r\nETag: \"1-1\"\r\n") || strings.Contains(string(said), "Etag") {
-			t.Errorf("%q got the response %q, %v; want a header spelled ETag", request, said, err)
+		if resp, err := io.ReadAll(conn); err != nil || !strings.Contains(string(resp), "\r\nETag: \"1-1\"\r\n") || strings.Contains(string(resp), "Etag") {
+			t.Errorf("%q got the response %q, %v; want a header spelled ETag", request, resp, err)
 		}
 	}
 }
 
 func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
-	addr := start(t, testConfig(&memory{}, newJournal()))
+	addr := startServer(t, testConfig(&memKeys{}, newEventRecorder()))
 	conn, err := net.Dial("tcp", addr)
 	if err != nil {
 		t.Fatal(err)
@@ -195,12 +195,12 @@ func TestPipelinedRequestsAreAnsweredInOrder(t *testing.T) {
 		{"GET", 404, ""},
 		{"GET", 400, "*"},
 	} {
-		r := receive(t, reader, want.method)
+		r := readResponse(t, reader, want.method)
 		if r.StatusCode != want.status || want.body != "*" && r.body != want.body {
 			t.Errorf("response %d is %d %q, want %d %q", i, r.StatusCode, r.body, want.status, want.body)
 		}
 		if want.body == "*" {
-			expectProblem(t, r, "")
+			expectErrorBody(t, r, "")
 		}
 	}
 	if _, err := reader.ReadByte(); err == nil {

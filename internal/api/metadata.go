@@ -23,9 +23,9 @@ func metadataOf(h http.Header) ([]register.Field, error) {
 		if value == "" || baseMediaType(value) == "application/x-www-form-urlencoded" {
 			continue
 		}
-		if len(value) > fieldBytes {
+		if len(value) > maxMetadataBytes {
 			return nil, refuse(http.StatusBadRequest, ReasonBadRequest,
-				"%s is %d bytes; at most %d bytes are allowed for this header; nothing was stored", header.name, len(value), fieldBytes)
+				"%s is %d bytes; at most %d bytes are allowed for this header; nothing was stored", header.name, len(value), maxMetadataBytes)
 		}
 		fields = append(fields, register.Field{Name: header.field, Value: value})
 	}
@@ -41,11 +41,11 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 	h := x.Header()
 	mediaType := record.MediaType()
 	if mediaType == "" {
-		mediaType = typeByName(x.key)
+		mediaType = guessContentType(x.key)
 		h["X-Content-Type-Options"] = nosniff
 	}
-	values := []string{entityTag(record.Version), mediaType, strconv.FormatInt(length, 10), modTimeOf(record).text(time.Now())}
-	h[etag], h["Content-Type"], h["Content-Length"], h["Last-Modified"] = values[0:1:1], values[1:2:2], values[2:3:3], values[3:4:4]
+	values := []string{entityTag(record.Version), mediaType, strconv.FormatInt(length, 10), modTimeOf(record).format(time.Now())}
+	h[etagHeader], h["Content-Type"], h["Content-Length"], h["Last-Modified"] = values[0:1:1], values[1:2:2], values[2:3:3], values[3:4:4]
 	h["Accept-Ranges"], h["Cache-Control"] = acceptRangesBytes, noCache
 	for _, f := range record.Metadata {
 		if f.Name == contentEncoding {
@@ -57,26 +57,26 @@ func (x *exchange) setValueHeaders(record *register.Record, length int64) {
 // removeValueHeaders removes the headers that describe a value. It is called before an error response is sent.
 func removeValueHeaders(h http.Header) {
 	for _, name := range [...]string{
-		"Accept-Ranges", "Cache-Control", "Content-Encoding", "Content-Length", "Content-Range", etag, "Last-Modified", "Repr-Digest", "X-Content-Type-Options",
+		"Accept-Ranges", "Cache-Control", "Content-Encoding", "Content-Length", "Content-Range", etagHeader, "Last-Modified", "Repr-Digest", "X-Content-Type-Options",
 	} {
 		delete(h, name)
 	}
 }
 
-const octets = "application/octet-stream"
+const octetStream = "application/octet-stream"
 
-// typeByName guesses a value's type from its key's file extension, for values that were sent without a type. Browsers
+// guessContentType guesses a value's type from its key's file extension, for values that were sent without a type. Browsers
 // need a Content-Type. The guess is made at each read and never stored. Package mime is not used: it reads the
 // machine's type tables, so two nodes could answer differently.
-func typeByName(k key.Key) string {
-	ending := path.Ext(string(k))
-	if len(ending) < 2 || len(ending) > maxExtensionLength {
-		return octets
+func guessContentType(k key.Key) string {
+	ext := path.Ext(string(k))
+	if len(ext) < 2 || len(ext) > maxExtensionLength {
+		return octetStream
 	}
-	if guess, ok := typesByExtension[strings.ToLower(ending[1:])]; ok {
+	if guess, ok := typesByExtension[strings.ToLower(ext[1:])]; ok {
 		return guess
 	}
-	return octets
+	return octetStream
 }
 
 // maxExtensionLength is the length of the longest extension in typesByExtension, including the dot.

@@ -8,41 +8,41 @@ import (
 )
 
 func TestContentTypeAndEncodingAreKept(t *testing.T) {
-	s := handler(t, testConfig(&memory{}, nil))
+	s := newTestServer(t, testConfig(&memKeys{}, nil))
 	for _, tc := range []struct{ sent, want string }{
-		{"", octets},
+		{"", octetStream},
 		{"text/plain; charset=utf-8", "text/plain; charset=utf-8"},
 		{"image/png", "image/png"},
 		{"no type at all", "no type at all"},
-		{"application/x-www-form-urlencoded", octets},
-		{"Application/X-WWW-Form-URLEncoded ; charset=x", octets},
+		{"application/x-www-form-urlencoded", octetStream},
+		{"Application/X-WWW-Form-URLEncoded ; charset=x", octetStream},
 		{"application/x-www-form-urlencoded-not", "application/x-www-form-urlencoded-not"},
 	} {
 		h := http.Header{}
 		if tc.sent != "" {
 			h.Set("Content-Type", tc.sent)
 		}
-		call(s, "PUT", "/k", h, strings.NewReader("<html>"))
-		if r := call(s, "GET", "/k", nil, nil); r.Header().Get("Content-Type") != tc.want {
+		callHandler(s, "PUT", "/k", h, strings.NewReader("<html>"))
+		if r := callHandler(s, "GET", "/k", nil, nil); r.Header().Get("Content-Type") != tc.want {
 			t.Errorf("Content-Type %q comes back as %q, want %q", tc.sent, r.Header().Get("Content-Type"), tc.want)
 		}
 	}
-	call(s, "PUT", "/k", headers("Content-Encoding", "gzip", "Content-Encoding", "br"), strings.NewReader("x"))
-	if r := call(s, "HEAD", "/k", nil, nil); r.Header().Get("Content-Encoding") != "gzip, br" {
+	callHandler(s, "PUT", "/k", headers("Content-Encoding", "gzip", "Content-Encoding", "br"), strings.NewReader("x"))
+	if r := callHandler(s, "HEAD", "/k", nil, nil); r.Header().Get("Content-Encoding") != "gzip, br" {
 		t.Errorf("Content-Encoding comes back as %q", r.Header()["Content-Encoding"])
 	}
-	long := headers("Content-Type", "text/"+strings.Repeat("x", fieldBytes))
-	if r := call(s, "PUT", "/k", long, strings.NewReader("x")); r.Code != 400 {
-		t.Errorf("a Content-Type of more than %d bytes = %d, want 400", fieldBytes, r.Code)
+	long := headers("Content-Type", "text/"+strings.Repeat("x", maxMetadataBytes))
+	if r := callHandler(s, "PUT", "/k", long, strings.NewReader("x")); r.Code != 400 {
+		t.Errorf("a Content-Type of more than %d bytes = %d, want 400", maxMetadataBytes, r.Code)
 	}
-	if r := call(s, "PUT", "/k", headers("Content-Range", "bytes 0-1/2"), strings.NewReader("xy")); r.Code != 400 {
+	if r := callHandler(s, "PUT", "/k", headers("Content-Range", "bytes 0-1/2"), strings.NewReader("xy")); r.Code != 400 {
 		t.Errorf("PUT with Content-Range = %d, want 400", r.Code)
 	}
 }
 
 func TestMissingContentTypeIsDerivedFromTheKey(t *testing.T) {
-	keys := &memory{}
-	s := handler(t, testConfig(keys, nil))
+	keys := &memKeys{}
+	s := newTestServer(t, testConfig(keys, nil))
 	for _, tc := range []struct{ path, sent, want string }{
 		{"/cat.png", "", "image/png"},
 		{"/a/INDEX.HTML", "", "text/html; charset=utf-8"},
@@ -51,21 +51,21 @@ func TestMissingContentTypeIsDerivedFromTheKey(t *testing.T) {
 		{"/data.json", "", "application/json"},
 		{"/old.tar.gz", "", "application/gzip"},
 		{"/cat.png", "text/x-mine", "text/x-mine"},
-		{"/cat.png", octets, octets},
-		{"/png", "", octets},
-		{"/x.png/y", "", octets},
-		{"/x.", "", octets},
-		{"/x.unknown", "", octets},
-		{"/x." + strings.Repeat("y", 1000), "", octets},
-		{"/%ff.%ff", "", octets},
+		{"/cat.png", octetStream, octetStream},
+		{"/png", "", octetStream},
+		{"/x.png/y", "", octetStream},
+		{"/x.", "", octetStream},
+		{"/x.unknown", "", octetStream},
+		{"/x." + strings.Repeat("y", 1000), "", octetStream},
+		{"/%ff.%ff", "", octetStream},
 	} {
 		h := http.Header{}
 		if tc.sent != "" {
 			h.Set("Content-Type", tc.sent)
 		}
-		call(s, "PUT", tc.path, h, strings.NewReader("<html>"))
+		callHandler(s, "PUT", tc.path, h, strings.NewReader("<html>"))
 		for _, method := range []string{"GET", "HEAD"} {
-			r := call(s, method, tc.path, nil, nil)
+			r := callHandler(s, method, tc.path, nil, nil)
 			sniff := r.Header().Get("X-Content-Type-Options") != "nosniff"
 			if r.Header().Get("Content-Type") != tc.want || sniff != (tc.sent != "" && !strings.Contains(tc.sent, "form")) {
 				t.Errorf("%s %.20s, sent as %q, is of type %q, sniffing %v; want %q", method, tc.path, tc.sent, r.Header().Get("Content-Type"), sniff, tc.want)
@@ -75,9 +75,9 @@ func TestMissingContentTypeIsDerivedFromTheKey(t *testing.T) {
 	if e := keys.values["data.json"]; len(e.record.Metadata) != 0 {
 		t.Errorf("the guessed content type was stored: %v; want no metadata", e.record.Metadata)
 	}
-	for ending, mediaType := range typesByExtension {
-		if _, _, err := mime.ParseMediaType(mediaType); err != nil || ending != strings.ToLower(ending) || len(ending) >= maxExtensionLength {
-			t.Errorf("typesByEnding has %q for %q (error %v); want a valid type and a short lower-case extension", mediaType, ending, err)
+	for ext, mediaType := range typesByExtension {
+		if _, _, err := mime.ParseMediaType(mediaType); err != nil || ext != strings.ToLower(ext) || len(ext) >= maxExtensionLength {
+			t.Errorf("typesByEnding has %q for %q (error %v); want a valid type and a short lower-case extension", mediaType, ext, err)
 		}
 	}
 }

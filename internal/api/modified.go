@@ -26,17 +26,17 @@ func modTimeOf(r *register.Record) modTime {
 	return m
 }
 
-// text formats the time for Last-Modified. A time ahead of this node's clock is replaced by the current time, as RFC
+// format formats the time for Last-Modified. A time ahead of this node's clock is replaced by the current time, as RFC
 // 9110 demands (section 8.8.2.1).
-func (m modTime) text(now time.Time) string {
+func (m modTime) format(now time.Time) string {
 	if m.second.After(now) {
 		m.second = now
 	}
 	return m.second.UTC().Format(http.TimeFormat)
 }
 
-// notAfter reports whether the value is known to be unchanged since the given date.
-func (m modTime) notAfter(date time.Time) bool {
+// unchangedSince reports whether the value is known to be unchanged since the given date.
+func (m modTime) unchangedSince(date time.Time) bool {
 	return m.second.Before(date) || m.unique && m.second.Equal(date)
 }
 

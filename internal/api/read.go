@@ -36,20 +36,20 @@ func (x *exchange) get(eventual bool) error {
 	if value == nil {
 		return errors.New("the key exists, but Keys.Read returned no reader for its value")
 	}
-	switch condition.status(&record) {
+	switch condition.readStatus(&record) {
 	case http.StatusPreconditionFailed:
 		return register.ErrPrecondition
 	case http.StatusNotModified:
-		x.Header()[etag], x.Header()["Cache-Control"] = []string{entityTag(record.Version)}, noCache
+		x.Header()[etagHeader], x.Header()["Cache-Control"] = []string{entityTag(record.Version)}, noCache
 		x.WriteHeader(http.StatusNotModified)
 		return nil
 	}
 	return x.sendValue(&record, value)
 }
 
-// etag is the header name in the RFC's capitalization, which client scripts expect. Use the constant as a map key
+// etagHeader is the header name in the RFC's capitalization, which client scripts expect. Use the constant as a map key
 // directly, because the methods of http.Header would change it to "Etag".
-const etag = "ETag"
+const etagHeader = "ETag"
 
 // Header values that are always the same. All responses share them, so nothing may change them.
 var (
@@ -63,10 +63,10 @@ var (
 // sendValue sends the value, or the part that the client asked for.
 func (x *exchange) sendValue(record *register.Record, value io.ReadSeeker) error {
 	length := record.Value.Length
-	part, status := span{0, length}, http.StatusOK
-	if wanted, ok := rangeOf(x.request.Header, record); ok && x.request.Method == http.MethodGet {
-		if part, ok = wanted.within(length); !ok {
-			return unsatisfiable(length)
+	part, status := section{0, length}, http.StatusOK
+	if requested, ok := rangeOf(x.request.Header, record); ok && x.request.Method == http.MethodGet {
+		if part, ok = requested.resolve(length); !ok {
+			return rangeNotSatisfiable(length)
 		}
 		status = http.StatusPartialContent
 		x.Header()["Content-Range"] = []string{part.contentRange(length)}
@@ -93,14 +93,14 @@ func (x *exchange) sendValue(record *register.Record, value io.ReadSeeker) error
 // addDigest sets Repr-Digest to the digest of the whole value, if the client asked for it. The header lets a client
 // check a value without downloading it. Computing the digest costs an extra read of the value.
 func (x *exchange) addDigest(value io.ReadSeeker, length int64) error {
-	algorithm := algorithmWanted(x.request.Header)
+	algorithm := preferredAlgorithm(x.request.Header)
 	if algorithm == "" {
 		return nil
 	}
 	if err := x.acquireTransfer(length); err != nil {
 		return err
 	}
-	sum := newSum(algorithm)
+	sum := newHash(algorithm)
 	err := x.readChunks(value, length, "to compute its digest", func(chunk []byte, _ int64) error {
 		sum.Write(chunk)
 		return x.ctx.Err()
@@ -115,7 +115,7 @@ func (x *exchange) addDigest(value io.ReadSeeker, length int64) error {
 	return nil
 }
 
-func unsatisfiable(length int64) error {
+func rangeNotSatisfiable(length int64) error {
 	total := strconv.FormatInt(length, 10)
 	return &refusal{
 		status: http.StatusRequestedRangeNotSatisfiable,
@@ -132,20 +132,20 @@ func (x *exchange) stream(status int, value io.Reader, length int64) error {
 		x.WriteHeader(status)
 		return nil
 	}
-	return x.readChunks(value, length, "to send it", func(chunk []byte, read int64) error {
+	return x.readChunks(value, length, "to send it", func(chunk []byte, bytesRead int64) error {
 		if x.status == 0 {
 			x.WriteHeader(status)
 		}
 		began := time.Now()
 		_, err := x.Write(chunk)
-		if err == nil && read == length && read > chunkBytes {
+		if err == nil && bytesRead == length && bytesRead > chunkBytes {
 			// Without Flush, net/http would send the last buffered bytes after the handler has returned. An error at
 			// that point could not be reported.
 			err = http.NewResponseController(x.ResponseWriter).Flush()
 		}
 		x.body.waited += time.Since(began)
 		if err != nil {
-			return &goneError{err}
+			return &clientGoneError{err}
 		}
 		return nil
 	})
@@ -153,16 +153,16 @@ func (x *exchange) stream(status int, value io.Reader, length int64) error {
 
 // readChunks reads length bytes of a value through one buffer. It calls the given function for each chunk, with the
 // number of bytes read so far. The purpose string appears in error messages, to say why the value was being read.
-func (x *exchange) readChunks(value io.Reader, length int64, purpose string, use func(chunk []byte, read int64) error) error {
+func (x *exchange) readChunks(value io.Reader, length int64, purpose string, fn func(chunk []byte, bytesRead int64) error) error {
 	buffer := x.server.buffers.Get().(*[chunkBytes]byte)
 	defer x.server.buffers.Put(buffer)
-	for read := int64(0); read < length; {
-		chunk := buffer[:min(chunkBytes, length-read)]
+	for bytesRead := int64(0); bytesRead < length; {
+		chunk := buffer[:min(chunkBytes, length-bytesRead)]
 		if _, err := io.ReadFull(value, chunk); err != nil {
-			return fmt.Errorf("read the value %s, at byte %d of %d: %w", purpose, read, length, err)
+			return fmt.Errorf("read the value %s, at byte %d of %d: %w", purpose, bytesRead, length, err)
 		}
-		read += int64(len(chunk))
-		if err := use(chunk, read); err != nil {
+		bytesRead += int64(len(chunk))
+		if err := fn(chunk, bytesRead); err != nil {
 			return err
 		}
 	}

@@ -18,11 +18,11 @@ func (x *exchange) remove(node string) error {
 	if x.server.config.Tokens == nil && !x.isLocal() {
 		return refuse(http.StatusForbidden, ReasonBadRequest, "only a client on the node's own machine may request a removal, and it must connect without a proxy; nothing was done")
 	}
-	said, err := x.server.config.Remove(x.ctx, node)
+	message, err := x.server.config.Remove(x.ctx, node)
 	if err != nil {
 		return refuse(http.StatusConflict, ReasonBadRequest, "%v", err)
 	}
-	x.sendJSON(http.StatusAccepted, map[string]string{"status": said})
+	x.sendJSON(http.StatusAccepted, map[string]string{"status": message})
 	return nil
 }
 
@@ -38,11 +38,11 @@ func (x *exchange) isLocal() bool {
 	if err != nil {
 		return false
 	}
-	here, _ := x.request.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
-	return client.Addr().Unmap().IsLoopback() || here != nil && client.Addr().Unmap() == here.AddrPort().Addr().Unmap()
+	localAddr, _ := x.request.Context().Value(http.LocalAddrContextKey).(*net.TCPAddr)
+	return client.Addr().Unmap().IsLoopback() || localAddr != nil && client.Addr().Unmap() == localAddr.AddrPort().Addr().Unmap()
 }
 
-func (s *Server) routeRemove(r *httprouter.Router) {
+func (s *Server) addRemoveRoute(r *httprouter.Router) {
 	if s.config.Remove == nil {
 		return
 	}

@@ -12,19 +12,19 @@ import (
 
 // DELETE /_nodes/delete/{node} changes the cluster, so only a client on the node's own machine may send it.
 func TestRemovalIsForThisMachineOnly(t *testing.T) {
-	asked := ""
-	c := testConfig(&memory{}, newJournal())
+	gotNode := ""
+	c := testConfig(&memKeys{}, newEventRecorder())
 	c.Remove = func(_ context.Context, node string) (string, error) {
-		if asked = node; node == "nobody" {
+		if gotNode = node; node == "nobody" {
 			return "", errors.New("there is no such node")
 		}
 		return "it begins", nil
 	}
-	s := handler(t, c)
+	s := newTestServer(t, c)
 	for _, tc := range []struct {
 		name, node, from, to, header string
 		status                       int
-		said                         string
+		wantText                     string
 	}{
 		{"loopback", "node_1", "127.0.0.1:5000", "127.0.0.1:8000", "", 202, `{"status":"it begins"}`},
 		{"loopback, IPv6", "node_1", "[::1]:5000", "[::1]:8000", "", 202, ""},
@@ -35,21 +35,21 @@ func TestRemovalIsForThisMachineOnly(t *testing.T) {
 		{"a web page", "node_1", "127.0.0.1:5000", "127.0.0.1:8000", "Origin", 403, ""},
 		{"no such node", "nobody", "127.0.0.1:5000", "127.0.0.1:8000", "", 409, "there is no such node"},
 	} {
-		asked = ""
-		here, err := net.ResolveTCPAddr("tcp", tc.to)
+		gotNode = ""
+		localAddr, err := net.ResolveTCPAddr("tcp", tc.to)
 		if err != nil {
 			t.Fatal(err)
 		}
 		r := httptest.NewRequest(http.MethodDelete, "/_nodes/delete/"+tc.node, nil)
-		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, here))
+		r = r.WithContext(context.WithValue(r.Context(), http.LocalAddrContextKey, localAddr))
 		r.RemoteAddr = tc.from
 		if tc.header != "" {
 			r.Header.Set(tc.header, "x")
 		}
 		w := httptest.NewRecorder()
 		s.ServeHTTP(w, r)
-		if w.Code != tc.status || !strings.Contains(w.Body.String(), tc.said) || (asked != "") != (tc.status != 403) {
-			t.Errorf("%s: %d %s, Remove called with %q; want %d", tc.name, w.Code, w.Body, asked, tc.status)
+		if w.Code != tc.status || !strings.Contains(w.Body.String(), tc.wantText) || (gotNode != "") != (tc.status != 403) {
+			t.Errorf("%s: %d %s, Remove called with %q; want %d", tc.name, w.Code, w.Body, gotNode, tc.status)
 		}
 	}
 }

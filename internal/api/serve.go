@@ -24,7 +24,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 		MaxHeaderBytes:    s.limits.HeaderBytes,
 		ConnState:         connState,
 		ConnContext:       withConn,
-		HTTP2:             http2(),
+		HTTP2:             http2Config(),
 		// Cancelling ctx stops the server, but must not cancel the requests in progress.
 		BaseContext:                  func(net.Listener) context.Context { return context.WithoutCancel(ctx) },
 		ErrorLog:                     log.New(errorLog{s}, "", 0),
@@ -32,7 +32,7 @@ func (s *Server) Serve(ctx context.Context, l net.Listener) error {
 	}
 	stopped := make(chan error, 1)
 	disarm := context.AfterFunc(ctx, func() { stopped <- s.stop(server) })
-	defer s.end()
+	defer s.waitForHandlers()
 	l = s.listen(l)
 	if s.config.TLS != nil {
 		l = security.NewHandshakeListener(l, s.limits.Connections, s.handshakeOrClose)
@@ -49,24 +49,24 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, connOf(c))
 }
 
-// begin adds a new request to the s.serving wait group. It returns false once Serve has ended.
-func (s *Server) begin() bool {
+// beginRequest adds a new request to the s.serving wait group. It returns false once Serve has ended.
+func (s *Server) beginRequest() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ended {
 		return false
 	}
-	s.serving.Add(1)
+	s.handlers.Add(1)
 	return true
 }
 
-// end blocks new requests and waits for all handlers to return. A handler may still be running after its connection was
+// waitForHandlers blocks new requests and waits for all handlers to return. A handler may still be running after its connection was
 // closed.
-func (s *Server) end() {
+func (s *Server) waitForHandlers() {
 	s.mu.Lock()
 	s.ended = true
 	s.mu.Unlock()
-	s.serving.Wait()
+	s.handlers.Wait()
 }
 
 func (s *Server) stop(server *http.Server) error {
@@ -85,19 +85,19 @@ func (s *Server) stop(server *http.Server) error {
 // descriptors.
 type errorLog struct{ server *Server }
 
-func (c errorLog) Write(line []byte) (int, error) {
-	c.server.config.Events.failed(context.Background(), errors.New(strings.TrimSpace(string(line))))
+func (l errorLog) Write(line []byte) (int, error) {
+	l.server.config.Events.failed(context.Background(), errors.New(strings.TrimSpace(string(line))))
 	return len(line), nil
 }
 
 // ServeHTTP answers one request.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	if !s.begin() {
+	if !s.beginRequest() {
 		panic(http.ErrAbortHandler) // the server has stopped and has already closed the connection
 	}
-	defer s.serving.Done()
-	if c := below(r); c != nil {
-		if !c.known.Load() {
+	defer s.handlers.Done()
+	if c := underlyingConn(r); c != nil {
+		if !c.authenticated.Load() {
 			s.connLimiter.UnmarkEvictable(c)
 		}
 		c.serving.Store(!c.multiplexed)

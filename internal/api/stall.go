@@ -31,11 +31,11 @@ func (e *stallError) Error() string {
 
 func (e *stallError) Unwrap() error { return os.ErrDeadlineExceeded }
 
-// receive reads more of a request's body.
-func (c *conn) receive(p []byte) (int, error) {
-	for silent := time.Duration(0); ; {
-		step := c.nextWait(silent)
-		if err := c.SetReadDeadline(time.Now().Add(step)); err != nil {
+// readBody reads more of a request's body.
+func (c *conn) readBody(p []byte) (int, error) {
+	for idle := time.Duration(0); ; {
+		wait := c.nextWait(idle)
+		if err := c.SetReadDeadline(time.Now().Add(wait)); err != nil {
 			return 0, err
 		}
 		before := c.socketReads
@@ -44,29 +44,29 @@ func (c *conn) receive(p []byte) (int, error) {
 			return n, err
 		}
 		if c.socketReads != before { // part of a TLS record arrived
-			silent = 0
+			idle = 0
 			continue
 		}
-		silent += step
-		if err := c.checkProgress(silent); err != nil {
+		idle += wait
+		if err := c.handleStall(idle); err != nil {
 			return 0, err
 		}
 	}
 }
 
-func (c *conn) send(p []byte) (int, error) {
+func (c *conn) writePlaintext(p []byte) (int, error) {
 	if c.tls != nil {
-		return c.tls.Write(p) // crypto/tls writes the encrypted records through c.transmit
+		return c.tls.Write(p) // crypto/tls writes the encrypted records through c.writeSocket
 	}
-	return c.transmit(p)
+	return c.writeSocket(p)
 }
 
-// transmit writes p to the socket. Bytes that the client acknowledges count as progress, even while the kernel's send
+// writeSocket writes p to the socket. Bytes that the client acknowledges count as progress, even while the kernel's send
 // buffer accepts no new data.
-func (c *conn) transmit(p []byte) (sent int, err error) {
-	for silent := time.Duration(0); ; {
-		step := c.nextWait(silent)
-		if err := c.SetWriteDeadline(time.Now().Add(step)); err != nil {
+func (c *conn) writeSocket(p []byte) (sent int, err error) {
+	for idle := time.Duration(0); ; {
+		wait := c.nextWait(idle)
+		if err := c.SetWriteDeadline(time.Now().Add(wait)); err != nil {
 			return sent, err
 		}
 		n, err := c.Conn.Write(p[sent:])
@@ -75,27 +75,27 @@ func (c *conn) transmit(p []byte) (sent int, err error) {
 			return sent, err
 		}
 		if n > 0 || c.ackAdvanced() {
-			silent = 0
+			idle = 0
 			continue
 		}
-		silent += step
-		if err := c.checkProgress(silent); err != nil {
+		idle += wait
+		if err := c.handleStall(idle); err != nil {
 			return sent, err
 		}
 	}
 }
 
 // nextWait returns how long to wait before the next check of a silent connection.
-func (c *conn) nextWait(silent time.Duration) time.Duration {
-	return min(stalledAfter, c.server.limits.StallTimeout-silent)
+func (c *conn) nextWait(idle time.Duration) time.Duration {
+	return min(stalledAfter, c.server.limits.StallTimeout-idle)
 }
 
-// checkProgress handles a connection that has made no progress for the given time. It either marks the connection as
+// handleStall handles a connection that has made no progress for the given time. It either marks the connection as
 // stalled, or returns a *stallError if the connection must be closed.
-func (c *conn) checkProgress(silent time.Duration) error {
-	if silent >= c.server.limits.StallTimeout {
+func (c *conn) handleStall(idle time.Duration) error {
+	if idle >= c.server.limits.StallTimeout {
 		c.aborted.Store(true)
-		return &stallError{idleFor: silent}
+		return &stallError{idleFor: idle}
 	}
 	if c.stalled.Load() {
 		return nil
@@ -105,9 +105,9 @@ func (c *conn) checkProgress(silent time.Duration) error {
 		c.stalled.Store(true)
 	default:
 		c.aborted.Store(true)
-		return &stallError{idleFor: silent, tooManyStalled: true}
+		return &stallError{idleFor: idle, tooManyStalled: true}
 	}
-	if x := c.request.Load(); x != nil && x.held.Load() == &c.server.requests {
+	if x := c.request.Load(); x != nil && x.slot.Load() == &c.server.requests {
 		x.release() // only Server.requests slots are freed; a stalled transfer keeps its Server.transfers slot
 	}
 	return nil
@@ -125,7 +125,7 @@ func (c *conn) endStall() {
 // close the connection itself. Delaying the close protects clients that pause a download. Once a socket is closed, the
 // kernel discards its unsent data within two minutes, so such a client would lose the end of the value.
 func (c *conn) closeLater() bool {
-	if info := c.info(); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
+	if info := c.tcpInfo(); info == nil || info.Notsent_bytes == 0 || c.server.aborting.Load() {
 		return false
 	}
 	select {
@@ -138,12 +138,12 @@ func (c *conn) closeLater() bool {
 		defer c.release()
 		defer c.Conn.Close()
 		_ = c.CloseWrite()
-		pause, moved := closeCheckFirst, time.Now()
-		for c.stillSending() && time.Since(moved) < c.server.limits.StallTimeout {
-			time.Sleep(pause)
-			pause = min(2*pause, closeCheckMax)
+		interval, lastProgress := minCloseCheckInterval, time.Now()
+		for c.stillSending() && time.Since(lastProgress) < c.server.limits.StallTimeout {
+			time.Sleep(interval)
+			interval = min(2*interval, maxCloseCheckInterval)
 			if c.ackAdvanced() {
-				moved = time.Now()
+				lastProgress = time.Now()
 			}
 		}
 	}()
@@ -152,8 +152,8 @@ func (c *conn) closeLater() bool {
 
 // The initial and the maximum interval between checks of a closing connection.
 const (
-	closeCheckFirst = 10 * time.Millisecond
-	closeCheckMax   = time.Second
+	minCloseCheckInterval = 10 * time.Millisecond
+	maxCloseCheckInterval = time.Second
 )
 
 // TCP states of a closing connection with unacknowledged data (include/net/tcp_states.h).
@@ -164,7 +164,7 @@ const (
 )
 
 func (c *conn) stillSending() bool {
-	info := c.info()
+	info := c.tcpInfo()
 	return info != nil && (info.State == tcpFinWait1 || info.State == tcpLastAck || info.State == tcpClosing)
 }
 
@@ -172,7 +172,7 @@ func (c *conn) stillSending() bool {
 // much sooner than a completed Write does. The kernel accepts more data only after much of its buffer has drained,
 // which can take minutes.
 func (c *conn) ackAdvanced() bool {
-	info := c.info()
+	info := c.tcpInfo()
 	if info == nil {
 		return false
 	}
@@ -181,8 +181,8 @@ func (c *conn) ackAdvanced() bool {
 	return c.acked != before
 }
 
-// info returns the kernel's state of the connection, or nil if there is none.
-func (c *conn) info() (info *unix.TCPInfo) {
+// tcpInfo returns the kernel's state of the connection, or nil if there is none.
+func (c *conn) tcpInfo() (info *unix.TCPInfo) {
 	tcp, ok := c.Conn.(*net.TCPConn)
 	if !ok {
 		return nil

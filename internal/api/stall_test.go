@@ -12,9 +12,9 @@ import (
 	"time"
 )
 
-// lasts checks that the server closes the connection. The time from startTime to the close must be between atLeast and
+// expectClosedBetween checks that the server closes the connection. The time from startTime to the close must be between atLeast and
 // atMost.
-func lasts(t *testing.T, c net.Conn, startTime time.Time, atLeast, atMost time.Duration) {
+func expectClosedBetween(t *testing.T, c net.Conn, startTime time.Time, atLeast, atMost time.Duration) {
 	t.Helper()
 	_ = c.SetReadDeadline(time.Now().Add(time.Hour))
 	if _, err := io.Copy(io.Discard, c); err != nil {
@@ -26,8 +26,8 @@ func lasts(t *testing.T, c net.Conn, startTime time.Time, atLeast, atMost time.D
 	c.Close()
 }
 
-// drip writes text slowly, one byte per period. It stops early if a write fails.
-func drip(c net.Conn, text string, period time.Duration) {
+// writeSlowly writes text slowly, one byte per period. It stops early if a write fails.
+func writeSlowly(c net.Conn, text string, period time.Duration) {
 	for i := range len(text) {
 		if _, err := io.WriteString(c, text[i:i+1]); err != nil {
 			return
@@ -37,58 +37,58 @@ func drip(c net.Conn, text string, period time.Duration) {
 }
 
 func TestEndlessHeadersAreCutOff(t *testing.T) {
-	inBubble(t, testConfig(&memory{}, nil), func(t *testing.T, p *pipes) {
+	inBubble(t, testConfig(&memKeys{}, nil), func(t *testing.T, p *pipeListener) {
 		began := time.Now()
 		silent, slow := p.dial(), p.dial()
-		p.clients.Go(func() { drip(slow, "GET /k HTTP/1.1\r\nX: "+strings.Repeat("x", 1000), time.Second) })
-		lasts(t, silent, began, headerTimeout, headerTimeout)
-		lasts(t, slow, began, headerTimeout, headerTimeout+2*time.Second)
+		p.clients.Go(func() { writeSlowly(slow, "GET /k HTTP/1.1\r\nX: "+strings.Repeat("x", 1000), time.Second) })
+		expectClosedBetween(t, silent, began, headerTimeout, headerTimeout)
+		expectClosedBetween(t, slow, began, headerTimeout, headerTimeout+2*time.Second)
 	})
 }
 
 func TestIdleConnectionsAreClosed(t *testing.T) {
-	inBubble(t, testConfig(&memory{}, nil), func(t *testing.T, p *pipes) {
+	inBubble(t, testConfig(&memKeys{}, nil), func(t *testing.T, p *pipeListener) {
 		c := p.dial()
 		fmt.Fprint(c, "GET /k HTTP/1.1\r\nHost: x\r\n\r\n")
-		if r := receive(t, bufio.NewReader(c), "GET"); r.StatusCode != 404 {
+		if r := readResponse(t, bufio.NewReader(c), "GET"); r.StatusCode != 404 {
 			t.Errorf("GET = %d", r.StatusCode)
 		}
-		lasts(t, c, time.Now(), idleTimeout, idleTimeout)
+		expectClosedBetween(t, c, time.Now(), idleTimeout, idleTimeout)
 	})
 }
 
 func TestStalledUploadIsRefused(t *testing.T) {
 	const length = 4 * chunkBytes
 	for _, tc := range []struct {
-		name  string
-		first int // body bytes sent before the client stalls
+		name      string
+		sentBytes int // body bytes sent before the client stalls
 	}{
 		{"before the first byte", 0},
 		{"in the middle", 2*chunkBytes + 1},
 		{"before the last byte", length - 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			keys, j := &memory{}, newJournal()
-			inBubble(t, testConfig(keys, j), func(t *testing.T, p *pipes) {
+			keys, events := &memKeys{}, newEventRecorder()
+			inBubble(t, testConfig(keys, events), func(t *testing.T, p *pipeListener) {
 				c := p.dial()
 				began := time.Now()
 				p.clients.Go(func() {
-					fmt.Fprintf(c, "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", length, strings.Repeat("x", tc.first))
+					fmt.Fprintf(c, "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: %d\r\n\r\n%s", length, strings.Repeat("x", tc.sentBytes))
 				})
 				reader := bufio.NewReader(c)
-				r := receive(t, reader, "PUT")
+				r := readResponse(t, reader, "PUT")
 				if r.StatusCode != 408 || !r.Close {
 					t.Errorf("PUT = %d %s", r.StatusCode, r.body)
 				}
-				expectProblem(t, r, "no data was transferred for 10m0s (-stall-timeout); nothing was stored")
+				expectErrorBody(t, r, "no data was transferred for 10m0s (-stall-timeout); nothing was stored")
 				if d := time.Since(began); d < stallTimeout || d > stallTimeout+time.Second {
 					t.Errorf("the upload was refused after %v, want %v", d, stallTimeout)
 				}
-				lasts(t, c, began, stallTimeout, stallTimeout+time.Second)
-				if s := j.last(t, 1); s.Status != 408 || len(j.failed) != 1 || j.rejected[0] != ReasonSlow {
-					t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, j.failed, j.rejected)
+				expectClosedBetween(t, c, began, stallTimeout, stallTimeout+time.Second)
+				if s := events.waitFinished(t, 1); s.Status != 408 || len(events.failed) != 1 || events.rejected[0] != ReasonSlow {
+					t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, events.failed, events.rejected)
 				}
-				if _, there := keys.get("k"); there {
+				if _, exists := keys.get("k"); exists {
 					t.Error("the incomplete upload was stored")
 				}
 			})
@@ -113,8 +113,8 @@ func TestSlowOrPausingUploadIsAccepted(t *testing.T) {
 		{"after 100 Continue", "Content-Length: 5\r\nExpect: 100-continue\r\n", []string{"hello"}, pause},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			keys := &memory{}
-			inBubble(t, testConfig(keys, nil), func(t *testing.T, p *pipes) {
+			keys := &memKeys{}
+			inBubble(t, testConfig(keys, nil), func(t *testing.T, p *pipeListener) {
 				c := p.dial()
 				fmt.Fprintf(c, "PUT /k HTTP/1.1\r\nHost: x\r\n%s\r\n", tc.header)
 				p.clients.Go(func() {
@@ -124,15 +124,15 @@ func TestSlowOrPausingUploadIsAccepted(t *testing.T) {
 					}
 				})
 				reader := bufio.NewReader(c)
-				r := receive(t, reader, "PUT")
+				r := readResponse(t, reader, "PUT")
 				if r.StatusCode == 100 {
-					r = receive(t, reader, "PUT")
+					r = readResponse(t, reader, "PUT")
 				}
 				if r.StatusCode != 201 {
 					t.Errorf("PUT = %d %s", r.StatusCode, r.body)
 				}
 				fmt.Fprint(c, "GET /k HTTP/1.1\r\nHost: x\r\n\r\n")
-				if r := receive(t, reader, "GET"); r.StatusCode != 200 {
+				if r := readResponse(t, reader, "GET"); r.StatusCode != 200 {
 					t.Errorf("GET on the same connection = %d", r.StatusCode)
 				}
 				c.Close()
@@ -144,36 +144,36 @@ func TestSlowOrPausingUploadIsAccepted(t *testing.T) {
 // Stalled clients must not block short requests or use up all slots for long transfers. The server tolerates only a
 // limited number of stalled clients.
 func TestStalledClientsDoNotBlockOthers(t *testing.T) {
-	keys, j := &memory{}, newJournal()
-	c := testConfig(keys, j)
+	keys, events := &memKeys{}, newEventRecorder()
+	c := testConfig(keys, events)
 	c.Limits.InFlight, c.Limits.Transfers, c.Limits.Stalled = 2, 3, 2
-	call(handler(t, testConfig(keys, nil)), "PUT", "/long", nil, strings.NewReader(strings.Repeat("x", 10*chunkBytes)))
-	inBubble(t, c, func(t *testing.T, p *pipes) {
+	callHandler(newTestServer(t, testConfig(keys, nil)), "PUT", "/long", nil, strings.NewReader(strings.Repeat("x", 10*chunkBytes)))
+	inBubble(t, c, func(t *testing.T, p *pipeListener) {
 		short, long := p.dial(), p.dial()
 		fmt.Fprint(short, "PUT /short HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhe")
 		fmt.Fprint(long, "GET /long HTTP/1.1\r\nHost: x\r\n\r\n")
 		<-time.After(stalledAfter + time.Second)
-		crowded, began := p.dial(), time.Now()
-		fmt.Fprint(crowded, "PUT /crowded HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhe")
+		overLimit, began := p.dial(), time.Now()
+		fmt.Fprint(overLimit, "PUT /crowded HTTP/1.1\r\nHost: x\r\nContent-Length: 5\r\n\r\nhe")
 		for range 2 {
 			other := p.dial()
 			fmt.Fprint(other, "GET /other HTTP/1.1\r\nHost: x\r\n\r\n")
-			if r := receive(t, bufio.NewReader(other), "GET"); r.StatusCode != 404 {
+			if r := readResponse(t, bufio.NewReader(other), "GET"); r.StatusCode != 404 {
 				t.Errorf("GET while other clients are stalled = %d %s, want 404", r.StatusCode, r.body)
 			}
 			other.Close()
 		}
-		r := receive(t, bufio.NewReader(crowded), "PUT")
+		r := readResponse(t, bufio.NewReader(overLimit), "PUT")
 		if took := time.Since(began); r.StatusCode != 408 || took > stalledAfter+time.Second {
 			t.Errorf("stalled upload over the limit = %d after %v, want 408 after stalledAfter", r.StatusCode, took)
 		}
-		expectProblem(t, r, "too many other clients are stalled as well; nothing was stored")
-		crowded.Close()
+		expectErrorBody(t, r, "too many other clients are stalled as well; nothing was stored")
+		overLimit.Close()
 		fmt.Fprint(short, "llo")
-		if r := receive(t, bufio.NewReader(short), "PUT"); r.StatusCode != 201 {
+		if r := readResponse(t, bufio.NewReader(short), "PUT"); r.StatusCode != 201 {
 			t.Errorf("the resumed upload = %d %s, want 201", r.StatusCode, r.body)
 		}
-		if r := receive(t, bufio.NewReader(long), "GET"); len(r.body) != 10*chunkBytes {
+		if r := readResponse(t, bufio.NewReader(long), "GET"); len(r.body) != 10*chunkBytes {
 			t.Errorf("the resumed download has %d bytes, want the whole value", len(r.body))
 		}
 		short.Close()
@@ -182,14 +182,14 @@ func TestStalledClientsDoNotBlockOthers(t *testing.T) {
 }
 
 func TestSlowStoreDoesNotCountAsStalledClient(t *testing.T) {
-	keys := &memory{beforeWrite: func(context.Context) error {
+	keys := &memKeys{beforeWrite: func(context.Context) error {
 		<-time.After(2 * stallTimeout)
 		return nil
 	}}
-	inBubble(t, testConfig(keys, nil), func(t *testing.T, p *pipes) {
+	inBubble(t, testConfig(keys, nil), func(t *testing.T, p *pipeListener) {
 		c := p.dial()
 		fmt.Fprint(c, "PUT /k HTTP/1.1\r\nHost: x\r\nContent-Length: 1\r\n\r\nv")
-		if r := receive(t, bufio.NewReader(c), "PUT"); r.StatusCode != 201 {
+		if r := readResponse(t, bufio.NewReader(c), "PUT"); r.StatusCode != 201 {
 			t.Errorf("PUT = %d %s", r.StatusCode, r.body)
 		}
 		c.Close()
@@ -204,19 +204,19 @@ func TestRefusedBodyIsNotAwaitedForLong(t *testing.T) {
 		"PUT /k HTTP/1.1\r\nHost: x\r\nExpect: a miracle\r\nContent-Length: 1000\r\n\r\n",
 		"PUT /%zz HTTP/1.1\r\nHost: x\r\nContent-Length: 1000\r\n\r\n",
 	} {
-		inBubble(t, testConfig(&memory{}, nil), func(t *testing.T, p *pipes) {
+		inBubble(t, testConfig(&memKeys{}, nil), func(t *testing.T, p *pipeListener) {
 			c := p.dial()
 			began := time.Now()
 			fmt.Fprint(c, request)
-			lasts(t, c, began, 0, bodyDrainTimeout+time.Second)
+			expectClosedBetween(t, c, began, 0, bodyDrainTimeout+time.Second)
 		})
 	}
 }
 
 func TestClientThatStopsReadingIsCutOff(t *testing.T) {
-	keys, j := &memory{}, newJournal()
-	call(handler(t, testConfig(keys, nil)), "PUT", "/k", nil, strings.NewReader(strings.Repeat("x", 10*chunkBytes)))
-	inBubble(t, testConfig(keys, j), func(t *testing.T, p *pipes) {
+	keys, events := &memKeys{}, newEventRecorder()
+	callHandler(newTestServer(t, testConfig(keys, nil)), "PUT", "/k", nil, strings.NewReader(strings.Repeat("x", 10*chunkBytes)))
+	inBubble(t, testConfig(keys, events), func(t *testing.T, p *pipeListener) {
 		c := p.dial()
 		began := time.Now()
 		fmt.Fprint(c, "GET /k HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -225,20 +225,20 @@ func TestClientThatStopsReadingIsCutOff(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-time.After(stallTimeout + stalledAfter + time.Second) // the server may notice the stall one check late
-		lasts(t, c, began, stallTimeout, stallTimeout+stalledAfter+time.Second)
-		if s := j.last(t, 1); s.Status != 408 || len(j.failed) != 1 || j.rejected[0] != ReasonSlow {
-			t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, j.failed, j.rejected)
+		expectClosedBetween(t, c, began, stallTimeout, stallTimeout+stalledAfter+time.Second)
+		if s := events.waitFinished(t, 1); s.Status != 408 || len(events.failed) != 1 || events.rejected[0] != ReasonSlow {
+			t.Errorf("request summary %+v, failures %v, rejection reasons %v; want 408, one failure and ReasonSlow", s, events.failed, events.rejected)
 		}
 	})
 }
 
 func TestSlowOrPausingReaderIsServed(t *testing.T) {
-	keys := &memory{}
+	keys := &memKeys{}
 	value := strings.Repeat("x", 10*chunkBytes)
-	call(handler(t, testConfig(keys, nil)), "PUT", "/k", nil, strings.NewReader(value))
+	callHandler(newTestServer(t, testConfig(keys, nil)), "PUT", "/k", nil, strings.NewReader(value))
 	for _, tc := range []struct {
 		name, method, header string
-		piece, want          int
+		readSize, want       int
 		pause                time.Duration // before each read
 	}{
 		{"pauses", "GET", "", chunkBytes, len(value), stallTimeout - time.Second},
@@ -248,16 +248,16 @@ func TestSlowOrPausingReaderIsServed(t *testing.T) {
 		{"asks for the headers only", "HEAD", "", 10, 0, stallTimeout / 20},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			inBubble(t, testConfig(keys, nil), func(t *testing.T, p *pipes) {
+			inBubble(t, testConfig(keys, nil), func(t *testing.T, p *pipeListener) {
 				c := p.dial()
 				fmt.Fprintf(c, "%s /k HTTP/1.1\r\nHost: x\r\n%sConnection: close\r\n\r\n", tc.method, tc.header)
-				reader := bufio.NewReaderSize(&pausing{c, tc.pause}, tc.piece)
+				reader := bufio.NewReaderSize(&slowReader{c, tc.pause}, tc.readSize)
 				r, err := http.ReadResponse(reader, &http.Request{Method: tc.method})
 				if err != nil {
 					t.Fatal(err)
 				}
 				if tc.want > 0 {
-					if n, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{r.Body}, make([]byte, tc.piece)); n != int64(tc.want) || err != nil {
+					if n, err := io.CopyBuffer(struct{ io.Writer }{io.Discard}, struct{ io.Reader }{r.Body}, make([]byte, tc.readSize)); n != int64(tc.want) || err != nil {
 						t.Errorf("received %d bytes of %d: %v", n, tc.want, err)
 					}
 				}
@@ -270,15 +270,15 @@ func TestSlowOrPausingReaderIsServed(t *testing.T) {
 // After a socket is closed, the kernel drops its unsent data if the client pauses for a while. So the server must not
 // close a connection that still has unsent data.
 func TestConnectionWithUnsentDataStaysOpen(t *testing.T) {
-	keys := &memory{}
-	s := handler(t, testConfig(keys, nil))
+	keys := &memKeys{}
+	s := newTestServer(t, testConfig(keys, nil))
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
 	serve(t, s, l)
 	value := strings.Repeat("x", 1<<20)
-	call(s, "PUT", "/k", nil, strings.NewReader(value))
+	callHandler(s, "PUT", "/k", nil, strings.NewReader(value))
 	client, err := net.Dial("tcp", l.Addr().String())
 	if err != nil {
 		t.Fatal(err)
@@ -291,34 +291,34 @@ func TestConnectionWithUnsentDataStaysOpen(t *testing.T) {
 	if _, err := io.CopyN(io.Discard, client, int64(len(value))-rest); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "the server does not wait for the client to read the rest", func() bool { return len(s.stalled) > 0 })
+	waitUntil(t, "the server does not wait for the client to read the rest", func() bool { return len(s.stalled) > 0 })
 	if n, err := io.Copy(io.Discard, client); err != nil || n < rest {
 		t.Errorf("received %d bytes of the last %d: %v", n, rest, err)
 	}
-	until(t, "the connection is still open although the client has read everything", func() bool { return len(s.stalled) == 0 })
+	waitUntil(t, "the connection is still open although the client has read everything", func() bool { return len(s.stalled) == 0 })
 }
 
-// until polls until the condition is true. After 10 seconds the test fails with the given message.
-func until(t *testing.T, complaint string, is func() bool) {
+// waitUntil polls until the condition is true. After 10 seconds the test fails with the given message.
+func waitUntil(t *testing.T, message string, cond func() bool) {
 	t.Helper()
 	poll := time.NewTicker(time.Millisecond)
 	defer poll.Stop()
-	for deadline := time.After(10 * time.Second); !is(); {
+	for deadline := time.After(10 * time.Second); !cond(); {
 		select {
 		case <-poll.C:
 		case <-deadline:
-			t.Fatal(complaint)
+			t.Fatal(message)
 		}
 	}
 }
 
-// pausing is a reader that waits before each Read.
-type pausing struct {
+// slowReader is a reader that waits before each Read.
+type slowReader struct {
 	io.Reader
 	pause time.Duration
 }
 
-func (p *pausing) Read(b []byte) (int, error) {
-	<-time.After(p.pause)
-	return p.Reader.Read(b)
+func (r *slowReader) Read(b []byte) (int, error) {
+	<-time.After(r.pause)
+	return r.Reader.Read(b)
 }

@@ -12,18 +12,18 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// answer describes the error response to a failed request.
-type answer struct {
+// errorResponse describes the error response to a failed request.
+type errorResponse struct {
 	status     int
 	text       string
 	retryAfter time.Duration     // value of the Retry-After header; 0 omits the header
 	header     map[string]string // further headers
 	reason     string            // a Reason constant if the request was refused, otherwise ""
-	fault      bool              // whether to report the cause to the operator, through Events.Failed
+	report     bool              // whether to report the cause to the operator, through Events.Failed
 }
 
 // A refusal is an error that originates in this package. It carries the complete answer for the client.
-type refusal answer
+type refusal errorResponse
 
 func (r *refusal) Error() string { return r.text }
 
@@ -31,11 +31,11 @@ func refuse(status int, reason, format string, args ...any) error {
 	return &refusal{status: status, reason: reason, text: fmt.Sprintf(format, args...)}
 }
 
-// A goneError says that the response could not be written: the client left, or stopped reading.
-type goneError struct{ cause error }
+// A clientGoneError says that the response could not be written: the client left, or stopped reading.
+type clientGoneError struct{ cause error }
 
-func (e *goneError) Error() string { return "the response could not be sent: " + e.cause.Error() }
-func (e *goneError) Unwrap() error { return e.cause }
+func (e *clientGoneError) Error() string { return "the response could not be sent: " + e.cause.Error() }
+func (e *clientGoneError) Unwrap() error { return e.cause }
 
 // A bodyError is an error from reading the request's body.
 type bodyError struct{ cause error }
@@ -44,144 +44,144 @@ func (e *bodyError) Error() string { return "read the body: " + e.cause.Error() 
 func (e *bodyError) Unwrap() error { return e.cause }
 
 const (
-	textInternal = "internal error: the node's log has the cause under this trace id; read the key before writing again"
+	internalErrorText = "internal error: the node's log has the cause under this trace id; read the key before writing again"
 
 	retrySoon  = time.Second     // Retry-After for an overload or a restart
 	retryLater = 2 * time.Second // default Retry-After for a missing quorum
 )
 
-// answerTo is the only place that maps errors to HTTP responses. The order of the checks matters, because UnknownError
+// responseFor is the only place that maps errors to HTTP responses. The order of the checks matters, because UnknownError
 // and QuorumError both wrap their cause. UnknownError is checked before any error that it may wrap. ErrFull is checked
 // before QuorumError, so a full disk gets its own status even if it caused the missing quorum.
-func answerTo(err error) answer {
-	if a, ok := errors.AsType[*refusal](err); ok {
-		return answer(*a)
+func responseFor(err error) errorResponse {
+	if r, ok := errors.AsType[*refusal](err); ok {
+		return errorResponse(*r)
 	}
 	if unknown, ok := errors.AsType[*register.UnknownError](err); ok {
-		return answer{status: http.StatusGatewayTimeout, text: unknown.Error(), fault: true}
+		return errorResponse{status: http.StatusGatewayTimeout, text: unknown.Error(), report: true}
 	}
 	if b, ok := errors.AsType[*bodyError](err); ok {
-		return answerToBody(b.cause)
+		return responseForBodyError(b.cause)
 	}
-	if g, ok := errors.AsType[*goneError](err); ok {
+	if g, ok := errors.AsType[*clientGoneError](err); ok {
 		if stall, ok := errors.AsType[*stallError](g); ok {
-			return answerToStall(stall)
+			return responseForStall(stall)
 		}
-		return answer{status: StatusClientGone, text: err.Error()}
+		return errorResponse{status: StatusClientGone, text: err.Error()}
 	}
 	// A disk error inside a QuorumError may come from another node, so it must not be blamed on this node's disk.
-	_, lacking := errors.AsType[*register.QuorumError](err)
+	_, noQuorum := errors.AsType[*register.QuorumError](err)
 	switch {
 	case errors.Is(err, register.ErrPrecondition):
-		return answer{
+		return errorResponse{
 			status: http.StatusPreconditionFailed,
 			text:   "a condition (If-Match, If-None-Match, If-Unmodified-Since) does not hold for the key's current state; nothing was changed",
 		}
 	case errors.Is(err, register.ErrFull):
-		return answer{
+		return errorResponse{
 			status: http.StatusInsufficientStorage, reason: ReasonFull,
 			text: "the disk is full on this node or on too many of the key's replicas; nothing was written; reads and deletes still work, and writes resume when there is room",
 		}
-	case errors.Is(err, register.ErrUnsettled) && !lacking:
-		return answer{
+	case errors.Is(err, register.ErrUnsettled) && !noQuorum:
+		return errorResponse{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
 			text: "this node's disk failed during an earlier write of this key: the outcome of that write will be known only after the node restarts; nothing was done for this request",
 		}
-	case errors.Is(err, register.ErrFailed) && !lacking:
-		return answer{
+	case errors.Is(err, register.ErrFailed) && !noQuorum:
+		return errorResponse{
 			status: http.StatusServiceUnavailable, reason: ReasonFailed,
 			text: "this node's disk failed, so the node takes no more writes; nothing was written; try another node",
 		}
 	case errors.Is(err, register.ErrOverload):
-		return answer{
+		return errorResponse{
 			status: http.StatusTooManyRequests, retryAfter: retrySoon, reason: ReasonOverload,
 			text: "too many operations are under way; nothing was begun; try again in 1s",
 		}
 	}
-	return answerToNode(err)
+	return responseForNodeError(err)
 }
 
-// answerToNode handles the errors that answerTo did not match, mainly those caused by an unavailable node or partition.
-func answerToNode(err error) answer {
+// responseForNodeError handles the errors that responseFor did not match, mainly those caused by an unavailable node or partition.
+func responseForNodeError(err error) errorResponse {
 	if q, ok := errors.AsType[*register.QuorumError](err); ok {
-		after := q.RetryAfter
-		if after <= 0 {
-			after = retryLater
+		retryAfter := q.RetryAfter
+		if retryAfter <= 0 {
+			retryAfter = retryLater
 		}
-		public := *q
+		redacted := *q
 		if d, ok := errors.AsType[*register.DamageError](q.Cause); ok {
-			public.Cause = errors.New(d.What) // only the operator gets to see where the damage is
+			redacted.Cause = errors.New(d.What) // only the operator gets to see where the damage is
 		}
-		return answer{
-			status: http.StatusServiceUnavailable, retryAfter: after, fault: true,
-			text: fmt.Sprintf("%v; try again in %ds", &public, seconds(after)),
+		return errorResponse{
+			status: http.StatusServiceUnavailable, retryAfter: retryAfter, report: true,
+			text: fmt.Sprintf("%v; try again in %ds", &redacted, ceilSeconds(retryAfter)),
 		}
 	}
 	if d, ok := errors.AsType[*register.DamageError](err); ok {
-		return answer{
-			status: http.StatusServiceUnavailable, fault: true,
+		return errorResponse{
+			status: http.StatusServiceUnavailable, report: true,
 			text: fmt.Sprintf("the copy of this key is damaged (%s) and is not served; a PUT or POST without a condition, or a DELETE, makes the key usable again", d.What),
 		}
 	}
 	if n, ok := errors.AsType[*register.NotReadyError](err); ok {
-		return answer{
+		return errorResponse{
 			status: http.StatusServiceUnavailable, retryAfter: retrySoon, reason: ReasonNotReady,
 			text: n.Error() + "; nothing was begun; try again in 1s, or try another node",
 		}
 	}
 	switch {
 	case errors.Is(err, register.ErrStopped):
-		return answer{
+		return errorResponse{
 			status: http.StatusServiceUnavailable, retryAfter: retrySoon, reason: ReasonDraining,
 			text: "this node is shutting down; nothing was begun; try again in 1s, or try another node",
 		}
 	case errors.Is(err, context.Canceled):
-		return answer{status: StatusClientGone, text: "the client is gone"}
+		return errorResponse{status: StatusClientGone, text: "the client is gone"}
 	case errors.Is(err, context.DeadlineExceeded):
-		return answer{
-			status: http.StatusGatewayTimeout, fault: true,
+		return errorResponse{
+			status: http.StatusGatewayTimeout, report: true,
 			text: "no answer in time; if this was a write, its outcome is unknown: read the key before writing again",
 		}
 	}
-	return answer{status: http.StatusInternalServerError, fault: true, text: textInternal}
+	return errorResponse{status: http.StatusInternalServerError, report: true, text: internalErrorText}
 }
 
-// answerToBody maps an error from reading the request body to an answer. Nothing is stored after such an error.
-func answerToBody(cause error) answer {
-	if large, ok := errors.AsType[*http.MaxBytesError](cause); ok {
-		return answer(*tooLarge(large.Limit))
+// responseForBodyError maps an error from reading the request body to an answer. Nothing is stored after such an error.
+func responseForBodyError(cause error) errorResponse {
+	if maxBytesErr, ok := errors.AsType[*http.MaxBytesError](cause); ok {
+		return errorResponse(*tooLarge(maxBytesErr.Limit))
 	}
 	if stall, ok := errors.AsType[*stallError](cause); ok {
-		return answerToStall(stall)
+		return responseForStall(stall)
 	}
 	if errors.Is(cause, io.ErrUnexpectedEOF) {
-		return answer{
+		return errorResponse{
 			status: http.StatusBadRequest, reason: ReasonBadRequest,
 			text: "the body ended prematurely; nothing was stored",
 		}
 	}
 	if _, ok := errors.AsType[*net.OpError](cause); ok {
-		return answer{status: StatusClientGone, text: "the client is gone"}
+		return errorResponse{status: StatusClientGone, text: "the client is gone"}
 	}
-	return answer{
+	return errorResponse{
 		status: http.StatusBadRequest, reason: ReasonBadRequest,
 		text: fmt.Sprintf("the body cannot be read: %v; nothing was stored", cause),
 	}
 }
 
-// answerToStall answers a client that made no progress. The stall is also reported, so that the operator can raise
+// responseForStall answers a client that made no progress. The stall is also reported, so that the operator can raise
 // -stall-timeout if needed.
-func answerToStall(e *stallError) answer {
-	return answer{
-		status: http.StatusRequestTimeout, reason: ReasonSlow, fault: true,
+func responseForStall(e *stallError) errorResponse {
+	return errorResponse{
+		status: http.StatusRequestTimeout, reason: ReasonSlow, report: true,
 		header: map[string]string{"Connection": "close"},
 		text:   e.Error() + "; nothing was stored",
 	}
 }
 
-// shutdownAnswer is reported for a request that was aborted because the node was shutting down.
-var shutdownAnswer = answer{
-	status: http.StatusServiceUnavailable, reason: ReasonDraining, fault: true,
+// shutdownResponse is reported for a request that was aborted because the node was shutting down.
+var shutdownResponse = errorResponse{
+	status: http.StatusServiceUnavailable, reason: ReasonDraining, report: true,
 	text: "the node stopped before the client had finished sending or receiving",
 }
 
@@ -192,5 +192,5 @@ func tooLarge(limit int64) *refusal {
 	}
 }
 
-// seconds rounds d up to whole seconds, the unit of Retry-After.
-func seconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }
+// ceilSeconds rounds d up to whole seconds, the unit of Retry-After.
+func ceilSeconds(d time.Duration) int { return int((d + time.Second - 1) / time.Second) }

@@ -21,13 +21,13 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 	quorum := &register.QuorumError{Partition: 311, Answered: 1, Replicas: 3, RetryAfter: 1500 * time.Millisecond}
 	damage := &register.DamageError{Where: "/secret/place", What: "bad block"}
 	for _, tc := range []struct {
-		name   string
-		err    error
-		status int
-		after  int // seconds in Retry-After
-		reason string
-		fault  bool
-		part   string
+		name       string
+		err        error
+		status     int
+		retryAfter int // seconds in Retry-After
+		reason     string
+		report     bool
+		wantText   string
 	}{
 		{"condition", register.ErrPrecondition, 412, 0, "", false, "nothing was changed"},
 		{"full", register.ErrFull, 507, 0, ReasonFull, false, "nothing was written"},
@@ -49,28 +49,28 @@ func TestOutcomesMapToStatusCodes(t *testing.T) {
 		{"outcome unknown because of a full disk", &register.UnknownError{Cause: register.ErrFull}, 504, 0, "", true, "unknown"},
 		{"damage", damage, 503, 0, "", true, "bad block"},
 		{"client gone", context.Canceled, StatusClientGone, 0, "", false, ""},
-		{"response not read", &goneError{io.ErrShortWrite}, StatusClientGone, 0, "", false, ""},
+		{"response not read", &clientGoneError{io.ErrShortWrite}, StatusClientGone, 0, "", false, ""},
 		{"deadline", context.DeadlineExceeded, 504, 0, "", true, "outcome is unknown"},
 		{"anything else", errors.New("secret"), 500, 0, "", true, "log has the cause"},
 		{"a disk's error", &os.PathError{Op: "read", Path: "secret", Err: os.ErrInvalid}, 500, 0, "", true, "log has the cause"},
 		{"body too long", &bodyError{&http.MaxBytesError{Limit: 7}}, 413, 0, ReasonTooLarge, false, "longer than 7 bytes"},
 		{"body too slow", &bodyError{&stallError{idleFor: time.Minute}}, 408, 0, ReasonSlow, true, "no data was transferred for 1m0s (-stall-timeout); nothing was stored"},
-		{"response not read for too long", &goneError{&stallError{tooManyStalled: true}}, 408, 0, ReasonSlow, true, "too many other clients"},
+		{"response not read for too long", &clientGoneError{&stallError{tooManyStalled: true}}, 408, 0, ReasonSlow, true, "too many other clients"},
 		{"body cut short", &bodyError{io.ErrUnexpectedEOF}, 400, 0, ReasonBadRequest, false, "prematurely; nothing was stored"},
 		{"body reset", &bodyError{&net.OpError{Op: "read", Err: os.ErrClosed}}, StatusClientGone, 0, "", false, ""},
 		{"body garbled", &bodyError{errors.New("bad chunk")}, 400, 0, ReasonBadRequest, false, "bad chunk; nothing was stored"},
 		{"explicit refusal", refuse(418, ReasonBadRequest, "teapot"), 418, 0, ReasonBadRequest, false, "teapot"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			a := answerTo(fmt.Errorf("write %q: %w", "k", tc.err))
-			if a.status != tc.status || a.reason != tc.reason || a.fault != tc.fault || seconds(a.retryAfter) != tc.after {
+			a := responseFor(fmt.Errorf("write %q: %w", "k", tc.err))
+			if a.status != tc.status || a.reason != tc.reason || a.report != tc.report || ceilSeconds(a.retryAfter) != tc.retryAfter {
 				t.Errorf("answerTo(%v) = %+v", tc.err, a)
 			}
 			if a.reason != "" && !slices.Contains(Reasons(), a.reason) {
 				t.Errorf("answerTo(%v): Reasons does not list %q", tc.err, a.reason)
 			}
-			if !strings.Contains(a.text, tc.part) || strings.Contains(a.text, "secret") {
-				t.Errorf("answerTo(%v) says %q, want it to contain %q and not the word 'secret'", tc.err, a.text, tc.part)
+			if !strings.Contains(a.text, tc.wantText) || strings.Contains(a.text, "secret") {
+				t.Errorf("answerTo(%v) says %q, want it to contain %q and not the word 'secret'", tc.err, a.text, tc.wantText)
 			}
 		})
 	}
@@ -86,69 +86,69 @@ func TestErrorsAreSentToClientAndReported(t *testing.T) {
 		{register.ErrFull, 507, 0},
 		{&register.QuorumError{Replicas: 3}, 503, 1},
 	} {
-		j := newJournal()
-		keys := &memory{beforeWrite: func(context.Context) error { return tc.err }}
-		addr := start(t, testConfig(keys, j))
-		r := do(t, addr, "PUT", "/k", nil, "v")
+		events := newEventRecorder()
+		keys := &memKeys{beforeWrite: func(context.Context) error { return tc.err }}
+		addr := startServer(t, testConfig(keys, events))
+		r := doRequest(t, addr, "PUT", "/k", nil, "v")
 		if r.StatusCode != tc.status {
 			t.Errorf("%v = %d, want %d", tc.err, r.StatusCode, tc.status)
 		}
-		expectProblem(t, r, "")
-		if s := j.last(t, 1); s.Status != tc.status || len(j.failed) != tc.failed {
-			t.Errorf("%v: request summary %+v, failures %v; want status %d and %d failures", tc.err, s, j.failed, tc.status, tc.failed)
+		expectErrorBody(t, r, "")
+		if s := events.waitFinished(t, 1); s.Status != tc.status || len(events.failed) != tc.failed {
+			t.Errorf("%v: request summary %+v, failures %v; want status %d and %d failures", tc.err, s, events.failed, tc.status, tc.failed)
 		}
 	}
 }
 
 func TestPanicIs500AndCounted(t *testing.T) {
-	j := newJournal()
-	c := testConfig(&memory{beforeWrite: func(context.Context) error { panic("bug") }}, j)
-	addr := start(t, c)
-	r := do(t, addr, "PUT", "/k", nil, "v")
+	events := newEventRecorder()
+	c := testConfig(&memKeys{beforeWrite: func(context.Context) error { panic("bug") }}, events)
+	addr := startServer(t, c)
+	r := doRequest(t, addr, "PUT", "/k", nil, "v")
 	if r.StatusCode != 500 {
 		t.Errorf("PUT = %d, want 500", r.StatusCode)
 	}
-	expectProblem(t, r, "internal error")
-	if s := j.last(t, 1); s.Status != 500 || len(j.panicked) != 1 || j.panicked[0] != "bug" {
-		t.Errorf("request summary %+v, panics %v; want status 500 and one panic", s, j.panicked)
+	expectErrorBody(t, r, "internal error")
+	if s := events.waitFinished(t, 1); s.Status != 500 || len(events.panicked) != 1 || events.panicked[0] != "bug" {
+		t.Errorf("request summary %+v, panics %v; want status 500 and one panic", s, events.panicked)
 	}
 }
 
 func TestPanicDuringResponseClosesConnection(t *testing.T) {
-	j, keys := newJournal(), &memory{}
-	keys.wrap = func(r io.ReadSeeker) io.ReadSeeker { return &panicking{r, 2} }
-	addr := start(t, testConfig(keys, j))
-	do(t, addr, "PUT", "/k", nil, strings.Repeat("x", 4*chunkBytes))
-	r := do(t, addr, "GET", "/k", nil, "")
+	events, keys := newEventRecorder(), &memKeys{}
+	keys.wrap = func(r io.ReadSeeker) io.ReadSeeker { return &panickingReader{r, 2} }
+	addr := startServer(t, testConfig(keys, events))
+	doRequest(t, addr, "PUT", "/k", nil, strings.Repeat("x", 4*chunkBytes))
+	r := doRequest(t, addr, "GET", "/k", nil, "")
 	if r.StatusCode != 200 || len(r.body) >= 4*chunkBytes {
 		t.Errorf("GET = %d with %d bytes, want 200 with a truncated body", r.StatusCode, len(r.body))
 	}
-	if s := j.last(t, 2); s.Status != 500 || len(j.panicked) != 1 {
-		t.Errorf("request summary %+v, panics %v; want status 500 and one panic", s, j.panicked)
+	if s := events.waitFinished(t, 2); s.Status != 500 || len(events.panicked) != 1 {
+		t.Errorf("request summary %+v, panics %v; want status 500 and one panic", s, events.panicked)
 	}
 }
 
-// panicking is a reader that panics after a given number of reads.
-type panicking struct {
+// panickingReader is a reader that panics after a given number of reads.
+type panickingReader struct {
 	io.ReadSeeker
-	left int
+	remaining int
 }
 
-func (p *panicking) Read(b []byte) (int, error) {
-	if p.left--; p.left < 0 {
+func (p *panickingReader) Read(b []byte) (int, error) {
+	if p.remaining--; p.remaining < 0 {
 		panic("bug")
 	}
 	return p.ReadSeeker.Read(b)
 }
 
 func TestRequestEventsDescribeTheRequest(t *testing.T) {
-	j := newJournal()
-	addr := start(t, testConfig(&memory{}, j))
-	do(t, addr, "PUT", "/k", nil, "12345")
-	do(t, addr, "GET", "/k", nil, "")
-	do(t, addr, "BREW", "/k", nil, "")
-	do(t, addr, "GET", "/_health", nil, "")
-	do(t, addr, "GET", "/_other", nil, "")
+	events := newEventRecorder()
+	addr := startServer(t, testConfig(&memKeys{}, events))
+	doRequest(t, addr, "PUT", "/k", nil, "12345")
+	doRequest(t, addr, "GET", "/k", nil, "")
+	doRequest(t, addr, "BREW", "/k", nil, "")
+	doRequest(t, addr, "GET", "/_health", nil, "")
+	doRequest(t, addr, "GET", "/_other", nil, "")
 	want := []Summary{
 		{Route: RouteKey, Method: "PUT", Status: 201, BytesIn: 5},
 		{Route: RouteKey, Method: "GET", Status: 200, BytesOut: 5},
@@ -157,7 +157,7 @@ func TestRequestEventsDescribeTheRequest(t *testing.T) {
 		{Route: RouteReserved, Method: "GET", Status: 404},
 	}
 	for i, w := range want {
-		got := j.last(t, i+1)
+		got := events.waitFinished(t, i+1)
 		if got.Elapsed <= 0 || got.Elapsed > 5*time.Second {
 			t.Errorf("%s %s took %v", got.Method, got.Route, got.Elapsed)
 		}
@@ -168,8 +168,8 @@ func TestRequestEventsDescribeTheRequest(t *testing.T) {
 		if got != w {
 			t.Errorf("request %d has summary %+v, want %+v", i+1, got, w)
 		}
-		if j.started[i] != w.Route || !slices.Contains(Routes(), w.Route) {
-			t.Errorf("request %d started on route %s", i+1, j.started[i])
+		if events.started[i] != w.Route || !slices.Contains(Routes(), w.Route) {
+			t.Errorf("request %d started on route %s", i+1, events.started[i])
 		}
 	}
 }

@@ -16,20 +16,20 @@ import (
 // net/http's error responses. HTTP/2 bypasses this upper layer, because net/http needs the *tls.Conn itself. stream.go
 // enforces the timeouts for each HTTP/2 request.
 
-// The records type is the transport below TLS: it reads and writes TLS records on a conn's socket.
-type records struct{ *conn }
+// The recordConn type is the transport below TLS: it reads and writes TLS records on a conn's socket.
+type recordConn struct{ *conn }
 
-func (r records) Read(p []byte) (int, error) { return r.readSocket(p) }
+func (r recordConn) Read(p []byte) (int, error) { return r.readSocket(p) }
 
-func (r records) Write(p []byte) (int, error) {
+func (r recordConn) Write(p []byte) (int, error) {
 	if r.fixedDeadline.Load() {
 		return r.Conn.Write(p)
 	}
-	return r.transmit(p)
+	return r.writeSocket(p)
 }
 
 // SetWriteDeadline is called only by crypto/tls, before it sends its closing alert.
-func (r records) SetWriteDeadline(t time.Time) error {
+func (r recordConn) SetWriteDeadline(t time.Time) error {
 	r.fixedDeadline.Store(true)
 	return r.Conn.SetWriteDeadline(t)
 }
@@ -47,7 +47,7 @@ func connOf(c net.Conn) *conn {
 	case secureConn:
 		return c.conn
 	case *tls.Conn:
-		return c.NetConn().(records).conn
+		return c.NetConn().(recordConn).conn
 	}
 	return nil
 }
@@ -56,7 +56,7 @@ func connOf(c net.Conn) *conn {
 // returns nil.
 func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Conn {
 	c := accepted.(*conn)
-	secured, err := s.secure(ctx, c)
+	secured, err := s.handshake(ctx, c)
 	if err == nil {
 		return secured
 	}
@@ -68,16 +68,16 @@ func (s *Server) handshakeOrClose(ctx context.Context, accepted net.Conn) net.Co
 	return nil
 }
 
-// secure performs the TLS handshake. If plain text is allowed and the client uses it, secure returns c unchanged.
-func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
+// handshake performs the TLS handshake. If plain text is allowed and the client uses it, secure returns c unchanged.
+func (s *Server) handshake(ctx context.Context, c *conn) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Conn.Close() })()
 	_ = c.SetDeadline(time.Now().Add(s.limits.HeaderTimeout))
 	defer func() { _ = c.SetDeadline(time.Time{}) }()
-	if _, err := io.ReadFull(c.Conn, c.first[:]); err != nil {
+	if _, err := io.ReadFull(c.Conn, c.firstByte[:]); err != nil {
 		return nil, err
 	}
 	c.peeked = true
-	if !security.IsTLS(c.first[0]) {
+	if !security.IsTLS(c.firstByte[0]) {
 		if !s.config.PlainText {
 			s.refusePlainText(c)
 			return nil, io.EOF
@@ -86,14 +86,14 @@ func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
 		return c, nil
 	}
 	c.fixedDeadline.Store(true)
-	c.tls = tls.Server(records{c}, s.config.TLS)
+	c.tls = tls.Server(recordConn{c}, s.config.TLS)
 	if err := c.tls.HandshakeContext(ctx); err != nil {
 		return nil, err
 	}
 	c.fixedDeadline.Store(false)
 	s.markAuthenticated(c)
 	if c.tls.ConnectionState().NegotiatedProtocol == "h2" {
-		c.multiplexed, c.fresh = true, false
+		c.multiplexed, c.awaitingFirstRequest = true, false
 		return c.tls, nil
 	}
 	return secureConn{c}, nil
@@ -103,7 +103,7 @@ func (s *Server) secure(ctx context.Context, c *conn) (net.Conn, error) {
 // exchange.authorize marks the client once it has sent a valid token.
 func (s *Server) markAuthenticated(c *conn) {
 	if s.config.Tokens == nil {
-		c.known.Store(true)
+		c.authenticated.Store(true)
 		s.connLimiter.UnmarkEvictable(c)
 	}
 }

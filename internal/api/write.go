@@ -21,7 +21,7 @@ func (x *exchange) put() error {
 	if err != nil {
 		return x.rootCause(err)
 	}
-	x.Header()[etag] = []string{entityTag(outcome.Version)}
+	x.Header()[etagHeader] = []string{entityTag(outcome.Version)}
 	if outcome.Replaced {
 		x.WriteHeader(http.StatusOK)
 		return nil
@@ -47,7 +47,7 @@ func (x *exchange) store(change register.Change) (register.Outcome, error) {
 
 // precheck runs all checks that do not need the body. It also fills in the change's metadata and condition.
 func (x *exchange) precheck(change *register.Change) error {
-	h, most := x.request.Header, x.server.config.MaxValueSize
+	h, limit := x.request.Header, x.server.config.MaxValueSize
 	if err := x.checkLength(); err != nil {
 		return err
 	}
@@ -59,10 +59,10 @@ func (x *exchange) precheck(change *register.Change) error {
 		return refuse(http.StatusBadRequest, ReasonBadRequest,
 			"Content-Range is not supported for writes: send the whole value; nothing was stored")
 	}
-	if x.request.ContentLength > most && !x.isForm() || x.request.ContentLength > most+formBytes {
-		return tooLarge(most)
+	if x.request.ContentLength > limit && !x.isForm() || x.request.ContentLength > limit+maxFormOverhead {
+		return tooLarge(limit)
 	}
-	condition, err := conditionOfChange(h)
+	condition, err := writeConditionOf(h)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (x *exchange) checkLength() error {
 func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	size := x.request.ContentLength
 	short := size == 0 || 0 < size && size <= register.InlineMax && x.request.Header.Get("Expect") == ""
-	if !c.conditional() || short && c.unmodified.IsZero() {
+	if !c.appliesToWrites() || short && c.unmodifiedSince.IsZero() {
 		return c.Condition, nil
 	}
 	record, value, err := x.server.config.Keys.Read(x.ctx, x.key, false)
@@ -120,7 +120,7 @@ func (x *exchange) precheckCondition(c *condition) (register.Condition, error) {
 	if err != nil {
 		return register.Condition{}, err
 	}
-	return c.pin(&record)
+	return c.checkWrite(&record)
 }
 
 // rootCause returns the error to report for a failed write. An UnknownError is always returned unchanged, because the
@@ -130,15 +130,15 @@ func (x *exchange) rootCause(err error) error {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown {
 		return err
 	}
-	if fault := x.body.fault(); fault != nil {
-		return fault
+	if bodyErr := x.body.readErr(); bodyErr != nil {
+		return bodyErr
 	}
 	return err
 }
 
 // delete answers DELETE.
 func (x *exchange) delete() error {
-	condition, err := conditionOfChange(x.request.Header)
+	condition, err := writeConditionOf(x.request.Header)
 	if err != nil {
 		return err
 	}

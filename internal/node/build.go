@@ -48,7 +48,7 @@ func (n *Node) observe() {
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, Scrub: n.config.ScrubPeriod,
 	})}
-	n.observer.Scrape(observe.Status{Node: n.reportedState, Impaired: n.impaired, Expires: n.certificateExpires, Tokens: n.config.Tokens.Refused})
+	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Impaired: n.impaired, Expires: n.certificateExpires, Tokens: n.config.Tokens.Refused})
 }
 
 // serveHTTP builds the API server. The server is created before the node knows its cluster, while n.parts is still nil.
@@ -114,7 +114,7 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Life: n.identity.Life, Past: p.progressAtStart, Known: heard, WaitForBegin: true, LSN: p.store.LSN, Outdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
 		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(local{p.replica, p.coord, n}), OnPeerState: n.onPeerState, Started: n.startNumberOf, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
 	})
-	o.Scrape(observe.Status{
+	o.RegisterStatus(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,
 		Repair: p.repair.Status, Rebalancer: p.rebalancer.Status,
 	})

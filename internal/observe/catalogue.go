@@ -32,7 +32,7 @@ func NewMetrics(build Build) *Metrics {
 
 // Catalogue returns the table of all metrics, in the order in which they are documented.
 func Catalogue() []telemetry.Metric {
-	return append(new(families).table(Build{Version: "version", Revision: "revision"}), telemetry.Own()...)
+	return append(new(families).table(Build{Version: "version", Revision: "revision"}), telemetry.OwnMetrics()...)
 }
 
 // KeyRequests returns how many key requests this node has answered.
@@ -40,9 +40,9 @@ func (m *Metrics) KeyRequests() uint64 {
 	sum := 0.0
 	for method := range Methods.Values {
 		for code := range Codes.Values {
-			var now dto.Metric
-			if m.HTTPRequests.At(RouteKey, method, code).Write(&now) == nil {
-				sum += now.GetCounter().GetValue()
+			var metric dto.Metric
+			if m.HTTPRequests.At(RouteKey, method, code).Write(&metric) == nil {
+				sum += metric.GetCounter().GetValue()
 			}
 		}
 	}
@@ -237,8 +237,8 @@ func (f *families) table(build Build) []telemetry.Metric {
 	return rows
 }
 
-// sizes returns the bucket bounds for body sizes: 256 B to 64 MiB.
-func sizes() []float64 { return exponentialBuckets(256, 4, 10) }
+// sizeBuckets returns the bucket bounds for body sizes: 256 B to 64 MiB.
+func sizeBuckets() []float64 { return exponentialBuckets(256, 4, 10) }
 
 // exponentialBuckets returns n bucket bounds that grow exponentially: first, first*factor, and so on.
 func exponentialBuckets(first, factor float64, n int) []float64 {
@@ -253,72 +253,72 @@ func exponentialBuckets(first, factor float64, n int) []float64 {
 // foldRequest merges label combinations to keep the number of request series small. It rewrites the indexes of route
 // and method in place. On endpoints such as /_health, GET and HEAD are recorded as GET, and all other methods as
 // _OTHER. For reserved paths that are not endpoints, and for malformed requests, every method is recorded as _OTHER.
-func foldRequest(at []int) {
+func foldRequest(labels []int) {
 	switch {
-	case at[0] == RouteKey:
-	case at[0] >= RouteReserved || at[1] > MethodHead:
-		at[1] = MethodOther
+	case labels[0] == RouteKey:
+	case labels[0] >= RouteReserved || labels[1] > MethodHead:
+		labels[1] = MethodOther
 	default:
-		at[1] = MethodGet
+		labels[1] = MethodGet
 	}
 }
 
 // foldRequestCode is like foldRequest, for metrics with a status code. On routes other than RouteKey, unusual codes are
 // recorded as "other".
-func foldRequestCode(at []int) {
-	foldRequest(at)
-	if at[0] == RouteKey {
+func foldRequestCode(labels []int) {
+	foldRequest(labels)
+	if labels[0] == RouteKey {
 		return
 	}
-	switch Codes.Values[at[2]] {
+	switch Codes.Values[labels[2]] {
 	case "200", "400", "404", "405", "408", "431", "499", "500", "503":
 	default:
-		at[2] = len(Codes.Values) - 1
+		labels[2] = len(Codes.Values) - 1
 	}
 }
 
 // foldDuration is like foldRequest, but also merges status classes that cannot occur. No request ends with 1xx, and
 // only RouteKey can return 3xx. On all other routes, a request with the method _OTHER cannot end with 2xx.
-func foldDuration(at []int) {
-	foldRequest(at)
-	if at[2] == Class1xx || at[2] == Class3xx && at[0] != RouteKey {
-		at[2] = Class2xx
+func foldDuration(labels []int) {
+	foldRequest(labels)
+	if labels[2] == Class1xx || labels[2] == Class3xx && labels[0] != RouteKey {
+		labels[2] = Class2xx
 	}
-	if at[0] != RouteKey && at[1] == MethodOther && at[2] == Class2xx {
-		at[2] = Class4xx
+	if labels[0] != RouteKey && labels[1] == MethodOther && labels[2] == Class2xx {
+		labels[2] = Class4xx
 	}
 }
 
-// lateDuration reports whether a series is hidden until its first observation. The series for successful key requests
+// hideUnusedDuration reports whether a series is hidden until its first observation. The series for successful key requests
 // exist from the start, because service levels are computed from them.
-func lateDuration(at []int) bool {
-	return at[0] != RouteKey || at[1] == MethodHead || at[1] == MethodOther || at[2] != Class2xx
+func hideUnusedDuration(labels []int) bool {
+	return labels[0] != RouteKey || labels[1] == MethodHead || labels[1] == MethodOther || labels[2] != Class2xx
 }
 
 // foldOperation labels all writes as linearizable, because only a get can be eventually consistent.
-func foldOperation(at []int) {
-	if at[0] != OpGet {
-		at[1] = Linearizable
+func foldOperation(labels []int) {
+	if labels[0] != OpGet {
+		labels[1] = Linearizable
 	}
 }
 
 // foldStore substitutes ResultError for the results that the store never returns.
-func foldStore(at []int) {
-	switch at[1] {
+func foldStore(labels []int) {
+	switch labels[1] {
 	case ResultPrecondition, ResultUnknown, ResultOverload:
-		at[1] = ResultError
+		labels[1] = ResultError
 	}
 }
 
-// foldCoordinated maps the phases "learn" and "purge" to "accept". A coordinator's operations never include "learn" or
+// foldCoordinatorPhase maps the phases "learn" and "purge" to "accept". A coordinator's operations never include "learn" or
 // "purge", so these two need no series.
-func foldCoordinated(at []int) { at[0] = min(at[0], PhaseAccept) }
+func foldCoordinatorPhase(labels []int) { labels[0] = min(labels[0], PhaseAccept) }
 
-// foldRepaired maps impossible combinations of a repair's cause and result to the result "error". The results "mended"
+// foldRepairResult maps impossible combinations of a repair's cause and result to the result "error". The results "mended"
 // and "blocked" apply to damaged copies. The other results apply to copies that merely differ.
-func foldRepaired(at []int) {
-	damage := at[0] >= RepairDamage
-	if of := at[1] == RepairMended || at[1] == RepairBlocked; of != damage {
-		at[1] = RepairError
+func foldRepairResult(labels []int) {
+	damageCause := labels[0] >= RepairDamage
+	if damageResult := labels[1] == RepairMended || labels[1] == RepairBlocked; damageResult != damageCause {
+		labels[1] = RepairError
 	}
 }

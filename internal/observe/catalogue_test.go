@@ -21,7 +21,7 @@ import (
 const seriesBudget = 1700
 
 func TestGatheredMetricsMatchCatalogue(t *testing.T) {
-	families := gather(t, fresh())
+	families := gather(t, newTestMetrics())
 	for _, row := range observe.Catalogue() {
 		f, ok := families[row.FullName()]
 		if !ok {
@@ -52,12 +52,12 @@ func checkLabels(t *testing.T, row telemetry.Metric, f *dto.MetricFamily) {
 		}
 		for _, pair := range m.GetLabel() {
 			i := slices.IndexFunc(row.Labels, func(l telemetry.Label) bool { return l.Name == pair.GetName() })
-			if i < 0 || row.Name != "build_info" && !row.ByPeer() && !slices.Contains(row.Labels[i].Values, pair.GetValue()) {
+			if i < 0 || row.Name != "build_info" && !row.IsPerPeer() && !slices.Contains(row.Labels[i].Values, pair.GetValue()) {
 				t.Errorf("%s{%s=%q} is not in the table", row.FullName(), pair.GetName(), pair.GetValue())
 			}
 		}
 	}
-	want := row.Series()
+	want := row.SeriesCount()
 	if row.Type() == "histogram" {
 		want /= len(f.GetMetric()[0].GetHistogram().GetBucket()) + 3
 	}
@@ -67,7 +67,7 @@ func checkLabels(t *testing.T, row telemetry.Metric, f *dto.MetricFamily) {
 }
 
 func TestMetricsAreLintClean(t *testing.T) {
-	problems, err := testutil.GatherAndLint(fresh(), names()...)
+	problems, err := testutil.GatherAndLint(newTestMetrics(), metricNames()...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -114,8 +114,8 @@ func TestEveryMetricHasCatalogueRow(t *testing.T) {
 func TestSeriesStayWithinTheBudget(t *testing.T) {
 	sum := 0
 	for _, row := range observe.Catalogue() {
-		if !row.ByPeer() {
-			sum += row.Series()
+		if !row.IsPerPeer() {
+			sum += row.SeriesCount()
 		}
 	}
 	t.Logf("%d series in %d metrics", sum, len(observe.Catalogue()))
@@ -126,14 +126,14 @@ func TestSeriesStayWithinTheBudget(t *testing.T) {
 
 func TestScrapeStaysSmall(t *testing.T) {
 	const limit = 200_000
-	if body := scrape(t, fresh(), "text/plain"); len(body) > limit {
+	if body := scrape(t, newTestMetrics(), "text/plain"); len(body) > limit {
 		t.Errorf("a scrape is %d bytes; %d are allowed", len(body), limit)
 	}
 }
 
 func TestImpossibleLabelCombinationsAreFolded(t *testing.T) {
-	m := fresh()
-	ok := observe.Codes.Position("200")
+	m := newTestMetrics()
+	code200 := observe.Codes.Index("200")
 	for _, tc := range []struct {
 		name          string
 		route, method int
@@ -146,9 +146,9 @@ func TestImpossibleLabelCombinationsAreFolded(t *testing.T) {
 		{"GET on a reserved name is folded", observe.RouteReserved, observe.MethodGet, `method="_OTHER",route="/_{reserved}"`},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			before := lineOf(t, m, "estorajed_http_requests_total", tc.want)
-			m.HTTPRequests.At(tc.route, tc.method, ok).Inc()
-			if after := lineOf(t, m, "estorajed_http_requests_total", tc.want); after == before {
+			before := seriesValue(t, m, "estorajed_http_requests_total", tc.want)
+			m.HTTPRequests.At(tc.route, tc.method, code200).Inc()
+			if after := seriesValue(t, m, "estorajed_http_requests_total", tc.want); after == before {
 				t.Errorf("{%s} stayed at %s; want an increase", tc.want, after)
 			}
 		})
@@ -156,7 +156,7 @@ func TestImpossibleLabelCombinationsAreFolded(t *testing.T) {
 }
 
 func TestRareSeriesAppearWithTheirFirstEvent(t *testing.T) {
-	m := fresh()
+	m := newTestMetrics()
 	const want = `estorajed_http_request_duration_seconds_count{code_class="5xx",method="GET",route="/{key}"} 1`
 	failed := m.HTTPDuration.At(observe.RouteKey, observe.MethodGet, observe.Class5xx)
 	if strings.Contains(scrape(t, m, "text/plain"), strings.TrimSuffix(want, "1")) {
@@ -173,20 +173,20 @@ func TestRareSeriesAppearWithTheirFirstEvent(t *testing.T) {
 
 func TestUnlistedLabelValueGetsLastPosition(t *testing.T) {
 	for value, want := range map[string]int{"GET": observe.MethodGet, "BREW": observe.MethodOther, "": observe.MethodOther} {
-		if got := observe.Methods.Position(value); got != want {
+		if got := observe.Methods.Index(value); got != want {
 			t.Errorf("Position(%q) = %d, want %d", value, got, want)
 		}
 	}
 }
 
 func TestOnlySampledTracesLeaveExemplars(t *testing.T) {
-	m := fresh()
-	kept := telemetry.Trace{Sampled: true}
-	kept.ID[0], kept.Span[0] = 0xab, 1
-	passing := telemetry.Trace{}
-	passing.ID[0], passing.Span[0] = 0xcd, 1
-	m.StoreDuration.At(observe.StorePut).Observe(0.002, kept)
-	m.StoreDuration.At(observe.StorePut).Observe(0.02, passing)
+	m := newTestMetrics()
+	sampled := telemetry.Trace{Sampled: true}
+	sampled.ID[0], sampled.Span[0] = 0xab, 1
+	unsampled := telemetry.Trace{}
+	unsampled.ID[0], unsampled.Span[0] = 0xcd, 1
+	m.StoreDuration.At(observe.StorePut).Observe(0.002, sampled)
+	m.StoreDuration.At(observe.StorePut).Observe(0.02, unsampled)
 	body := scrape(t, m, "application/openmetrics-text; version=1.0.0")
 	if !strings.Contains(body, `# {trace_id="ab`) {
 		t.Error("the kept trace left no exemplar")
@@ -197,7 +197,7 @@ func TestOnlySampledTracesLeaveExemplars(t *testing.T) {
 }
 
 func TestHistogramsHaveNativeAndClassicBuckets(t *testing.T) {
-	m := fresh()
+	m := newTestMetrics()
 	m.JournalSyncDuration.At().Observe(0.002, telemetry.Trace{})
 	h := gather(t, m)["estorajed_journal_sync_duration_seconds"].GetMetric()[0].GetHistogram()
 	if len(h.GetPositiveSpan()) == 0 || len(h.GetBucket()) == 0 {
@@ -206,15 +206,15 @@ func TestHistogramsHaveNativeAndClassicBuckets(t *testing.T) {
 }
 
 func TestMetricsOfTwoNodesAreSeparate(t *testing.T) {
-	a, b := fresh(), fresh()
+	a, b := newTestMetrics(), newTestMetrics()
 	a.HTTPPanics.At().Inc()
-	if got := lineOf(t, b, "estorajed_http_panics_total", ""); got != "0" {
+	if got := seriesValue(t, b, "estorajed_http_panics_total", ""); got != "0" {
 		t.Errorf("after a panic on one node, the other node counts %s panics, want 0", got)
 	}
 }
 
 func TestIncludedRegistryIsServed(t *testing.T) {
-	m := fresh()
+	m := newTestMetrics()
 	etcd := prometheus.NewRegistry()
 	etcd.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: "etcd_server_has_leader", Help: "x"}))
 	m.Include(etcd)
@@ -228,8 +228,8 @@ func TestOnlyOwnMetricsOfEtcdAreServed(t *testing.T) {
 	for _, name := range []string{"etcd_server_has_leader", "etcd_debugging_mvcc_keys_total", "grpc_server_started_total", "go_goroutines", "process_open_fds", "os_fd_used"} {
 		shared.MustRegister(prometheus.NewGauge(prometheus.GaugeOpts{Name: name, Help: "x"}))
 	}
-	m := fresh()
-	m.Include(telemetry.OfEtcd(shared))
+	m := newTestMetrics()
+	m.Include(telemetry.EtcdGatherer(shared))
 	families := gather(t, m)
 	if families["etcd_server_has_leader"] == nil {
 		t.Error("etcd_server_has_leader is missing")
@@ -245,7 +245,7 @@ func TestOnlyOwnMetricsOfEtcdAreServed(t *testing.T) {
 }
 
 func TestRuntimeAndProcessMetricsAreServed(t *testing.T) {
-	families := gather(t, fresh())
+	families := gather(t, newTestMetrics())
 	for _, name := range []string{"go_goroutines", "go_sched_latencies_seconds", "go_gc_heap_live_bytes", "process_resident_memory_bytes", "process_open_fds"} {
 		if families[name] == nil {
 			t.Errorf("%s is missing", name)
@@ -268,7 +268,7 @@ func TestMarkdownHasEveryRow(t *testing.T) {
 }
 
 func TestCountingDoesNotAllocate(t *testing.T) {
-	m := fresh()
+	m := newTestMetrics()
 	requests := m.HTTPRequests.At(observe.RouteKey, observe.MethodGet, 0)
 	duration := m.HTTPDuration.At(observe.RouteKey, observe.MethodGet, observe.Class2xx)
 	duration.Observe(0.001, telemetry.Trace{}) // allocates the native bucket once
@@ -280,8 +280,8 @@ func TestCountingDoesNotAllocate(t *testing.T) {
 	}
 }
 
-// fresh returns the metrics of a node that has just started. All scraped metrics are read, and are 0.
-func fresh() *observe.Metrics {
+// newTestMetrics returns the metrics of a node that has just started. All scraped metrics are read, and are 0.
+func newTestMetrics() *observe.Metrics {
 	m := observe.NewMetrics(observe.Build{Version: "1.2.3", Revision: "abc"})
 	v := reflect.ValueOf(m).Elem()
 	m.OnScrape(func(s *telemetry.Scrape) {
@@ -292,35 +292,35 @@ func fresh() *observe.Metrics {
 			switch h := v.FieldByIndex(f.Index).Interface().(type) {
 			case telemetry.ScrapedCounter:
 				if f.Name == "CoordinatorLate" {
-					s.CounterOf(h, 0, "n2")
+					s.PeerCounter(h, 0, "n2")
 					continue
 				}
 				if f.Name == "RingMoves" {
 					s.Counter(h, 0, observe.MoveCompleted)
-					s.Counter(h, 0, observe.MoveTakenBack)
+					s.Counter(h, 0, observe.MoveRolledBack)
 					continue
 				}
 				s.Counter(h, 0)
 			case telemetry.ScrapedGauge:
 				switch f.Name {
 				case "State":
-					for at := range observe.States.Values {
-						s.Flag(h, at == observe.StateStarting, at)
+					for i := range observe.States.Values {
+						s.Flag(h, i == observe.StateStarting, i)
 					}
 				case "RingPartitions", "RingExpected":
-					for at := range observe.Roles.Values {
-						s.Gauge(h, 0, at)
+					for i := range observe.Roles.Values {
+						s.Gauge(h, 0, i)
 					}
 				case "RingImpaired":
-					for at := range observe.Impairments.Values {
-						s.Gauge(h, 0, at)
+					for i := range observe.Impairments.Values {
+						s.Gauge(h, 0, i)
 					}
 				case "RepairBlockedKeys":
-					for at := range observe.RepairObstacles.Values {
-						s.Gauge(h, 0, at)
+					for i := range observe.RepairObstacles.Values {
+						s.Gauge(h, 0, i)
 					}
 				case "PeerUp", "PeerRoundTrip", "PeerQueue", "PeerPending", "PeerStreams", "HintsPending", "RepairDiffering", "RepairAgreed":
-					s.GaugeOf(h, 0, "n2")
+					s.PeerGauge(h, 0, "n2")
 				default:
 					s.Gauge(h, 0)
 				}
@@ -330,7 +330,7 @@ func fresh() *observe.Metrics {
 	return m
 }
 
-func names() (names []string) {
+func metricNames() (names []string) {
 	for _, row := range observe.Catalogue() {
 		names = append(names, row.FullName())
 	}
@@ -363,8 +363,8 @@ func scrape(t *testing.T, m *observe.Metrics, accept string) string {
 	return string(body)
 }
 
-// lineOf returns the value of the first series with this name and these labels.
-func lineOf(t *testing.T, m *observe.Metrics, name, labels string) string {
+// seriesValue returns the value of the first series with this name and these labels.
+func seriesValue(t *testing.T, m *observe.Metrics, name, labels string) string {
 	t.Helper()
 	for line := range strings.Lines(scrape(t, m, "text/plain")) {
 		if strings.HasPrefix(line, name) && strings.Contains(line, labels) {
@@ -378,7 +378,7 @@ func lineOf(t *testing.T, m *observe.Metrics, name, labels string) string {
 // An exemplar costs much more than an observation. So while an exemplar is recent, only a slower request leaves
 // another.
 func TestExemplarsOfQuickRequestsAreFew(t *testing.T) {
-	m := fresh()
+	m := newTestMetrics()
 	trace := func(n byte) telemetry.Trace {
 		t := telemetry.Trace{Sampled: true}
 		t.ID[0], t.Span[0] = n, 1

@@ -11,16 +11,16 @@ import (
 // Metrics come from cluster.Status instead.
 func (o *Observer) ClusterEvents() cluster.Events {
 	return cluster.Events{
-		Log: func(level, message string, of []any) {
-			of = append([]any{"message", message}, of...)
+		Log: func(level, message string, args []any) {
+			args = append([]any{"message", message}, args...)
 			if level == "warn" {
-				o.logger.Warn("etcd warns", of...)
+				o.logger.Warn("etcd warns", args...)
 				return
 			}
-			o.logger.Error("etcd reports an error", of...)
+			o.logger.Error("etcd reports an error", args...)
 		},
-		Failed: func(err error, next time.Duration) {
-			o.logger.Error("this node's etcd does not run; keys are served, and the other voters continue without it; fix the cause, and etcd will restart automatically", "error", err, "next_try", next.String())
+		Failed: func(err error, retryDelay time.Duration) {
+			o.logger.Error("this node's etcd does not run; keys are served, and the other voters continue without it; fix the cause, and etcd will restart automatically", "error", err, "next_try", retryDelay.String())
 		},
 		Recovered: func(tries int) {
 			o.logger.Info("this node's etcd runs again", "tries", tries)
@@ -28,8 +28,8 @@ func (o *Observer) ClusterEvents() cluster.Events {
 		FailedPermanently: func(err error) {
 			o.logger.Error("this node's etcd has failed and stays down until the node is restarted; keys are served, and the other voters continue without it", "error", err)
 		},
-		Votes: func(votes bool) {
-			if votes {
+		Votes: func(isVoter bool) {
+			if isVoter {
 				o.logger.Info("this node is becoming an etcd voter")
 				return
 			}
@@ -61,30 +61,30 @@ func (o *Observer) ClusterEvents() cluster.Events {
 	}
 }
 
-func (o *Observer) scrapeCluster(s *telemetry.Scrape, at cluster.Status) {
+func (o *Observer) scrapeCluster(s *telemetry.Scrape, status cluster.Status) {
 	m := o.metrics
 	healthy := 0
-	for _, v := range at.Voters {
+	for _, v := range status.Voters {
 		if v.Healthy {
 			healthy++
 		}
 	}
-	s.Gauge(m.ClusterMembers, float64(at.Members))
-	s.Gauge(m.ClusterVoters, float64(len(at.Voters)))
+	s.Gauge(m.ClusterMembers, float64(status.Members))
+	s.Gauge(m.ClusterVoters, float64(len(status.Voters)))
 	s.Gauge(m.ClusterHealthyVoters, float64(healthy))
-	s.Flag(m.ClusterIsVoter, at.Votes)
-	s.Flag(m.ClusterHasLeader, at.HasLeader)
-	s.Flag(m.ClusterConnected, at.Connected)
-	s.Counter(m.ClusterWatchRestarts, float64(at.WatchRestarts))
-	s.Flag(m.ClusterEtcdFailed, at.Failed != nil)
-	s.Gauge(m.ClusterEtcdNextTry, at.NextTry.Seconds())
-	s.Counter(m.ClusterEtcdTries, float64(at.Tries))
-	s.Flag(m.ClusterEtcdFull, at.Full)
-	s.Gauge(m.ClusterLease, at.Lease.Seconds())
-	s.Gauge(m.RingEpoch, float64(at.Epoch))
-	s.Gauge(m.RingSize, float64(at.Ring))
-	s.Gauge(m.RingPartitions, float64(at.Primary), RolePrimary)
-	s.Gauge(m.RingPartitions, float64(at.Replicas), RoleReplica)
-	s.Gauge(m.RingExpected, at.ExpectedPrimary, RolePrimary)
-	s.Gauge(m.RingExpected, at.ExpectedReplicas, RoleReplica)
+	s.Flag(m.ClusterIsVoter, status.Votes)
+	s.Flag(m.ClusterHasLeader, status.HasLeader)
+	s.Flag(m.ClusterConnected, status.Connected)
+	s.Counter(m.ClusterWatchRestarts, float64(status.WatchRestarts))
+	s.Flag(m.ClusterEtcdFailed, status.Failed != nil)
+	s.Gauge(m.ClusterEtcdNextTry, status.NextTry.Seconds())
+	s.Counter(m.ClusterEtcdTries, float64(status.Tries))
+	s.Flag(m.ClusterEtcdFull, status.Full)
+	s.Gauge(m.ClusterLease, status.Lease.Seconds())
+	s.Gauge(m.RingEpoch, float64(status.Epoch))
+	s.Gauge(m.RingSize, float64(status.Ring))
+	s.Gauge(m.RingPartitions, float64(status.Primary), RolePrimary)
+	s.Gauge(m.RingPartitions, float64(status.Replicas), RoleReplica)
+	s.Gauge(m.RingExpected, status.ExpectedPrimary, RolePrimary)
+	s.Gauge(m.RingExpected, status.ExpectedReplicas, RoleReplica)
 }

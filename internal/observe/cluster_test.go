@@ -11,11 +11,11 @@ import (
 
 func TestClusterEventsAreLogged(t *testing.T) {
 	failure := errors.New("input/output error")
-	log := &lines{}
-	e := logging(t, observe.NewMetrics(observe.Build{}), log, "info").ClusterEvents()
+	log := &logBuffer{}
+	e := newLoggingObserver(t, observe.NewMetrics(observe.Build{}), log, "info").ClusterEvents()
 	for _, tc := range []struct {
-		happen func()
-		line   string
+		emit func()
+		line string
 	}{
 		{func() { e.Log("warn", "peer became inactive", []any{"peer", 1}) }, "etcd warns"},
 		{func() { e.Log("fatal", "failed to save", nil) }, "etcd reports an error"},
@@ -30,8 +30,8 @@ func TestClusterEventsAreLogged(t *testing.T) {
 		{func() { e.Defragmented(2, 1, nil) }, "etcd's file was made smaller"},
 		{func() { e.Defragmented(2, 2, failure) }, "etcd's file could not be made smaller"},
 	} {
-		tc.happen()
-		if got := log.with(t, tc.line); len(got) != 1 {
+		tc.emit()
+		if got := log.withMessage(t, tc.line); len(got) != 1 {
 			t.Errorf("%d lines say %q, want 1", len(got), tc.line)
 		}
 	}
@@ -39,7 +39,7 @@ func TestClusterEventsAreLogged(t *testing.T) {
 
 func TestClusterStatusIsScraped(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
-	logging(t, m, &lines{}, "info").Scrape(observe.Status{Cluster: func() cluster.Status {
+	newLoggingObserver(t, m, &logBuffer{}, "info").RegisterStatus(observe.Status{Cluster: func() cluster.Status {
 		return cluster.Status{
 			Votes: true, HasLeader: true, Connected: true, WatchRestarts: 4, Failed: errors.New("over"), NextTry: 40 * time.Second, Tries: 3, Full: true, Lease: 7 * time.Second,
 			Voters: []cluster.Voter{{Name: "a", Healthy: true}, {Name: "b", Healthy: true}, {Name: "c"}}, Members: 9, Epoch: 5, Ring: 32, Primary: 11, Replicas: 22, ExpectedPrimary: 10.5, ExpectedReplicas: 21,
@@ -69,7 +69,7 @@ func TestClusterStatusIsScraped(t *testing.T) {
 		{"ring_expected_partitions", []string{"role", "primary"}, 10.5},
 		{"ring_expected_partitions", []string{"role", "replica"}, 21},
 	} {
-		if got := value(t, m, tc.metric, tc.labels...); got != tc.want {
+		if got := metricValue(t, m, tc.metric, tc.labels...); got != tc.want {
 			t.Errorf("%s%q is %v, want %v", tc.metric, tc.labels, got, tc.want)
 		}
 	}
@@ -77,7 +77,7 @@ func TestClusterStatusIsScraped(t *testing.T) {
 
 func TestEtcdMetricsAreServed(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
-	logging(t, m, &lines{}, "info").Scrape(observe.Status{Cluster: func() cluster.Status { return cluster.Status{} }})
+	newLoggingObserver(t, m, &logBuffer{}, "info").RegisterStatus(observe.Status{Cluster: func() cluster.Status { return cluster.Status{} }})
 	families, err := m.Gather()
 	if err != nil {
 		t.Fatal(err)

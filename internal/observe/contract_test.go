@@ -21,57 +21,57 @@ func TestObservedStoreKeepsContract(t *testing.T) {
 	sink := newSink(t)
 	for _, tc := range []struct {
 		name, endpoint string
-		bare           func(t *testing.T, events store.Events) replica.Store
+		newStore       func(t *testing.T, events store.Events) replica.Store
 	}{
 		{"in memory, traces not kept", "", func(*testing.T, store.Events) replica.Store { return &replicatest.Store{} }},
 		{"in memory, traces kept", sink.url, func(*testing.T, store.Events) replica.Store { return &replicatest.Store{} }},
-		{"on a disk, traces not kept", "", onDisk},
-		{"on a disk, traces kept", sink.url, onDisk},
+		{"on a disk, traces not kept", "", newDiskStore},
+		{"on a disk, traces kept", sink.url, newDiskStore},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			replicatest.Run(t, func(t *testing.T) replica.Store {
-				s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{})}
-				o := s.observer(t, tc.endpoint, 1)
-				return inTrace{o.Store(tc.bare(t, o.StoreEvents())), s.tracer}
+				s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{})}
+				o := s.newObserver(t, tc.endpoint, 1)
+				return tracedStore{o.Store(tc.newStore(t, o.StoreEvents())), s.tracer}
 			})
 		})
 	}
 }
 
-func onDisk(t *testing.T, events store.Events) replica.Store {
-	opened, err := store.Open(store.Config{
+func newDiskStore(t *testing.T, events store.Events) replica.Store {
+	st, err := store.Open(store.Config{
 		FS: disktest.New(rand.New(rand.NewPCG(1, 2))), Partitions: partitions, Events: events,
 		Locate: func(k key.Key) (uint64, int) { return hashOf(string(k)), ring.Partition(hashOf(string(k)), partitions) },
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	run(t, opened.Run)
-	return opened
+	runInBackground(t, st.Run)
+	return st
 }
 
-// inTrace wraps a store and starts a new trace for each read or write.
-type inTrace struct {
+// tracedStore wraps a store and starts a new trace for each read or write.
+type tracedStore struct {
 	replica.Store
 	tracer *telemetry.Tracer
 }
 
-func (s inTrace) Head(ctx context.Context, k key.Key) (register.Record, error) {
+func (s tracedStore) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return s.Store.Head(s.tracer.Begin(ctx, "", ""), k)
 }
 
-func (s inTrace) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (s tracedStore) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	return s.Store.Read(s.tracer.Begin(ctx, "", ""), k)
 }
 
-func (s inTrace) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+func (s tracedStore) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	return s.Store.Stage(s.tracer.Begin(ctx, "", ""), id, body, size)
 }
 
-func (s inTrace) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
+func (s tracedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
 	return s.Store.Put(s.tracer.Begin(ctx, "", ""), k, epoch, rec)
 }
 
-func (s inTrace) RaiseCeiling(ctx context.Context, t register.Time) error {
+func (s tracedStore) RaiseCeiling(ctx context.Context, t register.Time) error {
 	return s.Store.RaiseCeiling(s.tracer.Begin(ctx, "", ""), t)
 }

@@ -20,31 +20,31 @@ import (
 func (o *Observer) StoreEvents() store.Events {
 	m := o.metrics
 	hits, misses := m.CacheHits.At(), m.CacheMisses.At()
-	var filing, checkpoints, scrubbing failureStreak
+	var writebackFailures, checkpointFailures, scrubFailures failureStreak
 	return store.Events{
-		Synced:  o.synced(),
-		Durable: o.durable(),
+		Synced:  o.syncedCallback(),
+		Durable: o.durableCallback(),
 		Filed: func(_ int64, took time.Duration, err error) {
 			m.StoreFiled.At(doneOrFailed(err)).Inc()
 			m.StoreFiledDuration.At().Observe(took.Seconds(), telemetry.Trace{})
-			if filing.began(err) {
+			if writebackFailures.isFirstFailure(err) {
 				o.logger.Warn("key files cannot be written from the journal", "error", err)
 			}
 		},
 		Checkpointed: func(took time.Duration, err error) {
 			m.Checkpoints.At(doneOrFailed(err)).Inc()
 			m.CheckpointDuration.At().Observe(took.Seconds(), telemetry.Trace{})
-			if checkpoints.began(err) {
+			if checkpointFailures.isFirstFailure(err) {
 				o.logger.Warn("checkpoint failed; old journal segments cannot be removed", "error", err)
 			}
 		},
-		Recovered: o.recovered,
+		Recovered: o.recordRecovery,
 		Unclaimed: func(files int, bytes int64) {
 			o.logger.Info("removed staged values that no write claimed in time", "files", files, "bytes", bytes)
 		},
-		Damaged: func(ctx context.Context, file, what, foundBy string) {
-			m.StoreDamages.At(DetectedBy.Position(foundBy)).Inc()
-			o.logger.Error("damaged copy", fields(ctx, "file", file, "what", what, "detected_by", foundBy,
+		Damaged: func(ctx context.Context, file, problem, detectedBy string) {
+			m.StoreDamages.At(DetectedBy.Index(detectedBy)).Inc()
+			o.logger.Error("damaged copy", logFields(ctx, "file", file, "what", problem, "detected_by", detectedBy,
 				"hint", "the file is kept in quarantine/; the copy will be repaired from other nodes or by the next write; check the disk")...)
 		},
 		Suspected: func(folder string, leaf int) {
@@ -60,15 +60,15 @@ func (o *Observer) StoreEvents() store.Events {
 			m.ScrubFiles.At(doneOrFailed(damage)).Inc()
 			m.ScrubBytes.At().Add(float64(bytes))
 		},
-		ScrubPassed: func(at store.ScrubStatus) {
+		ScrubPassed: func(status store.ScrubStatus) {
 			m.ScrubPasses.At(Done).Inc()
-			scrubbing.began(nil)
-			o.logger.Info("scrub finished", "files", at.Files, "bytes", at.Bytes, "damaged", at.Damaged, "suspect_leaves", at.Suspects,
-				"strays", at.Strays, "took", at.Finished.Sub(at.Started).String())
+			scrubFailures.isFirstFailure(nil)
+			o.logger.Info("scrub finished", "files", status.Files, "bytes", status.Bytes, "damaged", status.Damaged, "suspect_leaves", status.Suspects,
+				"strays", status.Strays, "took", status.Finished.Sub(status.Started).String())
 		},
 		ScrubFailed: func(err error) {
 			m.ScrubPasses.At(Failed).Inc()
-			if scrubbing.began(err) {
+			if scrubFailures.isFirstFailure(err) {
 				o.logger.Warn("the scrub cannot go on; will retry", "error", err)
 			}
 		},
@@ -87,7 +87,7 @@ func (o *Observer) StoreEvents() store.Events {
 	}
 }
 
-func (o *Observer) recovered(r store.Recovered) {
+func (o *Observer) recordRecovery(r store.Recovered) {
 	o.metrics.RecoveryDuration.At().Set(r.Took.Seconds())
 	o.metrics.RecoveryEntries.At().Set(float64(r.Entries))
 	o.metrics.RecoveryTorn.At().Set(float64(r.Torn))
@@ -101,21 +101,21 @@ func (o *Observer) recovered(r store.Recovered) {
 // ReplicaEvents returns callbacks that count the events of this node's replica.
 func (o *Observer) ReplicaEvents() replica.Events {
 	m := o.metrics
-	var raising failureStreak
+	var raiseFailures failureStreak
 	return replica.Events{
 		Waited: func(ctx context.Context, p register.Phase, took time.Duration) {
-			m.ReplicaWait.At(phase(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
+			m.ReplicaWait.At(phaseIndex(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
 		},
 		Fetched: func(ctx context.Context, from ring.NodeID, length int64, took time.Duration, err error) {
 			m.ReplicaFetches.At(doneOrFailed(err)).Inc()
 			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("fetch", nodeKey.String(o.name(from)), valueBytes.Int64(length), millisKey.Float64(millis(took)))
+				span.Event("fetch", nodeKey.String(o.nameOf(from)), valueBytesKey.Int64(length), millisKey.Float64(millis(took)))
 			}
 		},
 		Raised: func(_ register.Time, took time.Duration, _ bool, err error) {
 			m.CeilingRaises.At(doneOrFailed(err)).Inc()
 			m.CeilingDuration.At().Observe(took.Seconds(), telemetry.Trace{})
-			if raising.began(err) {
+			if raiseFailures.isFirstFailure(err) {
 				o.logger.Warn("the promise ceiling (the on-disk upper bound of ballots) cannot be raised; writes will stop", "error", err)
 			}
 		},
@@ -128,7 +128,7 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 	m := o.metrics
 	return coordinator.Events{
 		Overloaded: func(_ context.Context, where string) {
-			m.CoordinatorOverload.At(Overloads.Position(where)).Inc()
+			m.CoordinatorOverload.At(Overloads.Index(where)).Inc()
 		},
 		Waited: func(ctx context.Context, took time.Duration) {
 			m.TurnWait.At().Observe(took.Seconds(), telemetry.TraceOf(ctx))
@@ -137,38 +137,38 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			}
 		},
 		Forwarded: func(ctx context.Context, to ring.NodeID, reason string) {
-			m.Forwards.At(Forwards.Position(reason)).Inc()
+			m.Forwards.At(Forwards.Index(reason)).Inc()
 			setCoordinator(ctx, to)
 			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("forward", nodeKey.String(o.name(to)), reasonKey.String(reason))
+				span.Event("forward", nodeKey.String(o.nameOf(to)), reasonKey.String(reason))
 			}
 		},
 		TakenOver: func(ctx context.Context, from, to ring.NodeID, cause error) {
-			m.Takeovers.At(takeover(cause)).Inc()
-			by := to
+			m.Takeovers.At(takeoverIndex(cause)).Inc()
+			node := to
 			if to == self {
-				by = 0
+				node = 0
 			}
-			setCoordinator(ctx, by)
+			setCoordinator(ctx, node)
 			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("takeover", nodeKey.String(o.name(to)), fromKey.String(o.name(from)), resultKey.String(fmt.Sprint(cause)))
+				span.Event("takeover", nodeKey.String(o.nameOf(to)), fromKey.String(o.nameOf(from)), resultKey.String(fmt.Sprint(cause)))
 			}
 		},
 		Hedged: func(ctx context.Context, to ring.NodeID) {
 			m.Hedges.At().Inc()
 			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("hedge", nodeKey.String(o.name(to)))
+				span.Event("hedge", nodeKey.String(o.nameOf(to)))
 			}
 		},
 		Late: func(ctx context.Context, from ring.NodeID) {
-			count, _ := o.late.LoadOrStore(from, new(atomic.Uint64))
+			count, _ := o.lateAnswers.LoadOrStore(from, new(atomic.Uint64))
 			count.(*atomic.Uint64).Add(1)
 			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("late", nodeKey.String(o.name(from)))
+				span.Event("late", nodeKey.String(o.nameOf(from)))
 			}
 		},
 		Quorum: func(ctx context.Context, p register.Phase, took time.Duration) {
-			m.QuorumDuration.At(phase(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
+			m.QuorumDuration.At(phaseIndex(p)).Observe(took.Seconds(), telemetry.TraceOf(ctx))
 			if p == register.Look {
 				return // a read ends with this quorum, so an event would only repeat the span's duration
 			}
@@ -177,15 +177,15 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 			}
 		},
 		Conflict: func(ctx context.Context, from ring.NodeID, p register.Phase, _ register.Stamp) {
-			m.RegisterConflicts.At(phase(p)).Inc()
+			m.RegisterConflicts.At(phaseIndex(p)).Inc()
 			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("conflict", phaseKey.String(p.String()), nodeKey.String(o.name(from)))
+				span.Event("conflict", phaseKey.String(p.String()), nodeKey.String(o.nameOf(from)))
 			}
 		},
 		Silent: func(ctx context.Context, from ring.NodeID, p register.Phase, cause error) {
-			m.ReplicaSilences.At(phase(p)).Inc()
+			m.ReplicaSilences.At(phaseIndex(p)).Inc()
 			if span := telemetry.SpanOf(ctx); span.Recording() {
-				span.Event("silence", phaseKey.String(p.String()), nodeKey.String(o.name(from)), resultKey.String(cause.Error()))
+				span.Event("silence", phaseKey.String(p.String()), nodeKey.String(o.nameOf(from)), resultKey.String(cause.Error()))
 			}
 		},
 		Retry: func(ctx context.Context, round int, pause time.Duration) {
@@ -203,14 +203,14 @@ func (o *Observer) CoordinatorEvents(self ring.NodeID) coordinator.Events {
 		Overwrote: func(ctx context.Context, k key.Key, version register.Stamp) {
 			m.RegisterOverwrites.At().Inc()
 			o.logger.Warn("a write is replacing an unreadable value; too many copies of the key are damaged",
-				fields(ctx, "key_hash", o.hashed(k), "version", version.String())...)
+				logFields(ctx, "key_hash", o.hashKey(k), "version", version.String())...)
 		},
 		Unknown: func(context.Context, error) { m.RegisterUnknown.At().Inc() },
 	}
 }
 
-// takeover classifies the error that made another coordinator take over. It returns an index into Takeovers.Values.
-func takeover(cause error) int {
+// takeoverIndex classifies the error that made another coordinator take over. It returns an index into Takeovers.Values.
+func takeoverIndex(cause error) int {
 	switch {
 	case errors.Is(cause, coordinator.ErrLate):
 		return TakeoverLate
@@ -232,8 +232,10 @@ func doneOrFailed(err error) int {
 
 // failureStreak tracks a recurring error, so that only the first of several consecutive failures is logged.
 type failureStreak struct {
-	on atomic.Bool
+	active atomic.Bool
 }
 
-// began records an attempt's result. It reports whether err starts a new series of failures.
-func (t *failureStreak) began(err error) bool { return !t.on.Swap(err != nil) && err != nil }
+// isFirstFailure records an attempt's result. It reports whether err starts a new series of failures.
+func (s *failureStreak) isFirstFailure(err error) bool {
+	return !s.active.Swap(err != nil) && err != nil
+}

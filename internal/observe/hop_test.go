@@ -16,24 +16,24 @@ import (
 
 func TestRequestKnowsItsCoordinator(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
-	tracer, err := telemetry.NewTracer(t.Context(), telemetry.TraceConfig{Getenv: func(string) string { return "" }}, m.Metrics, quiet())
+	tracer, err := telemetry.NewTracer(t.Context(), telemetry.TraceConfig{Getenv: func(string) string { return "" }}, m.Metrics, nullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
 	o := observe.New(observe.Config{
-		Metrics: m, Tracer: tracer, Logger: quiet(), Hash: func(key.Key) uint64 { return 1 },
+		Metrics: m, Tracer: tracer, Logger: nullLogger(), Hash: func(key.Key) uint64 { return 1 },
 		Name: "node_n1", NameOf: func(node ring.NodeID) string { return "node_" + node.String() },
 	})
-	events, dressed := o.CoordinatorEvents(1), o.Keys(&part{})
+	events, keys := o.CoordinatorEvents(1), o.Keys(&fakePart{})
 	for _, tc := range []struct {
 		name        string
-		happen      func(ctx context.Context)
+		emit        func(ctx context.Context)
 		coordinator string
 		hops        int
 	}{
 		{"no operation", func(context.Context) {}, "", 0},
-		{"this node", func(ctx context.Context) { _, _, _ = dressed.Read(ctx, "k", false) }, "node_n1", 0},
-		{"this node, a write", func(ctx context.Context) { _, _ = dressed.Write(ctx, "k", register.Change{}, nil, 0) }, "node_n1", 0},
+		{"this node", func(ctx context.Context) { _, _, _ = keys.Read(ctx, "k", false) }, "node_n1", 0},
+		{"this node, a write", func(ctx context.Context) { _, _ = keys.Write(ctx, "k", register.Change{}, nil, 0) }, "node_n1", 0},
 		{"forwarded", func(ctx context.Context) { events.Forwarded(ctx, 2, coordinator.ReasonNoCopy) }, "node_n2", 1},
 		{"taken over by a third node", func(ctx context.Context) {
 			events.Forwarded(ctx, 2, coordinator.ReasonNoCopy)
@@ -45,7 +45,7 @@ func TestRequestKnowsItsCoordinator(t *testing.T) {
 		}, "node_n1", 0},
 	} {
 		ctx := o.Requests().Started(t.Context(), httptest.NewRequest("GET", "/k", nil), api.RouteKey)
-		tc.happen(ctx)
+		tc.emit(ctx)
 		if name, hops := o.Hop(ctx); name != tc.coordinator || hops != tc.hops {
 			t.Errorf("%s: Hop = %q, %d; want %q, %d", tc.name, name, hops, tc.coordinator, tc.hops)
 		}

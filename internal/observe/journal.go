@@ -11,21 +11,21 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// synced returns a callback that updates the metrics for each journal batch. If the batch contains sampled writes, the
+// syncedCallback returns a callback that updates the metrics for each journal batch. If the batch contains sampled writes, the
 // callback also creates spans for it; see traceCommit.
-func (o *Observer) synced() func(store.Synced) {
+func (o *Observer) syncedCallback() func(store.Synced) {
 	m := o.metrics
 	syncs := [...]interface{ Inc() }{m.JournalSyncs.At(Done), m.JournalSyncs.At(Failed)}
-	took, batch, written := m.JournalSyncDuration.At(), m.JournalBatch.At(), m.JournalWritten.At()
+	syncDuration, batchSize, written := m.JournalSyncDuration.At(), m.JournalBatch.At(), m.JournalWritten.At()
 	return func(s store.Synced) {
 		commit := o.traceCommit(s)
-		took.Observe(s.Sync.Seconds(), commit)
+		syncDuration.Observe(s.Sync.Seconds(), commit)
 		if s.Err != nil {
 			syncs[Failed].Inc()
 			return
 		}
 		syncs[Done].Inc()
-		batch.Observe(float64(s.Entries), commit)
+		batchSize.Observe(float64(s.Entries), commit)
 		written.Add(float64(s.Bytes))
 	}
 }
@@ -46,33 +46,33 @@ func (o *Observer) traceCommit(s store.Synced) telemetry.Trace {
 	if len(puts) == 0 {
 		return telemetry.Trace{}
 	}
-	whole, commit := o.tracer.Open(o.tracer.Root(context.Background()), "journal commit", telemetry.SpanOptions{At: s.Started, Links: puts})
-	within := telemetry.SpanOptions{At: s.Started, Links: []trace.SpanContext{commit.Context()}}
-	about := []attribute.KeyValue{
-		batchKey.Int64(int64(s.Batch)), batchEntries.Int(s.Entries), batchBytes.Int64(s.Bytes), batchSyncMs.Float64(millis(s.Sync)),
+	commitCtx, commit := o.tracer.StartWithOptions(o.tracer.NewRoot(context.Background()), "journal commit", telemetry.SpanOptions{At: s.Started, Links: puts})
+	syncOptions := telemetry.SpanOptions{At: s.Started, Links: []trace.SpanContext{commit.Context()}}
+	attrs := []attribute.KeyValue{
+		batchKey.Int64(int64(s.Batch)), batchEntriesKey.Int(s.Entries), batchBytesKey.Int64(s.Bytes), batchSyncMsKey.Float64(millis(s.Sync)),
 	}
-	finish := func(step telemetry.Span) {
-		step.Set(about...)
+	finish := func(span telemetry.Span) {
+		span.Set(attrs...)
 		if s.Err != nil {
-			step.Fail("sync", s.Err)
+			span.Fail("sync", s.Err)
 		}
-		step.EndAt(s.Started.Add(s.Write + s.Sync))
+		span.EndAt(s.Started.Add(s.Write + s.Sync))
 	}
 	finish(commit)
 	for _, ctx := range s.Members {
-		_, sync := o.tracer.Open(ctx, "journal sync", within)
-		finish(sync)
+		_, syncSpan := o.tracer.StartWithOptions(ctx, "journal sync", syncOptions)
+		finish(syncSpan)
 	}
-	return telemetry.TraceOf(whole)
+	return telemetry.TraceOf(commitCtx)
 }
 
-// durable returns a callback that records how long a journal entry waited for its batch.
-func (o *Observer) durable() func(ctx context.Context, batch uint64, queued time.Duration) {
+// durableCallback returns a callback that records how long a journal entry waited for its batch.
+func (o *Observer) durableCallback() func(ctx context.Context, batch uint64, queued time.Duration) {
 	wait := o.metrics.JournalWait.At()
 	return func(ctx context.Context, batch uint64, queued time.Duration) {
 		wait.Observe(queued.Seconds(), telemetry.TraceOf(ctx))
 		if span := telemetry.SpanOf(ctx); span.Recording() {
-			span.Set(batchKey.Int64(int64(batch)), queuedMs.Float64(millis(queued)))
+			span.Set(batchKey.Int64(int64(batch)), queuedMsKey.Float64(millis(queued)))
 		}
 	}
 }

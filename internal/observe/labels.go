@@ -134,7 +134,7 @@ const (
 // Values of the "result" label of moves.
 const (
 	MoveCompleted = iota
-	MoveTakenBack
+	MoveRolledBack
 )
 
 // Values of the "direction" label.
@@ -151,7 +151,7 @@ const (
 	RequestLearn
 	RequestPurge
 	RequestRead
-	RequestCarry
+	RequestExecute
 	RequestGet
 	RequestStage
 )
@@ -190,17 +190,17 @@ func label(name string, values []string) telemetry.Label {
 	return telemetry.Label{Name: name, Values: values}
 }
 
-// texts converts values of a named string type to plain strings.
-func texts[T ~string](values ...T) []string {
-	all := make([]string, len(values))
+// toStrings converts values of a named string type to plain strings.
+func toStrings[T ~string](values ...T) []string {
+	strs := make([]string, len(values))
 	for i, v := range values {
-		all[i] = string(v)
+		strs[i] = string(v)
 	}
-	return all
+	return strs
 }
 
-// kinds returns the names of all kinds of messages between nodes.
-func kinds() (names []string) {
+// messageKinds returns the names of all kinds of messages between nodes.
+func messageKinds() (names []string) {
 	for k := range peer.KindFetch + 1 {
 		names = append(names, k.String())
 	}
@@ -246,26 +246,26 @@ var (
 	DoneFailed  = label("result", []string{Done: "ok", Failed: "error"})
 	DetectedBy  = label("detected_by", []string{ByRead: "read", ByRecovery: "recovery", ByScrub: "scrub"})
 	Roles       = label("role", []string{RolePrimary: "primary", RoleReplica: "replica"})
-	MoveResults = label("result", []string{MoveCompleted: "completed", MoveTakenBack: "taken_back"})
+	MoveResults = label("result", []string{MoveCompleted: "completed", MoveRolledBack: "taken_back"})
 	Impairments = label("state", []string{ImpairedDegraded: "degraded", ImpairedUnavailable: "unavailable"})
 	Nodes       = label("peer", nil)
 	Directions  = label("direction", []string{DirectionIn: "in", DirectionOut: "out"})
-	Messages    = label("kind", kinds())
+	Messages    = label("kind", messageKinds())
 	Requests    = label("kind", []string{
 		RequestLook: "look", RequestPrepare: "prepare", RequestAccept: "accept", RequestLearn: "learn", RequestPurge: "purge",
-		RequestRead: "read", RequestCarry: "carry", RequestGet: "get", RequestStage: "stage",
+		RequestRead: "read", RequestExecute: "carry", RequestGet: "get", RequestStage: "stage",
 	})
-	RepairCauses     = label("cause", texts(repair.CauseHint, repair.CauseRound, repair.CauseDamage, repair.CauseSuspect))
-	RepairResults    = label("result", texts(repair.Sound, repair.Taught, repair.Settled, repair.Mended, repair.Blocked, repair.Failed))
-	RepairObstacles  = label("cause", texts(repair.ObstacleDamaged, repair.ObstacleSilent))
+	RepairCauses     = label("cause", toStrings(repair.CauseHint, repair.CauseRound, repair.CauseDamage, repair.CauseSuspect))
+	RepairResults    = label("result", toStrings(repair.Sound, repair.Taught, repair.Settled, repair.Mended, repair.Blocked, repair.Failed))
+	RepairObstacles  = label("cause", toStrings(repair.ObstacleDamaged, repair.ObstacleSilent))
 	RepairRounds     = label("result", []string{RepairEqual: "equal", RepairDivergent: "divergent", RepairFailed: "error"})
 	RepairPartitions = label("result", []string{RepairEqual: "equal", RepairDivergent: "divergent"})
 	Refusals         = label("reason", []string{
 		peer.ReasonGarbage, peer.ReasonMalformed, peer.ReasonOversized, peer.ReasonVersion, peer.ReasonCluster,
 		peer.ReasonNode, peer.ReasonAddressee, peer.ReasonLife, peer.ReasonStale, "other",
 	})
-	Downs  = label("reason", []string{peer.DownSilent, peer.DownBroken, peer.DownStopped, "other"})
-	States = label("state", []string{
+	DownReasons = label("reason", []string{peer.DownSilent, peer.DownBroken, peer.DownStopped, "other"})
+	States      = label("state", []string{
 		StateStarting: "starting", StateServing: "serving", StateReadOnly: "read_only", StateDraining: "draining", StateStopping: "stopping",
 	})
 )

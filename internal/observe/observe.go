@@ -50,48 +50,48 @@ type Config struct {
 	Hash    func(key.Key) uint64     // hashes a key; spans and log lines show only the hash
 	Name    string                   // this node's name
 	NameOf  func(ring.NodeID) string // returns another node's name; if nil, the node ID is used
-	Slow    time.Duration            // requests that take longer are logged; 0 means SlowRequest
+	Slow    time.Duration            // requests that take longer are logged; 0 means DefaultSlow
 
 	// Quick is a threshold: a successful in-memory step gets a span only if it takes longer than Quick. Zero means
-	// QuickLook. If Quick is negative, every step gets a span.
+	// DefaultQuick. If Quick is negative, every step gets a span.
 	Quick time.Duration
 
 	Scrub time.Duration // period in which the store should verify all its files; 0 means no scrubbing
 }
 
-// SlowRequest is the default of Config.Slow.
-const SlowRequest = time.Second
+// DefaultSlow is the default of Config.Slow.
+const DefaultSlow = time.Second
 
-// QuickLook is the default of Config.Quick: ten times the duration of an in-memory lookup.
-const QuickLook = 100 * time.Microsecond
+// DefaultQuick is the default of Config.Quick: ten times the duration of an in-memory lookup.
+const DefaultQuick = 100 * time.Microsecond
 
 // An Observer records metrics, traces and logs for the components of one node.
 type Observer struct {
-	metrics *Metrics
-	tracer  *telemetry.Tracer
-	logger  hclog.Logger
-	hash    func(key.Key) uint64
-	self    string
-	name    func(ring.NodeID) string
-	slow    time.Duration
-	quick   time.Duration
-	scrub   time.Duration
-	late    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts the node's late answers
+	metrics        *Metrics
+	tracer         *telemetry.Tracer
+	logger         hclog.Logger
+	hash           func(key.Key) uint64
+	selfName       string
+	nameOf         func(ring.NodeID) string
+	slowThreshold  time.Duration
+	quickThreshold time.Duration
+	scrubPeriod    time.Duration
+	lateAnswers    sync.Map // maps a ring.NodeID to an *atomic.Uint64 that counts the node's late answers
 }
 
 // New returns an Observer. It starts no goroutines.
 func New(c Config) *Observer {
 	if c.Slow == 0 {
-		c.Slow = SlowRequest
+		c.Slow = DefaultSlow
 	}
 	if c.Quick == 0 {
-		c.Quick = QuickLook
+		c.Quick = DefaultQuick
 	}
 	if c.NameOf == nil {
 		c.NameOf = ring.NodeID.String
 	}
 	return &Observer{
-		metrics: c.Metrics, tracer: c.Tracer, logger: c.Logger, hash: c.Hash, self: c.Name, name: c.NameOf, slow: c.Slow, quick: c.Quick, scrub: c.Scrub,
+		metrics: c.Metrics, tracer: c.Tracer, logger: c.Logger, hash: c.Hash, selfName: c.Name, nameOf: c.NameOf, slowThreshold: c.Slow, quickThreshold: c.Quick, scrubPeriod: c.Scrub,
 	}
 }
 
@@ -114,25 +114,25 @@ func (o *Observer) Hop(ctx context.Context) (coordinator string, hops int) {
 	case r == nil || !r.coordinated:
 		return "", 0
 	case r.coordinator == 0:
-		return o.self, 0
+		return o.selfName, 0
 	}
-	return o.name(r.coordinator), 1
+	return o.nameOf(r.coordinator), 1
 }
 
 // setCoordinator records the current coordinator of the request in ctx. If by == 0, the coordinator is this node.
-func setCoordinator(ctx context.Context, by ring.NodeID) {
+func setCoordinator(ctx context.Context, node ring.NodeID) {
 	if r := requestOf(ctx); r != nil {
-		r.coordinated, r.coordinator = true, by
+		r.coordinated, r.coordinator = true, node
 	}
 }
 
-// fields appends the trace and span ids of ctx, if any, to the given log fields.
-func fields(ctx context.Context, more ...any) []any {
-	return append(more, telemetry.TraceOf(ctx).Fields()...)
+// logFields appends the trace and span ids of ctx, if any, to the given log fields.
+func logFields(ctx context.Context, args ...any) []any {
+	return append(args, telemetry.TraceOf(ctx).Fields()...)
 }
 
-// phase returns the index of p among the values of the "phase" label.
-func phase(p register.Phase) int {
+// phaseIndex returns the index of p among the values of the "phase" label.
+func phaseIndex(p register.Phase) int {
 	switch p {
 	case register.Prepare:
 		return PhasePrepare
@@ -148,23 +148,23 @@ func phase(p register.Phase) int {
 
 // Span attributes for which OpenTelemetry defines no standard name.
 const (
-	keyHash        = attribute.Key("estorajed.key.hash")
-	valueBytes     = attribute.Key("estorajed.value.bytes")
-	consistencyKey = attribute.Key("estorajed.consistency")
-	resultKey      = attribute.Key("estorajed.result")
-	phaseKey       = attribute.Key("estorajed.phase")
-	causeKey       = attribute.Key("estorajed.cause")
-	reasonKey      = attribute.Key("estorajed.reason")
-	roundKey       = attribute.Key("estorajed.round")
-	replyKey       = attribute.Key("estorajed.reply")
-	nodeKey        = attribute.Key("estorajed.node")
-	fromKey        = attribute.Key("estorajed.node.from")
-	millisKey      = attribute.Key("estorajed.ms")
-	batchKey       = attribute.Key("estorajed.journal.batch")
-	batchEntries   = attribute.Key("estorajed.journal.entries")
-	batchBytes     = attribute.Key("estorajed.journal.bytes")
-	batchSyncMs    = attribute.Key("estorajed.journal.sync_ms")
-	queuedMs       = attribute.Key("estorajed.journal.queued_ms")
+	keyHashKey      = attribute.Key("estorajed.key.hash")
+	valueBytesKey   = attribute.Key("estorajed.value.bytes")
+	consistencyKey  = attribute.Key("estorajed.consistency")
+	resultKey       = attribute.Key("estorajed.result")
+	phaseKey        = attribute.Key("estorajed.phase")
+	causeKey        = attribute.Key("estorajed.cause")
+	reasonKey       = attribute.Key("estorajed.reason")
+	roundKey        = attribute.Key("estorajed.round")
+	replyKey        = attribute.Key("estorajed.reply")
+	nodeKey         = attribute.Key("estorajed.node")
+	fromKey         = attribute.Key("estorajed.node.from")
+	millisKey       = attribute.Key("estorajed.ms")
+	batchKey        = attribute.Key("estorajed.journal.batch")
+	batchEntriesKey = attribute.Key("estorajed.journal.entries")
+	batchBytesKey   = attribute.Key("estorajed.journal.bytes")
+	batchSyncMsKey  = attribute.Key("estorajed.journal.sync_ms")
+	queuedMsKey     = attribute.Key("estorajed.journal.queued_ms")
 )
 
 func millis(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }

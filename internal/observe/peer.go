@@ -39,42 +39,42 @@ func (o *Observer) PeerEvents() peer.Events {
 	var messages [peer.KindFetch + 1][2]interface{ Inc() }
 	for k := range messages {
 		for direction := range messages[k] {
-			messages[k][direction] = m.PeerMessages.At(Messages.Position(peer.Kind(k).String()), direction)
+			messages[k][direction] = m.PeerMessages.At(Messages.Index(peer.Kind(k).String()), direction)
 		}
 	}
-	var lines budget
-	trouble := lastPeerErrors{known: map[ring.NodeID]string{}}
+	var logLimiter perSecondLimiter
+	lastErrors := lastPeerErrors{byNode: map[ring.NodeID]string{}}
 	return peer.Events{
-		Message: func(k peer.Kind, out bool) { messages[k][direction(out)].Inc() },
+		Message: func(k peer.Kind, out bool) { messages[k][directionIndex(out)].Inc() },
 		Frame: func(out bool, bytes int) {
-			m.PeerFrames.At(direction(out)).Inc()
-			m.PeerBytes.At(direction(out)).Add(float64(bytes))
+			m.PeerFrames.At(directionIndex(out)).Inc()
+			m.PeerBytes.At(directionIndex(out)).Add(float64(bytes))
 		},
 		Refused: func(reason, from, text string) {
-			m.PeerRefusals.At(Refusals.Position(reason)).Inc()
-			if lines.take(time.Now()) {
+			m.PeerRefusals.At(Refusals.Index(reason)).Inc()
+			if logLimiter.allow(time.Now()) {
 				o.logger.Warn("a peer was refused", "from", from, "reason", reason, "why", text)
 			}
 		},
 		Up: func(node ring.NodeID, start uint64, after time.Duration) {
-			trouble.isNew(node, "")
-			o.logger.Info("peer is up", "peer", o.name(node), "start", start, "after", after.Round(time.Millisecond).String())
+			lastErrors.isNew(node, "")
+			o.logger.Info("peer is up", "peer", o.nameOf(node), "start", start, "after", after.Round(time.Millisecond).String())
 		},
 		Down: func(node ring.NodeID, reason string, cause error) {
-			m.PeerDowns.At(Downs.Position(reason)).Inc()
-			trouble.isNew(node, cause.Error())
-			o.logger.Warn("peer is down", "peer", o.name(node), "reason", reason, "error", cause)
+			m.PeerDowns.At(DownReasons.Index(reason)).Inc()
+			lastErrors.isNew(node, cause.Error())
+			o.logger.Warn("peer is down", "peer", o.nameOf(node), "reason", reason, "error", cause)
 		},
 		Failed: func(node ring.NodeID, cause error) {
-			if trouble.isNew(node, cause.Error()) {
-				o.logger.Info("peer cannot be reached; retrying", "peer", o.name(node), "error", cause)
+			if lastErrors.isNew(node, cause.Error()) {
+				o.logger.Info("peer cannot be reached; retrying", "peer", o.nameOf(node), "error", cause)
 			}
 		},
 		Overloaded: func(ring.NodeID) { m.PeerOverloads.At().Inc() },
 	}
 }
 
-func direction(out bool) int {
+func directionIndex(out bool) int {
 	if out {
 		return DirectionOut
 	}
@@ -84,32 +84,32 @@ func direction(out bool) int {
 // lastPeerErrors remembers why each peer cannot be reached. A reason is logged only when it changes, not on every failed
 // attempt.
 type lastPeerErrors struct {
-	mu    sync.Mutex
-	known map[ring.NodeID]string // at most one entry per node
+	mu     sync.Mutex
+	byNode map[ring.NodeID]string // at most one entry per node
 }
 
-func (t *lastPeerErrors) isNew(node ring.NodeID, cause string) bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	was := t.known[node]
-	t.known[node] = cause
-	return was != cause
+func (e *lastPeerErrors) isNew(node ring.NodeID, cause string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	prev := e.byNode[node]
+	e.byNode[node] = cause
+	return prev != cause
 }
 
-func (o *Observer) scrapePeers(s *telemetry.Scrape, at []peer.Status) {
+func (o *Observer) scrapePeers(s *telemetry.Scrape, peers []peer.Status) {
 	m := o.metrics
-	for i := range at {
-		name := o.name(at[i].Node)
-		s.FlagOf(m.PeerUp, at[i].Up, name)
-		s.GaugeOf(m.PeerRoundTrip, at[i].RTT.Seconds(), name)
-		s.GaugeOf(m.PeerQueue, float64(at[i].Queue), name)
-		s.GaugeOf(m.PeerPending, float64(at[i].Pending), name)
-		s.GaugeOf(m.PeerStreams, float64(at[i].Streams), name)
+	for i := range peers {
+		name := o.nameOf(peers[i].Node)
+		s.PeerFlag(m.PeerUp, peers[i].Up, name)
+		s.PeerGauge(m.PeerRoundTrip, peers[i].RTT.Seconds(), name)
+		s.PeerGauge(m.PeerQueue, float64(peers[i].Queue), name)
+		s.PeerGauge(m.PeerPending, float64(peers[i].Pending), name)
+		s.PeerGauge(m.PeerStreams, float64(peers[i].Streams), name)
 		late := uint64(0)
-		if count, ever := o.late.Load(at[i].Node); ever {
+		if count, ok := o.lateAnswers.Load(peers[i].Node); ok {
 			late = count.(*atomic.Uint64).Load()
 		}
-		s.CounterOf(m.CoordinatorLate, float64(late), name)
+		s.PeerCounter(m.CoordinatorLate, float64(late), name)
 	}
 }
 
@@ -130,91 +130,91 @@ type instrumentedPeer struct {
 }
 
 // peerSpanName returns the span name for a kind of request. Sender and receiver use the same name.
-func peerSpanName(request int) string {
+func peerSpanName(kind int) string {
 	return [...]string{
 		RequestLook: "peer ask look", RequestPrepare: "peer ask prepare", RequestAccept: "peer ask accept",
-		RequestLearn: "peer ask learn", RequestPurge: "peer ask purge", RequestRead: "peer read", RequestCarry: "peer carry",
+		RequestLearn: "peer ask learn", RequestPurge: "peer ask purge", RequestRead: "peer read", RequestExecute: "peer carry",
 		RequestGet: "peer get", RequestStage: "peer stage",
-	}[request]
+	}[kind]
 }
 
 // Span options for the sender and the receiver of a request, allocated once.
 var (
 	clientSpanOptions = telemetry.SpanOptions{Kind: trace.SpanKindClient}
-	answers           = telemetry.SpanOptions{Kind: trace.SpanKindServer}
+	serverSpanOptions = telemetry.SpanOptions{Kind: trace.SpanKindServer}
 )
 
-func (c *instrumentedPeer) begin(ctx context.Context, request int) (context.Context, telemetry.Span, stopwatch) {
-	ctx, span := c.o.tracer.Open(ctx, peerSpanName(request), clientSpanOptions)
-	if span.Recording() && request > RequestPurge { // for an Ask, endAnswer sets the node attribute
-		span.Set(nodeKey.String(c.o.name(c.Node())))
+func (p *instrumentedPeer) begin(ctx context.Context, kind int) (context.Context, telemetry.Span, stopwatch) {
+	ctx, span := p.o.tracer.StartWithOptions(ctx, peerSpanName(kind), clientSpanOptions)
+	if span.Recording() && kind > RequestPurge { // for an Ask, endAskSpan sets the node attribute
+		span.Set(nodeKey.String(p.o.nameOf(p.Node())))
 	}
 	return ctx, span, startStopwatch()
 }
 
-func (c *instrumentedPeer) recordDuration(ctx context.Context, request int, start stopwatch) {
-	c.o.metrics.PeerDuration.At(request).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
+func (p *instrumentedPeer) recordDuration(ctx context.Context, kind int, start stopwatch) {
+	p.o.metrics.PeerDuration.At(kind).Observe(start.elapsed().Seconds(), telemetry.TraceOf(ctx))
 }
 
-func (c *instrumentedPeer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	request := phase(m.Phase)
-	ctx, span, start := c.begin(ctx, request)
-	a, err := c.Peer.Ask(ctx, k, m)
-	c.recordDuration(ctx, request, start)
+func (p *instrumentedPeer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
+	kind := phaseIndex(m.Phase)
+	ctx, span, start := p.begin(ctx, kind)
+	a, err := p.Peer.Ask(ctx, k, m)
+	p.recordDuration(ctx, kind, start)
 	if span.Recording() {
-		endAnswer(span, &a, err, nodeKey.String(c.o.name(c.Node())))
+		endAskSpan(span, &a, err, nodeKey.String(p.o.nameOf(p.Node())))
 	}
 	return a, err
 }
 
-// endAnswer records the result of an Ask call in span, and ends the span. attr identifies the node or the key.
-func endAnswer(span telemetry.Span, a *register.Answer, err error, attr attribute.KeyValue) {
+// endAskSpan records the result of an Ask call in span, and ends the span. attr identifies the node or the key.
+func endAskSpan(span telemetry.Span, a *register.Answer, err error, attr attribute.KeyValue) {
 	if err != nil {
-		end(span, resultOf(err), err, attr)
+		endSpan(span, resultOf(err), err, attr)
 		return
 	}
 	if a.Reply == register.Shown {
-		end(span, ResultOK, nil, attr) // the usual reply, which needs no attribute
+		endSpan(span, ResultOK, nil, attr) // the usual reply, which needs no attribute
 		return
 	}
-	end(span, ResultOK, nil, attr, replyKey.String(a.Reply.String()))
+	endSpan(span, ResultOK, nil, attr, replyKey.String(a.Reply.String()))
 }
 
-func (c *instrumentedPeer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	ctx, span, start := c.begin(ctx, RequestRead)
-	rec, body, err := c.Peer.Read(ctx, k)
-	c.recordDuration(ctx, RequestRead, start)
+func (p *instrumentedPeer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	ctx, span, start := p.begin(ctx, RequestRead)
+	rec, body, err := p.Peer.Read(ctx, k)
+	p.recordDuration(ctx, RequestRead, start)
 	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
 }
 
-func (c *instrumentedPeer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	ctx, span, start := c.begin(ctx, RequestGet)
-	rec, body, err := c.Peer.Get(ctx, k)
-	c.recordDuration(ctx, RequestGet, start)
+func (p *instrumentedPeer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	ctx, span, start := p.begin(ctx, RequestGet)
+	rec, body, err := p.Peer.Get(ctx, k)
+	p.recordDuration(ctx, RequestGet, start)
 	return rec, endSpanOnClose(span, body, resultOfRead(&rec, err), err), err
 }
 
-func (c *instrumentedPeer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	ctx, span, start := c.begin(ctx, RequestStage)
-	v, err := c.Peer.Stage(ctx, id, body, size)
-	c.recordDuration(ctx, RequestStage, start)
-	endValue(span, v, resultOfUpload(body, err), err)
+func (p *instrumentedPeer) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	ctx, span, start := p.begin(ctx, RequestStage)
+	v, err := p.Peer.Stage(ctx, id, body, size)
+	p.recordDuration(ctx, RequestStage, start)
+	endStageSpan(span, v, resultOfUpload(body, err), err)
 	return v, err
 }
 
-func endValue(span telemetry.Span, v register.Value, result int, err error) {
-	end(span, result, err, valueBytes.Int64(v.Length))
+func endStageSpan(span telemetry.Span, v register.Value, result int, err error) {
+	endSpan(span, result, err, valueBytesKey.Int64(v.Length))
 }
 
-func (c *instrumentedPeer) Execute(ctx context.Context, k key.Key, order register.Order) (register.Report, error) {
-	ctx, span, start := c.begin(ctx, RequestCarry)
-	report, err := c.Peer.Execute(ctx, k, order)
-	c.recordDuration(ctx, RequestCarry, start)
-	told := err
-	if told == nil {
-		told = report.Err
+func (p *instrumentedPeer) Execute(ctx context.Context, k key.Key, order register.Order) (register.Report, error) {
+	ctx, span, start := p.begin(ctx, RequestExecute)
+	report, err := p.Peer.Execute(ctx, k, order)
+	p.recordDuration(ctx, RequestExecute, start)
+	cause := err
+	if cause == nil {
+		cause = report.Err
 	}
-	end(span, resultOf(told), told)
+	endSpan(span, resultOf(cause), cause)
 	return report, err
 }
 
@@ -228,28 +228,28 @@ type instrumentedLocal struct {
 	o *Observer
 }
 
-func (a *instrumentedLocal) begin(ctx context.Context, request int, k key.Key) (context.Context, telemetry.Span) {
-	ctx, span := a.o.tracer.Open(ctx, peerSpanName(request), answers)
+func (a *instrumentedLocal) begin(ctx context.Context, kind int, k key.Key) (context.Context, telemetry.Span) {
+	ctx, span := a.o.tracer.StartWithOptions(ctx, peerSpanName(kind), serverSpanOptions)
 	if span.Recording() {
-		span.Set(keyHash.String(a.o.hashed(k)))
+		span.Set(keyHashKey.String(a.o.hashKey(k)))
 	}
 	return ctx, span
 }
 
 func (a *instrumentedLocal) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	if !a.o.tracer.Keeps(ctx) {
+	if !a.o.tracer.IsSampled(ctx) {
 		return a.Local.Ask(ctx, k, m)
 	}
-	start, span, looks := startStopwatch(), telemetry.Span{}, m.Phase <= register.Prepare
-	if !looks {
-		ctx, span = a.o.tracer.Open(ctx, peerSpanName(phase(m.Phase)), answers)
+	start, span, inMemory := startStopwatch(), telemetry.Span{}, m.Phase <= register.Prepare
+	if !inMemory {
+		ctx, span = a.o.tracer.StartWithOptions(ctx, peerSpanName(phaseIndex(m.Phase)), serverSpanOptions)
 	}
 	answer, err := a.Local.Ask(ctx, k, m)
-	if looks {
-		span = a.o.backdateSpan(ctx, peerSpanName(phase(m.Phase)), start, start.elapsed(), resultOf(err), answers.Kind)
+	if inMemory {
+		span = a.o.backdateSpan(ctx, peerSpanName(phaseIndex(m.Phase)), start, start.elapsed(), resultOf(err), serverSpanOptions.Kind)
 	}
 	if span.Recording() {
-		endAnswer(span, &answer, err, keyHash.String(a.o.hashed(k)))
+		endAskSpan(span, &answer, err, keyHashKey.String(a.o.hashKey(k)))
 	}
 	return answer, err
 }
@@ -267,15 +267,15 @@ func (a *instrumentedLocal) Get(ctx context.Context, k key.Key) (register.Record
 }
 
 func (a *instrumentedLocal) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	ctx, span := a.o.tracer.Open(ctx, peerSpanName(RequestStage), answers)
+	ctx, span := a.o.tracer.StartWithOptions(ctx, peerSpanName(RequestStage), serverSpanOptions)
 	v, err := a.Local.Stage(ctx, id, body, size)
-	endValue(span, v, resultOf(err), err)
+	endStageSpan(span, v, resultOf(err), err)
 	return v, err
 }
 
 func (a *instrumentedLocal) Execute(ctx context.Context, k key.Key, order register.Order) register.Report {
-	ctx, span := a.begin(ctx, RequestCarry, k)
+	ctx, span := a.begin(ctx, RequestExecute, k)
 	report := a.Local.Execute(ctx, k, order)
-	end(span, resultOf(report.Err), report.Err)
+	endSpan(span, resultOf(report.Err), report.Err)
 	return report
 }

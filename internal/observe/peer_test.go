@@ -22,65 +22,65 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A remote is a fake with the methods that both ends of a peer connection share.
-type remote struct {
-	part
+// A fakeEndpoint is a fake with the methods that both ends of a peer connection share.
+type fakeEndpoint struct {
+	fakePart
 	answer register.Answer
 	report register.Report
 }
 
-func (r *remote) Ask(_ context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	r.asked = append(r.asked, k, m)
-	return r.answer, r.err
+func (f *fakeEndpoint) Ask(_ context.Context, k key.Key, m register.Message) (register.Answer, error) {
+	f.args = append(f.args, k, m)
+	return f.answer, f.err
 }
 
-func (r *remote) Read(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	r.asked = append(r.asked, "read", k)
-	return r.record, r.body, r.err
+func (f *fakeEndpoint) Read(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	f.args = append(f.args, "read", k)
+	return f.record, f.body, f.err
 }
 
-func (r *remote) Get(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	r.asked = append(r.asked, "get", k)
-	return r.record, r.body, r.err
+func (f *fakeEndpoint) Get(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	f.args = append(f.args, "get", k)
+	return f.record, f.body, f.err
 }
 
-func (r *remote) Stage(_ context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	r.asked = append(r.asked, id, text(body), size)
-	return r.value, r.err
+func (f *fakeEndpoint) Stage(_ context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	f.args = append(f.args, id, bodyText(body), size)
+	return f.value, f.err
 }
 
-func (r *remote) Unstage(v register.Value) { r.asked = append(r.asked, v) }
-func (r *remote) State() peer.State        { return peer.State{Ready: true, Epoch: 3} }
-func (r *remote) Table() []byte            { return []byte("table") }
+func (f *fakeEndpoint) Unstage(v register.Value) { f.args = append(f.args, v) }
+func (f *fakeEndpoint) State() peer.State        { return peer.State{Ready: true, Epoch: 3} }
+func (f *fakeEndpoint) Table() []byte            { return []byte("table") }
 
-func (r *remote) Digests(context.Context, ring.NodeID, inventory.Inquiry) (inventory.Digests, error) {
-	return inventory.Digests{Epoch: 1}, r.err
+func (f *fakeEndpoint) Digests(context.Context, ring.NodeID, inventory.Inquiry) (inventory.Digests, error) {
+	return inventory.Digests{Epoch: 1}, f.err
 }
 
-func (r *remote) List(context.Context, inventory.Listing) (inventory.Entries, error) {
-	return inventory.Entries{Epoch: 1}, r.err
+func (f *fakeEndpoint) List(context.Context, inventory.Listing) (inventory.Entries, error) {
+	return inventory.Entries{Epoch: 1}, f.err
 }
 
 // The type "there" is a fake observe.Peer, which takes outgoing requests.
-type there struct{ remote }
+type fakePeer struct{ fakeEndpoint }
 
-func (r *there) Node() ring.NodeID  { return 2 }
-func (r *there) Up() bool           { return true }
-func (r *there) KeepsLineage() bool { return true }
-func (r *there) Ready() bool        { return true }
-func (r *there) Execute(_ context.Context, k key.Key, o register.Order) (register.Report, error) {
-	r.asked = append(r.asked, k, o)
-	return r.report, r.err
+func (f *fakePeer) Node() ring.NodeID  { return 2 }
+func (f *fakePeer) Up() bool           { return true }
+func (f *fakePeer) KeepsLineage() bool { return true }
+func (f *fakePeer) Ready() bool        { return true }
+func (f *fakePeer) Execute(_ context.Context, k key.Key, o register.Order) (register.Report, error) {
+	f.args = append(f.args, k, o)
+	return f.report, f.err
 }
 
 // The type "here" is a fake peer.Local, which answers incoming requests.
-type here struct{ remote }
+type fakeLocal struct{ fakeEndpoint }
 
-func (r *here) Prompt(key.Key, register.Message, bool) bool { return true }
+func (f *fakeLocal) Prompt(key.Key, register.Message, bool) bool { return true }
 
-func (r *here) Execute(_ context.Context, k key.Key, o register.Order) register.Report {
-	r.asked = append(r.asked, k, o)
-	return r.report
+func (f *fakeLocal) Execute(_ context.Context, k key.Key, o register.Order) register.Report {
+	f.args = append(f.args, k, o)
+	return f.report
 }
 
 func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
@@ -89,37 +89,37 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 	for _, endpoint := range []string{"", newSink(t).url} {
 		for _, err := range []error{nil, register.ErrFull, &peer.DownError{Node: 2, Cause: errors.New("gone"), Unsent: true}} {
 			t.Run(fmt.Sprintf("%v kept %v", err, endpoint != ""), func(t *testing.T) {
-				s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{})}
-				o := s.observer(t, endpoint, 1)
-				given := remote{
-					part: part{record: rec, value: rec.Value, err: err}, answer: register.Answer{Reply: register.Promised},
+				s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{})}
+				o := s.newObserver(t, endpoint, 1)
+				fake := fakeEndpoint{
+					fakePart: fakePart{record: rec, value: rec.Value, err: err}, answer: register.Answer{Reply: register.Promised},
 					report: register.Report{Changed: true, Err: err},
 				}
 				for name, call := range map[string]func(p coordinator.Peer, l peer.Local) []any{
 					"ask": func(p coordinator.Peer, l peer.Local) []any {
 						m := register.Message{Phase: register.Prepare, Round: 3}
-						a, err := p.Ask(o.Extract(t.Context(), kept), "k", m)
-						b, failed := l.Ask(o.Extract(t.Context(), kept), "k", m)
-						return []any{a, err, b, failed}
+						a, err := p.Ask(o.Extract(t.Context(), sampledTraceparent), "k", m)
+						b, localErr := l.Ask(o.Extract(t.Context(), sampledTraceparent), "k", m)
+						return []any{a, err, b, localErr}
 					},
 					"read": func(p coordinator.Peer, l peer.Local) []any {
-						a, body, err := p.Read(o.Extract(t.Context(), kept), "k")
-						b, other, failed := l.Read(o.Extract(t.Context(), kept), "k")
-						return []any{a, body, err, b, other, failed}
+						a, body, err := p.Read(o.Extract(t.Context(), sampledTraceparent), "k")
+						b, localBody, localErr := l.Read(o.Extract(t.Context(), sampledTraceparent), "k")
+						return []any{a, body, err, b, localBody, localErr}
 					},
 					"get": func(p coordinator.Peer, l peer.Local) []any {
-						a, body, err := p.Get(o.Extract(t.Context(), kept), "k")
-						b, other, failed := l.Get(o.Extract(t.Context(), kept), "k")
-						return []any{a, body, err, b, other, failed}
+						a, body, err := p.Get(o.Extract(t.Context(), sampledTraceparent), "k")
+						b, localBody, localErr := l.Get(o.Extract(t.Context(), sampledTraceparent), "k")
+						return []any{a, body, err, b, localBody, localErr}
 					},
 					"stage": func(p coordinator.Peer, l peer.Local) []any {
-						a, err := p.Stage(o.Extract(t.Context(), kept), order.Entry.Operation, strings.NewReader("value"), 5)
-						b, failed := l.Stage(o.Extract(t.Context(), kept), order.Entry.Operation, strings.NewReader("value"), 5)
-						return []any{a, err, b, failed}
+						a, err := p.Stage(o.Extract(t.Context(), sampledTraceparent), order.Entry.Operation, strings.NewReader("value"), 5)
+						b, localErr := l.Stage(o.Extract(t.Context(), sampledTraceparent), order.Entry.Operation, strings.NewReader("value"), 5)
+						return []any{a, err, b, localErr}
 					},
 					"carry": func(p coordinator.Peer, l peer.Local) []any {
-						a, err := p.Execute(o.Extract(t.Context(), kept), "k", order)
-						return []any{a, err, l.Execute(o.Extract(t.Context(), kept), "k", order)}
+						a, err := p.Execute(o.Extract(t.Context(), sampledTraceparent), "k", order)
+						return []any{a, err, l.Execute(o.Extract(t.Context(), sampledTraceparent), "k", order)}
 					},
 					"rest": func(p coordinator.Peer, l peer.Local) []any {
 						p.Unstage(rec.Value)
@@ -127,14 +127,14 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 						return []any{p.Up(), p.Ready(), l.State(), l.Table()}
 					},
 				} {
-					bareThere, bareHere, dressedThere, dressedHere := there{given}, here{given}, there{given}, here{given}
-					want := call(&bareThere, &bareHere)
-					got := call(o.Peer(&dressedThere), o.Local(&dressedHere))
+					plainPeer, plainLocal, wrappedPeer, wrappedLocal := fakePeer{fake}, fakeLocal{fake}, fakePeer{fake}, fakeLocal{fake}
+					want := call(&plainPeer, &plainLocal)
+					got := call(o.Peer(&wrappedPeer), o.Local(&wrappedLocal))
 					if !reflect.DeepEqual(got, want) {
 						t.Errorf("%s: got %v through the observer, want %v as without it", name, got, want)
 					}
-					if !reflect.DeepEqual(dressedThere.asked, bareThere.asked) || !reflect.DeepEqual(dressedHere.asked, bareHere.asked) {
-						t.Errorf("%s: the observer passed on the arguments %v %v, want %v %v", name, dressedThere.asked, dressedHere.asked, bareThere.asked, bareHere.asked)
+					if !reflect.DeepEqual(wrappedPeer.args, plainPeer.args) || !reflect.DeepEqual(wrappedLocal.args, plainLocal.args) {
+						t.Errorf("%s: the observer passed on the arguments %v %v, want %v %v", name, wrappedPeer.args, wrappedLocal.args, plainPeer.args, plainLocal.args)
 					}
 				}
 			})
@@ -142,9 +142,9 @@ func TestPeerObserverChangesNoCallOrResult(t *testing.T) {
 	}
 }
 
-// connected starts two nodes on loopback ports, observed as in the daemon. Node 2 answers with the given fake.
+// connectPeers starts two nodes on loopback ports, observed as in the daemon. Node 2 answers with the given fake.
 // connected returns the observed connection from node 1 to node 2, and node 1's Peers.
-func connected(t *testing.T, o *observe.Observer, local *here) (coordinator.Peer, *peer.Peers) {
+func connectPeers(t *testing.T, o *observe.Observer, local *fakeLocal) (coordinator.Peer, *peer.Peers) {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -157,87 +157,87 @@ func connected(t *testing.T, o *observe.Observer, local *here) (coordinator.Peer
 		}
 	}
 	server, client := peer.New(config(2)), peer.New(config(1))
-	run(t, func(ctx context.Context) error { return server.Serve(ctx, l) })
+	runInBackground(t, func(ctx context.Context) error { return server.Serve(ctx, l) })
 	t.Cleanup(client.Close)
-	to := client.To(2)
+	conn := client.To(2)
 	eventually(t, func() error {
-		if !to.Up() {
+		if !conn.Up() {
 			return errors.New("the peer is not up")
 		}
 		return nil
 	})
-	return o.Peer(to), client
+	return o.Peer(conn), client
 }
 
 func TestOneTraceSpansBothNodes(t *testing.T) {
 	sink := newSink(t)
-	s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{}), quick: -1}
-	o := s.observer(t, sink.url, 0)
+	s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{}), quick: -1}
+	o := s.newObserver(t, sink.url, 0)
 	long := register.Record{Kind: register.Data, Value: register.Value{Length: 1 << 20}}
-	local := &here{remote{part: part{record: long}, answer: register.Answer{Reply: register.Promised}}}
-	to, _ := connected(t, o, local)
-	ask := func(ctx context.Context) {
+	local := &fakeLocal{fakeEndpoint{fakePart: fakePart{record: long}, answer: register.Answer{Reply: register.Promised}}}
+	conn, _ := connectPeers(t, o, local)
+	sendRequests := func(ctx context.Context) {
 		for phase := register.Look; phase <= register.Learn; phase++ {
 			m := register.Message{Phase: phase}
 			if phase >= register.Accept {
 				m.Record = &register.Record{Kind: register.Tombstone}
 			}
 			local.answer.Reply = []register.Reply{register.Shown, register.Promised, register.Accepted, register.Accepted}[phase-register.Look]
-			if _, err := to.Ask(ctx, "some/key", m); err != nil {
+			if _, err := conn.Ask(ctx, "some/key", m); err != nil {
 				t.Error(err)
 			}
 		}
-		if _, err := to.Execute(ctx, "some/key", register.Order{Change: register.Change{Kind: register.Tombstone}}); err != nil {
+		if _, err := conn.Execute(ctx, "some/key", register.Order{Change: register.Change{Kind: register.Tombstone}}); err != nil {
 			t.Error(err)
 		}
-		if _, err := to.Stage(ctx, register.Stamp{Time: 1}, strings.NewReader("value"), 5); err != nil {
+		if _, err := conn.Stage(ctx, register.Stamp{Time: 1}, strings.NewReader("value"), 5); err != nil {
 			t.Error(err)
 		}
 	}
-	ask(o.Extract(t.Context(), unkept))
-	ask(o.Extract(t.Context(), kept))
+	sendRequests(o.Extract(t.Context(), unsampledTraceparent))
+	sendRequests(o.Extract(t.Context(), sampledTraceparent))
 	names := []string{"peer ask look", "peer ask prepare", "peer ask accept", "peer ask learn", "peer carry", "peer stage"}
 	eventually(t, func() error {
-		if n := s.ended(); n < float64(2*len(names)) {
+		if n := s.endedSpans(); n < float64(2*len(names)) {
 			return fmt.Errorf("%v spans have ended", n)
 		}
 		return nil
 	})
 	s.flush(t)
-	if spans := sink.trace(traceID); len(spans) != 2*len(names) {
-		t.Errorf("%d spans, want %d: %v", len(spans), 2*len(names), paths(spans))
+	if spans := sink.spansOfTrace(traceID); len(spans) != 2*len(names) {
+		t.Errorf("%d spans, want %d: %v", len(spans), 2*len(names), spanPaths(spans))
 	}
 	for _, name := range names {
-		var asking, answering *otlp.Span
-		for _, span := range sink.named(name) {
+		var clientSpan, serverSpan *otlp.Span
+		for _, span := range sink.spansNamed(name) {
 			switch span.GetKind() {
 			case otlp.Span_SPAN_KIND_CLIENT:
-				asking = span
+				clientSpan = span
 			case otlp.Span_SPAN_KIND_SERVER:
-				answering = span
+				serverSpan = span
 			}
 		}
-		if asking == nil || answering == nil {
+		if clientSpan == nil || serverSpan == nil {
 			t.Errorf("%s: one end has no span", name)
 			continue
 		}
-		if fmt.Sprintf("%x", asking.GetParentSpanId()) != caller || string(answering.GetParentSpanId()) != string(asking.GetSpanId()) {
+		if fmt.Sprintf("%x", clientSpan.GetParentSpanId()) != callerSpanID || string(serverSpan.GetParentSpanId()) != string(clientSpan.GetSpanId()) {
 			t.Errorf("%s: wrong parent spans; want caller > client span > server span", name)
 		}
-		if attribute(asking, "estorajed.node") != "n2" || strings.Contains(asking.String()+answering.String(), "some/key") {
-			t.Errorf("%s: got spans %v and %v; want node n2 in the first, and the key in neither", name, asking, answering)
+		if spanAttribute(clientSpan, "estorajed.node") != "n2" || strings.Contains(clientSpan.String()+serverSpan.String(), "some/key") {
+			t.Errorf("%s: got spans %v and %v; want node n2 in the first, and the key in neither", name, clientSpan, serverSpan)
 		}
 	}
 }
 
 func TestPeersAreCountedAndScraped(t *testing.T) {
-	s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{})}
-	o := s.observer(t, "", 0)
-	to, client := connected(t, o, &here{remote{answer: register.Answer{Reply: register.Shown}}})
-	o.Scrape(observe.Status{Peers: client.Status})
+	s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{})}
+	o := s.newObserver(t, "", 0)
+	conn, client := connectPeers(t, o, &fakeLocal{fakeEndpoint{answer: register.Answer{Reply: register.Shown}}})
+	o.RegisterStatus(observe.Status{Peers: client.Status})
 	o.CoordinatorEvents(1).Late(t.Context(), 2)
 	for range 10 {
-		if _, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
+		if _, err := conn.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -255,18 +255,18 @@ func TestPeersAreCountedAndScraped(t *testing.T) {
 		{"peer_messages_total", []string{"kind", "ask", "direction", "in"}, 20},
 		{"peer_messages_total", []string{"kind", "ask", "direction", "out"}, 20},
 	} {
-		if got := value(t, s.metrics, tc.metric, tc.labels...); got != tc.want {
+		if got := metricValue(t, s.metrics, tc.metric, tc.labels...); got != tc.want {
 			t.Errorf("%s%q is %v, want %v", tc.metric, tc.labels, got, tc.want)
 		}
 	}
 	for _, direction := range []string{"in", "out"} {
-		frames, bytes := value(t, s.metrics, "peer_frames_total", "direction", direction), value(t, s.metrics, "peer_bytes_total", "direction", direction)
+		frames, bytes := metricValue(t, s.metrics, "peer_frames_total", "direction", direction), metricValue(t, s.metrics, "peer_bytes_total", "direction", direction)
 		if frames < 20 || bytes < frames {
 			t.Errorf("%s: %v frames of %v bytes, want at least 20 frames and a byte per frame", direction, frames, bytes)
 		}
 	}
 	eventually(t, func() error {
-		if value(t, s.metrics, "peer_round_trip_seconds", "peer", "n2") <= 0 {
+		if metricValue(t, s.metrics, "peer_round_trip_seconds", "peer", "n2") <= 0 {
 			return errors.New("no round trip was measured")
 		}
 		return nil
@@ -274,12 +274,12 @@ func TestPeersAreCountedAndScraped(t *testing.T) {
 }
 
 func TestPeerEventsAreCountedAndLogged(t *testing.T) {
-	m, log := observe.NewMetrics(observe.Build{}), &lines{}
-	e := logging(t, m, log, "info").PeerEvents()
+	m, log := observe.NewMetrics(observe.Build{}), &logBuffer{}
+	e := newLoggingObserver(t, m, log, "info").PeerEvents()
 	refused, gone := errors.New("connection refused"), errors.New("broken pipe")
 	for _, tc := range []struct {
 		name   string
-		happen func()
+		emit   func()
 		metric string
 		labels []string
 		want   float64
@@ -294,14 +294,14 @@ func TestPeerEventsAreCountedAndLogged(t *testing.T) {
 		{"refused", func() { e.Refused(peer.ReasonCluster, "10.0.0.1:5", "it is of cluster x") }, "peer_refusals_total", []string{"reason", "cluster"}, 1, "a peer was refused", 1},
 		{"overload", func() { e.Overloaded(2) }, "peer_overloads_total", nil, 1, "", 0},
 	} {
-		tc.happen()
+		tc.emit()
 		if tc.metric != "" {
-			if got := value(t, m, tc.metric, tc.labels...); got != tc.want {
+			if got := metricValue(t, m, tc.metric, tc.labels...); got != tc.want {
 				t.Errorf("%s: %s%q is %v, want %v", tc.name, tc.metric, tc.labels, got, tc.want)
 			}
 		}
 		if tc.line != "" {
-			if got := log.with(t, tc.line); len(got) != tc.lines {
+			if got := log.withMessage(t, tc.line); len(got) != tc.lines {
 				t.Errorf("%s: %d lines say %q, want %d", tc.name, len(got), tc.line, tc.lines)
 			}
 		}
@@ -310,7 +310,7 @@ func TestPeerEventsAreCountedAndLogged(t *testing.T) {
 
 func TestPeerKindsAndReasonsHaveLabels(t *testing.T) {
 	for k := peer.KindAsk; k <= peer.KindFetch; k++ {
-		if at := observe.Messages.Position(k.String()); observe.Messages.Values[at] != k.String() {
+		if i := observe.Messages.Index(k.String()); observe.Messages.Values[i] != k.String() {
 			t.Errorf("kind %v has no label", k)
 		}
 	}
@@ -318,12 +318,12 @@ func TestPeerKindsAndReasonsHaveLabels(t *testing.T) {
 		peer.ReasonGarbage, peer.ReasonMalformed, peer.ReasonOversized, peer.ReasonVersion, peer.ReasonCluster, peer.ReasonNode,
 		peer.ReasonAddressee, peer.ReasonLife, peer.ReasonStale,
 	} {
-		if at := observe.Refusals.Position(reason); observe.Refusals.Values[at] != reason {
+		if i := observe.Refusals.Index(reason); observe.Refusals.Values[i] != reason {
 			t.Errorf("reason %s has no label", reason)
 		}
 	}
 	for _, reason := range []string{peer.DownSilent, peer.DownBroken, peer.DownStopped} {
-		if at := observe.Downs.Position(reason); observe.Downs.Values[at] != reason {
+		if i := observe.DownReasons.Index(reason); observe.DownReasons.Values[i] != reason {
 			t.Errorf("reason %s has no label", reason)
 		}
 	}

@@ -17,20 +17,20 @@ import (
 // repair gets its own trace, with the root span `repair key`.
 func (o *Observer) RepairEvents() repair.Events {
 	m := o.metrics
-	stored, dropped, listed, moved := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
+	stored, dropped, listed, repairedBytes := m.HintsStored.At(), m.HintsDropped.At(), m.RepairListed.At(), m.RepairBytes.At()
 	var overflow failureStreak
-	var lines budget
-	blocked := o.blocked()
+	var logLimiter perSecondLimiter
+	logBlocked := o.blockedLogger()
 	return repair.Events{
 		Hinted: func(node ring.NodeID, kept bool) {
 			if kept {
 				stored.Inc()
-				overflow.on.Store(false)
+				overflow.active.Store(false)
 				return
 			}
 			dropped.Inc()
-			if !overflow.on.Swap(true) {
-				o.logger.Warn("a peer missed more writes than this node can track; comparing digests will find the rest", "peer", o.name(node))
+			if !overflow.active.Swap(true) {
+				o.logger.Warn("a peer missed more writes than this node can track; comparing digests will find the rest", "peer", o.nameOf(node))
 			}
 		},
 		Drained: func(d repair.Drain) {
@@ -38,30 +38,30 @@ func (o *Observer) RepairEvents() repair.Events {
 			if d.Away {
 				level = hclog.Info
 			}
-			o.logger.Log(level, "a peer has received the writes that it missed", "peer", o.name(d.Node), "keys", d.Keys, "bytes", d.Bytes,
+			o.logger.Log(level, "a peer has received the writes that it missed", "peer", o.nameOf(d.Node), "keys", d.Keys, "bytes", d.Bytes,
 				"left_to_rounds", d.Left, "took", d.Took.Round(time.Millisecond).String())
 		},
 		Begin: func(ctx context.Context, cause repair.Cause) (context.Context, func(error)) {
-			ctx, span := o.tracer.Start(o.tracer.Root(ctx), "repair key")
+			ctx, span := o.tracer.Start(o.tracer.NewRoot(ctx), "repair key")
 			if span.Recording() {
 				span.Set(causeKey.String(string(cause)))
 			}
-			return ctx, func(err error) { end(span, resultOf(err), err) }
+			return ctx, func(err error) { endSpan(span, resultOf(err), err) }
 		},
 		Key: func(ctx context.Context, k key.Key, cause repair.Cause, result repair.Result, bytes int64, err error) {
-			m.RepairKeys.At(RepairCauses.Position(string(cause)), RepairResults.Position(string(result))).Inc()
-			moved.Add(float64(bytes))
+			m.RepairKeys.At(RepairCauses.Index(string(cause)), RepairResults.Index(string(result))).Inc()
+			repairedBytes.Add(float64(bytes))
 			switch {
 			case result == repair.Blocked:
-				blocked(ctx, k, err)
-			case err != nil && lines.take(time.Now()):
-				o.logger.Warn("a key could not be repaired; it will be tried again", fields(ctx, "key_hash", o.hashed(k), "cause", string(cause), "error", err)...)
+				logBlocked(ctx, k, err)
+			case err != nil && logLimiter.allow(time.Now()):
+				o.logger.Warn("a key could not be repaired; it will be tried again", logFields(ctx, "key_hash", o.hashKey(k), "cause", string(cause), "error", err)...)
 			}
 		},
 		CaughtUp: func(took time.Duration) {
 			o.logger.Info("this node has caught up with the other replicas", "took", took.Round(time.Millisecond).String())
 		},
-		Round:  o.compared(),
+		Round:  o.roundCallback(),
 		Listed: func(_ ring.NodeID, entries int) { listed.Add(float64(entries)) },
 		Purging: func(_ context.Context, _ key.Key, err error) {
 			m.TombstonesProven.At(doneOrFailed(err)).Inc()
@@ -70,35 +70,35 @@ func (o *Observer) RepairEvents() repair.Events {
 			m.LeavesCleared.At(doneOrFailed(err)).Inc()
 			if err == nil {
 				o.logger.Info("repaired a part of a partition that had lost files", "partition", s.Partition, "leaf", s.Leaf, "keys", keys)
-			} else if lines.take(time.Now()) {
+			} else if logLimiter.allow(time.Now()) {
 				o.logger.Warn("could not repair a part of a partition that has lost files; will retry", "partition", s.Partition, "leaf", s.Leaf, "error", err)
 			}
 		},
 	}
 }
 
-// blockedPause is the minimum time between two log lines about keys that cannot be repaired. It applies to each cause
+// blockedLogInterval is the minimum time between two log lines about keys that cannot be repaired. It applies to each cause
 // separately. Such keys are retried repeatedly, and would otherwise flood the log.
-const blockedPause = time.Minute
+const blockedLogInterval = time.Minute
 
-// blocked returns a function that logs a key whose repair is blocked. The log line includes advice for the operator.
-func (o *Observer) blocked() func(ctx context.Context, k key.Key, err error) {
+// blockedLogger returns a function that logs a key whose repair is blocked. The log line includes advice for the operator.
+func (o *Observer) blockedLogger() func(ctx context.Context, k key.Key, err error) {
 	hints := map[repair.Obstacle]string{
 		repair.ObstacleDamaged: "another copy is also damaged, so neither can be repaired; reads and conditional writes of the key fail with 503 " +
 			"until it is overwritten or deleted unconditionally; ?consistency=eventual may still read an intact copy; see dashboards/RUNBOOK.md",
 		repair.ObstacleSilent: "start the nodes that do not answer, or check their logs; the key is repaired as soon as enough of them answer",
 	}
-	said := map[repair.Obstacle]*intervalLimiter{repair.ObstacleDamaged: {pause: blockedPause}, repair.ObstacleSilent: {pause: blockedPause}}
+	limiters := map[repair.Obstacle]*intervalLimiter{repair.ObstacleDamaged: {interval: blockedLogInterval}, repair.ObstacleSilent: {interval: blockedLogInterval}}
 	return func(ctx context.Context, k key.Key, err error) {
-		by := repair.ObstacleOf(err)
-		if lines := said[by]; lines != nil && lines.take(time.Now()) {
-			o.logger.Error("a damaged copy cannot be repaired", fields(ctx, "key_hash", o.hashed(k), "cause", string(by), "error", err, "hint", hints[by])...)
+		obstacle := repair.ObstacleOf(err)
+		if logLimiter := limiters[obstacle]; logLimiter != nil && logLimiter.allow(time.Now()) {
+			o.logger.Error("a damaged copy cannot be repaired", logFields(ctx, "key_hash", o.hashKey(k), "cause", string(obstacle), "error", err, "hint", hints[obstacle])...)
 		}
 	}
 }
 
-// compared returns a callback that counts repair rounds. It also logs each round that tried to repair a key.
-func (o *Observer) compared() func(ctx context.Context, r repair.Round) {
+// roundCallback returns a callback that counts repair rounds. It also logs each round that tried to repair a key.
+func (o *Observer) roundCallback() func(ctx context.Context, r repair.Round) {
 	m := o.metrics
 	return func(_ context.Context, r repair.Round) {
 		m.RepairRoundDuration.At().Observe(r.Took.Seconds(), telemetry.Trace{})
@@ -106,13 +106,13 @@ func (o *Observer) compared() func(ctx context.Context, r repair.Round) {
 		switch {
 		case r.Err != nil:
 			result = RepairFailed
-			o.logger.Debug("the comparison of copies was aborted", "peer", o.name(r.Node), "error", r.Err)
+			o.logger.Debug("the comparison of copies was aborted", "peer", o.nameOf(r.Node), "error", r.Err)
 		case r.Divergent > 0:
 			result = RepairDivergent
 			if r.Taught+r.Settled+r.Failed == 0 {
 				break // the partition was being written, or the peer is behind and must fetch the keys itself
 			}
-			o.logger.Info("copies differed", "peer", o.name(r.Node), "partitions", r.Divergent, "lacking", r.Lacking,
+			o.logger.Info("copies differed", "peer", o.nameOf(r.Node), "partitions", r.Divergent, "lacking", r.Lacking,
 				"taught", r.Taught, "settled", r.Settled, "failed", r.Failed, "took", r.Took.Round(time.Millisecond).String())
 		}
 		m.RepairRounds.At(result).Inc()
@@ -123,21 +123,21 @@ func (o *Observer) compared() func(ctx context.Context, r repair.Round) {
 	}
 }
 
-func (o *Observer) scrapeRepair(s *telemetry.Scrape, at repair.Status) {
+func (o *Observer) scrapeRepair(s *telemetry.Scrape, status repair.Status) {
 	m := o.metrics
-	s.Flag(m.RepairCatching, at.Catching)
-	s.Gauge(m.RepairSpeed, at.Speed)
-	for i, by := range RepairObstacles.Values {
-		s.Gauge(m.RepairBlockedKeys, float64(at.Blocked[repair.Obstacle(by)]), i)
+	s.Flag(m.RepairCatching, status.Catching)
+	s.Gauge(m.RepairSpeed, status.Speed)
+	for i, obstacle := range RepairObstacles.Values {
+		s.Gauge(m.RepairBlockedKeys, float64(status.Blocked[repair.Obstacle(obstacle)]), i)
 	}
-	for _, p := range at.Peers {
-		name := o.name(p.Node)
-		s.GaugeOf(m.HintsPending, float64(p.Owed), name)
-		s.GaugeOf(m.RepairDiffering, float64(p.Differing), name)
-		agreed := 0.0
+	for _, p := range status.Peers {
+		name := o.nameOf(p.Node)
+		s.PeerGauge(m.HintsPending, float64(p.Owed), name)
+		s.PeerGauge(m.RepairDiffering, float64(p.Differing), name)
+		lastAgreement := 0.0
 		if !p.Agreed.IsZero() {
-			agreed = float64(p.Agreed.UnixMilli()) / 1000
+			lastAgreement = float64(p.Agreed.UnixMilli()) / 1000
 		}
-		s.GaugeOf(m.RepairAgreed, agreed, name)
+		s.PeerGauge(m.RepairAgreed, lastAgreement, name)
 	}
 }

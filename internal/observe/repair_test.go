@@ -14,12 +14,12 @@ import (
 
 func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 	failure := errors.New("input/output error")
-	m, log := observe.NewMetrics(observe.Build{}), &lines{}
-	o := logging(t, m, log, "info")
+	m, log := observe.NewMetrics(observe.Build{}), &logBuffer{}
+	o := newLoggingObserver(t, m, log, "info")
 	ctx, e := t.Context(), o.RepairEvents()
 	for _, tc := range []struct {
 		name   string
-		happen func()
+		emit   func()
 		metric string
 		labels []string
 		want   float64
@@ -61,16 +61,16 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 		{"leaf that cannot be repaired", func() { e.SuspectCleared(inventory.Suspect{}, 3, failure) }, "repair_leaves_acquitted_total", []string{"result", "error"}, 1, "could not repair a part of a partition that has lost files; will retry"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			tc.happen()
+			tc.emit()
 			if tc.metric != "" {
-				if got := value(t, m, tc.metric, tc.labels...); got != tc.want {
+				if got := metricValue(t, m, tc.metric, tc.labels...); got != tc.want {
 					t.Errorf("%s%q is %v, want %v", tc.metric, tc.labels, got, tc.want)
 				}
 			}
 			if tc.line == "" {
 				return
 			}
-			if got := log.with(t, tc.line); len(got) != 1 {
+			if got := log.withMessage(t, tc.line); len(got) != 1 {
 				t.Errorf("%d lines say %q, want 1", len(got), tc.line)
 			}
 		})
@@ -79,11 +79,11 @@ func TestRepairEventsAreCountedAndLogged(t *testing.T) {
 
 // When a peer has caught up after an outage, the log says so and shows how much was repaired.
 func TestEndOfOutageIsLogged(t *testing.T) {
-	log := &lines{}
-	o := logging(t, observe.NewMetrics(observe.Build{}), log, "info")
+	log := &logBuffer{}
+	o := newLoggingObserver(t, observe.NewMetrics(observe.Build{}), log, "info")
 	o.RepairEvents().Drained(repair.Drain{Node: 2, Keys: 1, Took: time.Second}) // the peer was only slow
 	o.RepairEvents().Drained(repair.Drain{Node: 2, Keys: 40, Left: 2, Bytes: 700, Away: true, Took: 1_234_567 * time.Microsecond})
-	got := log.with(t, "a peer has received the writes that it missed")
+	got := log.withMessage(t, "a peer has received the writes that it missed")
 	if len(got) != 1 {
 		t.Fatalf("%d lines, want 1", len(got))
 	}
@@ -96,9 +96,9 @@ func TestEndOfOutageIsLogged(t *testing.T) {
 
 func TestRepairStatusIsScraped(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
-	o := logging(t, m, &lines{}, "info")
+	o := newLoggingObserver(t, m, &logBuffer{}, "info")
 	agreed := time.UnixMilli(1_500_000_000_250)
-	o.Scrape(observe.Status{Repair: func() repair.Status {
+	o.RegisterStatus(observe.Status{Repair: func() repair.Status {
 		return repair.Status{Catching: true, Blocked: map[repair.Obstacle]int{repair.ObstacleSilent: 6}, Peers: []repair.PeerStatus{{Node: 2, Owed: 3, Differing: 4, Agreed: agreed}, {Node: 5}}}
 	}})
 	for _, tc := range []struct {
@@ -110,16 +110,16 @@ func TestRepairStatusIsScraped(t *testing.T) {
 		{"repair_last_agreement_timestamp_seconds", "n2", 1_500_000_000.25},
 		{"repair_last_agreement_timestamp_seconds", "n5", 0},
 	} {
-		if got := value(t, m, tc.metric, "peer", tc.peer); got != tc.want {
+		if got := metricValue(t, m, tc.metric, "peer", tc.peer); got != tc.want {
 			t.Errorf("%s of %s is %v, want %v", tc.metric, tc.peer, got, tc.want)
 		}
 	}
 	for cause, want := range map[string]float64{"damaged": 0, "silent": 6} {
-		if got := value(t, m, "repair_blocked_keys", "cause", cause); got != want {
+		if got := metricValue(t, m, "repair_blocked_keys", "cause", cause); got != want {
 			t.Errorf("repair_blocked_keys of cause %s is %v, want %v", cause, got, want)
 		}
 	}
-	if got := value(t, m, "repair_catching_up"); got != 1 {
+	if got := metricValue(t, m, "repair_catching_up"); got != 1 {
 		t.Errorf("repair_catching_up is %v, want 1", got)
 	}
 }
@@ -128,7 +128,7 @@ func TestRepairCausesAndResultsHaveLabels(t *testing.T) {
 	for _, tc := range []struct {
 		label telemetry.Label
 		name  string
-		at    int
+		index int
 	}{
 		{observe.RepairCauses, string(repair.CauseHint), 0},
 		{observe.RepairCauses, string(repair.CauseRound), 1},
@@ -143,7 +143,7 @@ func TestRepairCausesAndResultsHaveLabels(t *testing.T) {
 		{observe.RepairObstacles, string(repair.ObstacleSilent), observe.BlockedSilent},
 		{observe.RepairResults, string(repair.Failed), observe.RepairError},
 	} {
-		if got := tc.label.Values[tc.at]; got != tc.name {
+		if got := tc.label.Values[tc.index]; got != tc.name {
 			t.Errorf("label %s has %q, want %q as in package repair", tc.label.Name, got, tc.name)
 		}
 	}

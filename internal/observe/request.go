@@ -22,53 +22,53 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// slowRate raises the slow-request threshold for large requests. A request counts as slow only if it takes longer than
+// minTransferRate raises the slow-request threshold for large requests. A request counts as slow only if it takes longer than
 // Config.Slow plus the time to transfer its bytes at this rate. Time spent waiting for the client is excluded,
 // because a slow connection is not the node's fault.
-const slowRate = 1 << 20 // bytes a second
+const minTransferRate = 1 << 20 // bytes a second
 
-// linesMax bounds the log lines per second about requests that failed or were slow. If the disk is full or a quorum is
+// maxLogLinesPerSecond bounds the log lines per second about requests that failed or were slow. If the disk is full or a quorum is
 // missing, all requests fail for the same reason and would flood the log. The metrics still count every request.
 // Internal errors are bugs and are always logged.
-const linesMax = 100
+const maxLogLinesPerSecond = 100
 
 // Requests returns the callbacks that instrument the API's requests. Each request is counted, timed, logged and
 // given a trace id. A sampled request also gets a server span. A request is logged at debug level, or at a higher level
 // if the request failed or was slow.
 func (o *Observer) Requests() api.Events {
-	q := &requests{Observer: o, refusals: intervalLimiter{pause: refusalPause}}
-	for status := range q.codes {
-		q.codes[status] = uint8(Codes.Position(strconv.Itoa(status)))
+	ro := &requestObserver{Observer: o, handshakeLogLimiter: intervalLimiter{interval: handshakeLogInterval}}
+	for status := range ro.codeIndex {
+		ro.codeIndex[status] = uint8(Codes.Index(strconv.Itoa(status)))
 	}
 	for _, route := range Routes.Values {
-		var names [MethodOther + 1]string
+		var spanNames [MethodOther + 1]string
 		for i, method := range Methods.Values {
 			if i == MethodOther {
 				method = "HTTP" // as the semantic conventions for HTTP spans require
 			}
-			names[i] = method + " " + route
+			spanNames[i] = method + " " + route
 		}
-		q.names = append(q.names, names)
+		ro.spanNames = append(ro.spanNames, spanNames)
 	}
-	return api.Events{Started: q.started, Finished: q.finished, Rejected: q.rejected, Failed: q.failed, Refused: q.refused, Panicked: q.panicked}
+	return api.Events{Started: ro.started, Finished: ro.finished, Rejected: ro.rejected, Failed: ro.failed, Refused: ro.refused, Panicked: ro.panicked}
 }
 
-type requests struct {
+type requestObserver struct {
 	*Observer
-	codes    [600]uint8                // maps a status code to its index in Codes
-	names    [][MethodOther + 1]string // span names, by route and method
-	lines    budget
-	refusals intervalLimiter
+	codeIndex           [600]uint8                // maps a status code to its index in Codes
+	spanNames           [][MethodOther + 1]string // span names, by route and method
+	logLimiter          perSecondLimiter
+	handshakeLogLimiter intervalLimiter
 }
 
-// refusalPause is the minimum time between two log lines about clients whose TLS handshake failed. Without a limit,
+// handshakeLogInterval is the minimum time between two log lines about clients whose TLS handshake failed. Without a limit,
 // anybody could flood the log.
-const refusalPause = 10 * time.Second
+const handshakeLogInterval = 10 * time.Second
 
-// request is a context.Context that also holds the telemetry state of one HTTP request.
-type request struct {
+// requestContext is a context.Context that also holds the telemetry state of one HTTP request.
+type requestContext struct {
 	context.Context
-	of    *http.Request
+	req   *http.Request
 	route int // index in Routes
 	span  telemetry.Span
 
@@ -80,7 +80,7 @@ type request struct {
 
 type requestKey struct{}
 
-func (r *request) Value(key any) any {
+func (r *requestContext) Value(key any) any {
 	if _, ok := key.(requestKey); ok {
 		return r
 	}
@@ -88,77 +88,77 @@ func (r *request) Value(key any) any {
 }
 
 // requestOf returns the request that ctx belongs to, or nil if there is none.
-func requestOf(ctx context.Context) *request {
-	if r, ok := ctx.(*request); ok {
+func requestOf(ctx context.Context) *requestContext {
+	if r, ok := ctx.(*requestContext); ok {
 		return r
 	}
-	r, _ := ctx.Value(requestKey{}).(*request)
+	r, _ := ctx.Value(requestKey{}).(*requestContext)
 	return r
 }
 
-func (q *requests) started(ctx context.Context, r *http.Request, route string) context.Context {
-	position := slices.Index(Routes.Values, route)
-	if position < 0 {
-		position = RouteMalformed
+func (ro *requestObserver) started(ctx context.Context, r *http.Request, route string) context.Context {
+	routeIndex := slices.Index(Routes.Values, route)
+	if routeIndex < 0 {
+		routeIndex = RouteMalformed
 	}
-	q.metrics.HTTPInFlight.At(position).Inc()
-	ctx = q.tracer.Begin(ctx, one(r.Header["Traceparent"]), strings.Join(r.Header["Tracestate"], ","))
-	state := &request{Context: ctx, of: r, route: position}
-	if q.tracer.Keeps(ctx) {
-		state.Context, state.span = q.tracer.Open(ctx, q.names[position][Methods.Position(r.Method)], answers)
+	ro.metrics.HTTPInFlight.At(routeIndex).Inc()
+	ctx = ro.tracer.Begin(ctx, singleValue(r.Header["Traceparent"]), strings.Join(r.Header["Tracestate"], ","))
+	state := &requestContext{Context: ctx, req: r, route: routeIndex}
+	if ro.tracer.IsSampled(ctx) {
+		state.Context, state.span = ro.tracer.StartWithOptions(ctx, ro.spanNames[routeIndex][Methods.Index(r.Method)], serverSpanOptions)
 	}
 	return state
 }
 
-// one returns a header's value if the header was sent exactly once, and "" otherwise.
-func one(values []string) string {
+// singleValue returns a header's value if the header was sent exactly once, and "" otherwise.
+func singleValue(values []string) string {
 	if len(values) != 1 {
 		return ""
 	}
 	return values[0]
 }
 
-func (q *requests) finished(ctx context.Context, s api.Summary) {
+func (ro *requestObserver) finished(ctx context.Context, s api.Summary) {
 	state := requestOf(ctx)
 	if state == nil {
 		return
 	}
-	m, t := q.metrics, telemetry.TraceOf(ctx)
-	route, method := state.route, Methods.Position(s.Method)
+	m, t := ro.metrics, telemetry.TraceOf(ctx)
+	route, method := state.route, Methods.Index(s.Method)
 	if s.Method == http.MethodOptions && s.Route != api.RouteKey {
 		method = MethodGet // a load balancer's probe
 	}
 	m.HTTPInFlight.At(route).Dec()
-	m.HTTPRequests.At(route, method, int(q.codes[min(s.Status, len(q.codes)-1)])).Inc()
-	m.HTTPDuration.At(route, method, class(s.Status)).Observe(s.Elapsed.Seconds(), t)
-	body := min(route, 1) // route index: 0 for keys, 1 for everything else
+	m.HTTPRequests.At(route, method, int(ro.codeIndex[min(s.Status, len(ro.codeIndex)-1)])).Inc()
+	m.HTTPDuration.At(route, method, statusClass(s.Status)).Observe(s.Elapsed.Seconds(), t)
+	bodyRoute := min(route, 1) // route index: 0 for keys, 1 for everything else
 	if s.BytesIn > 0 {
-		m.HTTPRequestBytes.At(body).Observe(float64(s.BytesIn), t)
+		m.HTTPRequestBytes.At(bodyRoute).Observe(float64(s.BytesIn), t)
 	}
 	if s.BytesOut > 0 {
-		m.HTTPResponseBytes.At(body).Observe(float64(s.BytesOut), t)
+		m.HTTPResponseBytes.At(bodyRoute).Observe(float64(s.BytesOut), t)
 	}
-	slow := s.Status != http.StatusTooManyRequests && s.Elapsed-s.Waited > q.slow+time.Duration(s.BytesIn+s.BytesOut)*time.Second/slowRate
+	slow := s.Status != http.StatusTooManyRequests && s.Elapsed-s.Waited > ro.slowThreshold+time.Duration(s.BytesIn+s.BytesOut)*time.Second/minTransferRate
 	if slow {
 		m.HTTPSlow.At(route).Inc()
 	}
-	q.log(ctx, state, s, slow)
-	q.close(state, s)
+	ro.log(ctx, state, s, slow)
+	ro.endServerSpan(state, s)
 }
 
-func class(status int) int { return min(max(status/100-1, Class1xx), Class5xx) }
+func statusClass(status int) int { return min(max(status/100-1, Class1xx), Class5xx) }
 
 // log writes the request's log line, unless the line's log level is disabled.
-func (q *requests) log(ctx context.Context, state *request, s api.Summary, slow bool) {
+func (ro *requestObserver) log(ctx context.Context, state *requestContext, s api.Summary, slow bool) {
 	level := hclog.Debug
 	switch {
 	case s.Route == api.RouteReady || s.Route == api.RouteHealth: // for a probe, 503 is a normal answer
 	case s.Status == http.StatusInternalServerError:
 		level = hclog.Error
-	case (s.Status > http.StatusInternalServerError || s.Status == http.StatusTooManyRequests || slow || state.cause != nil) && q.lines.take(time.Now()):
+	case (s.Status > http.StatusInternalServerError || s.Status == http.StatusTooManyRequests || slow || state.cause != nil) && ro.logLimiter.allow(time.Now()):
 		level = hclog.Warn
 	}
-	if level == hclog.Debug && !q.logger.IsDebug() {
+	if level == hclog.Debug && !ro.logger.IsDebug() {
 		return
 	}
 	message := "request"
@@ -172,61 +172,61 @@ func (q *requests) log(ctx context.Context, state *request, s api.Summary, slow 
 	case slow:
 		message = "slow request"
 	}
-	line := fields(ctx, "method", s.Method, "route", s.Route, "status", s.Status, "elapsed", s.Elapsed.String(), "bytes_in", s.BytesIn, "bytes_out", s.BytesOut)
-	if hash, ok := q.keyOf(state.of, s.Route); ok {
-		line = append(line, "key_hash", hash)
+	args := logFields(ctx, "method", s.Method, "route", s.Route, "status", s.Status, "elapsed", s.Elapsed.String(), "bytes_in", s.BytesIn, "bytes_out", s.BytesOut)
+	if hash, ok := ro.keyHashOf(state.req, s.Route); ok {
+		args = append(args, "key_hash", hash)
 	}
-	line = append(line, "client", clientOf(state.of))
+	args = append(args, "client", clientAddr(state.req))
 	if state.cause != nil {
-		line = append(line, "error", state.cause)
+		args = append(args, "error", state.cause)
 	}
-	q.logger.Log(level, message, line...)
+	ro.logger.Log(level, message, args...)
 }
 
-// clientOf returns the client's address. It prefers the last X-Forwarded-For entry, which a load balancer adds, and
+// clientAddr returns the client's address. It prefers the last X-Forwarded-For entry, which a load balancer adds, and
 // falls back to the connection's remote address.
-func clientOf(r *http.Request) string {
-	if via := r.Header["X-Forwarded-For"]; len(via) > 0 {
-		last := via[len(via)-1]
-		if seen, err := netip.ParseAddr(strings.TrimSpace(last[strings.LastIndexByte(last, ',')+1:])); err == nil {
-			return seen.String()
+func clientAddr(r *http.Request) string {
+	if forwardedFor := r.Header["X-Forwarded-For"]; len(forwardedFor) > 0 {
+		last := forwardedFor[len(forwardedFor)-1]
+		if addr, err := netip.ParseAddr(strings.TrimSpace(last[strings.LastIndexByte(last, ',')+1:])); err == nil {
+			return addr.String()
 		}
 	}
 	return r.RemoteAddr
 }
 
-// keyOf returns the hash of the request's key. It returns false if the request has no valid key.
-func (q *requests) keyOf(r *http.Request, route string) (string, bool) {
+// keyHashOf returns the hash of the request's key. It returns false if the request has no valid key.
+func (ro *requestObserver) keyHashOf(r *http.Request, route string) (string, bool) {
 	if route != api.RouteKey || r.URL == nil {
 		return "", false
 	}
 	k, err := key.FromPath(r.URL.EscapedPath())
-	return q.hashed(k), err == nil
+	return ro.hashKey(k), err == nil
 }
 
-// close ends the server span. Only a 5xx status marks the span as failed: "4xx MUST be left unset" (semantic
+// endServerSpan ends the server span. Only a 5xx status marks the span as failed: "4xx MUST be left unset" (semantic
 // conventions for HTTP spans).
-func (q *requests) close(state *request, s api.Summary) {
+func (ro *requestObserver) endServerSpan(state *requestContext, s api.Summary) {
 	if !state.span.Recording() {
 		return
 	}
-	r := state.of
-	var room [12]attribute.KeyValue
-	about := append(room[:0], semconv.HTTPRoute(s.Route), semconv.HTTPResponseStatusCode(s.Status), semconv.URLScheme(scheme(r)))
-	about = withServer(withMethod(about, r.Method), r.Host)
+	r := state.req
+	var buf [12]attribute.KeyValue
+	attrs := append(buf[:0], semconv.HTTPRoute(s.Route), semconv.HTTPResponseStatusCode(s.Status), semconv.URLScheme(scheme(r)))
+	attrs = appendServerAttrs(appendMethodAttrs(attrs, r.Method), r.Host)
 	if s.BytesIn > 0 {
-		about = append(about, semconv.HTTPRequestBodySize(int(s.BytesIn)))
+		attrs = append(attrs, semconv.HTTPRequestBodySize(int(s.BytesIn)))
 	}
 	if s.BytesOut > 0 {
-		about = append(about, semconv.HTTPResponseBodySize(int(s.BytesOut)))
+		attrs = append(attrs, semconv.HTTPResponseBodySize(int(s.BytesOut)))
 	}
 	if r.ProtoMajor != 1 || r.ProtoMinor != 1 {
-		about = append(about, semconv.NetworkProtocolVersion(strconv.Itoa(r.ProtoMajor)+"."+strconv.Itoa(r.ProtoMinor)))
+		attrs = append(attrs, semconv.NetworkProtocolVersion(strconv.Itoa(r.ProtoMajor)+"."+strconv.Itoa(r.ProtoMinor)))
 	}
-	if hash, ok := q.keyOf(r, s.Route); ok {
-		about = append(about, keyHash.String(hash))
+	if hash, ok := ro.keyHashOf(r, s.Route); ok {
+		attrs = append(attrs, keyHashKey.String(hash))
 	}
-	state.span.Set(about...)
+	state.span.Set(attrs...)
 	if s.Status >= http.StatusInternalServerError {
 		cause := state.cause
 		if cause == nil {
@@ -244,27 +244,27 @@ func scheme(r *http.Request) string {
 	return "http"
 }
 
-func withMethod(about []attribute.KeyValue, method string) []attribute.KeyValue {
-	if Methods.Position(method) == MethodOther {
-		return append(about, semconv.HTTPRequestMethodOther, semconv.HTTPRequestMethodOriginal(method))
+func appendMethodAttrs(attrs []attribute.KeyValue, method string) []attribute.KeyValue {
+	if Methods.Index(method) == MethodOther {
+		return append(attrs, semconv.HTTPRequestMethodOther, semconv.HTTPRequestMethodOriginal(method))
 	}
-	return append(about, semconv.HTTPRequestMethodKey.String(method))
+	return append(attrs, semconv.HTTPRequestMethodKey.String(method))
 }
 
-func withServer(about []attribute.KeyValue, host string) []attribute.KeyValue {
+func appendServerAttrs(attrs []attribute.KeyValue, host string) []attribute.KeyValue {
 	address, port, err := net.SplitHostPort(host)
 	if err != nil {
-		return append(about, semconv.ServerAddress(host))
+		return append(attrs, semconv.ServerAddress(host))
 	}
-	about = append(about, semconv.ServerAddress(address))
+	attrs = append(attrs, semconv.ServerAddress(address))
 	if number, err := strconv.Atoi(port); err == nil {
-		about = append(about, semconv.ServerPort(number))
+		attrs = append(attrs, semconv.ServerPort(number))
 	}
-	return about
+	return attrs
 }
 
-func (q *requests) rejected(ctx context.Context, reason string) {
-	q.metrics.HTTPRejected.At(Rejections.Position(reason)).Inc()
+func (ro *requestObserver) rejected(ctx context.Context, reason string) {
+	ro.metrics.HTTPRejected.At(Rejections.Index(reason)).Inc()
 	if state := requestOf(ctx); state != nil && state.span.Recording() {
 		state.span.Event("rejected", reasonKey.String(reason))
 	}
@@ -272,48 +272,48 @@ func (q *requests) rejected(ctx context.Context, reason string) {
 
 // failed saves err for the request's log line. If ctx has no request, as with some net/http errors, err is logged
 // immediately.
-func (q *requests) failed(ctx context.Context, err error) {
+func (ro *requestObserver) failed(ctx context.Context, err error) {
 	if state := requestOf(ctx); state != nil {
 		state.cause = err
 		return
 	}
-	q.logger.Warn("http", "error", err)
+	ro.logger.Warn("http", "error", err)
 }
 
-func (q *requests) refused(client net.Addr, err error) {
-	if q.refusals.take(time.Now()) {
-		q.logger.Warn("a client's TLS handshake failed", "address", client.String(), "error", err)
+func (ro *requestObserver) refused(client net.Addr, err error) {
+	if ro.handshakeLogLimiter.allow(time.Now()) {
+		ro.logger.Warn("a client's TLS handshake failed", "address", client.String(), "error", err)
 	}
 }
 
-func (q *requests) panicked(ctx context.Context, cause any, stack []byte) {
-	q.metrics.HTTPPanics.At().Inc()
-	q.logger.Error("panic in a request", fields(ctx, "cause", cause, "stack", string(stack))...)
+func (ro *requestObserver) panicked(ctx context.Context, cause any, stack []byte) {
+	ro.metrics.HTTPPanics.At().Inc()
+	ro.logger.Error("panic in a request", logFields(ctx, "cause", cause, "stack", string(stack))...)
 }
 
-// budget limits one kind of log message to linesMax lines per second.
-type budget struct {
+// perSecondLimiter limits one kind of log message to maxLogLinesPerSecond lines per second.
+type perSecondLimiter struct {
 	second atomic.Int64
-	taken  atomic.Int64
+	count  atomic.Int64
 }
 
-// take reports whether another line may be logged in the current second. A race at the start of a second may let an
+// allow reports whether another line may be logged in the current second. A race at the start of a second may let an
 // extra line through.
-func (b *budget) take(now time.Time) bool {
-	if second := now.Unix(); b.second.Swap(second) != second {
-		b.taken.Store(0)
+func (l *perSecondLimiter) allow(now time.Time) bool {
+	if second := now.Unix(); l.second.Swap(second) != second {
+		l.count.Store(0)
 	}
-	return b.taken.Add(1) <= linesMax
+	return l.count.Add(1) <= maxLogLinesPerSecond
 }
 
 // intervalLimiter is a rate limiter that enforces a minimum pause between log lines.
 type intervalLimiter struct {
-	pause time.Duration
-	next  atomic.Int64 // earliest time for the next line, in Unix nanoseconds
+	interval time.Duration
+	next     atomic.Int64 // earliest time for the next line, in Unix nanoseconds
 }
 
-// take reports whether a line may be logged now. If so, it starts a new pause.
-func (r *intervalLimiter) take(now time.Time) bool {
-	next := r.next.Load()
-	return now.UnixNano() >= next && r.next.CompareAndSwap(next, now.Add(r.pause).UnixNano())
+// allow reports whether a line may be logged now. If so, it starts a new pause.
+func (l *intervalLimiter) allow(now time.Time) bool {
+	next := l.next.Load()
+	return now.UnixNano() >= next && l.next.CompareAndSwap(next, now.Add(l.interval).UnixNano())
 }

@@ -31,7 +31,7 @@ func TestLabelsMatchNamesOfTheAPI(t *testing.T) {
 }
 
 func TestRequestsAreCounted(t *testing.T) {
-	s := newStack(t, "", 0)
+	s := newTestNode(t, "", 0)
 	s.do(t, "PUT", "/k", "value")
 	s.do(t, "PUT", "/k", "other")
 	s.do(t, "GET", "/k", "")
@@ -41,9 +41,9 @@ func TestRequestsAreCounted(t *testing.T) {
 	s.do(t, "PATCH", "/k", "")
 	s.do(t, "PUT", "/_x", "")
 	s.do(t, "PUT", "/k", "", "If-Match", `"1-1"`)
-	entries := func() float64 { return value(t, s.metrics, "journal_batch_entries") }
+	entries := func() float64 { return metricValue(t, s.metrics, "journal_batch_entries") }
 	eventually(t, func() error { // a batch is counted after the writes that waited for it were answered
-		if waited := value(t, s.metrics, "journal_wait_seconds"); waited != entries() {
+		if waited := metricValue(t, s.metrics, "journal_wait_seconds"); waited != entries() {
 			return fmt.Errorf("%v of %v entries have waited", waited, entries())
 		}
 		return nil
@@ -80,24 +80,24 @@ func TestRequestsAreCounted(t *testing.T) {
 		{"state", []string{"state", "serving"}, 1},
 		{"state", nil, 1},
 	} {
-		if got := value(t, s.metrics, tc.name, tc.labels...); got != tc.want {
+		if got := metricValue(t, s.metrics, tc.name, tc.labels...); got != tc.want {
 			t.Errorf("%s%q is %v, want %v", tc.name, tc.labels, got, tc.want)
 		}
 	}
 }
 
 func TestNodeServesWholeCatalogue(t *testing.T) {
-	s := newStack(t, "", 0)
+	s := newTestNode(t, "", 0)
 	families, err := s.metrics.Gather()
 	if err != nil {
 		t.Fatal(err)
 	}
-	told := make(map[string]bool)
+	exported := make(map[string]bool)
 	for _, f := range families {
-		told[f.GetName()] = true
+		exported[f.GetName()] = true
 	}
 	for _, row := range observe.Catalogue() {
-		if !told[row.FullName()] {
+		if !exported[row.FullName()] {
 			t.Errorf("%s is in the catalogue, but the node does not export it", row.FullName())
 		}
 	}
@@ -107,26 +107,26 @@ func TestNodeServesWholeCatalogue(t *testing.T) {
 }
 
 func TestNodesInOneProcessCountSeparately(t *testing.T) {
-	a, b := newStack(t, "", 0), newStack(t, "", 0)
+	a, b := newTestNode(t, "", 0), newTestNode(t, "", 0)
 	a.do(t, "PUT", "/k", "value")
-	if got := value(t, b.metrics, "http_requests_total"); got != 0 {
+	if got := metricValue(t, b.metrics, "http_requests_total"); got != 0 {
 		t.Errorf("after a request to one node, the other node counts %v requests, want 0", got)
 	}
 }
 
 func TestUnusualRequestsCreateNoSeries(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
-	o := bare(t, m)
-	server, err := api.New(api.Config{Keys: o.Keys(nothing{}), MaxValueSize: 1, Events: o.Requests(), Trace: observe.Trace})
+	o := newQuietObserver(t, m)
+	server, err := api.New(api.Config{Keys: o.Keys(emptyKeys{}), MaxValueSize: 1, Events: o.Requests(), Trace: observe.Trace})
 	if err != nil {
 		t.Fatal(err)
 	}
-	const first = 10_000 // number of warm-up requests, because some series appear with their first event
+	const warmup = 10_000 // number of warm-up requests, because some series appear with their first event
 	before := 0
 	rng := rand.New(rand.NewPCG(1, 2))
 	methods := []string{"GET", "HEAD", "PUT", "DELETE", "POST", "OPTIONS", "TRACE", "BREW", "get", "PROPFIND"}
 	for i := range 100_000 {
-		if i == first {
+		if i == warmup {
 			before = countSeries(t, m)
 		}
 		r := &http.Request{
@@ -142,16 +142,16 @@ func TestUnusualRequestsCreateNoSeries(t *testing.T) {
 		server.ServeHTTP(httptest.NewRecorder(), r)
 	}
 	if after := countSeries(t, m); after != before {
-		t.Errorf("%d series after %d random requests, %d after 100,000; want no change", before, first, after)
+		t.Errorf("%d series after %d random requests, %d after 100,000; want no change", before, warmup, after)
 	}
-	if got := value(t, m, "http_requests_total"); got != 100_000 {
+	if got := metricValue(t, m, "http_requests_total"); got != 100_000 {
 		t.Errorf("%v requests were counted, want 100,000", got)
 	}
 }
 
 func TestScrapeStaysSmallUnderMixedUse(t *testing.T) {
 	const sizeMax, seriesMax = 250_000, 2800 // not counting the series for two peers
-	s := newStack(t, "", 0)
+	s := newTestNode(t, "", 0)
 	for _, method := range []string{"GET", "HEAD", "PUT", "POST", "DELETE", "BREW"} {
 		for _, path := range []string{"/some/key", "/" + strings.Repeat("k", 2000), "/_health", "/_ready", "/_nodes_discovery", "/_cluster_status", "/_nodes/k", "/_what", "/metrics"} {
 			s.do(t, method, path, "value")
@@ -191,14 +191,14 @@ func countSeries(t *testing.T, m *observe.Metrics) (n int) {
 
 func TestLogLinesHaveIDsOfTheSpan(t *testing.T) {
 	sink := newSink(t)
-	s := newStack(t, sink.url, 1)
+	s := newTestNode(t, sink.url, 1)
 	got := s.do(t, "PUT", "/some/key", "value")
 	s.flush(t)
-	lines := s.log.with(t, "request")
+	lines := s.log.withMessage(t, "request")
 	if len(lines) != 1 {
 		t.Fatalf("%d lines, want 1", len(lines))
 	}
-	span := sink.named("PUT /{key}")[0]
+	span := sink.spansNamed("PUT /{key}")[0]
 	for name, want := range map[string]any{
 		"trace_id": fmt.Sprintf("%x", span.GetTraceId()), "span_id": fmt.Sprintf("%x", span.GetSpanId()), "@level": "debug",
 		"method": "PUT", "route": "/{key}", "status": 201.0, "bytes_in": 5.0, "key_hash": fmt.Sprintf("%016x", hashOf("some/key")),
@@ -213,7 +213,7 @@ func TestLogLinesHaveIDsOfTheSpan(t *testing.T) {
 }
 
 func TestFailedRequestIsLoggedWithItsTraceID(t *testing.T) {
-	s := newStack(t, "", 0)
+	s := newTestNode(t, "", 0)
 	s.disk.Inject(func(op, name string) error {
 		if op == "open" {
 			return errors.New("the disk is gone")
@@ -224,7 +224,7 @@ func TestFailedRequestIsLoggedWithItsTraceID(t *testing.T) {
 	if got.status != http.StatusInternalServerError {
 		t.Fatalf("status %d: %s", got.status, got.body)
 	}
-	lines := s.log.with(t, "failed request")
+	lines := s.log.withMessage(t, "failed request")
 	if len(lines) != 1 {
 		t.Fatalf("%d lines, want 1", len(lines))
 	}
@@ -236,21 +236,21 @@ func TestFailedRequestIsLoggedWithItsTraceID(t *testing.T) {
 
 func TestLogLineNamesTheClient(t *testing.T) {
 	for _, tc := range []struct {
-		name string
-		via  []string
-		want string
+		name         string
+		forwardedFor []string
+		want         string
 	}{
 		{"without a balancer", nil, "192.0.2.1:1234"},
 		{"behind a balancer", []string{"10.0.0.7"}, "10.0.0.7"},
 		{"only the last entry is trusted", []string{"nonsense", "10.9.9.9, 2001:db8::1"}, "2001:db8::1"},
 		{"an invalid address is ignored", []string{strings.Repeat("x", 1000)}, "192.0.2.1:1234"},
 	} {
-		log := &lines{}
-		events := logging(t, observe.NewMetrics(observe.Build{}), log, "info").Requests()
+		log := &logBuffer{}
+		events := newLoggingObserver(t, observe.NewMetrics(observe.Build{}), log, "info").Requests()
 		r := httptest.NewRequest("GET", "/k", nil)
-		r.Header["X-Forwarded-For"] = tc.via
+		r.Header["X-Forwarded-For"] = tc.forwardedFor
 		events.Finished(events.Started(t.Context(), r, api.RouteKey), api.Summary{Route: api.RouteKey, Method: "GET", Status: 503})
-		if found := log.with(t, "failed request"); len(found) != 1 || found[0]["client"] != tc.want {
+		if found := log.withMessage(t, "failed request"); len(found) != 1 || found[0]["client"] != tc.want {
 			t.Errorf("%s: %v, want client %s", tc.name, found, tc.want)
 		}
 	}
@@ -279,8 +279,8 @@ func TestRequestIsLoggedByItsOutcome(t *testing.T) {
 		{"cut off", api.Summary{Status: 200}, errors.New("damaged"), "failed request", "warn", 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			m, log := observe.NewMetrics(observe.Build{}), &lines{}
-			o := logging(t, m, log, "debug")
+			m, log := observe.NewMetrics(observe.Build{}), &logBuffer{}
+			o := newLoggingObserver(t, m, log, "debug")
 			events := o.Requests()
 			tc.summary.Route, tc.summary.Method = api.RouteKey, "GET"
 			ctx := events.Started(t.Context(), httptest.NewRequest("GET", "/k", nil), api.RouteKey)
@@ -288,11 +288,11 @@ func TestRequestIsLoggedByItsOutcome(t *testing.T) {
 				events.Failed(ctx, tc.cause)
 			}
 			events.Finished(ctx, tc.summary)
-			found := log.with(t, tc.message)
+			found := log.withMessage(t, tc.message)
 			if len(found) != 1 || found[0]["@level"] != tc.level || (tc.cause != nil) != (found[0]["error"] != nil) {
 				t.Errorf("lines with %q: %v; want one at level %s", tc.message, found, tc.level)
 			}
-			if got := value(t, m, "http_slow_requests_total"); got != tc.slow {
+			if got := metricValue(t, m, "http_slow_requests_total"); got != tc.slow {
 				t.Errorf("%v slow requests counted, want %v", got, tc.slow)
 			}
 		})
@@ -300,8 +300,8 @@ func TestRequestIsLoggedByItsOutcome(t *testing.T) {
 }
 
 func TestRepeatedRefusalsAreLimitedInLogButBugsAreNot(t *testing.T) {
-	m, log := observe.NewMetrics(observe.Build{}), &lines{}
-	events := logging(t, m, log, "info").Requests()
+	m, log := observe.NewMetrics(observe.Build{}), &logBuffer{}
+	events := newLoggingObserver(t, m, log, "info").Requests()
 	const flood = 1000
 	for _, status := range []int{507, 500} {
 		for range flood {
@@ -310,7 +310,7 @@ func TestRepeatedRefusalsAreLimitedInLogButBugsAreNot(t *testing.T) {
 		}
 	}
 	counts := make(map[any]int)
-	for _, line := range log.with(t, "failed request") {
+	for _, line := range log.withMessage(t, "failed request") {
 		counts[line["status"]]++
 	}
 	if counts[500.0] != flood || counts[507.0] == 0 || counts[507.0] >= flood {
@@ -319,26 +319,26 @@ func TestRepeatedRefusalsAreLimitedInLogButBugsAreNot(t *testing.T) {
 }
 
 func TestPanicsAndServerErrorsAreLogged(t *testing.T) {
-	m, log := observe.NewMetrics(observe.Build{}), &lines{}
-	events := logging(t, m, log, "info").Requests()
+	m, log := observe.NewMetrics(observe.Build{}), &logBuffer{}
+	events := newLoggingObserver(t, m, log, "info").Requests()
 	ctx := events.Started(t.Context(), httptest.NewRequest("PUT", "/k", nil), api.RouteKey)
 	events.Panicked(ctx, "index out of range", []byte("goroutine 1"))
 	events.Failed(t.Context(), errors.New("http: TLS handshake error"))
-	panics := log.with(t, "panic in a request")
+	panics := log.withMessage(t, "panic in a request")
 	_, traceID := observe.Trace(ctx)
 	if len(panics) != 1 || panics[0]["stack"] != "goroutine 1" || panics[0]["trace_id"] != traceID {
 		t.Errorf("lines about the panic: %v; want one with the stack and the trace id", panics)
 	}
-	if words := log.with(t, "http"); len(words) != 1 || words[0]["error"] != "http: TLS handshake error" {
-		t.Errorf("lines about the handshake: %v; want one with the error", words)
+	if httpLines := log.withMessage(t, "http"); len(httpLines) != 1 || httpLines[0]["error"] != "http: TLS handshake error" {
+		t.Errorf("lines about the handshake: %v; want one with the error", httpLines)
 	}
-	if got := value(t, m, "http_panics_total"); got != 1 {
+	if got := metricValue(t, m, "http_panics_total"); got != 1 {
 		t.Errorf("%v panics counted, want 1", got)
 	}
 }
 
 func TestMalformedRequestsHaveATrace(t *testing.T) {
-	events := bare(t, observe.NewMetrics(observe.Build{})).Requests()
+	events := newQuietObserver(t, observe.NewMetrics(observe.Build{})).Requests()
 	ctx := events.Started(context.Background(), &http.Request{}, api.RouteMalformed)
 	if _, id := observe.Trace(ctx); len(id) != 32 {
 		t.Errorf("the trace id is %q, want 32 digits", id)
@@ -348,9 +348,9 @@ func TestMalformedRequestsHaveATrace(t *testing.T) {
 }
 
 func TestDuplicateTraceparentIsIgnored(t *testing.T) {
-	events := bare(t, observe.NewMetrics(observe.Build{})).Requests()
+	events := newQuietObserver(t, observe.NewMetrics(observe.Build{})).Requests()
 	r := httptest.NewRequest("GET", "/k", nil)
-	r.Header["Traceparent"] = []string{kept, unkept}
+	r.Header["Traceparent"] = []string{sampledTraceparent, unsampledTraceparent}
 	if _, id := observe.Trace(events.Started(t.Context(), r, api.RouteKey)); id == traceID || len(id) != 32 {
 		t.Errorf("the trace id is %q; want a new random id", id)
 	}

@@ -33,10 +33,10 @@ func resultOf(err error) int {
 	case errors.Is(err, register.ErrOverload):
 		return ResultOverload
 	}
-	if _, quorum := errors.AsType[*register.QuorumError](err); quorum {
+	if _, noQuorum := errors.AsType[*register.QuorumError](err); noQuorum {
 		return ResultUnavailable
 	}
-	if _, early := errors.AsType[*register.NotReadyError](err); early {
+	if _, notReady := errors.AsType[*register.NotReadyError](err); notReady {
 		return ResultUnavailable
 	}
 	if _, damaged := errors.AsType[*register.DamageError](err); damaged {
@@ -54,8 +54,8 @@ func resultOf(err error) int {
 	return ResultError
 }
 
-// fault reports whether a result is the node's fault. The span of such a result is marked as failed.
-func fault(result int) bool {
+// isNodeFault reports whether a result is the node's fault. The span of such a result is marked as failed.
+func isNodeFault(result int) bool {
 	switch result {
 	case ResultOK, ResultNotFound, ResultPrecondition, ResultClient:
 		return false
@@ -63,8 +63,8 @@ func fault(result int) bool {
 	return true
 }
 
-// end sets a span's attributes and result, and ends the span. The result attribute is omitted for ResultOK.
-func end(span telemetry.Span, result int, err error, attributes ...attribute.KeyValue) {
+// endSpan sets a span's attributes and result, and ends the span. The result attribute is omitted for ResultOK.
+func endSpan(span telemetry.Span, result int, err error, attributes ...attribute.KeyValue) {
 	if !span.Recording() {
 		return
 	}
@@ -73,7 +73,7 @@ func end(span telemetry.Span, result int, err error, attributes ...attribute.Key
 	if result != ResultOK {
 		span.Set(resultKey.String(name))
 	}
-	if fault(result) {
+	if isNodeFault(result) {
 		span.Fail(name, err)
 	}
 	span.End()
@@ -82,22 +82,22 @@ func end(span telemetry.Span, result int, err error, attributes ...attribute.Key
 // backdateSpan creates a backdated span for a lookup that has already finished. It returns the zero Span if the trace
 // is not sampled, or if the lookup was quick and did not fail.
 func (o *Observer) backdateSpan(ctx context.Context, name string, start stopwatch, took time.Duration, result int, kind trace.SpanKind) telemetry.Span {
-	if !o.tracer.Keeps(ctx) || took <= o.quick && !fault(result) {
+	if !o.tracer.IsSampled(ctx) || took <= o.quickThreshold && !isNodeFault(result) {
 		return telemetry.Span{}
 	}
-	_, span := o.tracer.Open(ctx, name, telemetry.SpanOptions{Kind: kind, At: time.Now().Add(-start.elapsed())})
+	_, span := o.tracer.StartWithOptions(ctx, name, telemetry.SpanOptions{Kind: kind, At: time.Now().Add(-start.elapsed())})
 	return span
 }
 
-// upload wraps the request body of a write. It remembers read errors, so that they are blamed on the
+// uploadReader wraps the request body of a write. It remembers read errors, so that they are blamed on the
 // client rather than the node. For an unsampled write, this wrapper is the observer's only allocation.
-type upload struct {
-	from io.Reader
-	err  error // last error from reading the body; never io.EOF
+type uploadReader struct {
+	src io.Reader
+	err error // last error from reading the body; never io.EOF
 }
 
-func (u *upload) Read(p []byte) (int, error) {
-	n, err := u.from.Read(p)
+func (u *uploadReader) Read(p []byte) (int, error) {
+	n, err := u.src.Read(p)
 	if err != nil && err != io.EOF {
 		u.err = err
 	}
@@ -107,39 +107,39 @@ func (u *upload) Read(p []byte) (int, error) {
 // resultOfUpload is like resultOf, but returns ResultClient instead of ResultError if reading the body failed.
 func resultOfUpload(body io.Reader, err error) int {
 	result := resultOf(err)
-	if u, ok := body.(*upload); ok && result == ResultError && u.err != nil {
+	if u, ok := body.(*uploadReader); ok && result == ResultError && u.err != nil {
 		return ResultClient
 	}
 	return result
 }
 
-// A download wraps the body returned by a sampled read. Its span lasts until Close.
-type download struct {
+// A downloadReader wraps the body returned by a sampled read. Its span lasts until Close.
+type downloadReader struct {
 	io.ReadSeekCloser
-	span   func(result int, read time.Duration) telemetry.Span // returns the span to end; called by Close
-	result int
-	read   time.Duration // time spent inside Read, which excludes waiting for the client
-	given  int64
-	err    error // error to report in the span; never io.EOF
+	getSpan   func(result int, readTime time.Duration) telemetry.Span // returns the span to end; called by Close
+	result    int
+	readTime  time.Duration // time spent inside Read, which excludes waiting for the client
+	bytesRead int64
+	err       error // error to report in the span; never io.EOF
 }
 
-func (d *download) Read(p []byte) (int, error) {
+func (d *downloadReader) Read(p []byte) (int, error) {
 	start := startStopwatch()
 	n, err := d.ReadSeekCloser.Read(p)
-	d.read += start.elapsed()
-	d.given += int64(n)
+	d.readTime += start.elapsed()
+	d.bytesRead += int64(n)
 	if err != nil && err != io.EOF {
 		d.err, d.result = err, resultOf(err)
 	}
 	return n, err
 }
 
-func (d *download) Close() error {
+func (d *downloadReader) Close() error {
 	err := d.ReadSeekCloser.Close()
 	if d.err == nil && err != nil {
 		d.err, d.result = err, resultOf(err)
 	}
-	end(d.span(d.result, d.read), d.result, d.err, valueBytes.Int64(d.given))
+	endSpan(d.getSpan(d.result, d.readTime), d.result, d.err, valueBytesKey.Int64(d.bytesRead))
 	return err
 }
 
@@ -150,8 +150,8 @@ func endSpanOnClose(span telemetry.Span, body io.ReadSeekCloser, result int, err
 		return body
 	}
 	if body == nil {
-		end(span, result, err)
+		endSpan(span, result, err)
 		return nil
 	}
-	return &download{ReadSeekCloser: body, span: func(int, time.Duration) telemetry.Span { return span }, result: result, err: err}
+	return &downloadReader{ReadSeekCloser: body, getSpan: func(int, time.Duration) telemetry.Span { return span }, result: result, err: err}
 }

@@ -9,7 +9,7 @@ import (
 // This file holds rows of the metrics catalogue, grouped by area. The Help and Use texts are written for operators.
 
 func (f *families) http() []telemetry.Metric {
-	bodies := []telemetry.Label{label(Routes.Name, []string{Routes.Values[RouteKey], "other"})}
+	bodyLabels := []telemetry.Label{label(Routes.Name, []string{Routes.Values[RouteKey], "other"})}
 	return []telemetry.Metric{
 		{
 			Name: "http_requests_total", Unit: "requests", Labels: []telemetry.Label{Routes, Methods, Codes}, Essential: true, Fold: foldRequestCode, Into: &f.HTTPRequests,
@@ -18,7 +18,7 @@ func (f *families) http() []telemetry.Metric {
 		},
 		{
 			Name: "http_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Routes, Methods, CodeClasses}, Essential: true, Fold: foldDuration,
-			Buckets: telemetry.Durations(), Late: lateDuration, Into: &f.HTTPDuration,
+			Buckets: telemetry.DurationBuckets(), Late: hideUnusedDuration, Into: &f.HTTPDuration,
 			Help: "Time from receiving the request header to sending the last byte of the response.",
 			Use:  "Watch p50, p99 and p99.9 by route and method. Exemplars link to traces.",
 		},
@@ -28,12 +28,12 @@ func (f *families) http() []telemetry.Metric {
 			Use:  "If it grows while the request rate is steady, requests are taking longer.",
 		},
 		{
-			Name: "http_request_body_bytes", Unit: "bytes", Labels: bodies, Buckets: sizes(), Into: &f.HTTPRequestBytes,
+			Name: "http_request_body_bytes", Unit: "bytes", Labels: bodyLabels, Buckets: sizeBuckets(), Into: &f.HTTPRequestBytes,
 			Help: "Bytes read from each non-empty request body.",
 			Use:  "The rate of the sum is the incoming bandwidth. The distribution shows how large values are.",
 		},
 		{
-			Name: "http_response_body_bytes", Unit: "bytes", Labels: bodies, Buckets: sizes(), Into: &f.HTTPResponseBytes,
+			Name: "http_response_body_bytes", Unit: "bytes", Labels: bodyLabels, Buckets: sizeBuckets(), Into: &f.HTTPResponseBytes,
 			Help: "Bytes sent per non-empty response body.",
 			Use:  "The rate of the sum is the outgoing bandwidth.",
 		},
@@ -69,22 +69,22 @@ func (f *families) coordinator() []telemetry.Metric {
 		},
 		{
 			Name: "coordinator_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Ops, Consistency}, Essential: true, Fold: foldOperation,
-			Buckets: telemetry.Durations(), Into: &f.CoordinatorDuration,
+			Buckets: telemetry.DurationBuckets(), Into: &f.CoordinatorDuration,
 			Help: "Duration of an operation; a get is timed to its first byte.",
 			Use:  "Compare with http_request_duration_seconds: the difference is time spent on the client's connection.",
 		},
 		{
-			Name: "coordinator_quorum_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Fold: foldCoordinated, Buckets: telemetry.Durations(), Into: &f.QuorumDuration,
+			Name: "coordinator_quorum_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Fold: foldCoordinatorPhase, Buckets: telemetry.DurationBuckets(), Into: &f.QuorumDuration,
 			Help: "Time from the start of a Paxos phase until enough replicas had answered to decide the phase.",
 			Use:  "The accept phase depends on the replicas' journals. The prepare and look (read) phases depend on the network.",
 		},
 		{
-			Name: "coordinator_silences_total", Unit: "messages", Labels: []telemetry.Label{Phases}, Fold: foldCoordinated, Into: &f.ReplicaSilences,
+			Name: "coordinator_silences_total", Unit: "messages", Labels: []telemetry.Label{Phases}, Fold: foldCoordinatorPhase, Into: &f.ReplicaSilences,
 			Help: "Messages to replicas that got no answer.",
 			Use:  "Rises when replicas are down, damaged or too slow. The remaining replicas may still form a quorum.",
 		},
 		{
-			Name: "coordinator_turn_wait_seconds", Unit: "seconds", Buckets: telemetry.Durations(), Into: &f.TurnWait,
+			Name: "coordinator_turn_wait_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.TurnWait,
 			Help: "Time that writes waited for earlier writes of the same key at this node.",
 			Use:  "High values mean that most writes go to a few keys.",
 		},
@@ -169,7 +169,7 @@ func (f *families) register() []telemetry.Metric {
 func (f *families) replica() []telemetry.Metric {
 	return []telemetry.Metric{
 		{
-			Name: "replica_wait_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Buckets: telemetry.Durations(), Into: &f.ReplicaWait,
+			Name: "replica_wait_seconds", Unit: "seconds", Labels: []telemetry.Label{Phases}, Buckets: telemetry.DurationBuckets(), Into: &f.ReplicaWait,
 			Help: "Time that messages waited for the disk I/O of another message for the same key.",
 			Use:  "High values mean many concurrent requests for the same keys.",
 		},
@@ -204,7 +204,7 @@ func (f *families) replica() []telemetry.Metric {
 			Use:  "Expect one every few seconds while there are writes.",
 		},
 		{
-			Name: "replica_ceiling_raise_duration_seconds", Unit: "seconds", Buckets: telemetry.Durations(), Into: &f.CeilingDuration,
+			Name: "replica_ceiling_raise_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.CeilingDuration,
 			Help: "Time to persist a new upper bound of all promised ballots.",
 			Use:  "If it takes more than a few seconds, writes are delayed.",
 		},

@@ -33,7 +33,7 @@ func (f *families) peer() []telemetry.Metric {
 			Use:  "Long-lived streams point to slow clients or a slow disk on the peer.",
 		},
 		{
-			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.Durations(), Into: &f.PeerDuration,
+			Name: "peer_request_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{Requests}, Essential: true, Buckets: telemetry.DurationBuckets(), Into: &f.PeerDuration,
 			Help: "Time that another node took to answer a request; a read is timed to its first byte.",
 			Use:  "The latency of 'accept' depends on the peers' journals. The latency of 'look' (read) and 'prepare' depends on the network. The kind 'carry' is a write forwarded to the peer, and 'get' is a forwarded read.",
 		},
@@ -58,7 +58,7 @@ func (f *families) peer() []telemetry.Metric {
 			Use:  "The reasons 'cluster', 'node' and 'addressee' point to a wrong address. 'stale' means that a node runs from an outdated copy of its data directory. 'version' means that an upgrade got stuck. 'garbage' means that another program connects to the peer port.",
 		},
 		{
-			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{Downs}, Into: &f.PeerDowns,
+			Name: "peer_downs_total", Unit: "times", Labels: []telemetry.Label{DownReasons}, Into: &f.PeerDowns,
 			Help: "Times that this node saw a peer go down.",
 			Use:  "The reason 'silent' means that the peer or the network hangs. 'broken' means that the connection broke, usually because the peer's process ended. 'stopped' means that the peer announced its shutdown.",
 		},

@@ -23,7 +23,7 @@ func (f *families) repair() []telemetry.Metric {
 			Use:  "If it does not shrink while the peer is up, check repair_keys_total for errors.",
 		},
 		{
-			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepaired, Into: &f.RepairKeys,
+			Name: "repair_keys_total", Unit: "keys", Labels: []telemetry.Label{RepairCauses, RepairResults}, Essential: true, Fold: foldRepairResult, Into: &f.RepairKeys,
 			Help: "Keys that repair examined, by cause and result.",
 			Use:  "The results 'taught' (a lagging copy was updated) and 'settled' (a new Paxos round was needed) are normal after an outage. The causes 'damage' and 'suspect' point to a bad disk. For the result 'blocked', see repair_blocked_keys. If there are many errors, see the log.",
 		},

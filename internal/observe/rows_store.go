@@ -14,7 +14,7 @@ func (f *families) store() []telemetry.Metric {
 			Use:  "The results 'full', 'damaged' and 'error' reveal problems before clients notice them.",
 		},
 		{
-			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.Durations(), Into: &f.StoreDuration,
+			Name: "store_op_duration_seconds", Unit: "seconds", Labels: []telemetry.Label{StoreOps}, Essential: true, Buckets: telemetry.DurationBuckets(), Into: &f.StoreDuration,
 			Help: "Duration of a store call; a put is timed until it is durable, and a read is timed to its first byte.",
 			Use:  "Put latency depends on journal_sync_duration_seconds. Read latency depends on the page cache.",
 		},
@@ -44,7 +44,7 @@ func (f *families) store() []telemetry.Metric {
 			Use:  "On an error, the log names the file and the cause. The entry stays in the journal.",
 		},
 		{
-			Name: "store_filed_duration_seconds", Unit: "seconds", Buckets: telemetry.Durations(), Into: &f.StoreFiledDuration,
+			Name: "store_filed_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.StoreFiledDuration,
 			Help: "Time to write a journal entry back to its key file.",
 			Use:  "Compare with the rate of puts to see how close the file system is to saturation.",
 		},
@@ -124,7 +124,7 @@ func (f *families) store() []telemetry.Metric {
 			Use:  "See the log if checkpoints fail, or if there are none while journal_size_bytes grows.",
 		},
 		{
-			Name: "store_checkpoint_duration_seconds", Unit: "seconds", Buckets: telemetry.Durations(), Into: &f.CheckpointDuration,
+			Name: "store_checkpoint_duration_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.CheckpointDuration,
 			Help: "Duration of a checkpoint, from starting a new journal segment to dropping the old ones.",
 			Use:  "If the journal fills up before a checkpoint finishes, writes block.",
 		},
@@ -159,7 +159,7 @@ func (f *families) journal() []telemetry.Metric {
 			Use:  "Expect one sync per write with a single writer, and far fewer under load. After an error, the store refuses all writes.",
 		},
 		{
-			Name: "journal_sync_duration_seconds", Unit: "seconds", Essential: true, Buckets: telemetry.Durations(), Into: &f.JournalSyncDuration,
+			Name: "journal_sync_duration_seconds", Unit: "seconds", Essential: true, Buckets: telemetry.DurationBuckets(), Into: &f.JournalSyncDuration,
 			Help: "Time to sync one batch.",
 			Use:  "If p99 exceeds 100 ms, the disk is too slow or too busy. Every write waits for a sync.",
 		},
@@ -169,7 +169,7 @@ func (f *families) journal() []telemetry.Metric {
 			Use:  "Grows with the number of concurrent writers.",
 		},
 		{
-			Name: "journal_wait_seconds", Unit: "seconds", Buckets: telemetry.Durations(), Into: &f.JournalWait,
+			Name: "journal_wait_seconds", Unit: "seconds", Buckets: telemetry.DurationBuckets(), Into: &f.JournalWait,
 			Help: "Time that a put was queued before its batch was written.",
 			Use:  "If it exceeds the duration of a sync, the journal is full and is waiting for a checkpoint.",
 		},

@@ -21,28 +21,28 @@ import (
 	"github.com/estorajed/estorajed/internal/telemetry"
 )
 
-// A part stands in for an observed part. It returns what the test has set, and records its arguments.
-type part struct {
+// A fakePart stands in for an observed part. It returns what the test has set, and records its arguments.
+type fakePart struct {
 	record  register.Record
 	value   register.Value
 	outcome register.Outcome
 	body    io.ReadSeekCloser
 	err     error
-	asked   []any
+	args    []any
 }
 
-func (p *part) Write(ctx context.Context, k key.Key, c register.Change, body io.Reader, size int64) (register.Outcome, error) {
-	p.asked = append(p.asked, k, c, text(body), size)
+func (p *fakePart) Write(ctx context.Context, k key.Key, c register.Change, body io.Reader, size int64) (register.Outcome, error) {
+	p.args = append(p.args, k, c, bodyText(body), size)
 	return p.outcome, p.err
 }
 
-func (p *part) Read(_ context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
-	p.asked = append(p.asked, k, eventual)
+func (p *fakePart) Read(_ context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
+	p.args = append(p.args, k, eventual)
 	return p.record, p.body, p.err
 }
 
-// text returns the contents of body and any read error as a string. It returns nil if body is nil.
-func text(body io.Reader) any {
+// bodyText returns the contents of body and any read error as a string. It returns nil if body is nil.
+func bodyText(body io.Reader) any {
 	if body == nil {
 		return nil
 	}
@@ -50,51 +50,51 @@ func text(body io.Reader) any {
 	return fmt.Sprint(string(b), err)
 }
 
-// A disk is a part that implements replica.Store.
-type disk struct{ part }
+// A fakeStore is a part that implements replica.Store.
+type fakeStore struct{ fakePart }
 
-func (d *disk) Head(_ context.Context, k key.Key) (register.Record, error) {
-	d.asked = append(d.asked, k)
-	return d.record, d.err
+func (st *fakeStore) Head(_ context.Context, k key.Key) (register.Record, error) {
+	st.args = append(st.args, k)
+	return st.record, st.err
 }
 
-func (d *disk) Read(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	d.asked = append(d.asked, k)
-	return d.record, d.body, d.err
+func (st *fakeStore) Read(_ context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	st.args = append(st.args, k)
+	return st.record, st.body, st.err
 }
 
-func (d *disk) Stage(_ context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	d.asked = append(d.asked, id, text(body), size)
-	return d.value, d.err
+func (st *fakeStore) Stage(_ context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	st.args = append(st.args, id, bodyText(body), size)
+	return st.value, st.err
 }
 
-func (d *disk) Glance(k key.Key, bytes bool) (register.Stamp, bool) {
-	d.asked = append(d.asked, k, bytes)
-	return d.record.Ballot, true
+func (st *fakeStore) Glance(k key.Key, withValue bool) (register.Stamp, bool) {
+	st.args = append(st.args, k, withValue)
+	return st.record.Ballot, true
 }
 
-func (d *disk) Unstage(v register.Value) { d.asked = append(d.asked, v) }
+func (st *fakeStore) Unstage(v register.Value) { st.args = append(st.args, v) }
 
-func (d *disk) Put(_ context.Context, k key.Key, _ uint64, rec register.Record) error {
-	d.asked = append(d.asked, k, rec)
-	return d.err
+func (st *fakeStore) Put(_ context.Context, k key.Key, _ uint64, rec register.Record) error {
+	st.args = append(st.args, k, rec)
+	return st.err
 }
 
-func (d *disk) Purge(_ context.Context, k key.Key, ballot register.Stamp) error {
-	d.asked = append(d.asked, k, ballot)
-	return d.err
+func (st *fakeStore) Purge(_ context.Context, k key.Key, ballot register.Stamp) error {
+	st.args = append(st.args, k, ballot)
+	return st.err
 }
 
-func (d *disk) Clear(_ context.Context, k key.Key) error {
-	d.asked = append(d.asked, k)
-	return d.err
+func (st *fakeStore) Clear(_ context.Context, k key.Key) error {
+	st.args = append(st.args, k)
+	return st.err
 }
 
-func (d *disk) Ceiling() register.Time { return 42 }
+func (st *fakeStore) Ceiling() register.Time { return 42 }
 
-func (d *disk) RaiseCeiling(_ context.Context, t register.Time) error {
-	d.asked = append(d.asked, t)
-	return d.err
+func (st *fakeStore) RaiseCeiling(_ context.Context, t register.Time) error {
+	st.args = append(st.args, t)
+	return st.err
 }
 
 func TestObserverChangesNoCallOrResult(t *testing.T) {
@@ -104,13 +104,13 @@ func TestObserverChangesNoCallOrResult(t *testing.T) {
 	for _, endpoint := range []string{"", newSink(t).url} {
 		for _, err := range []error{nil, register.ErrFull, &register.DamageError{Where: "here"}, errors.New("other")} {
 			t.Run(fmt.Sprintf("%v kept %v", err, endpoint != ""), func(t *testing.T) {
-				s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{})}
-				o := s.observer(t, endpoint, 1)
+				s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{})}
+				o := s.newObserver(t, endpoint, 1)
 				ctx := o.Requests().Started(t.Context(), httptest.NewRequest("GET", "/k", nil), api.RouteKey)
-				given := part{record: rec, value: rec.Value, outcome: register.Outcome{Version: id, Replaced: true}, err: err}
+				fake := fakePart{record: rec, value: rec.Value, outcome: register.Outcome{Version: id, Replaced: true}, err: err}
 				for _, call := range []struct {
 					name string
-					do   func(k api.Keys, d replica.Store) []any
+					fn   func(k api.Keys, st replica.Store) []any
 				}{
 					{"write", func(k api.Keys, _ replica.Store) []any {
 						out, err := k.Write(ctx, "k", put, strings.NewReader("value"), 5)
@@ -120,30 +120,30 @@ func TestObserverChangesNoCallOrResult(t *testing.T) {
 						out, err := k.Write(ctx, "k", register.Change{Kind: register.Tombstone}, nil, 0)
 						return []any{out, err}
 					}},
-					{"head", func(_ api.Keys, d replica.Store) []any { rec, err := d.Head(ctx, "k"); return []any{rec, err} }},
-					{"stage", func(_ api.Keys, d replica.Store) []any {
-						v, err := d.Stage(ctx, id, strings.NewReader("value"), -1)
+					{"head", func(_ api.Keys, st replica.Store) []any { rec, err := st.Head(ctx, "k"); return []any{rec, err} }},
+					{"stage", func(_ api.Keys, st replica.Store) []any {
+						v, err := st.Stage(ctx, id, strings.NewReader("value"), -1)
 						return []any{v, err}
 					}},
-					{"glance", func(_ api.Keys, d replica.Store) []any {
-						ballot, near := d.Glance("k", true)
-						return []any{ballot, near}
+					{"glance", func(_ api.Keys, st replica.Store) []any {
+						ballot, ok := st.Glance("k", true)
+						return []any{ballot, ok}
 					}},
-					{"unstage", func(_ api.Keys, d replica.Store) []any { d.Unstage(rec.Value); return nil }},
-					{"put", func(_ api.Keys, d replica.Store) []any { return []any{d.Put(ctx, "k", 1, rec)} }},
-					{"purge", func(_ api.Keys, d replica.Store) []any { return []any{d.Purge(ctx, "k", id)} }},
-					{"clear", func(_ api.Keys, d replica.Store) []any { return []any{d.Clear(ctx, "k")} }},
-					{"ceiling", func(_ api.Keys, d replica.Store) []any { return []any{d.Ceiling(), d.RaiseCeiling(ctx, 43)} }},
+					{"unstage", func(_ api.Keys, st replica.Store) []any { st.Unstage(rec.Value); return nil }},
+					{"put", func(_ api.Keys, st replica.Store) []any { return []any{st.Put(ctx, "k", 1, rec)} }},
+					{"purge", func(_ api.Keys, st replica.Store) []any { return []any{st.Purge(ctx, "k", id)} }},
+					{"clear", func(_ api.Keys, st replica.Store) []any { return []any{st.Clear(ctx, "k")} }},
+					{"ceiling", func(_ api.Keys, st replica.Store) []any { return []any{st.Ceiling(), st.RaiseCeiling(ctx, 43)} }},
 				} {
-					bareKeys, bareDisk := given, disk{given}
-					dressedKeys, dressedDisk := given, disk{given}
-					want := call.do(&bareKeys, &bareDisk)
-					got := call.do(o.Keys(&dressedKeys), o.Store(&dressedDisk))
+					plainKeys, plainStore := fake, fakeStore{fake}
+					wrappedKeys, wrappedStore := fake, fakeStore{fake}
+					want := call.fn(&plainKeys, &plainStore)
+					got := call.fn(o.Keys(&wrappedKeys), o.Store(&wrappedStore))
 					if !reflect.DeepEqual(got, want) {
 						t.Errorf("%s: got %v through the observer, want %v as without it", call.name, got, want)
 					}
-					if !reflect.DeepEqual(dressedKeys.asked, bareKeys.asked) || !reflect.DeepEqual(dressedDisk.asked, bareDisk.asked) {
-						t.Errorf("%s: the observer passed on the arguments %v %v, want %v %v", call.name, dressedKeys.asked, dressedDisk.asked, bareKeys.asked, bareDisk.asked)
+					if !reflect.DeepEqual(wrappedKeys.args, plainKeys.args) || !reflect.DeepEqual(wrappedStore.args, plainStore.args) {
+						t.Errorf("%s: the observer passed on the arguments %v %v, want %v %v", call.name, wrappedKeys.args, wrappedStore.args, plainKeys.args, plainStore.args)
 					}
 				}
 			})
@@ -177,37 +177,37 @@ func TestReadSpansEndWithTheLastByte(t *testing.T) {
 	}{{"whole", nil, ""}, {"damaged on the way", damage, "damaged"}} {
 		t.Run(tc.name, func(t *testing.T) {
 			sink := newSink(t)
-			s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{}), quick: -1}
-			o := s.observer(t, sink.url, 1)
+			s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{}), quick: -1}
+			o := s.newObserver(t, sink.url, 1)
 			ctx := o.Requests().Started(t.Context(), httptest.NewRequest("GET", "/k", nil), api.RouteKey)
 			body := &valueBody{Reader: bytes.NewReader([]byte("a value")), err: tc.err}
-			given := part{record: register.Record{Kind: register.Data}, body: body}
-			_, fromPeer, err := o.Peer(&there{remote{part: given}}).Get(ctx, "k")
+			fake := fakePart{record: register.Record{Kind: register.Data}, body: body}
+			_, fromPeer, err := o.Peer(&fakePeer{fakeEndpoint{fakePart: fake}}).Get(ctx, "k")
 			if err != nil {
 				t.Fatal(err)
 			}
-			_, fromStore, err := o.Store(&disk{given}).Read(ctx, "k")
+			_, fromStore, err := o.Store(&fakeStore{fake}).Read(ctx, "k")
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, from := range []io.ReadSeekCloser{fromPeer, fromStore} {
-				if _, err := from.Seek(2, io.SeekStart); err != nil {
+			for _, r := range []io.ReadSeekCloser{fromPeer, fromStore} {
+				if _, err := r.Seek(2, io.SeekStart); err != nil {
 					t.Fatal(err)
 				}
-				if n := s.ended(); n != float64(body.closed) {
+				if n := s.endedSpans(); n != float64(body.closed) {
 					t.Errorf("%v spans ended before their bytes were read", n)
 				}
-				if b, err := io.ReadAll(from); string(b) != "value" || !errors.Is(err, tc.err) {
+				if b, err := io.ReadAll(r); string(b) != "value" || !errors.Is(err, tc.err) {
 					t.Errorf("read %q, %v; want \"value\", %v", b, err, tc.err)
 				}
-				from.Close()
+				r.Close()
 			}
 			if body.closed != 2 {
 				t.Errorf("closed %d times, want 2", body.closed)
 			}
 			s.flush(t)
 			for _, name := range []string{"peer get", "store read"} {
-				if span := sink.named(name)[0]; attribute(span, "estorajed.result") != tc.result || attribute(span, "estorajed.value.bytes") != "5" {
+				if span := sink.spansNamed(name)[0]; spanAttribute(span, "estorajed.result") != tc.result || spanAttribute(span, "estorajed.value.bytes") != "5" {
 					t.Errorf("%s has attributes %v, want result %q and 5 bytes", name, span.GetAttributes(), tc.result)
 				}
 			}
@@ -238,13 +238,13 @@ func TestErrorsMapToResultLabels(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			m := observe.NewMetrics(observe.Build{})
-			o := bare(t, m)
+			o := newQuietObserver(t, m)
 			var body io.Reader = strings.NewReader("value")
 			if errors.Is(tc.err, broken) {
 				body = &valueBody{Reader: bytes.NewReader(nil), err: broken}
 			}
-			o.Keys(&part{err: tc.err}).Write(t.Context(), "k", register.Change{Kind: register.Data}, body, 5)
-			if got := value(t, m, "coordinator_ops_total", "op", "put", "result", tc.want); got != 1 {
+			o.Keys(&fakePart{err: tc.err}).Write(t.Context(), "k", register.Change{Kind: register.Data}, body, 5)
+			if got := metricValue(t, m, "coordinator_ops_total", "op", "put", "result", tc.want); got != 1 {
 				t.Errorf("%v is not counted as %s", tc.err, tc.want)
 			}
 		})
@@ -253,95 +253,95 @@ func TestErrorsMapToResultLabels(t *testing.T) {
 
 func TestObservingUnsampledWorkRarelyAllocates(t *testing.T) {
 	m := observe.NewMetrics(observe.Build{})
-	o := bare(t, m)
+	o := newQuietObserver(t, m)
 	rec := register.Record{Kind: register.Data}
-	d := o.Store(&still{record: rec})
-	k := o.Keys(&stillKeys{record: rec})
-	q, r := o.Requests(), httptest.NewRequest("PUT", "/k", nil)
+	st := o.Store(&noopStore{record: rec})
+	k := o.Keys(&noopKeys{record: rec})
+	requests, r := o.Requests(), httptest.NewRequest("PUT", "/k", nil)
 	events, members := o.StoreEvents(), []context.Context{t.Context()}
-	ctx := q.Started(t.Context(), r, api.RouteKey)
+	ctx := requests.Started(t.Context(), r, api.RouteKey)
 	body := strings.NewReader("")
 	for _, tc := range []struct {
-		name string
-		most float64
-		do   func()
+		name      string
+		maxAllocs float64
+		fn        func()
 	}{
-		{"head", 0, func() { d.Head(ctx, "k") }},
-		{"read", 0, func() { d.Read(ctx, "k") }},
-		{"stage", 0, func() { d.Stage(ctx, register.Stamp{}, body, 0) }},
-		{"put", 0, func() { d.Put(ctx, "k", 1, rec) }},
+		{"head", 0, func() { st.Head(ctx, "k") }},
+		{"read", 0, func() { st.Read(ctx, "k") }},
+		{"stage", 0, func() { st.Stage(ctx, register.Stamp{}, body, 0) }},
+		{"put", 0, func() { st.Put(ctx, "k", 1, rec) }},
 		{"get", 0, func() { k.Read(ctx, "k", false) }},
 		{"delete", 0, func() { k.Write(ctx, "k", register.Change{Kind: register.Tombstone}, nil, 0) }},
 		{"write", 1, func() { k.Write(ctx, "k", register.Change{Kind: register.Data}, body, 0) }}, // the body wrapper
 		{"request", 2, func() { // allocates the trace context and the request context
-			ctx := q.Started(context.Background(), r, api.RouteKey)
-			q.Finished(ctx, api.Summary{Route: api.RouteKey, Method: "PUT", Status: 201})
+			ctx := requests.Started(context.Background(), r, api.RouteKey)
+			requests.Finished(ctx, api.Summary{Route: api.RouteKey, Method: "PUT", Status: 201})
 		}},
 		{"sync", 0, func() {
 			events.Durable(ctx, 1, time.Millisecond)
 			events.Synced(store.Synced{Entries: 1, Sync: time.Millisecond, Members: members})
 		}},
 	} {
-		tc.do() // native buckets are allocated once
-		if n := testing.AllocsPerRun(200, tc.do); n > tc.most {
-			t.Errorf("%s: %v allocations, %v allowed", tc.name, n, tc.most)
+		tc.fn() // native buckets are allocated once
+		if n := testing.AllocsPerRun(200, tc.fn); n > tc.maxAllocs {
+			t.Errorf("%s: %v allocations, %v allowed", tc.name, n, tc.maxAllocs)
 		}
 	}
 }
 
-// still and stillKeys are parts that allocate nothing themselves.
-type still struct{ record register.Record }
+// noopStore and noopKeys are parts that allocate nothing themselves.
+type noopStore struct{ record register.Record }
 
-func (*still) Glance(key.Key, bool) (register.Stamp, bool) { return register.Stamp{}, true }
+func (*noopStore) Glance(key.Key, bool) (register.Stamp, bool) { return register.Stamp{}, true }
 
-func (s *still) Head(context.Context, key.Key) (register.Record, error) { return s.record, nil }
-func (s *still) Read(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (s *noopStore) Head(context.Context, key.Key) (register.Record, error) { return s.record, nil }
+func (s *noopStore) Read(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
 	return s.record, nil, nil
 }
 
-func (s *still) Stage(context.Context, register.Stamp, io.Reader, int64) (register.Value, error) {
+func (s *noopStore) Stage(context.Context, register.Stamp, io.Reader, int64) (register.Value, error) {
 	return register.Value{}, nil
 }
-func (s *still) Unstage(register.Value)                                      {}
-func (s *still) Put(context.Context, key.Key, uint64, register.Record) error { return nil }
-func (s *still) Purge(context.Context, key.Key, register.Stamp) error        { return nil }
-func (s *still) Clear(context.Context, key.Key) error                        { return nil }
-func (s *still) Ceiling() register.Time                                      { return 0 }
-func (s *still) RaiseCeiling(context.Context, register.Time) error           { return nil }
+func (s *noopStore) Unstage(register.Value)                                      {}
+func (s *noopStore) Put(context.Context, key.Key, uint64, register.Record) error { return nil }
+func (s *noopStore) Purge(context.Context, key.Key, register.Stamp) error        { return nil }
+func (s *noopStore) Clear(context.Context, key.Key) error                        { return nil }
+func (s *noopStore) Ceiling() register.Time                                      { return 0 }
+func (s *noopStore) RaiseCeiling(context.Context, register.Time) error           { return nil }
 
-type stillKeys struct{ record register.Record }
+type noopKeys struct{ record register.Record }
 
-func (s *stillKeys) Write(context.Context, key.Key, register.Change, io.Reader, int64) (register.Outcome, error) {
+func (s *noopKeys) Write(context.Context, key.Key, register.Change, io.Reader, int64) (register.Outcome, error) {
 	return register.Outcome{Replaced: true}, nil
 }
 
-func (s *stillKeys) Read(context.Context, key.Key, bool) (register.Record, io.ReadSeekCloser, error) {
+func (s *noopKeys) Read(context.Context, key.Key, bool) (register.Record, io.ReadSeekCloser, error) {
 	return s.record, nil, nil
 }
 
-// nothing is an api.Keys that finds no key and rejects every write.
-type nothing struct{}
+// emptyKeys is an api.Keys that finds no key and rejects every write.
+type emptyKeys struct{}
 
-func (nothing) Write(_ context.Context, _ key.Key, _ register.Change, body io.Reader, _ int64) (register.Outcome, error) {
+func (emptyKeys) Write(_ context.Context, _ key.Key, _ register.Change, body io.Reader, _ int64) (register.Outcome, error) {
 	return register.Outcome{}, register.ErrOverload
 }
 
-func (nothing) Read(context.Context, key.Key, bool) (register.Record, io.ReadSeekCloser, error) {
+func (emptyKeys) Read(context.Context, key.Key, bool) (register.Record, io.ReadSeekCloser, error) {
 	return register.Record{}, nil, nil
 }
 
-// bare returns an observer that keeps no traces and logs nothing.
-func bare(t testing.TB, m *observe.Metrics) *observe.Observer {
+// newQuietObserver returns an observer that keeps no traces and logs nothing.
+func newQuietObserver(t testing.TB, m *observe.Metrics) *observe.Observer {
 	t.Helper()
-	tracer, err := telemetry.NewTracer(t.Context(), telemetry.TraceConfig{Getenv: func(string) string { return "" }}, m.Metrics, quiet())
+	tracer, err := telemetry.NewTracer(t.Context(), telemetry.TraceConfig{Getenv: func(string) string { return "" }}, m.Metrics, nullLogger())
 	if err != nil {
 		t.Fatal(err)
 	}
-	return observe.New(observe.Config{Metrics: m, Tracer: tracer, Logger: quiet(), Hash: func(k key.Key) uint64 { return hashOf(string(k)) }})
+	return observe.New(observe.Config{Metrics: m, Tracer: tracer, Logger: nullLogger(), Hash: func(k key.Key) uint64 { return hashOf(string(k)) }})
 }
 
-// logging returns an observer that keeps no traces, but has a log.
-func logging(t *testing.T, m *observe.Metrics, log io.Writer, level string) *observe.Observer {
+// newLoggingObserver returns an observer that keeps no traces, but has a log.
+func newLoggingObserver(t *testing.T, m *observe.Metrics, log io.Writer, level string) *observe.Observer {
 	t.Helper()
 	getenv := func(string) string { return "" }
 	logger, err := telemetry.NewLogger(telemetry.LogConfig{Level: level, Format: "json", Output: log, Getenv: getenv}, m.Metrics)

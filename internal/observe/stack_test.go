@@ -36,48 +36,48 @@ import (
 )
 
 const (
-	patience   = 20 * time.Second
-	partitions = 4
+	testTimeout = 20 * time.Second
+	partitions  = 4
 )
 
-// A stack is one whole node, observed as in the daemon, over a simulated disk.
-type stack struct {
+// A testNode is one whole node, observed as in the daemon, over a simulated disk.
+type testNode struct {
 	url     string
 	metrics *observe.Metrics
 	tracer  *telemetry.Tracer
-	log     *lines
+	log     *logBuffer
 	store   *store.Store
 	disk    *disktest.Disk
 	quick   time.Duration // as in observe.Config
 }
 
-// newStack starts a node that exports the given share of its traces to endpoint. An empty endpoint turns the export
+// newTestNode starts a node that exports the given share of its traces to endpoint. An empty endpoint turns the export
 // off.
-func newStack(t *testing.T, endpoint string, share float64) *stack {
+func newTestNode(t *testing.T, endpoint string, sampleFraction float64) *testNode {
 	t.Helper()
-	s := &stack{
-		log: &lines{}, metrics: observe.NewMetrics(observe.Build{Version: "test"}), disk: disktest.New(rand.New(rand.NewPCG(1, 2))), quick: -1,
+	s := &testNode{
+		log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{Version: "test"}), disk: disktest.New(rand.New(rand.NewPCG(1, 2))), quick: -1,
 	}
-	o := s.observer(t, endpoint, share)
+	o := s.newObserver(t, endpoint, sampleFraction)
 	hash := func(k key.Key) uint64 { return key.Hash(k, 7) }
-	opened, err := store.Open(store.Config{
+	st, err := store.Open(store.Config{
 		FS: s.disk, Partitions: partitions, Events: o.StoreEvents(),
 		Locate: func(k key.Key) (uint64, int) { return hash(k), ring.Partition(hash(k), partitions) },
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.store = opened
-	run(t, opened.Run)
+	s.store = st
+	runInBackground(t, st.Run)
 	local := replica.New(replica.Config{
-		Node: 1, Store: o.Store(opened), Epoch: func(key.Key) uint64 { return 1 }, Events: o.ReplicaEvents(),
+		Node: 1, Store: o.Store(st), Epoch: func(key.Key) uint64 { return 1 }, Events: o.ReplicaEvents(),
 	})
 	table := &ring.Table{Epoch: 1, Sets: slices.Repeat([]ring.Set{{Epoch: 1, Current: []ring.NodeID{1}}}, partitions)}
-	operations := coordinator.New(coordinator.Config{
+	coord := coordinator.New(coordinator.Config{
 		Node: 1, Local: local, Clock: local, Table: func() *ring.Table { return table }, Hash: hash, Events: o.CoordinatorEvents(1),
 	})
-	o.Scrape(observe.Status{
-		Store: opened.Status, Replica: local.Status, Coordinator: operations.Status,
+	o.RegisterStatus(observe.Status{
+		Store: st.Status, Replica: local.Status, Coordinator: coord.Status,
 		Peers:      func() []peer.Status { return []peer.Status{{Node: 2}} },
 		Repair:     func() repair.Status { return repair.Status{Peers: []repair.PeerStatus{{Node: 2, Agreed: time.Now()}}} },
 		Cluster:    func() cluster.Status { return cluster.Status{} },
@@ -88,8 +88,8 @@ func newStack(t *testing.T, endpoint string, share float64) *stack {
 		Rebalancer: func() rebalance.Status { return rebalance.Status{} },
 	})
 	server, err := api.New(api.Config{
-		Keys: o.Keys(operations), MaxValueSize: 1 << 20, Events: o.Requests(), Trace: observe.Trace, Metrics: s.metrics.Handler(),
-		Writable: func(int64) error { return opened.Writable(-1) },
+		Keys: o.Keys(coord), MaxValueSize: 1 << 20, Events: o.Requests(), Trace: observe.Trace, Metrics: s.metrics.Handler(),
+		Writable: func(int64) error { return st.Writable(-1) },
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -100,14 +100,14 @@ func newStack(t *testing.T, endpoint string, share float64) *stack {
 	return s
 }
 
-func (s *stack) observer(t *testing.T, endpoint string, share float64) *observe.Observer {
+func (s *testNode) newObserver(t *testing.T, endpoint string, sampleFraction float64) *observe.Observer {
 	t.Helper()
 	getenv := func(string) string { return "" }
 	logger, err := telemetry.NewLogger(telemetry.LogConfig{Level: "debug", Format: "json", Output: s.log, Getenv: getenv}, s.metrics.Metrics)
 	if err != nil {
 		t.Fatal(err)
 	}
-	s.tracer, err = telemetry.NewTracer(t.Context(), telemetry.TraceConfig{Endpoint: endpoint, Sample: share, Node: "n1", Getenv: getenv}, s.metrics.Metrics, logger)
+	s.tracer, err = telemetry.NewTracer(t.Context(), telemetry.TraceConfig{Endpoint: endpoint, Sample: sampleFraction, Node: "n1", Getenv: getenv}, s.metrics.Metrics, logger)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -117,12 +117,12 @@ func (s *stack) observer(t *testing.T, endpoint string, share float64) *observe.
 	})
 }
 
-// run runs a part until the test ends.
-func run(t *testing.T, part func(context.Context) error) {
+// runInBackground runs a part until the test ends.
+func runInBackground(t *testing.T, fn func(context.Context) error) {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.Background())
 	done := make(chan error, 1)
-	go func() { done <- part(ctx) }()
+	go func() { done <- fn(ctx) }()
 	t.Cleanup(func() {
 		stop()
 		if err := <-done; err != nil {
@@ -132,30 +132,30 @@ func run(t *testing.T, part func(context.Context) error) {
 }
 
 // flush sends all spans that have ended to the collector.
-func (s *stack) flush(t *testing.T) {
+func (s *testNode) flush(t *testing.T) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), patience)
+	ctx, cancel := context.WithTimeout(context.Background(), testTimeout)
 	defer cancel()
 	if err := s.tracer.Shutdown(ctx); err != nil {
 		t.Error(err)
 	}
 }
 
-// An answer is the response to a request.
-type answer struct {
+// A response is the response to a request.
+type response struct {
 	status int
 	header http.Header
 	body   string
 }
 
-func (a answer) traceID() string {
-	if parts := strings.Split(a.header.Get("Traceresponse"), "-"); len(parts) == 4 {
+func (r response) traceID() string {
+	if parts := strings.Split(r.header.Get("Traceresponse"), "-"); len(parts) == 4 {
 		return parts[1]
 	}
 	return ""
 }
 
-func (s *stack) do(t *testing.T, method, path, body string, header ...string) answer {
+func (s *testNode) do(t *testing.T, method, path, body string, header ...string) response {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), method, s.url+path, strings.NewReader(body))
 	if err != nil {
@@ -173,11 +173,11 @@ func (s *stack) do(t *testing.T, method, path, body string, header ...string) an
 	if err != nil {
 		t.Fatal(err)
 	}
-	return answer{resp.StatusCode, resp.Header, string(b)}
+	return response{resp.StatusCode, resp.Header, string(b)}
 }
 
-// value adds up the series of a metric whose labels include the given ones: name, value, name, value...
-func value(t *testing.T, m *observe.Metrics, name string, labels ...string) float64 {
+// metricValue adds up the series of a metric whose labels include the given ones: name, value, name, value...
+func metricValue(t *testing.T, m *observe.Metrics, name string, labels ...string) float64 {
 	t.Helper()
 	families, err := m.Gather()
 	if err != nil {
@@ -189,14 +189,14 @@ func value(t *testing.T, m *observe.Metrics, name string, labels ...string) floa
 	}
 	sum := 0.0
 	for _, series := range families[i].GetMetric() {
-		if has(series, labels) {
+		if hasLabels(series, labels) {
 			sum += series.GetCounter().GetValue() + series.GetGauge().GetValue() + float64(series.GetHistogram().GetSampleCount())
 		}
 	}
 	return sum
 }
 
-func has(series *dto.Metric, labels []string) bool {
+func hasLabels(series *dto.Metric, labels []string) bool {
 	for i := 0; i < len(labels); i += 2 {
 		if !slices.ContainsFunc(series.GetLabel(), func(p *dto.LabelPair) bool { return p.GetName() == labels[i] && p.GetValue() == labels[i+1] }) {
 			return false
@@ -208,7 +208,7 @@ func has(series *dto.Metric, labels []string) bool {
 // eventually polls check until it returns nil. On timeout, it fails the test with the last error.
 func eventually(t *testing.T, check func() error) {
 	t.Helper()
-	deadline := time.After(patience)
+	deadline := time.After(testTimeout)
 	for {
 		err := check()
 		if err == nil {
@@ -222,20 +222,20 @@ func eventually(t *testing.T, check func() error) {
 	}
 }
 
-// lines collects JSON log lines.
-type lines struct {
+// logBuffer collects JSON log lines.
+type logBuffer struct {
 	mu sync.Mutex
 	b  bytes.Buffer
 }
 
-func (l *lines) Write(p []byte) (int, error) {
+func (l *logBuffer) Write(p []byte) (int, error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.b.Write(p)
 }
 
-// with returns the lines with this message.
-func (l *lines) with(t *testing.T, message string) (found []map[string]any) {
+// withMessage returns the lines with this message.
+func (l *logBuffer) withMessage(t *testing.T, message string) (found []map[string]any) {
 	t.Helper()
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -251,7 +251,7 @@ func (l *lines) with(t *testing.T, message string) (found []map[string]any) {
 	return found
 }
 
-func quiet() hclog.Logger { return hclog.NewNullLogger() }
+func nullLogger() hclog.Logger { return hclog.NewNullLogger() }
 
 // A sink is a collector that keeps the spans that it receives.
 type sink struct {
@@ -273,8 +273,8 @@ func newSink(t *testing.T) *sink {
 	return s
 }
 
-// trace returns the spans of one trace, the earlier ones first.
-func (s *sink) trace(id string) []*otlp.Span {
+// spansOfTrace returns the spans of one trace, the earlier ones first.
+func (s *sink) spansOfTrace(id string) []*otlp.Span {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var found []*otlp.Span
@@ -287,7 +287,7 @@ func (s *sink) trace(id string) []*otlp.Span {
 	return found
 }
 
-func (s *sink) named(name string) []*otlp.Span {
+func (s *sink) spansNamed(name string) []*otlp.Span {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var found []*otlp.Span
@@ -299,9 +299,9 @@ func (s *sink) named(name string) []*otlp.Span {
 	return found
 }
 
-// paths returns the path of each span, such as "root > child", in sorted order. A path begins with "?" if a parent is
+// spanPaths returns the path of each span, such as "root > child", in sorted order. A path begins with "?" if a parent is
 // missing.
-func paths(spans []*otlp.Span) []string {
+func spanPaths(spans []*otlp.Span) []string {
 	byID := make(map[string]*otlp.Span)
 	for _, span := range spans {
 		byID[string(span.GetSpanId())] = span
@@ -323,8 +323,8 @@ func paths(spans []*otlp.Span) []string {
 	return all
 }
 
-// attribute returns one attribute of a span as text.
-func attribute(span *otlp.Span, name string) string {
+// spanAttribute returns one attribute of a span as text.
+func spanAttribute(span *otlp.Span, name string) string {
 	for _, a := range span.GetAttributes() {
 		if a.GetKey() != name {
 			continue

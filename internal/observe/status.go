@@ -30,27 +30,27 @@ type Status struct {
 	Tokens      func() (refused bool)              // whether the newest version of the token file was rejected
 }
 
-// Scrape registers the given functions to be called on every scrape of /metrics.
-func (o *Observer) Scrape(parts Status) {
+// RegisterStatus registers the given functions to be called on every scrape of /metrics.
+func (o *Observer) RegisterStatus(parts Status) {
 	m := o.metrics
 	if read := parts.Store; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeStore(s, read()) })
 	}
 	if read := parts.Replica; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
-			at := read()
-			s.Gauge(m.ReplicaWaiting, float64(at.Waiting))
-			s.Gauge(m.ReplicaPromises, float64(at.Promises))
-			s.Gauge(m.ReplicaProven, float64(at.Proven))
-			s.Gauge(m.ReplicaAhead, at.Ahead.Seconds())
+			v := read()
+			s.Gauge(m.ReplicaWaiting, float64(v.Waiting))
+			s.Gauge(m.ReplicaPromises, float64(v.Promises))
+			s.Gauge(m.ReplicaProven, float64(v.Proven))
+			s.Gauge(m.ReplicaAhead, v.Ahead.Seconds())
 		})
 	}
 	if read := parts.Coordinator; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
-			at := read()
-			s.Gauge(m.Operations, float64(at.Operations))
-			s.Gauge(m.OperationsLimit, float64(at.Limit))
-			s.Gauge(m.TurnsWaiting, float64(at.Waiting))
+			v := read()
+			s.Gauge(m.Operations, float64(v.Operations))
+			s.Gauge(m.OperationsLimit, float64(v.Limit))
+			s.Gauge(m.TurnsWaiting, float64(v.Waiting))
 		})
 	}
 	if read := parts.Peers; read != nil {
@@ -61,18 +61,18 @@ func (o *Observer) Scrape(parts Status) {
 	}
 	if read := parts.Cluster; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) { o.scrapeCluster(s, read()) })
-		m.Include(telemetry.OfEtcd(prometheus.DefaultGatherer)) // etcd's code uses the default Prometheus registry
+		m.Include(telemetry.EtcdGatherer(prometheus.DefaultGatherer)) // etcd's code uses the default Prometheus registry
 	}
 	if read := parts.Rebalancer; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
-			at := read()
-			s.Gauge(m.RingMisplaced, float64(at.Left))
-			s.Gauge(m.RingMoving, float64(len(at.Moves)))
-			s.Counter(m.RingMoves, float64(at.Completed), MoveCompleted)
-			s.Counter(m.RingMoves, float64(at.TakenBack), MoveTakenBack)
-			s.Gauge(m.RingOldestMove, at.Oldest().Seconds())
-			s.Gauge(m.RingMovesEnd, at.End.Seconds())
-			s.Flag(m.RingHeld, at.Paused || at.Canceled)
+			v := read()
+			s.Gauge(m.RingMisplaced, float64(v.Left))
+			s.Gauge(m.RingMoving, float64(len(v.Moves)))
+			s.Counter(m.RingMoves, float64(v.Completed), MoveCompleted)
+			s.Counter(m.RingMoves, float64(v.TakenBack), MoveRolledBack)
+			s.Gauge(m.RingOldestMove, v.Oldest().Seconds())
+			s.Gauge(m.RingMovesEnd, v.End.Seconds())
+			s.Flag(m.RingHeld, v.Paused || v.Canceled)
 		})
 	}
 	if read := parts.Impaired; read != nil {
@@ -91,70 +91,70 @@ func (o *Observer) Scrape(parts Status) {
 	if read := parts.Node; read != nil {
 		m.OnScrape(func(s *telemetry.Scrape) {
 			state, ready := read()
-			for at, name := range States.Values {
-				s.Flag(m.State, name == state, at)
+			for v, name := range States.Values {
+				s.Flag(m.State, name == state, v)
 			}
 			s.Flag(m.Ready, ready)
 		})
 	}
 }
 
-func (o *Observer) scrapeStore(s *telemetry.Scrape, at store.Status) {
+func (o *Observer) scrapeStore(s *telemetry.Scrape, status store.Status) {
 	m := o.metrics
 	for _, g := range []struct {
-		of telemetry.ScrapedGauge
-		v  int64
+		gauge telemetry.ScrapedGauge
+		v     int64
 	}{
-		{m.StoreKeys, at.Keys},
-		{m.StoreTombstones, at.Tombstones},
-		{m.StoreValueBytes, at.Bytes},
-		{m.StorePending, int64(at.Pending)},
-		{m.StagingFiles, int64(at.Staged)},
-		{m.StagingBytes, at.StagedBytes},
-		{m.StoreDamaged, int64(at.Damaged)},
-		{m.StoreSuspects, int64(at.Suspects)},
+		{m.StoreKeys, status.Keys},
+		{m.StoreTombstones, status.Tombstones},
+		{m.StoreValueBytes, status.Bytes},
+		{m.StorePending, int64(status.Pending)},
+		{m.StagingFiles, int64(status.Staged)},
+		{m.StagingBytes, status.StagedBytes},
+		{m.StoreDamaged, int64(status.Damaged)},
+		{m.StoreSuspects, int64(status.Suspects)},
 
-		{m.JournalBytes, at.JournalBytes},
-		{m.JournalLimit, at.JournalLimit},
-		{m.JournalEntries, at.JournalEntries},
-		{m.JournalQueue, int64(at.JournalQueue)},
-		{m.JournalSegments, int64(at.Segments)},
+		{m.JournalBytes, status.JournalBytes},
+		{m.JournalLimit, status.JournalLimit},
+		{m.JournalEntries, status.JournalEntries},
+		{m.JournalQueue, int64(status.JournalQueue)},
+		{m.JournalSegments, int64(status.Segments)},
 
-		{m.CacheEntries, int64(at.CacheEntries)},
-		{m.CacheBytes, at.CacheBytes},
-		{m.CacheLimit, at.CacheLimit},
+		{m.CacheEntries, int64(status.CacheEntries)},
+		{m.CacheBytes, status.CacheBytes},
+		{m.CacheLimit, status.CacheLimit},
 
-		{m.DiskSize, at.Usage.Size},
-		{m.DiskFree, at.Usage.Free},
-		{m.DiskReserve, at.Usage.ReserveBytes},
-		{m.DiskInodes, at.Usage.Inodes},
-		{m.DiskFreeInodes, at.Usage.FreeInodes},
-		{m.DiskReserveInodes, at.Usage.ReserveInodes},
+		{m.DiskSize, status.Usage.Size},
+		{m.DiskFree, status.Usage.Free},
+		{m.DiskReserve, status.Usage.ReserveBytes},
+		{m.DiskInodes, status.Usage.Inodes},
+		{m.DiskFreeInodes, status.Usage.FreeInodes},
+		{m.DiskReserveInodes, status.Usage.ReserveInodes},
 	} {
-		s.Gauge(g.of, float64(g.v))
+		s.Gauge(g.gauge, float64(g.v))
 	}
-	s.Counter(m.CacheEvictions, float64(at.Evictions))
-	s.Gauge(m.CheckpointAge, at.CheckpointAge.Seconds())
-	s.Gauge(m.ScrubProgress, at.Scrub.Done)
+	s.Counter(m.CacheEvictions, float64(status.Evictions))
+	s.Gauge(m.CheckpointAge, status.CheckpointAge.Seconds())
+	s.Gauge(m.ScrubProgress, status.Scrub.Done)
 	finished := 0.0
-	if !at.Scrub.Finished.IsZero() {
-		finished = float64(at.Scrub.Finished.Unix())
+	if !status.Scrub.Finished.IsZero() {
+		finished = float64(status.Scrub.Finished.Unix())
 	}
 	s.Gauge(m.ScrubFinished, finished)
-	s.Gauge(m.ScrubDue, o.scrubDue(at.Scrub))
-	s.Flag(m.StoreFailed, at.Failed != nil)
-	s.Flag(m.DiskFull, at.Full)
+	s.Gauge(m.ScrubDue, o.scrubDue(status.Scrub))
+	s.Flag(m.StoreFailed, status.Failed != nil)
+	s.Flag(m.DiskFull, status.Full)
 }
 
 // scrubDue returns the Unix time by which the current or next scrub pass (a check of all files) should finish. It
 // returns 0 before the first pass.
-func (o *Observer) scrubDue(at store.ScrubStatus) float64 {
-	if at.Started.IsZero() {
+func (o *Observer) scrubDue(status store.ScrubStatus) float64 {
+	if status.Started.IsZero() {
 		return 0
 	}
-	due := at.Started.Add(o.scrub)
-	if at.Done == 1 {
-		due = due.Add(o.scrub)
+	due := status.Started.Add(o.scrubPeriod)
+	if status.Done == 1 {
+		due = due.Add(o.scrubPeriod)
 	}
 	return float64(due.Unix())
 }

@@ -18,18 +18,18 @@ import (
 )
 
 const (
-	traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
-	caller  = "00f067aa0ba902b7"
-	kept    = "00-" + traceID + "-" + caller + "-01"
-	unkept  = "00-" + traceID + "-" + caller + "-00"
+	traceID              = "4bf92f3577b34da6a3ce929d0e0e4736"
+	callerSpanID         = "00f067aa0ba902b7"
+	sampledTraceparent   = "00-" + traceID + "-" + callerSpanID + "-01"
+	unsampledTraceparent = "00-" + traceID + "-" + callerSpanID + "-00"
 )
 
 func TestSpansOfRequestFormOneTree(t *testing.T) {
 	large := strings.Repeat("x", 200<<10)
 	for _, tc := range []struct {
-		name, before, method, body string
-		status                     int
-		want                       []string
+		name, oldValue, method, body string
+		status                       int
+		want                         []string
 	}{
 		{"put", "", "PUT", "value", http.StatusCreated, []string{
 			"PUT /{key}",
@@ -65,39 +65,39 @@ func TestSpansOfRequestFormOneTree(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			sink := newSink(t)
-			s := newStack(t, sink.url, 0)
+			s := newTestNode(t, sink.url, 0)
 			s.do(t, "PUT", "/warm", "y") // the first write also persists a ballot bound, which would add spans
-			if tc.before != "" {
-				s.do(t, "PUT", "/some/key", tc.before)
+			if tc.oldValue != "" {
+				s.do(t, "PUT", "/some/key", tc.oldValue)
 			}
-			got := s.do(t, tc.method, "/some/key", tc.body, "Traceparent", kept)
+			got := s.do(t, tc.method, "/some/key", tc.body, "Traceparent", sampledTraceparent)
 			if got.status != tc.status || got.traceID() != traceID {
 				t.Fatalf("status %d, trace %s: %s", got.status, got.traceID(), got.body)
 			}
-			eventually(t, func() error { return synced(s, tc.want) })
+			eventually(t, func() error { return checkSpansEnded(s, tc.want) })
 			s.flush(t)
-			spans := sink.trace(traceID)
-			for i, path := range paths(spans) {
+			spans := sink.spansOfTrace(traceID)
+			for i, path := range spanPaths(spans) {
 				if want := "? > " + tc.want[min(i, len(tc.want)-1)]; path != want {
 					t.Errorf("span %d is %s, want %s", i, path, want)
 				}
 			}
 			if len(spans) != len(tc.want) {
-				t.Errorf("%d spans, want %d:\n%s", len(spans), len(tc.want), strings.Join(paths(spans), "\n"))
+				t.Errorf("%d spans, want %d:\n%s", len(spans), len(tc.want), strings.Join(spanPaths(spans), "\n"))
 			}
 			checkSpans(t, spans)
 		})
 	}
 }
 
-// synced returns an error until all expected spans have ended. The journal's spans are created just after the response
+// checkSpansEnded returns an error until all expected spans have ended. The journal's spans are created just after the response
 // is sent.
-func synced(s *stack, want []string) error {
+func checkSpansEnded(s *testNode, want []string) error {
 	spans := 0.0
 	if slices.ContainsFunc(want, func(path string) bool { return strings.HasSuffix(path, "journal sync") }) {
 		spans = 1 // journal commit
 	}
-	if got := s.ended(); got < spans+float64(len(want)) {
+	if got := s.endedSpans(); got < spans+float64(len(want)) {
 		return fmt.Errorf("%v spans have ended, want %v", got, spans+float64(len(want)))
 	}
 	return nil
@@ -112,8 +112,8 @@ func checkSpans(t *testing.T, spans []*otlp.Span) {
 		if isRoot != strings.HasSuffix(span.GetName(), "/{key}") {
 			t.Errorf("%s is of kind %v; want the root, and only the root, to be a server span", span.GetName(), span.GetKind())
 		}
-		if isRoot && fmt.Sprintf("%x", span.GetParentSpanId()) != caller {
-			t.Errorf("the root's parent is %x, want %s", span.GetParentSpanId(), caller)
+		if isRoot && fmt.Sprintf("%x", span.GetParentSpanId()) != callerSpanID {
+			t.Errorf("the root's parent is %x, want %s", span.GetParentSpanId(), callerSpanID)
 		}
 		if strings.Contains(span.String(), "some/key") {
 			t.Errorf("%s leaks the key: %v", span.GetName(), span)
@@ -131,15 +131,15 @@ func checkSpans(t *testing.T, spans []*otlp.Span) {
 
 func TestServerSpanHasHTTPAttributes(t *testing.T) {
 	sink := newSink(t)
-	s := newStack(t, sink.url, 1)
-	s.do(t, "PUT", "/k", "value", "Traceparent", kept)
+	s := newTestNode(t, sink.url, 1)
+	s.do(t, "PUT", "/k", "value", "Traceparent", sampledTraceparent)
 	s.flush(t)
-	span := sink.named("PUT /{key}")[0]
+	span := sink.spansNamed("PUT /{key}")[0]
 	for name, want := range map[string]string{
 		"http.request.method": "PUT", "http.route": "/{key}", "http.response.status_code": "201", "http.request.body.size": "5",
 		"url.scheme": "http", "server.address": "127.0.0.1", "estorajed.key.hash": fmt.Sprintf("%016x", hashOf("k")),
 	} {
-		if got := attribute(span, name); got != want {
+		if got := spanAttribute(span, name); got != want {
 			t.Errorf("%s is %q, want %q", name, got, want)
 		}
 	}
@@ -155,17 +155,17 @@ func TestQuickStepsHaveSpansOnlyIfTheyFail(t *testing.T) {
 	}{{"quick", time.Hour, nil, 0}, {"slow", -1, nil, 4}, {"failed", time.Hour, damage, 4}} {
 		t.Run(tc.name, func(t *testing.T) {
 			sink := newSink(t)
-			s := &stack{log: &lines{}, metrics: observe.NewMetrics(observe.Build{}), quick: tc.quick}
-			o := s.observer(t, sink.url, 0)
-			given, ctx := part{record: register.Record{Kind: register.Data}, err: tc.err}, o.Extract(t.Context(), kept)
-			o.Store(&disk{given}).Head(ctx, "k")
-			o.Store(&disk{given}).Read(ctx, "k")
-			o.Store(&disk{given}).Stage(ctx, register.Stamp{}, strings.NewReader("v"), 1)
-			o.Local(&here{remote{part: given}}).Ask(ctx, "k", register.Message{Phase: register.Look})
+			s := &testNode{log: &logBuffer{}, metrics: observe.NewMetrics(observe.Build{}), quick: tc.quick}
+			o := s.newObserver(t, sink.url, 0)
+			fake, ctx := fakePart{record: register.Record{Kind: register.Data}, err: tc.err}, o.Extract(t.Context(), sampledTraceparent)
+			o.Store(&fakeStore{fake}).Head(ctx, "k")
+			o.Store(&fakeStore{fake}).Read(ctx, "k")
+			o.Store(&fakeStore{fake}).Stage(ctx, register.Stamp{}, strings.NewReader("v"), 1)
+			o.Local(&fakeLocal{fakeEndpoint{fakePart: fake}}).Ask(ctx, "k", register.Message{Phase: register.Look})
 			s.flush(t)
-			spans := sink.trace(traceID)
+			spans := sink.spansOfTrace(traceID)
 			if len(spans) != tc.want {
-				t.Errorf("%d spans, want %d: %v", len(spans), tc.want, paths(spans))
+				t.Errorf("%d spans, want %d: %v", len(spans), tc.want, spanPaths(spans))
 			}
 			for _, span := range spans {
 				if failed := span.GetStatus().GetCode() == otlp.Status_STATUS_CODE_ERROR; failed != (tc.err != nil) {
@@ -178,22 +178,22 @@ func TestQuickStepsHaveSpansOnlyIfTheyFail(t *testing.T) {
 
 func TestBatchAndItsMembersLinkToEachOther(t *testing.T) {
 	sink := newSink(t)
-	s := newStack(t, sink.url, 1)
+	s := newTestNode(t, sink.url, 1)
 	const writers = 16
 	s.do(t, "PUT", "/warm", "y")
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range writers {
-		all.Go(func() { s.do(t, "PUT", fmt.Sprintf("/k%d", i), "value") })
+		wg.Go(func() { s.do(t, "PUT", fmt.Sprintf("/k%d", i), "value") })
 	}
-	all.Wait()
+	wg.Wait()
 	eventually(t, func() error {
-		if n := value(t, s.metrics, "journal_batch_entries"); n == 0 || s.ended() < 6*writers+n {
-			return fmt.Errorf("%v spans have ended, of %v batches", s.ended(), n)
+		if n := metricValue(t, s.metrics, "journal_batch_entries"); n == 0 || s.endedSpans() < 6*writers+n {
+			return fmt.Errorf("%v spans have ended, of %v batches", s.endedSpans(), n)
 		}
 		return nil
 	})
 	s.flush(t)
-	commits, syncs := sink.named("journal commit"), sink.named("journal sync")
+	commits, syncs := sink.spansNamed("journal commit"), sink.spansNamed("journal sync")
 	links := make(map[string]string) // maps the span id of a put to the span id of its commit
 	for _, commit := range commits {
 		if len(commit.GetParentSpanId()) != 0 {
@@ -207,8 +207,8 @@ func TestBatchAndItsMembersLinkToEachOther(t *testing.T) {
 		t.Errorf("%d links to puts and %d sync spans, want at least %d of each", len(links), len(syncs), writers)
 	}
 	for _, sync := range syncs {
-		back := sync.GetLinks()
-		if len(back) != 1 || links[string(sync.GetParentSpanId())] != string(back[0].GetSpanId()) {
+		backLinks := sync.GetLinks()
+		if len(backLinks) != 1 || links[string(sync.GetParentSpanId())] != string(backLinks[0].GetSpanId()) {
 			t.Errorf("a sync does not link to the commit that links to its put: %v", sync)
 		}
 	}
@@ -216,18 +216,18 @@ func TestBatchAndItsMembersLinkToEachOther(t *testing.T) {
 
 func TestUnsampledRequestsExportNoSpans(t *testing.T) {
 	sink := newSink(t)
-	for name, s := range map[string]*stack{"no endpoint": newStack(t, "", 1), "none sampled": newStack(t, sink.url, 0)} {
+	for name, s := range map[string]*testNode{"no endpoint": newTestNode(t, "", 1), "none sampled": newTestNode(t, sink.url, 0)} {
 		t.Run(name, func(t *testing.T) {
-			for _, header := range []string{"", unkept} {
+			for _, header := range []string{"", unsampledTraceparent} {
 				got := s.do(t, "PUT", "/k", "value", "Traceparent", header)
-				if len(got.traceID()) != 32 || header != "" && got.header.Get("Traceresponse") != unkept {
+				if len(got.traceID()) != 32 || header != "" && got.header.Get("Traceresponse") != unsampledTraceparent {
 					t.Errorf("Traceresponse is %q; want the request's traceparent, or a new one if it had none", got.header.Get("Traceresponse"))
 				}
 			}
-			if problem := s.do(t, "PUT", "/_x", "value"); !strings.Contains(problem.body, problem.traceID()) || problem.traceID() == "" {
-				t.Errorf("the error does not carry the trace id %s: %s", problem.traceID(), problem.body)
+			if resp := s.do(t, "PUT", "/_x", "value"); !strings.Contains(resp.body, resp.traceID()) || resp.traceID() == "" {
+				t.Errorf("the error does not carry the trace id %s: %s", resp.traceID(), resp.body)
 			}
-			if n := s.ended(); n != 0 {
+			if n := s.endedSpans(); n != 0 {
 				t.Errorf("%v spans were recorded, want 0", n)
 			}
 		})
@@ -240,34 +240,34 @@ func TestDeadCollectorDoesNotAffectRequests(t *testing.T) {
 		t.Fatal(err)
 	}
 	l.Close()
-	s := newStack(t, "http://"+l.Addr().String(), 1)
+	s := newTestNode(t, "http://"+l.Addr().String(), 1)
 	for i := range 100 {
 		if got := s.do(t, "PUT", fmt.Sprintf("/k%d", i), "value"); got.status != http.StatusCreated {
 			t.Fatalf("status %d: %s", got.status, got.body)
 		}
 	}
 	s.flush(t)
-	if n := value(t, s.metrics, "telemetry_spans_total", "result", "failed"); n < 600 {
+	if n := metricValue(t, s.metrics, "telemetry_spans_total", "result", "failed"); n < 600 {
 		t.Errorf("%v spans are counted as failed, want at least 600", n)
 	}
 }
 
 func TestFailedSyncMarksSpansButMissingKeyDoesNot(t *testing.T) {
 	sink := newSink(t)
-	s := newStack(t, sink.url, 0)
+	s := newTestNode(t, sink.url, 0)
 	s.do(t, "PUT", "/warm", "y")
-	s.do(t, "GET", "/none", "", "Traceparent", kept)
+	s.do(t, "GET", "/none", "", "Traceparent", sampledTraceparent)
 	s.disk.Inject(func(op, name string) error {
 		if op == "sync" {
 			return fmt.Errorf("%s: the disk is gone", name)
 		}
 		return nil
 	})
-	if got := s.do(t, "PUT", "/k", "value", "Traceparent", kept); got.status < 500 {
+	if got := s.do(t, "PUT", "/k", "value", "Traceparent", sampledTraceparent); got.status < 500 {
 		t.Fatalf("status %d, want 5xx", got.status)
 	}
 	eventually(t, func() error {
-		if n := s.ended(); n < 2+7 {
+		if n := s.endedSpans(); n < 2+7 {
 			return fmt.Errorf("%v spans have ended", n)
 		}
 		return nil
@@ -277,7 +277,7 @@ func TestFailedSyncMarksSpansButMissingKeyDoesNot(t *testing.T) {
 		"GET /{key}": false, "store read": false,
 		"PUT /{key}": true, "coordinate put": true, "store put": true, "journal sync": true, "journal commit": true, "store stage": false, "store head": false,
 	} {
-		spans := sink.named(name)
+		spans := sink.spansNamed(name)
 		if len(spans) == 0 {
 			t.Errorf("there is no span %s", name)
 			continue
@@ -286,13 +286,13 @@ func TestFailedSyncMarksSpansButMissingKeyDoesNot(t *testing.T) {
 			t.Errorf("%s failed: %v, want %v", name, got, failed)
 		}
 	}
-	if attribute(sink.named("PUT /{key}")[0], "error.type") == "" {
+	if spanAttribute(sink.spansNamed("PUT /{key}")[0], "error.type") == "" {
 		t.Error("the failed request has no error.type")
 	}
 }
 
-// ended returns how many spans have ended so far.
-func (s *stack) ended() float64 {
+// endedSpans returns how many spans have ended so far.
+func (s *testNode) endedSpans() float64 {
 	families, err := s.metrics.Gather()
 	if err != nil {
 		return 0
@@ -302,7 +302,7 @@ func (s *stack) ended() float64 {
 			continue
 		}
 		for _, series := range f.GetMetric() {
-			if has(series, []string{"result", "ended"}) {
+			if hasLabels(series, []string{"result", "ended"}) {
 				return series.GetCounter().GetValue()
 			}
 		}

@@ -6,9 +6,9 @@
 // a move costs almost nothing while the stack is almost empty. So the goroutine calls Grow first.
 package stack
 
-// room is the number of stack bytes to reserve. It exceeds the stack use of the deepest operation. To fit these bytes
+// reserveBytes is the number of stack bytes to reserve. It exceeds the stack use of the deepest operation. To fit these bytes
 // and the goroutine's initial frames, the runtime allocates a 16 KiB stack.
-const room = 12 << 10
+const reserveBytes = 12 << 10
 
 // Grow enlarges the calling goroutine's stack enough for the deepest operation. Call it at the start of the goroutine.
 func Grow() { grow(false) }
@@ -17,12 +17,12 @@ func Grow() { grow(false) }
 // Grow passes false, to skip the cost of zeroing it.
 //
 //go:noinline
-func grow(use bool) {
-	if use {
-		var all [room]byte
-		touch(&all)
+func grow(touchFrame bool) {
+	if touchFrame {
+		var buf [reserveBytes]byte
+		touch(&buf)
 	}
 }
 
 //go:noinline
-func touch(*[room]byte) {}
+func touch(*[reserveBytes]byte) {}

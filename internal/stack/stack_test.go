@@ -8,48 +8,48 @@ import (
 // After Grow, calls that fit into the reserved space do not make the runtime move the stack. Without Grow, the same
 // calls do move it.
 func TestGrow(t *testing.T) {
-	for _, grows := range []bool{true, false} {
+	for _, callGrow := range []bool{true, false} {
 		moved := make(chan bool)
 		go func() {
-			if grows {
+			if callGrow {
 				Grow()
 			}
-			var here byte
-			before := uintptr(unsafe.Pointer(&here))
-			dig(room * 3 / 4 / frame)
-			moved <- uintptr(unsafe.Pointer(&here)) != before
+			var marker byte
+			before := uintptr(unsafe.Pointer(&marker))
+			recurse(reserveBytes * 3 / 4 / frameBytes)
+			moved <- uintptr(unsafe.Pointer(&marker)) != before
 		}()
-		if <-moved == grows {
-			t.Errorf("Grow called: %v, stack moved: %v; want it to move only without Grow", grows, !grows)
+		if <-moved == callGrow {
+			t.Errorf("Grow called: %v, stack moved: %v; want it to move only without Grow", callGrow, !callGrow)
 		}
 	}
 }
 
-const frame = 256 // minimum stack usage of one call of dig, in bytes
+const frameBytes = 256 // minimum stack usage of one call of dig, in bytes
 
 //go:noinline
-func dig(depth int) byte {
-	var some [frame]byte
+func recurse(depth int) byte {
+	var buf [frameBytes]byte
 	if depth > 0 {
-		some[depth%frame] = dig(depth - 1)
+		buf[depth%frameBytes] = recurse(depth - 1)
 	}
-	return some[depth%frame]
+	return buf[depth%frameBytes]
 }
 
 func BenchmarkDeepCallsInNewGoroutine(b *testing.B) {
-	for _, grows := range []bool{false, true} {
+	for _, callGrow := range []bool{false, true} {
 		name := "default"
-		if grows {
+		if callGrow {
 			name = "grown"
 		}
 		b.Run(name, func(b *testing.B) {
 			done := make(chan bool)
 			for b.Loop() {
 				go func() {
-					if grows {
+					if callGrow {
 						Grow()
 					}
-					dig(room / frame / 2)
+					recurse(reserveBytes / frameBytes / 2)
 					done <- true
 				}()
 				<-done

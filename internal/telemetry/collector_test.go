@@ -47,13 +47,13 @@ func newSinkAt(t *testing.T, protocol string, l net.Listener) *sink {
 		t.Cleanup(server.Stop)
 		return s
 	}
-	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(s.post)}}
+	server := &httptest.Server{Listener: l, Config: &http.Server{Handler: http.HandlerFunc(s.handlePost)}}
 	server.Start()
 	t.Cleanup(server.Close)
 	return s
 }
 
-func (s *sink) post(w http.ResponseWriter, r *http.Request) {
+func (s *sink) handlePost(w http.ResponseWriter, r *http.Request) {
 	b, err := io.ReadAll(r.Body)
 	var req collector.ExportTraceServiceRequest
 	if err == nil {
@@ -108,14 +108,14 @@ func (s *sink) span(t *testing.T, name string) *otlp.Span {
 
 func wantSpans(t *testing.T, m *Metrics, want map[int]float64) {
 	t.Helper()
-	for at, n := range want {
-		if got := valueOf(t, m.Spans.At(at)); got != n {
-			t.Errorf("%v spans %s, want %v", got, SpanResults.Values[at], n)
+	for i, n := range want {
+		if got := counterValue(t, m.Spans.At(i)); got != n {
+			t.Errorf("%v spans %s, want %v", got, SpanResults.Values[i], n)
 		}
 	}
 }
 
-func valueOf(t *testing.T, c prometheus.Counter) float64 {
+func counterValue(t *testing.T, c prometheus.Counter) float64 {
 	t.Helper()
 	var v dto.Metric
 	if err := c.Write(&v); err != nil {
@@ -124,11 +124,11 @@ func valueOf(t *testing.T, c prometheus.Counter) float64 {
 	return v.GetCounter().GetValue()
 }
 
-func eventually(t *testing.T, so func() bool, otherwise string) {
+func eventually(t *testing.T, cond func() bool, message string) {
 	t.Helper()
-	for deadline := time.Now().Add(10 * time.Second); !so(); <-time.After(time.Millisecond) {
+	for deadline := time.Now().Add(10 * time.Second); !cond(); <-time.After(time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatal(otherwise)
+			t.Fatal(message)
 		}
 	}
 }

@@ -20,21 +20,21 @@ import (
 // attribute, which costs five times as much. The encoded bytes are attached to a message as unknown protobuf fields,
 // which the SDK's client sends unchanged.
 
-// A request is the payload of one OTLP export call.
-type request = []*otlp.ResourceSpans
+// An exportRequest is the payload of one OTLP export call.
+type exportRequest = []*otlp.ResourceSpans
 
 // spansField is the protobuf field number of ScopeSpans.spans.
 const spansField = 2
 
-// header returns a function that wraps encoded spans in an export request. All spans have the same resource and scope.
-func header(about *resource.Resource, scope instrumentation.Scope) func(spans []byte) request {
-	of := appendAttributes(nil, 1, about.Attributes())
-	return func(spans []byte) request {
-		ours := &otlp.ScopeSpans{Scope: &common.InstrumentationScope{Name: scope.Name, Version: scope.Version}, SchemaUrl: scope.SchemaURL}
-		ours.ProtoReflect().SetUnknown(spans)
-		all := &otlp.ResourceSpans{Resource: &origin.Resource{}, ScopeSpans: []*otlp.ScopeSpans{ours}, SchemaUrl: about.SchemaURL()}
-		all.Resource.ProtoReflect().SetUnknown(of)
-		return request{all}
+// newRequestBuilder returns a function that wraps encoded spans in an export request. All spans have the same resource and scope.
+func newRequestBuilder(res *resource.Resource, scope instrumentation.Scope) func(spans []byte) exportRequest {
+	resourceAttrs := appendAttributes(nil, 1, res.Attributes())
+	return func(spans []byte) exportRequest {
+		scopeSpans := &otlp.ScopeSpans{Scope: &common.InstrumentationScope{Name: scope.Name, Version: scope.Version}, SchemaUrl: scope.SchemaURL}
+		scopeSpans.ProtoReflect().SetUnknown(spans)
+		resourceSpans := &otlp.ResourceSpans{Resource: &origin.Resource{}, ScopeSpans: []*otlp.ScopeSpans{scopeSpans}, SchemaUrl: res.SchemaURL()}
+		resourceSpans.Resource.ProtoReflect().SetUnknown(resourceAttrs)
+		return exportRequest{resourceSpans}
 	}
 }
 
@@ -43,43 +43,43 @@ func header(about *resource.Resource, scope instrumentation.Scope) func(spans []
 
 // appendSpan appends a span that has ended.
 func appendSpan(b []byte, r *record) []byte {
-	b = appendContext(b, r.at)
-	b = appendString(b, 3, r.at.TraceState().String())
+	b = appendContext(b, r.spanContext)
+	b = appendString(b, 3, r.spanContext.TraceState().String())
 	if id := r.parent.SpanID(); id.IsValid() {
 		b = appendBytes(b, 4, id[:])
 	}
 	b = appendString(b, 5, r.name)
-	b = appendNumber(b, 6, uint64(r.kind)) // trace.SpanKind uses the same numbers as OTLP
+	b = appendVarint(b, 6, uint64(r.kind)) // trace.SpanKind uses the same numbers as OTLP
 	b = appendTime(b, 7, r.start)
 	b = appendTime(b, 8, r.end)
 	b = appendAttributes(b, 9, r.attributes)
-	b = appendNumber(b, 10, uint64(r.dropped.attributes))
+	b = appendVarint(b, 10, uint64(r.dropped.attributes))
 	for i := range r.events {
 		b = appendMessage(b, 11, func(b []byte) []byte {
 			e := &r.events[i]
 			b = appendTime(b, 1, e.time)
 			b = appendString(b, 2, e.name)
 			b = appendAttributes(b, 3, e.attributes)
-			return appendNumber(b, 4, uint64(e.dropped))
+			return appendVarint(b, 4, uint64(e.dropped))
 		})
 	}
-	b = appendNumber(b, 12, uint64(r.dropped.events))
-	for _, to := range r.links {
-		b = appendMessage(b, 13, func(b []byte) []byte { return appendFlags(appendContext(b, to), 6, to, to) })
+	b = appendVarint(b, 12, uint64(r.dropped.events))
+	for _, link := range r.links {
+		b = appendMessage(b, 13, func(b []byte) []byte { return appendFlags(appendContext(b, link), 6, link, link) })
 	}
-	b = appendNumber(b, 14, uint64(r.dropped.links))
+	b = appendVarint(b, 14, uint64(r.dropped.links))
 	b = appendMessage(b, 15, func(b []byte) []byte {
 		if !r.failed {
 			return b
 		}
-		return appendNumber(appendString(b, 2, r.failure), 3, uint64(otlp.Status_STATUS_CODE_ERROR))
+		return appendVarint(appendString(b, 2, r.failure), 3, uint64(otlp.Status_STATUS_CODE_ERROR))
 	})
-	return appendFlags(b, 16, r.at, r.parent)
+	return appendFlags(b, 16, r.spanContext, r.parent)
 }
 
 func appendContext(b []byte, c trace.SpanContext) []byte {
-	of, id := c.TraceID(), c.SpanID()
-	return appendBytes(appendBytes(b, 1, of[:]), 2, id[:])
+	traceID, spanID := c.TraceID(), c.SpanID()
+	return appendBytes(appendBytes(b, 1, traceID[:]), 2, spanID[:])
 }
 
 // appendFlags appends the trace flags of c, plus a flag that says whether the parent span is remote.
@@ -91,11 +91,11 @@ func appendFlags(b []byte, field protowire.Number, c, parent trace.SpanContext) 
 	return protowire.AppendFixed32(protowire.AppendTag(b, field, protowire.Fixed32Type), flags)
 }
 
-func appendAttributes(b []byte, field protowire.Number, list []attribute.KeyValue) []byte {
-	for i := range list {
+func appendAttributes(b []byte, field protowire.Number, attrs []attribute.KeyValue) []byte {
+	for i := range attrs {
 		b = appendMessage(b, field, func(b []byte) []byte {
-			b = appendString(b, 1, string(list[i].Key))
-			return appendMessage(b, 2, func(b []byte) []byte { return appendValue(b, list[i].Value) })
+			b = appendString(b, 1, string(attrs[i].Key))
+			return appendMessage(b, 2, func(b []byte) []byte { return appendValue(b, attrs[i].Value) })
 		})
 	}
 	return b
@@ -111,9 +111,9 @@ func appendValue(b []byte, v attribute.Value) []byte {
 	case attribute.FLOAT64:
 		return protowire.AppendFixed64(protowire.AppendTag(b, 4, protowire.Fixed64Type), math.Float64bits(v.AsFloat64()))
 	case attribute.STRING:
-		return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), valid(v.AsString()))
+		return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), validUTF8(v.AsString()))
 	}
-	return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), valid(v.String()))
+	return protowire.AppendString(protowire.AppendTag(b, 1, protowire.BytesType), validUTF8(v.String()))
 }
 
 // appendMessage appends a nested protobuf message, whose content is written by the given callback. One byte is reserved
@@ -123,15 +123,15 @@ func appendMessage(b []byte, field protowire.Number, fill func([]byte) []byte) [
 	start := len(b)
 	b = fill(append(b, 0)) // most messages are shorter than 128 bytes, and their length takes one byte
 	length := len(b) - start - 1
-	if more := protowire.SizeVarint(uint64(length)) - 1; more > 0 {
-		b = append(b, make([]byte, more)...)
-		copy(b[start+1+more:], b[start+1:start+1+length])
+	if extra := protowire.SizeVarint(uint64(length)) - 1; extra > 0 {
+		b = append(b, make([]byte, extra)...)
+		copy(b[start+1+extra:], b[start+1:start+1+length])
 	}
 	protowire.AppendVarint(b[:start], uint64(length))
 	return b
 }
 
-func appendNumber(b []byte, field protowire.Number, v uint64) []byte {
+func appendVarint(b []byte, field protowire.Number, v uint64) []byte {
 	if v == 0 {
 		return b
 	}
@@ -150,12 +150,12 @@ func appendString(b []byte, field protowire.Number, v string) []byte {
 	if v == "" {
 		return b
 	}
-	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), valid(v))
+	return protowire.AppendString(protowire.AppendTag(b, field, protowire.BytesType), validUTF8(v))
 }
 
-// valid replaces invalid UTF-8, which may come from a malformed Host header, for example. A single invalid string makes
+// validUTF8 replaces invalid UTF-8, which may come from a malformed Host header, for example. A single invalid string makes
 // collectors reject the whole batch.
-func valid(text string) string {
+func validUTF8(text string) string {
 	if utf8.ValidString(text) { // for ASCII, several times faster than ToValidUTF8
 		return text
 	}

@@ -41,7 +41,7 @@ func (r *recorder) received(t *testing.T) *otlp.TracesData {
 }
 
 func TestSpanEncodingEqualsThatOfTheSDK(t *testing.T) {
-	about := resource.NewWithAttributes("https://schema", attribute.String("service.name", "estorajed"), attribute.Int("n", -7))
+	res := resource.NewWithAttributes("https://schema", attribute.String("service.name", "estorajed"), attribute.Int("n", -7))
 	scope := instrumentation.Scope{Name: "estorajed", Version: "1", SchemaURL: "https://another"}
 	for seed := range uint64(300) {
 		rng := rand.New(rand.NewPCG(seed, 1))
@@ -50,7 +50,7 @@ func TestSpanEncodingEqualsThatOfTheSDK(t *testing.T) {
 		for range 1 + rng.IntN(5) {
 			r := randomRecord(t, rng)
 			ours = appendBytes(ours, spansField, appendSpan(nil, r))
-			theirs = append(theirs, stub(r, about, scope))
+			theirs = append(theirs, toSpanStub(r, res, scope))
 		}
 		var got, want recorder
 		exporter, err := otlptrace.New(t.Context(), &want)
@@ -58,7 +58,7 @@ func TestSpanEncodingEqualsThatOfTheSDK(t *testing.T) {
 			err = exporter.ExportSpans(t.Context(), theirs.Snapshots())
 		}
 		if err == nil {
-			err = got.UploadTraces(t.Context(), header(about, scope)(ours))
+			err = got.UploadTraces(t.Context(), newRequestBuilder(res, scope)(ours))
 		}
 		if err != nil {
 			t.Fatal(err)
@@ -69,11 +69,11 @@ func TestSpanEncodingEqualsThatOfTheSDK(t *testing.T) {
 	}
 }
 
-// stub returns a record as one of the SDK's spans.
-func stub(r *record, about *resource.Resource, scope instrumentation.Scope) tracetest.SpanStub {
+// toSpanStub returns a record as one of the SDK's spans.
+func toSpanStub(r *record, res *resource.Resource, scope instrumentation.Scope) tracetest.SpanStub {
 	s := tracetest.SpanStub{
-		Name: r.name, SpanContext: r.at, Parent: r.parent, SpanKind: r.kind, StartTime: r.start, EndTime: r.end, Attributes: r.attributes,
-		DroppedAttributes: r.dropped.attributes, DroppedEvents: r.dropped.events, DroppedLinks: r.dropped.links, Resource: about, InstrumentationScope: scope,
+		Name: r.name, SpanContext: r.spanContext, Parent: r.parent, SpanKind: r.kind, StartTime: r.start, EndTime: r.end, Attributes: r.attributes,
+		DroppedAttributes: r.dropped.attributes, DroppedEvents: r.dropped.events, DroppedLinks: r.dropped.links, Resource: res, InstrumentationScope: scope,
 	}
 	if r.failed {
 		s.Status = sdktrace.Status{Code: codes.Error, Description: r.failure}
@@ -81,25 +81,25 @@ func stub(r *record, about *resource.Resource, scope instrumentation.Scope) trac
 	for _, e := range r.events {
 		s.Events = append(s.Events, sdktrace.Event{Name: e.name, Attributes: e.attributes, DroppedAttributeCount: e.dropped, Time: e.time})
 	}
-	for _, to := range r.links {
-		s.Links = append(s.Links, sdktrace.Link{SpanContext: to})
+	for _, link := range r.links {
+		s.Links = append(s.Links, sdktrace.Link{SpanContext: link})
 	}
 	return s
 }
 
 func randomRecord(t *testing.T, rng *rand.Rand) *record {
-	text := func() string { return strings.Repeat("é", []int{0, 1, 63, 64, 9000}[rng.IntN(5)]) }
+	randomText := func() string { return strings.Repeat("é", []int{0, 1, 63, 64, 9000}[rng.IntN(5)]) }
 	attributes := func() (list []attribute.KeyValue) {
 		for range rng.IntN(5) {
 			list = append(list, []attribute.KeyValue{
-				attribute.String(text(), text()), attribute.Int64("int", rng.Int64()-rng.Int64()), attribute.Int("zero", 0), attribute.Bool("bool", rng.IntN(2) > 0),
+				attribute.String(randomText(), randomText()), attribute.Int64("int", rng.Int64()-rng.Int64()), attribute.Int("zero", 0), attribute.Bool("bool", rng.IntN(2) > 0),
 				attribute.Float64("float", rng.NormFloat64()),
 			}[rng.IntN(5)])
 		}
 		return list
 	}
-	moment := func() time.Time { return time.Unix(0, rng.Int64N(1<<62)) }
-	at := func() trace.SpanContext {
+	randomTime := func() time.Time { return time.Unix(0, rng.Int64N(1<<62)) }
+	randomContext := func() trace.SpanContext {
 		c := trace.SpanContextConfig{TraceFlags: trace.TraceFlags(rng.IntN(4)), Remote: rng.IntN(2) > 0}
 		if rng.IntN(4) > 0 {
 			c.TraceID, c.SpanID = randomTraceID(), randomSpanID()
@@ -114,12 +114,12 @@ func randomRecord(t *testing.T, rng *rand.Rand) *record {
 		return trace.NewSpanContext(c)
 	}
 	r := &record{
-		name: text(), at: at(), parent: at(), kind: trace.SpanKind(rng.IntN(6)), start: moment(), end: moment(), attributes: attributes(), failed: rng.IntN(2) > 0, failure: text(),
+		name: randomText(), spanContext: randomContext(), parent: randomContext(), kind: trace.SpanKind(rng.IntN(6)), start: randomTime(), end: randomTime(), attributes: attributes(), failed: rng.IntN(2) > 0, failure: randomText(),
 	}
 	r.dropped.attributes, r.dropped.events, r.dropped.links = rng.IntN(2), rng.IntN(300), rng.IntN(2)
 	for range rng.IntN(3) {
-		r.events = append(r.events, event{name: text(), attributes: attributes(), dropped: rng.IntN(2), time: moment()})
-		r.links = append(r.links, at())
+		r.events = append(r.events, event{name: randomText(), attributes: attributes(), dropped: rng.IntN(2), time: randomTime()})
+		r.links = append(r.links, randomContext())
 	}
 	return r
 }

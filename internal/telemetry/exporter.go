@@ -20,29 +20,29 @@ import (
 
 // Limits on exporting.
 const (
-	spanQueue        = 8192             // maximum number of queued spans; further spans are dropped
-	spanBatch        = 1024             // spans per export request, about 250 kB; smaller batches cost more CPU time per span
-	retryFor         = 10 * time.Second // how long a failed batch is retried before it is dropped
-	retryPause       = time.Second      // pause before the second try; doubles up to retryMax
-	retryMax         = 5 * time.Second
-	errorLogInterval = 30 * time.Second // pause between two log lines about failed exports
+	maxQueuedSpans       = 8192             // maximum number of queued spans; further spans are dropped
+	maxBatchSpans        = 1024             // spans per export request, about 250 kB; smaller batches cost more CPU time per span
+	retryTimeout         = 10 * time.Second // how long a failed batch is retried before it is dropped
+	initialRetryInterval = time.Second      // pause before the second try; doubles up to maxRetryInterval
+	maxRetryInterval     = 5 * time.Second
+	errorLogInterval     = 30 * time.Second // pause between two log lines about failed exports
 )
 
 // newResource returns the OpenTelemetry resource, which describes this process in every export.
 // OTEL_RESOURCE_ATTRIBUTES and OTEL_SERVICE_NAME override the attributes set here.
 func newResource(cfg TraceConfig) (*resource.Resource, error) {
-	own := []attribute.KeyValue{
+	attrs := []attribute.KeyValue{
 		semconv.ServiceName("estorajed"),
 		semconv.ServiceInstanceID(cfg.Node),
 		semconv.ServiceVersion(cfg.Version),
 	}
 	if cfg.Cluster != "" {
-		own = append(own, semconv.ServiceNamespace(cfg.Cluster))
+		attrs = append(attrs, semconv.ServiceNamespace(cfg.Cluster))
 	}
 	if host, err := os.Hostname(); err == nil {
-		own = append(own, semconv.HostName(host))
+		attrs = append(attrs, semconv.HostName(host))
 	}
-	r, err := resource.Merge(resource.NewSchemaless(own...), resource.Environment())
+	r, err := resource.Merge(resource.NewSchemaless(attrs...), resource.Environment())
 	if err != nil && !errors.Is(err, resource.ErrSchemaURLConflict) {
 		return nil, fmt.Errorf("OTEL_RESOURCE_ATTRIBUTES: %w", err)
 	}
@@ -51,16 +51,16 @@ func newResource(cfg TraceConfig) (*resource.Resource, error) {
 
 // newClient starts the client for the trace collector, as configured by flags and environment variables. It returns nil
 // if no collector is configured.
-func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Client, error) {
-	if disabled(cfg.Getenv, warn) {
+func newClient(ctx context.Context, cfg TraceConfig, warn warnFunc) (otlptrace.Client, error) {
+	if tracingDisabled(cfg.Getenv, warn) {
 		return nil, nil
 	}
 	u, fullPath, err := collectorURL(cfg, warn)
 	if u == nil || err != nil {
 		return nil, err
 	}
-	setting, protocol := first(cfg.Getenv, "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL")
-	proxy := proxies(cfg.Getenv)
+	setting, protocol := firstEnv(cfg.Getenv, "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL", "OTEL_EXPORTER_OTLP_PROTOCOL")
+	proxy := proxyFromEnv(cfg.Getenv)
 	protocol = strings.ToLower(protocol)
 	if protocol != "grpc" && protocol != "http/protobuf" {
 		if protocol != "" {
@@ -70,7 +70,7 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Cli
 	}
 	if protocol == "grpc" {
 		client := otlptracegrpc.NewClient(append(grpcOptions(u, proxy), otlptracegrpc.WithRetry(otlptracegrpc.RetryConfig{
-			Enabled: true, InitialInterval: retryPause, MaxInterval: retryMax, MaxElapsedTime: retryFor,
+			Enabled: true, InitialInterval: initialRetryInterval, MaxInterval: maxRetryInterval, MaxElapsedTime: retryTimeout,
 		}))...)
 		return client, client.Start(ctx)
 	}
@@ -84,20 +84,20 @@ func newClient(ctx context.Context, cfg TraceConfig, warn warner) (otlptrace.Cli
 		otlptracehttp.WithEncoding(otlptracehttp.EncodingProtobuf), // our spans are always protobuf
 		otlptracehttp.WithProxy(func(r *http.Request) (*url.URL, error) { return proxy(r.URL) }),
 		otlptracehttp.WithRetry(otlptracehttp.RetryConfig{
-			Enabled: true, InitialInterval: retryPause, MaxInterval: retryMax, MaxElapsedTime: retryFor,
+			Enabled: true, InitialInterval: initialRetryInterval, MaxInterval: maxRetryInterval, MaxElapsedTime: retryTimeout,
 		}),
 	)
 	return client, client.Start(ctx)
 }
 
-// disabled reports whether the environment turns traces off.
-func disabled(getenv func(string) string, warn warner) bool {
-	switch off := strings.TrimSpace(getenv("OTEL_SDK_DISABLED")); strings.ToLower(off) {
+// tracingDisabled reports whether the environment turns traces off.
+func tracingDisabled(getenv func(string) string, warn warnFunc) bool {
+	switch value := strings.TrimSpace(getenv("OTEL_SDK_DISABLED")); strings.ToLower(value) {
 	case "true":
 		return true
 	case "", "false":
 	default:
-		warn("OTEL_SDK_DISABLED", off, "true, false")
+		warn("OTEL_SDK_DISABLED", value, "true, false")
 	}
 	switch exporter := strings.TrimSpace(getenv("OTEL_TRACES_EXPORTER")); strings.ToLower(exporter) {
 	case "none":
@@ -111,21 +111,21 @@ func disabled(getenv func(string) string, warn warner) bool {
 
 // collectorURL returns the collector's URL, or nil if none is configured. If fullPath is true, the caller must not
 // append v1/traces. Only an invalid -otlp-endpoint is an error; invalid environment variables cause a warning.
-func collectorURL(cfg TraceConfig, warn warner) (u *url.URL, fullPath bool, err error) {
+func collectorURL(cfg TraceConfig, warn warnFunc) (u *url.URL, fullPath bool, err error) {
 	if flag := strings.TrimSpace(cfg.Endpoint); flag != "" {
 		if u, err = parseEndpoint(flag); err != nil {
 			err = fmt.Errorf("-otlp-endpoint is %q: %w", flag, err)
 		}
 		return u, false, err
 	}
-	const forTraces = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
-	for _, setting := range []string{forTraces, "OTEL_EXPORTER_OTLP_ENDPOINT"} {
+	const tracesEndpointVar = "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT"
+	for _, setting := range []string{tracesEndpointVar, "OTEL_EXPORTER_OTLP_ENDPOINT"} {
 		endpoint := strings.TrimSpace(cfg.Getenv(setting))
 		if endpoint == "" {
 			continue
 		}
 		if u, err = parseEndpoint(endpoint); err == nil {
-			return u, setting == forTraces && strings.Contains(endpoint, "://"), nil
+			return u, setting == tracesEndpointVar && strings.Contains(endpoint, "://"), nil
 		}
 		warn(setting, endpoint, "a URL such as http://127.0.0.1:4318")
 	}
@@ -158,8 +158,8 @@ func parseEndpoint(endpoint string) (*url.URL, error) {
 	return u, nil
 }
 
-// first checks the given environment variables in order, and returns the name and value of the first non-empty one.
-func first(getenv func(string) string, names ...string) (name, value string) {
+// firstEnv checks the given environment variables in order, and returns the name and value of the first non-empty one.
+func firstEnv(getenv func(string) string, names ...string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(getenv(name)); value != "" {
 			return name, value

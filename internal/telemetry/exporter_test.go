@@ -36,10 +36,10 @@ func TestTraceEndpointPrecedence(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			s := newSink(t, "http/protobuf")
-			fill := strings.NewReplacer("SINK", s.endpoint, "ADDRESS", strings.TrimPrefix(s.endpoint, "http://")).Replace
-			getenv := func(name string) string { return fill(tc.env[name]) }
+			expand := strings.NewReplacer("SINK", s.endpoint, "ADDRESS", strings.TrimPrefix(s.endpoint, "http://")).Replace
+			getenv := func(name string) string { return expand(tc.env[name]) }
 			m := NewMetrics(nil)
-			tracer := newTracer(t, TraceConfig{Endpoint: fill(tc.flag), Sample: 1, Getenv: getenv}, m)
+			tracer := newTracer(t, TraceConfig{Endpoint: expand(tc.flag), Sample: 1, Getenv: getenv}, m)
 			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
 			span.End()
 			shutdown(t, tracer)
@@ -74,9 +74,9 @@ func TestPortSelectsOTLPProtocol(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			l := listenOn(t, tc.port)
 			s := newSinkAt(t, tc.receiver, l)
-			fill := strings.NewReplacer("ADDRESS", l.Addr().String()).Replace
-			getenv := func(name string) string { return fill(tc.env[name]) }
-			tracer := newTracer(t, TraceConfig{Endpoint: fill(tc.flag), Sample: 1, Getenv: getenv}, NewMetrics(nil))
+			expand := strings.NewReplacer("ADDRESS", l.Addr().String()).Replace
+			getenv := func(name string) string { return expand(tc.env[name]) }
+			tracer := newTracer(t, TraceConfig{Endpoint: expand(tc.flag), Sample: 1, Getenv: getenv}, NewMetrics(nil))
 			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
 			span.End()
 			shutdown(t, tracer)
@@ -88,16 +88,16 @@ func TestPortSelectsOTLPProtocol(t *testing.T) {
 // listenOn listens on a fixed port, at a loopback address that nobody else uses.
 func listenOn(t *testing.T, port int) net.Listener {
 	t.Helper()
-	var failed error
+	var lastErr error
 	for range 100 {
 		address := fmt.Sprintf("127.%d.%d.%d:%d", 100+rand.IntN(100), rand.IntN(256), 1+rand.IntN(254), port)
 		l, err := net.Listen("tcp", address)
 		if err == nil {
 			return l
 		}
-		failed = err
+		lastErr = err
 	}
-	t.Fatalf("port %d is taken at all addresses of this machine: stop what listens there: %v", port, failed)
+	t.Fatalf("port %d is taken at all addresses of this machine: stop what listens there: %v", port, lastErr)
 	return nil
 }
 
@@ -183,12 +183,12 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 	defer s.Close()
 	defer close(released)
 	m := NewMetrics(nil)
-	tracer := off(t)
+	tracer := newTracerWithoutExport(t)
 	client, err := newClient(t.Context(), TraceConfig{Endpoint: s.URL, Getenv: env{}.get}, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := tracer.export(client, TraceConfig{}, m, hclog.NewNullLogger(), queue); err != nil {
+	if err := tracer.startExport(client, TraceConfig{}, m, hclog.NewNullLogger(), queue); err != nil {
 		t.Fatal(err)
 	}
 	for range spans {
@@ -196,19 +196,19 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 		span.End()
 	}
 	wantSpans(t, m, map[int]float64{SpansEnded: spans, SpansExported: 0, SpansFailed: 0, SpansDropped: spans - queue})
-	if got := tracer.pipe.waiting(); got != queue {
+	if got := tracer.queue.length(); got != queue {
 		t.Errorf("%d spans wait, want %d", got, queue)
 	}
-	patience, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+	ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 	defer cancel()
 	start := time.Now()
-	if err := tracer.Shutdown(patience); err == nil {
+	if err := tracer.Shutdown(ctx); err == nil {
 		t.Error("Shutdown succeeded although the collector hangs; want an error")
 	}
 	if took := time.Since(start); took > 5*time.Second {
 		t.Errorf("shutting down took %v, want at most 5s", took)
 	}
-	eventually(t, func() bool { return tracer.pipe.waiting() == 0 }, "spans are still queued after Shutdown timed out; want them discarded")
+	eventually(t, func() bool { return tracer.queue.length() == 0 }, "spans are still queued after Shutdown timed out; want them discarded")
 	_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
 	span.End()
 	wantSpans(t, m, map[int]float64{SpansFailed: queue, SpansExported: 0})
@@ -216,7 +216,7 @@ func TestHangingCollectorFillsOnlyTheQueue(t *testing.T) {
 
 func TestExportErrorsAreRateLimited(t *testing.T) {
 	log := &lockedBuffer{}
-	c := &exportErrorLogger{logger: hclog.New(&hclog.LoggerOptions{Output: log}), pause: time.Hour}
+	c := &exportErrorLogger{logger: hclog.New(&hclog.LoggerOptions{Output: log}), interval: time.Hour}
 	for range 100 {
 		c.Handle(errors.New("no route"))
 	}

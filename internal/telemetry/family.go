@@ -8,9 +8,9 @@ import (
 // gauge or histogram through which code updates one series. All handles exist from the start, so no hot path ever looks
 // up a label. Each series is exported as 0 from the start, unless Metric.Late hides it until its first observation.
 type Family[H any] struct {
-	sizes   []int // number of values of each label, in the order of Metric.Labels
-	handles []H
-	few     [3]int // backing array of the sizes slice; saves a cache miss in Family.At
+	sizes    []int // number of values of each label, in the order of Metric.Labels
+	handles  []H
+	sizesBuf [3]int // backing array of the sizes slice; saves a cache miss in Family.At
 }
 
 // These families are updated as events happen, rather than during a scrape.
@@ -23,54 +23,54 @@ type (
 // At returns the handle for one series. It takes one argument per label, in the order of Metric.Labels. Each argument
 // is an index into that label's Values. An index out of range or a wrong number of indexes is a programming error and
 // panics.
-func (f *Family[H]) At(at ...int) H {
-	if len(at) != len(f.sizes) {
+func (f *Family[H]) At(indexes ...int) H {
+	if len(indexes) != len(f.sizes) {
 		panic("telemetry: Family.At was called with the wrong number of labels")
 	}
-	return f.handles[index(f.sizes, at)]
+	return f.handles[flatIndex(f.sizes, indexes)]
 }
 
 // fill creates the handles for all combinations of label values. Combinations that Metric.Fold merges into one series
 // share a handle.
-func (f *Family[H]) fill(m *Metric, handle func(values []string, late bool) H) {
-	f.sizes = append(f.few[:0], m.sizes()...)
-	made := make(map[int]H)
-	combinations(f.sizes, func(at []int) {
-		at = m.folded(at)
-		i := index(f.sizes, at)
-		h, ok := made[i]
+func (f *Family[H]) fill(m *Metric, newHandle func(values []string, late bool) H) {
+	f.sizes = append(f.sizesBuf[:0], m.labelSizes()...)
+	byIndex := make(map[int]H)
+	forEachCombination(f.sizes, func(indexes []int) {
+		indexes = m.folded(indexes)
+		i := flatIndex(f.sizes, indexes)
+		h, ok := byIndex[i]
 		if !ok {
-			h = handle(m.values(at), m.Late != nil && m.Late(at))
-			made[i] = h
+			h = newHandle(m.labelValues(indexes), m.Late != nil && m.Late(indexes))
+			byIndex[i] = h
 		}
 		f.handles = append(f.handles, h)
 	})
 }
 
-// index converts a combination of label value indexes to a position in Family.handles. The last label changes fastest.
-func index(sizes, at []int) int {
+// flatIndex converts a combination of label value indexes to a position in Family.handles. The last label changes fastest.
+func flatIndex(sizes, indexes []int) int {
 	i := 0
 	for n, size := range sizes {
-		if at[n] < 0 || at[n] >= size {
+		if indexes[n] < 0 || indexes[n] >= size {
 			panic("telemetry: label value index out of range")
 		}
-		i = i*size + at[n]
+		i = i*size + indexes[n]
 	}
 	return i
 }
 
-// combinations calls the given function for every combination of label value indexes. The last label changes fastest.
+// forEachCombination calls the given function for every combination of label value indexes. The last label changes fastest.
 // If there are no labels, it calls the function once.
-func combinations(sizes []int, do func(at []int)) {
-	at := make([]int, len(sizes))
+func forEachCombination(sizes []int, fn func(indexes []int)) {
+	indexes := make([]int, len(sizes))
 	for {
-		do(append([]int(nil), at...))
-		n := len(at) - 1
+		fn(append([]int(nil), indexes...))
+		n := len(indexes) - 1
 		for ; n >= 0; n-- {
-			if at[n]++; at[n] < sizes[n] {
+			if indexes[n]++; indexes[n] < sizes[n] {
 				break
 			}
-			at[n] = 0
+			indexes[n] = 0
 		}
 		if n < 0 {
 			return
@@ -97,40 +97,42 @@ func (s *Scraped) describe(m *Metric, kind prometheus.ValueType) {
 
 // A Scrape receives the values of one scrape.
 type Scrape struct {
-	to chan<- prometheus.Metric
+	ch chan<- prometheus.Metric
 }
 
 // Counter reports the counter's value.
-func (s *Scrape) Counter(c ScrapedCounter, v float64, at ...int) { s.send(&c.Scraped, v, at) }
+func (s *Scrape) Counter(c ScrapedCounter, v float64, indexes ...int) { s.send(&c.Scraped, v, indexes) }
 
 // Gauge reports the gauge's value.
-func (s *Scrape) Gauge(g ScrapedGauge, v float64, at ...int) { s.send(&g.Scraped, v, at) }
+func (s *Scrape) Gauge(g ScrapedGauge, v float64, indexes ...int) { s.send(&g.Scraped, v, indexes) }
 
-// CounterOf is like Counter, for a metric with the "peer" label, whose values are known only at run time.
-func (s *Scrape) CounterOf(c ScrapedCounter, v float64, of string) {
-	s.to <- prometheus.MustNewConstMetric(c.desc, c.kind, v, of)
+// PeerCounter is like Counter, for a metric with the "peer" label, whose values are known only at run time.
+func (s *Scrape) PeerCounter(c ScrapedCounter, v float64, peer string) {
+	s.ch <- prometheus.MustNewConstMetric(c.desc, c.kind, v, peer)
 }
 
-// GaugeOf is like Gauge, for a metric with the "peer" label, whose values are known only at run time.
-func (s *Scrape) GaugeOf(g ScrapedGauge, v float64, of string) {
-	s.to <- prometheus.MustNewConstMetric(g.desc, g.kind, v, of)
+// PeerGauge is like Gauge, for a metric with the "peer" label, whose values are known only at run time.
+func (s *Scrape) PeerGauge(g ScrapedGauge, v float64, peer string) {
+	s.ch <- prometheus.MustNewConstMetric(g.desc, g.kind, v, peer)
 }
 
-// FlagOf is like GaugeOf, but reports 1 for true and 0 for false.
-func (s *Scrape) FlagOf(g ScrapedGauge, so bool, of string) { s.GaugeOf(g, number(so), of) }
+// PeerFlag is like PeerGauge, but reports 1 for true and 0 for false.
+func (s *Scrape) PeerFlag(g ScrapedGauge, value bool, peer string) {
+	s.PeerGauge(g, boolToFloat(value), peer)
+}
 
 // Flag is like Gauge, but reports 1 for true and 0 for false.
-func (s *Scrape) Flag(g ScrapedGauge, so bool, at ...int) {
-	s.send(&g.Scraped, number(so), at)
+func (s *Scrape) Flag(g ScrapedGauge, value bool, indexes ...int) {
+	s.send(&g.Scraped, boolToFloat(value), indexes)
 }
 
-func number(so bool) float64 {
-	if so {
+func boolToFloat(value bool) float64 {
+	if value {
 		return 1
 	}
 	return 0
 }
 
-func (s *Scrape) send(f *Scraped, v float64, at []int) {
-	s.to <- prometheus.MustNewConstMetric(f.desc, f.kind, v, f.metric.values(at)...)
+func (s *Scrape) send(f *Scraped, v float64, indexes []int) {
+	s.ch <- prometheus.MustNewConstMetric(f.desc, f.kind, v, f.metric.labelValues(indexes)...)
 }

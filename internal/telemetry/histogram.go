@@ -23,14 +23,14 @@ type Histogram struct {
 // Prometheus histograms have two kinds of buckets. Classic buckets have explicitly listed bounds. Native buckets grow
 // exponentially, at a resolution called the schema. With schema 3, bucket i ends at 2^(i/8).
 const (
-	nativeSchema = 3
-	perDoubling  = 1 << nativeSchema
+	nativeSchema       = 3
+	bucketsPerDoubling = 1 << nativeSchema
 )
 
 // fractions are the bounds of the native buckets between 1/2 and 1.
-var fractions = func() (f [perDoubling]float64) {
+var fractions = func() (f [bucketsPerDoubling]float64) {
 	for i := range f {
-		f[i] = math.Exp2(float64(i)/perDoubling - 1)
+		f[i] = math.Exp2(float64(i)/bucketsPerDoubling - 1)
 	}
 	return f
 }()
@@ -39,7 +39,7 @@ var fractions = func() (f [perDoubling]float64) {
 func nativeIndex(v float64) int {
 	fraction, exponent := math.Frexp(v)
 	i := 0
-	for half := perDoubling / 2; half > 0; half /= 2 {
+	for half := bucketsPerDoubling / 2; half > 0; half /= 2 {
 		if fractions[i+half-1] < fraction {
 			i += half
 		}
@@ -47,7 +47,7 @@ func nativeIndex(v float64) int {
 	if fractions[i] < fraction {
 		i++
 	}
-	return (exponent-1)*perDoubling + i
+	return (exponent-1)*bucketsPerDoubling + i
 }
 
 // A scale maps a value to a cell, which is one counter in a series' array. The i-th native bucket of the scale has two
@@ -67,8 +67,8 @@ const (
 )
 
 func newScale(bounds []float64) *scale {
-	s := &scale{bounds: bounds, lowest: nativeIndex(bounds[0]) - doublingsBelow*perDoubling}
-	highest := nativeIndex(bounds[len(bounds)-1]) + doublingsAbove*perDoubling
+	s := &scale{bounds: bounds, lowest: nativeIndex(bounds[0]) - doublingsBelow*bucketsPerDoubling}
+	highest := nativeIndex(bounds[len(bounds)-1]) + doublingsAbove*bucketsPerDoubling
 	s.splits = slices.Repeat([]float64{math.Inf(1)}, highest-s.lowest+1)
 	for _, bound := range bounds {
 		split := &s.splits[nativeIndex(bound)-s.lowest]
@@ -99,18 +99,18 @@ type series struct {
 	cells []atomic.Uint64
 	scale
 
-	labels  []string
-	late    bool // whether the series is hidden until its first observation
-	created time.Time
+	labels     []string
+	hideUnused bool // whether the series is hidden until its first observation
+	created    time.Time
 
-	exemplars []atomic.Pointer[prometheus.Exemplar] // the latest exemplar of each classic bucket
-	latest    atomic.Pointer[prometheus.Exemplar]
+	exemplars    []atomic.Pointer[prometheus.Exemplar] // the latest exemplar of each classic bucket
+	lastExemplar atomic.Pointer[prometheus.Exemplar]
 }
 
-func newSeries(s *scale, labels []string, late bool) *series {
+func newSeries(s *scale, labels []string, hideUnused bool) *series {
 	return &series{
 		scale: *s, cells: make([]atomic.Uint64, 2*len(s.splits)),
-		labels: labels, late: late, created: time.Now(), exemplars: make([]atomic.Pointer[prometheus.Exemplar], len(s.bounds)+1),
+		labels: labels, hideUnused: hideUnused, created: time.Now(), exemplars: make([]atomic.Pointer[prometheus.Exemplar], len(s.bounds)+1),
 	}
 }
 
@@ -128,33 +128,33 @@ func (h Histogram) Observe(v float64, t Trace) {
 		}
 	}
 	if t.Sampled {
-		s.exemplify(v, t)
+		s.recordExemplar(v, t)
 	}
 }
 
-// exemplarPause is the minimum time between two exemplars of a series, unless the second has a higher value. Storing an
+// exemplarInterval is the minimum time between two exemplars of a series, unless the second has a higher value. Storing an
 // exemplar is slower than ten calls to Observe, and a scrape reports only one exemplar per bucket anyway.
-const exemplarPause = time.Second
+const exemplarInterval = time.Second
 
-// exemplify stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls may
+// recordExemplar stores v as an exemplar, unless the latest exemplar is recent and at least as large. Concurrent calls may
 // each store an exemplar.
-func (s *series) exemplify(v float64, t Trace) {
-	if last := s.latest.Load(); last != nil && v <= last.Value && time.Since(last.Timestamp) < exemplarPause {
+func (s *series) recordExemplar(v float64, t Trace) {
+	if last := s.lastExemplar.Load(); last != nil && v <= last.Value && time.Since(last.Timestamp) < exemplarInterval {
 		return
 	}
 	e := &prometheus.Exemplar{Value: v, Timestamp: time.Now(), Labels: prometheus.Labels{"trace_id": t.ID.String()}}
-	s.latest.Store(e)
+	s.lastExemplar.Store(e)
 	bucket, _ := slices.BinarySearch(s.bounds, v)
 	s.exemplars[bucket].Store(e)
 }
 
-// scrape returns the series as a client_golang metric, or nil if the series is still hidden (see series.late).
+// scrape returns the series as a client_golang metric, or nil if the series is still hidden (see series.hideUnused).
 // Concurrent calls to Observe may leave the sum and the counts slightly inconsistent.
 func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 	var cells []atomic.Uint64
 	if s.used.Load() {
 		cells = s.cells
-	} else if s.late {
+	} else if s.hideUnused {
 		return nil, nil
 	}
 	sum := math.Float64frombits(s.sum.Load())
@@ -177,7 +177,7 @@ func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 	for _, bound := range s.bounds[len(classic):] { // a series without events gets empty buckets
 		classic = append(classic, &dto.Bucket{UpperBound: new(bound), CumulativeCount: new(uint64(0))})
 	}
-	threshold := math.Exp2(float64(s.lowest) / perDoubling)
+	threshold := math.Exp2(float64(s.lowest) / bucketsPerDoubling)
 	m, err := prometheus.NewConstNativeHistogram(desc, count, sum, native, nil, zero, nativeSchema, threshold, s.created, s.labels...)
 	if err != nil {
 		return nil, err
@@ -188,41 +188,41 @@ func (s *series) scrape(desc *prometheus.Desc) (prometheus.Metric, error) {
 			exemplars = append(exemplars, *e)
 		}
 	}
-	m = withClassic{m, classic}
+	m = withClassicBuckets{m, classic}
 	if len(exemplars) == 0 {
 		return m, nil
 	}
 	return prometheus.NewMetricWithExemplars(m, exemplars...)
 }
 
-// withClassic adds classic buckets to a native histogram.
-type withClassic struct {
+// withClassicBuckets adds classic buckets to a native histogram.
+type withClassicBuckets struct {
 	prometheus.Metric
 	buckets []*dto.Bucket
 }
 
-func (m withClassic) Write(to *dto.Metric) error {
-	err := m.Metric.Write(to)
-	to.Histogram.Bucket = m.buckets
+func (m withClassicBuckets) Write(out *dto.Metric) error {
+	err := m.Metric.Write(out)
+	out.Histogram.Bucket = m.buckets
 	return err
 }
 
-// histograms is the prometheus.Collector for all series of one histogram metric.
-type histograms struct {
-	desc *prometheus.Desc
-	all  []*series
+// histogramCollector is the prometheus.Collector for all series of one histogram metric.
+type histogramCollector struct {
+	desc   *prometheus.Desc
+	series []*series
 }
 
-func (h *histograms) Describe(to chan<- *prometheus.Desc) { to <- h.desc }
+func (h *histogramCollector) Describe(ch chan<- *prometheus.Desc) { ch <- h.desc }
 
-func (h *histograms) Collect(to chan<- prometheus.Metric) {
-	for _, s := range h.all {
+func (h *histogramCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, s := range h.series {
 		m, err := s.scrape(h.desc)
 		if err != nil {
 			m = prometheus.NewInvalidMetric(h.desc, err)
 		}
 		if m != nil {
-			to <- m
+			ch <- m
 		}
 	}
 }

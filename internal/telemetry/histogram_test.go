@@ -14,11 +14,11 @@ import (
 
 // Scrapers must see what client_golang would have shown them.
 func TestHistogramEqualsThatOfTheLibrary(t *testing.T) {
-	for _, bounds := range [][]float64{Durations(), {256, 1 << 10, 1 << 12, 1 << 14, 1 << 26}, {1, 2, 4, 8, 16, 32, 64, 128}} {
+	for _, bounds := range [][]float64{DurationBuckets(), {256, 1 << 10, 1 << 12, 1 << 14, 1 << 26}, {1, 2, 4, 8, 16, 32, 64, 128}} {
 		ours := newSeries(newScale(bounds), nil, false)
 		desc := prometheus.NewDesc("x", "x", nil, nil)
 		theirs := prometheus.NewHistogram(prometheus.HistogramOpts{
-			Name: "x", Help: "x", Buckets: bounds, NativeHistogramBucketFactor: 1.1, NativeHistogramZeroThreshold: math.Exp2(float64(newScale(bounds).lowest) / perDoubling),
+			Name: "x", Help: "x", Buckets: bounds, NativeHistogramBucketFactor: 1.1, NativeHistogramZeroThreshold: math.Exp2(float64(newScale(bounds).lowest) / bucketsPerDoubling),
 		})
 		compare := func() {
 			t.Helper()
@@ -34,7 +34,7 @@ func TestHistogramEqualsThatOfTheLibrary(t *testing.T) {
 				t.Fatal(err)
 			}
 			got.Histogram.CreatedTimestamp, want.Histogram.CreatedTimestamp = nil, nil
-			if diff := cmp.Diff(read(want.GetHistogram()), read(got.GetHistogram()), cmpopts.EquateApprox(1e-9, 0)); diff != "" {
+			if diff := cmp.Diff(snapshotOf(want.GetHistogram()), snapshotOf(got.GetHistogram()), cmpopts.EquateApprox(1e-9, 0)); diff != "" {
 				t.Fatalf("bounds %v, - library, + ours:\n%s", bounds, diff)
 			}
 		}
@@ -59,8 +59,8 @@ func TestHistogramEqualsThatOfTheLibrary(t *testing.T) {
 	}
 }
 
-// A reading is a histogram in canonical form, so that different encodings of the same data compare equal.
-type reading struct {
+// A histogramSnapshot is a histogram in canonical form, so that different encodings of the same data compare equal.
+type histogramSnapshot struct {
 	Count, Zero uint64
 	Sum         float64
 	Schema      int32
@@ -69,8 +69,8 @@ type reading struct {
 	Classic     map[float64]uint64
 }
 
-func read(h *dto.Histogram) reading {
-	r := reading{h.GetSampleCount(), h.GetZeroCount(), h.GetSampleSum(), h.GetSchema(), h.GetZeroThreshold(), map[int32]int64{}, map[float64]uint64{}}
+func snapshotOf(h *dto.Histogram) histogramSnapshot {
+	r := histogramSnapshot{h.GetSampleCount(), h.GetZeroCount(), h.GetSampleSum(), h.GetSchema(), h.GetZeroThreshold(), map[int32]int64{}, map[float64]uint64{}}
 	index, n, deltas := int32(0), int64(0), h.GetPositiveDelta()
 	for _, span := range h.GetPositiveSpan() {
 		index += span.GetOffset()
@@ -88,17 +88,17 @@ func read(h *dto.Histogram) reading {
 }
 
 func TestHistogramLosesNoConcurrentValue(t *testing.T) {
-	const goroutines, each = 8, 5000
-	s := newSeries(newScale(Durations()), nil, true)
-	var all sync.WaitGroup
+	const goroutines, perGoroutine = 8, 5000
+	s := newSeries(newScale(DurationBuckets()), nil, true)
+	var wg sync.WaitGroup
 	for range goroutines {
-		all.Go(func() {
-			for i := range each {
+		wg.Go(func() {
+			for i := range perGoroutine {
 				Histogram{s}.Observe(float64(i%7), Trace{ID: randomTraceID(), Sampled: i%2 == 0})
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	m, err := s.scrape(prometheus.NewDesc("x", "x", nil, nil))
 	if err != nil {
 		t.Fatal(err)
@@ -108,16 +108,16 @@ func TestHistogramLosesNoConcurrentValue(t *testing.T) {
 		t.Fatal(err)
 	}
 	sum := 0
-	for i := range each {
+	for i := range perGoroutine {
 		sum += goroutines * (i % 7)
 	}
-	if h := got.GetHistogram(); h.GetSampleCount() != goroutines*each || h.GetSampleSum() != float64(sum) || len(h.GetExemplars()) == 0 {
-		t.Errorf("%v: want %d values with sum %d, and exemplars", h, goroutines*each, sum)
+	if h := got.GetHistogram(); h.GetSampleCount() != goroutines*perGoroutine || h.GetSampleSum() != float64(sum) || len(h.GetExemplars()) == 0 {
+		t.Errorf("%v: want %d values with sum %d, and exemplars", h, goroutines*perGoroutine, sum)
 	}
 }
 
 func TestLateSeriesAppearWithTheirFirstEvent(t *testing.T) {
-	s := newSeries(newScale(Durations()), nil, true)
+	s := newSeries(newScale(DurationBuckets()), nil, true)
 	desc := prometheus.NewDesc("x", "x", nil, nil)
 	if m, err := s.scrape(desc); m != nil || err != nil {
 		t.Errorf("scrape before the first observation = %v, %v; want nil, nil", m, err)
@@ -134,13 +134,13 @@ func BenchmarkHistogram(b *testing.B) {
 		values[i] = 0.0001 * math.Exp(rand.Float64()*8)
 	}
 	b.Run("ours", func(b *testing.B) {
-		h := Histogram{newSeries(newScale(Durations()), nil, false)}
+		h := Histogram{newSeries(newScale(DurationBuckets()), nil, false)}
 		for i := 0; b.Loop(); i++ {
 			h.Observe(values[i%len(values)], Trace{})
 		}
 	})
 	b.Run("library", func(b *testing.B) {
-		h := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "x", Buckets: Durations(), NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100})
+		h := prometheus.NewHistogram(prometheus.HistogramOpts{Name: "x", Buckets: DurationBuckets(), NativeHistogramBucketFactor: 1.1, NativeHistogramMaxBucketNumber: 100})
 		for i := 0; b.Loop(); i++ {
 			h.Observe(values[i%len(values)])
 		}

@@ -15,29 +15,29 @@ type JournalSender func(message string, priority journal.Priority, fields map[st
 // A journalSink writes each message to systemd's journal as one entry. The message's arguments become fields, so that
 // journalctl can search by TRACE_ID. A message that the journal rejects goes to the standard error stream.
 type journalSink struct {
-	level func() hclog.Level
-	send  JournalSender
-	lines *lines
+	level  func() hclog.Level
+	send   JournalSender
+	writer *logWriter
 
 	// The fields below need no lock, because hclog never calls Accept concurrently.
-	format hclog.Logger // formats a message into the buffer below
-	text   bytes.Buffer
+	formatter hclog.Logger // formats a message into the buffer below
+	buf       bytes.Buffer
 }
 
 // newJournalLogger makes the logger for a process whose standard error stream is the journal.
-func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, l *lines) hclog.Logger {
-	options.Output = counting{l}
+func newJournalLogger(options *hclog.LoggerOptions, send JournalSender, w *logWriter) hclog.Logger {
+	options.Output = countingWriter{w}
 	logger := hclog.NewInterceptLogger(options)
-	sink := &journalSink{level: logger.GetLevel, send: send, lines: l}
-	sink.format = hclog.New(&hclog.LoggerOptions{Level: hclog.Trace, Output: &sink.text, DisableTime: true})
+	sink := &journalSink{level: logger.GetLevel, send: send, writer: w}
+	sink.formatter = hclog.New(&hclog.LoggerOptions{Level: hclog.Trace, Output: &sink.buf, DisableTime: true})
 	logger.RegisterSink(sink)
 	return logger
 }
 
-// Type counting is a log output that counts messages and discards them. The journalSink does the writing.
-type counting struct{ *lines }
+// Type countingWriter is a log output that counts messages and discards them. The journalSink does the writing.
+type countingWriter struct{ *logWriter }
 
-func (c counting) LevelWrite(level hclog.Level, p []byte) (int, error) {
+func (c countingWriter) LevelWrite(level hclog.Level, p []byte) (int, error) {
 	c.count(level)
 	return len(p), nil
 }
@@ -48,12 +48,12 @@ func (s *journalSink) Accept(name string, level hclog.Level, message string, arg
 	if level < s.level() {
 		return
 	}
-	s.text.Reset()
-	s.format.ResetNamed(name).Log(level, message, args...)
-	text, fields := s.text.String(), journalFields(args)
-	s.lines.patience.runWithTimeout(func() {
-		if s.send(strings.TrimRight(text, " \n"), journal.Priority(priorities[indexOf(level)]), fields) != nil {
-			_, _ = s.lines.to.Write(s.lines.prefixed(level, []byte(text)))
+	s.buf.Reset()
+	s.formatter.ResetNamed(name).Log(level, message, args...)
+	text, fields := s.buf.String(), journalFields(args)
+	s.writer.guard.runWithTimeout(func() {
+		if s.send(strings.TrimRight(text, " \n"), journal.Priority(priorities[levelIndex(level)]), fields) != nil {
+			_, _ = s.writer.out.Write(s.writer.withPriorityPrefix(level, []byte(text)))
 		}
 	})
 }

@@ -39,91 +39,93 @@ func NewLogger(cfg LogConfig, m *Metrics) (hclog.Logger, error) {
 	if cfg.Format != "text" && cfg.Format != "json" {
 		return nil, fmt.Errorf("-log-format is %q; valid values are text and json", cfg.Format)
 	}
-	lines := &lines{to: cfg.Output, journal: cfg.Format == "text" && IsJournal(cfg.Output, cfg.Getenv("JOURNAL_STREAM"))}
-	for at := range lines.written {
-		lines.written[at] = m.LogMessages.At(at)
+	w := &logWriter{out: cfg.Output, isJournal: cfg.Format == "text" && IsJournal(cfg.Output, cfg.Getenv("JOURNAL_STREAM"))}
+	for i := range w.counters {
+		w.counters[i] = m.LogMessages.At(i)
 	}
 	options := &hclog.LoggerOptions{
 		Level:       level,
 		JSONFormat:  cfg.Format == "json",
-		Output:      lines,
-		DisableTime: lines.journal,
+		Output:      w,
+		DisableTime: w.isJournal,
 		TimeFn:      func() time.Time { return time.Now().UTC() },
 	}
 	logger := hclog.New(options)
-	if lines.journal && cfg.Journal != nil {
-		logger = newJournalLogger(options, cfg.Journal, lines)
+	if w.isJournal && cfg.Journal != nil {
+		logger = newJournalLogger(options, cfg.Journal, w)
 	}
-	lines.patience.lost = func(messages int) {
+	w.guard.onDropped = func(messages int) {
 		logger.Warn("the log output was blocked for a while, so messages were dropped", "messages", messages)
 	}
 	return logger, nil
 }
 
-// Type lines receives hclog's output: one formatted message per call, under hclog's own lock.
-type lines struct {
-	to      io.Writer
-	journal bool
-	written [LevelError + 1]prometheus.Counter
+// Type logWriter receives hclog's output: one formatted message per call, under hclog's own lock.
+type logWriter struct {
+	out       io.Writer
+	isJournal bool
+	counters  [LevelError + 1]prometheus.Counter
 
-	patience patience
+	guard timeoutGuard
 }
 
 // Write is for output without a level, which hclog never produces.
-func (l *lines) Write(p []byte) (int, error) { return l.to.Write(p) }
+func (w *logWriter) Write(p []byte) (int, error) { return w.out.Write(p) }
 
 // LevelWrite counts a message and writes it.
-func (l *lines) LevelWrite(level hclog.Level, p []byte) (int, error) {
-	l.count(level)
-	text := l.prefixed(level, p)
-	l.patience.runWithTimeout(func() { _, _ = l.to.Write(text) }) // there is no place to report an error
+func (w *logWriter) LevelWrite(level hclog.Level, p []byte) (int, error) {
+	w.count(level)
+	text := w.withPriorityPrefix(level, p)
+	w.guard.runWithTimeout(func() { _, _ = w.out.Write(text) }) // there is no place to report an error
 	return len(p), nil
 }
 
-func (l *lines) count(level hclog.Level) { l.written[indexOf(level)].Inc() }
+func (w *logWriter) count(level hclog.Level) { w.counters[levelIndex(level)].Inc() }
 
 // priorities maps log levels to syslog priorities.
 var priorities = [...]int{LevelTrace: 7, LevelDebug: 7, LevelInfo: 6, LevelWarn: 4, LevelError: 3}
 
-// indexOf returns the index of level in Levels.Values.
-func indexOf(level hclog.Level) int { return min(max(int(level-hclog.Trace), LevelTrace), LevelError) }
+// levelIndex returns the index of level in Levels.Values.
+func levelIndex(level hclog.Level) int {
+	return min(max(int(level-hclog.Trace), LevelTrace), LevelError)
+}
 
-// prefixed returns a copy of p. If the output is systemd's journal, each line gets a priority prefix.
-func (l *lines) prefixed(level hclog.Level, p []byte) []byte {
-	if !l.journal {
+// withPriorityPrefix returns a copy of p. If the output is systemd's journal, each line gets a priority prefix.
+func (w *logWriter) withPriorityPrefix(level hclog.Level, p []byte) []byte {
+	if !w.isJournal {
 		return bytes.Clone(p)
 	}
 	// The prefix <N> sets a line's priority; see sd-daemon(3). A message of several lines needs the prefix on each
 	// line.
 	var text bytes.Buffer
 	for line := range bytes.Lines(p) {
-		fmt.Fprintf(&text, "<%d>%s", priorities[indexOf(level)], line)
+		fmt.Fprintf(&text, "<%d>%s", priorities[levelIndex(level)], line)
 	}
 	return text.Bytes()
 }
 
-// Type patience puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks,
+// Type timeoutGuard puts a timeout on log writes, so that a blocked output cannot stall the node. A paused terminal blocks,
 // and so does a pipe that nobody reads.
-type patience struct {
-	late    chan struct{}      // closed when the blocked message has been written; nil if none is blocked
-	dropped int                // number of messages dropped while the output was blocked
-	lost    func(messages int) // called with the number of dropped messages once the log works again
+type timeoutGuard struct {
+	blocked   chan struct{}      // closed when the blocked message has been written; nil if none is blocked
+	dropped   int                // number of messages dropped while the output was blocked
+	onDropped func(messages int) // called with the number of dropped messages once the log works again
 }
 
-const logPatience = time.Second // longest wait for one message
+const logWriteTimeout = time.Second // longest wait for one message
 
-// runWithTimeout runs a function that writes one log message, and waits at most logPatience for it to return. While a
+// runWithTimeout runs a function that writes one log message, and waits at most logWriteTimeout for it to return. While a
 // write remains blocked, all further messages are dropped. Calls must not overlap.
-func (p *patience) runWithTimeout(write func()) {
-	if p.late != nil {
+func (g *timeoutGuard) runWithTimeout(write func()) {
+	if g.blocked != nil {
 		select {
-		case <-p.late:
-			if p.dropped > 0 {
-				go p.lost(p.dropped) // needs its own goroutine, because p.lost logs and so re-enters p.runWithTimeout
+		case <-g.blocked:
+			if g.dropped > 0 {
+				go g.onDropped(g.dropped) // needs its own goroutine, because p.onDropped logs and so re-enters p.runWithTimeout
 			}
-			p.late, p.dropped = nil, 0
+			g.blocked, g.dropped = nil, 0
 		default:
-			p.dropped++
+			g.dropped++
 			return
 		}
 	}
@@ -134,8 +136,8 @@ func (p *patience) runWithTimeout(write func()) {
 	}()
 	select {
 	case <-written:
-	case <-time.After(logPatience):
-		p.late = written
+	case <-time.After(logWriteTimeout):
+		g.blocked = written
 	}
 }
 

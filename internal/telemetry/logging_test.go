@@ -49,7 +49,7 @@ func TestLevelsAreFilteredAndCounted(t *testing.T) {
 		t.Errorf("the log lacks the expected 'disk is full' line:\n%s", out)
 	}
 	for level, want := range map[string]float64{"trace": 0, "debug": 0, "info": 1, "warn": 2, "error": 1} {
-		if got := testutil.ToFloat64(m.LogMessages.At(telemetry.Levels.Position(level))); got != want {
+		if got := testutil.ToFloat64(m.LogMessages.At(telemetry.Levels.Index(level))); got != want {
 			t.Errorf("%v messages counted at level %s, want %v", got, level, want)
 		}
 	}
@@ -126,21 +126,21 @@ func TestJournalHasOneEntryPerMessage(t *testing.T) {
 		fields   map[string]string
 	}
 	var got []entry
-	var refusal error
+	var sendErr error
 	f, stream := journalStream(t)
 	m := telemetry.NewMetrics(nil)
 	logger := newLogger(t, telemetry.LogConfig{
 		Level: "info", Format: "text", Output: f, Getenv: func(string) string { return stream },
 		Journal: func(message string, priority journal.Priority, fields map[string]string) error {
 			got = append(got, entry{message, priority, fields})
-			return refusal
+			return sendErr
 		},
 	}, m)
 	logger.Debug("not seen")
 	logger.With("trace_id", "4bf9").Named("api").Warn("request failed", "status", 503, "_odd-name", "a\nb", "priority", "0", "message", "x")
 	logger.SetLevel(hclog.Debug)
 	logger.Debug("seen now")
-	refusal = errors.New("no journal")
+	sendErr = errors.New("no journal")
 	logger.Error("disk failed")
 	want := []entry{
 		{"[WARN]  api: request failed: trace_id=4bf9 status=503\n  _odd-name=\n  | a\n  | b\n   priority=0 message=x", journal.PriWarning, map[string]string{
@@ -160,7 +160,7 @@ func TestJournalHasOneEntryPerMessage(t *testing.T) {
 		t.Errorf("the stream got %q, want the message that the journal refused", written)
 	}
 	for level, want := range map[string]float64{"debug": 1, "warn": 1, "error": 1} {
-		if got := testutil.ToFloat64(m.LogMessages.At(telemetry.Levels.Position(level))); got != want {
+		if got := testutil.ToFloat64(m.LogMessages.At(telemetry.Levels.Index(level))); got != want {
 			t.Errorf("%v messages counted at level %s, want %v", got, level, want)
 		}
 	}
@@ -180,13 +180,13 @@ func TestUnreadLogDoesNotBlock(t *testing.T) {
 	if took := time.Since(began); took > 30*time.Second {
 		t.Errorf("1000 messages took %v, want at most 30s", took)
 	}
-	said := make(chan bool)
+	reported := make(chan bool)
 	go func() {
 		defer reader.Close()
 		lines := bufio.NewScanner(reader)
 		for lines.Scan() {
 			if strings.Contains(lines.Text(), "messages were dropped: messages=") {
-				said <- true
+				reported <- true
 				return
 			}
 		}
@@ -194,7 +194,7 @@ func TestUnreadLogDoesNotBlock(t *testing.T) {
 	deadline := time.After(time.Minute)
 	for tick := time.NewTicker(10 * time.Millisecond); ; {
 		select {
-		case <-said:
+		case <-reported:
 			return
 		case <-deadline:
 			t.Fatal("the log does not say that messages were dropped")

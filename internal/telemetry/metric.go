@@ -21,10 +21,10 @@ type Metric struct {
 
 	// Fold, if set, reduces the number of series. It receives a combination of label values, as one index per label. To
 	// merge that combination into another series, Fold overwrites the indexes with those of the target series.
-	Fold func(at []int)
+	Fold func(indexes []int)
 
 	// Late, if set, reports whether a series is hidden until its first observation. It applies to histograms only.
-	Late func(at []int) bool
+	Late func(indexes []int) bool
 
 	// Into points to the variable that NewMetrics initializes for this metric. Its type is *Counters, *Gauges,
 	// *Histograms, *ScrapedCounter or *ScrapedGauge.
@@ -45,8 +45,8 @@ func (m *Metric) Type() string {
 	return "gauge"
 }
 
-// sizes returns the number of values of each label.
-func (m *Metric) sizes() []int {
+// labelSizes returns the number of values of each label.
+func (m *Metric) labelSizes() []int {
 	sizes := make([]int, len(m.Labels))
 	for i, l := range m.Labels {
 		sizes[i] = len(l.Values)
@@ -62,38 +62,38 @@ func (m *Metric) labelNames() []string {
 	return names
 }
 
-func (m *Metric) values(at []int) []string {
-	if len(at) != len(m.Labels) {
-		panic(fmt.Sprintf("telemetry: %s has %d labels, but %d label values were given", m.Name, len(m.Labels), len(at)))
+func (m *Metric) labelValues(indexes []int) []string {
+	if len(indexes) != len(m.Labels) {
+		panic(fmt.Sprintf("telemetry: %s has %d labels, but %d label values were given", m.Name, len(m.Labels), len(indexes)))
 	}
-	values := make([]string, len(at))
+	values := make([]string, len(indexes))
 	for i, l := range m.Labels {
-		values[i] = l.Values[at[i]]
+		values[i] = l.Values[indexes[i]]
 	}
 	return values
 }
 
-func (m *Metric) folded(at []int) []int {
+func (m *Metric) folded(indexes []int) []int {
 	if m.Fold == nil {
-		return at
+		return indexes
 	}
-	to := append([]int(nil), at...)
-	m.Fold(to)
-	return to
+	target := append([]int(nil), indexes...)
+	m.Fold(target)
+	return target
 }
 
-// ByPeer reports whether the metric has one series for each peer.
-func (m *Metric) ByPeer() bool { return len(m.Labels) == 1 && m.Labels[0].Values == nil }
+// IsPerPeer reports whether the metric has one series for each peer.
+func (m *Metric) IsPerPeer() bool { return len(m.Labels) == 1 && m.Labels[0].Values == nil }
 
-// Series returns how many time series the metric exports at startup. A classic histogram's buckets, sums and counts are
+// SeriesCount returns how many time series the metric exports at startup. A classic histogram's buckets, sums and counts are
 // included. For a metric with the "peer" label, it returns the number per peer.
-func (m *Metric) Series() int {
-	if m.ByPeer() {
+func (m *Metric) SeriesCount() int {
+	if m.IsPerPeer() {
 		return 1
 	}
 	n := 0
-	combinations(m.sizes(), func(at []int) {
-		if slices.Equal(m.folded(at), at) && (m.Late == nil || !m.Late(at)) {
+	forEachCombination(m.labelSizes(), func(indexes []int) {
+		if slices.Equal(m.folded(indexes), indexes) && (m.Late == nil || !m.Late(indexes)) {
 			n++
 		}
 	})
@@ -114,8 +114,8 @@ type Label struct {
 	Values []string
 }
 
-// Position returns the index of value in l.Values. A value that is not listed gets the last index.
-func (l Label) Position(value string) int {
+// Index returns the index of value in l.Values. A value that is not listed gets the last index.
+func (l Label) Index(value string) int {
 	for i, v := range l.Values {
 		if v == value {
 			return i

@@ -1,7 +1,7 @@
 package telemetry
 
-// Own returns the catalogue rows of this package's own metrics.
-func Own() []Metric { return new(Metrics).table() }
+// OwnMetrics returns the catalogue rows of this package's own metrics.
+func OwnMetrics() []Metric { return new(Metrics).table() }
 
 func (m *Metrics) table() []Metric {
 	return []Metric{
@@ -21,7 +21,7 @@ func (m *Metrics) table() []Metric {
 			Use:  "Compare with telemetry_span_queue_length.",
 		},
 		{
-			Name: "telemetry_export_duration_seconds", Unit: "seconds", Buckets: Durations(), Into: &m.ExportDuration,
+			Name: "telemetry_export_duration_seconds", Unit: "seconds", Buckets: DurationBuckets(), Into: &m.ExportDuration,
 			Help: "Time for exporting one batch of spans, retries included.",
 			Use:  "High values mean that the collector is slow or hard to reach.",
 		},
@@ -61,8 +61,8 @@ const (
 	LevelError
 )
 
-// Durations returns the usual bucket bounds for latencies, in seconds. The lowest is about the duration of a cached
+// DurationBuckets returns the usual bucket bounds for latencies, in seconds. The lowest is about the duration of a cached
 // read. The highest is longer than clients are expected to wait.
-func Durations() []float64 {
+func DurationBuckets() []float64 {
 	return []float64{0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10}
 }

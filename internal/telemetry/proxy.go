@@ -15,21 +15,21 @@ import (
 	"google.golang.org/grpc"
 )
 
-// proxies returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The
+// proxyFromEnv returns a function that selects a URL's proxy according to HTTP_PROXY, HTTPS_PROXY and NO_PROXY. The
 // exporters would normally select it themselves, but the daemon disables proxies for its whole process.
-func proxies(getenv func(string) string) func(*url.URL) (*url.URL, error) {
-	_, plain := first(getenv, "HTTP_PROXY", "http_proxy")
-	_, secure := first(getenv, "HTTPS_PROXY", "https_proxy")
-	_, none := first(getenv, "NO_PROXY", "no_proxy")
-	return (&httpproxy.Config{HTTPProxy: plain, HTTPSProxy: secure, NoProxy: none}).ProxyFunc()
+func proxyFromEnv(getenv func(string) string) func(*url.URL) (*url.URL, error) {
+	_, httpProxy := firstEnv(getenv, "HTTP_PROXY", "http_proxy")
+	_, httpsProxy := firstEnv(getenv, "HTTPS_PROXY", "https_proxy")
+	_, noProxy := firstEnv(getenv, "NO_PROXY", "no_proxy")
+	return (&httpproxy.Config{HTTPProxy: httpProxy, HTTPSProxy: httpsProxy, NoProxy: noProxy}).ProxyFunc()
 }
 
 // grpcOptions returns the gRPC options for connecting to the collector, through a proxy if there is one. Like gRPC itself,
 // it always uses HTTPS_PROXY, even for a collector without TLS.
 func grpcOptions(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptracegrpc.Option {
 	options := []otlptracegrpc.Option{otlptracegrpc.WithEndpointURL(u.String())}
-	by, err := proxy(&url.URL{Scheme: "https", Host: u.Host})
-	if by == nil || err != nil {
+	proxyURL, err := proxy(&url.URL{Scheme: "https", Host: u.Host})
+	if proxyURL == nil || err != nil {
 		return options
 	}
 	address := u.Host
@@ -38,7 +38,7 @@ func grpcOptions(u *url.URL, proxy func(*url.URL) (*url.URL, error)) []otlptrace
 	}
 	// Let the proxy resolve the collector's host name, which may not be resolvable from this machine.
 	return append(options, otlptracegrpc.WithEndpoint("passthrough:///"+address), otlptracegrpc.WithDialOption(
-		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dialTunnel(ctx, by, address) }),
+		grpc.WithContextDialer(func(ctx context.Context, _ string) (net.Conn, error) { return dialTunnel(ctx, proxyURL, address) }),
 	))
 }
 
@@ -76,12 +76,12 @@ func dialTunnel(ctx context.Context, proxy *url.URL, address string) (_ net.Conn
 		return nil, err
 	}
 	reader := bufio.NewReader(conn)
-	answer, err := http.ReadResponse(reader, &http.Request{Method: http.MethodConnect})
+	resp, err := http.ReadResponse(reader, &http.Request{Method: http.MethodConnect})
 	if err != nil {
 		return nil, err
 	}
-	if answer.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("the proxy %s answered the CONNECT request with %s", proxy.Host, answer.Status)
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("the proxy %s answered the CONNECT request with %s", proxy.Host, resp.Status)
 	}
 	return tunnel{conn, reader}, nil
 }

@@ -19,29 +19,29 @@ func TestTracesUseProxyFromEnvironment(t *testing.T) {
 					t.Errorf("the proxy got a request for %s with headers %v; want collector.invalid and credentials", r.Host, r.Header)
 				}
 				if r.Method != http.MethodConnect {
-					s.post(w, r)
+					s.handlePost(w, r)
 					return
 				}
-				to, err := net.Dial("tcp", strings.TrimPrefix(s.endpoint, "http://"))
+				upstream, err := net.Dial("tcp", strings.TrimPrefix(s.endpoint, "http://"))
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				defer to.Close()
+				defer upstream.Close()
 				w.WriteHeader(http.StatusOK)
-				from, buffered, err := http.NewResponseController(w).Hijack()
+				client, buffered, err := http.NewResponseController(w).Hijack()
 				if err != nil {
 					t.Error(err)
 					return
 				}
-				defer from.Close()
-				go io.Copy(to, buffered)
-				io.Copy(from, to)
+				defer client.Close()
+				go io.Copy(upstream, buffered)
+				io.Copy(client, upstream)
 			}))
 			defer proxy.Close()
-			at := strings.Replace(proxy.URL, "http://", "http://u:p@", 1)
+			proxyURL := strings.Replace(proxy.URL, "http://", "http://u:p@", 1)
 			tracer := newTracer(t, TraceConfig{Sample: 1, Getenv: env{
-				"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.invalid:4317", "OTEL_EXPORTER_OTLP_PROTOCOL": protocol, "HTTP_PROXY": at, "https_proxy": at,
+				"OTEL_EXPORTER_OTLP_ENDPOINT": "http://collector.invalid:4317", "OTEL_EXPORTER_OTLP_PROTOCOL": protocol, "HTTP_PROXY": proxyURL, "https_proxy": proxyURL,
 			}.get}, NewMetrics(nil))
 			_, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
 			span.End()

@@ -16,8 +16,8 @@ import (
 
 // Limits on the cost of scraping.
 const (
-	scrapesAtOnce = 3
-	scrapeTimeout = 10 * time.Second
+	maxConcurrentScrapes = 3
+	scrapeTimeout        = 10 * time.Second
 )
 
 // omittedRuntimeMetrics matches the fine-grained Go runtime histograms, which the registry omits. They add many series,
@@ -36,9 +36,9 @@ type Metrics struct {
 
 	registry *prometheus.Registry
 
-	mu      sync.Mutex // guards the fields below
-	reads   []func(*Scrape)
-	foreign []prometheus.Gatherer
+	mu          sync.Mutex // guards the fields below
+	scrapeFuncs []func(*Scrape)
+	included    []prometheus.Gatherer
 }
 
 // NewMetrics registers the metrics in table and this package's own metrics. All start at 0.
@@ -52,7 +52,7 @@ func NewMetrics(table []Metric) *Metrics {
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 	)
 	table = slices.Concat(table, m.table())
-	s := scraped{metrics: m}
+	s := scrapeCollector{metrics: m}
 	for i := range table {
 		if desc := m.register(&table[i]); desc != nil {
 			s.descs = append(s.descs, desc)
@@ -75,11 +75,11 @@ func (m *Metrics) register(row *Metric) *prometheus.Desc {
 		m.registry.MustRegister(v)
 		into.fill(row, func(values []string, _ bool) prometheus.Gauge { return v.WithLabelValues(values...) })
 	case *Histograms:
-		c := &histograms{desc: prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)}
+		c := &histogramCollector{desc: prometheus.NewDesc(row.FullName(), row.Help, row.labelNames(), nil)}
 		scale := newScale(row.Buckets)
 		into.fill(row, func(values []string, late bool) Histogram {
-			c.all = append(c.all, newSeries(scale, values, late))
-			return Histogram{c.all[len(c.all)-1]}
+			c.series = append(c.series, newSeries(scale, values, late))
+			return Histogram{c.series[len(c.series)-1]}
 		})
 		m.registry.MustRegister(c)
 	case *ScrapedCounter:
@@ -93,28 +93,28 @@ func (m *Metrics) register(row *Metric) *prometheus.Desc {
 }
 
 // OnScrape registers a function that each scrape calls. No series may be reported twice, not even by two functions.
-func (m *Metrics) OnScrape(read func(*Scrape)) {
+func (m *Metrics) OnScrape(fn func(*Scrape)) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.reads = append(m.reads, read)
+	m.scrapeFuncs = append(m.scrapeFuncs, fn)
 }
 
 // Include adds the metrics of g to every scrape. It is meant for libraries that have their own registry.
 func (m *Metrics) Include(g prometheus.Gatherer) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.foreign = append(m.foreign, g)
+	m.included = append(m.included, g)
 }
 
 // Gather collects all metrics for a scrape.
 func (m *Metrics) Gather() ([]*dto.MetricFamily, error) {
 	m.mu.Lock()
-	all := append(prometheus.Gatherers{m.registry}, m.foreign...)
+	gatherers := append(prometheus.Gatherers{m.registry}, m.included...)
 	m.mu.Unlock()
-	if len(all) == 1 {
+	if len(gatherers) == 1 {
 		return m.registry.Gather()
 	}
-	return all.Gather()
+	return gatherers.Gather()
 }
 
 // Handler answers scrapes in the form that the scraper asks for: text, OpenMetrics (with exemplars) or protobuf (with
@@ -123,46 +123,46 @@ func (m *Metrics) Handler() http.Handler {
 	return promhttp.HandlerFor(m, promhttp.HandlerOpts{
 		ErrorHandling:       promhttp.ContinueOnError,
 		Registry:            m.registry,
-		MaxRequestsInFlight: scrapesAtOnce,
+		MaxRequestsInFlight: maxConcurrentScrapes,
 		CoalesceGather:      true,
 		Timeout:             scrapeTimeout,
 		EnableOpenMetrics:   true,
 	})
 }
 
-// scraped is the collector of all metrics whose values come from OnScrape functions.
-type scraped struct {
+// scrapeCollector is the collector of all metrics whose values come from OnScrape functions.
+type scrapeCollector struct {
 	metrics *Metrics
 	descs   []*prometheus.Desc
 }
 
-func (s scraped) Describe(to chan<- *prometheus.Desc) {
+func (s scrapeCollector) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range s.descs {
-		to <- d
+		ch <- d
 	}
 }
 
-func (s scraped) Collect(to chan<- prometheus.Metric) {
+func (s scrapeCollector) Collect(ch chan<- prometheus.Metric) {
 	s.metrics.mu.Lock()
-	reads := slices.Clone(s.metrics.reads)
+	scrapeFuncs := slices.Clone(s.metrics.scrapeFuncs)
 	s.metrics.mu.Unlock()
-	for _, read := range reads {
-		read(&Scrape{to})
+	for _, fn := range scrapeFuncs {
+		fn(&Scrape{ch})
 	}
 }
 
-// OfEtcd selects etcd's own metrics from a registry that etcd's code shares with other libraries. The metrics of the Go
+// EtcdGatherer selects etcd's own metrics from a registry that etcd's code shares with other libraries. The metrics of the Go
 // runtime and the process are left out, because our registry serves them already. The etcd_debugging_ metrics are also
 // left out, because etcd does not keep them stable.
-func OfEtcd(shared prometheus.Gatherer) prometheus.Gatherer {
+func EtcdGatherer(shared prometheus.Gatherer) prometheus.Gatherer {
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
 		all, err := shared.Gather()
-		var own []*dto.MetricFamily
+		var etcdFamilies []*dto.MetricFamily
 		for _, f := range all {
 			if name := f.GetName(); strings.HasPrefix(name, "etcd_") && !strings.HasPrefix(name, "etcd_debugging_") {
-				own = append(own, f)
+				etcdFamilies = append(etcdFamilies, f)
 			}
 		}
-		return own, err
+		return etcdFamilies, err
 	})
 }

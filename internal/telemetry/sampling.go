@@ -9,41 +9,41 @@ import (
 // A sampler decides which traces are kept for export. It decides once, when a request arrives, before any span is
 // built.
 type sampler struct {
-	share       float64 // fraction of new traces to keep
+	fraction    float64 // fraction of new traces to keep
 	bound       uint64  // a trace is kept if 63 bits of its id, read as a number, are below this bound
 	parentBased bool    // whether to follow the remote caller's sampling decision
 }
 
-// sampled returns a sampler that keeps the given fraction of traces. As in the OpenTelemetry SDK, the choice depends on
+// ratioSampler returns a sampler that keeps the given fraction of traces. As in the OpenTelemetry SDK, the choice depends on
 // the trace id, so services with the same fraction keep the same traces.
-func sampled(share float64, parentBased bool) sampler {
-	return sampler{share, uint64(share * (1 << 63)), parentBased}
+func ratioSampler(fraction float64, parentBased bool) sampler {
+	return sampler{fraction, uint64(fraction * (1 << 63)), parentBased}
 }
 
 // newSampler builds a sampler from OTEL_TRACES_SAMPLER and OTEL_TRACES_SAMPLER_ARG, as OpenTelemetry specifies. If the
 // sampler name is unset or unknown, newSampler returns the default sampler. The default keeps the given fraction of new
 // traces, and follows the remote caller's decision for a trace that came with a request.
-func newSampler(share float64, getenv func(string) string, warn warner) sampler {
+func newSampler(fraction float64, getenv func(string) string, warn warnFunc) sampler {
 	name := strings.ToLower(strings.TrimSpace(getenv("OTEL_TRACES_SAMPLER")))
-	usual := sampled(share, true)
+	fallback := ratioSampler(fraction, true)
 	if name == "" {
-		return usual
+		return fallback
 	}
 	kind, parentBased := strings.CutPrefix(name, "parentbased_")
 	switch kind {
 	case "always_on":
-		return sampled(1, parentBased)
+		return ratioSampler(1, parentBased)
 	case "always_off":
-		return sampled(0, parentBased)
+		return ratioSampler(0, parentBased)
 	case "traceidratio":
-		return sampled(ratioOf(getenv("OTEL_TRACES_SAMPLER_ARG"), warn), parentBased)
+		return ratioSampler(parseRatio(getenv("OTEL_TRACES_SAMPLER_ARG"), warn), parentBased)
 	}
 	warn("OTEL_TRACES_SAMPLER", name, "always_on, always_off, traceidratio, each optionally prefixed with parentbased_")
-	return usual
+	return fallback
 }
 
-// ratioOf reads a number from 0 to 1. It returns 1 if text is empty or invalid.
-func ratioOf(text string, warn warner) float64 {
+// parseRatio reads a number from 0 to 1. It returns 1 if text is empty or invalid.
+func parseRatio(text string, warn warnFunc) float64 {
 	text = strings.TrimSpace(text)
 	if text == "" {
 		return 1
@@ -56,8 +56,8 @@ func ratioOf(text string, warn warner) float64 {
 	return ratio
 }
 
-// keeps decides whether t is kept. fromCaller is true if t came with the request.
-func (s sampler) keeps(t Trace, fromCaller bool) bool {
+// shouldSample decides whether t is kept. fromCaller is true if t came with the request.
+func (s sampler) shouldSample(t Trace, fromCaller bool) bool {
 	if fromCaller && s.parentBased {
 		return t.Sampled
 	}

@@ -14,27 +14,27 @@ import (
 // A Span is a step of a trace that is being recorded. The zero Span is safe to use and records nothing. A Span is safe
 // for concurrent use.
 type Span struct {
-	ctx *traced // the context that Open returned
+	ctx *traceContext // the context that Open returned
 }
 
 // A record holds a span's data until the span ends and is encoded. Records replace the OpenTelemetry SDK's spans, which
 // cost several times as much. Records are reused, so a span's record must be accessed only through Span.lock.
 type record struct {
-	tracer     *Tracer
-	at, parent trace.SpanContext
-	name       string
-	kind       trace.SpanKind
-	start      time.Time
-	links      []trace.SpanContext
-	end        time.Time
-	attributes []attribute.KeyValue
-	events     []event
-	failed     bool
-	failure    string
-	dropped    struct{ attributes, events, links int } // numbers of items dropped for exceeding the span limits
+	tracer              *Tracer
+	spanContext, parent trace.SpanContext
+	name                string
+	kind                trace.SpanKind
+	start               time.Time
+	links               []trace.SpanContext
+	end                 time.Time
+	attributes          []attribute.KeyValue
+	events              []event
+	failed              bool
+	failure             string
+	dropped             struct{ attributes, events, links int } // numbers of items dropped for exceeding the span limits
 }
 
-var records = sync.Pool{New: func() any { return new(record) }}
+var recordPool = sync.Pool{New: func() any { return new(record) }}
 
 // An event is something that happened at a point in time during a span.
 type event struct {
@@ -53,31 +53,31 @@ type SpanOptions struct {
 
 // Start begins a span in ctx's trace, if the trace is sampled. Otherwise it returns ctx and the zero Span.
 func (t *Tracer) Start(ctx context.Context, name string) (context.Context, Span) {
-	return t.Open(ctx, name, SpanOptions{})
+	return t.StartWithOptions(ctx, name, SpanOptions{})
 }
 
-// Open works like Start, but takes options.
-func (t *Tracer) Open(ctx context.Context, name string, o SpanOptions) (context.Context, Span) {
-	c := traceOf(ctx)
-	if t.pipe == nil || c == nil || !c.trace.Sampled {
+// StartWithOptions works like Start, but takes options.
+func (t *Tracer) StartWithOptions(ctx context.Context, name string, o SpanOptions) (context.Context, Span) {
+	c := traceContextOf(ctx)
+	if t.queue == nil || c == nil || !c.trace.Sampled {
 		return ctx, Span{}
 	}
-	r := records.Get().(*record)
+	r := recordPool.Get().(*record)
 	r.tracer, r.parent, r.name, r.kind, r.start = t, c.parent(), name, trace.ValidateSpanKind(o.Kind), o.At
 	if r.start.IsZero() {
 		r.start = time.Now()
 	}
 	r.dropped.links = max(len(o.Links)-t.limits.LinkCountLimit, 0)
 	r.links = o.Links[r.dropped.links:]
-	inner := &traced{Context: ctx, trace: c.trace, state: c.state, own: true, record: r}
-	inner.trace.Span = randomSpanID()
-	r.at = inner.spanContext()
-	return inner, Span{inner}
+	child := &traceContext{Context: ctx, trace: c.trace, state: c.state, localSpan: true, record: r}
+	child.trace.Span = randomSpanID()
+	r.spanContext = child.spanContext()
+	return child, Span{child}
 }
 
 // SpanOf returns the current span of ctx, or the zero Span if ctx's trace is not sampled.
 func SpanOf(ctx context.Context) Span {
-	if c := traceOf(ctx); c != nil && c.own {
+	if c := traceContextOf(ctx); c != nil && c.localSpan {
 		return Span{c}
 	}
 	return Span{}
@@ -124,7 +124,7 @@ next:
 	for _, a := range attributes {
 		for i := range r.attributes {
 			if r.attributes[i].Key == a.Key {
-				r.attributes[i] = r.tracer.shorten(a)
+				r.attributes[i] = r.tracer.truncate(a)
 				continue next
 			}
 		}
@@ -132,7 +132,7 @@ next:
 			r.dropped.attributes++
 			continue
 		}
-		r.attributes = append(r.attributes, r.tracer.shorten(a))
+		r.attributes = append(r.attributes, r.tracer.truncate(a))
 	}
 }
 
@@ -154,7 +154,7 @@ func (s Span) Event(name string, attributes ...attribute.KeyValue) {
 	e := &r.events[len(r.events)-1]
 	*e = event{name: name, time: r.now(), attributes: e.attributes[:0]} // reuses the memory of an earlier span's event
 	for _, a := range attributes[:min(len(attributes), r.tracer.limits.AttributePerEventCountLimit)] {
-		e.attributes = append(e.attributes, r.tracer.shorten(a))
+		e.attributes = append(e.attributes, r.tracer.truncate(a))
 	}
 	e.dropped = len(attributes) - len(e.attributes)
 }
@@ -172,21 +172,21 @@ func (s Span) Fail(kind string, err error) {
 func (s Span) End() { s.EndAt(time.Time{}) }
 
 // EndAt is like End, but takes the end time. The zero time stands for now.
-func (s Span) EndAt(moment time.Time) {
+func (s Span) EndAt(end time.Time) {
 	r := s.lock()
 	if r == nil {
 		return
 	}
 	s.ctx.record = nil
 	s.unlock()
-	if moment.IsZero() {
+	if end.IsZero() {
 		r.end = r.now()
 	} else {
-		r.end = r.start.Add(moment.Sub(r.start))
+		r.end = r.start.Add(end.Sub(r.start))
 	}
-	r.tracer.pipe.add(r)
+	r.tracer.queue.add(r)
 	*r = record{attributes: r.attributes[:0], events: r.events[:0]}
-	records.Put(r)
+	recordPool.Put(r)
 }
 
 // now derives the current time from the monotonic clock, so a span's duration is correct even if the wall clock jumps.

@@ -25,7 +25,7 @@ func TestSpanKeepsOpenTelemetrysLimits(t *testing.T) {
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1, Getenv: env{}.get}, NewMetrics(nil))
 	ctx, put := tracer.Start(tracer.Begin(t.Context(), "", ""), "put")
-	_, sync := tracer.Open(ctx, "sync", SpanOptions{Links: []trace.SpanContext{put.Context(), put.Context()}})
+	_, sync := tracer.StartWithOptions(ctx, "sync", SpanOptions{Links: []trace.SpanContext{put.Context(), put.Context()}})
 	sync.End()
 	put.Set(attribute.String("text", "éèêë"), attribute.Int("a", 1), attribute.Int("b", 2))
 	put.Event("first", attribute.Int("a", 1), attribute.Int("b", 2))
@@ -49,11 +49,11 @@ func TestSpanDoesNotChangeAfterItsEnd(t *testing.T) {
 	m := NewMetrics(nil)
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 1, Getenv: env{}.get}, m)
 	ctx, span := tracer.Start(tracer.Begin(t.Context(), "", ""), "put")
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 4 {
-		all.Go(func() { SpanOf(ctx).Set(attribute.Int("n", 1)) })
+		wg.Go(func() { SpanOf(ctx).Set(attribute.Int("n", 1)) })
 	}
-	all.Wait()
+	wg.Wait()
 	span.EndAt(time.Unix(1<<33, 0))
 	span.End()
 	SpanOf(ctx).Set(attribute.Int("late", 1))
@@ -71,8 +71,8 @@ func TestSpanDoesNotChangeAfterItsEnd(t *testing.T) {
 func TestPartialBatchesAreRare(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		slow := &slowClient{}
-		tracer := off(t)
-		if err := tracer.export(slow, TraceConfig{}, NewMetrics(nil), hclog.NewNullLogger(), spanQueue); err != nil {
+		tracer := newTracerWithoutExport(t)
+		if err := tracer.startExport(slow, TraceConfig{}, NewMetrics(nil), hclog.NewNullLogger(), maxQueuedSpans); err != nil {
 			t.Fatal(err)
 		}
 		for range 600 {

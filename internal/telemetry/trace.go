@@ -69,18 +69,18 @@ func parseTraceparent(header string) (Trace, bool) {
 }
 
 // decodeHex decodes lower-case hexadecimal digits into the given slice. It refuses all other characters.
-func decodeHex(to []byte, from string) bool {
-	for i := range to {
-		high, low := digit(from[2*i]), digit(from[2*i+1])
+func decodeHex(dst []byte, src string) bool {
+	for i := range dst {
+		high, low := hexDigit(src[2*i]), hexDigit(src[2*i+1])
 		if high > 15 || low > 15 {
 			return false
 		}
-		to[i] = high<<4 | low
+		dst[i] = high<<4 | low
 	}
 	return true
 }
 
-func digit(c byte) byte {
+func hexDigit(c byte) byte {
 	switch {
 	case '0' <= c && c <= '9':
 		return c - '0'
@@ -110,28 +110,28 @@ func randomSpanID() (id trace.SpanID) {
 	return id
 }
 
-// traced is a context that carries a trace. It takes one allocation, whereas context.WithValue takes two.
-type traced struct {
+// traceContext is a context that carries a trace. It takes one allocation, whereas context.WithValue takes two.
+type traceContext struct {
 	context.Context
-	trace  Trace
-	state  trace.TraceState // the caller's tracestate, if it is valid and the trace is kept
-	own    bool             // trace.Span is a span of this node
-	caller bool             // trace.Span is the caller's span
+	trace      Trace
+	state      trace.TraceState // the caller's tracestate, if it is valid and the trace is kept
+	localSpan  bool             // trace.Span is a span of this node
+	callerSpan bool             // trace.Span is the caller's span
 
 	mu     sync.Mutex // guards record and its contents
 	record *record    // this node's span; nil once it has ended
 }
 
 // spanContext identifies the current span, which may be the caller's.
-func (c *traced) spanContext() trace.SpanContext {
+func (c *traceContext) spanContext() trace.SpanContext {
 	return trace.NewSpanContext(trace.SpanContextConfig{
-		TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state, Remote: !c.own,
+		TraceID: c.trace.ID, SpanID: c.trace.Span, TraceFlags: c.trace.flags(), TraceState: c.state, Remote: !c.localSpan,
 	})
 }
 
 // parent returns the parent for a new span, or an invalid SpanContext if the new span is a root.
-func (c *traced) parent() trace.SpanContext {
-	if !c.own && !c.caller {
+func (c *traceContext) parent() trace.SpanContext {
+	if !c.localSpan && !c.callerSpan {
 		return trace.SpanContext{}
 	}
 	return c.spanContext()
@@ -140,7 +140,7 @@ func (c *traced) parent() trace.SpanContext {
 type traceKey struct{}
 
 // Value returns c for traceKey, and delegates all other keys to the parent context.
-func (c *traced) Value(key any) any {
+func (c *traceContext) Value(key any) any {
 	if _, ok := key.(traceKey); ok {
 		return c
 	}
@@ -148,20 +148,22 @@ func (c *traced) Value(key any) any {
 }
 
 // withTrace returns a child of ctx that carries t.
-func withTrace(ctx context.Context, t Trace) context.Context { return &traced{Context: ctx, trace: t} }
+func withTrace(ctx context.Context, t Trace) context.Context {
+	return &traceContext{Context: ctx, trace: t}
+}
 
-// traceOf returns the nearest *traced among ctx and its ancestors, or nil.
-func traceOf(ctx context.Context) *traced {
-	if c, ok := ctx.(*traced); ok {
+// traceContextOf returns the nearest *traced among ctx and its ancestors, or nil.
+func traceContextOf(ctx context.Context) *traceContext {
+	if c, ok := ctx.(*traceContext); ok {
 		return c
 	}
-	c, _ := ctx.Value(traceKey{}).(*traced)
+	c, _ := ctx.Value(traceKey{}).(*traceContext)
 	return c
 }
 
 // TraceOf returns the trace that ctx belongs to, or the zero Trace. The Span field identifies ctx's current span.
 func TraceOf(ctx context.Context) Trace {
-	if c := traceOf(ctx); c != nil {
+	if c := traceContextOf(ctx); c != nil {
 		return c.trace
 	}
 	return Trace{}

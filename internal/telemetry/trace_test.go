@@ -9,28 +9,28 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-const parent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
+const testTraceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-00"
 
 func TestTraceparentIsParsedByTheStandard(t *testing.T) {
 	for _, tc := range []struct {
 		name, header string
 		want         string // the header after parsing and formatting; "" if the header is ignored
 	}{
-		{"unsampled", parent, parent},
-		{"sampled", strings.TrimSuffix(parent, "00") + "01", strings.TrimSuffix(parent, "00") + "01"},
-		{"other flags are kept", strings.TrimSuffix(parent, "00") + "03", strings.TrimSuffix(parent, "00") + "03"},
-		{"a later version may be longer", "cc" + parent[2:] + "-what-else", parent},
-		{"a later version may have the same length", "cc" + parent[2:], parent},
-		{"a later version needs a dash", "cc" + parent[2:] + ".x", ""},
-		{"version 00 is never longer", parent + "-x", ""},
-		{"version ff is invalid", "ff" + parent[2:], ""},
+		{"unsampled", testTraceparent, testTraceparent},
+		{"sampled", strings.TrimSuffix(testTraceparent, "00") + "01", strings.TrimSuffix(testTraceparent, "00") + "01"},
+		{"other flags are kept", strings.TrimSuffix(testTraceparent, "00") + "03", strings.TrimSuffix(testTraceparent, "00") + "03"},
+		{"a later version may be longer", "cc" + testTraceparent[2:] + "-what-else", testTraceparent},
+		{"a later version may have the same length", "cc" + testTraceparent[2:], testTraceparent},
+		{"a later version needs a dash", "cc" + testTraceparent[2:] + ".x", ""},
+		{"version 00 is never longer", testTraceparent + "-x", ""},
+		{"version ff is invalid", "ff" + testTraceparent[2:], ""},
 		{"none", "", ""},
-		{"cut short", parent[:54], ""},
-		{"upper case", strings.ToUpper(parent), ""},
+		{"cut short", testTraceparent[:54], ""},
+		{"upper case", strings.ToUpper(testTraceparent), ""},
 		{"zero trace", "00-00000000000000000000000000000000-00f067aa0ba902b7-01", ""},
 		{"zero span", "00-4bf92f3577b34da6a3ce929d0e0e4736-0000000000000000-01", ""},
-		{"no dashes", strings.ReplaceAll(parent, "-", "0"), ""},
-		{"no digits", strings.ReplaceAll(parent, "f", "g"), ""},
+		{"no dashes", strings.ReplaceAll(testTraceparent, "-", "0"), ""},
+		{"no digits", strings.ReplaceAll(testTraceparent, "f", "g"), ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := ""
@@ -45,29 +45,29 @@ func TestTraceparentIsParsedByTheStandard(t *testing.T) {
 }
 
 func FuzzTraceparentNeverPanics(f *testing.F) {
-	f.Add(parent)
-	f.Add("cc" + parent[2:] + "-x")
+	f.Add(testTraceparent)
+	f.Add("cc" + testTraceparent[2:] + "-x")
 	f.Fuzz(func(t *testing.T, header string) {
 		tr, ok := parseTraceparent(header)
 		if !ok {
 			return
 		}
-		if again, ok := parseTraceparent(tr.Traceparent()); !ok || again != tr {
-			t.Errorf("%q changed to %v after formatting and parsing again", header, again)
+		if reparsed, ok := parseTraceparent(tr.Traceparent()); !ok || reparsed != tr {
+			t.Errorf("%q changed to %v after formatting and parsing again", header, reparsed)
 		}
 	})
 }
 
 func TestEveryRequestHasATrace(t *testing.T) {
-	tracer := off(t)
-	for _, tc := range []struct{ name, header string }{{"no header", ""}, {"valid header", parent}, {"malformed header", "00-nonsense"}} {
+	tracer := newTracerWithoutExport(t)
+	for _, tc := range []struct{ name, header string }{{"no header", ""}, {"valid header", testTraceparent}, {"malformed header", "00-nonsense"}} {
 		t.Run(tc.name, func(t *testing.T) {
 			got := TraceOf(tracer.Begin(t.Context(), tc.header, "a=b"))
 			if got.IsZero() || !got.Span.IsValid() || len(got.Traceparent()) != traceparentLength {
 				t.Fatalf("the trace is %+v, want valid ids", got)
 			}
-			if wanted := tc.header == parent; wanted && (got.Traceparent() != parent || got.State != "a=b") {
-				t.Errorf("%q, state %q; want %q, a=b", got.Traceparent(), got.State, parent)
+			if valid := tc.header == testTraceparent; valid && (got.Traceparent() != testTraceparent || got.State != "a=b") {
+				t.Errorf("%q, state %q; want %q, a=b", got.Traceparent(), got.State, testTraceparent)
 			}
 			if got.Sampled {
 				t.Error("the trace is marked as sampled; want it unsampled")
@@ -77,14 +77,14 @@ func TestEveryRequestHasATrace(t *testing.T) {
 }
 
 func TestSampledFlagOfCallerIsKept(t *testing.T) {
-	sampled := strings.TrimSuffix(parent, "00") + "01"
-	if got := TraceOf(off(t).Begin(t.Context(), sampled, "")); got.Traceparent() != sampled {
+	sampled := strings.TrimSuffix(testTraceparent, "00") + "01"
+	if got := TraceOf(newTracerWithoutExport(t).Begin(t.Context(), sampled, "")); got.Traceparent() != sampled {
 		t.Errorf("traceparent %q became %q; want it unchanged", sampled, got.Traceparent())
 	}
 }
 
 func TestGeneratedTracesAreUnique(t *testing.T) {
-	tracer, seen := off(t), make(map[Trace]bool)
+	tracer, seen := newTracerWithoutExport(t), make(map[Trace]bool)
 	for range 1000 {
 		tr := TraceOf(tracer.Begin(t.Context(), "", ""))
 		if seen[tr] {
@@ -120,8 +120,8 @@ func TestUnsampledTraceCostsOneAllocation(t *testing.T) {
 	for _, tc := range []struct {
 		name   string
 		tracer *Tracer
-	}{{"no endpoint", off(t)}, {"none sampled", never(t)}} {
-		for _, header := range []string{"", parent} {
+	}{{"no endpoint", newTracerWithoutExport(t)}, {"none sampled", newNeverSamplingTracer(t)}} {
+		for _, header := range []string{"", testTraceparent} {
 			t.Run(tc.name+" "+header, func(t *testing.T) {
 				base := t.Context()
 				if n := testing.AllocsPerRun(1000, func() {
@@ -143,7 +143,7 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 	const all, none = "all", "none"
 	for _, tc := range []struct {
 		sampler, arg        string
-		share               float64
+		fraction            float64
 		root, kept, notKept string // which are kept of: new traces, callers' sampled traces, callers' unsampled traces
 		warned              string // the variable that the warning names
 	}{
@@ -165,17 +165,17 @@ func TestSamplerFollowsTheEnvironment(t *testing.T) {
 	} {
 		t.Run(tc.sampler+" "+tc.arg, func(t *testing.T) {
 			warned := ""
-			s := newSampler(tc.share, env{"OTEL_TRACES_SAMPLER": tc.sampler, "OTEL_TRACES_SAMPLER_ARG": tc.arg}.get, func(setting, _, _ string) { warned += setting })
+			s := newSampler(tc.fraction, env{"OTEL_TRACES_SAMPLER": tc.sampler, "OTEL_TRACES_SAMPLER_ARG": tc.arg}.get, func(setting, _, _ string) { warned += setting })
 			if warned != tc.warned {
 				t.Errorf("warned of %q, want %q", warned, tc.warned)
 			}
-			for what, got := range map[string]bool{
-				"root " + tc.root:        s.keeps(randomTrace(), false),
-				"kept " + tc.kept:        s.keeps(Trace{ID: randomTraceID(), Sampled: true}, true),
-				"not kept " + tc.notKept: s.keeps(randomTrace(), true),
+			for name, got := range map[string]bool{
+				"root " + tc.root:        s.shouldSample(randomTrace(), false),
+				"kept " + tc.kept:        s.shouldSample(Trace{ID: randomTraceID(), Sampled: true}, true),
+				"not kept " + tc.notKept: s.shouldSample(randomTrace(), true),
 			} {
-				if got != strings.HasSuffix(what, all) {
-					t.Errorf("%s: kept is %v, want %v", what, got, !got)
+				if got != strings.HasSuffix(name, all) {
+					t.Errorf("%s: kept is %v, want %v", name, got, !got)
 				}
 			}
 		})
@@ -186,7 +186,7 @@ func TestSamplerKeepsItsShareOfTraces(t *testing.T) {
 	s := newSampler(0.25, env{}.get, nil)
 	kept := 0
 	for range 20000 {
-		if s.keeps(randomTrace(), false) {
+		if s.shouldSample(randomTrace(), false) {
 			kept++
 		}
 	}
@@ -200,7 +200,7 @@ type env map[string]string
 
 func (e env) get(name string) string { return e[name] }
 
-func off(t *testing.T) *Tracer {
+func newTracerWithoutExport(t *testing.T) *Tracer {
 	t.Helper()
 	tracer, err := NewTracer(t.Context(), TraceConfig{Sample: 1, Getenv: env{}.get}, NewMetrics(nil), hclog.NewNullLogger())
 	if err != nil {
@@ -209,19 +209,19 @@ func off(t *testing.T) *Tracer {
 	return tracer
 }
 
-// never returns a tracer that has an exporter, but keeps no trace.
-func never(t *testing.T) *Tracer {
+// newNeverSamplingTracer returns a tracer that has an exporter, but keeps no trace.
+func newNeverSamplingTracer(t *testing.T) *Tracer {
 	t.Helper()
-	tracer := off(t)
+	tracer := newTracerWithoutExport(t)
 	tracer.sampler.Store(new(mustSampler(t, 0)))
-	if err := tracer.export(&recorder{}, TraceConfig{}, NewMetrics(nil), hclog.NewNullLogger(), spanQueue); err != nil {
+	if err := tracer.startExport(&recorder{}, TraceConfig{}, NewMetrics(nil), hclog.NewNullLogger(), maxQueuedSpans); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { tracer.Shutdown(context.Background()) })
 	return tracer
 }
 
-func mustSampler(t *testing.T, share float64) sampler {
+func mustSampler(t *testing.T, fraction float64) sampler {
 	t.Helper()
-	return newSampler(share, env{}.get, nil)
+	return newSampler(fraction, env{}.get, nil)
 }

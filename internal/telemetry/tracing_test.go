@@ -23,9 +23,9 @@ func TestRequestSpansShareOneTrace(t *testing.T) {
 			m := NewMetrics(nil)
 			cfg := TraceConfig{Endpoint: s.endpoint, Node: "n1", Cluster: "c1", Version: "1.2.3", Getenv: env{"OTEL_EXPORTER_OTLP_PROTOCOL": protocol}.get}
 			tracer := newTracer(t, cfg, m)
-			caller := strings.TrimSuffix(parent, "00") + "01"
-			ctx := tracer.Begin(t.Context(), caller, "vendor=x")
-			ctx, server := tracer.Open(ctx, "PUT /{key}", SpanOptions{Kind: trace.SpanKindServer})
+			traceparent := strings.TrimSuffix(testTraceparent, "00") + "01"
+			ctx := tracer.Begin(t.Context(), traceparent, "vendor=x")
+			ctx, server := tracer.StartWithOptions(ctx, "PUT /{key}", SpanOptions{Kind: trace.SpanKindServer})
 			inner, put := tracer.Start(ctx, "store put")
 			put.Set(attribute.Int64("estorajed.bytes", 12))
 			put.Event("full")
@@ -39,7 +39,7 @@ func TestRequestSpansShareOneTrace(t *testing.T) {
 
 			root, child := s.span(t, "PUT /{key}"), s.span(t, "store put")
 			if hex.EncodeToString(root.TraceId) != "4bf92f3577b34da6a3ce929d0e0e4736" || hex.EncodeToString(root.ParentSpanId) != "00f067aa0ba902b7" {
-				t.Errorf("the root does not continue the trace of %s: %v", caller, root)
+				t.Errorf("the root does not continue the trace of %s: %v", traceparent, root)
 			}
 			if !bytes.Equal(child.TraceId, root.TraceId) || !bytes.Equal(child.ParentSpanId, root.SpanId) || child.TraceState != "vendor=x" {
 				t.Errorf("the span is not a child of the root: %v", child)
@@ -79,13 +79,13 @@ func TestRootSpanHasAnnouncedTraceID(t *testing.T) {
 func TestRootStartsItsOwnTrace(t *testing.T) {
 	s := newSink(t, "http/protobuf")
 	tracer := newTracer(t, TraceConfig{Endpoint: s.endpoint, Sample: 0, Getenv: env{}.get}, NewMetrics(nil))
-	request := tracer.Begin(t.Context(), strings.TrimSuffix(parent, "00")+"01", "")
-	_, commit := tracer.Start(tracer.Root(request), "journal commit")
+	request := tracer.Begin(t.Context(), strings.TrimSuffix(testTraceparent, "00")+"01", "")
+	_, commit := tracer.Start(tracer.NewRoot(request), "journal commit")
 	commit.End()
 	_, dropped := tracer.Start(tracer.Begin(t.Context(), "", ""), "GET /{key}")
 	dropped.End()
 	shutdown(t, tracer)
-	if got := s.span(t, "journal commit"); len(got.ParentSpanId) != 0 || hex.EncodeToString(got.TraceId) == parent[3:35] {
+	if got := s.span(t, "journal commit"); len(got.ParentSpanId) != 0 || hex.EncodeToString(got.TraceId) == testTraceparent[3:35] {
 		t.Errorf("the root span is part of the request's trace: %v", got)
 	}
 	if n := s.count(); n != 1 {
@@ -95,14 +95,14 @@ func TestRootStartsItsOwnTrace(t *testing.T) {
 
 func TestShutdownStopsAllGoroutines(t *testing.T) {
 	before := goleak.IgnoreCurrent()
-	tracer := never(t)
+	tracer := newNeverSamplingTracer(t)
 	shutdown(t, tracer)
 	goleak.VerifyNone(t, before)
 }
 
 func TestNoEndpointStartsNoGoroutine(t *testing.T) {
 	before := goleak.IgnoreCurrent()
-	off(t)
+	newTracerWithoutExport(t)
 	goleak.VerifyNone(t, before)
 }
 
@@ -126,18 +126,18 @@ func shutdown(t *testing.T, tracer *Tracer) {
 
 // Sampling at a client's request is rate-limited. Sampling at another node's request is not.
 func TestClientsCannotHaveAllTracesKept(t *testing.T) {
-	tracer := never(t)
+	tracer := newNeverSamplingTracer(t)
 	parent := Trace{ID: randomTraceID(), Span: randomSpanID(), Sampled: true}.Traceparent()
 	kept := 0
-	for range 5 * askedMax {
-		if tracer.Keeps(tracer.Begin(t.Context(), parent, "")) {
+	for range 5 * maxClientSampleRate {
+		if tracer.IsSampled(tracer.Begin(t.Context(), parent, "")) {
 			kept++
 		}
 	}
-	if kept < askedMax || kept > 4*askedMax { // the rate limiter refills while the test runs
-		t.Errorf("%d of %d traces are kept, want about %d", kept, 5*askedMax, askedMax)
+	if kept < maxClientSampleRate || kept > 4*maxClientSampleRate { // the rate limiter refills while the test runs
+		t.Errorf("%d of %d traces are kept, want about %d", kept, 5*maxClientSampleRate, maxClientSampleRate)
 	}
-	if !tracer.Keeps(tracer.Continue(t.Context(), parent)) {
+	if !tracer.IsSampled(tracer.Continue(t.Context(), parent)) {
 		t.Error("a trace that another node keeps is not kept here")
 	}
 }
