@@ -24,7 +24,7 @@ type Commands interface {
 	Remove(ctx context.Context, node string) (string, error)
 	Forget(ctx context.Context, node string, confirmed bool) (string, error) // a dry run unless confirmed
 	Undrain(ctx context.Context, node string) (string, error)
-	Weigh(ctx context.Context, node string, weight float64) (string, error)        // weight 0 restores the node's -weight
+	SetWeight(ctx context.Context, node string, weight float64) (string, error)    // weight 0 restores the node's -weight
 	Plan(ctx context.Context, change, node string, weight float64) (string, error) // previews a change
 	Pause(ctx context.Context) (string, error)
 	Resume(ctx context.Context) (string, error)
@@ -32,8 +32,8 @@ type Commands interface {
 }
 
 const (
-	timeout     = 20 * time.Second // time limit for one command
-	headerBytes = 16 << 10
+	timeout        = 20 * time.Second // time limit for one command
+	maxHeaderBytes = 16 << 10
 )
 
 // Address returns the admin address of a node with the given -host and -admin-port. The IP address is normally
@@ -48,7 +48,7 @@ func Address(host string, port int) string {
 
 // Serve serves admin commands on l until ctx ends.
 func Serve(ctx context.Context, l net.Listener, c Commands) error {
-	s := &http.Server{Handler: Handler(c), ReadTimeout: timeout, WriteTimeout: 2 * timeout, MaxHeaderBytes: headerBytes}
+	s := &http.Server{Handler: Handler(c), ReadTimeout: timeout, WriteTimeout: 2 * timeout, MaxHeaderBytes: maxHeaderBytes}
 	defer context.AfterFunc(ctx, func() { s.Close() })()
 	if err := s.Serve(l); !errors.Is(err, http.ErrServerClosed) {
 		return fmt.Errorf("serving the admin port: %w", err)
@@ -59,54 +59,54 @@ func Serve(ctx context.Context, l net.Listener, c Commands) error {
 // Handler returns the HTTP handler for all admin routes.
 func Handler(c Commands) http.Handler {
 	routes := http.NewServeMux()
-	add := func(pattern string, do func(r *http.Request) (string, error)) {
+	add := func(pattern string, fn func(r *http.Request) (string, error)) {
 		routes.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
-			if meant := r.URL.Query().Get("cluster"); meant != "" && meant != c.Cluster() {
-				answer(w, "", errors.New("the node on this admin port belongs to another cluster; nothing was changed: use a different -admin-port for each cluster"))
+			if clusterID := r.URL.Query().Get("cluster"); clusterID != "" && clusterID != c.Cluster() {
+				writeResult(w, "", errors.New("the node on this admin port belongs to another cluster; nothing was changed: use a different -admin-port for each cluster"))
 				return
 			}
 			ctx, cancel := context.WithTimeout(r.Context(), timeout)
 			defer cancel()
-			said, err := do(r.WithContext(ctx))
-			answer(w, said, err)
+			msg, err := fn(r.WithContext(ctx))
+			writeResult(w, msg, err)
 		})
 	}
-	node := func(do func(context.Context, string) (string, error)) func(*http.Request) (string, error) {
-		return func(r *http.Request) (string, error) { return do(r.Context(), r.PathValue("node")) }
+	nodeCommand := func(fn func(context.Context, string) (string, error)) func(*http.Request) (string, error) {
+		return func(r *http.Request) (string, error) { return fn(r.Context(), r.PathValue("node")) }
 	}
-	all := func(do func(context.Context) (string, error)) func(*http.Request) (string, error) {
-		return func(r *http.Request) (string, error) { return do(r.Context()) }
+	clusterCommand := func(fn func(context.Context) (string, error)) func(*http.Request) (string, error) {
+		return func(r *http.Request) (string, error) { return fn(r.Context()) }
 	}
-	add("POST /_cluster/drain/{node}", node(c.Drain))
-	add("POST /_cluster/remove/{node}", node(c.Remove))
+	add("POST /_cluster/drain/{node}", nodeCommand(c.Drain))
+	add("POST /_cluster/remove/{node}", nodeCommand(c.Remove))
 	add("POST /_cluster/forget/{node}", func(r *http.Request) (string, error) {
 		return c.Forget(r.Context(), r.PathValue("node"), r.URL.Query().Get("yes") == "true")
 	})
-	add("POST /_cluster/undrain/{node}", node(c.Undrain))
+	add("POST /_cluster/undrain/{node}", nodeCommand(c.Undrain))
 	add("POST /_cluster/weight/{node}", func(r *http.Request) (string, error) {
-		weight, err := weightOf(r)
+		weight, err := parseWeight(r)
 		if err != nil {
 			return "", err
 		}
-		return c.Weigh(r.Context(), r.PathValue("node"), weight)
+		return c.SetWeight(r.Context(), r.PathValue("node"), weight)
 	})
 	add("POST /_cluster/plan/{change}/{node}", func(r *http.Request) (string, error) {
 		weight := 0.0
 		if r.PathValue("change") == "weight" {
 			var err error
-			if weight, err = weightOf(r); err != nil {
+			if weight, err = parseWeight(r); err != nil {
 				return "", err
 			}
 		}
 		return c.Plan(r.Context(), r.PathValue("change"), r.PathValue("node"), weight)
 	})
-	add("POST /_cluster/pause", all(c.Pause))
-	add("POST /_cluster/resume", all(c.Resume))
-	add("POST /_cluster/cancel", all(c.Cancel))
-	return local(routes)
+	add("POST /_cluster/pause", clusterCommand(c.Pause))
+	add("POST /_cluster/resume", clusterCommand(c.Resume))
+	add("POST /_cluster/cancel", clusterCommand(c.Cancel))
+	return localOnly(routes)
 }
 
-func weightOf(r *http.Request) (float64, error) {
+func parseWeight(r *http.Request) (float64, error) {
 	text := r.URL.Query().Get("weight")
 	weight, err := strconv.ParseFloat(text, 64)
 	if err != nil {
@@ -115,8 +115,8 @@ func weightOf(r *http.Request) (float64, error) {
 	return weight, nil
 }
 
-// local refuses requests from web pages, which could reach this port through a browser on this machine.
-func local(next http.Handler) http.Handler {
+// localOnly refuses requests from web pages, which could reach this port through a browser on this machine.
+func localOnly(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		host, _, err := net.SplitHostPort(r.Host)
 		if err != nil {
@@ -124,23 +124,23 @@ func local(next http.Handler) http.Handler {
 		}
 		a, err := netip.ParseAddr(host)
 		if r.Header.Get("Origin") != "" || host != "localhost" && (err != nil || !a.IsLoopback()) {
-			write(w, http.StatusForbidden, "error", "this port accepts commands from local programs, not from web pages")
+			writeJSON(w, http.StatusForbidden, "error", "this port accepts commands from local programs, not from web pages")
 			return
 		}
 		next.ServeHTTP(w, r)
 	})
 }
 
-// answer reports the outcome of a command: 202 if the change has started, 409 if it failed.
-func answer(w http.ResponseWriter, said string, err error) {
+// writeResult reports the outcome of a command: 202 if the change has started, 409 if it failed.
+func writeResult(w http.ResponseWriter, msg string, err error) {
 	if err != nil {
-		write(w, http.StatusConflict, "error", err.Error())
+		writeJSON(w, http.StatusConflict, "error", err.Error())
 		return
 	}
-	write(w, http.StatusAccepted, "status", said)
+	writeJSON(w, http.StatusAccepted, "status", msg)
 }
 
-func write(w http.ResponseWriter, status int, name, text string) {
+func writeJSON(w http.ResponseWriter, status int, name, text string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(status)
 	e := json.NewEncoder(w)

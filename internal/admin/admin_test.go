@@ -10,42 +10,48 @@ import (
 	"testing"
 )
 
-// fake stands in for the node, and records the last command that it received.
-type fake struct{ asked string }
+// fakeCommands stands in for the node, and records the last command that it received.
+type fakeCommands struct{ command string }
 
-func (f *fake) note(format string, args ...any) (string, error) {
-	f.asked = fmt.Sprintf(format, args...)
-	if strings.Contains(f.asked, "nobody") {
+func (f *fakeCommands) record(format string, args ...any) (string, error) {
+	f.command = fmt.Sprintf(format, args...)
+	if strings.Contains(f.command, "nobody") {
 		return "", errors.New("there is no such node")
 	}
 	return "so be it", nil
 }
 
-func (f *fake) Drain(_ context.Context, n string) (string, error) { return f.note("drain %s", n) }
-func (f *fake) Plan(_ context.Context, change, n string, weight float64) (string, error) {
-	return f.note("plan %s %s %v", change, n, weight)
+func (f *fakeCommands) Drain(_ context.Context, n string) (string, error) {
+	return f.record("drain %s", n)
 }
-func (f *fake) Cluster() string { return "ours" }
-func (f *fake) Forget(_ context.Context, n string, sure bool) (string, error) {
-	return f.note("forget %s %v", n, sure)
+func (f *fakeCommands) Plan(_ context.Context, change, n string, weight float64) (string, error) {
+	return f.record("plan %s %s %v", change, n, weight)
+}
+func (f *fakeCommands) Cluster() string { return "ours" }
+func (f *fakeCommands) Forget(_ context.Context, n string, confirmed bool) (string, error) {
+	return f.record("forget %s %v", n, confirmed)
 }
 
-func (f *fake) Remove(_ context.Context, n string) (string, error) { return f.note("remove %s", n) }
-
-func (f *fake) Undrain(_ context.Context, n string) (string, error) { return f.note("undrain %s", n) }
-
-func (f *fake) Weigh(_ context.Context, n string, w float64) (string, error) {
-	return f.note("weight %s %v", n, w)
+func (f *fakeCommands) Remove(_ context.Context, n string) (string, error) {
+	return f.record("remove %s", n)
 }
-func (f *fake) Pause(context.Context) (string, error)  { return f.note("pause") }
-func (f *fake) Resume(context.Context) (string, error) { return f.note("resume") }
-func (f *fake) Cancel(context.Context) (string, error) { return f.note("cancel") }
+
+func (f *fakeCommands) Undrain(_ context.Context, n string) (string, error) {
+	return f.record("undrain %s", n)
+}
+
+func (f *fakeCommands) SetWeight(_ context.Context, n string, w float64) (string, error) {
+	return f.record("weight %s %v", n, w)
+}
+func (f *fakeCommands) Pause(context.Context) (string, error)  { return f.record("pause") }
+func (f *fakeCommands) Resume(context.Context) (string, error) { return f.record("resume") }
+func (f *fakeCommands) Cancel(context.Context) (string, error) { return f.record("cancel") }
 
 func TestCommandsHaveRoutes(t *testing.T) {
 	for _, tc := range []struct {
 		method, target, header string
 		status                 int
-		asked, said            string
+		command, body          string
 	}{
 		{"POST", "/_cluster/drain/node_1", "", 202, "drain node_1", `{"status":"so be it"}`},
 		{"POST", "/_cluster/drain/a%2Fb", "", 202, "drain a/b", `{"status":"so be it"}`},
@@ -71,7 +77,7 @@ func TestCommandsHaveRoutes(t *testing.T) {
 		{"POST", "/_cluster/pause", "Host: localhost:8999", 202, "pause", ""},
 		{"POST", "/_cluster/pause", "Host: [::1]:8999", 202, "pause", ""},
 	} {
-		f := &fake{}
+		f := &fakeCommands{}
 		r := httptest.NewRequest(tc.method, tc.target, nil)
 		r.Host = "127.0.0.1:8999"
 		if name, value, _ := strings.Cut(tc.header, ": "); name == "Host" {
@@ -81,8 +87,8 @@ func TestCommandsHaveRoutes(t *testing.T) {
 		}
 		w := httptest.NewRecorder()
 		Handler(f).ServeHTTP(w, r)
-		if w.Code != tc.status || f.asked != tc.asked || !strings.Contains(w.Body.String(), tc.said) {
-			t.Errorf("%s %s %s: %d %s, command %q; want %d %s, command %q", tc.method, tc.target, tc.header, w.Code, w.Body, f.asked, tc.status, tc.said, tc.asked)
+		if w.Code != tc.status || f.command != tc.command || !strings.Contains(w.Body.String(), tc.body) {
+			t.Errorf("%s %s %s: %d %s, command %q; want %d %s, command %q", tc.method, tc.target, tc.header, w.Code, w.Body, f.command, tc.status, tc.body, tc.command)
 		}
 	}
 }
@@ -100,15 +106,15 @@ func TestAddressIsAlwaysLoopback(t *testing.T) {
 func TestServeEndsWithItsContext(t *testing.T) {
 	s := httptest.NewUnstartedServer(nil)
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- Serve(ctx, s.Listener, &fake{}) }()
+	done := make(chan error, 1)
+	go func() { done <- Serve(ctx, s.Listener, &fakeCommands{}) }()
 	r, err := http.Post("http://"+s.Listener.Addr().String()+"/_cluster/pause", "", nil)
 	if err != nil || r.StatusCode != http.StatusAccepted {
 		t.Fatal(r, err)
 	}
 	r.Body.Close()
 	cancel()
-	if err := <-ended; err != nil {
+	if err := <-done; err != nil {
 		t.Error(err)
 	}
 }

@@ -36,9 +36,9 @@ const (
 // An agreement is a snapshot of the etcd keys under /estorajed/agreed/.
 type agreement map[string]*mvccpb.KeyValue
 
-// newest returns the highest revision of all keys, and the number of keys. If two calls return the same pair, the
+// latestRevision returns the highest revision of all keys, and the number of keys. If two calls return the same pair, the
 // snapshot did not change between them.
-func (a agreement) newest() (revision int64, keys int) {
+func (a agreement) latestRevision() (revision int64, keys int) {
 	for _, kv := range a {
 		revision = max(revision, kv.ModRevision)
 	}
@@ -46,12 +46,12 @@ func (a agreement) newest() (revision int64, keys int) {
 }
 
 // decode unmarshals the JSON value of key. It returns errIncomplete if the key is missing.
-func (a agreement) decode(key string, into any) error {
+func (a agreement) decode(key string, dst any) error {
 	kv := a[key]
 	if kv == nil {
 		return errIncomplete
 	}
-	if err := json.Unmarshal(kv.Value, into); err != nil {
+	if err := json.Unmarshal(kv.Value, dst); err != nil {
 		return fmt.Errorf("etcd key %s: %w", key, err)
 	}
 	return nil
@@ -68,10 +68,10 @@ func (a agreement) member(name string) (m Member, kv *mvccpb.KeyValue, err error
 	return m, kv, a.decode(memberPrefix+name, &m)
 }
 
-// joined reports whether the named node joined after the cluster was formed.
-func (a agreement) joined(name string) bool {
-	var began []string
-	return a.decode(initialKey, &began) == nil && !slices.Contains(began, name)
+// joinedLater reports whether the named node joined after the cluster was formed.
+func (a agreement) joinedLater(name string) bool {
+	var founders []string
+	return a.decode(initialKey, &founders) == nil && !slices.Contains(founders, name)
 }
 
 func (a agreement) candidate() (c candidate, err error) {
@@ -85,8 +85,8 @@ func (a agreement) candidate() (c candidate, err error) {
 func (a agreement) members() ([]Member, error) {
 	var list []Member
 	for key := range a {
-		name, is := strings.CutPrefix(key, memberPrefix)
-		if !is {
+		name, ok := strings.CutPrefix(key, memberPrefix)
+		if !ok {
 			continue
 		}
 		m, _, err := a.member(name)
@@ -162,8 +162,8 @@ func (a agreement) unchanged(keys ...string) []clientv3.Cmp {
 
 func absent(key string) clientv3.Cmp { return clientv3.Compare(clientv3.CreateRevision(key), "=", 0) }
 
-// change applies one watch event to the snapshot.
-func (a agreement) change(e *clientv3.Event) {
+// applyEvent applies one watch event to the snapshot.
+func (a agreement) applyEvent(e *clientv3.Event) {
 	if e.Type == mvccpb.DELETE {
 		delete(a, string(e.Kv.Key))
 		return

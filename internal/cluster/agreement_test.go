@@ -25,12 +25,12 @@ func TestSettingsAreFixed(t *testing.T) {
 	} {
 		wanted := fixed
 		tc.change(&wanted)
-		says(t, fixed.compare(wanted), tc.want)
+		checkRefusal(t, fixed.checkFlags(wanted), tc.want)
 	}
 }
 
 func TestRegistrationIsRenewedOnlyBySameDirectory(t *testing.T) {
-	was := Member{Node: 3, Name: "a", Directory: "d", Host: "h", Port: 1, Version: "1", Start: 4}
+	registered := Member{Node: 3, Name: "a", Directory: "d", Host: "h", Port: 1, Version: "1", Start: 4}
 	for _, tc := range []struct {
 		name   string
 		change func(*Member)
@@ -44,10 +44,10 @@ func TestRegistrationIsRenewedOnlyBySameDirectory(t *testing.T) {
 		{"an older copy", func(m *Member) { m.Start = 3 }, "the data directory of a is an older copy: its start number is 3, but the cluster has recorded 4"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			self := was
+			self := registered
 			tc.change(&self)
-			got, err := was.renewed(self)
-			says(t, err, tc.want)
+			got, err := registered.renewed(self)
+			checkRefusal(t, err, tc.want)
 			self.Node = 3
 			if err == nil && got != self {
 				t.Errorf("renewed as %+v, want %+v", got, self)
@@ -65,31 +65,31 @@ func TestIncompleteViewIsRefused(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	b := agreement{}
+	a := agreement{}
 	put := func(key, value string, revision int64) {
-		b[key] = &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), ModRevision: revision}
+		a[key] = &mvccpb.KeyValue{Key: []byte(key), Value: []byte(value), ModRevision: revision}
 	}
-	if _, err := b.view(); !errors.Is(err, errIncomplete) {
+	if _, err := a.view(); !errors.Is(err, errIncomplete) {
 		t.Errorf("with no keys in etcd: got %v, want errIncomplete", err)
 	}
 	put(settingsKey, mustMarshal(Settings{Cluster: "c", Partitions: 4}), 2)
 	put(memberPrefix+"b", mustMarshal(Member{Node: 2, Name: "b"}), 4)
 	put(memberPrefix+"a", mustMarshal(Member{Node: 1, Name: "a"}), 3)
-	if _, err := b.view(); !errors.Is(err, errIncomplete) {
+	if _, err := a.view(); !errors.Is(err, errIncomplete) {
 		t.Errorf("without a table: got %v, want errIncomplete", err)
 	}
 	put(tableKey, string(value), 5)
-	v, err := b.view()
+	v, err := a.view()
 	if err != nil || v.Settings.Cluster != "c" || len(v.Members) != 2 || v.Members[0].Name != "a" || v.Table.Epoch != 1 || v.TableRevision != 5 {
 		t.Errorf("view is %+v, %v; want the stored settings, members and table", v, err)
 	}
 	put(tableKey, "x", 6)
-	if _, err := b.view(); err == nil {
+	if _, err := a.view(); err == nil {
 		t.Error("a damaged table was accepted; want an error")
 	}
 	put(tableKey, string(value), 7)
 	put(memberPrefix+"a", "{", 8)
-	if _, err := b.view(); err == nil {
+	if _, err := a.view(); err == nil {
 		t.Error("a damaged member was accepted; want an error")
 	}
 }

@@ -19,16 +19,16 @@ import (
 // The autopilot adds and removes voters as nodes come and go. It runs on the node that is the etcd leader, and makes
 // one change at a time. A new voter starts as a learner (a non-voting etcd member), and is promoted once it has caught
 // up. The autopilot removes a voter whose node has left the cluster or is being removed. It also removes a voter that
-// has been down for longer than voterGone, if another node can vote instead.
+// has been down for longer than voterGoneAfter, if another node can vote instead.
 //
 // Each node's registration records whether the node is a voter (Member.Vote). The choice of voters depends only on
 // etcd's state, so a new leader continues the work of the old one.
 
 const (
-	votersPeriod = 2 * time.Second
-	voterGone    = time.Minute
-	learnerLimit = time.Minute      // time for a learner to start and catch up; then another node is tried
-	learnerPause = 10 * time.Minute // delay before a failed learner is tried again
+	autopilotInterval = 2 * time.Second
+	voterGoneAfter    = time.Minute
+	learnerTimeout    = time.Minute      // time for a learner to start and catch up; then another node is tried
+	learnerRetryDelay = 10 * time.Minute // delay before a failed learner is tried again
 )
 
 // A candidate is the node that the autopilot has chosen as the next voter.
@@ -47,13 +47,13 @@ const noVote = "0"
 type electorate struct {
 	etcd           []*pb.Member
 	nodes          []Member // sorted by node number
-	most           int      // maximum number of voters
+	maxVoters      int      // maximum number of voters
 	twoNodeCluster bool     // the cluster began with two nodes, and both vote
 	leaving        func(Member) bool
 	ready          func(Member) bool     // the node is up and eligible to become a voter
-	recentlyReady  func(Member) bool     // the node is eligible, and was last seen alive at most voterGone ago
+	recentlyReady  func(Member) bool     // the node is eligible, and was last seen alive at most voterGoneAfter ago
 	up             func(*pb.Member) bool // the etcd member is healthy
-	gone           func(*pb.Member) bool // the etcd member has been unhealthy for longer than voterGone
+	gone           func(*pb.Member) bool // the etcd member has been unhealthy for longer than voterGoneAfter
 }
 
 // A voterChange is one step towards the desired set of voters. At most one field is set.
@@ -85,7 +85,7 @@ func (e *electorate) next() voterChange {
 			leaving = append(leaving, v)
 		}
 	}
-	wanted, spares := e.wanted(len(voters)), e.spares(e.ready)
+	wanted, spares := e.wantedVoters(len(voters)), e.spares(e.ready)
 	// Count how many voters must be added to reach the next odd number. An even number of voters survives no more
 	// failures than the odd number below it.
 	missing := 1
@@ -94,27 +94,27 @@ func (e *electorate) next() voterChange {
 	}
 	for _, v := range down {
 		if e.leaving(*e.owner(v)) || e.gone(v) && len(spares) > 0 {
-			return voterChange{remove: e.removable([]*pb.Member{v}, voters)}
+			return voterChange{remove: e.pickRemoval([]*pb.Member{v}, voters)}
 		}
 	}
 	switch {
 	case len(voters) > wanted:
-		return voterChange{remove: cmp.Or(e.removable(leaving, voters), e.removable(voters, voters))}
+		return voterChange{remove: cmp.Or(e.pickRemoval(leaving, voters), e.pickRemoval(voters, voters))}
 	case len(down) > 0:
 		return voterChange{}
 	case len(leaving) > 0 && len(spares) > 0, len(voters) < wanted && len(spares) >= missing:
 		return voterChange{add: &spares[0]}
 	case len(leaving) > 0:
-		return voterChange{remove: e.removable(leaving, voters)}
+		return voterChange{remove: e.pickRemoval(leaving, voters)}
 	case missing == 1 && len(voters) < wanted && len(e.spares(e.recentlyReady)) == 0 && !(e.twoNodeCluster && len(voters) == 2):
-		return voterChange{remove: e.removable(voters, voters)}
+		return voterChange{remove: e.pickRemoval(voters, voters)}
 	}
 	return voterChange{}
 }
 
-// removable chooses which of the voters in list should be removed first. It prefers a voter that is down, then the
+// pickRemoval chooses which of the voters in list should be removed first. It prefers a voter that is down, then the
 // newest node. It returns nil if list is empty, or if the remaining voters would have no quorum.
-func (e *electorate) removable(list, voters []*pb.Member) *pb.Member {
+func (e *electorate) pickRemoval(list, voters []*pb.Member) *pb.Member {
 	if len(list) == 0 {
 		return nil
 	}
@@ -124,13 +124,13 @@ func (e *electorate) removable(list, voters []*pb.Member) *pb.Member {
 		}
 		return cmp.Compare(e.owner(b).Node, e.owner(a).Node)
 	})
-	others := 0
+	othersUp := 0
 	for _, v := range voters {
 		if v != first && e.up(v) {
-			others++
+			othersUp++
 		}
 	}
-	if others <= (len(voters)-1)/2 {
+	if othersUp <= (len(voters)-1)/2 {
 		return nil
 	}
 	return first
@@ -146,23 +146,23 @@ func (e *electorate) owner(v *pb.Member) *Member {
 	return nil
 }
 
-// wanted returns how many voters there should be.
-func (e *electorate) wanted(now int) int {
-	stay := 0
+// wantedVoters returns how many voters there should be.
+func (e *electorate) wantedVoters(current int) int {
+	staying := 0
 	for _, m := range e.nodes {
 		if !e.leaving(m) {
-			stay++
+			staying++
 		}
 	}
-	if stay == 2 && now == 2 && e.twoNodeCluster {
+	if staying == 2 && current == 2 && e.twoNodeCluster {
 		return 2
 	}
-	return oddAtMost(min(stay, e.most))
+	return oddAtMost(min(staying, e.maxVoters))
 }
 
 // spares returns the non-voting nodes that pass the given filter and are not leaving. Nodes in zones with fewer voters
 // come first. Ties go to the lower node number.
-func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
+func (e *electorate) spares(filter func(Member) bool) (list []Member) {
 	zones := map[string]int{}
 	for _, m := range e.nodes {
 		if m.Vote != noVote && m.Zone != "" {
@@ -170,7 +170,7 @@ func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 		}
 	}
 	for _, m := range e.nodes {
-		if m.Vote == noVote && !e.leaving(m) && wanted(m) {
+		if m.Vote == noVote && !e.leaving(m) && filter(m) {
 			list = append(list, m)
 		}
 	}
@@ -180,26 +180,26 @@ func (e *electorate) spares(wanted func(Member) bool) (list []Member) {
 
 // An autopilot holds the state that the leader's node keeps between steps.
 type autopilot struct {
-	seen        map[ring.NodeID]time.Time // when a node was last alive
-	lastHealthy map[uint64]time.Time      // when a member of etcd last answered
-	failed      map[ring.NodeID]time.Time // when a node failed as a learner
-	learner     string                    // etcd member id of the learner that is starting
-	since       time.Time                 // when that learner was first seen
+	lastAlive    map[ring.NodeID]time.Time // when a node was last alive
+	lastHealthy  map[uint64]time.Time      // when a member of etcd last answered
+	failed       map[ring.NodeID]time.Time // when a node failed as a learner
+	learner      string                    // etcd member id of the learner that is starting
+	learnerSince time.Time                 // when that learner was first seen
 }
 
 // runAutopilot runs the autopilot while this node's etcd is the leader.
 func (c *Cluster) runAutopilot(ctx context.Context) error {
 	var p *autopilot
-	for pause(ctx, votersPeriod) == nil {
-		running := c.own().running()
+	for sleep(ctx, autopilotInterval) == nil {
+		running := c.localEtcd().running()
 		if running == nil || running.Server.Leader() != running.Server.MemberID() {
 			p = nil
 			continue
 		}
 		if p == nil {
-			p = &autopilot{seen: map[ring.NodeID]time.Time{}, lastHealthy: map[uint64]time.Time{}, failed: map[ring.NodeID]time.Time{}}
+			p = &autopilot{lastAlive: map[ring.NodeID]time.Time{}, lastHealthy: map[uint64]time.Time{}, failed: map[ring.NodeID]time.Time{}}
 		}
-		if etcd, err := c.etcd(); err == nil {
+		if etcd, err := c.etcdClient(); err == nil {
 			// Errors are expected, because etcd refuses membership changes for a few seconds after each change. The
 			// next tick retries.
 			_ = c.changeVoters(ctx, etcd, running.Server, p, time.Now())
@@ -209,36 +209,36 @@ func (c *Cluster) runAutopilot(ctx context.Context) error {
 }
 
 func (c *Cluster) changeVoters(ctx context.Context, etcd *clientv3.Client, leader *etcdserver.EtcdServer, p *autopilot, now time.Time) error {
-	a, _, err := c.read(ctx, etcd)
+	a, _, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return err
 	}
 	e, err := c.electorate(ctx, etcd, a, p, now)
-	old := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
-	if err != nil || slices.ContainsFunc(e.nodes, old) {
+	isOldRelease := func(m Member) bool { return m.EtcdPeerPort == 0 && !e.leaving(m) }
+	if err != nil || slices.ContainsFunc(e.nodes, isOldRelease) {
 		return err // change nothing while a node runs estorajed's first release, which cannot handle voter changes
 	}
-	limited, cancel := withTimeout(ctx)
+	reqCtx, cancel := withTimeout(ctx)
 	defer cancel()
 	if learner := slices.IndexFunc(e.etcd, func(v *pb.Member) bool { return v.IsLearner }); learner >= 0 {
 		if id := memberID(e.etcd[learner].ID); id != p.learner {
-			p.learner, p.since = id, now
-		} else if now.Sub(p.since) > learnerLimit {
+			p.learner, p.learnerSince = id, now
+		} else if now.Sub(p.learnerSince) > learnerTimeout {
 			p.markLearnerFailed(a, now)
-			_, err := etcd.MemberRemove(limited, e.etcd[learner].ID)
+			_, err := etcd.MemberRemove(reqCtx, e.etcd[learner].ID)
 			return err
 		}
 	}
 	next := e.next()
 	switch {
 	case next.promote != nil:
-		_, err = etcd.MemberPromote(limited, next.promote.ID) // refused until the learner has caught up
+		_, err = etcd.MemberPromote(reqCtx, next.promote.ID) // refused until the learner has caught up
 	case next.remove != nil && next.remove.ID == uint64(leader.MemberID()):
 		err = leader.TryTransferLeadershipOnShutdown() // the next leader removes this voter
 	case next.remove != nil:
-		_, err = etcd.MemberRemove(limited, next.remove.ID)
+		_, err = etcd.MemberRemove(reqCtx, next.remove.ID)
 	case next.add != nil:
-		err = c.addLearner(limited, etcd, a, *next.add)
+		err = c.addLearner(reqCtx, etcd, a, *next.add)
 	}
 	return err
 }
@@ -255,8 +255,8 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agree
 	if err != nil {
 		return nil, err
 	}
-	var began []string
-	if err := a.decode(initialKey, &began); err != nil {
+	var founders []string
+	if err := a.decode(initialKey, &founders); err != nil {
 		return nil, err
 	}
 	ctx, cancel := withTimeout(ctx)
@@ -274,8 +274,8 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agree
 		alive[strings.TrimPrefix(string(kv.Key), alivePrefix)] = true
 	}
 	for _, m := range view.Members {
-		if _, known := p.seen[m.Node]; alive[m.Name] || !known {
-			p.seen[m.Node] = now
+		if _, known := p.lastAlive[m.Node]; alive[m.Name] || !known {
+			p.lastAlive[m.Node] = now
 		}
 	}
 	healthy := map[string]bool{}
@@ -288,15 +288,15 @@ func (c *Cluster) electorate(ctx context.Context, etcd *clientv3.Client, a agree
 			p.lastHealthy[v.ID] = now
 		}
 	}
-	maps.DeleteFunc(p.failed, func(_ ring.NodeID, at time.Time) bool { return now.Sub(at) > learnerPause })
-	secured := c.secured(view.Members)
-	fit := func(m Member) bool { return m.EtcdPeerPort != 0 && p.failed[m.Node].IsZero() && (m.TLS || !secured) }
+	maps.DeleteFunc(p.failed, func(_ ring.NodeID, failedAt time.Time) bool { return now.Sub(failedAt) > learnerRetryDelay })
+	secured := c.votersUseTLS(view.Members)
+	eligible := func(m Member) bool { return m.EtcdPeerPort != 0 && p.failed[m.Node].IsZero() && (m.TLS || !secured) }
 	return &electorate{
-		etcd: list.Members, nodes: view.Members, most: view.Settings.MaxVoters, twoNodeCluster: len(began) == 2, up: up,
+		etcd: list.Members, nodes: view.Members, maxVoters: view.Settings.MaxVoters, twoNodeCluster: len(founders) == 2, up: up,
 		leaving:       func(m Member) bool { return wishes.Nodes[m.Name].Remove },
-		ready:         func(m Member) bool { return fit(m) && alive[m.Name] },
-		recentlyReady: func(m Member) bool { return fit(m) && now.Sub(p.seen[m.Node]) <= voterGone },
-		gone:          func(v *pb.Member) bool { return now.Sub(p.lastHealthy[v.ID]) > voterGone },
+		ready:         func(m Member) bool { return eligible(m) && alive[m.Name] },
+		recentlyReady: func(m Member) bool { return eligible(m) && now.Sub(p.lastAlive[m.Node]) <= voterGoneAfter },
+		gone:          func(v *pb.Member) bool { return now.Sub(p.lastHealthy[v.ID]) > voterGoneAfter },
 	}, nil
 }
 
@@ -306,7 +306,7 @@ func (c *Cluster) addLearner(ctx context.Context, etcd *clientv3.Client, a agree
 	if err != nil {
 		return err
 	}
-	r, err := etcd.MemberAddAsLearner(ctx, []string{Initial{m.Name, m.Host, m.EtcdPeerPort}.peerURL(c.secured(members))})
+	r, err := etcd.MemberAddAsLearner(ctx, []string{Initial{m.Name, m.Host, m.EtcdPeerPort}.peerURL(c.votersUseTLS(members))})
 	if err != nil {
 		return err
 	}
@@ -318,6 +318,6 @@ func (c *Cluster) addLearner(ctx context.Context, etcd *clientv3.Client, a agree
 		}
 		initial = append(initial, name+"="+v.PeerURLs[0])
 	}
-	wanted := candidate{Node: m.Node, Member: memberID(r.Member.ID), Initial: strings.Join(initial, ",")}
-	return c.commit(ctx, etcd, a.unchanged(candidateKey), clientv3.OpPut(candidateKey, mustMarshal(wanted)))
+	chosen := candidate{Node: m.Node, Member: memberID(r.Member.ID), Initial: strings.Join(initial, ",")}
+	return c.commit(ctx, etcd, a.unchanged(candidateKey), clientv3.OpPut(candidateKey, mustMarshal(chosen)))
 }

@@ -11,19 +11,19 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A council is a fake cluster in which every change to the set of voters succeeds.
-type council struct {
+// A fakeCluster is a fake cluster in which every change to the set of voters succeeds.
+type fakeCluster struct {
 	electorate
-	last uint64 // the etcd member ID that was assigned last
-	down map[ring.NodeID]bool
-	left map[ring.NodeID]bool // nodes that are leaving the cluster
+	lastID       uint64 // the etcd member ID that was assigned last
+	down         map[ring.NodeID]bool
+	leavingNodes map[ring.NodeID]bool // nodes that are leaving the cluster
 }
 
-func newCouncil(founders, most int) *council {
-	c := &council{down: map[ring.NodeID]bool{}, left: map[ring.NodeID]bool{}}
+func newFakeCluster(founders, maxVoters int) *fakeCluster {
+	c := &fakeCluster{down: map[ring.NodeID]bool{}, leavingNodes: map[ring.NodeID]bool{}}
 	alive := func(m Member) bool { return !c.down[m.Node] }
 	c.electorate = electorate{
-		most: most, twoNodeCluster: founders == 2, leaving: func(m Member) bool { return c.left[m.Node] },
+		maxVoters: maxVoters, twoNodeCluster: founders == 2, leaving: func(m Member) bool { return c.leavingNodes[m.Node] },
 		ready: alive, recentlyReady: alive, up: func(v *pb.Member) bool { return alive(*c.owner(v)) }, gone: func(v *pb.Member) bool { return !alive(*c.owner(v)) },
 	}
 	for range founders {
@@ -31,43 +31,43 @@ func newCouncil(founders, most int) *council {
 	}
 	voters := founders
 	if founders != 2 {
-		voters = oddAtMost(min(founders, most))
+		voters = oddAtMost(min(founders, maxVoters))
 	}
 	for i := range voters {
-		c.vote(&c.nodes[i])
+		c.addLearner(&c.nodes[i])
 		c.etcd[i].IsLearner = false
 	}
 	return c
 }
 
-func (c *council) join() {
+func (c *fakeCluster) join() {
 	id := ring.NodeID(len(c.nodes) + 1)
 	c.nodes = append(c.nodes, Member{Node: id, Name: fmt.Sprint("node_", uint32(id)), Vote: noVote, EtcdPeerPort: 1})
 }
 
-func (c *council) vote(m *Member) {
-	c.last++
-	m.Vote = memberID(c.last)
-	c.etcd = append(c.etcd, &pb.Member{ID: c.last, Name: m.Name, IsLearner: true})
+func (c *fakeCluster) addLearner(m *Member) {
+	c.lastID++
+	m.Vote = memberID(c.lastID)
+	c.etcd = append(c.etcd, &pb.Member{ID: c.lastID, Name: m.Name, IsLearner: true})
 }
 
-// quorum reports whether a majority of the voters is up.
-func (c *council) quorum() bool {
-	up, all := 0, 0
+// hasQuorum reports whether a majority of the voters is up.
+func (c *fakeCluster) hasQuorum() bool {
+	up, total := 0, 0
 	for _, v := range c.etcd {
 		if v.IsLearner {
 			continue
 		}
-		all++
+		total++
 		if m := c.owner(v); m != nil && !c.down[m.Node] {
 			up++
 		}
 	}
-	return up > all/2
+	return up > total/2
 }
 
-// settle applies the voter changes that the autopilot proposes, until it proposes no more.
-func (c *council) settle(t *testing.T) {
+// converge applies the voter changes that the autopilot proposes, until it proposes no more.
+func (c *fakeCluster) converge(t *testing.T) {
 	t.Helper()
 	for range 100 {
 		next := c.next()
@@ -82,18 +82,18 @@ func (c *council) settle(t *testing.T) {
 		case next.add != nil && slices.ContainsFunc(c.etcd, func(v *pb.Member) bool { return !c.up(v) }):
 			t.Fatalf("the autopilot adds %s while a voter is down, which etcd would refuse", next.add.Name)
 		case next.add != nil:
-			c.vote(&c.nodes[slices.IndexFunc(c.nodes, func(m Member) bool { return m.Node == next.add.Node })])
+			c.addLearner(&c.nodes[slices.IndexFunc(c.nodes, func(m Member) bool { return m.Node == next.add.Node })])
 		default:
 			return
 		}
-		if !c.quorum() {
+		if !c.hasQuorum() {
 			t.Fatalf("after %+v, no majority of %v is up", next, c.etcd)
 		}
 	}
 	t.Fatalf("the voters keep changing: %v", c.etcd)
 }
 
-func (c *council) voting() (list []ring.NodeID) {
+func (c *fakeCluster) voterIDs() (list []ring.NodeID) {
 	for _, v := range c.etcd {
 		if m := c.owner(v); m != nil && !v.IsLearner {
 			list = append(list, m.Node)
@@ -107,35 +107,35 @@ func TestVotersFollowTheNodes(t *testing.T) {
 	for _, tc := range []struct {
 		name     string
 		founders int
-		then     func(c *council)
+		change   func(c *fakeCluster)
 		want     []ring.NodeID
 	}{
-		{"nothing changes", 3, func(*council) {}, []ring.NodeID{1, 2, 3}},
-		{"a second node joins", 1, func(c *council) { c.join() }, []ring.NodeID{1}},
-		{"a second and a third node join", 1, func(c *council) { c.join(); c.join() }, []ring.NodeID{1, 2, 3}},
-		{"a third node joins while the second is down", 1, func(c *council) { c.join(); c.join(); c.down[2] = true }, []ring.NodeID{1}},
-		{"two nodes formed the cluster", 2, func(*council) {}, []ring.NodeID{1, 2}},
-		{"a third node joins two founders", 2, func(c *council) { c.join() }, []ring.NodeID{1, 2, 3}},
-		{"one of three is down", 3, func(c *council) { c.down[3] = true }, []ring.NodeID{1, 2, 3}},
-		{"a fourth node replaces a voter that is down", 3, func(c *council) { c.join(); c.down[2] = true }, []ring.NodeID{1, 3, 4}},
-		{"one of three leaves", 3, func(c *council) { c.left[1] = true }, []ring.NodeID{2}},
-		{"one of four leaves", 3, func(c *council) { c.join(); c.left[1] = true }, []ring.NodeID{2, 3, 4}},
-		{"one of four is down and leaves", 3, func(c *council) { c.join(); c.down[3], c.left[3] = true, true }, []ring.NodeID{1, 2, 4}},
-		{"one of four leaves while another is down", 3, func(c *council) { c.join(); c.down[3], c.left[2] = true, true }, []ring.NodeID{1}},
-		{"the only voter of two leaves", 1, func(c *council) { c.join(); c.left[1] = true }, []ring.NodeID{2}},
-		{"a voter was replaced", 3, func(c *council) { c.nodes[1] = Member{Node: 4, Name: "node_2", Vote: noVote} }, []ring.NodeID{1, 3, 4}},
-		{"a voter of the first release", 3, func(c *council) { c.nodes[1].Vote = "" }, []ring.NodeID{1, 2, 3}},
-		{"a zone without a voter comes first", 3, func(c *council) {
+		{"nothing changes", 3, func(*fakeCluster) {}, []ring.NodeID{1, 2, 3}},
+		{"a second node joins", 1, func(c *fakeCluster) { c.join() }, []ring.NodeID{1}},
+		{"a second and a third node join", 1, func(c *fakeCluster) { c.join(); c.join() }, []ring.NodeID{1, 2, 3}},
+		{"a third node joins while the second is down", 1, func(c *fakeCluster) { c.join(); c.join(); c.down[2] = true }, []ring.NodeID{1}},
+		{"two nodes formed the cluster", 2, func(*fakeCluster) {}, []ring.NodeID{1, 2}},
+		{"a third node joins two founders", 2, func(c *fakeCluster) { c.join() }, []ring.NodeID{1, 2, 3}},
+		{"one of three is down", 3, func(c *fakeCluster) { c.down[3] = true }, []ring.NodeID{1, 2, 3}},
+		{"a fourth node replaces a voter that is down", 3, func(c *fakeCluster) { c.join(); c.down[2] = true }, []ring.NodeID{1, 3, 4}},
+		{"one of three leaves", 3, func(c *fakeCluster) { c.leavingNodes[1] = true }, []ring.NodeID{2}},
+		{"one of four leaves", 3, func(c *fakeCluster) { c.join(); c.leavingNodes[1] = true }, []ring.NodeID{2, 3, 4}},
+		{"one of four is down and leaves", 3, func(c *fakeCluster) { c.join(); c.down[3], c.leavingNodes[3] = true, true }, []ring.NodeID{1, 2, 4}},
+		{"one of four leaves while another is down", 3, func(c *fakeCluster) { c.join(); c.down[3], c.leavingNodes[2] = true, true }, []ring.NodeID{1}},
+		{"the only voter of two leaves", 1, func(c *fakeCluster) { c.join(); c.leavingNodes[1] = true }, []ring.NodeID{2}},
+		{"a voter was replaced", 3, func(c *fakeCluster) { c.nodes[1] = Member{Node: 4, Name: "node_2", Vote: noVote} }, []ring.NodeID{1, 3, 4}},
+		{"a voter of the first release", 3, func(c *fakeCluster) { c.nodes[1].Vote = "" }, []ring.NodeID{1, 2, 3}},
+		{"a zone without a voter comes first", 3, func(c *fakeCluster) {
 			c.join()
 			c.join()
 			c.nodes[0].Zone, c.nodes[1].Zone, c.nodes[3].Zone, c.nodes[4].Zone = "a", "b", "a", "c"
 			c.down[3] = true
 		}, []ring.NodeID{1, 2, 5}},
 	} {
-		c := newCouncil(tc.founders, 5)
-		tc.then(c)
-		c.settle(t)
-		if got := c.voting(); !slices.Equal(got, tc.want) {
+		c := newFakeCluster(tc.founders, 5)
+		tc.change(c)
+		c.converge(t)
+		if got := c.voterIDs(); !slices.Equal(got, tc.want) {
 			t.Errorf("%s: the voters are %v, want %v", tc.name, got, tc.want)
 		}
 	}
@@ -146,31 +146,31 @@ func TestVotersFollowTheNodes(t *testing.T) {
 func TestVotersNeverLoseTheirMajority(t *testing.T) {
 	for seed := range uint64(2000) {
 		rng := rand.New(rand.NewPCG(seed, 1))
-		c := newCouncil(1+rng.IntN(6), 1+rng.IntN(7))
+		c := newFakeCluster(1+rng.IntN(6), 1+rng.IntN(7))
 		for range 20 {
 			m := &c.nodes[rng.IntN(len(c.nodes))]
 			switch rng.IntN(4) {
 			case 0:
 				c.join()
 			case 1:
-				if c.down[m.Node] = true; !c.quorum() {
+				if c.down[m.Node] = true; !c.hasQuorum() {
 					c.down[m.Node] = false
 				}
 			case 2:
 				c.down[m.Node] = false
 			case 3:
-				if c.left[m.Node] = true; len(c.left) == len(c.nodes) {
-					delete(c.left, m.Node)
+				if c.leavingNodes[m.Node] = true; len(c.leavingNodes) == len(c.nodes) {
+					delete(c.leavingNodes, m.Node)
 				}
 			}
-			c.settle(t)
+			c.converge(t)
 			if t.Failed() {
 				t.Fatalf("seed %d", seed)
 			}
 		}
 		clear(c.down)
-		c.settle(t)
-		if got, want := len(c.voting()), c.wanted(len(c.voting())); got != want {
+		c.converge(t)
+		if got, want := len(c.voterIDs()), c.wantedVoters(len(c.voterIDs())); got != want {
 			t.Fatalf("seed %d: %d nodes vote in the end, want %d", seed, got, want)
 		}
 	}

@@ -17,11 +17,11 @@ import (
 
 // Timeouts and size limits for the HTTP requests between voters during bootstrap.
 const (
-	askTimeout     = 2 * time.Second
-	askPause       = 300 * time.Millisecond
-	answerMax      = 1 << 20 // bytes
-	headerLimit    = 5 * time.Second
-	bootstrapLimit = time.Second // time for requests in flight to finish when the bootstrap server closes
+	askTimeout               = 2 * time.Second
+	askRetryDelay            = 300 * time.Millisecond
+	maxAnswerBytes           = 1 << 20 // bytes
+	readHeaderTimeout        = 5 * time.Second
+	bootstrapShutdownTimeout = time.Second // time for requests in flight to finish when the bootstrap server closes
 )
 
 // An introduction describes a new voter to the other voters. The voter serves it on etcd's peer port until its etcd
@@ -40,11 +40,11 @@ type etcdMember struct {
 	Learner    bool     `json:"isLearner"`
 }
 
-// An answer is either an introduction or a list of members.
-type answer struct {
-	newcomer *introduction
-	members  []etcdMember
-	cluster  uint64 // etcd's id of the cluster; 0 if the answer is an introduction
+// A voterAnswer is either an introduction or a list of members.
+type voterAnswer struct {
+	intro     *introduction
+	members   []etcdMember
+	clusterID uint64 // etcd's id of the cluster; 0 if the answer is an introduction
 }
 
 // A voter serves its introduction or its member list at membersPath. clusterHeader holds etcd's cluster id in
@@ -55,37 +55,37 @@ const (
 )
 
 // askVoter asks one voter for its introduction, or for etcd's member list if its etcd already runs.
-func askVoter(ctx context.Context, client *http.Client, v Initial) (answer, error) {
+func askVoter(ctx context.Context, client *http.Client, v Initial) (voterAnswer, error) {
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+v.address()+membersPath, nil)
 	if err != nil {
-		return answer{}, err
+		return voterAnswer{}, err
 	}
 	response, err := client.Do(request)
 	if err != nil {
-		return answer{}, err
+		return voterAnswer{}, err
 	}
 	defer response.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(response.Body, answerMax))
+	body, err := io.ReadAll(io.LimitReader(response.Body, maxAnswerBytes))
 	if err != nil {
-		return answer{}, err
+		return voterAnswer{}, err
 	}
 	if response.StatusCode != http.StatusOK {
-		return answer{}, fmt.Errorf("it answers %s", response.Status)
+		return voterAnswer{}, fmt.Errorf("it answers %s", response.Status)
 	}
 	a, err := parseAnswer(body)
-	a.cluster, _ = strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64) // missing until the voter's etcd runs
+	a.clusterID, _ = strconv.ParseUint(response.Header.Get(clusterHeader), 16, 64) // missing until the voter's etcd runs
 	return a, err
 }
 
-func parseAnswer(body []byte) (a answer, err error) {
+func parseAnswer(body []byte) (a voterAnswer, err error) {
 	if strings.HasPrefix(strings.TrimSpace(string(body)), "[") {
 		err = json.Unmarshal(body, &a.members)
 	} else {
-		err = json.Unmarshal(body, &a.newcomer)
+		err = json.Unmarshal(body, &a.intro)
 	}
-	if err == nil && a.newcomer != nil && a.newcomer.Name == "" || err == nil && a.newcomer == nil && a.members == nil {
+	if err == nil && a.intro != nil && a.intro.Name == "" || err == nil && a.intro == nil && a.members == nil {
 		err = errors.New("the server is not an estorajed node")
 	}
 	return a, err
@@ -103,7 +103,7 @@ func (c Config) newVoterClient() *http.Client {
 type bootstrap struct {
 	ports  ports
 	server *http.Server
-	served sync.WaitGroup
+	wg     sync.WaitGroup
 }
 
 func openBootstrap(c Config, p ports) *bootstrap {
@@ -112,31 +112,31 @@ func openBootstrap(c Config, p ports) *bootstrap {
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = io.WriteString(w, mustMarshal(introduction{c.Name, c.addresses(), c.Wanted.MaxVoters}))
 	})
-	b := &bootstrap{ports: p, server: &http.Server{Handler: mux, ReadHeaderTimeout: headerLimit}}
-	b.served.Go(func() { _ = b.server.Serve(c.Network.Listen(p.peer)) }) // runs until b.close is called
+	b := &bootstrap{ports: p, server: &http.Server{Handler: mux, ReadHeaderTimeout: readHeaderTimeout}}
+	b.wg.Go(func() { _ = b.server.Serve(c.Network.Listen(p.peer)) }) // runs until b.close is called
 	return b
 }
 
 // close frees the peer port.
 func (b *bootstrap) close() {
-	ctx, cancel := context.WithTimeout(context.Background(), bootstrapLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), bootstrapShutdownTimeout)
 	defer cancel()
 	if b.server.Shutdown(ctx) != nil {
 		b.server.Close()
 	}
-	b.served.Wait()
+	b.wg.Wait()
 }
 
 // checkAnswer checks another voter's answer against this node's configuration. It returns a complaint that describes any
 // mismatch to the operator. The complaint is empty if both voters may start in the same cluster. checkAnswer returns a
 // *RefusalError if the answer shows that this node's etcd has already run with another data directory.
-func (c Config) checkAnswer(voters []Initial, other Initial, a answer) (complaint string, err error) {
-	if n := a.newcomer; n != nil {
+func (c Config) checkAnswer(voters []Initial, other Initial, a voterAnswer) (waitReason string, err error) {
+	if n := a.intro; n != nil {
 		switch {
 		case n.Name != other.Name:
 			return fmt.Sprintf("%s, which says that it is %s: give every node its own address", other, n.Name), nil
-		case differences(c.addresses(), n.Initial) != "":
-			return fmt.Sprintf("%s, which was started with a different -initialCluster (%s): give all nodes the same list", other, differences(c.addresses(), n.Initial)), nil
+		case describeDiff(c.addresses(), n.Initial) != "":
+			return fmt.Sprintf("%s, which was started with a different -initialCluster (%s): give all nodes the same list", other, describeDiff(c.addresses(), n.Initial)), nil
 		case n.MaxVoters != c.Wanted.MaxVoters:
 			return fmt.Sprintf("%s, which was started with -max-voters %d, while this node has %d: give all nodes the same value", other, n.MaxVoters, c.Wanted.MaxVoters), nil
 		}
@@ -144,9 +144,9 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a answer) (complain
 	}
 	var known []string // peer addresses of the members in the answer
 	for _, m := range a.members {
-		at := hostPorts(m.PeerURLs)
-		known = append(known, at...)
-		if slices.Contains(at, selfAmong(voters, c.Name).address()) && len(m.ClientURLs) > 0 {
+		addrs := hostPorts(m.PeerURLs)
+		known = append(known, addrs...)
+		if slices.Contains(addrs, findByName(voters, c.Name).address()) && len(m.ClientURLs) > 0 {
 			return "", wrongDirectoryError(c.Name)
 		}
 	}
@@ -154,33 +154,33 @@ func (c Config) checkAnswer(voters []Initial, other Initial, a answer) (complain
 	for _, v := range voters {
 		wanted = append(wanted, v.address())
 	}
-	if d := differences(wanted, known); d != "" {
+	if d := describeDiff(wanted, known); d != "" {
 		return fmt.Sprintf("%s, whose etcd has a voter list that does not match this node's -initialCluster (%s): give all nodes the same list; if that cluster is formed already, start this node with -add", other, d), nil
 	}
 	return "", nil
 }
 
-// meet polls the other voters until each has given an answer that matches this node's configuration. Meanwhile, this
+// meetVoters polls the other voters until each has given an answer that matches this node's configuration. Meanwhile, this
 // node's bootstrap server answers their requests. A new voter therefore starts etcd only after hearing from every voter
 // that already has etcd data.
-func (c *Cluster) meet(ctx context.Context) error {
+func (c *Cluster) meetVoters(ctx context.Context) error {
 	client := c.config.newVoterClient()
-	left := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })
+	pending := slices.DeleteFunc(slices.Clone(c.voters), func(v Initial) bool { return v.Name == c.config.Name })
 	for {
-		complaints, err := c.askAll(ctx, client, left)
+		waitReasons, err := c.askAll(ctx, client, pending)
 		if err != nil {
 			return err
 		}
-		left = slices.DeleteFunc(left, func(v Initial) bool { return complaints[v.Name] == "" })
-		if len(left) == 0 {
+		pending = slices.DeleteFunc(pending, func(v Initial) bool { return waitReasons[v.Name] == "" })
+		if len(pending) == 0 {
 			return nil
 		}
 		var list []string
-		for _, v := range left {
-			list = append(list, complaints[v.Name])
+		for _, v := range pending {
+			list = append(list, waitReasons[v.Name])
 		}
 		c.setWaiting("waiting for %s", strings.Join(list, "; "))
-		if err := pause(ctx, askPause); err != nil {
+		if err := sleep(ctx, askRetryDelay); err != nil {
 			return err
 		}
 	}
@@ -190,34 +190,34 @@ func (c *Cluster) meet(ctx context.Context) error {
 // keep waiting for that voter. The complaint is "" if the voter gave an acceptable answer.
 func (c *Cluster) askAll(ctx context.Context, client *http.Client, voters []Initial) (map[string]string, error) {
 	var (
-		mu         sync.Mutex
-		complaints = map[string]string{}
-		refusal    error
-		all        sync.WaitGroup
+		mu          sync.Mutex
+		waitReasons = map[string]string{}
+		refusal     error
+		wg          sync.WaitGroup
 	)
 	for _, v := range voters {
-		all.Go(func() {
+		wg.Go(func() {
 			a, err := askVoter(ctx, client, v)
-			var complaint string
+			var waitReason string
 			if err == nil {
-				complaint, err = c.config.checkAnswer(c.voters, v, a)
+				waitReason, err = c.config.checkAnswer(c.voters, v, a)
 			} else {
-				complaint, err = fmt.Sprintf("%s to answer (%s)", v, ExplainUnreachable(err)), nil
+				waitReason, err = fmt.Sprintf("%s to answer (%s)", v, ExplainUnreachable(err)), nil
 			}
 			mu.Lock()
 			defer mu.Unlock()
-			complaints[v.Name] = complaint
+			waitReasons[v.Name] = waitReason
 			if err != nil {
 				refusal = err
 			}
 		})
 	}
-	all.Wait()
-	return complaints, refusal
+	wg.Wait()
+	return waitReasons, refusal
 }
 
-// pause waits for d, or until ctx ends.
-func pause(ctx context.Context, d time.Duration) error {
+// sleep waits for d, or until ctx ends.
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// says checks that err is a refusal that starts with want. If want is empty, err must be nil.
-func says(t *testing.T, err error, want string) {
+// checkRefusal checks that err is a refusal that starts with want. If want is empty, err must be nil.
+func checkRefusal(t *testing.T, err error, want string) {
 	t.Helper()
 	var refusal *RefusalError
 	switch {
@@ -23,16 +23,16 @@ func says(t *testing.T, err error, want string) {
 }
 
 func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
-	c := Config{Name: "a", Initial: initial("a b c"), Wanted: Settings{MaxVoters: 5}}
-	newcomer := func(change func(*introduction)) answer {
-		i := introduction{"b", Config{Initial: initial("c b a")}.addresses(), 5}
+	c := Config{Name: "a", Initial: initialNodes("a b c"), Wanted: Settings{MaxVoters: 5}}
+	introAnswer := func(change func(*introduction)) voterAnswer {
+		i := introduction{"b", Config{Initial: initialNodes("c b a")}.addresses(), 5}
 		change(&i)
-		return answer{newcomer: &i}
+		return voterAnswer{intro: &i}
 	}
-	etcd := func(names string, voted string) (a answer) {
-		for _, i := range initial(names) {
+	membersAnswer := func(names string, started string) (a voterAnswer) {
+		for _, i := range initialNodes(names) {
 			m := etcdMember{Name: i.Name, PeerURLs: []string{i.peerURL(false)}}
-			if strings.Contains(voted, i.Name) {
+			if strings.Contains(started, i.Name) {
 				m.ClientURLs = []string{"http://somewhere"}
 			}
 			a.members = append(a.members, m)
@@ -40,26 +40,26 @@ func TestAnswersOfOtherVotersDecideBootstrap(t *testing.T) {
 		return a
 	}
 	for _, tc := range []struct {
-		name      string
-		a         answer
-		complaint string
-		refusal   string
+		name       string
+		a          voterAnswer
+		waitReason string
+		refusal    string
 	}{
-		{"a new node with the same flags", newcomer(func(*introduction) {}), "", ""},
-		{"another node at this address", newcomer(func(i *introduction) { i.Name = "c" }), "b (hb:2380), which says that it is c", ""},
-		{"a list without this node", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("b c")}.addresses() }), "b (hb:2380), which was started with a different -initialCluster (it lacks a=ha:2380)", ""},
-		{"a longer list", newcomer(func(i *introduction) { i.Initial = Config{Initial: initial("a b c d")}.addresses() }), "b (hb:2380), which was started with a different -initialCluster (it has d=hd:2380)", ""},
-		{"a different number of voters", newcomer(func(i *introduction) { i.MaxVoters = 1 }), "b (hb:2380), which was started with -max-voters 1, while this node has 5", ""},
-		{"the peer's etcd is already running", etcd("a b c", ""), "", ""},
-		{"the other voters have already formed the cluster", etcd("a b c", "b c"), "", ""},
-		{"a voter with this node's name has already started", etcd("a b c", "a b"), "", "a is registered with a different data directory"},
-		{"the peer's etcd does not list this node", etcd("b c", "b c"), "b (hb:2380), whose etcd has a voter list that does not match this node's -initialCluster (it lacks ha:2380)", ""},
+		{"a new node with the same flags", introAnswer(func(*introduction) {}), "", ""},
+		{"another node at this address", introAnswer(func(i *introduction) { i.Name = "c" }), "b (hb:2380), which says that it is c", ""},
+		{"a list without this node", introAnswer(func(i *introduction) { i.Initial = Config{Initial: initialNodes("b c")}.addresses() }), "b (hb:2380), which was started with a different -initialCluster (it lacks a=ha:2380)", ""},
+		{"a longer list", introAnswer(func(i *introduction) { i.Initial = Config{Initial: initialNodes("a b c d")}.addresses() }), "b (hb:2380), which was started with a different -initialCluster (it has d=hd:2380)", ""},
+		{"a different number of voters", introAnswer(func(i *introduction) { i.MaxVoters = 1 }), "b (hb:2380), which was started with -max-voters 1, while this node has 5", ""},
+		{"the peer's etcd is already running", membersAnswer("a b c", ""), "", ""},
+		{"the other voters have already formed the cluster", membersAnswer("a b c", "b c"), "", ""},
+		{"a voter with this node's name has already started", membersAnswer("a b c", "a b"), "", "a is registered with a different data directory"},
+		{"the peer's etcd does not list this node", membersAnswer("b c", "b c"), "b (hb:2380), whose etcd has a voter list that does not match this node's -initialCluster (it lacks ha:2380)", ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			complaint, err := c.checkAnswer(votersOf(c.Initial, 5), c.Initial[1], tc.a)
-			says(t, err, tc.refusal)
-			if !strings.HasPrefix(complaint, tc.complaint) || (complaint == "") != (tc.complaint == "") {
-				t.Errorf("complaint %q, want %q", complaint, tc.complaint)
+			waitReason, err := c.checkAnswer(chooseVoters(c.Initial, 5), c.Initial[1], tc.a)
+			checkRefusal(t, err, tc.refusal)
+			if !strings.HasPrefix(waitReason, tc.waitReason) || (waitReason == "") != (tc.waitReason == "") {
+				t.Errorf("complaint %q, want %q", waitReason, tc.waitReason)
 			}
 		})
 	}
@@ -110,12 +110,12 @@ func TestJoiningNodeRefusesClusterOfOthers(t *testing.T) {
 		memberPrefix + "a": {Value: []byte(`{"name":"a"}`)}, memberPrefix + "b": {Value: []byte(`{"name":"b"}`)}, memberPrefix + "d": {Value: []byte(`{"name":"d"}`)},
 	}
 	for list, refused := range map[string]bool{"a e": false, "d e": false, "c e": true} {
-		c := Config{Name: "e", Join: true, Initial: initial(list)}
-		if err := (&Cluster{config: c, voters: c.voters()}).checkJoined(a); (err != nil) != refused {
+		c := Config{Name: "e", Join: true, Initial: initialNodes(list)}
+		if err := (&Cluster{config: c, voters: c.voters()}).checkJoinTarget(a); (err != nil) != refused {
 			t.Errorf("joining with the list %s: got %v; want a refusal: %v", list, err, refused)
 		}
 	}
-	if a.joined("a") || !a.joined("d") || !a.joined("e") {
+	if a.joinedLater("a") || !a.joinedLater("d") || !a.joinedLater("e") {
 		t.Error("joined confuses founders and later nodes; want false for a, true for d and e")
 	}
 }

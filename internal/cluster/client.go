@@ -21,16 +21,16 @@ const (
 	etcdTimeout   = 5 * time.Second  // timeout of one request; long enough to outlast an election
 	pingPeriod    = 10 * time.Second // the shortest keepalive interval that gRPC allows
 	pingTimeout   = 3 * time.Second
-	retryPause    = 300 * time.Millisecond
-	retryPauseMax = 3 * time.Second
+	retryDelay    = 300 * time.Millisecond
+	retryDelayMax = 3 * time.Second
 )
 
 var errNoVoter = errors.New("no voter is known yet")
 
-// etcd returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until it times
+// etcdClient returns the etcd client, and creates it once a voter is known. A request to a hung voter blocks until it times
 // out or gRPC's keepalive fails. So the client uses only the voters that were healthy at the last poll, or all voters
 // if none was healthy.
-func (c *Cluster) etcd() (*clientv3.Client, error) {
+func (c *Cluster) etcdClient() (*clientv3.Client, error) {
 	urls := c.monitor.urls()
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,15 +73,15 @@ func withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(clientv3.WithRequireLeader(ctx), etcdTimeout)
 }
 
-// read does a linearizable read of all cluster state in etcd. The header holds etcd's cluster id and the revision.
-func (c *Cluster) read(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
+// readAgreement does a linearizable read of all cluster state in etcd. The header holds etcd's cluster id and the revision.
+func (c *Cluster) readAgreement(ctx context.Context, etcd *clientv3.Client) (agreement, *pb.ResponseHeader, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	r, err := etcd.Get(ctx, agreedPrefix, clientv3.WithPrefix())
 	if err != nil {
 		return nil, nil, err
 	}
-	if err := c.monitor.checkCluster(r.Header.ClusterId); err != nil {
+	if err := c.monitor.checkClusterID(r.Header.ClusterId); err != nil {
 		return nil, nil, err
 	}
 	a := agreement{}
@@ -93,16 +93,16 @@ func (c *Cluster) read(ctx context.Context, etcd *clientv3.Client) (agreement, *
 
 // describeOutage tells the operator what this node waits for: a majority of the voters, or an answer from etcd.
 func (c *Cluster) describeOutage(err error) string {
-	var well, ill []string
+	var healthy, unhealthy []string
 	for _, v := range c.monitor.status().voters {
 		if v.Healthy {
-			well = append(well, v.Name)
+			healthy = append(healthy, v.Name)
 		} else {
-			ill = append(ill, v.Name)
+			unhealthy = append(unhealthy, v.Name)
 		}
 	}
-	if len(ill) > 0 {
-		return fmt.Sprintf("a majority of the voters: %d of %d answer (unhealthy: %s)", len(well), len(well)+len(ill), strings.Join(ill, ", "))
+	if len(unhealthy) > 0 {
+		return fmt.Sprintf("a majority of the voters: %d of %d answer (unhealthy: %s)", len(healthy), len(healthy)+len(unhealthy), strings.Join(unhealthy, ", "))
 	}
 	return fmt.Sprintf("etcd: %v", err)
 }

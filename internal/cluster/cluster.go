@@ -7,7 +7,7 @@
 // membership and the ring cannot change. This has three consequences:
 //
 //   - A restart needs no answer from etcd: Run starts from the cluster state (a View) stored in the data directory.
-//   - If the etcd inside this node fails, the process keeps serving. The supervisor starts etcd again. Status.Trouble
+//   - If the etcd inside this node fails, the process keeps serving. The supervisor starts etcd again. Status.Problem
 //     says what the operator should do.
 //   - The timeouts in this package can be long, because no user request waits for them.
 //
@@ -79,14 +79,14 @@ type Config struct {
 // goroutines.
 type Events struct {
 	Log               func(level, message string, fields []any) // a log message of etcd, of level warn or above
-	Failed            func(err error, next time.Duration)       // this node's etcd failed, and restarts after the given delay
+	Failed            func(err error, retryIn time.Duration)    // this node's etcd failed, and restarts after the given delay
 	FailedPermanently func(err error)                           // this node's etcd failed, and stays down until the process restarts
 	Recovered         func(tries int)                           // this node's etcd runs again
 	WatchLost         func(cause error)                         // the watch broke, so changes in etcd reach this node late
 	LeaseLost         func(cause error)                         // the lease was lost, so others may consider this node dead
 	Full              func()                                    // etcd accepts no changes: its database reached the quota
 	SpaceReclaimed    func(err error)                           // etcd has space again (err is nil), or freeing space failed
-	Votes             func(votes bool)                          // this node became a voter, or stopped being one
+	Votes             func(isVoter bool)                        // this node became a voter, or stopped being one
 	Defragmented      func(before, after int64, err error)      // etcd's database was defragmented; sizes are in bytes
 }
 
@@ -140,15 +140,15 @@ type Cluster struct {
 	supervisor atomic.Pointer[supervisor] // nil: this node does not vote
 	bootstrap  *bootstrap                 // nil unless this node is a voter of a new cluster
 	monitor    *voterMonitor
-	// rivalSince and rivalSeen record when another live node with this node's name was first and last seen. Only Form
+	// predecessorFirstSeen and predecessorLastSeen record when another live node with this node's name was first and last seen. Only Form
 	// uses them.
-	rivalSince, rivalSeen time.Time
+	predecessorFirstSeen, predecessorLastSeen time.Time
 
-	mu      sync.Mutex
-	client  *clientv3.Client // nil until a voter's address is known
-	stopped bool
-	waiting string
-	state   state // for Status
+	mu         sync.Mutex
+	client     *clientv3.Client // nil until a voter's address is known
+	stopped    bool
+	waitReason string
+	state      state // for Status
 }
 
 // Start opens etcd's ports, if this node is a voter. It neither waits for other nodes nor starts etcd: Form and Run do.
@@ -164,21 +164,21 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 	// The client needs no handler for fatal messages. Only etcd's server logs those, and it has its own logger.
 	cl.log = newLogger(cl.forwardLog, func(error) {})
 	if c.Known != nil {
-		cl.adopt(*c.Known)
-		if name := plainVoter(c.Known.Members); name != "" && c.Network.Strict() {
+		cl.setView(*c.Known)
+		if name := voterWithoutTLS(c.Known.Members); name != "" && c.Network.Strict() {
 			return nil, refuse("%s votes in etcd and had no certificates when %s last read the cluster state, so the voters do not use TLS yet: start with -tls=optional until all voters have certificates; remove any node that will not come back", name, c.Name)
 		}
 	}
-	voted := hasFiles(c.Dir)
-	votes := isIn(cl.voters, c.Name)
-	if voted && c.joins() {
+	hasEtcdFiles := hasFiles(c.Dir)
+	isVoter := containsName(cl.voters, c.Name)
+	if hasEtcdFiles && c.isJoining() {
 		return nil, refuse("-add is for a new node, but the data directory of %s was already used to start a cluster: start without -add, or give an empty directory", c.Name)
 	}
-	if !voted && votes && c.Known != nil {
+	if !hasEtcdFiles && isVoter && c.Known != nil {
 		cl.etcdFailed(fmt.Errorf("etcd's files are gone from %s: this node keeps running, but not as an etcd voter", c.Dir), 0)
 		return cl, nil
 	}
-	if !voted && !votes {
+	if !hasEtcdFiles && !isVoter {
 		return cl, nil
 	}
 	ports, err := openPorts(ctx, c)
@@ -186,7 +186,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 		return nil, err
 	}
 	cl.supervisor.Store(newSupervisor(cl, ports))
-	if !voted {
+	if !hasEtcdFiles {
 		cl.bootstrap = openBootstrap(c, ports)
 	}
 	return cl, nil
@@ -195,7 +195,7 @@ func Start(ctx context.Context, c Config) (*Cluster, error) {
 // forwardLog forwards the log messages of etcd's client. It drops them while this node's etcd is stopping or down, because
 // errors are expected then.
 func (c *Cluster) forwardLog(level, message string, fields []any) {
-	if c.config.Events.Log != nil && !c.own().closing() {
+	if c.config.Events.Log != nil && !c.localEtcd().closing() {
 		c.config.Events.Log(level, message, fields)
 	}
 }
@@ -204,16 +204,16 @@ func (c *Cluster) forwardLog(level, message string, fields []any) {
 func (c *Cluster) Waiting() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.waiting
+	return c.waitReason
 }
 
 func (c *Cluster) setWaiting(format string, args ...any) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.waiting = fmt.Sprintf(format, args...)
+	c.waitReason = fmt.Sprintf(format, args...)
 }
 
-// Stop cancels this node's requests to the voters, and then stops its etcd. It waits up to stopLimit for a clean
+// Stop cancels this node's requests to the voters, and then stops its etcd. It waits up to stopTimeout for a clean
 // shutdown. Form and Run must have returned, or be about to.
 func (c *Cluster) Stop() {
 	c.mu.Lock()
@@ -227,7 +227,7 @@ func (c *Cluster) Stop() {
 	if c.bootstrap != nil {
 		c.bootstrap.close()
 	}
-	if own := c.own(); own != nil {
-		own.stop()
+	if sup := c.localEtcd(); sup != nil {
+		sup.stop()
 	}
 }

@@ -29,27 +29,27 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// patience is the timeout of each wait, long enough for a busy machine. Normally, a wait takes a second or two.
-const patience = 90 * time.Second
+// waitTimeout is the timeout of each wait, long enough for a busy machine. Normally, a wait takes a second or two.
+const waitTimeout = 90 * time.Second
 
 // A node is one node of a test's cluster: its configuration, the state that its data directory would hold, and its
 // running Cluster.
 type node struct {
-	t         *testing.T
-	name      string
-	host      string
-	config    cluster.Config
-	directory string
-	starts    uint64
-	known     *cluster.View
-	self      cluster.Member
+	t          *testing.T
+	name       string
+	host       string
+	config     cluster.Config
+	directory  string
+	starts     uint64
+	storedView *cluster.View
+	self       cluster.Member
 
-	running *cluster.Cluster
-	end     context.CancelFunc
-	ended   chan error
+	instance *cluster.Cluster
+	cancel   context.CancelFunc
+	done     chan error
 
 	mu     sync.Mutex
-	seen   []cluster.View
+	views  []cluster.View
 	logged []string
 	fatal  error
 }
@@ -73,7 +73,7 @@ func newNodes(t *testing.T, n int) []*node {
 			n.config.Initial = append(slices.Clone(initial[i:]), initial[:i]...) // the order must not matter
 		}
 		n.config.Wanted = cluster.Settings{Cluster: strings.Repeat(strconv.Itoa(i), 32), HashSeed: uint64(i), Partitions: 16, Replicas: 3, MaxVoters: 5}
-		n.config.Changed = n.changed
+		n.config.Changed = n.onViewChange
 		n.config.Events = cluster.Events{
 			Log: func(level, message string, fields []any) {
 				n.mu.Lock()
@@ -89,15 +89,15 @@ func newNodes(t *testing.T, n int) []*node {
 	}
 	t.Cleanup(func() {
 		for _, n := range nodes {
-			if t.Failed() && n.running != nil {
-				t.Logf("%s: %q, %+v", n.name, n.running.Waiting(), n.running.Status())
+			if t.Failed() && n.instance != nil {
+				t.Logf("%s: %q, %+v", n.name, n.instance.Waiting(), n.instance.Status())
 			}
 		}
-		var all sync.WaitGroup
+		var wg sync.WaitGroup
 		for _, n := range nodes {
-			all.Go(n.stop)
+			wg.Go(n.stop)
 		}
-		all.Wait()
+		wg.Wait()
 		if t.Failed() {
 			for _, n := range nodes {
 				t.Logf("%s:\n%s", n.name, strings.Join(n.logged, ""))
@@ -109,42 +109,42 @@ func newNodes(t *testing.T, n int) []*node {
 
 func freePorts(t *testing.T, host string, n int) []int {
 	t.Helper()
-	found, err := freeport.Free(n, host)
+	ports, err := freeport.Free(n, host)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return found
+	return ports
 }
 
-func (n *node) changed(v cluster.View) {
+func (n *node) onViewChange(v cluster.View) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.seen = append(n.seen, v)
+	n.views = append(n.views, v)
 }
 
-// last returns the newest view that Run reported, and the number of views so far.
-func (n *node) last() (v cluster.View, count int) {
+// lastView returns the newest view that Run reported, and the number of views so far.
+func (n *node) lastView() (v cluster.View, count int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if len(n.seen) == 0 {
+	if len(n.views) == 0 {
 		return cluster.View{}, 0
 	}
-	return n.seen[len(n.seen)-1], len(n.seen)
+	return n.views[len(n.views)-1], len(n.views)
 }
 
 // start starts the node with the state that it saved in earlier runs.
 func (n *node) start() error {
 	n.starts++
 	c := n.config
-	c.Known = n.known
+	c.Known = n.storedView
 	c.Self = n.self
 	c.Self.Name, c.Self.Directory, c.Self.Start = n.name, n.directory, n.starts
 	c.Self.Host, c.Self.EtcdClientPort, c.Self.Weight, c.Self.Version, c.Self.Moves = n.host, c.ClientPort, 1, "test", true
-	running, err := cluster.Start(n.t.Context(), c)
+	instance, err := cluster.Start(n.t.Context(), c)
 	if err != nil {
 		return err
 	}
-	n.running = running
+	n.instance = instance
 	return nil
 }
 
@@ -157,41 +157,41 @@ func (n *node) mustStart() {
 
 // form calls Form and remembers the result.
 func (n *node) form(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, waitTimeout)
 	defer cancel()
-	running := n.running
-	view, self, err := running.Form(ctx)
+	instance := n.instance
+	view, self, err := instance.Form(ctx)
 	if err != nil {
-		return fmt.Errorf("%s: %w (%s)", n.name, err, running.Waiting())
+		return fmt.Errorf("%s: %w (%s)", n.name, err, instance.Waiting())
 	}
-	n.known, n.self = &view, self
+	n.storedView, n.self = &view, self
 	return nil
 }
 
 func (n *node) run() {
 	ctx, cancel := context.WithCancel(context.Background())
-	n.end, n.ended = cancel, make(chan error, 1)
-	go func() { n.ended <- n.running.Run(ctx) }()
+	n.cancel, n.done = cancel, make(chan error, 1)
+	go func() { n.done <- n.instance.Run(ctx) }()
 }
 
 // stop stops the node if it is running. An error from Run fails the test.
 func (n *node) stop() {
-	if n.running == nil {
+	if n.instance == nil {
 		return
 	}
-	if n.end != nil {
-		n.end()
-		if err := <-n.ended; err != nil {
+	if n.cancel != nil {
+		n.cancel()
+		if err := <-n.done; err != nil {
 			n.t.Errorf("%s: Run: %v", n.name, err)
 		}
-		n.end = nil
+		n.cancel = nil
 	}
-	n.running.Stop()
-	n.running = nil
+	n.instance.Stop()
+	n.instance = nil
 }
 
-// found starts all nodes and forms the cluster.
-func found(t *testing.T, nodes []*node) {
+// formCluster starts all nodes and forms the cluster.
+func formCluster(t *testing.T, nodes []*node) {
 	t.Helper()
 	errs := make(chan error, len(nodes))
 	for _, n := range nodes {
@@ -208,23 +208,23 @@ func found(t *testing.T, nodes []*node) {
 	}
 }
 
-// until polls cond until it returns true, and fails the test on a timeout.
-func until(t *testing.T, what string, cond func() bool) {
+// waitUntil polls cond until it returns true, and fails the test on a timeout.
+func waitUntil(t *testing.T, what string, cond func() bool) {
 	t.Helper()
-	for deadline := time.Now().Add(patience); !cond(); {
+	for deadline := time.Now().Add(waitTimeout); !cond(); {
 		if time.Now().After(deadline) {
-			t.Fatalf("timed out after %v waiting until %s", patience, what)
+			t.Fatalf("timed out after %v waiting until %s", waitTimeout, what)
 		}
 		tick := time.NewTimer(20 * time.Millisecond)
 		<-tick.C
 	}
 }
 
-// connected waits until each node has read the cluster state from etcd and is watching it for changes.
-func connected(t *testing.T, nodes ...*node) {
+// waitConnected waits until each node has read the cluster state from etcd and is watching it for changes.
+func waitConnected(t *testing.T, nodes ...*node) {
 	t.Helper()
 	for _, n := range nodes {
-		until(t, n.name+" is connected", func() bool { return n.running.Status().Connected })
+		waitUntil(t, n.name+" is connected", func() bool { return n.instance.Status().Connected })
 	}
 }
 
@@ -234,21 +234,21 @@ func TestClusterForms(t *testing.T) {
 		t.Run(strconv.Itoa(tc.nodes), func(t *testing.T) {
 			t.Parallel()
 			nodes := newNodes(t, tc.nodes)
-			found(t, nodes)
+			formCluster(t, nodes)
 			voters := 0
-			given := map[ring.NodeID]bool{}
+			assigned := map[ring.NodeID]bool{}
 			for _, n := range nodes {
-				if n.known.Settings != nodes[0].known.Settings || len(n.known.Members) != tc.nodes {
-					t.Errorf("%s has the settings %+v and %d members; want node_1's settings and all members", n.name, n.known.Settings, len(n.known.Members))
+				if n.storedView.Settings != nodes[0].storedView.Settings || len(n.storedView.Members) != tc.nodes {
+					t.Errorf("%s has the settings %+v and %d members; want node_1's settings and all members", n.name, n.storedView.Settings, len(n.storedView.Members))
 				}
-				if n.known.Table.Epoch != 1 || n.known.TableRevision != nodes[0].known.TableRevision || len(n.known.Table.Sets) != 16 {
-					t.Errorf("%s has the table of epoch %d, revision %d; want epoch 1, node_1's revision and 16 partitions", n.name, n.known.Table.Epoch, n.known.TableRevision)
+				if n.storedView.Table.Epoch != 1 || n.storedView.TableRevision != nodes[0].storedView.TableRevision || len(n.storedView.Table.Sets) != 16 {
+					t.Errorf("%s has the table of epoch %d, revision %d; want epoch 1, node_1's revision and 16 partitions", n.name, n.storedView.Table.Epoch, n.storedView.TableRevision)
 				}
-				if given[n.self.Node] || n.self.Node < 1 || int(n.self.Node) > tc.nodes {
+				if assigned[n.self.Node] || n.self.Node < 1 || int(n.self.Node) > tc.nodes {
 					t.Errorf("%s got the number %v; want a unique number between 1 and the cluster size", n.name, n.self.Node)
 				}
-				given[n.self.Node] = true
-				if n.running.Status().Votes {
+				assigned[n.self.Node] = true
+				if n.instance.Status().Votes {
 					voters++
 				}
 			}
@@ -262,11 +262,11 @@ func TestClusterForms(t *testing.T) {
 func TestStopEndsAllGoroutines(t *testing.T) {
 	before := goleak.IgnoreCurrent()
 	nodes := newNodes(t, 3)
-	found(t, nodes)
+	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
-	connected(t, nodes...)
+	waitConnected(t, nodes...)
 	for _, n := range nodes {
 		n.stop()
 	}

@@ -13,9 +13,9 @@ import (
 
 func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 	for _, tc := range []struct {
-		name   string
-		hinder func(t *testing.T, n *node) (end func())
-		want   string
+		name        string
+		injectFault func(t *testing.T, n *node) (undo func())
+		want        string
 	}{
 		{"its database is locked", func(t *testing.T, n *node) func() {
 			file, err := os.OpenFile(filepath.Join(n.config.Dir, "member", "snap", "db"), os.O_RDWR, 0)
@@ -37,32 +37,32 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			nodes := running(t, 3)
-			hindered := nodes[1]
-			hindered.stop()
-			end := tc.hinder(t, hindered)
-			hindered.restart()
-			connected(t, hindered)
-			until(t, "the node reports why its etcd failed", func() bool {
-				s := hindered.running.Status()
-				return s.Failed != nil && !s.FailedPermanently && strings.Contains(s.Trouble(), tc.want) && strings.Contains(s.Trouble(), "next try in")
+			nodes := runCluster(t, 3)
+			faulty := nodes[1]
+			faulty.stop()
+			undo := tc.injectFault(t, faulty)
+			faulty.restart()
+			waitConnected(t, faulty)
+			waitUntil(t, "the node reports why its etcd failed", func() bool {
+				s := faulty.instance.Status()
+				return s.Failed != nil && !s.FailedPermanently && strings.Contains(s.Problem(), tc.want) && strings.Contains(s.Problem(), "next try in")
 			})
-			end()
-			until(t, "the node votes again", func() bool {
-				s := hindered.running.Status()
-				return s.Votes && s.Failed == nil && s.Tries > 0 && s.Trouble() == ""
+			undo()
+			waitUntil(t, "the node votes again", func() bool {
+				s := faulty.instance.Status()
+				return s.Votes && s.Failed == nil && s.Tries > 0 && s.Problem() == ""
 			})
-			until(t, "node_1 sees three healthy voters", func() bool {
-				well := 0
-				for _, v := range nodes[0].running.Status().Voters {
+			waitUntil(t, "node_1 sees three healthy voters", func() bool {
+				healthy := 0
+				for _, v := range nodes[0].instance.Status().Voters {
 					if v.Healthy {
-						well++
+						healthy++
 					}
 				}
-				return well == 3
+				return healthy == 3
 			})
 			nodes[0].stop() // now the quorum needs the node that came back
-			_, err := etcd(t, nodes[1:]).Put(t.Context(), "/elsewhere", "x")
+			_, err := etcdClient(t, nodes[1:]).Put(t.Context(), "/elsewhere", "x")
 			if err != nil {
 				t.Errorf("a write failed while node_1 was down: %v", err)
 			}
@@ -74,19 +74,19 @@ func TestEtcdIsRetriedWithoutRestartOfTheNode(t *testing.T) {
 // could be temporary. But here, the log also cannot be synced when it is closed, so the failure is final.
 func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	broken := nodes[0]
-	replaceLog(t, broken.config.Dir, "/dev/full")
-	client := etcd(t, nodes[1:])
-	until(t, "the node notices that its etcd failed", func() bool {
+	redirectWAL(t, broken.config.Dir, "/dev/full")
+	client := etcdClient(t, nodes[1:])
+	waitUntil(t, "the node notices that its etcd failed", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "x")
-		return err == nil && broken.running.Status().Failed != nil
+		return err == nil && broken.instance.Status().Failed != nil
 	})
-	until(t, "the node treats the failure as final", func() bool { return broken.running.Status().FailedPermanently })
-	s := broken.running.Status()
+	waitUntil(t, "the node treats the failure as final", func() bool { return broken.instance.Status().FailedPermanently })
+	s := broken.instance.Status()
 	for _, want := range []string{"no space left", "while etcd was being closed, failed to close Raft storage", "start the node again"} {
-		if !strings.Contains(s.Trouble(), want) {
-			t.Errorf("Trouble() = %q, want it to contain %q", s.Trouble(), want)
+		if !strings.Contains(s.Problem(), want) {
+			t.Errorf("Trouble() = %q, want it to contain %q", s.Problem(), want)
 		}
 	}
 	if conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort))); err == nil || s.Votes {
@@ -95,5 +95,5 @@ func TestFailedSyncOfEtcdLogIsFinal(t *testing.T) {
 		}
 		t.Error("etcd still listens or votes after a final failure; want it to stay down")
 	}
-	connected(t, broken)
+	waitConnected(t, broken)
 }

@@ -17,7 +17,7 @@ func TestDatabaseIsDefragmentedOnlyIfWorthwhile(t *testing.T) {
 		size, used int64
 		want       bool
 	}{{1 << 20, 0, false}, {64 << 20, 32 << 20, true}, {64 << 20, 33 << 20, false}, {1 << 30, 900 << 20, false}} {
-		if got := wasteful(tc.size, tc.used); got != tc.want {
+		if got := needsDefrag(tc.size, tc.used); got != tc.want {
 			t.Errorf("wasteful(%d, %d) = %v", tc.size, tc.used, got)
 		}
 	}
@@ -44,14 +44,14 @@ func TestDamagedDatabaseIsNeverTakenForSound(t *testing.T) {
 	if err := ReadDatabase(name); err != nil {
 		t.Fatalf("an undamaged database was rejected: %v", err)
 	}
-	sound, err := os.ReadFile(name)
+	intact, err := os.ReadFile(name)
 	if err != nil {
 		t.Fatal(err)
 	}
-	page, found := os.Getpagesize(), 0
-	for at := 2 * page; at < len(sound); at += page { // skip bbolt's two meta pages
-		damaged := slices.Clone(sound)
-		copy(damaged[at:], strings.Repeat("rotten!!", 8))
+	pageSize, found := os.Getpagesize(), 0
+	for offset := 2 * pageSize; offset < len(intact); offset += pageSize { // skip bbolt's two meta pages
+		damaged := slices.Clone(intact)
+		copy(damaged[offset:], strings.Repeat("rotten!!", 8))
 		if err := os.WriteFile(name, damaged, 0o600); err != nil {
 			t.Fatal(err)
 		}

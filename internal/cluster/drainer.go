@@ -14,24 +14,24 @@ import (
 // ends streams, and waits for requests in flight. Without the drainer, etcd would wait for clients to end their
 // watches, which they never do. After a panic in a request, the drainer stops etcd, and the process keeps running.
 type drainer struct {
-	streams    context.Context // canceled by drainer.shut
-	endStreams context.CancelFunc
-	panicked   func(error)
+	streamCtx     context.Context // canceled by drainer.shut
+	cancelStreams context.CancelFunc
+	onPanic       func(error)
 
 	mu       sync.Mutex
 	isShut   bool
 	inFlight sync.WaitGroup // counts requests in flight; none is added once isShut is set
 }
 
-func newDrainer(panicked func(error)) *drainer {
-	d := &drainer{panicked: panicked}
-	d.streams, d.endStreams = context.WithCancel(context.Background())
+func newDrainer(onPanic func(error)) *drainer {
+	d := &drainer{onPanic: onPanic}
+	d.streamCtx, d.cancelStreams = context.WithCancel(context.Background())
 	return d
 }
 
 // options returns the gRPC options that make etcd's server pass all requests through the drainer.
 func (d *drainer) options() []grpc.ServerOption {
-	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(d.call), grpc.ChainStreamInterceptor(d.stream)}
+	return []grpc.ServerOption{grpc.ChainUnaryInterceptor(d.interceptUnary), grpc.ChainStreamInterceptor(d.interceptStream)}
 }
 
 // shut refuses new requests and ends all streams. The returned channel is closed when no request is under way.
@@ -39,13 +39,13 @@ func (d *drainer) shut() <-chan struct{} {
 	d.mu.Lock()
 	d.isShut = true
 	d.mu.Unlock()
-	d.endStreams()
-	empty := make(chan struct{})
+	d.cancelStreams()
+	drained := make(chan struct{})
 	go func() {
 		d.inFlight.Wait()
-		close(empty)
+		close(drained)
 	}()
-	return empty
+	return drained
 }
 
 // enter admits a request. Once the drainer is shut, it refuses the request with an error that makes clients ask another
@@ -64,12 +64,12 @@ func (d *drainer) enter() error {
 func (d *drainer) leave(err *error) {
 	if cause := recover(); cause != nil {
 		*err = status.Errorf(codes.Unavailable, "etcdserver: panic: %v", cause)
-		d.panicked(fmt.Errorf("etcd panicked: %v", cause))
+		d.onPanic(fmt.Errorf("etcd panicked: %v", cause))
 	}
 	d.inFlight.Done()
 }
 
-func (d *drainer) call(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (response any, err error) {
+func (d *drainer) interceptUnary(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (response any, err error) {
 	if err := d.enter(); err != nil {
 		return nil, err
 	}
@@ -77,14 +77,14 @@ func (d *drainer) call(ctx context.Context, request any, _ *grpc.UnaryServerInfo
 	return next(ctx, request)
 }
 
-func (d *drainer) stream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
+func (d *drainer) interceptStream(srv any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) (err error) {
 	if err := d.enter(); err != nil {
 		return err
 	}
 	defer d.leave(&err)
 	ctx, cancel := context.WithCancel(stream.Context())
 	defer cancel()
-	defer context.AfterFunc(d.streams, cancel)()
+	defer context.AfterFunc(d.streamCtx, cancel)()
 	return next(srv, boundStream{stream, ctx})
 }
 

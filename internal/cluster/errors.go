@@ -26,18 +26,18 @@ func refuse(format string, args ...any) error {
 
 // ExplainUnreachable explains to the operator why a node did not answer.
 func ExplainUnreachable(err error) string {
-	var name *net.DNSError
-	var timeout net.Error
+	var dnsErr *net.DNSError
+	var netErr net.Error
 	switch {
-	case errors.As(err, &name) && name.IsNotFound:
-		return "the name " + name.Name + " cannot be resolved here: correct it, or make it known to DNS or /etc/hosts"
-	case errors.As(err, &name):
-		return "the DNS server does not answer for " + name.Name
+	case errors.As(err, &dnsErr) && dnsErr.IsNotFound:
+		return "the name " + dnsErr.Name + " cannot be resolved here: correct it, or make it known to DNS or /etc/hosts"
+	case errors.As(err, &dnsErr):
+		return "the DNS server does not answer for " + dnsErr.Name
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused: nothing listens there yet"
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
 		return "no route to the host: check the address and the network"
-	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &timeout) && timeout.Timeout():
+	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, os.ErrDeadlineExceeded), errors.As(err, &netErr) && netErr.Timeout():
 		return "no answer in time: the machine is down, a firewall blocks the connection, or the node is busy"
 	}
 	for next := errors.Unwrap(err); next != nil; next = errors.Unwrap(err) {
@@ -59,7 +59,7 @@ func retryable(err error) bool {
 		return false
 	}
 	full := errno == syscall.ENOSPC || errno == syscall.EDQUOT
-	switch operation(err) {
+	switch failedOp(err) {
 	case "listen", "open", "read", "readdirent", "stat", "lstat", "mkdir":
 		return full || slices.Contains(temporaryErrors(), errno)
 	case "write":
@@ -68,15 +68,15 @@ func retryable(err error) bool {
 	return false
 }
 
-// operation returns the operation that failed, or "" if the error does not name it.
-func operation(err error) string {
-	var path *fs.PathError
-	var network *net.OpError
+// failedOp returns the operation that failed, or "" if the error does not name it.
+func failedOp(err error) string {
+	var pathErr *fs.PathError
+	var opErr *net.OpError
 	switch {
-	case errors.As(err, &path):
-		return path.Op
-	case errors.As(err, &network):
-		return network.Op
+	case errors.As(err, &pathErr):
+		return pathErr.Op
+	case errors.As(err, &opErr):
+		return opErr.Op
 	}
 	return ""
 }

@@ -19,24 +19,24 @@ import (
 // needless elections whenever user traffic slows the leader down. Those elections would do more harm than replacing a
 // dead leader slowly.
 const (
-	heartbeat  = 200 * time.Millisecond
-	election   = 2 * time.Second
-	quota      = 512 << 20 // database size limit in bytes; a thousand nodes need 1% of it
-	retention  = "1h"      // how long old revisions are kept; a node that is further behind rereads everything
-	streamsMax = 1000      // concurrent streams per client
-	pingsMin   = time.Second
+	heartbeatInterval = 200 * time.Millisecond
+	electionTimeout   = 2 * time.Second
+	defaultQuota      = 512 << 20 // database size limit in bytes; a thousand nodes need 1% of it
+	retention         = "1h"      // how long old revisions are kept; a node that is further behind rereads everything
+	streamsMax        = 1000      // concurrent streams per client
+	minPingInterval   = time.Second
 )
 
-// token distinguishes estorajed's etcd clusters from unrelated ones.
-const token = "estorajed"
+// clusterToken distinguishes estorajed's etcd clusters from unrelated ones.
+const clusterToken = "estorajed"
 
 // etcdConfig returns the settings of this node's etcd. For a new cluster, initialVoters lists etcd's members.
 // For an existing cluster, existingMembers lists them; see candidate.Initial.
 func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p ports) *embed.Config {
 	e := embed.NewConfig()
 	e.Name, e.Dir = c.Name, c.Dir
-	e.ListenPeerUrls, e.ListenClientUrls = urls(p.peer.Addr().String()), urls(p.client.Addr().String())
-	secured := c.Network != nil
+	e.ListenPeerUrls, e.ListenClientUrls = httpURLs(p.peer.Addr().String()), httpURLs(p.client.Addr().String())
+	useTLS := c.Network != nil
 	self := Initial{c.Name, c.Host, c.PeerPort}
 	for _, v := range initialVoters {
 		if v.Name == c.Name && existingMembers == "" {
@@ -44,41 +44,41 @@ func etcdConfig(c Config, initialVoters []Initial, existingMembers string, p por
 		}
 	}
 	if existingMembers != "" {
-		secured = strings.Contains(existingMembers, c.Name+"="+self.peerURL(true)) // use the scheme in the member list
+		useTLS = strings.Contains(existingMembers, c.Name+"="+self.peerURL(true)) // use the scheme in the member list
 	}
-	e.AdvertisePeerUrls = urls(self.address())
-	if secured {
+	e.AdvertisePeerUrls = httpURLs(self.address())
+	if useTLS {
 		e.AdvertisePeerUrls[0].Scheme = "https"
 	}
-	e.AdvertiseClientUrls = urls(net.JoinHostPort(c.Host, strconv.Itoa(c.ClientPort)))
+	e.AdvertiseClientUrls = httpURLs(net.JoinHostPort(c.Host, strconv.Itoa(c.ClientPort)))
 	var list []string
 	for _, v := range initialVoters {
-		list = append(list, v.Name+"="+v.peerURL(secured))
+		list = append(list, v.Name+"="+v.peerURL(useTLS))
 	}
-	if !isIn(initialVoters, c.Name) { // the cluster exists already, and etcd knows its members
-		list = []string{self.Name + "=" + self.peerURL(secured)}
+	if !containsName(initialVoters, c.Name) { // the cluster exists already, and etcd knows its members
+		list = []string{self.Name + "=" + self.peerURL(useTLS)}
 	}
-	e.InitialCluster, e.InitialClusterToken = strings.Join(list, ","), token
+	e.InitialCluster, e.InitialClusterToken = strings.Join(list, ","), clusterToken
 	if existingMembers != "" {
 		e.InitialCluster, e.ClusterState = existingMembers, embed.ClusterStateFlagExisting
 	}
 
-	e.TickMs, e.ElectionMs = uint(heartbeat.Milliseconds()), uint(election.Milliseconds())
+	e.TickMs, e.ElectionMs = uint(heartbeatInterval.Milliseconds()), uint(electionTimeout.Milliseconds())
 	e.PreVote, e.StrictReconfigCheck = true, true
 	e.AutoCompactionMode, e.AutoCompactionRetention = embed.CompactorModePeriodic, retention
-	e.QuotaBackendBytes = cmp.Or(c.Quota, quota)
+	e.QuotaBackendBytes = cmp.Or(c.Quota, defaultQuota)
 	e.MaxConcurrentStreams = streamsMax
-	e.GRPCKeepAliveMinTime = pingsMin
+	e.GRPCKeepAliveMinTime = minPingInterval
 	e.EnableGRPCGateway = false
 	// CompactHashCheck compares the voters' data at each compaction. The related InitialCorruptCheck stays off. If it
 	// were on, voters that start together would block each other, because each answers only after its own check.
-	if gates, is := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); is {
+	if gates, ok := e.ServerFeatureGate.(interface{ SetFromMap(map[string]bool) error }); ok {
 		_ = gates.SetFromMap(map[string]bool{string(features.CompactHashCheck): true}) // fails for unknown names only
 	}
 	return e
 }
 
-func urls(address string) []url.URL { return []url.URL{{Scheme: "http", Host: address}} }
+func httpURLs(address string) []url.URL { return []url.URL{{Scheme: "http", Host: address}} }
 
 // ports holds etcd's two listeners. This node opens them when it starts, so that it reports at once if a port is taken.
 // The node closes the listeners just before etcd binds the same ports.

@@ -18,9 +18,9 @@ import (
 // database needs a megabyte or two for what this package stores. If etcd started without enough free space, it would
 // fill the disk and then fail while serving. Such a failure may leak etcd's goroutines and locks: see supervisor.
 const (
-	databaseRoom = 8 << 20 // bytes
-	marginRoom   = 8 << 20
-	marginInodes = 16
+	databaseReserveBytes = 8 << 20 // bytes
+	marginBytes          = 8 << 20
+	marginInodes         = 16
 )
 
 func walDir(dir string) string { return filepath.Join(dir, "member", "wal") }
@@ -31,13 +31,13 @@ func databaseFile(dir string) string { return filepath.Join(dir, "member", "snap
 func hasFiles(dir string) bool { return wal.Exist(walDir(dir)) }
 
 // walNames returns the files in etcd's WAL directory whose names have the given suffix.
-func walNames(dir, ending string) (list []string, err error) {
+func walNames(dir, suffix string) (list []string, err error) {
 	entries, err := os.ReadDir(walDir(dir))
 	if errors.Is(err, fs.ErrNotExist) {
 		err = nil
 	}
 	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), ending) {
+		if strings.HasSuffix(e.Name(), suffix) {
 			list = append(list, filepath.Join(walDir(dir), e.Name()))
 		}
 	}
@@ -46,23 +46,23 @@ func walNames(dir, ending string) (list []string, err error) {
 
 // Suffixes of etcd's WAL files and of its preallocated files.
 const (
-	walEnding          = ".wal"
-	preallocatedEnding = ".tmp"
+	walSuffix          = ".wal"
+	preallocatedSuffix = ".tmp"
 )
 
 // walFiles identifies etcd's WAL files by name, device and inode, so that the caller can detect a replaced file.
 func walFiles(dir string) ([]string, error) {
-	names, err := walNames(dir, walEnding)
+	names, err := walNames(dir, walSuffix)
 	if err != nil {
 		return nil, err
 	}
 	var list []string
 	for _, name := range names {
-		var at unix.Stat_t
-		if err := unix.Stat(name, &at); err != nil {
+		var stat unix.Stat_t
+		if err := unix.Stat(name, &stat); err != nil {
 			return nil, &fs.PathError{Op: "stat", Path: name, Err: err}
 		}
-		list = append(list, fmt.Sprintf("%s %d:%d", name, at.Dev, at.Ino))
+		list = append(list, fmt.Sprintf("%s %d:%d", name, stat.Dev, stat.Ino))
 	}
 	return list, nil
 }
@@ -129,22 +129,22 @@ func syncFile(name string) error {
 
 // checkSpace returns an error if the disk lacks the space that etcd may soon need.
 func checkSpace(dir string) error {
-	ahead, err := walNames(dir, preallocatedEnding)
+	preallocated, err := walNames(dir, preallocatedSuffix)
 	if err != nil {
 		return err
 	}
-	need := marginRoom + missingBytes(databaseRoom, databaseFile(dir)) + missingBytes(wal.SegmentSizeBytes, ahead...)
+	need := marginBytes + missingBytes(databaseReserveBytes, databaseFile(dir)) + missingBytes(wal.SegmentSizeBytes, preallocated...)
 	if !hasFiles(dir) {
 		need += wal.SegmentSizeBytes
 	}
-	var at unix.Statfs_t
-	if err := unix.Statfs(nearestExisting(dir), &at); err != nil {
+	var stat unix.Statfs_t
+	if err := unix.Statfs(nearestExisting(dir), &stat); err != nil {
 		return &fs.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	if int64(at.Bavail)*at.Frsize < need {
+	if int64(stat.Bavail)*stat.Frsize < need {
 		return fmt.Errorf("no space left on the disk of %s: the free space is below the %d MiB that etcd may need", dir, (need+1<<20-1)>>20)
 	}
-	if at.Files > 0 && at.Ffree < marginInodes {
+	if stat.Files > 0 && stat.Ffree < marginInodes {
 		return fmt.Errorf("no inodes left on the disk of %s: etcd may need %d, and fewer are free", dir, marginInodes)
 	}
 	return nil
@@ -153,9 +153,9 @@ func checkSpace(dir string) error {
 // missingBytes returns the wanted size minus the disk space that the files already occupy, but at least 0.
 func missingBytes(want int64, names ...string) int64 {
 	for _, name := range names {
-		var at unix.Stat_t
-		if unix.Stat(name, &at) == nil {
-			want -= at.Blocks * blockSize
+		var stat unix.Stat_t
+		if unix.Stat(name, &stat) == nil {
+			want -= stat.Blocks * blockSize
 		}
 	}
 	return max(0, want)
@@ -178,7 +178,7 @@ func nearestExisting(dir string) string {
 // need the space.
 func preallocate(dir string) {
 	name := databaseFile(dir)
-	if missingBytes(databaseRoom, name) == 0 {
+	if missingBytes(databaseReserveBytes, name) == 0 {
 		return
 	}
 	file, err := os.OpenFile(name, os.O_RDWR, 0)
@@ -186,7 +186,7 @@ func preallocate(dir string) {
 		return
 	}
 	defer file.Close()
-	_ = unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, databaseRoom)
+	_ = unix.Fallocate(int(file.Fd()), unix.FALLOC_FL_KEEP_SIZE, 0, databaseReserveBytes)
 }
 
 // ReadDatabase reads all pages of a stopped etcd's database, as etcd does when it starts. A damaged page may crash the
@@ -212,8 +212,8 @@ func walkDatabase(name string) (err error) {
 	}
 	defer db.Close()
 	defer func() {
-		if damage := recover(); damage != nil {
-			err = fmt.Errorf("%v", damage)
+		if cause := recover(); cause != nil {
+			err = fmt.Errorf("%v", cause)
 		}
 	}()
 	return db.View(func(tx *bbolt.Tx) error {

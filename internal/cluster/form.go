@@ -21,17 +21,17 @@ import (
 // first start of this node's etcd.
 func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 	if c.bootstrap != nil {
-		if err := c.meet(ctx); err != nil {
+		if err := c.meetVoters(ctx); err != nil {
 			return View{}, Member{}, err
 		}
 		c.bootstrap.close()
 	}
-	c.own().start()
+	c.localEtcd().start()
 	client := c.config.newVoterClient()
 	for {
-		failed, over := c.etcdFailure()
-		if over {
-			return View{}, Member{}, failed
+		etcdErr, permanent := c.etcdFailure()
+		if permanent {
+			return View{}, Member{}, etcdErr
 		}
 		if len(c.monitor.urls()) == 0 {
 			c.findVoters(ctx, client)
@@ -42,16 +42,16 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 		var refusal *RefusalError
 		switch {
 		case err == nil:
-			c.adopt(view)
+			c.setView(view)
 			c.setWaiting("")
 			return view, self, nil
 		case errors.As(err, &refusal):
 			return View{}, Member{}, err
 		}
-		if failed != nil {
-			c.setWaiting("waiting for this node's etcd, which keeps failing and restarting: %v", failed)
+		if etcdErr != nil {
+			c.setWaiting("waiting for this node's etcd, which keeps failing and restarting: %v", etcdErr)
 		}
-		if err := pause(ctx, retryPause); err != nil {
+		if err := sleep(ctx, retryDelay); err != nil {
 			return View{}, Member{}, err
 		}
 	}
@@ -60,20 +60,20 @@ func (c *Cluster) Form(ctx context.Context) (View, Member, error) {
 // findVoters gives c.monitor an initial list of voters to poll. A voter uses its own etcd; any other node asks the
 // nodes in Initial.
 func (c *Cluster) findVoters(ctx context.Context, client *http.Client) {
-	if c.own() != nil {
+	if c.localEtcd() != nil {
 		c.monitor.setVoters([]Voter{{Name: c.config.Name, URL: c.ownURL()}})
 		return
 	}
-	silent := c.discoverVoters(ctx, client)
-	if c.config.joins() && len(c.monitor.urls()) > 0 {
+	unreachable := c.discoverVoters(ctx, client)
+	if c.config.isJoining() && len(c.monitor.urls()) > 0 {
 		return
 	}
-	if c.config.joins() {
-		c.setWaiting("waiting for a node that runs etcd: start the cluster, or add a member of etcd to -initialCluster ('estorajed status' shows etcd's members); %s", strings.Join(silent, "; "))
+	if c.config.isJoining() {
+		c.setWaiting("waiting for a node that runs etcd: start the cluster, or add a member of etcd to -initialCluster ('estorajed status' shows etcd's members); %s", strings.Join(unreachable, "; "))
 		return
 	}
-	if len(silent) == len(c.voters) {
-		c.setWaiting("waiting for a voter to start: %s", strings.Join(silent, "; "))
+	if len(unreachable) == len(c.voters) {
+		c.setWaiting("waiting for a voter to start: %s", strings.Join(unreachable, "; "))
 	} else {
 		c.setWaiting("waiting for the voters %s to start", strings.Join(names(c.voters), ", "))
 	}
@@ -90,17 +90,17 @@ var errWaiting = errors.New("still waiting for other nodes")
 // tryForm runs the three steps that form a cluster (agree, register and plan), and stops at the first that cannot
 // complete yet. Each step is idempotent.
 func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return View{}, Member{}, err
 	}
-	a, header, err := c.read(ctx, etcd)
+	a, header, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		c.setWaiting("waiting for %s", c.describeOutage(err))
 		return View{}, Member{}, err
 	}
 	if a[settingsKey] != nil && c.checkSettings(a) == nil {
-		c.monitor.setCluster(header.ClusterId)
+		c.monitor.setClusterID(header.ClusterId)
 	}
 	for _, step := range []func(context.Context, *clientv3.Client, agreement) (bool, error){c.agree, c.register, c.plan} {
 		changed, err := step(ctx, etcd, a)
@@ -108,7 +108,7 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 			return View{}, Member{}, err
 		}
 		if changed {
-			if a, _, err = c.read(ctx, etcd); err != nil {
+			if a, _, err = c.readAgreement(ctx, etcd); err != nil {
 				return View{}, Member{}, err
 			}
 		}
@@ -128,13 +128,13 @@ func (c *Cluster) tryForm(ctx context.Context) (View, Member, error) {
 // flags. A node that has previously run standalone already has a node number. Such a node initializes the node number
 // counter (numberKey) to its own number, so other nodes get higher numbers.
 func (c *Cluster) agree(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
-	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.joins() {
+	if s, err := a.settings(); err == nil && s.validate() != nil && a[tableKey] == nil && !c.config.isJoining() {
 		return true, c.replaceSettings(ctx, etcd, a)
 	}
 	if a[settingsKey] != nil {
 		return false, c.checkSettings(a)
 	}
-	if c.config.joins() {
+	if c.config.isJoining() {
 		c.setWaiting("waiting for %s to form the cluster that this node joins", strings.Join(names(c.voters), ", "))
 		return false, errWaiting
 	}
@@ -164,44 +164,44 @@ func (c *Cluster) checkSettings(a agreement) error {
 	if err != nil {
 		return err
 	}
-	if err := s.compare(c.config.Wanted); err != nil {
+	if err := s.checkFlags(c.config.Wanted); err != nil {
 		return err
 	}
 	if c.config.Self.Node != 0 && s.Cluster != c.config.Wanted.Cluster {
 		return refuse("the data directory of %s belongs to the cluster %s, but the nodes in -initialCluster form the cluster %s: give an empty directory, or start this node in its original cluster", c.config.Name, c.config.Wanted.Cluster, s.Cluster)
 	}
-	if c.config.joins() {
-		return c.checkJoined(a)
+	if c.config.isJoining() {
+		return c.checkJoinTarget(a)
 	}
-	var began []string
-	if err := a.decode(initialKey, &began); err != nil {
+	var founders []string
+	if err := a.decode(initialKey, &founders); err != nil {
 		return err
 	}
-	if d := differences(began, names(c.config.Initial)); d != "" {
-		what := "give all nodes the same list"
-		if a[tableKey] != nil && !slices.Contains(began, c.config.Name) {
-			what = "the cluster is formed: to join it, start this node with -add"
+	if d := describeDiff(founders, names(c.config.Initial)); d != "" {
+		remedy := "give all nodes the same list"
+		if a[tableKey] != nil && !slices.Contains(founders, c.config.Name) {
+			remedy = "the cluster is formed: to join it, start this node with -add"
 		}
-		return refuse("-initialCluster is not the list that this cluster was created with (%s): %s", d, what)
+		return refuse("-initialCluster is not the list that this cluster was created with (%s): %s", d, remedy)
 	}
 	return nil
 }
 
-// checkJoined returns a *RefusalError if no member of the contacted cluster is named in -initialCluster. In that case
+// checkJoinTarget returns a *RefusalError if no member of the contacted cluster is named in -initialCluster. In that case
 // this node has most likely contacted the wrong cluster.
-func (c *Cluster) checkJoined(a agreement) error {
+func (c *Cluster) checkJoinTarget(a agreement) error {
 	members, err := a.members()
 	if err != nil {
 		return err
 	}
-	var there []string
+	var registered []string
 	for _, m := range members {
-		if isIn(c.voters, m.Name) {
+		if containsName(c.voters, m.Name) {
 			return nil
 		}
-		there = append(there, m.Name)
+		registered = append(registered, m.Name)
 	}
-	return refuse("the cluster at the addresses in -initialCluster has the nodes %s, but -initialCluster names none of them: correct the names, or the addresses", strings.Join(there, ", "))
+	return refuse("the cluster at the addresses in -initialCluster has the nodes %s, but -initialCluster names none of them: correct the names, or the addresses", strings.Join(registered, ", "))
 }
 
 // plan creates the first ring table, once all nodes have registered.
@@ -209,7 +209,7 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 	if a[tableKey] != nil {
 		return false, nil
 	}
-	if c.config.joins() {
+	if c.config.isJoining() {
 		c.setWaiting("waiting for the other nodes to form the cluster that this node joins")
 		return false, errWaiting
 	}
@@ -217,11 +217,11 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 	if err != nil {
 		return false, err
 	}
-	var there []string
+	var registered []string
 	for _, m := range members {
-		there = append(there, m.Name)
+		registered = append(registered, m.Name)
 	}
-	if missing := subtract(names(c.config.Initial), there); len(missing) > 0 {
+	if missing := subtract(names(c.config.Initial), registered); len(missing) > 0 {
 		c.setWaiting("waiting for %s to register", strings.Join(missing, ", "))
 		return false, errWaiting
 	}
@@ -243,12 +243,12 @@ func (c *Cluster) plan(ctx context.Context, etcd *clientv3.Client, a agreement) 
 	return true, err
 }
 
-// errRaced means that a key changed between the read and the transaction.
-var errRaced = errors.New("the cluster state in etcd changed during the operation")
+// errConflict means that a key changed between the read and the transaction.
+var errConflict = errors.New("the cluster state in etcd changed during the operation")
 
-// weightSteps is the factor that scales members' weights to the integers that the ring planner uses. A smaller factor
+// weightScale is the factor that scales members' weights to the integers that the ring planner uses. A smaller factor
 // is used if the largest weight would otherwise exceed ring.WeightMax.
-const weightSteps = 1000
+const weightScale = 1000
 
 // firstTable returns the initial ring table of a new cluster.
 func firstTable(s Settings, members []Member) (*ring.Table, error) {
@@ -262,7 +262,7 @@ func firstTable(s Settings, members []Member) (*ring.Table, error) {
 // toRingMembers converts members for the planner, whose weights are whole numbers. All weights are scaled by the same
 // factor, and none becomes 0.
 func toRingMembers(members []Member) []ring.Member {
-	scale := float64(weightSteps)
+	scale := float64(weightScale)
 	for _, m := range members {
 		scale = min(scale, ring.WeightMax/m.Weight)
 	}

@@ -18,10 +18,10 @@ import (
 // these sockets. The proxy checks certificates in the same way as the node's own peer port does. It can also accept
 // both TLS and plain text, which etcd's own listeners cannot.
 
-// writeLimit is how long a write may block. etcd has the same limit for its own TCP connections.
-const writeLimit = 5 * time.Second
+// writeTimeout is how long a write may block. etcd has the same limit for its own TCP connections.
+const writeTimeout = 5 * time.Second
 
-type front struct {
+type tlsProxy struct {
 	// folder is etcd's directory. A socket's path is limited to 107 bytes, so the directory stays open and the sockets
 	// use short paths under /proc/self/fd.
 	folder       *os.File
@@ -29,8 +29,8 @@ type front struct {
 	ports        ports
 }
 
-// openFront listens on etcd's TCP ports, and changes the configuration e so that etcd listens on unix sockets instead.
-func openFront(c Config, e *embed.Config) (*front, error) {
+// openTLSProxy listens on etcd's TCP ports, and changes the configuration e so that etcd listens on unix sockets instead.
+func openTLSProxy(c Config, e *embed.Config) (*tlsProxy, error) {
 	if err := os.MkdirAll(c.Dir, 0o700); err != nil {
 		return nil, err
 	}
@@ -38,8 +38,8 @@ func openFront(c Config, e *embed.Config) (*front, error) {
 	if e.PeerTLSInfo.TrustedCAFile, e.PeerTLSInfo.CertFile, e.PeerTLSInfo.KeyFile, err = c.Network.Copy(c.Dir); err != nil {
 		return nil, err
 	}
-	left, _ := filepath.Glob(filepath.Join(c.Dir, "*.sock")) // a killed process leaves its sockets behind
-	for _, socket := range left {
+	stale, _ := filepath.Glob(filepath.Join(c.Dir, "*.sock")) // a killed process leaves its sockets behind
+	for _, socket := range stale {
 		os.Remove(socket)
 	}
 	folder, err := os.Open(c.Dir)
@@ -48,57 +48,57 @@ func openFront(c Config, e *embed.Config) (*front, error) {
 	}
 	// A failed etcd may remove its sockets after the next etcd has started, so each start uses new socket names.
 	base := "/proc/self/fd/" + strconv.Itoa(int(folder.Fd())) + "/" + strconv.FormatInt(time.Now().UnixNano(), 36)
-	f := &front{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
-	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: f.peer}}, []url.URL{{Scheme: "unix", Host: f.client}}
+	proxy := &tlsProxy{folder: folder, peer: base + "p.sock", client: base + "c.sock"}
+	e.ListenPeerUrls, e.ListenClientUrls = []url.URL{{Scheme: "unix", Host: proxy.peer}}, []url.URL{{Scheme: "unix", Host: proxy.client}}
 	p, err := openPorts(context.Background(), c)
 	if err != nil {
 		folder.Close()
 		return nil, err
 	}
-	f.ports = ports{c.Network.Listen(p.peer), c.Network.Listen(p.client, "h2")}
-	go relay(f.ports.peer, f.peer)
-	go relay(f.ports.client, f.client)
-	return f, nil
+	proxy.ports = ports{c.Network.Listen(p.peer), c.Network.Listen(p.client, "h2")}
+	go relay(proxy.ports.peer, proxy.peer)
+	go relay(proxy.ports.client, proxy.client)
+	return proxy, nil
 }
 
-func (f *front) close() {
-	f.ports.close()
-	f.folder.Close()
+func (p *tlsProxy) close() {
+	p.ports.close()
+	p.folder.Close()
 }
 
 // relay proxies each accepted connection to the socket, until l is closed. If the dial fails, relay closes the
 // connection.
 func relay(l net.Listener, socket string) {
 	for {
-		outside, err := l.Accept()
+		conn, err := l.Accept()
 		if errors.Is(err, net.ErrClosed) {
 			return
 		}
 		if err != nil { // there may be too many open files
-			time.Sleep(retryPause)
+			time.Sleep(retryDelay)
 			continue
 		}
 		go func() {
-			defer outside.Close()
-			inside, err := net.Dial("unix", socket)
+			defer conn.Close()
+			backend, err := net.Dial("unix", socket)
 			if err != nil {
 				return
 			}
-			defer inside.Close()
+			defer backend.Close()
 			go func() {
-				defer outside.Close()
-				defer inside.Close()
-				_, _ = io.Copy(writeTimeoutConn{inside}, outside)
+				defer conn.Close()
+				defer backend.Close()
+				_, _ = io.Copy(writeTimeoutConn{backend}, conn)
 			}()
-			_, _ = io.Copy(writeTimeoutConn{outside}, inside)
+			_, _ = io.Copy(writeTimeoutConn{conn}, backend)
 		}()
 	}
 }
 
-// writeTimeoutConn is a connection whose writes time out after writeLimit.
+// writeTimeoutConn is a connection whose writes time out after writeTimeout.
 type writeTimeoutConn struct{ net.Conn }
 
-func (l writeTimeoutConn) Write(p []byte) (int, error) {
-	_ = l.SetWriteDeadline(time.Now().Add(writeLimit))
-	return l.Conn.Write(p)
+func (c writeTimeoutConn) Write(p []byte) (int, error) {
+	_ = c.SetWriteDeadline(time.Now().Add(writeTimeout))
+	return c.Conn.Write(p)
 }

@@ -11,18 +11,18 @@ import (
 )
 
 // Each node shows that it is alive by keeping a leased key in etcd, under alivePrefix. The key disappears if the lease
-// is not renewed within leaseTime. leaseTime must be longer than an etcd election.
-const leaseTime = 10 * time.Second
+// is not renewed within leaseTTL. leaseTTL must be longer than an etcd election.
+const leaseTTL = 10 * time.Second
 
 const (
-	leasePause    = time.Second // delay between attempts to get a lease
-	revokeTimeout = time.Second // timeout for revoking the lease at shutdown
-	renewPeriod   = 3 * time.Second
-	renewLimit    = 1500 * time.Millisecond // timeout of one renewal; three attempts fit before the lease expires
+	leaseRetryDelay = time.Second // delay between attempts to get a lease
+	revokeTimeout   = time.Second // timeout for revoking the lease at shutdown
+	renewPeriod     = 3 * time.Second
+	renewTimeout    = 1500 * time.Millisecond // timeout of one renewal; three attempts fit before the lease expires
 )
 
-// stayAlive keeps this node's key under alivePrefix in etcd, bound to a lease.
-func (c *Cluster) stayAlive(ctx context.Context) error {
+// keepAlive keeps this node's key under alivePrefix in etcd, bound to a lease.
+func (c *Cluster) keepAlive(ctx context.Context) error {
 	for {
 		err := c.holdLease(ctx)
 		if ctx.Err() != nil {
@@ -31,7 +31,7 @@ func (c *Cluster) stayAlive(ctx context.Context) error {
 		if !errors.Is(err, errNoVoter) {
 			c.leaseLost(err)
 		}
-		if pause(ctx, leasePause) != nil {
+		if sleep(ctx, leaseRetryDelay) != nil {
 			return nil
 		}
 	}
@@ -40,10 +40,10 @@ func (c *Cluster) stayAlive(ctx context.Context) error {
 // holdLease takes a lease and renews it until it is lost, or until ctx ends. When ctx ends, it revokes the lease,
 // so that nobody has to wait until the lease expires.
 func (c *Cluster) holdLease(ctx context.Context) error {
-	if !c.monitor.knowsCluster() {
+	if !c.monitor.hasClusterID() {
 		return errNoVoter
 	}
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
 	}
@@ -51,32 +51,32 @@ func (c *Cluster) holdLease(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	for end := time.Now().Add(leaseTime); pause(ctx, renewPeriod) == nil; {
-		if end, err = c.renewBefore(ctx, id, end); err != nil {
+	for expiry := time.Now().Add(leaseTTL); sleep(ctx, renewPeriod) == nil; {
+		if expiry, err = c.renewBefore(ctx, id, expiry); err != nil {
 			return err
 		}
 	}
-	bye, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTimeout)
+	revokeCtx, cancel := context.WithTimeout(context.WithoutCancel(ctx), revokeTimeout)
 	defer cancel()
-	_, _ = etcd.Revoke(bye, id)
+	_, _ = etcd.Revoke(revokeCtx, id)
 	return ctx.Err()
 }
 
 // renewBefore renews a lease that expires at the given time, and returns the new time of expiry. It tries again until
 // the lease expires, or until ctx ends.
-func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, end time.Time) (time.Time, error) {
+func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, expiry time.Time) (time.Time, error) {
 	for {
 		ttl, err := c.renewLease(ctx, id)
 		if err == nil {
-			end = time.Now().Add(ttl)
-			c.leaseHeld(end)
-			return end, nil
+			expiry = time.Now().Add(ttl)
+			c.leaseHeld(expiry)
+			return expiry, nil
 		}
-		if errors.Is(err, errOtherCluster) || errors.Is(err, rpctypes.ErrLeaseNotFound) || time.Now().After(end) {
-			return end, err
+		if errors.Is(err, errOtherCluster) || errors.Is(err, rpctypes.ErrLeaseNotFound) || time.Now().After(expiry) {
+			return expiry, err
 		}
-		if pause(ctx, retryPause) != nil {
-			return end, nil
+		if sleep(ctx, retryDelay) != nil {
+			return expiry, nil
 		}
 	}
 }
@@ -84,24 +84,24 @@ func (c *Cluster) renewBefore(ctx context.Context, id clientv3.LeaseID, end time
 // renewLease renews the lease with a single request. The client's KeepAlive would send all renewals over one stream to
 // one voter. If that voter hung, the lease would expire before gRPC noticed.
 func (c *Cluster) renewLease(ctx context.Context, id clientv3.LeaseID) (time.Duration, error) {
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return 0, err
 	}
-	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), renewLimit)
+	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), renewTimeout)
 	defer cancel()
 	r, err := etcd.KeepAliveOnce(ctx, id)
 	if err != nil {
 		return 0, err
 	}
-	return time.Duration(r.TTL) * time.Second, c.monitor.checkCluster(r.ClusterId)
+	return time.Duration(r.TTL) * time.Second, c.monitor.checkClusterID(r.ClusterId)
 }
 
 // takeLease takes a lease and puts this node's key under alivePrefix.
 func (c *Cluster) takeLease(ctx context.Context, etcd *clientv3.Client) (clientv3.LeaseID, error) {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	lease, err := etcd.Grant(ctx, int64(leaseTime/time.Second))
+	lease, err := etcd.Grant(ctx, int64(leaseTTL/time.Second))
 	if err != nil {
 		return 0, err
 	}
@@ -109,9 +109,9 @@ func (c *Cluster) takeLease(ctx context.Context, etcd *clientv3.Client) (clientv
 	if err != nil {
 		return 0, err
 	}
-	if err := errors.Join(c.monitor.checkCluster(lease.ClusterId), c.monitor.checkCluster(r.Header.ClusterId)); err != nil {
+	if err := errors.Join(c.monitor.checkClusterID(lease.ClusterId), c.monitor.checkClusterID(r.Header.ClusterId)); err != nil {
 		return 0, err
 	}
-	c.leaseHeld(time.Now().Add(leaseTime))
+	c.leaseHeld(time.Now().Add(leaseTTL))
 	return lease.ID, nil
 }

@@ -12,10 +12,10 @@ import (
 	"go.uber.org/zap/zapcore"
 )
 
-// Repeated messages are rate-limited: each is logged at most logTimes times per logPeriod.
+// Repeated messages are rate-limited: each is logged at most logBurst times per logPeriod.
 const (
 	logPeriod = time.Minute
-	logTimes  = 3
+	logBurst  = 3
 )
 
 // ignoredWarnings lists etcd's routine warnings, which no operator can act on because etcd is embedded. One warning
@@ -32,15 +32,15 @@ func ignoredWarnings() []string {
 // newLogger makes a logger for etcd's code. It passes messages of level warn and above to logFunc. Where etcd would
 // exit or panic, the logger instead calls fatalFunc with the reason, and ends only the calling goroutine.
 func newLogger(logFunc func(level, message string, fields []any), fatalFunc func(error)) *zap.Logger {
-	core := zapcore.NewSamplerWithOptions(logCore{tell: logFunc}, logPeriod, logTimes, 0)
-	last := onFatal(fatalFunc)
-	return zap.New(core, zap.WithFatalHook(last), zap.WithPanicHook(last))
+	core := zapcore.NewSamplerWithOptions(logCore{logFunc: logFunc}, logPeriod, logBurst, 0)
+	hook := fatalHook(fatalFunc)
+	return zap.New(core, zap.WithFatalHook(hook), zap.WithPanicHook(hook))
 }
 
-// onFatal handles a log message after which etcd expects the process to end.
-type onFatal func(error)
+// fatalHook handles a log message after which etcd expects the process to end.
+type fatalHook func(error)
 
-func (fatal onFatal) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field) {
+func (fatal fatalHook) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field) {
 	fatal(errorOf(entry.Message, fields))
 	runtime.Goexit()
 }
@@ -49,7 +49,7 @@ func (fatal onFatal) OnWrite(entry *zapcore.CheckedEntry, fields []zapcore.Field
 // supervisor inspects that error to decide whether to restart etcd.
 func errorOf(message string, fields []zapcore.Field) error {
 	for _, f := range fields {
-		if err, is := f.Interface.(error); is && f.Type == zapcore.ErrorType {
+		if err, ok := f.Interface.(error); ok && f.Type == zapcore.ErrorType {
 			return fmt.Errorf("%s: %w", message, err)
 		}
 	}
@@ -58,33 +58,33 @@ func errorOf(message string, fields []zapcore.Field) error {
 
 // A logCore passes zap's entries on as a level, a message and fields.
 type logCore struct {
-	tell func(level, message string, fields []any)
-	with []zapcore.Field
+	logFunc func(level, message string, fields []any)
+	fields  []zapcore.Field
 }
 
 func (logCore) Enabled(l zapcore.Level) bool { return l >= zapcore.WarnLevel }
 
-func (b logCore) With(fields []zapcore.Field) zapcore.Core {
-	return logCore{b.tell, append(slices.Clip(b.with), fields...)}
+func (c logCore) With(fields []zapcore.Field) zapcore.Core {
+	return logCore{c.logFunc, append(slices.Clip(c.fields), fields...)}
 }
 
-func (b logCore) Check(e zapcore.Entry, to *zapcore.CheckedEntry) *zapcore.CheckedEntry {
-	if !b.Enabled(e.Level) || slices.Contains(ignoredWarnings(), e.Message) {
-		return to
+func (c logCore) Check(e zapcore.Entry, checked *zapcore.CheckedEntry) *zapcore.CheckedEntry {
+	if !c.Enabled(e.Level) || slices.Contains(ignoredWarnings(), e.Message) {
+		return checked
 	}
-	return to.AddCore(e, b)
+	return checked.AddCore(e, c)
 }
 
-func (b logCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
+func (c logCore) Write(e zapcore.Entry, fields []zapcore.Field) error {
 	m := zapcore.NewMapObjectEncoder()
-	for _, f := range append(slices.Clip(b.with), fields...) {
+	for _, f := range append(slices.Clip(c.fields), fields...) {
 		f.AddTo(m)
 	}
 	var list []any
 	for _, key := range slices.Sorted(maps.Keys(m.Fields)) {
 		list = append(list, key, m.Fields[key])
 	}
-	b.tell(e.Level.String(), e.Message, list)
+	c.logFunc(e.Level.String(), e.Message, list)
 	return nil
 }
 

@@ -18,46 +18,48 @@ import (
 const (
 	maintenancePeriod = 10 * time.Minute
 	wasteMin          = 32 << 20 // at least this many bytes must be unused
-	wasteShare        = 2        // at least 1/wasteShare of the file must be unused
-	defragLimit       = time.Minute
-	roomPause         = 30 * time.Second // delay after a failed makeRoom
-	compactLimit      = 5 * time.Second  // longest wait for all voters to drop the old revisions
+	wasteDivisor      = 2        // at least 1/wasteDivisor of the file must be unused
+	defragTimeout     = time.Minute
+	reclaimRetryDelay = 30 * time.Second // delay after a failed reclaimSpace
+	compactTimeout    = 5 * time.Second  // longest wait for all voters to drop the old revisions
 )
 
 // maintain defragments this node's etcd when that frees enough space. A voter serves no requests during
 // defragmentation, so the voters take turns.
 func (c *Cluster) maintain(ctx context.Context) error {
 	for {
-		if pause(ctx, maintenancePeriod) != nil {
+		if sleep(ctx, maintenancePeriod) != nil {
 			return nil
 		}
-		running := c.own().running()
-		if running == nil {
+		embedded := c.localEtcd().running()
+		if embedded == nil {
 			continue
 		}
-		if wasteful(running.Server.Backend().Size(), running.Server.Backend().SizeInUse()) {
-			c.defragment(ctx, running)
+		if needsDefrag(embedded.Server.Backend().Size(), embedded.Server.Backend().SizeInUse()) {
+			c.defragment(ctx, embedded)
 		}
 		preallocate(c.config.Dir) // defragmentation makes a new file, whose disk space is not allocated yet
 	}
 }
 
-func wasteful(size, used int64) bool { return size-used >= wasteMin && (size-used)*wasteShare >= size }
+func needsDefrag(size, used int64) bool {
+	return size-used >= wasteMin && (size-used)*wasteDivisor >= size
+}
 
 // defragment defragments etcd's database if all voters are healthy, and no other voter is defragmenting.
-func (c *Cluster) defragment(ctx context.Context, running *embed.Etcd) {
+func (c *Cluster) defragment(ctx context.Context, embedded *embed.Etcd) {
 	for _, v := range c.monitor.status().voters {
 		if !v.Healthy {
 			return
 		}
 	}
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, defragLimit)
+	ctx, cancel := context.WithTimeout(ctx, defragTimeout)
 	defer cancel()
-	lease, err := etcd.Grant(ctx, int64(defragLimit/time.Second))
+	lease, err := etcd.Grant(ctx, int64(defragTimeout/time.Second))
 	if err != nil {
 		return
 	}
@@ -66,57 +68,57 @@ func (c *Cluster) defragment(ctx context.Context, running *embed.Etcd) {
 	if err != nil || !r.Succeeded {
 		return
 	}
-	before := running.Server.Backend().Size()
-	err = running.Server.Backend().Defrag()
+	before := embedded.Server.Backend().Size()
+	err = embedded.Server.Backend().Defrag()
 	if c.config.Events.Defragmented != nil {
-		c.config.Events.Defragmented(before, running.Server.Backend().Size(), err)
+		c.config.Events.Defragmented(before, embedded.Server.Backend().Size(), err)
 	}
 }
 
 // watchQuota makes etcd accept changes again after its database reached the quota. Only the node that runs etcd's leader
 // frees space. A lock in etcd could not be used to choose the node, because a full etcd accepts no writes.
 func (c *Cluster) watchQuota(ctx context.Context) error {
-	told := false
+	wasFull := false
 	for {
-		if pause(ctx, pollPeriod) != nil {
+		if sleep(ctx, pollPeriod) != nil {
 			return nil
 		}
-		if c.own() == nil {
+		if c.localEtcd() == nil {
 			continue // only voters report a full database
 		}
 		full := c.monitor.status().full
-		if full && !told && c.config.Events.Full != nil {
+		if full && !wasFull && c.config.Events.Full != nil {
 			c.config.Events.Full()
 		}
-		if !full && told && c.config.Events.SpaceReclaimed != nil {
+		if !full && wasFull && c.config.Events.SpaceReclaimed != nil {
 			c.config.Events.SpaceReclaimed(nil)
 		}
-		told = full
-		running := c.own().running()
-		if !full || running == nil || running.Server.Leader() != running.Server.MemberID() {
+		wasFull = full
+		embedded := c.localEtcd().running()
+		if !full || embedded == nil || embedded.Server.Leader() != embedded.Server.MemberID() {
 			continue
 		}
-		err := c.makeRoom(ctx)
+		err := c.reclaimSpace(ctx)
 		if err != nil && ctx.Err() == nil && c.config.Events.SpaceReclaimed != nil {
 			c.config.Events.SpaceReclaimed(err)
 		}
-		if err != nil && pause(ctx, roomPause) != nil {
+		if err != nil && sleep(ctx, reclaimRetryDelay) != nil {
 			return nil
 		}
 	}
 }
 
-// makeRoom drops all old revisions, defragments the healthy voters one after the other, and clears etcd's NOSPACE
+// reclaimSpace drops all old revisions, defragments the healthy voters one after the other, and clears etcd's NOSPACE
 // alarm. It skips a voter that does not answer, since the voter may have gone down a moment ago. Such a voter raises
 // the alarm again if it comes back with a database that is too large.
-func (c *Cluster) makeRoom(ctx context.Context) error {
-	etcd, err := c.etcd()
+func (c *Cluster) reclaimSpace(ctx context.Context) error {
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
 	}
-	ctx, cancel := context.WithTimeout(ctx, defragLimit)
+	ctx, cancel := context.WithTimeout(ctx, defragTimeout)
 	defer cancel()
-	_, header, err := c.read(ctx, etcd)
+	_, header, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return err
 	}
@@ -140,18 +142,18 @@ func (c *Cluster) makeRoom(ctx context.Context) error {
 // their files. A successful Compact call shows only that the voter that handled it has finished. All voters hold the
 // same data, so the others are done once all report a similar number of bytes in use. awaitCompaction returns the
 // voters that answer.
-func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (answer []string) {
+func (c *Cluster) awaitCompaction(ctx context.Context, voters []string) (reachable []string) {
 	for began := time.Now(); ; {
-		answer = nil
-		least, most := int64(math.MaxInt64), int64(0)
+		reachable = nil
+		minSize, maxSize := int64(math.MaxInt64), int64(0)
 		for _, url := range voters {
 			if r := c.monitor.pollOne(ctx, url); r != nil {
-				answer = append(answer, url)
-				least, most = min(least, r.DbSizeInUse), max(most, r.DbSizeInUse)
+				reachable = append(reachable, url)
+				minSize, maxSize = min(minSize, r.DbSizeInUse), max(maxSize, r.DbSizeInUse)
 			}
 		}
-		if len(answer) == len(voters) && most <= 2*least || time.Since(began) > compactLimit || pause(ctx, retryPause) != nil {
-			return answer
+		if len(reachable) == len(voters) && maxSize <= 2*minSize || time.Since(began) > compactTimeout || sleep(ctx, retryDelay) != nil {
+			return reachable
 		}
 	}
 }

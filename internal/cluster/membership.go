@@ -23,11 +23,11 @@ import (
 // Retire unregisters a node whose removal an operator has requested. It fails while the ring table still
 // includes the node.
 func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
 	}
-	a, _, err := c.read(ctx, etcd)
+	a, _, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return err
 	}
@@ -35,14 +35,14 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 	if err != nil {
 		return err
 	}
-	at := slices.IndexFunc(view.Members, func(m Member) bool { return m.Node == node })
-	if at < 0 || !wishes.Nodes[view.Members[at].Name].Remove || view.Table.Names(node) {
-		return errRaced
+	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Node == node })
+	if i < 0 || !wishes.Nodes[view.Members[i].Name].Remove || view.Table.Names(node) {
+		return errConflict
 	}
-	if member, err := findMember(ctx, etcd, view.Members[at].Vote); err != nil || member != nil {
-		return errors.Join(errRaced, err) // the node is still a voter: see autopilot
+	if member, err := findMember(ctx, etcd, view.Members[i].Vote); err != nil || member != nil {
+		return errors.Join(errConflict, err) // the node is still a voter: see autopilot
 	}
-	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[at].Name)
+	return c.unregister(ctx, etcd, a, &view, wishes, view.Members[i].Name)
 }
 
 // replacePredecessor registers this node in place of its predecessor, a node of the same name that lost its data
@@ -63,12 +63,12 @@ func (c *Cluster) replacePredecessor(ctx context.Context, etcd *clientv3.Client,
 	}
 	conditions = append(append(conditions, absent(alivePrefix+predecessor.Name)), a.unchanged(tableKey, wishesKey, expelledKey)...)
 	return c.commit(ctx, etcd, conditions, append(
-		changes, clientv3.OpPut(wishesKey, mustMarshal(wishes)), clientv3.OpPut(expelledKey, mustMarshal(with(view.Expelled, predecessor.Node))),
+		changes, clientv3.OpPut(wishesKey, mustMarshal(wishes)), clientv3.OpPut(expelledKey, mustMarshal(insertSorted(view.Expelled, predecessor.Node))),
 	)...)
 }
 
 // checkLeaseExpired returns errWaiting while another node with the given name holds its lease. If the lease still
-// exists after 2*leaseTime of repeated calls, that node must be renewing it, and checkLeaseExpired returns a
+// exists after 2*leaseTTL of repeated calls, that node must be renewing it, and checkLeaseExpired returns a
 // *RefusalError.
 func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, name string) error {
 	ctx, cancel := withTimeout(ctx)
@@ -80,28 +80,28 @@ func (c *Cluster) checkLeaseExpired(ctx context.Context, etcd *clientv3.Client, 
 	now := time.Now()
 	// Start timing again if the previous check was too long ago. An etcd election may have happened since then, and an
 	// election renews all leases, even those of dead nodes.
-	if now.Sub(c.rivalSeen) > leaseTime/2 {
-		c.rivalSince = now
+	if now.Sub(c.predecessorLastSeen) > leaseTTL/2 {
+		c.predecessorFirstSeen = now
 	}
-	c.rivalSeen = now
-	if now.Sub(c.rivalSince) > 2*leaseTime {
+	c.predecessorLastSeen = now
+	if now.Sub(c.predecessorFirstSeen) > 2*leaseTTL {
 		return &RefusalError{What: fmt.Sprintf("%s is alive, and this node has the same name: give this node another name", name), Removed: true}
 	}
-	c.setWaiting("waiting for the previous node named %s to stop, so that this node can replace it: stop that node if it still runs; once it is down, its lease expires within %v", name, leaseTime)
+	c.setWaiting("waiting for the previous node named %s to stop, so that this node can replace it: stop that node if it still runs; once it is down, its lease expires within %v", name, leaseTTL)
 	return errWaiting
 }
 
 // dropCopies returns the ring table without the copies held by the given nodes, and the resulting data loss. The copies of
 // unregistered nodes count as lost, too.
 func (v *View) dropCopies(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
-	left := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return slices.Contains(nodes, m.Node) })
+	remaining := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return slices.Contains(nodes, m.Node) })
 	gone := func(n ring.NodeID) bool {
-		return !slices.ContainsFunc(left, func(m Member) bool { return m.Node == n })
+		return !slices.ContainsFunc(remaining, func(m Member) bool { return m.Node == n })
 	}
-	if len(left) == 0 {
+	if len(remaining) == 0 {
 		return v.Table, ring.Loss{}
 	}
-	return ring.GiveUp(v.Table, gone, left[0].Node)
+	return ring.GiveUp(v.Table, gone, remaining[0].Node)
 }
 
 // Loss returns what is lost if the disks of these nodes are gone for good.
@@ -113,11 +113,11 @@ func (v *View) Loss(nodes ...ring.NodeID) ring.Loss {
 // Forget unregisters a node whose data directory is gone for good, even if keys are lost with it. If
 // confirmed is false, this is a dry run. In both cases Forget returns the resulting data loss.
 func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring.Loss, error) {
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return ring.Loss{}, err
 	}
-	a, _, err := c.read(ctx, etcd)
+	a, _, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return ring.Loss{}, fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
@@ -127,7 +127,7 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 	}
 	m, kv, err := a.member(name)
 	if err != nil || kv == nil {
-		return ring.Loss{}, errors.Join(errRaced, err)
+		return ring.Loss{}, errors.Join(errConflict, err)
 	}
 	table, loss := view.dropCopies(m.Node)
 	if !confirmed {
@@ -143,11 +143,11 @@ func (c *Cluster) Forget(ctx context.Context, name string, confirmed bool) (ring
 // unregister deletes a node's registration from etcd. It applies any additional changes in the same transaction.
 func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agreement, v *View, wishes Wishes, name string, changes ...clientv3.Op) error {
 	delete(wishes.Nodes, name)
-	former := with(v.Former, name)
+	former := insertSorted(v.Former, name)
 	expelled := v.Expelled
 	for _, m := range v.Members {
 		if m.Name == name {
-			expelled = with(expelled, m.Node)
+			expelled = insertSorted(expelled, m.Node)
 		}
 	}
 	conditions := append(a.unchanged(tableKey, wishesKey, formerKey, expelledKey, memberPrefix+name), absent(alivePrefix+name))
@@ -162,21 +162,21 @@ func (c *Cluster) unregister(ctx context.Context, etcd *clientv3.Client, a agree
 	)...)
 }
 
-// with returns a sorted copy of list that includes the given element and has no duplicates.
-func with[T cmp.Ordered](list []T, more T) []T {
-	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(list), more))))
+// insertSorted returns a sorted copy of list that includes the given element and has no duplicates.
+func insertSorted[T cmp.Ordered](list []T, elem T) []T {
+	return slices.Compact(slices.Sorted(slices.Values(append(slices.Clone(list), elem))))
 }
 
 // checkMembership returns a *RefusalError if this node was removed or replaced. It also does so if a rescue (see
 // refound.go) started from an older ring table than this node has.
 func (c *Cluster) checkMembership(a agreement) error {
 	if a[rescuedKey] != nil {
-		var began uint64
-		if err := a.decode(rescuedKey, &began); err != nil {
+		var rescueEpoch uint64
+		if err := a.decode(rescuedKey, &rescueEpoch); err != nil {
 			return err
 		}
-		if t := c.view().Table; t != nil && t.Epoch+RescueAhead > began && t.Epoch < began {
-			return refuse("%s knows the ring of epoch %d, but the cluster was rescued from the older epoch %d: stop all nodes, and run 'estorajed rescue' again on this node", c.config.Name, t.Epoch, began-RescueAhead)
+		if t := c.view().Table; t != nil && t.Epoch+RescueGap > rescueEpoch && t.Epoch < rescueEpoch {
+			return refuse("%s knows the ring of epoch %d, but the cluster was rescued from the older epoch %d: stop all nodes, and run 'estorajed rescue' again on this node", c.config.Name, t.Epoch, rescueEpoch-RescueGap)
 		}
 	}
 	m, kv, err := a.member(c.config.Name)
@@ -205,11 +205,11 @@ func (c *Cluster) Latest(ctx context.Context) (View, error) {
 	if c.monitor.poll(ctx); !c.monitor.hasLeader() {
 		c.askMembers(ctx) // the voters may have changed
 	}
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return View{}, err
 	}
-	a, _, err := c.read(ctx, etcd)
+	a, _, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return View{}, err
 	}

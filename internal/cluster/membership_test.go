@@ -15,21 +15,21 @@ import (
 func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 5)
-	found(t, nodes)
+	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
-	connected(t, nodes...)
-	if _, err := nodes[0].running.Forget(t.Context(), "node_5", true); err == nil {
+	waitConnected(t, nodes...)
+	if _, err := nodes[0].instance.Forget(t.Context(), "node_5", true); err == nil {
 		t.Error("a node that is alive was forgotten; want an error")
 	}
 	nodes[3].stop()
 	nodes[4].stop()
-	forget := func(name string, sure bool) (loss ring.Loss) {
+	forget := func(name string, confirmed bool) (loss ring.Loss) {
 		t.Helper()
-		until(t, name+" can be forgotten", func() (done bool) { // the node's lease may not have expired yet
+		waitUntil(t, name+" can be forgotten", func() (done bool) { // the node's lease may not have expired yet
 			var err error
-			loss, err = nodes[0].running.Forget(t.Context(), name, sure)
+			loss, err = nodes[0].instance.Forget(t.Context(), name, confirmed)
 			return err == nil
 		})
 		return loss
@@ -40,7 +40,7 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	forget("node_4", true)
 	onBoth := func(s ring.Set) bool { return s.Holds(nodes[3].self.Node) && s.Holds(nodes[4].self.Node) }
 	both := 0
-	for _, s := range nodes[0].known.Table.Sets {
+	for _, s := range nodes[0].storedView.Table.Sets {
 		if onBoth(s) {
 			both++
 		}
@@ -51,17 +51,17 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 	if loss := forget("node_5", true); !strings.Contains(loss.String(), "which may lack the newest writes") {
 		t.Errorf("the loss is described as: %v; want a warning about the newest writes", loss)
 	}
-	until(t, "node_3 knows that two nodes are gone", func() bool {
-		v, _ := nodes[2].last()
+	waitUntil(t, "node_3 knows that two nodes are gone", func() bool {
+		v, _ := nodes[2].lastView()
 		return len(v.Members) == 3 && slices.Equal(v.Former, []string{"node_4", "node_5"}) && !slices.ContainsFunc(v.Table.Sets, onBoth)
 	})
 	nodes[4].mustStart()
 	nodes[4].run()
 	var refusal *cluster.RefusalError
-	if err := <-nodes[4].ended; !errors.As(err, &refusal) || !refusal.Removed {
+	if err := <-nodes[4].done; !errors.As(err, &refusal) || !refusal.Removed {
 		t.Errorf("Run of a forgotten node returned %v; want a refusal with Removed set", err)
 	}
-	nodes[4].end = nil
+	nodes[4].cancel = nil
 }
 
 // A new node may join under the name of an existing node. It replaces the old node only if the old node is dead and the
@@ -69,19 +69,19 @@ func TestLostNodesAreForgottenOnlyIfPeopleAcceptTheLoss(t *testing.T) {
 func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 5)
-	found(t, nodes)
+	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
-	connected(t, nodes...)
+	waitConnected(t, nodes...)
 	// start starts a successor with an empty directory and ports of its own.
-	start := func(of *node) *node {
+	start := func(predecessor *node) *node {
 		t.Helper()
-		ports := freePorts(t, of.host, 2)
-		n := &node{t: t, name: of.name, host: of.host, config: of.config, directory: strings.Repeat("f", 32)}
+		ports := freePorts(t, predecessor.host, 2)
+		n := &node{t: t, name: predecessor.name, host: predecessor.host, config: predecessor.config, directory: strings.Repeat("f", 32)}
 		n.config.Join, n.config.ClientPort, n.config.PeerPort, n.config.Dir = true, ports[0], ports[1], t.TempDir()
 		n.config.Changed, n.config.Events, n.config.Wanted = nil, cluster.Events{}, cluster.Settings{}
-		n.config.Initial = slices.Clone(of.config.Initial)
+		n.config.Initial = slices.Clone(predecessor.config.Initial)
 		for i := range n.config.Initial {
 			if n.config.Initial[i].Name == n.name {
 				n.config.Initial[i].Port = ports[1]
@@ -95,20 +95,20 @@ func TestOnlyADeadNodeIsReplaced(t *testing.T) {
 	replaced := nodes[3].self.Node
 	successor, formed := start(nodes[3]), make(chan error, 1)
 	go func() { formed <- successor.form(t.Context()) }()
-	until(t, "the successor waits", func() bool {
+	waitUntil(t, "the successor waits", func() bool {
 		select {
 		case err := <-formed:
 			t.Fatalf("a node that is alive was replaced: %v", err)
 		default:
 		}
-		return strings.Contains(successor.running.Waiting(), "waiting for the previous node named node_4 to stop")
+		return strings.Contains(successor.instance.Waiting(), "waiting for the previous node named node_4 to stop")
 	})
 	nodes[3].stop()
 	if err := <-formed; err != nil {
 		t.Fatal(err)
 	}
-	if got := successor.self.Node; got == replaced || !slices.Contains(successor.known.Expelled, replaced) {
-		t.Errorf("the successor has the number %v; want a new number, and the old number %v among the expelled nodes %v", got, replaced, successor.known.Expelled)
+	if got := successor.self.Node; got == replaced || !slices.Contains(successor.storedView.Expelled, replaced) {
+		t.Errorf("the successor has the number %v; want a new number, and the old number %v among the expelled nodes %v", got, replaced, successor.storedView.Expelled)
 	}
 
 	nodes[4].stop() // some partitions were on both node_4 and node_5, and have not moved since

@@ -21,10 +21,10 @@ import (
 
 // Limits for polling the voters.
 const (
-	pollPeriod   = 2 * time.Second
-	pollTimeout  = time.Second
-	redialMax    = 2 * time.Second // longest backoff between connection attempts; gRPC's default is two minutes
-	connectLimit = 3 * time.Second
+	pollPeriod     = 2 * time.Second
+	pollTimeout    = time.Second
+	redialDelayMax = 2 * time.Second // longest backoff between connection attempts; gRPC's default is two minutes
+	connectTimeout = 3 * time.Second
 )
 
 // A Voter is a node that runs an etcd member, as this node sees it.
@@ -41,11 +41,11 @@ type Voter struct {
 type voterMonitor struct {
 	network *security.Network
 
-	mu      sync.Mutex
-	conns   map[string]*grpc.ClientConn // keyed by client URL; only for the voters in latest.voters
-	cluster uint64                      // etcd's cluster id; 0 until setCluster is called
-	latest  etcdStatus
-	closed  bool
+	mu        sync.Mutex
+	conns     map[string]*grpc.ClientConn // keyed by client URL; only for the voters in latest.voters
+	clusterID uint64                      // etcd's cluster id; 0 until setClusterID is called
+	latest    etcdStatus
+	closed    bool
 }
 
 // An etcdStatus is what the voters said at the last poll. Apart from the list of voters, all fields come from the
@@ -69,8 +69,8 @@ func dialOptions(n *security.Network) []grpc.DialOption {
 		return append(dialOptions(nil), grpc.WithContextDialer(n.Dial))
 	}
 	return []grpc.DialOption{grpc.WithNoProxy(), grpc.WithConnectParams(grpc.ConnectParams{
-		Backoff:           backoff.Config{BaseDelay: 200 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: redialMax},
-		MinConnectTimeout: connectLimit,
+		Backoff:           backoff.Config{BaseDelay: 200 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: redialDelayMax},
+		MinConnectTimeout: connectTimeout,
 	})}
 }
 
@@ -123,29 +123,29 @@ func (m *voterMonitor) hasLeader() bool {
 	return slices.ContainsFunc(m.status().voters, func(v Voter) bool { return v.Healthy })
 }
 
-// setCluster records the etcd cluster id to expect. The id lets the monitor notice if another cluster's etcd later
+// setClusterID records the etcd cluster id to expect. The id lets the monitor notice if another cluster's etcd later
 // takes over a voter's address.
-func (m *voterMonitor) setCluster(cluster uint64) {
+func (m *voterMonitor) setClusterID(clusterID uint64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.cluster = cluster
+	m.clusterID = clusterID
 }
 
-func (m *voterMonitor) knowsCluster() bool {
+func (m *voterMonitor) hasClusterID() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	return m.cluster != 0
+	return m.clusterID != 0
 }
 
 // errOtherCluster means that the etcd that answered belongs to another cluster.
 var errOtherCluster = errors.New("another cluster's etcd answers at the address of a voter")
 
-// checkCluster returns errOtherCluster if the given cluster id is not the expected one. Until setCluster is called, it
+// checkClusterID returns errOtherCluster if the given cluster id is not the expected one. Until setClusterID is called, it
 // accepts any id.
-func (m *voterMonitor) checkCluster(cluster uint64) error {
+func (m *voterMonitor) checkClusterID(clusterID uint64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.cluster != 0 && m.cluster != cluster {
+	if m.clusterID != 0 && m.clusterID != clusterID {
 		return errOtherCluster
 	}
 	return nil
@@ -153,18 +153,18 @@ func (m *voterMonitor) checkCluster(cluster uint64) error {
 
 // urls returns the client URLs of the healthy voters. If none is healthy, it returns the URLs of all voters.
 func (m *voterMonitor) urls() []string {
-	var all, well []string
+	var all, healthy []string
 	for _, v := range m.status().voters {
 		if v.URL == "" || v.foreign {
 			continue
 		}
 		all = append(all, v.URL)
 		if v.Healthy {
-			well = append(well, v.URL)
+			healthy = append(healthy, v.URL)
 		}
 	}
-	if len(well) > 0 {
-		return well
+	if len(healthy) > 0 {
+		return healthy
 	}
 	return all
 }
@@ -174,13 +174,13 @@ func (m *voterMonitor) urls() []string {
 func (m *voterMonitor) poll(ctx context.Context) {
 	voters := m.status().voters
 	reports := make([]*report, len(voters))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for i, v := range voters {
 		if v.URL != "" {
-			all.Go(func() { reports[i] = m.pollOne(ctx, v.URL) })
+			wg.Go(func() { reports[i] = m.pollOne(ctx, v.URL) })
 		}
 	}
-	all.Wait()
+	wg.Wait()
 	if ctx.Err() == nil {
 		m.record(voters, reports)
 	}
@@ -217,14 +217,14 @@ func (m *voterMonitor) record(voters []Voter, reports []*report) {
 	var best *report
 	for i, r := range reports {
 		v := &voters[i]
-		v.foreign = r != nil && m.checkCluster(r.Header.ClusterId) != nil
+		v.foreign = r != nil && m.checkClusterID(r.Header.ClusterId) != nil
 		v.Healthy = r != nil && r.Leader != 0 && !v.foreign
 		v.Leader = v.Healthy && r.Leader == r.Header.MemberId
 		if v.Healthy && (best == nil || r.RaftAppliedIndex > best.RaftAppliedIndex) {
 			best = r
 		}
 	}
-	if best != nil && m.knowsCluster() {
+	if best != nil && m.hasClusterID() {
 		voters = votersAmong(best.members, voters)
 	}
 	m.mu.Lock()
@@ -267,22 +267,22 @@ func votersAmong(members []*pb.Member, known []Voter) (voters []Voter) {
 // discoverVoters asks the voters in -initialCluster for the client addresses of all etcd members, and adds the voters
 // that the monitor did not know. If an added voter belongs to another cluster, the next poll detects that. The result
 // lists the voters that did not answer, each with the reason.
-func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (silent []string) {
+func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (unreachable []string) {
 	found := c.monitor.status().voters
-	first, joined := uint64(0), Initial{} // etcd's cluster id in the first answer, and the voter that gave it
+	firstID, firstVoter := uint64(0), Initial{} // etcd's cluster id in the first answer, and the voter that gave it
 	for _, v := range c.voters {
 		a, err := askVoter(ctx, client, v)
-		if err == nil && a.cluster != 0 && c.config.joins() {
-			if first == 0 {
-				first, joined = a.cluster, v
-			} else if a.cluster != first {
-				return []string{fmt.Sprintf("%s and %s are in different clusters", joined, v)}
+		if err == nil && a.clusterID != 0 && c.config.isJoining() {
+			if firstID == 0 {
+				firstID, firstVoter = a.clusterID, v
+			} else if a.clusterID != firstID {
+				return []string{fmt.Sprintf("%s and %s are in different clusters", firstVoter, v)}
 			}
 		}
 		if err != nil {
-			silent = append(silent, fmt.Sprintf("%s (%s)", v, ExplainUnreachable(err)))
+			unreachable = append(unreachable, fmt.Sprintf("%s (%s)", v, ExplainUnreachable(err)))
 		}
-		if err != nil || c.monitor.checkCluster(a.cluster) != nil {
+		if err != nil || c.monitor.checkClusterID(a.clusterID) != nil {
 			continue
 		}
 		for _, m := range a.members {
@@ -293,5 +293,5 @@ func (c *Cluster) discoverVoters(ctx context.Context, client *http.Client) (sile
 		}
 	}
 	c.monitor.setVoters(found)
-	return silent
+	return unreachable
 }

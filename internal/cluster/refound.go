@@ -20,10 +20,10 @@ import (
 // operator has removed their old etcd files.
 
 const (
-	refoundLimit = time.Minute
-	// RescueAhead is how many node numbers and epochs a rescue skips. Skipping them avoids reusing values that the lost
+	refoundTimeout = time.Minute
+	// RescueGap is how many node numbers and epochs a rescue skips. Skipping them avoids reusing values that the lost
 	// etcd assigned without this node's knowledge.
-	RescueAhead = 1000
+	RescueGap = 1000
 )
 
 // Without returns the view without the named nodes, whose disks are lost. It also returns the resulting loss of data.
@@ -39,13 +39,13 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 		}
 	}
 	for _, name := range lost {
-		after.Former = with(after.Former, name)
+		after.Former = insertSorted(after.Former, name)
 	}
 	for _, node := range nodes {
-		after.Expelled = with(after.Expelled, node)
+		after.Expelled = insertSorted(after.Expelled, node)
 	}
 	table, loss := v.dropCopies(nodes...)
-	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueAhead, Sets: slices.Clone(table.Sets)}
+	after.Table = &ring.Table{Epoch: v.Table.Epoch + RescueGap, Sets: slices.Clone(table.Sets)}
 	for i := range after.Table.Sets {
 		after.Table.Sets[i].Epoch = after.Table.Epoch // the set may have changed in a table that this node never saw
 	}
@@ -56,32 +56,32 @@ func (v *View) Without(lost []string) (*View, ring.Loss) {
 // exception, it returns false if this node (selfName) is the only surviving voter. A rescue is safe in that case,
 // because no old etcd can run beside the new one.
 func (v *View) Quorate(lost []string, selfName string) bool {
-	left, others, all := 0, 0, 0
-	for _, i := range v.voters() {
-		all++
-		if slices.Contains(lost, i.Name) {
+	survivors, others, total := 0, 0, 0
+	for _, voter := range v.voters() {
+		total++
+		if slices.Contains(lost, voter.Name) {
 			continue
 		}
-		left++
-		if i.Name != selfName {
+		survivors++
+		if voter.Name != selfName {
 			others++
 		}
 	}
-	return left > all/2 && others > 0
+	return survivors > total/2 && others > 0
 }
 
 // Refound makes a new etcd in c.Dir, with this node as its only voter, and stores v in it. The old etcd's files are
 // moved to a directory named member.lost.* in c.Dir.
 func Refound(ctx context.Context, c Config, v *View) error {
-	ctx, cancel := context.WithTimeout(ctx, refoundLimit)
+	ctx, cancel := context.WithTimeout(ctx, refoundTimeout)
 	defer cancel()
 	p, err := openPorts(ctx, c)
 	if err != nil {
 		return err
 	}
-	old, aside := filepath.Join(c.Dir, "member"), filepath.Join(c.Dir, "member.lost."+strconv.FormatInt(time.Now().UnixNano(), 36))
+	old, backup := filepath.Join(c.Dir, "member"), filepath.Join(c.Dir, "member.lost."+strconv.FormatInt(time.Now().UnixNano(), 36))
 	if _, err = os.Stat(old); err == nil {
-		err = os.Rename(old, aside)
+		err = os.Rename(old, backup)
 	} else if errors.Is(err, os.ErrNotExist) {
 		err = nil
 	}
@@ -90,13 +90,13 @@ func Refound(ctx context.Context, c Config, v *View) error {
 		return err
 	}
 	s := newServer(c, []Initial{{c.Name, c.Host, c.PeerPort}}, "", p, func(uint64) error { return nil })
-	s.config.InitialClusterToken += aside // gives the new etcd a different cluster id from the old one
+	s.config.InitialClusterToken += backup // gives the new etcd a different cluster id from the old one
 	s.start()
 	defer s.stop()
 	select {
 	case <-s.up:
 	case <-s.down:
-		return s.now().err
+		return s.currentState().err
 	case <-ctx.Done():
 		return fmt.Errorf("the new etcd does not start: %w", ctx.Err())
 	}
@@ -106,17 +106,17 @@ func Refound(ctx context.Context, c Config, v *View) error {
 		return err
 	}
 	defer client.Close()
-	return store(ctx, client, c.Name, memberID(uint64(s.now().etcd.Server.MemberID())), v)
+	return putView(ctx, client, c.Name, memberID(uint64(s.currentState().etcd.Server.MemberID())), v)
 }
 
-// store writes the whole view to etcd. selfID is this node's member id in etcd.
-func store(ctx context.Context, client *clientv3.Client, name, selfID string, v *View) error {
+// putView writes the whole view to etcd. selfID is this node's member id in etcd.
+func putView(ctx context.Context, client *clientv3.Client, name, selfID string, v *View) error {
 	table, err := v.Table.Encode()
 	if err != nil {
 		return err
 	}
 	var founders []string
-	last := ring.NodeID(0)
+	maxNode := ring.NodeID(0)
 	for i := range v.Members {
 		m := &v.Members[i]
 		if m.Vote = noVote; m.Name == name {
@@ -125,30 +125,30 @@ func store(ctx context.Context, client *clientv3.Client, name, selfID string, v 
 		if !m.Joined {
 			founders = append(founders, m.Name)
 		}
-		last = max(last, m.Node)
+		maxNode = max(maxNode, m.Node)
 	}
 	for _, s := range v.Table.Sets {
 		for node := range s.Members() {
-			last = max(last, node)
+			maxNode = max(maxNode, node)
 		}
 	}
 	for _, node := range v.Expelled {
-		last = max(last, node)
+		maxNode = max(maxNode, node)
 	}
 	changes := []clientv3.Op{
 		clientv3.OpPut(settingsKey, mustMarshal(v.Settings)), clientv3.OpPut(initialKey, mustMarshal(founders)), clientv3.OpPut(tableKey, string(table)),
-		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(last)+RescueAhead, 10)), clientv3.OpPut(formerKey, mustMarshal(v.Former)), clientv3.OpPut(expelledKey, mustMarshal(v.Expelled)),
+		clientv3.OpPut(numberKey, strconv.FormatUint(uint64(maxNode)+RescueGap, 10)), clientv3.OpPut(formerKey, mustMarshal(v.Former)), clientv3.OpPut(expelledKey, mustMarshal(v.Expelled)),
 		clientv3.OpPut(rescuedKey, mustMarshal(v.Table.Epoch)),
 	}
 	for _, m := range v.Members {
 		changes = append(changes, clientv3.OpPut(memberPrefix+m.Name, mustMarshal(m)))
 	}
-	for part := range slices.Chunk(changes, txnMax) {
-		if _, err := client.Txn(ctx).Then(part...).Commit(); err != nil {
+	for batch := range slices.Chunk(changes, maxTxnOps) {
+		if _, err := client.Txn(ctx).Then(batch...).Commit(); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-const txnMax = 100 // operations per transaction; etcd allows up to 128
+const maxTxnOps = 100 // operations per transaction; etcd allows up to 128

@@ -13,8 +13,8 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-// refused checks that err is a RefusalError whose text is a single line containing want.
-func refused(t *testing.T, err error, want string) {
+// checkRefused checks that err is a RefusalError whose text is a single line containing want.
+func checkRefused(t *testing.T, err error, want string) {
 	t.Helper()
 	var refusal *cluster.RefusalError
 	if !errors.As(err, &refusal) || !strings.Contains(refusal.What, want) || strings.Contains(refusal.What, "\n") {
@@ -22,30 +22,30 @@ func refused(t *testing.T, err error, want string) {
 	}
 }
 
-// wiped stops the node and empties its data directory.
-func (n *node) wiped() {
+// wipe stops the node and empties its data directory.
+func (n *node) wipe() {
 	n.t.Helper()
 	n.stop()
 	if err := os.RemoveAll(n.config.Dir); err != nil {
 		n.t.Fatal(err)
 	}
-	n.known, n.self, n.starts, n.directory = nil, cluster.Member{}, 0, strings.Repeat("f", 32)
+	n.storedView, n.self, n.starts, n.directory = nil, cluster.Member{}, 0, strings.Repeat("f", 32)
 }
 
 func TestWipedNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	for _, tc := range []struct {
 		name  string
-		which int
+		index int
 	}{{"voter", 0}, {"non-voter", 3}} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			nodes := running(t, 4)
-			w := nodes[tc.which]
-			w.wiped()
+			nodes := runCluster(t, 4)
+			w := nodes[tc.index]
+			w.wipe()
 			w.mustStart()
-			refused(t, w.form(t.Context()), w.name+" is registered with a different data directory")
-			if w.starts = 1; tc.which == 0 && w.running.Status().Votes {
+			checkRefused(t, w.form(t.Context()), w.name+" is registered with a different data directory")
+			if w.starts = 1; tc.index == 0 && w.instance.Status().Votes {
 				t.Error("the wiped node started its etcd; want it refused first")
 			}
 		})
@@ -54,51 +54,51 @@ func TestWipedNodeIsRefused(t *testing.T) {
 
 func TestWipedVoterIsRefusedBeforeItVotes(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	for _, n := range nodes {
 		n.stop()
 	}
 	w := nodes[0]
-	w.wiped()
+	w.wipe()
 	w.mustStart()
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 1)
-	go func() { ended <- w.form(ctx) }()
-	until(t, "the wiped node waits for the others", func() bool {
-		return strings.Contains(w.running.Waiting(), "node_2 (") && strings.Contains(w.running.Waiting(), "node_3 (")
+	done := make(chan error, 1)
+	go func() { done <- w.form(ctx) }()
+	waitUntil(t, "the wiped node waits for the others", func() bool {
+		return strings.Contains(w.instance.Waiting(), "node_2 (") && strings.Contains(w.instance.Waiting(), "node_3 (")
 	})
 	if _, err := os.Stat(w.config.Dir); err == nil {
 		t.Error("the wiped node started its etcd before any other voter had answered")
 	}
 	nodes[1].restart() // node_2 has no quorum, but knows the cluster's members
-	refused(t, <-ended, "node_1 is registered with a different data directory")
+	checkRefused(t, <-done, "node_1 is registered with a different data directory")
 	cancel()
 }
 
 func TestNodeWithForeignDirectoryIsRefusedByEtcd(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	w := nodes[0]
 	w.stop()
 	w.directory = strings.Repeat("f", 32) // keep etcd's files, but give the data directory a different ID
-	w.known, w.self = nil, cluster.Member{}
+	w.storedView, w.self = nil, cluster.Member{}
 	w.mustStart()
-	refused(t, w.form(t.Context()), "node_1 is registered with a different data directory")
+	checkRefused(t, w.form(t.Context()), "node_1 is registered with a different data directory")
 }
 
 func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 1)
+	nodes := runCluster(t, 1)
 	nodes[0].stop()
 	nodes[0].restart()
-	connected(t, nodes...)
+	waitConnected(t, nodes...)
 	nodes[0].stop()
 	nodes[0].starts = 0
 	nodes[0].restart()
-	until(t, "Run ends", func() bool { return len(nodes[0].ended) == 1 })
-	refused(t, <-nodes[0].ended, "is an older copy")
-	nodes[0].end()
-	nodes[0].end = nil
+	waitUntil(t, "Run ends", func() bool { return len(nodes[0].done) == 1 })
+	checkRefused(t, <-nodes[0].done, "is an older copy")
+	nodes[0].cancel()
+	nodes[0].cancel = nil
 }
 
 func TestOtherFlagsAreRefused(t *testing.T) {
@@ -106,15 +106,15 @@ func TestOtherFlagsAreRefused(t *testing.T) {
 	nodes := newNodes(t, 4)
 	nodes[3].config.Wanted.Partitions = 32
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 3)
+	done := make(chan error, 3)
 	for _, n := range nodes {
 		n.mustStart()
 	}
 	for _, n := range nodes[:3] {
-		go func() { ended <- n.form(ctx) }()
+		go func() { done <- n.form(ctx) }()
 	}
-	refused(t, nodes[3].form(ctx), "-partitions is 32 here, but 16 in the cluster")
-	until(t, "node_1 waits for node_4 only", func() bool { return nodes[0].running.Waiting() == "waiting for node_4 to register" })
+	checkRefused(t, nodes[3].form(ctx), "-partitions is 32 here, but 16 in the cluster")
+	waitUntil(t, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
 	nodes[3].config.Wanted.Partitions = 16 // the operator corrects the flag and starts the node again
 	nodes[3].stop()
 	nodes[3].mustStart()
@@ -122,13 +122,13 @@ func TestOtherFlagsAreRefused(t *testing.T) {
 		t.Error(err)
 	}
 	for range 3 {
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}
 	nodes[3].stop()
 	nodes[3].config.Wanted.Replicas = 2
-	refused(t, nodes[3].start(), "-replicas is 2 here, but 3 in the cluster")
+	checkRefused(t, nodes[3].start(), "-replicas is 2 here, but 3 in the cluster")
 	cancel()
 }
 
@@ -137,24 +137,24 @@ func TestImpossibleSettingsCanBeCorrectedBeforeBootstrap(t *testing.T) {
 	for _, wanted := range []cluster.Settings{{Partitions: 1 << 17, Replicas: 3}, {Partitions: 16, Replicas: 8}} {
 		n := newNodes(t, 1)[0]
 		n.config.Wanted.Partitions, n.config.Wanted.Replicas = wanted.Partitions, wanted.Replicas
-		refused(t, n.start(), "use ")
+		checkRefused(t, n.start(), "use ")
 	}
 	nodes := newNodes(t, 4)
-	ended := make(chan error, 4)
+	done := make(chan error, 4)
 	for _, n := range nodes[:3] {
 		n.mustStart()
-		go func() { ended <- n.form(t.Context()) }()
+		go func() { done <- n.form(t.Context()) }()
 	}
-	until(t, "node_1 waits for node_4 only", func() bool { return nodes[0].running.Waiting() == "waiting for node_4 to register" })
+	waitUntil(t, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
 	// An earlier release could propose these invalid settings, because it did not validate them.
 	proposed := `{"cluster":"c","hash_seed":1,"partitions":131072,"replicas":3,"max_voters":5}`
-	if _, err := etcd(t, nodes[:3]).Put(t.Context(), "/estorajed/agreed/settings", proposed); err != nil {
+	if _, err := etcdClient(t, nodes[:3]).Put(t.Context(), "/estorajed/agreed/settings", proposed); err != nil {
 		t.Fatal(err)
 	}
 	nodes[3].mustStart()
-	go func() { ended <- nodes[3].form(t.Context()) }()
+	go func() { done <- nodes[3].form(t.Context()) }()
 	for range nodes {
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	}
@@ -174,23 +174,23 @@ func TestDifferingInitialClusterListsAreReported(t *testing.T) {
 	full := nodes[1].config.Initial
 	nodes[1].config.Initial = without(full, "node_3")
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 3)
+	done := make(chan error, 3)
 	begin := func(n *node) {
 		n.mustStart()
-		go func() { ended <- n.form(ctx) }()
+		go func() { done <- n.form(ctx) }()
 	}
 	for _, n := range nodes {
 		begin(n)
 	}
-	until(t, "node_1 says what is wrong with node_2", func() bool {
-		return strings.Contains(nodes[0].running.Waiting(), "node_2 (") && strings.Contains(nodes[0].running.Waiting(), "started with a different -initialCluster (it lacks node_3=")
+	waitUntil(t, "node_1 says what is wrong with node_2", func() bool {
+		return strings.Contains(nodes[0].instance.Waiting(), "node_2 (") && strings.Contains(nodes[0].instance.Waiting(), "started with a different -initialCluster (it lacks node_3=")
 	})
-	until(t, "node_2 says what is wrong with node_1", func() bool {
-		return strings.Contains(nodes[1].running.Waiting(), "node_1 (") && strings.Contains(nodes[1].running.Waiting(), "started with a different -initialCluster (it has node_3=")
+	waitUntil(t, "node_2 says what is wrong with node_1", func() bool {
+		return strings.Contains(nodes[1].instance.Waiting(), "node_1 (") && strings.Contains(nodes[1].instance.Waiting(), "started with a different -initialCluster (it has node_3=")
 	})
 	cancel()
 	for range 3 {
-		<-ended
+		<-done
 	}
 	for _, n := range nodes {
 		n.stop()
@@ -199,12 +199,12 @@ func TestDifferingInitialClusterListsAreReported(t *testing.T) {
 
 func TestNodeMissingFromAllListsIsRefused(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
-	more := newNodes(t, 1)[0]
-	more.name, more.config.Name = "node_9", "node_9"
-	more.config.Initial = append(nodes[0].config.Initial, cluster.Initial{Name: "node_9", Host: more.host, Port: more.config.PeerPort})
-	more.mustStart()
-	refused(t, more.form(t.Context()), "-initialCluster is not the list that this cluster was created with (it has node_9)")
+	nodes := runCluster(t, 3)
+	extra := newNodes(t, 1)[0]
+	extra.name, extra.config.Name = "node_9", "node_9"
+	extra.config.Initial = append(nodes[0].config.Initial, cluster.Initial{Name: "node_9", Host: extra.host, Port: extra.config.PeerPort})
+	extra.mustStart()
+	checkRefused(t, extra.form(t.Context()), "-initialCluster is not the list that this cluster was created with (it has node_9)")
 }
 
 func TestStartRefusesContradictoryFlags(t *testing.T) {
@@ -222,7 +222,7 @@ func TestStartRefusesContradictoryFlags(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			n := newNodes(t, 1)[0]
 			tc.change(&n.config)
-			refused(t, n.start(), tc.want)
+			checkRefused(t, n.start(), tc.want)
 		})
 	}
 }
@@ -260,8 +260,8 @@ func TestSingleNodeKeepsItsNumberAndCluster(t *testing.T) {
 	if err := n.form(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	if n.self.Node != 1 || n.known.Settings != n.config.Wanted {
-		t.Errorf("the node became %v of cluster %s; want it to keep its number and settings", n.self.Node, n.known.Settings.Cluster)
+	if n.self.Node != 1 || n.storedView.Settings != n.config.Wanted {
+		t.Errorf("the node became %v of cluster %s; want it to keep its number and settings", n.self.Node, n.storedView.Settings.Cluster)
 	}
 }
 
@@ -273,14 +273,14 @@ func TestSingleNodeCannotJoinOtherCluster(t *testing.T) {
 		n.mustStart()
 	}
 	ctx, cancel := context.WithCancel(t.Context())
-	ended := make(chan error, 3)
+	done := make(chan error, 3)
 	for _, n := range nodes[:3] {
-		go func() { ended <- n.form(ctx) }()
+		go func() { done <- n.form(ctx) }()
 	}
-	until(t, "node_1 waits for node_4 only", func() bool { return nodes[0].running.Waiting() == "waiting for node_4 to register" })
-	refused(t, nodes[3].form(ctx), "the data directory of node_4 belongs to the cluster")
+	waitUntil(t, "node_1 waits for node_4 only", func() bool { return nodes[0].instance.Waiting() == "waiting for node_4 to register" })
+	checkRefused(t, nodes[3].form(ctx), "the data directory of node_4 belongs to the cluster")
 	cancel()
 	for range 3 {
-		<-ended
+		<-done
 	}
 }

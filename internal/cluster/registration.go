@@ -19,11 +19,11 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	if err != nil {
 		return false, err
 	}
-	succeeds := kv != nil && c.config.joins() && old.Directory != c.config.Self.Directory
-	if kv != nil && !succeeds {
-		return c.renew(ctx, etcd, a, old)
+	isSuccessor := kv != nil && c.config.isJoining() && old.Directory != c.config.Self.Directory
+	if kv != nil && !isSuccessor {
+		return c.renewRegistration(ctx, etcd, a, old)
 	}
-	if c.config.joins() {
+	if c.config.isJoining() {
 		members, err := a.members()
 		if err != nil {
 			return false, err
@@ -35,16 +35,16 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 			}
 		}
 	}
-	last := a[numberKey]
-	if last == nil {
+	counter := a[numberKey]
+	if counter == nil {
 		return false, errIncomplete
 	}
-	number, err := strconv.ParseUint(string(last.Value), 10, 32)
+	number, err := strconv.ParseUint(string(counter.Value), 10, 32)
 	if err != nil {
 		return false, fmt.Errorf("etcd key %s: %w", numberKey, err)
 	}
 	self := c.config.Self
-	self.Joined, self.Vote = c.config.joins() || a.joined(self.Name), c.vote("")
+	self.Joined, self.Vote = c.config.isJoining() || a.joinedLater(self.Name), c.voterID("")
 	if self.Node == 0 { // otherwise the node has run standalone before, and keeps its number; see Cluster.agree
 		number++
 		self.Node = ring.NodeID(number)
@@ -52,20 +52,20 @@ func (c *Cluster) register(ctx context.Context, etcd *clientv3.Client, a agreeme
 	key := memberPrefix + self.Name
 	conditions := a.unchanged(numberKey, key)
 	changes := []clientv3.Op{clientv3.OpPut(numberKey, strconv.FormatUint(number, 10)), clientv3.OpPut(key, mustMarshal(self))}
-	if succeeds {
+	if isSuccessor {
 		return true, c.replacePredecessor(ctx, etcd, a, old, conditions, changes)
 	}
 	err = c.commit(ctx, etcd, conditions, changes...)
-	if errors.Is(err, errRaced) {
+	if errors.Is(err, errConflict) {
 		err = nil // another node has registered at the same time, so this one tries again
 	}
 	return true, err
 }
 
-// renew updates this node's registration: its address, its version and its number of starts.
-func (c *Cluster) renew(ctx context.Context, etcd *clientv3.Client, a agreement, old Member) (changed bool, err error) {
+// renewRegistration updates this node's registration: its address, its version and its number of starts.
+func (c *Cluster) renewRegistration(ctx context.Context, etcd *clientv3.Client, a agreement, old Member) (changed bool, err error) {
 	self, err := old.renewed(c.config.Self)
-	self.Joined, self.Vote = old.Joined || a.joined(self.Name), c.vote(old.Vote)
+	self.Joined, self.Vote = old.Joined || a.joinedLater(self.Name), c.voterID(old.Vote)
 	if err != nil || self == old {
 		return false, err
 	}
@@ -80,7 +80,7 @@ func (m Member) renewed(self Member) (Member, error) {
 	case m.Directory != self.Directory || self.Node != 0 && self.Node != m.Node:
 		return m, wrongDirectoryError(m.Name)
 	case m.Start > self.Start:
-		return m, refuse("the data directory of %s is an older copy: its start number is %d, but the cluster has recorded %d: restore the newest copy; %s", m.Name, self.Start, m.Start, Lost)
+		return m, refuse("the data directory of %s is an older copy: its start number is %d, but the cluster has recorded %d: restore the newest copy; %s", m.Name, self.Start, m.Start, LostDirectoryHint)
 	}
 	self.Node = m.Node
 	return self, nil
@@ -88,15 +88,15 @@ func (m Member) renewed(self Member) (Member, error) {
 
 // wrongDirectoryError returns the *RefusalError for a node that registered with a different data directory.
 func wrongDirectoryError(name string) error {
-	return refuse("%s is registered with a different data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, Lost)
+	return refuse("%s is registered with a different data directory, and the given directory is empty or belongs to another node: restore its original directory; %s", name, LostDirectoryHint)
 }
 
-// Lost is appended to error messages. It says what to do if a node's current data directory cannot be restored.
-const Lost = "if that directory is lost, start the node with -add and an empty directory: the node then rejoins under its old name"
+// LostDirectoryHint is appended to error messages. It says what to do if a node's current data directory cannot be restored.
+const LostDirectoryHint = "if that directory is lost, start the node with -add and an empty directory: the node then rejoins under its old name"
 
-// confirm checks that the cluster settings in etcd match this node's stored settings. It also checks that this node is
+// confirmRegistration checks that the cluster settings in etcd match this node's stored settings. It also checks that this node is
 // still registered, with its current data directory. Then it updates the registration.
-func (c *Cluster) confirm(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
+func (c *Cluster) confirmRegistration(ctx context.Context, etcd *clientv3.Client, a agreement) (changed bool, err error) {
 	s, err := a.settings()
 	if errors.Is(err, errIncomplete) {
 		return false, errOtherCluster // etcd has no settings, so it belongs to another cluster
@@ -114,5 +114,5 @@ func (c *Cluster) confirm(ctx context.Context, etcd *clientv3.Client, a agreemen
 	if err != nil {
 		return false, err
 	}
-	return c.renew(ctx, etcd, a, old)
+	return c.renewRegistration(ctx, etcd, a, old)
 }

@@ -16,15 +16,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// running forms a cluster of n nodes and runs them all.
-func running(t *testing.T, n int) []*node {
+// runCluster forms a cluster of n nodes and runs them all.
+func runCluster(t *testing.T, n int) []*node {
 	t.Helper()
 	nodes := newNodes(t, n)
-	found(t, nodes)
+	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
-	connected(t, nodes...)
+	waitConnected(t, nodes...)
 	return nodes
 }
 
@@ -35,8 +35,8 @@ func (n *node) restart() {
 	n.run()
 }
 
-// etcd returns an ordinary etcd client that connects to the given nodes.
-func etcd(t *testing.T, nodes []*node) *clientv3.Client {
+// etcdClient returns an ordinary etcd client that connects to the given nodes.
+func etcdClient(t *testing.T, nodes []*node) *clientv3.Client {
 	t.Helper()
 	var urls []string
 	for _, n := range nodes {
@@ -55,20 +55,20 @@ func TestStateSurvivesRestarts(t *testing.T) {
 	for _, n := range []int{1, 2, 3} {
 		t.Run(strconv.Itoa(n), func(t *testing.T) {
 			t.Parallel()
-			nodes := running(t, n)
-			before := *nodes[0].known
+			nodes := runCluster(t, n)
+			before := *nodes[0].storedView
 			for _, n := range nodes {
 				n.stop()
 			}
 			for i := range nodes { // in the opposite order
 				n := nodes[len(nodes)-1-i]
-				n.config.Changed, n.seen = n.changed, nil
+				n.config.Changed, n.views = n.onViewChange, nil
 				n.restart()
 			}
-			connected(t, nodes...)
+			waitConnected(t, nodes...)
 			for _, n := range nodes {
-				until(t, n.name+" sees that all nodes have restarted", func() bool {
-					v, _ := n.last()
+				waitUntil(t, n.name+" sees that all nodes have restarted", func() bool {
+					v, _ := n.lastView()
 					for _, m := range v.Members {
 						if m.Start != 2 {
 							return false
@@ -76,7 +76,7 @@ func TestStateSurvivesRestarts(t *testing.T) {
 					}
 					return len(v.Members) == len(nodes)
 				})
-				v, _ := n.last()
+				v, _ := n.lastView()
 				if v.Settings != before.Settings || v.TableRevision != before.TableRevision || v.Table.Epoch != 1 {
 					t.Errorf("%s sees %+v, revision %d, after the restart; want the same as before", n.name, v.Settings, v.TableRevision)
 				}
@@ -92,7 +92,7 @@ func TestStateSurvivesRestarts(t *testing.T) {
 
 func TestStartDoesNotWaitForOtherNodes(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	for _, n := range nodes {
 		n.stop()
 	}
@@ -102,8 +102,8 @@ func TestStartDoesNotWaitForOtherNodes(t *testing.T) {
 	if took := time.Since(began); took > 2*time.Second {
 		t.Errorf("the start took %v, want at most 2s", took)
 	}
-	until(t, "the node reports that it is not connected", func() bool { return alone.running.Status().LastError != nil })
-	s := alone.running.Status()
+	waitUntil(t, "the node reports that it is not connected", func() bool { return alone.instance.Status().LastError != nil })
+	s := alone.instance.Status()
 	if s.Connected || s.HasLeader || !s.Votes || s.Epoch != 1 || s.Members != 3 || s.Primary+s.Replicas != 16 {
 		t.Errorf("the lone node's status is %+v; want a disconnected voter that remembers the members and the ring", s)
 	}
@@ -114,16 +114,16 @@ func TestStartDoesNotWaitForOtherNodes(t *testing.T) {
 	}
 	alone.restart()
 	nodes[2].restart()
-	connected(t, alone, nodes[2])
+	waitConnected(t, alone, nodes[2])
 	nodes[0].restart()
-	connected(t, nodes...)
+	waitConnected(t, nodes...)
 }
 
 func TestAllNodesSeeChanges(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 4)
-	client := etcd(t, nodes[:3])
-	next := &ring.Table{Epoch: 2, Sets: nodes[0].known.Table.Sets}
+	nodes := runCluster(t, 4)
+	client := etcdClient(t, nodes[:3])
+	next := &ring.Table{Epoch: 2, Sets: nodes[0].storedView.Table.Sets}
 	value, err := next.Encode()
 	if err != nil {
 		t.Fatal(err)
@@ -132,22 +132,22 @@ func TestAllNodesSeeChanges(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	sees := func(n *node, epoch uint64) {
-		until(t, fmt.Sprintf("%s sees epoch %d", n.name, epoch), func() bool {
-			v, _ := n.last()
+	waitForEpoch := func(n *node, epoch uint64) {
+		waitUntil(t, fmt.Sprintf("%s sees epoch %d", n.name, epoch), func() bool {
+			v, _ := n.lastView()
 			return v.Table != nil && v.Table.Epoch == epoch
 		})
 	}
 	for _, n := range nodes {
-		sees(n, 2)
-		if v, _ := n.last(); v.TableRevision != r.Header.Revision {
+		waitForEpoch(n, 2)
+		if v, _ := n.lastView(); v.TableRevision != r.Header.Revision {
 			t.Errorf("%s has the table of revision %d, want %d", n.name, v.TableRevision, r.Header.Revision)
 		}
 	}
 
 	// After its return, a node sees changes that were made, and compacted, while it was down.
-	away := nodes[3]
-	away.stop()
+	offline := nodes[3]
+	offline.stop()
 	next.Epoch = 3
 	if value, err = next.Encode(); err != nil {
 		t.Fatal(err)
@@ -158,8 +158,8 @@ func TestAllNodesSeeChanges(t *testing.T) {
 	if _, err := client.Compact(t.Context(), r.Header.Revision); err != nil {
 		t.Fatal(err)
 	}
-	away.restart()
-	sees(away, 3)
+	offline.restart()
+	waitForEpoch(offline, 3)
 
 	// The ring table never goes back to an earlier epoch.
 	next.Epoch = 1
@@ -169,36 +169,36 @@ func TestAllNodesSeeChanges(t *testing.T) {
 	if _, err = client.Put(t.Context(), "/estorajed/agreed/ring", string(value)); err != nil {
 		t.Fatal(err)
 	}
-	until(t, "node_4 reports an error", func() bool { return away.running.Status().LastError != nil })
-	if v, _ := away.last(); v.Table.Epoch != 3 {
-		t.Errorf("%s went back to epoch %d, want 3", away.name, v.Table.Epoch)
+	waitUntil(t, "node_4 reports an error", func() bool { return offline.instance.Status().LastError != nil })
+	if v, _ := offline.lastView(); v.Table.Epoch != 3 {
+		t.Errorf("%s went back to epoch %d, want 3", offline.name, v.Table.Epoch)
 	}
 }
 
 func TestClusterSurvivesLossOfAVoter(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 5)
+	nodes := runCluster(t, 5)
 	nodes[0].stop()
 	nodes[3].stop()
 	nodes[1].config.Self.Zone = "moved"
 	nodes[1].stop()
 	nodes[1].restart()
 	rest := []*node{nodes[1], nodes[2], nodes[4]}
-	connected(t, rest...)
+	waitConnected(t, rest...)
 	for _, n := range rest {
-		until(t, n.name+" sees that "+nodes[1].name+" was started again", func() bool {
-			v, _ := n.last()
+		waitUntil(t, n.name+" sees that "+nodes[1].name+" was started again", func() bool {
+			v, _ := n.lastView()
 			return len(v.Members) == 5 && v.Members[nodes[1].self.Node-1].Start == 2
 		})
-		until(t, n.name+" sees a leader and three healthy voters of five", func() bool {
-			s := n.running.Status()
-			well := 0
+		waitUntil(t, n.name+" sees a leader and three healthy voters of five", func() bool {
+			s := n.instance.Status()
+			healthy := 0
 			for _, v := range s.Voters {
 				if v.Healthy {
-					well++
+					healthy++
 				}
 			}
-			return well == 3 && len(s.Voters) == 5 && s.Leader != ""
+			return healthy == 3 && len(s.Voters) == 5 && s.Leader != ""
 		})
 	}
 }
@@ -208,7 +208,7 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 	for _, n := range []int{2, 3} {
 		t.Run(strconv.Itoa(n), func(t *testing.T) {
 			t.Parallel()
-			nodes := running(t, n)
+			nodes := runCluster(t, n)
 			moving := nodes[n-1]
 			moving.stop()
 			ports := freePorts(t, moving.host, 2)
@@ -219,12 +219,12 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 				}
 			}
 			moving.restart()
-			connected(t, nodes...)
+			waitConnected(t, nodes...)
 			for _, other := range nodes {
-				until(t, other.name+" finds the voter at its new ports", func() bool {
-					v, _ := other.last()
+				waitUntil(t, other.name+" finds the voter at its new ports", func() bool {
+					v, _ := other.lastView()
 					healthy := 0
-					for _, v := range other.running.Status().Voters {
+					for _, v := range other.instance.Status().Voters {
 						if v.Healthy {
 							healthy++
 						}
@@ -232,8 +232,8 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 					return healthy == n && len(v.Members) == n && v.Members[moving.self.Node-1].EtcdClientPort == ports[0]
 				})
 			}
-			client, want := etcd(t, nodes), "http://"+net.JoinHostPort(moving.host, strconv.Itoa(ports[1]))
-			until(t, "etcd's member list has the voter's new peer URL", func() bool {
+			client, want := etcdClient(t, nodes), "http://"+net.JoinHostPort(moving.host, strconv.Itoa(ports[1]))
+			waitUntil(t, "etcd's member list has the voter's new peer URL", func() bool {
 				list, err := client.MemberList(t.Context())
 				if err != nil {
 					return false
@@ -251,43 +251,43 @@ func TestVoterMayChangeItsPorts(t *testing.T) {
 
 func TestForeignEtcdAtVoterAddressIsIgnored(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	nodes[1].stop()
-	stranger := newNodes(t, 1)[0] // a new cluster of one node, at the address of node_2
-	stranger.host = nodes[1].host
-	stranger.config.Wanted.Cluster = strings.Repeat("e", 32)
-	stranger.config.Bind, stranger.config.Host = nodes[1].host, nodes[1].host
-	stranger.config.ClientPort, stranger.config.PeerPort = nodes[1].config.ClientPort, nodes[1].config.PeerPort
-	found(t, []*node{stranger})
-	stranger.run()
-	connected(t, stranger)
+	foreign := newNodes(t, 1)[0] // a new cluster of one node, at the address of node_2
+	foreign.host = nodes[1].host
+	foreign.config.Wanted.Cluster = strings.Repeat("e", 32)
+	foreign.config.Bind, foreign.config.Host = nodes[1].host, nodes[1].host
+	foreign.config.ClientPort, foreign.config.PeerPort = nodes[1].config.ClientPort, nodes[1].config.PeerPort
+	formCluster(t, []*node{foreign})
+	foreign.run()
+	waitConnected(t, foreign)
 
 	nodes[0].stop()
 	nodes[0].restart()
 	for _, n := range []*node{nodes[0], nodes[2]} {
-		until(t, n.name+" sees its own cluster's changes", func() bool {
-			v, _ := n.last()
+		waitUntil(t, n.name+" sees its own cluster's changes", func() bool {
+			v, _ := n.lastView()
 			return len(v.Members) == 3 && v.Members[nodes[0].self.Node-1].Start == 2
 		})
-		until(t, n.name+" sees two healthy voters", func() bool {
-			var well strings.Builder
-			for _, v := range n.running.Status().Voters {
+		waitUntil(t, n.name+" sees two healthy voters", func() bool {
+			var healthy strings.Builder
+			for _, v := range n.instance.Status().Voters {
 				if v.Healthy {
-					well.WriteString(v.Name)
+					healthy.WriteString(v.Name)
 				}
 			}
-			return well.String() == "node_1node_3" && n.running.Status().Connected
+			return healthy.String() == "node_1node_3" && n.instance.Status().Connected
 		})
 	}
-	if v, _ := stranger.last(); len(v.Members) != 1 {
+	if v, _ := foreign.lastView(); len(v.Members) != 1 {
 		t.Errorf("the foreign cluster has %d members, want 1", len(v.Members))
 	}
 }
 
 func TestLeaseEndsWithTheNode(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 1)
-	client := etcd(t, nodes)
+	nodes := runCluster(t, 1)
+	client := etcdClient(t, nodes)
 	alive := func() string {
 		r, err := client.Get(t.Context(), "/estorajed/alive/node_1")
 		if err != nil || len(r.Kvs) == 0 {
@@ -295,17 +295,17 @@ func TestLeaseEndsWithTheNode(t *testing.T) {
 		}
 		return string(r.Kvs[0].Value)
 	}
-	until(t, "node_1 is alive", func() bool { return alive() == "1" })
+	waitUntil(t, "node_1 is alive", func() bool { return alive() == "1" })
 	// etcd may know of the lease before the node does.
-	until(t, "node_1 knows of its lease", func() bool { return nodes[0].running.Status().Lease > 0 })
-	if left := nodes[0].running.Status().Lease; left > 10*time.Second {
+	waitUntil(t, "node_1 knows of its lease", func() bool { return nodes[0].instance.Status().Lease > 0 })
+	if left := nodes[0].instance.Status().Lease; left > 10*time.Second {
 		t.Errorf("the lease has %v left, want at most 10s", left)
 	}
-	nodes[0].end()
-	if err := <-nodes[0].ended; err != nil {
+	nodes[0].cancel()
+	if err := <-nodes[0].done; err != nil {
 		t.Error(err)
 	}
-	nodes[0].end = nil
+	nodes[0].cancel = nil
 	if got := alive(); got != "" {
 		t.Errorf("after a clean stop, the node's alive key is still %q; want it deleted", got)
 	}
@@ -313,19 +313,19 @@ func TestLeaseEndsWithTheNode(t *testing.T) {
 
 func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	broken := nodes[0]
-	replaceLog(t, broken.config.Dir, os.DevNull)
-	client := etcd(t, nodes[1:])
-	until(t, "the node notices that its etcd failed", func() bool {
+	redirectWAL(t, broken.config.Dir, os.DevNull)
+	client := etcdClient(t, nodes[1:])
+	waitUntil(t, "the node notices that its etcd failed", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "x") // makes etcd write to its log
-		return err == nil && broken.running.Status().Failed != nil
+		return err == nil && broken.instance.Status().Failed != nil
 	})
-	s := broken.running.Status()
+	s := broken.instance.Status()
 	if s.Votes || !s.FailedPermanently || !strings.Contains(s.Failed.Error(), "failed to save") {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
-	until(t, "Events.Over is called", func() bool {
+	waitUntil(t, "Events.Over is called", func() bool {
 		broken.mu.Lock()
 		defer broken.mu.Unlock()
 		return broken.fatal != nil
@@ -334,14 +334,14 @@ func TestNodeSurvivesFailureOfEtcd(t *testing.T) {
 	// The node continues as a client of the other voters.
 	nodes[1].stop()
 	nodes[1].restart()
-	until(t, "node_1 sees that node_2 was started again", func() bool {
-		v, _ := broken.last()
+	waitUntil(t, "node_1 sees that node_2 was started again", func() bool {
+		v, _ := broken.lastView()
 		return len(v.Members) == 3 && v.Members[nodes[1].self.Node-1].Start == 2
 	})
 }
 
-// replaceLog redirects the open log files of an etcd in this process to a device, where the next write or sync fails.
-func replaceLog(t *testing.T, dir, device string) {
+// redirectWAL redirects the open log files of an etcd in this process to a device, where the next write or sync fails.
+func redirectWAL(t *testing.T, dir, device string) {
 	t.Helper()
 	fds, err := os.ReadDir("/proc/self/fd")
 	if err != nil {
@@ -351,11 +351,11 @@ func replaceLog(t *testing.T, dir, device string) {
 	if device != os.DevNull {
 		flag = os.O_WRONLY
 	}
-	to, err := os.OpenFile(device, flag, 0)
+	dev, err := os.OpenFile(device, flag, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer to.Close()
+	defer dev.Close()
 	for _, entry := range fds {
 		name, err := os.Readlink(filepath.Join("/proc/self/fd", entry.Name()))
 		if err != nil || !strings.HasPrefix(name, dir) || !strings.HasSuffix(name, ".wal") {
@@ -365,7 +365,7 @@ func replaceLog(t *testing.T, dir, device string) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := unix.Dup3(int(to.Fd()), fd, unix.O_CLOEXEC); err != nil {
+		if err := unix.Dup3(int(dev.Fd()), fd, unix.O_CLOEXEC); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -373,7 +373,7 @@ func replaceLog(t *testing.T, dir, device string) {
 
 func TestNodeStartsWithDamagedEtcd(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	broken := nodes[2]
 	broken.stop()
 	logs, err := filepath.Glob(filepath.Join(broken.config.Dir, "member", "wal", "*.wal"))
@@ -386,12 +386,12 @@ func TestNodeStartsWithDamagedEtcd(t *testing.T) {
 		}
 	}
 	broken.restart()
-	connected(t, broken)
-	until(t, "the node reports that its etcd failed", func() bool { return broken.running.Status().Failed != nil })
-	if s := broken.running.Status(); !s.FailedPermanently {
+	waitConnected(t, broken)
+	waitUntil(t, "the node reports that its etcd failed", func() bool { return broken.instance.Status().Failed != nil })
+	if s := broken.instance.Status(); !s.FailedPermanently {
 		t.Errorf("status is %+v; want it to show that the node's etcd has failed for good", s)
 	}
-	until(t, "etcd's peer port is closed, so that clients fail at once", func() bool {
+	waitUntil(t, "etcd's peer port is closed, so that clients fail at once", func() bool {
 		conn, err := net.Dial("tcp", net.JoinHostPort(broken.host, strconv.Itoa(broken.config.PeerPort)))
 		if err == nil {
 			conn.Close()
@@ -402,15 +402,15 @@ func TestNodeStartsWithDamagedEtcd(t *testing.T) {
 
 func TestVoterWithoutItsFilesServesWithoutVote(t *testing.T) {
 	t.Parallel()
-	nodes := running(t, 3)
+	nodes := runCluster(t, 3)
 	lost := nodes[0]
 	lost.stop()
 	if err := os.RemoveAll(lost.config.Dir); err != nil {
 		t.Fatal(err)
 	}
 	lost.restart()
-	connected(t, lost)
-	if s := lost.running.Status(); s.Votes || s.Failed == nil {
+	waitConnected(t, lost)
+	if s := lost.instance.Status(); s.Votes || s.Failed == nil {
 		t.Errorf("status is %+v; want a failed etcd and no vote", s)
 	}
 }

@@ -12,9 +12,9 @@ import (
 
 // Time limits for stopping etcd.
 const (
-	stopLimit     = 10 * time.Second
-	transferLimit = 1500 * time.Millisecond // longest wait for the leadership transfer; counts towards stopLimit
-	requestLimit  = time.Second             // longest wait for requests in flight; counts towards stopLimit
+	stopTimeout     = 10 * time.Second
+	transferTimeout = 1500 * time.Millisecond // longest wait for the leadership transfer; counts towards stopTimeout
+	drainTimeout    = time.Second             // longest wait for requests in flight; counts towards stopTimeout
 )
 
 // A server is one run of the etcd inside this node. After a failure it does not run again, and the node goes on as a
@@ -23,7 +23,7 @@ const (
 // etcd may fail at any time and in any of its goroutines. server.fail records only the first failure, and ignores
 // failures once server.stop has been called.
 type server struct {
-	node           Config
+	nodeConfig     Config
 	config         *embed.Config
 	ports          ports
 	checkClusterID func(cluster uint64) error // returns an error if the etcd cluster id is not the expected one
@@ -39,9 +39,9 @@ type server struct {
 
 // A serverState is a server's position in its lifecycle.
 type serverState struct {
-	begun    bool        // start was called
+	started  bool        // start was called
 	etcd     *embed.Etcd // nil until etcd has started
-	front    *front      // nil without TLS
+	proxy    *tlsProxy   // nil without TLS
 	stopping bool        // stop was called
 	err      error       // why etcd failed
 	closeErr error       // an error while closing a failed etcd; if set, etcd's files may not be durable
@@ -50,26 +50,26 @@ type serverState struct {
 // closing reports whether etcd is being stopped, or has failed.
 func (s serverState) closing() bool { return s.stopping || s.err != nil }
 
-func newServer(c Config, voters []Initial, joins string, p ports, belongs func(cluster uint64) error) *server {
+func newServer(c Config, voters []Initial, existingMembers string, p ports, checkClusterID func(cluster uint64) error) *server {
 	s := &server{
-		node: c, config: etcdConfig(c, voters, joins, p), ports: p, checkClusterID: belongs,
+		nodeConfig: c, config: etcdConfig(c, voters, existingMembers, p), ports: p, checkClusterID: checkClusterID,
 		startDone: make(chan struct{}), up: make(chan struct{}), down: make(chan struct{}),
 	}
 	s.drainer = newDrainer(s.fail)
 	// Messages that etcd logs while it is being closed are dropped, because they only report the closing.
-	tell := func(level, message string, fields []any) {
-		if c.Events.Log != nil && !s.now().closing() {
+	logFunc := func(level, message string, fields []any) {
+		if c.Events.Log != nil && !s.currentState().closing() {
 			c.Events.Log(level, message, fields)
 		}
 	}
 	// Each server has its own logger, so that a late fatal message from an earlier server cannot stop this server.
-	s.config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(newLogger(tell, s.onFatal))
+	s.config.ZapLoggerBuilder = embed.NewZapLoggerBuilder(newLogger(logFunc, s.onFatal))
 	s.config.GRPCAdditionalServerOptions = s.drainer.options()
 	return s
 }
 
-// now returns the current state.
-func (s *server) now() serverState {
+// currentState returns the current state.
+func (s *server) currentState() serverState {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.state
@@ -77,11 +77,11 @@ func (s *server) now() serverState {
 
 // running returns the running etcd, or nil if there is none.
 func (s *server) running() *embed.Etcd {
-	now := s.now()
-	if now.closing() {
+	state := s.currentState()
+	if state.closing() {
 		return nil
 	}
-	return now.etcd
+	return state.etcd
 }
 
 // start starts etcd in the background. The channel startDone is closed when the attempt is over. Only the
@@ -89,27 +89,27 @@ func (s *server) running() *embed.Etcd {
 func (s *server) start() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.state.begun || s.state.stopping {
+	if s.state.started || s.state.stopping {
 		return
 	}
-	s.state.begun = true
+	s.state.started = true
 	go func() {
 		defer close(s.startDone)
-		defer s.closeLostListeners()
+		defer s.closeLeakedListeners()
 		defer func() { // etcd panics on files that it does not expect
 			if cause := recover(); cause != nil {
 				s.fail(fmt.Errorf("etcd does not start: panic: %v", cause))
 			}
 		}()
 		s.ports.close()
-		if s.node.Network != nil {
-			front, err := openFront(s.node, s.config)
+		if s.nodeConfig.Network != nil {
+			proxy, err := openTLSProxy(s.nodeConfig, s.config)
 			if err != nil {
 				s.fail(err)
 				return
 			}
 			s.mu.Lock()
-			s.state.front = front
+			s.state.proxy = proxy
 			s.mu.Unlock()
 		}
 		etcd, err := embed.StartEtcd(s.config) // may end this goroutine: see onFatal
@@ -125,13 +125,13 @@ func (s *server) start() {
 func (s *server) onStart(etcd *embed.Etcd) {
 	s.mu.Lock()
 	s.state.etcd = etcd
-	now := s.state
+	state := s.state
 	s.mu.Unlock()
 	switch {
-	case now.err != nil: // etcd failed during the start
+	case state.err != nil: // etcd failed during the start
 		tearDown(etcd)
 		return
-	case now.stopping: // server.stop waits for the start to finish, and then closes etcd
+	case state.stopping: // server.stop waits for the start to finish, and then closes etcd
 		return
 	}
 	if err := s.checkClusterID(uint64(etcd.Server.Cluster().ID())); err != nil {
@@ -151,10 +151,10 @@ func (s *server) onStart(etcd *embed.Etcd) {
 	}()
 }
 
-// closeLostListeners closes the listeners of an etcd that failed during its start. No reference to the listeners is
+// closeLeakedListeners closes the listeners of an etcd that failed during its start. No reference to the listeners is
 // left, so the only way to close them is to force a garbage collection.
-func (s *server) closeLostListeners() {
-	if s.now().etcd == nil {
+func (s *server) closeLeakedListeners() {
+	if s.currentState().etcd == nil {
 		runtime.GC()
 	}
 }
@@ -183,21 +183,21 @@ func (s *server) fail(err error) {
 		return
 	}
 	s.drainer.shut()
-	s.closeFront()
+	s.closeProxy()
 	if etcd != nil {
 		tearDown(etcd)
 	}
 	close(s.down)
 }
 
-// closeFront closes the proxy on etcd's ports, if there is one; see front.go.
-func (s *server) closeFront() {
+// closeProxy closes the proxy on etcd's ports, if there is one; see front.go.
+func (s *server) closeProxy() {
 	s.mu.Lock()
-	front := s.state.front
-	s.state.front = nil
+	proxy := s.state.proxy
+	s.state.proxy = nil
 	s.mu.Unlock()
-	if front != nil {
-		front.close()
+	if proxy != nil {
+		proxy.close()
 	}
 }
 
@@ -216,27 +216,27 @@ func tearDown(etcd *embed.Etcd) {
 	}()
 }
 
-// stop closes etcd. It hands over the leadership and lets requests finish, but takes no longer than stopLimit in all.
+// stop closes etcd. It hands over the leadership and lets requests finish, but takes no longer than stopTimeout in all.
 // The limit is needed because these steps may hang without a quorum, or after a failure.
 func (s *server) stop() {
 	s.mu.Lock()
-	begun := s.state.begun
+	started := s.state.started
 	s.state.stopping = true
 	s.mu.Unlock()
 	s.ports.close()
-	if !begun {
+	if !started {
 		return
 	}
 	closed := make(chan struct{})
 	go func() {
 		defer close(closed)
 		<-s.startDone
-		if now := s.now(); now.etcd != nil && now.err == nil {
-			s.closeHealthy(now.etcd)
+		if state := s.currentState(); state.etcd != nil && state.err == nil {
+			s.closeHealthy(state.etcd)
 		}
 	}()
-	within(stopLimit, closed)
-	s.closeFront()
+	waitClosed(stopTimeout, closed)
+	s.closeProxy()
 }
 
 // closeHealthy closes an etcd that has not failed. It limits the time for the leadership transfer, because etcd itself
@@ -247,19 +247,19 @@ func (s *server) closeHealthy(etcd *embed.Etcd) {
 		defer close(transferred)
 		_ = etcd.Server.TryTransferLeadershipOnShutdown()
 	}()
-	within(transferLimit, transferred)
-	if within(requestLimit, s.drainer.shut()) {
+	waitClosed(transferTimeout, transferred)
+	if waitClosed(drainTimeout, s.drainer.shut()) {
 		etcd.Server.HardStop() // safe: no request is in flight
 	}
 	etcd.Close()
 }
 
-// within waits for the channel to be closed, and reports whether that happened within the time limit.
-func within(limit time.Duration, done <-chan struct{}) bool {
+// waitClosed waits for the channel to be closed, and reports whether that happened within the time limit.
+func waitClosed(timeout time.Duration, done <-chan struct{}) bool {
 	select {
 	case <-done:
 		return true
-	case <-time.After(limit):
+	case <-time.After(timeout):
 		return false
 	}
 }

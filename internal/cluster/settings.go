@@ -30,9 +30,9 @@ func (s Settings) validate() error {
 	return nil
 }
 
-// compare returns a *RefusalError if fromFlags differs from the cluster's settings s. It skips zero fields of
+// checkFlags returns a *RefusalError if fromFlags differs from the cluster's settings s. It skips zero fields of
 // fromFlags, which stand for unset flags.
-func (s Settings) compare(fromFlags Settings) error {
+func (s Settings) checkFlags(fromFlags Settings) error {
 	for _, f := range []struct {
 		flag        string
 		fixed, want int
@@ -50,17 +50,17 @@ func (s Settings) compare(fromFlags Settings) error {
 
 // check validates c as far as possible without asking other nodes.
 func (c Config) check() error {
-	at := slices.IndexFunc(c.Initial, func(i Initial) bool { return i.Name == c.Name })
-	if len(c.Initial) > 0 && at < 0 {
+	idx := slices.IndexFunc(c.Initial, func(i Initial) bool { return i.Name == c.Name })
+	if len(c.Initial) > 0 && idx < 0 {
 		return refuse("-initialCluster does not name this node, %q: add it to the list, or set -name to this node's name in the list", c.Name)
 	}
-	if at >= 0 && c.Initial[at].Port != c.PeerPort {
-		return refuse("-initialCluster gives %s the port %d, but -etcd-peer-port is %d: make them the same", c.Name, c.Initial[at].Port, c.PeerPort)
+	if idx >= 0 && c.Initial[idx].Port != c.PeerPort {
+		return refuse("-initialCluster gives %s the port %d, but -etcd-peer-port is %d: make them the same", c.Name, c.Initial[idx].Port, c.PeerPort)
 	}
 	if c.Known != nil {
-		return c.Known.Settings.compare(c.Wanted)
+		return c.Known.Settings.checkFlags(c.Wanted)
 	}
-	if c.joins() {
+	if c.isJoining() {
 		return nil
 	}
 	return c.Wanted.validate()

@@ -40,18 +40,18 @@ type Status struct {
 	ExpectedPrimary, ExpectedReplicas float64 // ideal values of Primary and Replicas, given weights and zones
 }
 
-// startTime is how long etcd may take to find a leader.
-const startTime = 10 * time.Second
+// startupGracePeriod is how long etcd may take to find a leader.
+const startupGracePeriod = 10 * time.Second
 
-// Trouble describes any problem that blocks or threatens changes to the membership and the ring. The result is one line
+// Problem describes any problem that blocks or threatens changes to the membership and the ring. The result is one line
 // that includes the remedy, or "" if there is no problem.
-func (s Status) Trouble() string {
-	var well, ill []string
+func (s Status) Problem() string {
+	var healthy, unhealthy []string
 	for _, v := range s.Voters {
 		if v.Healthy {
-			well = append(well, v.Name)
+			healthy = append(healthy, v.Name)
 		} else {
-			ill = append(ill, v.Name)
+			unhealthy = append(unhealthy, v.Name)
 		}
 	}
 	var parts []string
@@ -66,7 +66,7 @@ func (s Status) Trouble() string {
 	case len(s.Voters) > 0 && !s.HasLeader && s.Starting:
 		parts = append(parts, "etcd is starting")
 	case len(s.Voters) > 0 && !s.HasLeader:
-		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start the unhealthy voters, or repair the network", len(well), len(s.Voters), strings.Join(ill, ", ")))
+		parts = append(parts, fmt.Sprintf("etcd has no quorum, %d of %d voters are healthy (unhealthy: %s): start the unhealthy voters, or repair the network", len(healthy), len(s.Voters), strings.Join(unhealthy, ", ")))
 	case s.Full:
 		parts = append(parts, "etcd's file reached its quota: the node that runs etcd's leader makes room, and logs the reason if that fails")
 	case !s.Connected && s.LastError != nil:
@@ -92,8 +92,8 @@ type state struct {
 	failedPermanently bool
 	nextTry           time.Time
 	tries             uint64
-	leaseEnd          time.Time
-	leaseless         bool // the lease is lost, and Events.LeaseLost has already been called
+	leaseExpiry       time.Time
+	leaseLossReported bool // the lease is lost, and Events.LeaseLost has already been called
 	replicas          int
 	primary           int
 	expected          float64 // this node's fair share of partitions, as primary or non-primary replica
@@ -101,7 +101,7 @@ type state struct {
 
 // Status returns the current status.
 func (c *Cluster) Status() Status {
-	s := Status{Starting: time.Since(c.started) < startTime}
+	s := Status{Starting: time.Since(c.started) < startupGracePeriod}
 	etcd := c.monitor.status()
 	s.Voters, s.Term, s.Revision, s.Size, s.Full = etcd.voters, etcd.term, etcd.revision, etcd.size, etcd.full
 	for _, v := range s.Voters {
@@ -110,24 +110,24 @@ func (c *Cluster) Status() Status {
 		}
 		s.HasLeader = s.HasLeader || v.Healthy // a healthy voter knows a leader
 	}
-	if own := c.own().running(); own != nil {
+	if embedded := c.localEtcd().running(); embedded != nil {
 		s.Votes = true
-		s.Size = own.Server.Backend().Size()
+		s.Size = embedded.Server.Backend().Size()
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	k := &c.state
-	s.Connected, s.WatchRestarts, s.LastError = k.connected, k.watchRestarts, k.lastError
-	s.Failed, s.FailedPermanently, s.Tries = k.failed, k.failedPermanently, k.tries
+	st := &c.state
+	s.Connected, s.WatchRestarts, s.LastError = st.connected, st.watchRestarts, st.lastError
+	s.Failed, s.FailedPermanently, s.Tries = st.failed, st.failedPermanently, st.tries
 	if s.Failed != nil && !s.FailedPermanently {
-		s.NextTry = max(0, time.Until(k.nextTry))
+		s.NextTry = max(0, time.Until(st.nextTry))
 	}
-	s.Lease = max(0, time.Until(k.leaseEnd))
-	s.Members = len(k.view.Members)
-	if t := k.view.Table; t != nil {
-		s.Epoch, s.Ring, s.Primary, s.Replicas = t.Epoch, len(t.Sets), k.primary, k.replicas
-		s.ExpectedPrimary = k.expected / float64(min(k.view.Settings.Replicas, len(k.view.Members)))
-		s.ExpectedReplicas = k.expected - s.ExpectedPrimary
+	s.Lease = max(0, time.Until(st.leaseExpiry))
+	s.Members = len(st.view.Members)
+	if t := st.view.Table; t != nil {
+		s.Epoch, s.Ring, s.Primary, s.Replicas = t.Epoch, len(t.Sets), st.primary, st.replicas
+		s.ExpectedPrimary = st.expected / float64(min(st.view.Settings.Replicas, len(st.view.Members)))
+		s.ExpectedReplicas = st.expected - s.ExpectedPrimary
 	}
 	return s
 }
@@ -145,8 +145,8 @@ func (c *Cluster) view() View {
 	return c.state.view
 }
 
-// adopt makes v the current view.
-func (c *Cluster) adopt(v View) {
+// setView makes v the current view.
+func (c *Cluster) setView(v View) {
 	var self ring.NodeID
 	for _, m := range v.Members {
 		if m.Name == c.config.Name {
@@ -156,7 +156,7 @@ func (c *Cluster) adopt(v View) {
 	primary, replicas := countHeld(v.Table, self)
 	expected := 0.0
 	if v.Table != nil {
-		expected = ring.Expected(c.Wishes().Planned(v.Members), v.Settings.Replicas, len(v.Table.Sets))[self]
+		expected = ring.Expected(c.Wishes().RingMembers(v.Members), v.Settings.Replicas, len(v.Table.Sets))[self]
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -190,8 +190,8 @@ func (c *Cluster) updateRevision(revision int64, keys int) bool {
 	return true
 }
 
-// watchHeld records that the cluster state was read from etcd and the watch is starting.
-func (c *Cluster) watchHeld() {
+// watchEstablished records that the cluster state was read from etcd and the watch is starting.
+func (c *Cluster) watchEstablished() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.state.connected, c.state.lastError = true, nil
@@ -200,10 +200,10 @@ func (c *Cluster) watchHeld() {
 // watchLost records that the watch broke, or could not be started. It calls Events.WatchLost only once per outage.
 func (c *Cluster) watchLost(cause error) {
 	c.mu.Lock()
-	broke := c.state.connected
+	wasConnected := c.state.connected
 	first := c.state.lastError == nil
 	c.state.connected, c.state.lastError = false, cause
-	if broke {
+	if wasConnected {
 		c.state.watchRestarts++
 	}
 	c.mu.Unlock()
@@ -216,12 +216,12 @@ func (c *Cluster) watchLost(cause error) {
 // restarted. A repeated cause is reported only once.
 func (c *Cluster) etcdFailed(cause error, retryDelay time.Duration) {
 	c.mu.Lock()
-	k := &c.state
-	told := k.failed != nil && k.failed.Error() == cause.Error() && k.failedPermanently == (retryDelay == 0)
-	k.failed, k.failedPermanently, k.nextTry = cause, retryDelay == 0, time.Now().Add(retryDelay)
+	st := &c.state
+	reported := st.failed != nil && st.failed.Error() == cause.Error() && st.failedPermanently == (retryDelay == 0)
+	st.failed, st.failedPermanently, st.nextTry = cause, retryDelay == 0, time.Now().Add(retryDelay)
 	c.mu.Unlock()
 	switch {
-	case told:
+	case reported:
 	case retryDelay == 0 && c.config.Events.FailedPermanently != nil:
 		c.config.Events.FailedPermanently(cause)
 	case retryDelay > 0 && c.config.Events.Failed != nil:
@@ -231,7 +231,7 @@ func (c *Cluster) etcdFailed(cause error, retryDelay time.Duration) {
 
 // etcdFailure returns why this node's etcd does not run, and whether the failure is permanent. The error is nil while
 // etcd runs.
-func (c *Cluster) etcdFailure() (err error, over bool) {
+func (c *Cluster) etcdFailure() (err error, permanent bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.state.failed, c.state.failedPermanently
@@ -244,8 +244,8 @@ func (c *Cluster) etcdRetried() {
 	c.state.tries++
 }
 
-// etcdBack records that this node's etcd runs.
-func (c *Cluster) etcdBack(tries int) {
+// etcdRecovered records that this node's etcd runs.
+func (c *Cluster) etcdRecovered(tries int) {
 	c.mu.Lock()
 	failed := c.state.failed != nil
 	c.state.failed = nil
@@ -258,14 +258,14 @@ func (c *Cluster) etcdBack(tries int) {
 func (c *Cluster) leaseHeld(until time.Time) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.state.leaseEnd, c.state.leaseless = until, false
+	c.state.leaseExpiry, c.state.leaseLossReported = until, false
 }
 
 // leaseLost calls Events.LeaseLost, unless it has already done so since the lease was last held.
 func (c *Cluster) leaseLost(cause error) {
 	c.mu.Lock()
-	first := !c.state.leaseless
-	c.state.leaseless = true
+	first := !c.state.leaseLossReported
+	c.state.leaseLossReported = true
 	c.mu.Unlock()
 	if first && c.config.Events.LeaseLost != nil {
 		c.config.Events.LeaseLost(cause)

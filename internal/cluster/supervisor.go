@@ -39,20 +39,20 @@ const (
 //     members.
 type supervisor struct {
 	cluster     *Cluster
-	joinMembers string                                       // etcd's member list, set only when joining a running cluster; see candidate
-	expelled    atomic.Bool                                  // etcd was removed from the cluster, or failed to join it
-	runEtcd     func(ctx context.Context, up func()) failure // runs etcd until it ends; calls up() once etcd has started
+	joinMembers string                                              // etcd's member list, set only when joining a running cluster; see candidate
+	expelled    atomic.Bool                                         // etcd was removed from the cluster, or failed to join it
+	runEtcd     func(ctx context.Context, onStarted func()) failure // runs etcd until it ends; calls up() once etcd has started
 
 	ctx    context.Context // canceled by supervisor.stop
 	cancel context.CancelFunc
 	done   chan struct{} // closed once etcd will not be restarted again
 
-	mu      sync.Mutex // guards the fields below
-	begun   bool       // start was called
-	opened  *ports     // listeners that reserve etcd's ports until its first start
-	current *server
-	files   []string // etcd's WAL files, as found at startup or after etcd's last run
-	lastErr error    // why etcd's previous run ended; nil until a run has ended
+	mu       sync.Mutex // guards the fields below
+	started  bool       // start was called
+	reserved *ports     // listeners that reserve etcd's ports until its first start
+	current  *server
+	files    []string // etcd's WAL files, as found at startup or after etcd's last run
+	lastErr  error    // why etcd's previous run ended; nil until a run has ended
 }
 
 // A failure says why etcd is down, and whether a restart may be tried.
@@ -62,7 +62,7 @@ type failure struct {
 }
 
 func newSupervisor(c *Cluster, p ports) *supervisor {
-	s := &supervisor{cluster: c, opened: &p, done: make(chan struct{})}
+	s := &supervisor{cluster: c, reserved: &p, done: make(chan struct{})}
 	// Ignoring the error is safe, because s.files stays empty. If precheck later finds WAL files, it assumes that they
 	// were replaced and refuses to start etcd.
 	s.files, _ = walFiles(c.config.Dir)
@@ -78,10 +78,10 @@ func (s *supervisor) start() {
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.begun || s.ctx.Err() != nil {
+	if s.started || s.ctx.Err() != nil {
 		return
 	}
-	s.begun = true
+	s.started = true
 	go s.run()
 }
 
@@ -93,7 +93,7 @@ func (s *supervisor) run() {
 		var began time.Time
 		f := s.runEtcd(s.ctx, func() {
 			began = time.Now()
-			s.cluster.etcdBack(tries)
+			s.cluster.etcdRecovered(tries)
 		})
 		switch {
 		case s.ctx.Err() != nil:
@@ -108,7 +108,7 @@ func (s *supervisor) run() {
 			wait, tries = restartWaitMin, 0
 		}
 		s.cluster.etcdFailed(f.err, wait)
-		if pause(s.ctx, wait) != nil {
+		if sleep(s.ctx, wait) != nil {
 			return
 		}
 		s.cluster.etcdRetried()
@@ -117,7 +117,7 @@ func (s *supervisor) run() {
 }
 
 // runServer starts etcd if precheck passes, and waits until etcd fails. If ctx ends first, the result does not matter.
-func (s *supervisor) runServer(ctx context.Context, up func()) failure {
+func (s *supervisor) runServer(ctx context.Context, onStarted func()) failure {
 	c := s.cluster.config
 	p, err := s.ports(ctx)
 	if err != nil {
@@ -128,7 +128,7 @@ func (s *supervisor) runServer(ctx context.Context, up func()) failure {
 		return f
 	}
 	hadFiles := hasFiles(c.Dir)
-	server := newServer(c, s.cluster.voters, s.joinMembers, p, s.cluster.monitor.checkCluster)
+	server := newServer(c, s.cluster.voters, s.joinMembers, p, s.cluster.monitor.checkClusterID)
 	if !s.setCurrent(server) {
 		p.close()
 		return failure{}
@@ -139,7 +139,7 @@ func (s *supervisor) runServer(ctx context.Context, up func()) failure {
 		return failure{}
 	case <-server.up:
 		preallocate(c.Dir)
-		up()
+		onStarted()
 	case <-server.down:
 	}
 	select {
@@ -147,26 +147,26 @@ func (s *supervisor) runServer(ctx context.Context, up func()) failure {
 		return failure{}
 	case <-server.down:
 	}
-	end := server.now()
+	final := server.currentState()
 	files, err := walFiles(c.Dir)
 	if err != nil {
-		return failure{err: errors.Join(end.err, err)}
+		return failure{err: errors.Join(final.err, err)}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.lastErr, s.files = end.err, files
-	firstStartBrokeOff := !hadFiles && server.now().etcd == nil
-	return failure{end.err, !firstStartBrokeOff && retryable(end.err)}
+	s.lastErr, s.files = final.err, files
+	firstStartFailed := !hadFiles && server.currentState().etcd == nil
+	return failure{final.err, !firstStartFailed && retryable(final.err)}
 }
 
 // ports returns the reserved listeners on the first call, and opens new ones on later calls.
 func (s *supervisor) ports(ctx context.Context) (ports, error) {
 	s.mu.Lock()
-	opened := s.opened
-	s.opened = nil
+	reserved := s.reserved
+	s.reserved = nil
 	s.mu.Unlock()
-	if opened != nil {
-		return *opened, nil
+	if reserved != nil {
+		return *reserved, nil
 	}
 	return openPorts(ctx, s.cluster.config)
 }
@@ -193,11 +193,11 @@ func (s *supervisor) precheck() failure {
 func (s *supervisor) checkLeftovers() failure {
 	dir := s.cluster.config.Dir
 	s.mu.Lock()
-	left, lastErr, last := s.files, s.lastErr, s.current
+	expected, lastErr, last := s.files, s.lastErr, s.current
 	s.mu.Unlock()
 	if last != nil {
-		if doubt := last.now().closeErr; doubt != nil {
-			return failure{err: fmt.Errorf("%w; and, while etcd was being closed, %w", lastErr, doubt)}
+		if closeErr := last.currentState().closeErr; closeErr != nil {
+			return failure{err: fmt.Errorf("%w; and, while etcd was being closed, %w", lastErr, closeErr)}
 		}
 	}
 	files, err := walFiles(dir)
@@ -213,7 +213,7 @@ func (s *supervisor) checkLeftovers() failure {
 		return failure{fmt.Errorf("%s is locked by another process: stop that process", name), true}
 	case name != "":
 		return failure{fmt.Errorf("%s is locked by leftover goroutines of the failed etcd (%w): if the lock persists, start the node again", name, lastErr), true}
-	case !slices.Equal(files, left):
+	case !slices.Equal(files, expected):
 		return failure{err: fmt.Errorf("the files in %s are not those expected: they were replaced after this node started or after its etcd last failed", dir)}
 	}
 	return failure{}
@@ -253,23 +253,23 @@ func (s *supervisor) closing() bool {
 		return false
 	}
 	server := s.server()
-	return s.ctx.Err() != nil || server != nil && server.now().closing()
+	return s.ctx.Err() != nil || server != nil && server.currentState().closing()
 }
 
 // stop closes the running etcd and prevents restarts.
 func (s *supervisor) stop() {
 	s.mu.Lock()
 	s.cancel()
-	begun, opened, server := s.begun, s.opened, s.current
-	s.opened = nil
+	started, reserved, server := s.started, s.reserved, s.current
+	s.reserved = nil
 	s.mu.Unlock()
-	if opened != nil {
-		opened.close()
+	if reserved != nil {
+		reserved.close()
 	}
 	if server != nil {
 		server.stop()
 	}
-	if begun {
-		within(stopLimit, s.done)
+	if started {
+		waitClosed(stopTimeout, s.done)
 	}
 }

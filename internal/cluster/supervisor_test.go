@@ -22,7 +22,7 @@ import (
 )
 
 func TestOnlyHarmlessFailuresAreRetryable(t *testing.T) {
-	at := func(op string, errno syscall.Errno) error {
+	pathError := func(op string, errno syscall.Errno) error {
 		return fmt.Errorf("failed to commit tx: %w", &fs.PathError{Op: op, Path: "db", Err: errno})
 	}
 	for _, tc := range []struct {
@@ -30,19 +30,19 @@ func TestOnlyHarmlessFailuresAreRetryable(t *testing.T) {
 		err  error
 		want bool
 	}{
-		{"a write to a full disk", at("write", syscall.ENOSPC), true},
-		{"a write over the quota", at("write", syscall.EDQUOT), true},
-		{"no inode for a file", at("open", syscall.ENOSPC), true},
-		{"a file system that is read only", at("open", syscall.EROFS), true},
-		{"an I/O error on a read", at("read", syscall.EIO), true},
-		{"no descriptors left", at("open", syscall.EMFILE), true},
+		{"a write to a full disk", pathError("write", syscall.ENOSPC), true},
+		{"a write over the quota", pathError("write", syscall.EDQUOT), true},
+		{"no inode for a file", pathError("open", syscall.ENOSPC), true},
+		{"a file system that is read only", pathError("open", syscall.EROFS), true},
+		{"an I/O error on a read", pathError("read", syscall.EIO), true},
+		{"no descriptors left", pathError("open", syscall.EMFILE), true},
 		{"a port that is taken", &net.OpError{Op: "listen", Err: os.NewSyscallError("bind", syscall.EADDRINUSE)}, true},
-		{"a sync that failed", at("sync", syscall.EIO), false},
-		{"a sync on a full disk", at("sync", syscall.ENOSPC), false},
+		{"a sync that failed", pathError("sync", syscall.EIO), false},
+		{"a sync on a full disk", pathError("sync", syscall.ENOSPC), false},
 		{"an I/O error that may come from a sync", fmt.Errorf("failed to save Raft hard state and entries: %w", syscall.EIO), false},
 		{"a full disk error that may come from a sync", fmt.Errorf("failed to save: %w", syscall.ENOSPC), false},
-		{"an I/O error on a write", at("write", syscall.EIO), false},
-		{"a file that is gone", at("open", syscall.ENOENT), false},
+		{"an I/O error on a write", pathError("write", syscall.EIO), false},
+		{"a file that is gone", pathError("open", syscall.ENOENT), false},
 		{"a damaged log", errors.New("failed to read WAL, cannot be repaired: wal: crc mismatch"), false},
 		{"the text of ENOSPC without the errno", errors.New("no space left on device"), false},
 		{"the loss of the membership", errors.New("etcd ended by itself"), false},
@@ -57,52 +57,52 @@ func TestOnlyHarmlessFailuresAreRetryable(t *testing.T) {
 }
 
 // The type told records the events of a supervisor.
-type told struct {
+type eventLog struct {
 	lines      []string
 	supervisor *supervisor
 	c          *Cluster
 }
 
-// newTold returns an event log whose supervisor calls the given functions instead of running etcd. Each start of etcd
+// newEventLog returns an event log whose supervisor calls the given functions instead of running etcd. Each start of etcd
 // calls the next function, and the last function is repeated.
-func newTold(t *testing.T, lives ...func(ctx context.Context, runs func()) failure) *told {
+func newEventLog(t *testing.T, fakeRuns ...func(ctx context.Context, onStarted func()) failure) *eventLog {
 	t.Helper()
-	x := &told{}
-	line := func(format string, args ...any) { x.lines = append(x.lines, fmt.Sprintf(format, args...)) }
-	x.c = &Cluster{monitor: newVoterMonitor(nil), config: Config{Dir: t.TempDir(), Events: Events{
-		Failed:            func(err error, next time.Duration) { line("%v: again in %v", err, next) },
-		FailedPermanently: func(err error) { line("%v: over", err) },
-		Recovered:         func(tries int) { line("back after %d", tries) },
+	events := &eventLog{}
+	logf := func(format string, args ...any) { events.lines = append(events.lines, fmt.Sprintf(format, args...)) }
+	events.c = &Cluster{monitor: newVoterMonitor(nil), config: Config{Dir: t.TempDir(), Events: Events{
+		Failed:            func(err error, next time.Duration) { logf("%v: again in %v", err, next) },
+		FailedPermanently: func(err error) { logf("%v: over", err) },
+		Recovered:         func(tries int) { logf("back after %d", tries) },
 	}}}
-	x.supervisor = newSupervisor(x.c, ports{})
-	x.supervisor.opened = nil
-	x.c.supervisor.Store(x.supervisor)
-	x.supervisor.runEtcd = func(ctx context.Context, runs func()) failure {
-		life := lives[0]
-		if len(lives) > 1 {
-			lives = lives[1:]
+	events.supervisor = newSupervisor(events.c, ports{})
+	events.supervisor.reserved = nil
+	events.c.supervisor.Store(events.supervisor)
+	events.supervisor.runEtcd = func(ctx context.Context, onStarted func()) failure {
+		run := fakeRuns[0]
+		if len(fakeRuns) > 1 {
+			fakeRuns = fakeRuns[1:]
 		}
-		return life(ctx, runs)
+		return run(ctx, onStarted)
 	}
-	return x
+	return events
 }
 
-// fails returns a fake etcd run that fails to start, with a retryable error.
-func fails(message string) func(context.Context, func()) failure {
+// failToStart returns a fake etcd run that fails to start, with a retryable error.
+func failToStart(message string) func(context.Context, func()) failure {
 	return func(context.Context, func()) failure { return failure{errors.New(message), true} }
 }
 
-// lives is a fake etcd run that starts and keeps running until ctx is canceled.
-func lives(ctx context.Context, runs func()) failure {
-	runs()
+// runUntilCanceled is a fake etcd run that starts and keeps running until ctx is canceled.
+func runUntilCanceled(ctx context.Context, onStarted func()) failure {
+	onStarted()
 	<-ctx.Done()
 	return failure{}
 }
 
-// livesFor returns a fake etcd run that starts, and fails after d with a retryable error.
-func livesFor(d time.Duration, message string) func(context.Context, func()) failure {
-	return func(_ context.Context, runs func()) failure {
-		runs()
+// failAfter returns a fake etcd run that starts, and fails after d with a retryable error.
+func failAfter(d time.Duration, message string) func(context.Context, func()) failure {
+	return func(_ context.Context, onStarted func()) failure {
+		onStarted()
 		time.Sleep(d)
 		return failure{errors.New(message), true}
 	}
@@ -110,81 +110,81 @@ func livesFor(d time.Duration, message string) func(context.Context, func()) fai
 
 func TestSupervisorRestartsFailedEtcd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newTold(t, fails("full"), fails("full"), fails("full"), fails("locked"), lives)
+		events := newEventLog(t, failToStart("full"), failToStart("full"), failToStart("full"), failToStart("locked"), runUntilCanceled)
 		began := time.Now()
-		x.supervisor.start()
-		x.supervisor.start() // a second call has no effect
+		events.supervisor.start()
+		events.supervisor.start() // a second call has no effect
 		synctest.Wait()
-		if s := x.c.Status(); s.Failed == nil || s.FailedPermanently || s.NextTry != restartWaitMin {
+		if s := events.c.Status(); s.Failed == nil || s.FailedPermanently || s.NextTry != restartWaitMin {
 			t.Errorf("after the first failure, status is %+v; want a retry after restartWaitMin", s)
 		}
-		if said := x.c.Status().Trouble(); !strings.Contains(said, "does not run (full)") || !strings.Contains(said, "next try in 5s") {
-			t.Errorf("Trouble() = %q, want the cause and the time of the next try", said)
+		if msg := events.c.Status().Problem(); !strings.Contains(msg, "does not run (full)") || !strings.Contains(msg, "next try in 5s") {
+			t.Errorf("Trouble() = %q, want the cause and the time of the next try", msg)
 		}
 		time.Sleep((5 + 10 + 20 + 40) * time.Second)
 		synctest.Wait()
-		if s := x.c.Status(); s.Failed != nil || s.NextTry != 0 || s.Tries != 4 || s.Trouble() != "" {
+		if s := events.c.Status(); s.Failed != nil || s.NextTry != 0 || s.Tries != 4 || s.Problem() != "" {
 			t.Errorf("%v later, status is %+v; want a healthy etcd after 4 tries", time.Since(began), s)
 		}
-		x.supervisor.stop()
+		events.supervisor.stop()
 		want := []string{"full: again in 5s", "locked: again in 40s", "back after 4"}
-		if !slices.Equal(x.lines, want) {
-			t.Errorf("the events are %q, want %q", x.lines, want)
+		if !slices.Equal(events.lines, want) {
+			t.Errorf("the events are %q, want %q", events.lines, want)
 		}
 	})
 }
 
 func TestRestartBackoffIsBoundedAndResets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newTold(t, fails("a"), fails("b"), fails("c"), fails("d"), fails("e"), fails("f"), fails("g"), fails("h"),
-			livesFor(time.Minute, "i"), livesFor(restartWaitMax, "j"), lives)
-		x.supervisor.start()
+		events := newEventLog(t, failToStart("a"), failToStart("b"), failToStart("c"), failToStart("d"), failToStart("e"), failToStart("f"), failToStart("g"), failToStart("h"),
+			failAfter(time.Minute, "i"), failAfter(restartWaitMax, "j"), runUntilCanceled)
+		events.supervisor.start()
 		time.Sleep(time.Hour)
 		synctest.Wait()
-		x.supervisor.stop()
+		events.supervisor.stop()
 		want := []string{
 			"a: again in 5s", "b: again in 10s", "c: again in 20s", "d: again in 40s", "e: again in 1m20s", "f: again in 2m40s",
 			"g: again in 5m0s", "h: again in 5m0s", "back after 8", "i: again in 5m0s", "back after 9", "j: again in 5s", "back after 1",
 		}
-		if !slices.Equal(x.lines, want) {
-			t.Errorf("the events are %q, want %q", x.lines, want)
+		if !slices.Equal(events.lines, want) {
+			t.Errorf("the events are %q, want %q", events.lines, want)
 		}
 	})
 }
 
 func TestSupervisorStopsAfterFinalFailure(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newTold(t, fails("full"), func(context.Context, func()) failure { return failure{err: errors.New("damaged")} })
-		x.supervisor.start()
-		<-x.supervisor.done
-		if s := x.c.Status(); !s.FailedPermanently || s.NextTry != 0 || !strings.Contains(s.Trouble(), "has failed (damaged)") || !strings.Contains(s.Trouble(), "start the node again") {
+		events := newEventLog(t, failToStart("full"), func(context.Context, func()) failure { return failure{err: errors.New("damaged")} })
+		events.supervisor.start()
+		<-events.supervisor.done
+		if s := events.c.Status(); !s.FailedPermanently || s.NextTry != 0 || !strings.Contains(s.Problem(), "has failed (damaged)") || !strings.Contains(s.Problem(), "start the node again") {
 			t.Errorf("status is %+v; want a final failure and the advice to restart the node", s)
 		}
-		if want := []string{"full: again in 5s", "damaged: over"}; !slices.Equal(x.lines, want) {
-			t.Errorf("the events are %q, want %q", x.lines, want)
+		if want := []string{"full: again in 5s", "damaged: over"}; !slices.Equal(events.lines, want) {
+			t.Errorf("the events are %q, want %q", events.lines, want)
 		}
 	})
 }
 
 func TestStoppedSupervisorStartsNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		x := newTold(t, fails("full"))
-		x.supervisor.start()
+		events := newEventLog(t, failToStart("full"))
+		events.supervisor.start()
 		synctest.Wait()
-		x.supervisor.stop()
+		events.supervisor.stop()
 		select {
-		case <-x.supervisor.done:
+		case <-events.supervisor.done:
 		default:
 			t.Error("the supervisor is still running after stop")
 		}
-		if got := x.c.Status().Tries; got != 0 {
+		if got := events.c.Status().Tries; got != 0 {
 			t.Errorf("etcd was restarted %d times, want 0", got)
 		}
 	})
 }
 
-// withFiles returns a supervisor whose directory has files like those of etcd.
-func withFiles(t *testing.T) *supervisor {
+// newSupervisorWithFiles returns a supervisor whose directory has files like those of etcd.
+func newSupervisorWithFiles(t *testing.T) *supervisor {
 	t.Helper()
 	dir := t.TempDir()
 	for _, name := range []string{walDir(dir), filepath.Dir(databaseFile(dir))} {
@@ -206,12 +206,12 @@ func TestSupervisorWaitsForLocksOfOldEtcd(t *testing.T) {
 		file func(dir string) string
 		lock func(fd int) error
 	}{
-		{"write-ahead log", func(dir string) string { return filepath.Join(walDir(dir), "0-0.wal") }, lockOfLog},
-		{"preallocated log file", func(dir string) string { return filepath.Join(walDir(dir), "0.tmp") }, lockOfLog},
+		{"write-ahead log", func(dir string) string { return filepath.Join(walDir(dir), "0-0.wal") }, lockWAL},
+		{"preallocated log file", func(dir string) string { return filepath.Join(walDir(dir), "0.tmp") }, lockWAL},
 		{"database", databaseFile, func(fd int) error { return unix.Flock(fd, unix.LOCK_EX) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := withFiles(t)
+			s := newSupervisorWithFiles(t)
 			if f := s.precheck(); f.err != nil {
 				t.Fatal(f.err)
 			}
@@ -238,7 +238,7 @@ func TestSupervisorWaitsForLocksOfOldEtcd(t *testing.T) {
 }
 
 func TestFailedSyncWhileClosingIsFinal(t *testing.T) {
-	s := withFiles(t)
+	s := newSupervisorWithFiles(t)
 	full := &fs.PathError{Op: "write", Path: "db", Err: syscall.ENOSPC}
 	s.lastErr, s.current = full, &server{state: serverState{err: full}, drainer: newDrainer(nil), down: make(chan struct{})}
 	s.current.onFatal(full)
@@ -251,7 +251,7 @@ func TestFailedSyncWhileClosingIsFinal(t *testing.T) {
 	}
 }
 
-func lockOfLog(fd int) error {
+func lockWAL(fd int) error {
 	return unix.FcntlFlock(uintptr(fd), unix.F_OFD_SETLK, &unix.Flock_t{Type: unix.F_WRLCK})
 }
 
@@ -268,7 +268,7 @@ func TestSupervisorRefusesReplacedFiles(t *testing.T) {
 		}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			s := withFiles(t)
+			s := newSupervisorWithFiles(t)
 			if err := tc.change(s.cluster.config.Dir); err != nil {
 				t.Fatal(err)
 			}
@@ -280,14 +280,14 @@ func TestSupervisorRefusesReplacedFiles(t *testing.T) {
 }
 
 func TestDatabaseSpaceIsPreallocated(t *testing.T) {
-	s := withFiles(t)
+	s := newSupervisorWithFiles(t)
 	name := databaseFile(s.cluster.config.Dir)
 	preallocate(s.cluster.config.Dir)
-	at, err := os.Stat(name)
-	if err != nil || at.Size() != 1 {
-		t.Errorf("the database's size after preallocation is %d (error %v), want 1", at.Size(), err)
+	info, err := os.Stat(name)
+	if err != nil || info.Size() != 1 {
+		t.Errorf("the database's size after preallocation is %d (error %v), want 1", info.Size(), err)
 	}
-	if got := missingBytes(databaseRoom, name); got != 0 {
+	if got := missingBytes(databaseReserveBytes, name); got != 0 {
 		t.Errorf("%d bytes of the database's space are not allocated, want 0", got)
 	}
 }
@@ -302,8 +302,8 @@ func TestEndpointsChangeDuringFirstRequest(t *testing.T) {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-		var request sync.WaitGroup
-		request.Go(func() {
+		var wg sync.WaitGroup
+		wg.Go(func() {
 			if _, err := client.Get(ctx, "key"); err == nil {
 				t.Error("a request succeeded although no voter is running")
 			}
@@ -311,7 +311,7 @@ func TestEndpointsChangeDuringFirstRequest(t *testing.T) {
 		for ctx.Err() == nil {
 			client.SetEndpoints("http://127.0.0.1:1", "http://127.0.0.2:1")
 		}
-		request.Wait()
+		wg.Wait()
 		cancel()
 		if err := client.Close(); err != nil {
 			t.Error(err)
@@ -331,7 +331,7 @@ func TestUnreadableFilesAreNotReportedAsInUse(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(c.config.Dir, "member"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	err := c.ceaseToVote(t.Context(), &clientv3.Client{Cluster: noMembers{}}, &supervisor{})
+	err := c.stopVoting(t.Context(), &clientv3.Client{Cluster: noMembers{}}, &supervisor{})
 	if !errors.Is(err, syscall.ENOTDIR) || strings.Contains(err.Error(), "in use") {
 		t.Errorf("got %q, want only the error of reading the directory", err)
 	}

@@ -13,9 +13,9 @@ import (
 func TestTroubleNamesTheRemedy(t *testing.T) {
 	voters := []cluster.Voter{{Name: "a", Healthy: true}, {Name: "b"}, {Name: "c"}}
 	for _, tc := range []struct {
-		name string
-		at   cluster.Status
-		want []string // substrings of Trouble(); nil if it must be empty
+		name   string
+		status cluster.Status
+		want   []string // substrings of Trouble(); nil if it must be empty
 	}{
 		{"all is well", cluster.Status{Connected: true, HasLeader: true, Voters: voters}, nil},
 		{"no status is known yet", cluster.Status{}, nil},
@@ -26,7 +26,7 @@ func TestTroubleNamesTheRemedy(t *testing.T) {
 		{"the watch is lost", cluster.Status{HasLeader: true, LastError: errors.New("x")}, []string{"(x)", "network"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := tc.at.Trouble()
+			got := tc.status.Problem()
 			if (got == "") != (tc.want == nil) {
 				t.Errorf("Trouble() = %q; want it empty: %v", got, tc.want == nil)
 			}
@@ -42,22 +42,22 @@ func TestTroubleNamesTheRemedy(t *testing.T) {
 // TestFullEtcdCompactsItself overwrites one key until etcd reaches its quota and accepts nothing more.
 func TestFullEtcdCompactsItself(t *testing.T) {
 	t.Parallel()
-	t.Run("with all voters", func(t *testing.T) { t.Parallel(); fillsUp(t, 3) })
-	t.Run("with a voter down", func(t *testing.T) { t.Parallel(); fillsUp(t, 2) })
+	t.Run("with all voters", func(t *testing.T) { t.Parallel(); testQuotaRecovery(t, 3) })
+	t.Run("with a voter down", func(t *testing.T) { t.Parallel(); testQuotaRecovery(t, 2) })
 }
 
-// fillsUp fills the etcd of a three-node cluster and checks that it recovers. Only the first numRunning nodes stay up.
-func fillsUp(t *testing.T, numRunning int) {
+// testQuotaRecovery fills the etcd of a three-node cluster and checks that it recovers. Only the first numRunning nodes stay up.
+func testQuotaRecovery(t *testing.T, numRunning int) {
 	nodes := newNodes(t, 3)
 	for _, n := range nodes {
 		n.config.Quota = 4 << 20
 	}
-	found(t, nodes)
+	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
-	connected(t, nodes...)
-	client := etcd(t, nodes)
+	waitConnected(t, nodes...)
+	client := etcdClient(t, nodes)
 	for _, n := range nodes[numRunning:] {
 		n.stop()
 	}
@@ -67,14 +67,14 @@ func fillsUp(t *testing.T, numRunning int) {
 		_, err := client.Put(t.Context(), "/elsewhere", value)
 		return err != nil && strings.Contains(err.Error(), "space exceeded")
 	}
-	until(t, "etcd is full", full)
-	until(t, "a node reports that etcd is full", func() bool { return nodes[0].running.Status().Full || nodes[1].running.Status().Full })
-	until(t, "etcd accepts writes again", func() bool {
+	waitUntil(t, "etcd is full", full)
+	waitUntil(t, "a node reports that etcd is full", func() bool { return nodes[0].instance.Status().Full || nodes[1].instance.Status().Full })
+	waitUntil(t, "etcd accepts writes again", func() bool {
 		_, err := client.Put(t.Context(), "/elsewhere", "y")
 		return err == nil
 	})
 	for _, n := range nodes {
-		until(t, n.name+" reports a small database and no trouble", func() bool { return n.running.Status().Trouble() == "" && n.running.Status().Size < 2<<20 })
+		waitUntil(t, n.name+" reports a small database and no trouble", func() bool { return n.instance.Status().Problem() == "" && n.instance.Status().Size < 2<<20 })
 	}
 	if r, err := client.Get(t.Context(), "/estorajed/agreed", clientv3.WithPrefix()); err != nil || len(r.Kvs) == 0 {
 		t.Errorf("the cluster state is missing from etcd after the compaction: %v", err)

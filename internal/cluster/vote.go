@@ -16,18 +16,18 @@ import (
 // errNotMember means that this node's etcd stopped because it was removed from the etcd cluster.
 var errNotMember = errors.New("etcd ended by itself: this node is no longer an etcd member")
 
-// own returns the supervisor of this node's etcd, or nil if the node does not vote.
-func (c *Cluster) own() *supervisor { return c.supervisor.Load() }
+// localEtcd returns the supervisor of this node's etcd, or nil if the node does not vote.
+func (c *Cluster) localEtcd() *supervisor { return c.supervisor.Load() }
 
-// vote returns the value for this node's Member.Vote: its etcd member id, or noVote if it is not a voter. While a
+// voterID returns the value for this node's Member.Vote: its etcd member id, or noVote if it is not a voter. While a
 // voter's etcd is down, the id is not available, so the result is prevVote.
-func (c *Cluster) vote(prevVote string) string {
-	own := c.own()
-	if own == nil {
+func (c *Cluster) voterID(prevVote string) string {
+	sup := c.localEtcd()
+	if sup == nil {
 		return noVote
 	}
-	if running := own.running(); running != nil {
-		return memberID(uint64(running.Server.MemberID()))
+	if embedded := sup.running(); embedded != nil {
+		return memberID(uint64(embedded.Server.MemberID()))
 	}
 	return prevVote
 }
@@ -35,36 +35,36 @@ func (c *Cluster) vote(prevVote string) string {
 // registerVote updates this node's registration after the node has become a voter, or has stopped being one.
 func (c *Cluster) registerVote(ctx context.Context, etcd *clientv3.Client) {
 	self, known := c.self()
-	if !known || self.Vote == c.vote(self.Vote) {
+	if !known || self.Vote == c.voterID(self.Vote) {
 		return
 	}
-	if a, _, err := c.read(ctx, etcd); err == nil {
-		_, _ = c.confirm(ctx, etcd, a) // after an error, the next poll tries again
+	if a, _, err := c.readAgreement(ctx, etcd); err == nil {
+		_, _ = c.confirmRegistration(ctx, etcd, a) // after an error, the next poll tries again
 	}
 }
 
 // self returns this node's registration.
 func (c *Cluster) self() (Member, bool) {
 	members := c.view().Members
-	at := slices.IndexFunc(members, func(m Member) bool { return m.Name == c.config.Name })
-	if at < 0 {
+	i := slices.IndexFunc(members, func(m Member) bool { return m.Name == c.config.Name })
+	if i < 0 {
 		return Member{}, false
 	}
-	return members[at], true
+	return members[i], true
 }
 
-// followVoters starts this node's etcd when the autopilot (autopilot.go) chooses the node as a voter. It removes etcd's
+// followAutopilot starts this node's etcd when the autopilot (autopilot.go) chooses the node as a voter. It removes etcd's
 // files after the node has been removed from the voters.
-func (c *Cluster) followVoters(ctx context.Context) error {
-	for pause(ctx, votersPeriod) == nil {
-		etcd, err := c.etcd()
+func (c *Cluster) followAutopilot(ctx context.Context) error {
+	for sleep(ctx, autopilotInterval) == nil {
+		etcd, err := c.etcdClient()
 		if err != nil {
 			continue
 		}
-		if own := c.own(); own == nil {
-			err = c.beginToVote(ctx, etcd)
-		} else if own.expelled.Load() {
-			err = c.ceaseToVote(ctx, etcd, own)
+		if sup := c.localEtcd(); sup == nil {
+			err = c.startVoting(ctx, etcd)
+		} else if sup.expelled.Load() {
+			err = c.stopVoting(ctx, etcd, sup)
 		}
 		if err != nil && ctx.Err() == nil {
 			c.log.Warn("this node cannot start or stop voting yet", zap.Error(err))
@@ -73,13 +73,13 @@ func (c *Cluster) followVoters(ctx context.Context) error {
 	return nil
 }
 
-func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error {
+func (c *Cluster) startVoting(ctx context.Context, etcd *clientv3.Client) error {
 	self, known := c.self()
-	wanted := c.wantedCandidate()
-	if !known || wanted.Node != self.Node {
+	chosen := c.wantedCandidate()
+	if !known || chosen.Node != self.Node {
 		return nil
 	}
-	member, err := findMember(ctx, etcd, wanted.Member)
+	member, err := findMember(ctx, etcd, chosen.Member)
 	// The autopilot's choice is stale if the etcd member was removed or has already started. A member has a name only
 	// once it has started.
 	if err != nil || member == nil || member.Name != "" {
@@ -94,7 +94,7 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 		return err
 	}
 	s := newSupervisor(c, ports)
-	s.joinMembers = wanted.Initial
+	s.joinMembers = chosen.Initial
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.stopped {
@@ -107,15 +107,15 @@ func (c *Cluster) beginToVote(ctx context.Context, etcd *clientv3.Client) error 
 	return nil
 }
 
-// ceaseToVote removes the files of this node's etcd, once the voters confirm that this node is no longer an etcd
+// stopVoting removes the files of this node's etcd, once the voters confirm that this node is no longer an etcd
 // member.
-func (c *Cluster) ceaseToVote(ctx context.Context, etcd *clientv3.Client, own *supervisor) error {
-	member, err := findMember(ctx, etcd, own.member())
+func (c *Cluster) stopVoting(ctx context.Context, etcd *clientv3.Client, sup *supervisor) error {
+	member, err := findMember(ctx, etcd, sup.etcdMemberID())
 	if err != nil {
 		return err
 	}
 	if member != nil {
-		own.expelled.Store(false)
+		sup.expelled.Store(false)
 		c.etcdFailed(errNotMember, 0)
 		return nil
 	}
@@ -126,7 +126,7 @@ func (c *Cluster) ceaseToVote(ctx context.Context, etcd *clientv3.Client, own *s
 	if locked != "" {
 		return fmt.Errorf("%s is still in use", locked)
 	}
-	own.stop()
+	sup.stop()
 	if err := os.RemoveAll(filepath.Join(c.config.Dir, "member")); err != nil {
 		return err
 	}
@@ -135,16 +135,16 @@ func (c *Cluster) ceaseToVote(ctx context.Context, etcd *clientv3.Client, own *s
 	return nil
 }
 
-func (c *Cluster) notifyVoterChange(votes bool) {
+func (c *Cluster) notifyVoterChange(isVoter bool) {
 	if c.config.Events.Votes != nil {
-		c.config.Events.Votes(votes)
+		c.config.Events.Votes(isVoter)
 	}
 }
 
-// member returns the member id of this node's etcd, or noVote if etcd has not started.
-func (s *supervisor) member() string {
+// etcdMemberID returns the member id of this node's etcd, or noVote if etcd has not started.
+func (s *supervisor) etcdMemberID() string {
 	if server := s.server(); server != nil {
-		if etcd := server.now().etcd; etcd != nil {
+		if etcd := server.currentState().etcd; etcd != nil {
 			return memberID(uint64(etcd.Server.MemberID()))
 		}
 	}

@@ -19,9 +19,9 @@ type Initial struct {
 // String returns the node's name and address, for messages.
 func (i Initial) String() string { return fmt.Sprintf("%s (%s)", i.Name, i.address()) }
 
-// votersOf returns the voters of a new cluster: the first nodes in order of name, up to maxVoters. The number of voters
+// chooseVoters returns the voters of a new cluster: the first nodes in order of name, up to maxVoters. The number of voters
 // is odd, except in a cluster of two, where both nodes vote. The result does not depend on the order of the input.
-func votersOf(nodes []Initial, maxVoters int) []Initial {
+func chooseVoters(nodes []Initial, maxVoters int) []Initial {
 	sorted := slices.SortedFunc(slices.Values(nodes), func(a, b Initial) int { return cmp.Compare(a.Name, b.Name) })
 	if len(sorted) == 2 && maxVoters >= 2 {
 		return sorted
@@ -40,19 +40,19 @@ func oddAtMost(n int) int {
 
 // voters returns the voters' addresses, as far as this node knows them at its start. A new cluster chooses its voters
 // from Initial. Later, Member.Vote says who votes. Nodes that run estorajed's first release do not set that field. Such
-// a node counts as a voter if votersOf picks it from the cluster's founding members. An address in Initial overrides a
+// a node counts as a voter if chooseVoters picks it from the cluster's founding members. An address in Initial overrides a
 // registered one.
 func (c Config) voters() []Initial {
-	if c.joins() { // a joining node does not know the voters yet, so it tries all other nodes
+	if c.isJoining() { // a joining node does not know the voters yet, so it tries all other nodes
 		return slices.DeleteFunc(slices.Clone(c.Initial), func(i Initial) bool { return i.Name == c.Name })
 	}
 	if c.Known == nil {
-		return votersOf(c.Initial, c.Wanted.MaxVoters)
+		return chooseVoters(c.Initial, c.Wanted.MaxVoters)
 	}
 	var list []Initial
 	for _, i := range c.Known.voters() {
-		if isIn(c.Initial, i.Name) {
-			list = append(list, selfAmong(c.Initial, i.Name))
+		if containsName(c.Initial, i.Name) {
+			list = append(list, findByName(c.Initial, i.Name))
 		} else if i.Port != 0 {
 			list = append(list, i)
 		}
@@ -68,24 +68,24 @@ func (v *View) voters() (list []Initial) {
 			founders = append(founders, Initial{Name: m.Name})
 		}
 	}
-	founders = votersOf(founders, v.Settings.MaxVoters)
+	founders = chooseVoters(founders, v.Settings.MaxVoters)
 	for _, m := range v.Members {
-		if m.Vote != noVote && (m.Vote != "" || isIn(founders, m.Name)) {
+		if m.Vote != noVote && (m.Vote != "" || containsName(founders, m.Name)) {
 			list = append(list, Initial{m.Name, m.Host, m.EtcdPeerPort})
 		}
 	}
 	return list
 }
 
-// joins reports whether this is the first start of a node that joins an existing cluster.
-func (c Config) joins() bool { return c.Join && c.Known == nil }
+// isJoining reports whether this is the first start of a node that joins an existing cluster.
+func (c Config) isJoining() bool { return c.Join && c.Known == nil }
 
-func isIn(list []Initial, name string) bool {
+func containsName(list []Initial, name string) bool {
 	return slices.ContainsFunc(list, func(i Initial) bool { return i.Name == name })
 }
 
-// selfAmong returns the entry with that name, which must be in list.
-func selfAmong(list []Initial, name string) Initial {
+// findByName returns the entry with that name, which must be in list.
+func findByName(list []Initial, name string) Initial {
 	return list[slices.IndexFunc(list, func(i Initial) bool { return i.Name == name })]
 }
 
@@ -93,8 +93,8 @@ func selfAmong(list []Initial, name string) Initial {
 func (i Initial) address() string { return net.JoinHostPort(i.Host, strconv.Itoa(i.Port)) }
 
 // peerURL returns i.address() in URL form. etcd speaks TLS with a voter whose URL begins with https.
-func (i Initial) peerURL(secured bool) string {
-	if secured {
+func (i Initial) peerURL(useTLS bool) string {
+	if useTLS {
 		return "https://" + i.address()
 	}
 	return "http://" + i.address()
@@ -124,15 +124,15 @@ func (c Config) addresses() []string {
 	return list
 }
 
-// differences describes the entries that the second list lacks or adds, compared with the first. It returns "" if there
+// describeDiff describes the entries that the second list lacks or adds, compared with the first. It returns "" if there
 // are none.
-func differences(from, list []string) string {
+func describeDiff(base, list []string) string {
 	var parts []string
-	if more := subtract(from, list); len(more) > 0 {
-		parts = append(parts, "it lacks "+strings.Join(more, ", "))
+	if diff := subtract(base, list); len(diff) > 0 {
+		parts = append(parts, "it lacks "+strings.Join(diff, ", "))
 	}
-	if more := subtract(list, from); len(more) > 0 {
-		parts = append(parts, "it has "+strings.Join(more, ", "))
+	if diff := subtract(list, base); len(diff) > 0 {
+		parts = append(parts, "it has "+strings.Join(diff, ", "))
 	}
 	return strings.Join(parts, " and ")
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-func initial(names string) (list []Initial) {
+func initialNodes(names string) (list []Initial) {
 	for name := range strings.FieldsSeq(names) {
 		list = append(list, Initial{Name: name, Host: "h" + name, Port: 2380})
 	}
@@ -19,7 +19,7 @@ func initial(names string) (list []Initial) {
 func TestVoters(t *testing.T) {
 	for _, tc := range []struct {
 		name, nodes string
-		most        int
+		maxVoters   int
 		want        string
 	}{
 		{"a single node votes", "a", 5, "a"},
@@ -35,8 +35,8 @@ func TestVoters(t *testing.T) {
 		{"no nodes", "", 5, ""},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := strings.Join(names(votersOf(initial(tc.nodes), tc.most)), " "); got != tc.want {
-				t.Errorf("votersOf(%s, %d) = %s, want %s", tc.nodes, tc.most, got, tc.want)
+			if got := strings.Join(names(chooseVoters(initialNodes(tc.nodes), tc.maxVoters)), " "); got != tc.want {
+				t.Errorf("votersOf(%s, %d) = %s, want %s", tc.nodes, tc.maxVoters, got, tc.want)
 			}
 		})
 	}
@@ -49,7 +49,7 @@ func TestDifferencesOfInitialClusterLists(t *testing.T) {
 		{"a b", "a b c d", "it has c, d"},
 		{"a b", "a c", "it lacks b and it has c"},
 	} {
-		if got := differences(strings.Fields(tc.mine), strings.Fields(tc.theirs)); got != tc.want {
+		if got := describeDiff(strings.Fields(tc.mine), strings.Fields(tc.theirs)); got != tc.want {
 			t.Errorf("differences(%s, %s) = %q, want %q", tc.mine, tc.theirs, got, tc.want)
 		}
 	}
@@ -84,11 +84,11 @@ func TestNodeRefusesPlainTextOnlyOnceAllVotersSpeakTLS(t *testing.T) {
 		{"a non-voter has no certificates", []Member{{Name: "a", TLS: true}, {Name: "b", Vote: noVote}, {Name: "c", TLS: true}}, false},
 	} {
 		c := &Cluster{config: Config{Name: "a", Network: strict}}
-		if got := c.secured(tc.members); got == tc.refused {
+		if got := c.votersUseTLS(tc.members); got == tc.refused {
 			t.Errorf("%s: secured = %v, want %v", tc.name, got, !tc.refused)
 		}
 		_, err := Start(t.Context(), Config{Name: "a", Dir: t.TempDir(), Network: strict, Known: &View{Members: tc.members}})
-		if refusal, is := errors.AsType[*RefusalError](err); is != tc.refused || is && !strings.Contains(refusal.What, "b votes in etcd") {
+		if refusal, ok := errors.AsType[*RefusalError](err); ok != tc.refused || ok && !strings.Contains(refusal.What, "b votes in etcd") {
 			t.Errorf("%s: Start returned %v; want a refusal that names b: %v", tc.name, err, tc.refused)
 		}
 	}

@@ -20,26 +20,26 @@ const watchPeriod = time.Minute
 // Run keeps this node's registration and lease up to date, reports every change, and maintains etcd, until ctx ends. It
 // retries failed etcd operations. It returns early only with a *RefusalError, which no retry can fix.
 func (c *Cluster) Run(ctx context.Context) error {
-	c.own().start()
+	c.localEtcd().start()
 	if c.config.Known != nil && len(c.monitor.urls()) == 0 {
 		c.monitor.setVoters(c.knownVoters())
 	}
-	parts, ctx := errgroup.WithContext(ctx)
-	parts.Go(func() error { return c.follow(ctx) })
-	parts.Go(func() error { return c.stayAlive(ctx) })
-	parts.Go(func() error { return c.pollVoters(ctx) })
-	parts.Go(func() error { return c.maintain(ctx) })
-	parts.Go(func() error { return c.watchQuota(ctx) })
-	parts.Go(func() error { return c.followVoters(ctx) })
-	parts.Go(func() error { return c.runAutopilot(ctx) })
-	return parts.Wait()
+	g, ctx := errgroup.WithContext(ctx)
+	g.Go(func() error { return c.watchLoop(ctx) })
+	g.Go(func() error { return c.keepAlive(ctx) })
+	g.Go(func() error { return c.pollVoters(ctx) })
+	g.Go(func() error { return c.maintain(ctx) })
+	g.Go(func() error { return c.watchQuota(ctx) })
+	g.Go(func() error { return c.followAutopilot(ctx) })
+	g.Go(func() error { return c.runAutopilot(ctx) })
+	return g.Wait()
 }
 
 // knownVoters returns the voters according to the stored view. If no voter is known, it returns all members, since any
 // of them might be a voter.
 func (c *Cluster) knownVoters() (list []Voter) {
 	for _, m := range c.config.Known.Members {
-		if len(c.voters) == 0 || isIn(c.voters, m.Name) {
+		if len(c.voters) == 0 || containsName(c.voters, m.Name) {
 			list = append(list, Voter{Name: m.Name, URL: m.clientURL()})
 		}
 	}
@@ -56,45 +56,45 @@ func (c *Cluster) pollVoters(ctx context.Context) error {
 			c.discoverVoters(ctx, client) // the voters' addresses may have changed
 			c.askMembers(ctx)
 		}
-		if etcd, err := c.etcd(); err == nil { // c.etcd also updates the client's endpoints
+		if etcd, err := c.etcdClient(); err == nil { // c.etcdClient also updates the client's endpoints
 			c.updatePeerURL(ctx, etcd)
 			c.registerVote(ctx, etcd)
 		}
-		if pause(ctx, pollPeriod) != nil {
+		if sleep(ctx, pollPeriod) != nil {
 			return nil
 		}
 	}
 }
 
-const membersAsked = 5 // number of members that each call of askMembers contacts
+const maxMembersAsked = 5 // number of members that each call of askMembers contacts
 
 // askMembers looks for a voter among a few random members. The voters may have changed while this node was away.
 func (c *Cluster) askMembers(ctx context.Context) {
 	members := slices.Clone(c.view().Members)
 	rand.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
-	var all sync.WaitGroup
-	for _, m := range members[:min(len(members), membersAsked)] {
-		all.Go(func() {
-			if r := c.monitor.pollOne(ctx, m.clientURL()); r != nil && r.Leader != 0 && c.monitor.checkCluster(r.Header.ClusterId) == nil {
+	var wg sync.WaitGroup
+	for _, m := range members[:min(len(members), maxMembersAsked)] {
+		wg.Go(func() {
+			if r := c.monitor.pollOne(ctx, m.clientURL()); r != nil && r.Leader != 0 && c.monitor.checkClusterID(r.Header.ClusterId) == nil {
 				c.monitor.setVoters([]Voter{{Name: m.Name, URL: m.clientURL()}})
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 // trustOwnEtcd takes the expected cluster id from this node's etcd, if it runs. The local files are authoritative,
 // unlike answers from the network.
 func (c *Cluster) trustOwnEtcd() {
-	if running := c.own().running(); running != nil {
-		c.monitor.setCluster(uint64(running.Server.Cluster().ID()))
+	if embedded := c.localEtcd().running(); embedded != nil {
+		c.monitor.setClusterID(uint64(embedded.Server.Cluster().ID()))
 	}
 }
 
-// follow reports every change of the cluster state. It reads the whole state, watches from that revision on, and starts
+// watchLoop reports every change of the cluster state. It reads the whole state, watches from that revision on, and starts
 // over when the watch ends. Errors: *RefusalError.
-func (c *Cluster) follow(ctx context.Context) error {
-	wait := retryPause
+func (c *Cluster) watchLoop(ctx context.Context) error {
+	wait := retryDelay
 	for {
 		began := time.Now()
 		err := c.watchOnce(ctx)
@@ -106,55 +106,55 @@ func (c *Cluster) follow(ctx context.Context) error {
 		case errors.As(err, &refusal):
 			return err
 		case err == nil: // the watch lasted for watchPeriod
-			wait = retryPause
+			wait = retryDelay
 			continue
 		case time.Since(began) > watchPeriod/2:
-			wait = retryPause
+			wait = retryDelay
 		}
 		c.watchLost(err)
-		if pause(ctx, wait) != nil {
+		if sleep(ctx, wait) != nil {
 			return nil
 		}
-		wait = min(2*wait, retryPauseMax)
+		wait = min(2*wait, retryDelayMax)
 	}
 }
 
 // watchOnce reads the whole cluster state, and then watches it for changes. It returns nil if the watch lasted for
 // watchPeriod.
 func (c *Cluster) watchOnce(ctx context.Context) error {
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
 	}
-	a, header, err := c.read(ctx, etcd)
+	a, header, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return err
 	}
-	changed, err := c.confirm(ctx, etcd, a)
+	changed, err := c.confirmRegistration(ctx, etcd, a)
 	if err != nil {
 		return err
 	}
-	c.monitor.setCluster(header.ClusterId)
+	c.monitor.setClusterID(header.ClusterId)
 	if changed {
-		if a, header, err = c.read(ctx, etcd); err != nil {
+		if a, header, err = c.readAgreement(ctx, etcd); err != nil {
 			return err
 		}
 	}
 	if err := c.publish(a); err != nil {
 		return err
 	}
-	c.watchHeld()
+	c.watchEstablished()
 	ctx, cancel := context.WithTimeout(clientv3.WithRequireLeader(ctx), watchPeriod)
 	defer cancel()
 	for r := range etcd.Watch(ctx, agreedPrefix, clientv3.WithPrefix(), clientv3.WithRev(header.Revision+1)) {
 		if err := r.Err(); err != nil {
 			return fmt.Errorf("watch: %w", err)
 		}
-		if err := c.monitor.checkCluster(r.Header.ClusterId); err != nil {
+		if err := c.monitor.checkClusterID(r.Header.ClusterId); err != nil {
 			return err
 		}
 		for _, e := range r.Events {
-			a.change(e)
+			a.applyEvent(e)
 		}
 		if len(r.Events) > 0 {
 			if err := c.publish(a); err != nil {
@@ -171,31 +171,31 @@ func (c *Cluster) watchOnce(ctx context.Context) error {
 // updatePeerURL updates this voter's peer URL in etcd's member list if the URL has changed. etcd does not do so by
 // itself. A failed update is retried after the next poll.
 func (c *Cluster) updatePeerURL(ctx context.Context, etcd *clientv3.Client) {
-	running := c.own().running()
-	if running == nil {
+	embedded := c.localEtcd().running()
+	if embedded == nil {
 		return
 	}
-	url := running.Config().AdvertisePeerUrls[0]
+	url := embedded.Config().AdvertisePeerUrls[0]
 	url.Scheme = "http"
-	if c.secured(c.view().Members) { // the URL switches to https once all voters have certificates
+	if c.votersUseTLS(c.view().Members) { // the URL switches to https once all voters have certificates
 		url.Scheme = "https"
 	}
-	id, now := running.Server.MemberID(), []string{url.String()}
-	if m := running.Server.Cluster().Member(id); m == nil || slices.Equal(m.PeerURLs, now) {
+	id, peerURLs := embedded.Server.MemberID(), []string{url.String()}
+	if m := embedded.Server.Cluster().Member(id); m == nil || slices.Equal(m.PeerURLs, peerURLs) {
 		return
 	}
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
-	_, _ = etcd.MemberUpdate(ctx, uint64(id), now)
+	_, _ = etcd.MemberUpdate(ctx, uint64(id), peerURLs)
 }
 
-// secured reports whether all voters accept TLS on etcd's ports, so that their peer URLs can use https.
-func (c *Cluster) secured(members []Member) bool {
-	return c.config.Network != nil && plainVoter(members) == ""
+// votersUseTLS reports whether all voters accept TLS on etcd's ports, so that their peer URLs can use https.
+func (c *Cluster) votersUseTLS(members []Member) bool {
+	return c.config.Network != nil && voterWithoutTLS(members) == ""
 }
 
-// plainVoter returns the name of a voter that has not been started with certificates yet, or "" if there is none.
-func plainVoter(members []Member) string {
+// voterWithoutTLS returns the name of a voter that has not been started with certificates yet, or "" if there is none.
+func voterWithoutTLS(members []Member) string {
 	for _, m := range members {
 		if !m.TLS && m.Vote != noVote {
 			return m.Name
@@ -225,14 +225,14 @@ func (c *Cluster) publish(a agreement) error {
 	if err != nil {
 		return err
 	}
-	revision, keys := a.newest()
+	revision, keys := a.latestRevision()
 	if !c.updateRevision(revision, keys) {
 		return nil
 	}
 	c.mu.Lock()
 	c.state.wishes, c.state.candidate = wishes, candidate
 	c.mu.Unlock()
-	c.adopt(v)
+	c.setView(v)
 	if c.config.Changed != nil {
 		c.config.Changed(v)
 	}

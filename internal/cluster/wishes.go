@@ -48,8 +48,8 @@ func (w Wishes) Clone() Wishes {
 	return w
 }
 
-// Drains reports whether a drain or a removal is in effect for a member.
-func (w Wishes) Drains(m Member) bool {
+// IsDraining reports whether a drain or a removal is in effect for a member.
+func (w Wishes) IsDraining(m Member) bool {
 	wish := w.Nodes[m.Name]
 	return wish.Remove || wish.Drain && (wish.Start == 0 || m.Start <= wish.Start)
 }
@@ -84,25 +84,25 @@ func (a agreement) viewAndWishes() (v View, w Wishes, err error) {
 	return v, w, err
 }
 
-const wishTries = 10 // maximum number of attempts when other nodes change the wishes at the same time
+const maxWishAttempts = 10 // maximum number of attempts when other nodes change the wishes at the same time
 
-// Change updates the wishes in etcd. It passes the current wishes and all members to the callback, which edits the
+// UpdateWishes updates the wishes in etcd. It passes the current wishes and all members to the callback, which edits the
 // wishes. If the callback returns an error, nothing is updated.
-func (c *Cluster) Change(ctx context.Context, change func(w *Wishes, members []Member) error) error {
-	etcd, err := c.etcd()
+func (c *Cluster) UpdateWishes(ctx context.Context, change func(w *Wishes, members []Member) error) error {
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
 	}
-	for range wishTries {
-		if err = c.tryChange(ctx, etcd, change); !errors.Is(err, errRaced) {
+	for range maxWishAttempts {
+		if err = c.tryUpdateWishes(ctx, etcd, change); !errors.Is(err, errConflict) {
 			break
 		}
 	}
 	return err
 }
 
-func (c *Cluster) tryChange(ctx context.Context, etcd *clientv3.Client, change func(w *Wishes, members []Member) error) error {
-	a, _, err := c.read(ctx, etcd)
+func (c *Cluster) tryUpdateWishes(ctx context.Context, etcd *clientv3.Client, change func(w *Wishes, members []Member) error) error {
+	a, _, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return fmt.Errorf("etcd does not answer, so nothing was changed: %w", err)
 	}
@@ -126,16 +126,16 @@ func (c *Cluster) tryChange(ctx context.Context, etcd *clientv3.Client, change f
 // PublishTable replaces the ring table in etcd by compare-and-swap. It fails unless the stored table still has the
 // given revision (View.TableRevision).
 func (c *Cluster) PublishTable(ctx context.Context, revision int64, t *ring.Table) error {
-	etcd, err := c.etcd()
+	etcd, err := c.etcdClient()
 	if err != nil {
 		return err
 	}
-	a, _, err := c.read(ctx, etcd)
+	a, _, err := c.readAgreement(ctx, etcd)
 	if err != nil {
 		return err
 	}
 	if a[tableKey] == nil || a[tableKey].ModRevision != revision {
-		return errRaced
+		return errConflict
 	}
 	value, err := t.Encode()
 	if err != nil {
@@ -144,19 +144,19 @@ func (c *Cluster) PublishTable(ctx context.Context, revision int64, t *ring.Tabl
 	return c.commit(ctx, etcd, a.unchanged(tableKey), clientv3.OpPut(tableKey, string(value)))
 }
 
-// commit carries out all changes if all conditions hold, or else returns errRaced.
+// commit carries out all changes if all conditions hold, or else returns errConflict.
 func (c *Cluster) commit(ctx context.Context, etcd *clientv3.Client, conditions []clientv3.Cmp, changes ...clientv3.Op) error {
 	ctx, cancel := withTimeout(ctx)
 	defer cancel()
 	r, err := etcd.Txn(ctx).If(conditions...).Then(changes...).Commit()
 	if err == nil && !r.Succeeded {
-		err = errRaced
+		err = errConflict
 	}
 	return err
 }
 
-// Planned converts members to the input of ring.Plan, with the requested weights and drains applied.
-func (w Wishes) Planned(members []Member) []ring.Member {
+// RingMembers converts members to the input of ring.Plan, with the requested weights and drains applied.
+func (w Wishes) RingMembers(members []Member) []ring.Member {
 	weighted := make([]Member, len(members))
 	for i, m := range members {
 		m.Weight = w.Weight(m)
@@ -164,7 +164,7 @@ func (w Wishes) Planned(members []Member) []ring.Member {
 	}
 	list := toRingMembers(weighted)
 	for i, m := range members {
-		if w.Drains(m) {
+		if w.IsDraining(m) {
 			list[i].State = ring.Draining
 		}
 	}

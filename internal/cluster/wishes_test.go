@@ -12,15 +12,15 @@ import (
 func TestWishesReachAllNodes(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 3)
-	found(t, nodes)
+	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
-	connected(t, nodes...)
-	var all sync.WaitGroup
+	waitConnected(t, nodes...)
+	var wg sync.WaitGroup
 	for _, n := range nodes { // all nodes change the wishes concurrently
-		all.Go(func() {
-			err := n.running.Change(t.Context(), func(w *cluster.Wishes, members []cluster.Member) error {
+		wg.Go(func() {
+			err := n.instance.UpdateWishes(t.Context(), func(w *cluster.Wishes, members []cluster.Member) error {
 				if len(members) != 3 {
 					t.Errorf("the members are %v, want 3 members", members)
 				}
@@ -32,13 +32,13 @@ func TestWishesReachAllNodes(t *testing.T) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	refused := errors.New("refused")
-	if err := nodes[0].running.Change(t.Context(), func(w *cluster.Wishes, _ []cluster.Member) error { w.Nodes = nil; return refused }); !errors.Is(err, refused) {
+	if err := nodes[0].instance.UpdateWishes(t.Context(), func(w *cluster.Wishes, _ []cluster.Member) error { w.Nodes = nil; return refused }); !errors.Is(err, refused) {
 		t.Errorf("Change returned %v, want the callback's error", err)
 	}
 	for _, n := range nodes {
-		until(t, n.name+" knows all wishes", func() bool { return len(n.running.Wishes().Nodes) == 3 })
+		waitUntil(t, n.name+" knows all wishes", func() bool { return len(n.instance.Wishes().Nodes) == 3 })
 	}
 }
 
@@ -46,21 +46,21 @@ func TestWishesReachAllNodes(t *testing.T) {
 func TestTableHasOneSuccessor(t *testing.T) {
 	t.Parallel()
 	nodes := newNodes(t, 3)
-	found(t, nodes)
+	formCluster(t, nodes)
 	for _, n := range nodes {
 		n.run()
 	}
-	connected(t, nodes...)
-	before, _ := nodes[0].last()
+	waitConnected(t, nodes...)
+	before, _ := nodes[0].lastView()
 	next := &ring.Table{Epoch: before.Table.Epoch + 1, Sets: before.Table.Sets}
-	if err := nodes[1].running.PublishTable(t.Context(), before.TableRevision, next); err != nil {
+	if err := nodes[1].instance.PublishTable(t.Context(), before.TableRevision, next); err != nil {
 		t.Fatal(err)
 	}
-	if err := nodes[2].running.PublishTable(t.Context(), before.TableRevision, next); err == nil {
+	if err := nodes[2].instance.PublishTable(t.Context(), before.TableRevision, next); err == nil {
 		t.Error("a second successor of the same table was published; want an error")
 	}
 	for _, n := range nodes {
-		until(t, n.name+" knows the table", func() bool { v, _ := n.last(); return v.Table.Epoch == next.Epoch })
+		waitUntil(t, n.name+" knows the table", func() bool { v, _ := n.lastView(); return v.Table.Epoch == next.Epoch })
 	}
 }
 
@@ -69,7 +69,7 @@ func TestWishesHoldForTheirTime(t *testing.T) {
 		"drained": {Drain: true}, "stopping": {Drain: true, Start: 3}, "heavy": {Weight: 5, Instead: 1},
 	}}
 	for _, tc := range []struct {
-		what   string
+		name   string
 		m      cluster.Member
 		drains bool
 		weight float64
@@ -81,11 +81,11 @@ func TestWishesHoldForTheirTime(t *testing.T) {
 		{"weight overridden", cluster.Member{Name: "heavy", Weight: 1}, false, 5},
 		{"a restart with a new weight ends the override", cluster.Member{Name: "heavy", Weight: 2}, false, 2},
 	} {
-		if w.Drains(tc.m) != tc.drains || w.Weight(tc.m) != tc.weight {
-			t.Errorf("%s: drains %v, weight %v; want %v, %v", tc.what, w.Drains(tc.m), w.Weight(tc.m), tc.drains, tc.weight)
+		if w.IsDraining(tc.m) != tc.drains || w.Weight(tc.m) != tc.weight {
+			t.Errorf("%s: drains %v, weight %v; want %v, %v", tc.name, w.IsDraining(tc.m), w.Weight(tc.m), tc.drains, tc.weight)
 		}
 	}
-	planned := w.Planned([]cluster.Member{{Node: 1, Name: "drained", Weight: 1}, {Node: 2, Name: "heavy", Weight: 1}})
+	planned := w.RingMembers([]cluster.Member{{Node: 1, Name: "drained", Weight: 1}, {Node: 2, Name: "heavy", Weight: 1}})
 	if planned[0].State != ring.Draining || planned[1].State != ring.Active || planned[1].Weight != 5*planned[0].Weight {
 		t.Errorf("Planned = %+v; want node 1 draining, and node 2 active with five times the weight", planned)
 	}

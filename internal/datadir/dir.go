@@ -40,8 +40,8 @@ type Dir struct {
 // names the directory already.
 func (d *Dir) Errorf(format string, args ...any) error {
 	for i, arg := range args {
-		if err, is := arg.(error); is {
-			if p, is := errors.AsType[*fs.PathError](err); is {
+		if err, ok := arg.(error); ok {
+			if p, ok := errors.AsType[*fs.PathError](err); ok {
 				args[i] = p.Err
 			}
 		}
@@ -63,16 +63,16 @@ func Open(path string) (*Dir, error) {
 		lock.Close()
 		var held *exclusive.HeldError
 		if errors.As(err, &held) {
-			who := "another estorajed"
+			holder := "another estorajed"
 			if held.Holder != "" {
-				who = "another process, " + held.Holder
+				holder = "another process, " + held.Holder
 			}
-			return nil, d.Errorf("is held by %s: stop that process, or give another directory", who)
+			return nil, d.Errorf("is held by %s: stop that process, or give another directory", holder)
 		}
 		return nil, d.Errorf("cannot be locked: %v: give a directory on a local file system", err)
 	}
 	d.lock = lock
-	if d.Identity, err = d.read(); err != nil {
+	if d.Identity, err = d.readIdentity(); err != nil {
 		d.Close()
 		return nil, err
 	}
@@ -82,17 +82,17 @@ func Open(path string) (*Dir, error) {
 // Close releases the lock on the directory.
 func (d *Dir) Close() { d.lock.Close() }
 
-// mustBeEmpty returns an error unless the directory is empty. It is called when the identity file is missing, to check
+// checkEmpty returns an error unless the directory is empty. It is called when the identity file is missing, to check
 // that the directory really is new. It ignores lost+found, which belongs to the file system.
-func (d *Dir) mustBeEmpty() error {
+func (d *Dir) checkEmpty() error {
 	entries, err := os.ReadDir(d.Path)
 	if err != nil {
-		return d.unreadable(err)
+		return d.readError(err)
 	}
 	for _, e := range entries {
 		if name := e.Name(); name != lockName && name != "lost+found" && name != identityName+newSuffix && name != identityName+copySuffix {
 			if d.hasCopy(identityName) {
-				return d.lost(identityName)
+				return d.missingFileError(identityName)
 			}
 			return d.Errorf("holds %q but no file %q, so it is not an estorajed data directory: give an empty directory", name, identityName)
 		}
@@ -105,8 +105,8 @@ func (d *Dir) mustBeEmpty() error {
 // again and then damaged, it might be restored from the stale copy.
 func (d *Dir) removeStaleCopy(name string) { _ = os.Remove(filepath.Join(d.Path, name+copySuffix)) }
 
-// lost returns the error for a missing required file.
-func (d *Dir) lost(name string) error {
+// missingFileError returns the error for a missing required file.
+func (d *Dir) missingFileError(name string) error {
 	if d.hasCopy(name) {
 		return d.Errorf("has lost its file %[1]s, but a backup copy exists: in that directory, copy %[1]s%[2]s to %[1]s", name, copySuffix)
 	}
@@ -115,8 +115,8 @@ func (d *Dir) lost(name string) error {
 
 func (d *Dir) hasCopy(name string) bool {
 	text, err := os.ReadFile(filepath.Join(d.Path, name+copySuffix))
-	fits, _ := sound(text)
-	return err == nil && fits
+	valid, _ := verifyChecksum(text)
+	return err == nil && valid
 }
 
 // makeFolders creates a folder and its parents durably.
@@ -124,8 +124,8 @@ func makeFolders(path string) error {
 	if info, err := os.Stat(path); err == nil && info.IsDir() {
 		return nil
 	}
-	if above := filepath.Dir(path); above != path {
-		if err := makeFolders(above); err != nil {
+	if parent := filepath.Dir(path); parent != path {
+		if err := makeFolders(parent); err != nil {
 			return err
 		}
 	}

@@ -12,8 +12,8 @@ func settings(name string) Settings {
 	return Settings{Name: name, Partitions: 16, Replicas: 3, MaxVoters: 5}
 }
 
-// opened opens a data directory, and closes it when the test ends.
-func opened(t *testing.T, path string) *Dir {
+// mustOpen opens a data directory, and closes it when the test ends.
+func mustOpen(t *testing.T, path string) *Dir {
 	t.Helper()
 	d, err := Open(path)
 	if err != nil {
@@ -23,13 +23,13 @@ func opened(t *testing.T, path string) *Dir {
 	return d
 }
 
-// begun opens a data directory and records the given number of node starts in it. Each start is marked as served, which
+// openWithStarts opens a data directory and records the given number of node starts in it. Each start is marked as served, which
 // means that the node took part in the cluster.
-func begun(t *testing.T, path string, starts int) *Dir {
+func openWithStarts(t *testing.T, path string, starts int) *Dir {
 	t.Helper()
-	d := opened(t, path)
+	d := mustOpen(t, path)
 	for range starts {
-		if err := errors.Join(d.Begin(settings("n1")), d.MarkServed()); err != nil {
+		if err := errors.Join(d.RecordStart(settings("n1")), d.MarkServed()); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -37,50 +37,50 @@ func begun(t *testing.T, path string, starts int) *Dir {
 }
 
 func TestOpenRefusesUnfitDirectories(t *testing.T) {
-	of := func(t *testing.T, s Settings) string {
-		d := opened(t, t.TempDir())
+	joinedDir := func(t *testing.T, s Settings) string {
+		d := mustOpen(t, t.TempDir())
 		defer d.Close()
-		if err := errors.Join(d.Begin(s), d.Join("a", 1, 1)); err != nil {
+		if err := errors.Join(d.RecordStart(s), d.Join("a", 1, 1)); err != nil {
 			t.Fatal(err)
 		}
 		return d.Path
 	}
-	with := func(change func(*Settings)) Settings {
+	settingsWith := func(change func(*Settings)) Settings {
 		s := settings("n1")
 		change(&s)
 		return s
 	}
 	for _, tc := range []struct {
-		name string
-		dir  func(t *testing.T) string
-		as   Settings
-		want string
+		name  string
+		dir   func(t *testing.T) string
+		flags Settings
+		want  string
 	}{
-		{"directory of another node", func(t *testing.T) string { return of(t, settings("n2")) }, settings("n1"), `belongs to node "n2", not "n1": start with -name n2`},
-		{"different partition count", func(t *testing.T) string { return of(t, settings("n1")) }, with(func(s *Settings) { s.Partitions = 64 }), "-partitions 16, not 64"},
-		{"different replica count", func(t *testing.T) string { return of(t, settings("n1")) }, with(func(s *Settings) { s.Replicas = 5 }), "start with -replicas 3"},
-		{"unrelated files", func(t *testing.T) string { return holding(t, "letter.txt", "hello") }, settings("n1"), `holds "letter.txt"`},
-		{"a damaged identity", func(t *testing.T) string { return holding(t, identityName, "{") }, settings("n1"), "damaged file identity"},
-		{"a later format", func(t *testing.T) string { return holding(t, identityName, `{"format":9}`) }, settings("n1"), "format 9"},
-		{"a file instead of a directory", func(t *testing.T) string { return filepath.Join(holding(t, "f", ""), "f") }, settings("n1"), "not a directory"},
+		{"directory of another node", func(t *testing.T) string { return joinedDir(t, settings("n2")) }, settings("n1"), `belongs to node "n2", not "n1": start with -name n2`},
+		{"different partition count", func(t *testing.T) string { return joinedDir(t, settings("n1")) }, settingsWith(func(s *Settings) { s.Partitions = 64 }), "-partitions 16, not 64"},
+		{"different replica count", func(t *testing.T) string { return joinedDir(t, settings("n1")) }, settingsWith(func(s *Settings) { s.Replicas = 5 }), "start with -replicas 3"},
+		{"unrelated files", func(t *testing.T) string { return dirWithFile(t, "letter.txt", "hello") }, settings("n1"), `holds "letter.txt"`},
+		{"a damaged identity", func(t *testing.T) string { return dirWithFile(t, identityName, "{") }, settings("n1"), "damaged file identity"},
+		{"a later format", func(t *testing.T) string { return dirWithFile(t, identityName, `{"format":9}`) }, settings("n1"), "format 9"},
+		{"a file instead of a directory", func(t *testing.T) string { return filepath.Join(dirWithFile(t, "f", ""), "f") }, settings("n1"), "not a directory"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			dir := tc.dir(t)
 			d, err := Open(dir)
 			if err == nil {
 				defer d.Close()
-				err = d.Begin(tc.as)
+				err = d.RecordStart(tc.flags)
 			}
-			var refused *Error
-			if !errors.As(err, &refused) || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), dir) {
+			var dirErr *Error
+			if !errors.As(err, &dirErr) || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), dir) {
 				t.Errorf("got %v, want a line with %q", err, tc.want)
 			}
 		})
 	}
 }
 
-// holding returns a new temporary directory that contains one file.
-func holding(t *testing.T, name, content string) string {
+// dirWithFile returns a new temporary directory that contains one file.
+func dirWithFile(t *testing.T, name, content string) string {
 	dir := t.TempDir()
 	if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 		t.Fatal(err)
@@ -91,8 +91,8 @@ func holding(t *testing.T, name, content string) string {
 func TestFlagsMayChangeBeforeTheClusterForms(t *testing.T) {
 	dir := t.TempDir()
 	for _, s := range []Settings{{"n1", 16, 7, 5}, {"n_1", 32, 3, 1}} {
-		d := opened(t, dir)
-		if err := d.Begin(s); err != nil {
+		d := mustOpen(t, dir)
+		if err := d.RecordStart(s); err != nil {
 			t.Error(err)
 		}
 		if id := d.Identity; id.Name != s.Name || id.Partitions != s.Partitions || id.Replicas != s.Replicas || id.MaxVoters != s.MaxVoters {
@@ -103,46 +103,46 @@ func TestFlagsMayChangeBeforeTheClusterForms(t *testing.T) {
 }
 
 func TestIdentityIsFixedOnceJoined(t *testing.T) {
-	d := begun(t, t.TempDir(), 1)
+	d := openWithStarts(t, t.TempDir(), 1)
 	for range 2 {
 		if err := d.Join("a", 1, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
-	settled := *d.Identity
+	before := *d.Identity
 	for name, err := range map[string]error{"cluster": d.Join("b", 1, 1), "seed": d.Join("a", 2, 1), "number": d.Join("a", 1, 2)} {
 		if err == nil {
 			t.Errorf("Join with a different %s succeeded, want an error", name)
 		}
 	}
-	if *d.Identity != settled {
+	if *d.Identity != before {
 		t.Errorf("the identity became %+v, want it unchanged", d.Identity)
 	}
 }
 
 func TestIdentityRecordsTheLastStartThatServed(t *testing.T) {
 	path := t.TempDir()
-	d := begun(t, path, 2)
+	d := openWithStarts(t, path, 2)
 	second := d.Identity.Served
 	if second.Start != 2 || second.Life != d.Identity.Life || len(second.Life) != 32 {
 		t.Errorf("after two starts the identity is %+v, want start 2 recorded as served", d.Identity)
 	}
 	for range 3 { // these starts never reach MarkServed, as if the cluster had refused the node
-		if err := d.Begin(settings("n1")); err != nil {
+		if err := d.RecordStart(settings("n1")); err != nil {
 			t.Fatal(err)
 		}
 	}
 	d.Close()
-	if id := opened(t, path).Identity; id.Start != 5 || id.Served != second || id.Life == second.Life {
+	if id := mustOpen(t, path).Identity; id.Start != 5 || id.Served != second || id.Life == second.Life {
 		t.Errorf("after three refused starts the identity is %+v, want start 5, with start 2 as the last that served", id)
 	}
 }
 
 func TestIdentityOfOlderReleaseIsUpgraded(t *testing.T) {
-	d := begun(t, t.TempDir(), 0)
+	d := openWithStarts(t, t.TempDir(), 0)
 	d.Identity = newIdentity(settings("n1"))
 	d.Identity.Start = 7
-	if err := d.Begin(settings("n1")); err != nil {
+	if err := d.RecordStart(settings("n1")); err != nil {
 		t.Fatal(err)
 	}
 	if d.Identity.Start != 8 || d.Identity.Served != (Served{Start: 7}) {
@@ -151,10 +151,10 @@ func TestIdentityOfOlderReleaseIsUpgraded(t *testing.T) {
 }
 
 func TestDirectoryIsLockedByItsNode(t *testing.T) {
-	d := opened(t, t.TempDir())
+	d := mustOpen(t, t.TempDir())
 	if _, err := Open(d.Path); err == nil || !strings.Contains(err.Error(), "held by another") {
 		t.Errorf("second Open: got %v, want an error that the directory is locked", err)
 	}
 	d.Close()
-	opened(t, d.Path)
+	mustOpen(t, d.Path)
 }

@@ -51,11 +51,11 @@ type Served struct {
 	Life  string `json:"life"`
 }
 
-func (d *Dir) read() (*Identity, error) {
+func (d *Dir) readIdentity() (*Identity, error) {
 	id := &Identity{}
 	err := load(d, identityName, id)
 	if errors.Is(err, fs.ErrNotExist) {
-		return nil, d.mustBeEmpty()
+		return nil, d.checkEmpty()
 	}
 	if err != nil {
 		return nil, err
@@ -75,8 +75,8 @@ type Settings struct {
 	MaxVoters  int
 }
 
-// Begin checks that the directory belongs to this node, and durably increments the start count. Errors: *Error.
-func (d *Dir) Begin(s Settings) error {
+// RecordStart checks that the directory belongs to this node, and durably increments the start count. Errors: *Error.
+func (d *Dir) RecordStart(s Settings) error {
 	if d.Identity == nil {
 		d.Identity = newIdentity(s)
 	}
@@ -111,7 +111,7 @@ func (d *Dir) Begin(s Settings) error {
 	}
 	id.Start++
 	id.Life = randomID()
-	return d.write()
+	return d.writeIdentity()
 }
 
 func newIdentity(s Settings) *Identity {
@@ -145,7 +145,7 @@ func (d *Dir) Join(cluster string, hashSeed uint64, node ring.NodeID) error {
 		)
 	}
 	id.Cluster, id.HashSeed, id.Node = cluster, hashSeed, node
-	return d.write()
+	return d.writeIdentity()
 }
 
 // MarkLaidOut durably records that the store has been initialized. Errors: *Error.
@@ -154,22 +154,22 @@ func (d *Dir) MarkLaidOut() error {
 		return nil
 	}
 	d.Identity.LaidOut = true
-	return d.write()
+	return d.writeIdentity()
 }
 
 // MarkServed durably records that the current run of the node takes part in the cluster from now on. Errors: *Error.
 func (d *Dir) MarkServed() error {
 	d.Identity.Served = Served{d.Identity.Start, d.Identity.Life}
-	return d.write()
+	return d.writeIdentity()
 }
 
-// write durably replaces the identity. Errors: *Error.
-func (d *Dir) write() error {
+// writeIdentity durably replaces the identity. Errors: *Error.
+func (d *Dir) writeIdentity() error {
 	text, err := json.MarshalIndent(d.Identity, "", "  ")
 	if err != nil {
-		return d.unwritable(err)
+		return d.writeError(err)
 	}
-	padding := max(0, identitySize-sealSize-1-len(text))
+	padding := max(0, identitySize-checksumSize-1-len(text))
 	return d.save(identityName, append(text, bytes.Repeat([]byte{' '}, padding)...))
 }
 

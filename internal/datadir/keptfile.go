@@ -27,8 +27,8 @@ const (
 
 // The small files other than the identity file.
 const (
-	ViewFile  = "cluster" // holds a View
-	HeardFile = "heard"   // records how up to date the other nodes' data was; optional
+	ViewFile         = "cluster" // holds a View
+	PeerProgressFile = "heard"   // records how up to date the other nodes' data was; optional
 )
 
 // Load reads one of the small files other than the identity file. If an optional file is missing, Load leaves *dst
@@ -39,7 +39,7 @@ func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 		return err == nil, err
 	}
 	if name == ViewFile && d.Identity.LaidOut {
-		return false, d.lost(name)
+		return false, d.missingFileError(name)
 	}
 	d.removeStaleCopy(name)
 	return false, nil
@@ -50,36 +50,36 @@ func Load[T any](d *Dir, name string, dst *T) (found bool, err error) {
 // rather than disk damage.
 func load[T any](d *Dir, name string, dst *T) error {
 	path := filepath.Join(d.Path, name)
-	text, damage := os.ReadFile(path)
+	text, loadErr := os.ReadFile(path)
 	switch {
-	case errors.Is(damage, fs.ErrNotExist):
+	case errors.Is(loadErr, fs.ErrNotExist):
 		return fs.ErrNotExist
-	case damage == nil:
-		damage = decode(text, dst)
-	case !isCorruption(damage):
-		return d.unreadable(damage)
+	case loadErr == nil:
+		loadErr = decode(text, dst)
+	case !isCorruption(loadErr):
+		return d.readError(loadErr)
 	}
-	old, err := os.ReadFile(path + copySuffix)
-	if damage == nil {
-		if err != nil || !bytes.Equal(text, old) {
-			return d.unwritable(d.saveCopy(name, text))
+	backup, err := os.ReadFile(path + copySuffix)
+	if loadErr == nil {
+		if err != nil || !bytes.Equal(text, backup) {
+			return d.writeError(d.saveCopy(name, text))
 		}
 		return nil
 	}
-	if fits, _ := sound(old); err == nil && fits && decode(old, dst) == nil {
+	if valid, _ := verifyChecksum(backup); err == nil && valid && decode(backup, dst) == nil {
 		d.Mended = append(d.Mended, name)
-		return d.unwritable(d.replace(name, old))
+		return d.writeError(d.replace(name, backup))
 	}
 	remedy := "restore the directory from a backup, or give an empty directory"
-	if name == HeardFile {
+	if name == PeerProgressFile {
 		remedy = "remove that file; it only records how up to date the other nodes were"
 	}
-	return d.Errorf("has a damaged file %s (%s): %s", name, damage, remedy)
+	return d.Errorf("has a damaged file %s (%s): %s", name, loadErr, remedy)
 }
 
 // decode sets *dst only if the whole text is valid.
 func decode[T any](text []byte, dst *T) error {
-	if fits, sealed := sound(text); sealed && !fits {
+	if valid, hasChecksum := verifyChecksum(text); hasChecksum && !valid {
 		return errors.New("it does not match its checksum")
 	}
 	var v T
@@ -90,8 +90,8 @@ func decode[T any](text []byte, dst *T) error {
 	return err
 }
 
-// unreadable returns the error for a small file that cannot be read, or nil if err is nil.
-func (d *Dir) unreadable(err error) error {
+// readError returns the error for a small file that cannot be read, or nil if err is nil.
+func (d *Dir) readError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -102,22 +102,22 @@ func (d *Dir) unreadable(err error) error {
 func (d *Dir) Save(name string, value any) error {
 	text, err := json.MarshalIndent(value, "", "  ")
 	if err != nil {
-		return d.unwritable(err)
+		return d.writeError(err)
 	}
 	return d.save(name, text)
 }
 
 // save durably replaces a small file and then its copy.
 func (d *Dir) save(name string, text []byte) error {
-	text = seal(text)
+	text = appendChecksum(text)
 	if err := d.replace(name, text); err != nil {
-		return d.unwritable(err)
+		return d.writeError(err)
 	}
-	return d.unwritable(d.saveCopy(name, text))
+	return d.writeError(d.saveCopy(name, text))
 }
 
-// unwritable returns the error for a small file that cannot be written, or nil if err is nil.
-func (d *Dir) unwritable(err error) error {
+// writeError returns the error for a small file that cannot be written, or nil if err is nil.
+func (d *Dir) writeError(err error) error {
 	if err == nil {
 		return nil
 	}
@@ -140,12 +140,12 @@ func (d *Dir) replace(name string, text []byte) error {
 // saveCopy overwrites NAME.copy in place, which works even if the disk is full. The checksum reveals a partial write.
 func (d *Dir) saveCopy(name string, text []byte) error {
 	path := filepath.Join(d.Path, name+copySuffix)
-	_, missing := os.Lstat(path)
+	_, statErr := os.Lstat(path)
 	if err := overwrite(path, text); err != nil {
 		if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-	} else if missing == nil {
+	} else if statErr == nil {
 		return nil
 	}
 	return syncFolder(d.Path)
@@ -166,13 +166,13 @@ func isCorruption(err error) bool {
 	return errors.Is(err, unix.EIO) || errors.Is(err, unix.EUCLEAN) || errors.Is(err, unix.EBADMSG)
 }
 
-// sealSize is the length of the encoded checksum: a leading tab and one character per bit.
-const sealSize = 1 + 32
+// checksumSize is the length of the encoded checksum: a leading tab and one character per bit.
+const checksumSize = 1 + 32
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// seal appends a checksum and a newline to a text.
-func seal(text []byte) []byte {
+// appendChecksum appends a checksum and a newline to a text.
+func appendChecksum(text []byte) []byte {
 	sum := crc32.Checksum(text, castagnoli)
 	text = append(text[:len(text):len(text)], '\t')
 	for bit := 31; bit >= 0; bit-- {
@@ -181,11 +181,11 @@ func seal(text []byte) []byte {
 	return append(text, '\n')
 }
 
-// sound reports whether the text matches its checksum, and whether it has a checksum at all.
-func sound(text []byte) (fits, sealed bool) {
-	end := len(text) - sealSize - 1
+// verifyChecksum reports whether the text matches its checksum, and whether it has a checksum at all.
+func verifyChecksum(text []byte) (valid, hasChecksum bool) {
+	end := len(text) - checksumSize - 1
 	if end < 0 || text[end] != '\t' || len(bytes.Trim(text[end:], " \t\n")) > 0 {
 		return false, false
 	}
-	return bytes.Equal(text, seal(text[:end])), true
+	return bytes.Equal(text, appendChecksum(text[:end])), true
 }

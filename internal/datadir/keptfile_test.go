@@ -18,11 +18,11 @@ import (
 // A view is a View with simple type arguments. Real nodes use the types of package cluster instead.
 type view = View[map[string]string, string]
 
-// used creates and closes the data directory of a node that has joined a cluster. It returns the path and the saved
+// newJoinedDir creates and closes the data directory of a node that has joined a cluster. It returns the path and the saved
 // view.
-func used(t *testing.T) (dir string, _ view) {
+func newJoinedDir(t *testing.T) (dir string, _ view) {
 	t.Helper()
-	d := begun(t, t.TempDir(), 1)
+	d := openWithStarts(t, t.TempDir(), 1)
 	defer d.Close()
 	v := view{
 		Settings: map[string]string{"cluster": "a"}, Members: []string{"n1"}, TableRevision: 9,
@@ -34,8 +34,8 @@ func used(t *testing.T) (dir string, _ view) {
 	return d.Path, v
 }
 
-// reopened opens an existing data directory as a starting node does, and returns the stored identity and view.
-func reopened(dir string) (id Identity, v view, err error) {
+// reopen opens an existing data directory as a starting node does, and returns the stored identity and view.
+func reopen(dir string) (id Identity, v view, err error) {
 	d, err := Open(dir)
 	if err != nil {
 		return id, v, err
@@ -47,23 +47,23 @@ func reopened(dir string) (id Identity, v view, err error) {
 
 func TestDamagedFileIsReadFromItsCopy(t *testing.T) {
 	for _, name := range []string{identityName, ViewFile} {
-		for how, damage := range map[string]func(text []byte) []byte{
+		for kind, damage := range map[string]func(text []byte) []byte{
 			"emptied":       func([]byte) []byte { return nil },
 			"cut off":       func(b []byte) []byte { return b[:len(b)/2] },
 			"zeros":         func(b []byte) []byte { return make([]byte, len(b)) },
 			"changed digit": func(b []byte) []byte { return bytes.Replace(b, []byte("1"), []byte("2"), 1) }, // still valid JSON
 		} {
-			t.Run(name+" "+how, func(t *testing.T) {
-				dir, want := used(t)
+			t.Run(name+" "+kind, func(t *testing.T) {
+				dir, want := newJoinedDir(t)
 				path := filepath.Join(dir, name)
-				sound, err := os.ReadFile(path)
+				intact, err := os.ReadFile(path)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if err := os.WriteFile(path, damage(sound), 0o600); err != nil {
+				if err := os.WriteFile(path, damage(intact), 0o600); err != nil {
 					t.Fatal(err)
 				}
-				id, got, err := reopened(dir)
+				id, got, err := reopen(dir)
 				if err != nil || id.Name != "n1" || !reflect.DeepEqual(got, want) {
 					t.Errorf("got identity %+v, view %+v, error %v; want the contents from before the damage", id, got, err)
 				}
@@ -73,20 +73,20 @@ func TestDamagedFileIsReadFromItsCopy(t *testing.T) {
 }
 
 func TestFailedRestoreIsReportedAsWriteError(t *testing.T) {
-	dir, _ := used(t)
+	dir, _ := newJoinedDir(t)
 	path := filepath.Join(dir, ViewFile)
 	temp := path + newSuffix // a folder in this place makes the restore fail
 	if err := errors.Join(os.Truncate(path, 1), os.RemoveAll(temp), os.Mkdir(temp, 0o700)); err != nil {
 		t.Fatal(err)
 	}
-	if _, _, err := reopened(dir); err == nil || !strings.Contains(err.Error(), "cannot be written") {
+	if _, _, err := reopen(dir); err == nil || !strings.Contains(err.Error(), "cannot be written") {
 		t.Errorf("the error is %v, want it to say that the directory cannot be written", err)
 	}
 }
 
 // The format of the view file must not change, because other releases read the file too.
 func TestViewFileFormatIsStable(t *testing.T) {
-	dir, _ := used(t)
+	dir, _ := newJoinedDir(t)
 	got, err := os.ReadFile(filepath.Join(dir, ViewFile))
 	if err != nil {
 		t.Fatal(err)
@@ -106,43 +106,43 @@ func TestViewFileFormatIsStable(t *testing.T) {
 	}
 }
 
-// heardIn loads HeardFile from d.
-func heardIn(d *Dir) (list []string, err error) {
-	_, err = Load(d, HeardFile, &list)
+// loadPeerProgress loads PeerProgressFile from d.
+func loadPeerProgress(d *Dir) (list []string, err error) {
+	_, err = Load(d, PeerProgressFile, &list)
 	return list, err
 }
 
 func TestFileAndCopyRepairEachOther(t *testing.T) {
-	d := begun(t, t.TempDir(), 1)
+	d := openWithStarts(t, t.TempDir(), 1)
 	want := []string{"n2"}
-	if err := d.Save(HeardFile, want); err != nil {
+	if err := d.Save(PeerProgressFile, want); err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(d.Path, HeardFile)
+	path := filepath.Join(d.Path, PeerProgressFile)
 	for _, damaged := range []string{path, path + copySuffix, path} {
 		if err := os.WriteFile(damaged, []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if got, err := heardIn(d); err != nil || !slices.Equal(got, want) {
+		if got, err := loadPeerProgress(d); err != nil || !slices.Equal(got, want) {
 			t.Fatalf("with %s damaged: %v, %v", damaged, got, err)
 		}
 	}
-	if !slices.Equal(d.Mended, []string{HeardFile, HeardFile}) {
+	if !slices.Equal(d.Mended, []string{PeerProgressFile, PeerProgressFile}) {
 		t.Errorf("repaired files: %v, want HeardFile twice", d.Mended)
 	}
 }
 
 func TestRemovedFileDoesNotReturnFromItsCopy(t *testing.T) {
-	d := begun(t, t.TempDir(), 1)
-	if err := d.Save(HeardFile, []string{"n2"}); err != nil {
+	d := openWithStarts(t, t.TempDir(), 1)
+	if err := d.Save(PeerProgressFile, []string{"n2"}); err != nil {
 		t.Fatal(err)
 	}
-	path := filepath.Join(d.Path, HeardFile)
+	path := filepath.Join(d.Path, PeerProgressFile)
 	if err := os.Remove(path); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if got, err := heardIn(d); got != nil || err != nil {
+		if got, err := loadPeerProgress(d); got != nil || err != nil {
 			t.Errorf("loading the removed file gave %v, %v; want nil, nil", got, err)
 		}
 	}
@@ -152,21 +152,21 @@ func TestRemovedFileDoesNotReturnFromItsCopy(t *testing.T) {
 }
 
 func TestCopyOfMissingFileIsKept(t *testing.T) {
-	dir, _ := used(t)
+	dir, _ := newJoinedDir(t)
 	for _, name := range []string{identityName, ViewFile} {
 		path := filepath.Join(dir, name)
 		if err := os.Remove(path); err != nil {
 			t.Fatal(err)
 		}
 		for range 2 {
-			if _, _, err := reopened(dir); err == nil || !strings.Contains(err.Error(), "in that directory, copy "+name+".copy to "+name) {
+			if _, _, err := reopen(dir); err == nil || !strings.Contains(err.Error(), "in that directory, copy "+name+".copy to "+name) {
 				t.Fatalf("without %s: got %v, want advice to restore it from its copy", name, err)
 			}
 		}
 		if err := os.Rename(path+copySuffix, path); err != nil {
 			t.Fatal(err)
 		}
-		if _, _, err := reopened(dir); err != nil {
+		if _, _, err := reopen(dir); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -175,14 +175,14 @@ func TestCopyOfMissingFileIsKept(t *testing.T) {
 // Older releases write neither checksums nor backup copies. If such a release rewrites a file, the backup copy becomes
 // stale, so the file must take precedence.
 func TestFileWrittenByOlderVersionWinsOverCopy(t *testing.T) {
-	d := begun(t, t.TempDir(), 1)
-	if err := d.Save(HeardFile, []string{"n2"}); err != nil {
+	d := openWithStarts(t, t.TempDir(), 1)
+	if err := d.Save(PeerProgressFile, []string{"n2"}); err != nil {
 		t.Fatal(err)
 	}
-	if err := os.WriteFile(filepath.Join(d.Path, HeardFile), []byte("[\n  \"n3\"\n]\n"), 0o600); err != nil {
+	if err := os.WriteFile(filepath.Join(d.Path, PeerProgressFile), []byte("[\n  \"n3\"\n]\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if got, err := heardIn(d); err != nil || !slices.Equal(got, []string{"n3"}) {
+	if got, err := loadPeerProgress(d); err != nil || !slices.Equal(got, []string{"n3"}) {
 		t.Errorf("loaded %v, %v; want [n3]", got, err)
 	}
 }
@@ -194,25 +194,25 @@ func TestChecksumDetectsEveryChange(t *testing.T) {
 		for i := range text {
 			text[i] = " \t\n{}x1"[rng.IntN(7)]
 		}
-		sealed := seal(text)
-		if fits, is := sound(sealed); !fits || !is {
+		checksummed := appendChecksum(text)
+		if valid, hasChecksum := verifyChecksum(checksummed); !valid || !hasChecksum {
 			t.Fatalf("%q does not match its own checksum", text)
 		}
-		sealed[rng.IntN(len(sealed))] ^= 1 << rng.IntN(8)
-		if fits, _ := sound(sealed); fits {
-			t.Fatalf("a flipped bit in %q was not detected", sealed)
+		checksummed[rng.IntN(len(checksummed))] ^= 1 << rng.IntN(8)
+		if valid, _ := verifyChecksum(checksummed); valid {
+			t.Fatalf("a flipped bit in %q was not detected", checksummed)
 		}
 	}
 }
 
 func TestDamagedPeerListMayBeRemoved(t *testing.T) {
-	d := begun(t, t.TempDir(), 1)
-	for _, name := range []string{HeardFile, HeardFile + copySuffix} {
+	d := openWithStarts(t, t.TempDir(), 1)
+	for _, name := range []string{PeerProgressFile, PeerProgressFile + copySuffix} {
 		if err := os.WriteFile(filepath.Join(d.Path, name), []byte("{"), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if _, err := heardIn(d); err == nil || !strings.Contains(err.Error(), "remove that file") {
+	if _, err := loadPeerProgress(d); err == nil || !strings.Contains(err.Error(), "remove that file") {
 		t.Errorf("with the file and its copy damaged: got %v, want advice to remove the file", err)
 	}
 }

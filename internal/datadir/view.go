@@ -18,8 +18,8 @@ type View[Settings, Member any] struct {
 	Expelled      []ring.NodeID
 }
 
-// A viewText is the JSON form of a View.
-type viewText[Settings, Member any] struct {
+// A viewJSON is the JSON form of a View.
+type viewJSON[Settings, Member any] struct {
 	Settings Settings      `json:"settings"`
 	Members  []Member      `json:"members"`
 	Table    []byte        `json:"table"` // encoded by ring.Table.Encode
@@ -33,11 +33,11 @@ func (v *View[Settings, Member]) MarshalJSON() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	return json.Marshal(viewText[Settings, Member]{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled})
+	return json.Marshal(viewJSON[Settings, Member]{v.Settings, v.Members, table, v.TableRevision, v.Former, v.Expelled})
 }
 
 func (v *View[Settings, Member]) UnmarshalJSON(text []byte) error {
-	var t viewText[Settings, Member]
+	var t viewJSON[Settings, Member]
 	if err := json.Unmarshal(text, &t); err != nil {
 		return err
 	}

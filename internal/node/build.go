@@ -38,32 +38,32 @@ type parts struct {
 // busy reports whether repair should give way to other operations.
 func (p *parts) busy() bool { return p.coord.Status().Operations > 0 }
 
-// seams adds metrics, traces and logs to calls between components. The build tag 'unobserved' disables this
+// instrumentation adds metrics, traces and logs to calls between components. The build tag 'unobserved' disables this
 // instrumentation.
-type seams struct{ *observe.Observer }
+type instrumentation struct{ *observe.Observer }
 
-// observe creates the observer that all components share.
-func (n *Node) observe() {
-	n.observer = seams{observe.New(observe.Config{
+// initObserver creates the observer that all components share.
+func (n *Node) initObserver() {
+	n.observer = instrumentation{observe.New(observe.Config{
 		Metrics: n.config.Metrics, Tracer: n.tracer, Logger: n.logger, Hash: n.hash,
 		Name: n.identity.Name, NameOf: n.nameOf, Scrub: n.config.ScrubPeriod,
 	})}
 	n.observer.RegisterStatus(observe.Status{Node: n.reportedState, Impaired: n.impaired, Expires: n.certificateExpires, Tokens: n.config.Tokens.Refused})
 }
 
-// serveHTTP builds the API server. The server is created before the node knows its cluster, while n.parts is still nil.
-func (n *Node) serveHTTP() (*api.Server, error) {
+// newAPIServer builds the API server. The server is created before the node knows its cluster, while n.parts is still nil.
+func (n *Node) newAPIServer() (*api.Server, error) {
 	o := n.observer
-	var secure *tls.Config
+	var tlsConfig *tls.Config
 	if c := n.config.Certificates; c != nil {
-		secure = c.Server(n.config.Mutual, "h2", "http/1.1")
+		tlsConfig = c.Server(n.config.Mutual, "h2", "http/1.1")
 	}
 	return api.New(api.Config{
-		TLS: secure, PlainText: n.config.PlainText,
+		TLS: tlsConfig, PlainText: n.config.PlainText,
 		Keys: o.Keys(readiness{n}), MaxValueSize: n.config.MaxValueSize, Writable: n.writable,
 		Events: o.Requests(), Trace: observe.Trace, Hop: o.Hop,
-		Health: func() error { return nil }, Ready: n.ready, Trouble: n.trouble, Metrics: n.config.Metrics.Handler(),
-		Limits: api.Limits{Connections: connections(), StallTimeout: n.config.StallTimeout},
+		Health: func() error { return nil }, Ready: n.ready, Trouble: n.problem, Metrics: n.config.Metrics.Handler(),
+		Limits: api.Limits{Connections: connectionLimit(), StallTimeout: n.config.StallTimeout},
 		Nodes:  n.nodes, Locate: n.placement, Copies: n.copies, Status: func() any { return n.status() },
 		Remove: commands{n}.Remove,
 		Tokens: n.config.Tokens, OpenMetrics: n.config.OpenMetrics,
@@ -93,26 +93,26 @@ func (n *Node) build(view *cluster.View) (err error) {
 		Epoch: n.epoch,
 	})
 	p.coord = coordinator.New(coordinator.Config{
-		Node: n.identity.Node, Local: p.replica, Clock: p.replica, Peer: n.peerAt, Behind: n.onPeerEpoch,
+		Node: n.identity.Node, Local: p.replica, Clock: p.replica, Peer: n.peerFor, Behind: n.onPeerEpoch,
 		Outdated: func() bool { return n.outdatedTable() != nil },
 		Table:    n.table, Hash: n.hash, Name: n.nameOf, Events: o.CoordinatorEvents(n.identity.Node),
 		Missed: func(node ring.NodeID, k key.Key) { p.repair.Missed(node, k) },
 	})
 	p.repair = repair.New(repair.Config{
-		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerAt, Coordinator: p.coord, Clock: p.replica,
+		Node: n.identity.Node, Store: p.store, Replica: p.replica, Peer: n.repairPeerFor, Coordinator: p.coord, Clock: p.replica,
 		Table: n.table, Hash: n.hash, Busy: p.busy, P99: p.coord.P99, Events: o.RepairEvents(),
 	})
 	p.rebalancer = n.newRebalancer()
-	var heard []peer.KnownProgress
-	if _, err := datadir.Load(n.config.Directory, datadir.HeardFile, &heard); err != nil {
+	var peerProgress []peer.KnownProgress
+	if _, err := datadir.Load(n.config.Directory, datadir.PeerProgressFile, &peerProgress); err != nil {
 		return err
 	}
-	n.reportMended()
+	n.logRepairedFiles()
 	p.progressAtStart = n.storedProgress(p.store.LSN(), view.Table.Epoch)
 	p.peers = peer.New(peer.Config{
 		Cluster: view.Settings.Cluster, Node: n.identity.Node, Name: n.identity.Name, Version: n.config.Version, Start: n.identity.Start,
-		Life: n.identity.Life, Past: p.progressAtStart, Known: heard, WaitForBegin: true, LSN: p.store.LSN, Outdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
-		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(local{p.replica, p.coord, n}), OnPeerState: n.onPeerState, Started: n.startNumberOf, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
+		Life: n.identity.Life, Past: p.progressAtStart, Known: peerProgress, WaitForBegin: true, LSN: p.store.LSN, Outdated: n.onRollbackReported, OnWrongCluster: n.onForeignClaim,
+		Address: n.peerAddress, Dial: n.config.Network.Dial, Local: o.Local(localHandler{p.replica, p.coord, n}), OnPeerState: n.onPeerState, Started: n.startNumberOf, Left: n.hasJustLeft, Expelled: n.isExpelled, Events: o.PeerEvents(), Inject: observe.Inject, Extract: o.Extract,
 	})
 	o.RegisterStatus(observe.Status{
 		Store: p.store.Status, Replica: p.replica.Status, Coordinator: p.coord.Status, Cluster: n.cluster.Status, Peers: p.peers.Status,
@@ -153,9 +153,9 @@ func (n *Node) nameOf(id ring.NodeID) string {
 // connectionsMax is how many connections may be open at the same time, if there are enough file descriptors.
 const connectionsMax = 4096
 
-// connections returns the API's connection limit. Connections may use at most half of the process's file descriptors,
+// connectionLimit returns the API's connection limit. Connections may use at most half of the process's file descriptors,
 // so that the rest remain available for files.
-func connections() int {
+func connectionLimit() int {
 	var limit unix.Rlimit
 	if unix.Getrlimit(unix.RLIMIT_NOFILE, &limit) != nil {
 		return connectionsMax

@@ -13,22 +13,22 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// slow is a fake replica that takes a second for each request.
-type slow struct{ coordinator.Local }
+// slowReplica is a fake replica that takes a second for each request.
+type slowReplica struct{ coordinator.Local }
 
-func (slow) Ask(context.Context, key.Key, register.Message) (register.Answer, error) {
+func (slowReplica) Ask(context.Context, key.Key, register.Message) (register.Answer, error) {
 	time.Sleep(time.Second)
 	return register.Answer{}, register.ErrStopped
 }
 
-func (slow) Open(ctx context.Context, k key.Key, m register.Message) (register.Answer, io.ReadSeekCloser, error) {
-	a, err := slow{}.Ask(ctx, k, m)
+func (slowReplica) Open(ctx context.Context, k key.Key, m register.Message) (register.Answer, io.ReadSeekCloser, error) {
+	a, err := slowReplica{}.Ask(ctx, k, m)
 	return a, nil, err
 }
 
-func (slow) Prompt(key.Key, register.Message, bool) bool { return false }
+func (slowReplica) Prompt(key.Key, register.Message, bool) bool { return false }
 
-func (slow) Mend(ctx context.Context, _ key.Key, round func(ctx context.Context) (register.Found, error)) error {
+func (slowReplica) Mend(ctx context.Context, _ key.Key, round func(ctx context.Context) (register.Found, error)) error {
 	time.Sleep(time.Second)
 	_, err := round(ctx)
 	return err
@@ -40,17 +40,17 @@ type slowPeer struct{ coordinator.Peer }
 func (slowPeer) Up() bool { return true }
 
 func (slowPeer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	return slow{}.Ask(ctx, k, m)
+	return slowReplica{}.Ask(ctx, k, m)
 }
 
-// clock is a fake that takes its timestamps directly from time.Now.
-type clock struct{}
+// wallClock is a fake that takes its timestamps directly from time.Now.
+type wallClock struct{}
 
-func (clock) Stamp(context.Context, register.Time) (register.Stamp, error) {
+func (wallClock) Stamp(context.Context, register.Time) (register.Stamp, error) {
 	return register.Stamp{Time: register.TimeOf(time.Now()), Node: 1}, nil
 }
 
-func (clock) Merge(register.Time) error { return nil }
+func (wallClock) Merge(register.Time) error { return nil }
 
 // Repair slows down while client requests are in progress. The Paxos rounds that repair starts (Mend and Settle) must
 // not count as requests, or repair would throttle itself.
@@ -58,24 +58,24 @@ func TestRepairRoundsDoNotCountAsBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		table := &ring.Table{Epoch: 1, Sets: []ring.Set{{Epoch: 1, Current: []ring.NodeID{1, 2, 3}}}}
 		p := &parts{coord: coordinator.New(coordinator.Config{
-			Node: 1, Local: slow{}, Clock: clock{}, Peer: func(ring.NodeID) coordinator.Peer { return slowPeer{} },
+			Node: 1, Local: slowReplica{}, Clock: wallClock{}, Peer: func(ring.NodeID) coordinator.Peer { return slowPeer{} },
 			Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 },
 		})}
 		defer p.coord.Wait()
 		for _, tc := range []struct {
 			name string
-			do   func() error
+			fn   func() error
 			busy bool
 		}{
 			{"mend", func() error { return p.coord.Mend(t.Context(), "k") }, false},
 			{"settle", func() error { return p.coord.Settle(t.Context(), "k") }, false},
 			{"read", func() error { _, _, err := p.coord.Read(t.Context(), "k", false); return err }, true},
 		} {
-			over := make(chan error)
-			go func() { over <- tc.do() }()
+			done := make(chan error)
+			go func() { done <- tc.fn() }()
 			synctest.Wait()
 			select {
-			case err := <-over:
+			case err := <-done:
 				t.Errorf("%s returned %v immediately; want it to wait for the slow replicas", tc.name, err)
 				continue
 			default:
@@ -83,7 +83,7 @@ func TestRepairRoundsDoNotCountAsBusy(t *testing.T) {
 			if got := p.busy(); got != tc.busy {
 				t.Errorf("during %s, busy() = %v, want %v", tc.name, got, tc.busy)
 			}
-			if err := <-over; err == nil {
+			if err := <-done; err == nil {
 				t.Errorf("%s succeeded although every replica failed; want an error", tc.name)
 			}
 		}

@@ -15,8 +15,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// three configures a cluster of three nodes in this process, each with an address of its own.
-func three(t *testing.T) (configs []func() Config) {
+// threeNodeConfigs configures a cluster of three nodes in this process, each with an address of its own.
+func threeNodeConfigs(t *testing.T) (configs []func() Config) {
 	var initial []cluster.Initial
 	for i := range 3 {
 		host := fmt.Sprintf("127.0.0.%d", i+1)
@@ -35,21 +35,21 @@ func three(t *testing.T) (configs []func() Config) {
 	return configs
 }
 
-// threeReady starts three nodes and waits until all are ready.
-func threeReady(t *testing.T) (configs []func() Config, nodes []*serving) {
+// startThreeNodes starts three nodes and waits until all are ready.
+func startThreeNodes(t *testing.T) (configs []func() Config, nodes []*testNode) {
 	t.Helper()
-	configs = three(t)
+	configs = threeNodeConfigs(t)
 	for _, c := range configs {
-		nodes = append(nodes, serve(t, c()))
+		nodes = append(nodes, startNode(t, c()))
 	}
 	for _, n := range nodes {
-		n.ready()
+		n.waitReady()
 	}
 	return configs, nodes
 }
 
 // eventually waits until the node answers a GET of path with the given status and a body that contains the given text.
-func (s *serving) eventually(path string, status int, want string) {
+func (s *testNode) eventually(path string, status int, want string) {
 	s.t.Helper()
 	for deadline := time.Now().Add(5 * time.Second); ; {
 		got, text := s.call("GET", path, "")
@@ -62,9 +62,9 @@ func (s *serving) eventually(path string, status int, want string) {
 	}
 }
 
-// knows waits until the node lists exactly the given nodes as serving the API. The list can lag, because nodes announce
+// waitForDiscovery waits until the node lists exactly the given nodes as serving the API. The list can lag, because nodes announce
 // their state in heartbeats.
-func (s *serving) knows(nodes ...*serving) {
+func (s *testNode) waitForDiscovery(nodes ...*testNode) {
 	s.t.Helper()
 	var want []string
 	for _, n := range nodes {
@@ -85,17 +85,17 @@ func (s *serving) knows(nodes ...*serving) {
 }
 
 func TestThreeNodesFormOneStore(t *testing.T) {
-	configs := three(t)
-	first := serve(t, configs[2]())
+	configs := threeNodeConfigs(t)
+	first := startNode(t, configs[2]())
 	first.eventually("/_ready", 503, "waiting")
 	first.expect("GET", "/k", "", 503, "nothing was begun")
 	first.expect("GET", "/_health", "", 200, "")
 	first.expect("GET", "/metrics", "", 200, `estorajed_ring_impaired_partitions{state="unavailable"} 0`)
-	nodes := []*serving{serve(t, configs[0]()), serve(t, configs[1]()), first}
+	nodes := []*testNode{startNode(t, configs[0]()), startNode(t, configs[1]()), first}
 	for _, n := range nodes {
-		n.ready()
+		n.waitReady()
 	}
-	nodes[2].knows(nodes...)
+	nodes[2].waitForDiscovery(nodes...)
 	nodes[2].expect("GET", "/metrics", "", 200, `estorajed_ring_impaired_partitions{state="degraded"} 0`)
 	nodes[2].expect("GET", "/metrics", "", 200, `estorajed_ring_expected_partitions{role="primary"} 5.3333`)
 	for i, n := range nodes {
@@ -105,17 +105,17 @@ func TestThreeNodesFormOneStore(t *testing.T) {
 		for i := range nodes {
 			n.expect("GET", fmt.Sprintf("/k%d", i), "", 200, fmt.Sprintf("v%d", i))
 		}
-		n.knows(nodes...)
+		n.waitForDiscovery(nodes...)
 	}
 	if err := nodes[2].stop(); err != nil {
 		t.Errorf("the third node ended with %v", err)
 	}
-	nodes[0].knows(nodes[:2]...)
+	nodes[0].waitForDiscovery(nodes[:2]...)
 	nodes[0].expect("PUT", "/k2", "w", 200, "")
 	nodes[1].expect("DELETE", "/k1", "", 204, "")
 	nodes[0].expect("GET", "/_cluster_status", "", 200, `"state":"down"`)
 	nodes[0].expect("GET", "/metrics", "", 200, `estorajed_ring_impaired_partitions{state="degraded"} 16`)
-	nodes[2] = serve(t, configs[2]()).ready()
+	nodes[2] = startNode(t, configs[2]()).waitReady()
 	nodes[2].expect("GET", "/k2", "", 200, "w")
 	nodes[2].expect("GET", "/k1", "", 404, "")
 	nodes[0].expect("GET", "/k1", "", 404, "")
@@ -125,19 +125,19 @@ func TestThreeNodesFormOneStore(t *testing.T) {
 }
 
 // digest returns the digest of all data that the node stores, as shown by /_cluster_status.
-func (s *serving) digest() string {
+func (s *testNode) digest() string {
 	s.t.Helper()
 	_, status := s.call("GET", "/_cluster_status", "")
 	_, after, found := strings.Cut(status, `"digest":"`)
-	digest, _, whole := strings.Cut(after, `"`)
-	if !found || !whole {
+	digest, _, closed := strings.Cut(after, `"`)
+	if !found || !closed {
 		s.t.Fatalf("no digest in %s", status)
 	}
 	return digest
 }
 
 func TestNodeWithoutItsDirectoryIsRefused(t *testing.T) {
-	configs, nodes := threeReady(t)
+	configs, nodes := startThreeNodes(t)
 	if err := nodes[1].stop(); err != nil {
 		t.Errorf("the second node ended with %v", err)
 	}
@@ -157,7 +157,7 @@ func TestNodeWithoutItsDirectoryIsRefused(t *testing.T) {
 }
 
 func TestFormedClusterChecksInitialClusterList(t *testing.T) {
-	known := func(names ...string) *cluster.View {
+	view := func(names ...string) *cluster.View {
 		v := &cluster.View{}
 		for i, name := range names {
 			v.Members = append(v.Members, cluster.Member{Node: ring.NodeID(i + 1), Name: name})
@@ -165,20 +165,20 @@ func TestFormedClusterChecksInitialClusterList(t *testing.T) {
 		return v
 	}
 	for _, tc := range []struct {
-		name         string
-		known        *cluster.View
-		list         string
-		left         int    // entries of the list that remain
-		want, refuse string // expected substrings of the log and of the error, respectively
+		name             string
+		view             *cluster.View
+		list             string
+		wantLen          int    // entries of the list that remain
+		wantLog, wantErr string // expected substrings of the log and of the error, respectively
 	}{
-		{"same list", known("n1", "n2", "n3"), "n1 n2 n3", 3, "", ""},
-		{"no list", known("n1", "n2", "n3"), "", 0, "", ""},
-		{"longer list", known("n1", "n2", "n3"), "n1 n2 n3 n4", 3, "strangers=n4", ""},
-		{"shorter list", known("n1", "n2", "n3"), "n1 n2", 2, "fewer", ""},
-		{"one node differs", known("n1", "n2", "n3"), "n1 n2 n4", 2, "strangers=n4", ""},
-		{"all other nodes unknown", known("n1", "n2", "n3"), "n1 m2 m3", 3, "", "names m2, m3 instead of this node's peers"},
-		{"single node, list names only that node", known("n1"), "n1", 1, "", ""},
-		{"single node, list names other nodes", known("n1"), "n1 n2 n3", 3, "", "belongs to a single-node cluster, but -initialCluster names n2, n3"},
+		{"same list", view("n1", "n2", "n3"), "n1 n2 n3", 3, "", ""},
+		{"no list", view("n1", "n2", "n3"), "", 0, "", ""},
+		{"longer list", view("n1", "n2", "n3"), "n1 n2 n3 n4", 3, "strangers=n4", ""},
+		{"shorter list", view("n1", "n2", "n3"), "n1 n2", 2, "fewer", ""},
+		{"one node differs", view("n1", "n2", "n3"), "n1 n2 n4", 2, "strangers=n4", ""},
+		{"all other nodes unknown", view("n1", "n2", "n3"), "n1 m2 m3", 3, "", "names m2, m3 instead of this node's peers"},
+		{"single node, list names only that node", view("n1"), "n1", 1, "", ""},
+		{"single node, list names other nodes", view("n1"), "n1 n2 n3", 3, "", "belongs to a single-node cluster, but -initialCluster names n2, n3"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			var log strings.Builder
@@ -186,15 +186,15 @@ func TestFormedClusterChecksInitialClusterList(t *testing.T) {
 			for name := range strings.FieldsSeq(tc.list) {
 				n.config.InitialCluster = append(n.config.InitialCluster, cluster.Initial{Name: name})
 			}
-			err := n.checkInitialCluster(tc.known)
-			if (err == nil) != (tc.refuse == "") || err != nil && !strings.Contains(err.Error(), tc.refuse) {
-				t.Errorf("error is %v, want %q", err, tc.refuse)
+			err := n.checkInitialCluster(tc.view)
+			if (err == nil) != (tc.wantErr == "") || err != nil && !strings.Contains(err.Error(), tc.wantErr) {
+				t.Errorf("error is %v, want %q", err, tc.wantErr)
 			}
-			if (log.Len() == 0) != (tc.want == "") || !strings.Contains(log.String(), tc.want) {
-				t.Errorf("the log says %q, want %q", log.String(), tc.want)
+			if (log.Len() == 0) != (tc.wantLog == "") || !strings.Contains(log.String(), tc.wantLog) {
+				t.Errorf("the log says %q, want %q", log.String(), tc.wantLog)
 			}
-			if len(n.config.InitialCluster) != tc.left {
-				t.Errorf("the remaining list is %v, want %d entries", n.config.InitialCluster, tc.left)
+			if len(n.config.InitialCluster) != tc.wantLen {
+				t.Errorf("the remaining list is %v, want %d entries", n.config.InitialCluster, tc.wantLen)
 			}
 		})
 	}

@@ -53,7 +53,7 @@ func (n *Node) serveAdmin(ctx context.Context) error {
 }
 
 // Cluster is the id of the cluster.
-func (c commands) Cluster() string { return c.clusterName() }
+func (c commands) Cluster() string { return c.clusterID() }
 
 func (c commands) Drain(ctx context.Context, node string) (string, error) {
 	return c.drainNode(ctx, node, 0)
@@ -62,8 +62,8 @@ func (c commands) Drain(ctx context.Context, node string) (string, error) {
 // drainNode asks for a drain. If startNumber is the node's current start number, the drain ends when the node restarts.
 // If it is 0, the drain lasts until 'estorajed undrain'.
 func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (string, error) {
-	err := n.change(ctx, "drain "+node, func(w *cluster.Wishes, members []cluster.Member) error {
-		return askDrain(w, members, node, startNumber, n.view.Load().Settings.Replicas)
+	err := n.updateWishes(ctx, "drain "+node, func(w *cluster.Wishes, members []cluster.Member) error {
+		return requestDrain(w, members, node, startNumber, n.view.Load().Settings.Replicas)
 	})
 	if err != nil {
 		return "", err
@@ -71,20 +71,20 @@ func (n *Node) drainNode(ctx context.Context, node string, startNumber uint64) (
 	return node + " will hand over its partitions to the other nodes" + n.progressHint(), nil
 }
 
-func askDrain(w *cluster.Wishes, members []cluster.Member, node string, start uint64, replicas int) error {
-	before := w.Planned(members)
+func requestDrain(w *cluster.Wishes, members []cluster.Member, node string, startNumber uint64, replicas int) error {
+	before := w.RingMembers(members)
 	wish, m, err := wishFor(w, members, node)
 	if err != nil {
 		return err
 	}
-	if wish.Remove && start == 0 {
+	if wish.Remove && startNumber == 0 {
 		return fmt.Errorf("%s is being removed, so it is already being drained; 'estorajed undrain %s' cancels the removal; nothing was changed", node, node)
 	}
-	if !w.Drains(m) || start == 0 { // a temporary drain must not replace a permanent one
-		wish.Drain, wish.Start = true, start
+	if !w.IsDraining(m) || startNumber == 0 { // a temporary drain must not replace a permanent one
+		wish.Drain, wish.Start = true, startNumber
 	}
 	w.Nodes[node] = wish
-	return cmp.Or(checkMoveSupport(members), enough(before, w.Planned(members), replicas))
+	return cmp.Or(checkMoveSupport(members), checkEnoughHolders(before, w.RingMembers(members), replicas))
 }
 
 // checkMoveSupport returns an error if a member runs the first release, which cannot move partitions.
@@ -93,19 +93,19 @@ func checkMoveSupport(members []cluster.Member) error {
 	if len(old) == 0 {
 		return nil
 	}
-	return fmt.Errorf("the release running on %s cannot move partitions: upgrade all nodes first; nothing was changed", names(old))
+	return fmt.Errorf("the release running on %s cannot move partitions: upgrade all nodes first; nothing was changed", memberNames(old))
 }
 
-// enough returns an error if a change leaves too few nodes to keep the current number of copies of each key.
-func enough(before, after []ring.Member, replicas int) error {
-	if left := holders(after); left < min(replicas, holders(before)) {
-		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left to hold those copies; nothing was changed", min(replicas, holders(before)), left)
+// checkEnoughHolders returns an error if a change leaves too few nodes to keep the current number of copies of each key.
+func checkEnoughHolders(before, after []ring.Member, replicas int) error {
+	if remaining := countHolders(after); remaining < min(replicas, countHolders(before)) {
+		return fmt.Errorf("each key has %d copies on different nodes, and only %d nodes would be left to hold those copies; nothing was changed", min(replicas, countHolders(before)), remaining)
 	}
 	return nil
 }
 
-// holders counts the nodes that can be assigned partitions.
-func holders(members []ring.Member) (count int) {
+// countHolders counts the nodes that can be assigned partitions.
+func countHolders(members []ring.Member) (count int) {
 	for _, m := range members {
 		if m.State == ring.Active && m.Weight > 0 {
 			count++
@@ -116,32 +116,32 @@ func holders(members []ring.Member) (count int) {
 
 func (c commands) Remove(ctx context.Context, node string) (string, error) {
 	copies := 0
-	err := c.change(ctx, "remove "+node, func(w *cluster.Wishes, members []cluster.Member) (err error) {
-		lost := func(m cluster.Member) bool { return c.lost(m.Node) }
-		copies, err = askRemoval(w, members, node, c.view.Load().Settings.Replicas, lost)
+	err := c.updateWishes(ctx, "remove "+node, func(w *cluster.Wishes, members []cluster.Member) (err error) {
+		lost := func(m cluster.Member) bool { return c.isLost(m.Node) }
+		copies, err = requestRemoval(w, members, node, c.view.Load().Settings.Replicas, lost)
 		return err
 	})
 	if err != nil {
 		return "", err
 	}
-	said := node + " will hand over its partitions to the other nodes, and then leave the cluster and stop"
+	msg := node + " will hand over its partitions to the other nodes, and then leave the cluster and stop"
 	if copies > 0 {
-		said += fmt.Sprintf("; each key then has %d copies", copies)
+		msg += fmt.Sprintf("; each key then has %d copies", copies)
 	}
-	return said + c.progressHint(), nil
+	return msg + c.progressHint(), nil
 }
 
-// askRemoval adds the node's removal to w. It returns the new number of copies per key, or 0 if that number does not
+// requestRemoval adds the node's removal to w. It returns the new number of copies per key, or 0 if that number does not
 // drop.
-func askRemoval(w *cluster.Wishes, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
-	before := holders(w.Planned(members))
+func requestRemoval(w *cluster.Wishes, members []cluster.Member, node string, replicas int, lost func(cluster.Member) bool) (copies int, err error) {
+	before := countHolders(w.RingMembers(members))
 	wish, _, err := wishFor(w, members, node)
 	if err != nil {
 		return 0, err
 	}
 	wish.Remove = true
 	w.Nodes[node] = wish
-	after := holders(w.Planned(members))
+	after := countHolders(w.RingMembers(members))
 	if after == 0 {
 		return 0, errors.New("no other node is left to hold the keys; nothing was changed")
 	}
@@ -162,7 +162,7 @@ func (c commands) Forget(ctx context.Context, node string, confirmed bool) (stri
 	if err != nil {
 		return "", err
 	}
-	if !c.lost(m.Node) {
+	if !c.isLost(m.Node) {
 		return "", fmt.Errorf("%s was reachable in the last %v: 'estorajed forget' is only for a node whose data directory is gone for good; nothing was changed", node, lostAfter)
 	}
 	loss, err := c.cluster.Forget(ctx, node, confirmed)
@@ -180,7 +180,7 @@ func (c commands) Forget(ctx context.Context, node string, confirmed bool) (stri
 func (c commands) lossWithOthers(view *cluster.View, node ring.NodeID) string {
 	nodes, names := []ring.NodeID{node}, []string(nil)
 	for _, m := range view.Members {
-		if m.Node != node && c.lost(m.Node) {
+		if m.Node != node && c.isLost(m.Node) {
 			nodes, names = append(nodes, m.Node), append(names, m.Name)
 		}
 	}
@@ -191,16 +191,16 @@ func (c commands) lossWithOthers(view *cluster.View, node ring.NodeID) string {
 }
 
 func (c commands) Undrain(ctx context.Context, node string) (string, error) {
-	err := c.change(ctx, "undrain "+node, func(w *cluster.Wishes, members []cluster.Member) error { return askUndrain(w, members, node) })
+	err := c.updateWishes(ctx, "undrain "+node, func(w *cluster.Wishes, members []cluster.Member) error { return requestUndrain(w, members, node) })
 	return node + " gets its share of the partitions back" + c.progressHint(), err
 }
 
-func askUndrain(w *cluster.Wishes, members []cluster.Member, node string) error {
+func requestUndrain(w *cluster.Wishes, members []cluster.Member, node string) error {
 	wish, m, err := wishFor(w, members, node)
 	if err != nil {
 		return err
 	}
-	if !w.Drains(m) {
+	if !w.IsDraining(m) {
 		return fmt.Errorf("%s is not drained; nothing was changed", node)
 	}
 	wish.Drain, wish.Start, wish.Remove = false, 0, false
@@ -208,21 +208,21 @@ func askUndrain(w *cluster.Wishes, members []cluster.Member, node string) error 
 	return nil
 }
 
-func (c commands) Weigh(ctx context.Context, node string, weight float64) (string, error) {
-	var now float64
-	err := c.change(ctx, "weight "+node, func(w *cluster.Wishes, members []cluster.Member) (err error) {
-		now, err = askWeight(w, members, node, weight)
+func (c commands) SetWeight(ctx context.Context, node string, weight float64) (string, error) {
+	var effective float64
+	err := c.updateWishes(ctx, "weight "+node, func(w *cluster.Wishes, members []cluster.Member) (err error) {
+		effective, err = requestWeight(w, members, node, weight)
 		return err
 	})
-	said := fmt.Sprintf("%s has the weight %s until it is restarted with a changed -weight", node, strconv.FormatFloat(now, 'f', -1, 64))
+	msg := fmt.Sprintf("%s has the weight %s until it is restarted with a changed -weight", node, strconv.FormatFloat(effective, 'f', -1, 64))
 	if weight == 0 {
-		said = fmt.Sprintf("%s uses its configured weight of %s again", node, strconv.FormatFloat(now, 'f', -1, 64))
+		msg = fmt.Sprintf("%s uses its configured weight of %s again", node, strconv.FormatFloat(effective, 'f', -1, 64))
 	}
-	return said + c.progressHint(), err
+	return msg + c.progressHint(), err
 }
 
-// askWeight sets the node's weight in w, and returns the effective weight.
-func askWeight(w *cluster.Wishes, members []cluster.Member, node string, weight float64) (float64, error) {
+// requestWeight sets the node's weight in w, and returns the effective weight.
+func requestWeight(w *cluster.Wishes, members []cluster.Member, node string, weight float64) (float64, error) {
 	wish, m, err := wishFor(w, members, node)
 	if err != nil {
 		return 0, err
@@ -238,19 +238,19 @@ func askWeight(w *cluster.Wishes, members []cluster.Member, node string, weight 
 }
 
 func (c commands) Pause(ctx context.Context) (string, error) {
-	return "no new moves will begin until you run 'estorajed resume'; moves in progress will be completed", c.hold(ctx, "pause", cluster.Paused)
+	return "no new moves will begin until you run 'estorajed resume'; moves in progress will be completed", c.setHold(ctx, "pause", cluster.Paused)
 }
 
 func (c commands) Cancel(ctx context.Context) (string, error) {
-	return "no new moves will begin until you run 'estorajed resume'; moves in progress will be rolled back", c.hold(ctx, "cancel", cluster.Canceled)
+	return "no new moves will begin until you run 'estorajed resume'; moves in progress will be rolled back", c.setHold(ctx, "cancel", cluster.Canceled)
 }
 
 func (c commands) Resume(ctx context.Context) (string, error) {
-	return "partitions move again; 'estorajed status' shows the progress", c.hold(ctx, "resume", "")
+	return "partitions move again; 'estorajed status' shows the progress", c.setHold(ctx, "resume", "")
 }
 
-func (c commands) hold(ctx context.Context, what string, hold cluster.Hold) error {
-	return c.change(ctx, what, func(w *cluster.Wishes, _ []cluster.Member) error {
+func (c commands) setHold(ctx context.Context, command string, hold cluster.Hold) error {
+	return c.updateWishes(ctx, command, func(w *cluster.Wishes, _ []cluster.Member) error {
 		w.Hold = hold
 		return nil
 	})
@@ -258,21 +258,21 @@ func (c commands) hold(ctx context.Context, what string, hold cluster.Hold) erro
 
 // wishFor returns the current wish for the named node, and the node's entry in members.
 func wishFor(w *cluster.Wishes, members []cluster.Member, node string) (cluster.Wish, cluster.Member, error) {
-	at := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == node })
-	if at < 0 {
-		return cluster.Wish{}, cluster.Member{}, fmt.Errorf("there is no node %.64q; the nodes are %s; nothing was changed", node, names(slices.SortedFunc(slices.Values(members), func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) })))
+	i := slices.IndexFunc(members, func(m cluster.Member) bool { return m.Name == node })
+	if i < 0 {
+		return cluster.Wish{}, cluster.Member{}, fmt.Errorf("there is no node %.64q; the nodes are %s; nothing was changed", node, memberNames(slices.SortedFunc(slices.Values(members), func(a, b cluster.Member) int { return strings.Compare(a.Name, b.Name) })))
 	}
-	return w.Nodes[node], members[at], nil
+	return w.Nodes[node], members[i], nil
 }
 
-// change updates the wishes in etcd, and logs the command.
-func (n *Node) change(ctx context.Context, what string, change func(*cluster.Wishes, []cluster.Member) error) error {
+// updateWishes updates the wishes in etcd, and logs the command.
+func (n *Node) updateWishes(ctx context.Context, command string, change func(*cluster.Wishes, []cluster.Member) error) error {
 	if n.parts.Load() == nil {
 		return errors.New("the node does not know its cluster yet; nothing was changed")
 	}
-	err := n.cluster.Change(ctx, change)
+	err := n.cluster.UpdateWishes(ctx, change)
 	if err == nil {
-		n.logger.Info("requested a change of the cluster", "change", strings.ToValidUTF8(what, "?"))
+		n.logger.Info("requested a change of the cluster", "change", strings.ToValidUTF8(command, "?"))
 	}
 	return err
 }

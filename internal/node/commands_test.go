@@ -20,17 +20,19 @@ func TestDrainRemoveAndWeightRequests(t *testing.T) {
 	drained := map[string]cluster.Wish{"a": {Drain: true}}
 	stopping := map[string]cluster.Wish{"a": {Drain: true, Start: 1}}
 	drain := func(node string, start uint64) func(*cluster.Wishes, []cluster.Member) error {
-		return func(w *cluster.Wishes, members []cluster.Member) error { return askDrain(w, members, node, start, 3) }
-	}
-	weigh := func(node string, weight float64) func(*cluster.Wishes, []cluster.Member) error {
 		return func(w *cluster.Wishes, members []cluster.Member) error {
-			_, err := askWeight(w, members, node, weight)
+			return requestDrain(w, members, node, start, 3)
+		}
+	}
+	setWeight := func(node string, weight float64) func(*cluster.Wishes, []cluster.Member) error {
+		return func(w *cluster.Wishes, members []cluster.Member) error {
+			_, err := requestWeight(w, members, node, weight)
 			return err
 		}
 	}
 	remove := func(node string) func(*cluster.Wishes, []cluster.Member) error {
 		return func(w *cluster.Wishes, members []cluster.Member) error {
-			_, err := askRemoval(w, members, node, 3, func(m cluster.Member) bool { return m.Version == "lost" })
+			_, err := requestRemoval(w, members, node, 3, func(m cluster.Member) bool { return m.Version == "lost" })
 			return err
 		}
 	}
@@ -38,10 +40,10 @@ func TestDrainRemoveAndWeightRequests(t *testing.T) {
 		name    string
 		members []cluster.Member
 		before  map[string]cluster.Wish
-		ask     func(*cluster.Wishes, []cluster.Member) error
-		of      string
+		request func(*cluster.Wishes, []cluster.Member) error
+		node    string
 		want    cluster.Wish
-		refused string
+		wantErr string
 	}{
 		{"drain one of four nodes", four, nil, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
 		{"drain a drained node", four, drained, drain("a", 0), "a", cluster.Wish{Drain: true}, ""},
@@ -58,40 +60,40 @@ func TestDrainRemoveAndWeightRequests(t *testing.T) {
 		{"remove the only node that is not drained", four[:2], drained, remove("b"), "", cluster.Wish{}, "no other node is left"},
 		{"remove a live node whose release cannot move partitions", old, nil, remove("old"), "", cluster.Wish{}, "the release running on old cannot move partitions"},
 		{"remove a lost node whose release cannot move partitions", lost, nil, remove("old"), "old", cluster.Wish{Remove: true}, ""},
-		{"change the weight", four, nil, weigh("b", 2.5), "b", cluster.Wish{Weight: 2.5, Instead: 1}, ""},
-		{"reset to the configured weight", four, map[string]cluster.Wish{"b": {Weight: 2, Instead: 1}}, weigh("b", 0), "b", cluster.Wish{}, ""},
-		{"a negative weight", four, nil, weigh("b", -1), "", cluster.Wish{}, "more than 0"},
-		{"too much weight", four, nil, weigh("b", 2e6), "", cluster.Wish{}, "at most 1000000"},
-		{"NaN as weight", four, nil, weigh("b", math.NaN()), "", cluster.Wish{}, "more than 0"},
+		{"change the weight", four, nil, setWeight("b", 2.5), "b", cluster.Wish{Weight: 2.5, Instead: 1}, ""},
+		{"reset to the configured weight", four, map[string]cluster.Wish{"b": {Weight: 2, Instead: 1}}, setWeight("b", 0), "b", cluster.Wish{}, ""},
+		{"a negative weight", four, nil, setWeight("b", -1), "", cluster.Wish{}, "more than 0"},
+		{"too much weight", four, nil, setWeight("b", 2e6), "", cluster.Wish{}, "at most 1000000"},
+		{"NaN as weight", four, nil, setWeight("b", math.NaN()), "", cluster.Wish{}, "more than 0"},
 	} {
 		w := cluster.Wishes{Nodes: map[string]cluster.Wish{}}
 		maps.Copy(w.Nodes, tc.before)
-		err := tc.ask(&w, tc.members)
+		err := tc.request(&w, tc.members)
 		switch {
-		case tc.refused == "" && (err != nil || w.Nodes[tc.of] != tc.want):
-			t.Errorf("%s: %+v, %v; want %+v", tc.name, w.Nodes[tc.of], err, tc.want)
-		case tc.refused != "" && (err == nil || !strings.Contains(err.Error(), tc.refused)):
-			t.Errorf("%s: %v, want %q", tc.name, err, tc.refused)
+		case tc.wantErr == "" && (err != nil || w.Nodes[tc.node] != tc.want):
+			t.Errorf("%s: %+v, %v; want %+v", tc.name, w.Nodes[tc.node], err, tc.want)
+		case tc.wantErr != "" && (err == nil || !strings.Contains(err.Error(), tc.wantErr)):
+			t.Errorf("%s: %v, want %q", tc.name, err, tc.wantErr)
 		}
 	}
 }
 
 func TestForecastNamesCostAndRisk(t *testing.T) {
 	set := func(nodes ...ring.NodeID) ring.Set { return ring.Set{Epoch: 1, Current: nodes} }
-	now := &ring.Table{Epoch: 1, Sets: []ring.Set{set(1, 2, 3), set(1, 2, 3), set(2, 3, 4), set(1, 3, 4)}}
-	then := &ring.Table{Epoch: 2, Sets: []ring.Set{set(1, 2, 4), set(1, 2, 4), set(2, 1, 4), set(1, 2, 4)}}
-	held := func(part int) journal.Tally { // this node does not hold the third partition
+	current := &ring.Table{Epoch: 1, Sets: []ring.Set{set(1, 2, 3), set(1, 2, 3), set(2, 3, 4), set(1, 3, 4)}}
+	target := &ring.Table{Epoch: 2, Sets: []ring.Set{set(1, 2, 4), set(1, 2, 4), set(2, 1, 4), set(1, 2, 4)}}
+	sizeOf := func(part int) journal.Tally { // this node does not hold the third partition
 		return [...]journal.Tally{{Keys: 3000, Bytes: 3e6}, {Keys: 6000, Bytes: 9e6}, {}, {Keys: 3000, Bytes: 3e6}}[part]
 	}
-	f := forecastOf(now, then, 1, func(n ring.NodeID) bool { return n != 3 }, held)
-	if f.copies != 4 || f.least != 2 || f.to[4].Keys != 9000 || f.to[1].Keys != 4000 || f.to[2].Bytes != 3e6 {
+	f := newForecast(current, target, 1, func(n ring.NodeID) bool { return n != 3 }, sizeOf)
+	if f.copies != 4 || f.minCopies != 2 || f.incoming[4].Keys != 9000 || f.incoming[1].Keys != 4000 || f.incoming[2].Bytes != 3e6 {
 		t.Errorf("forecast %+v; want copies 4, least 2, 9000 keys to node 4, 4000 keys to node 1, and 3 MB to node 2", f)
 	}
 	text := f.text(func(n ring.NodeID) string { return "node_" + n.String()[1:] })
 	if want := "copy 4 partitions, about 20 MB, to node_1, node_2, node_4, in about 6s when idle and up to 1m40s under load; each key keeps 2 or more copies"; !strings.HasPrefix(text, want) {
 		t.Errorf("%s\nwant %s", text, want)
 	}
-	if f = forecastOf(now, now, 1, func(ring.NodeID) bool { return true }, held); f.text(nil) != "make no copies, and each key keeps 3 or more copies that can be reached" {
+	if f = newForecast(current, current, 1, func(ring.NodeID) bool { return true }, sizeOf); f.text(nil) != "make no copies, and each key keeps 3 or more copies that can be reached" {
 		t.Errorf("forecast for an unchanged table: %s; want no copies made", f.text(nil))
 	}
 }
@@ -99,17 +101,17 @@ func TestForecastNamesCostAndRisk(t *testing.T) {
 func TestStoppingNodeWaitsOnlyForMovesThatCanComplete(t *testing.T) {
 	moves := []rebalance.Move{{Set: ring.Set{Current: []ring.NodeID{1}, Next: []ring.NodeID{2}}}}
 	for _, tc := range []struct {
-		name string
-		at   rebalance.Status
-		want time.Duration
+		name   string
+		status rebalance.Status
+		want   time.Duration
 	}{
-		{"nothing moves", rebalance.Status{}, leaveLimit},
+		{"nothing moves", rebalance.Status{}, drainIdleTimeout},
 		{"moves are paused", rebalance.Status{Paused: true}, 0},
-		{"a partition moves", rebalance.Status{Moves: moves}, moveLimit},
-		{"etcd holds an election", rebalance.Status{Moves: moves, Offline: 5 * time.Second}, moveLimit},
-		{"etcd stays down", rebalance.Status{Moves: moves, Offline: 2 * leaveLimit}, leaveLimit},
+		{"a partition moves", rebalance.Status{Moves: moves}, drainMoveTimeout},
+		{"etcd holds an election", rebalance.Status{Moves: moves, Offline: 5 * time.Second}, drainMoveTimeout},
+		{"etcd stays down", rebalance.Status{Moves: moves, Offline: 2 * drainIdleTimeout}, drainIdleTimeout},
 	} {
-		if got := leaveTimeout(tc.at, 1); got != tc.want {
+		if got := leaveTimeout(tc.status, 1); got != tc.want {
 			t.Errorf("%s: the node waits for %v, want %v", tc.name, got, tc.want)
 		}
 	}

@@ -22,61 +22,61 @@ func (n *Node) Condition() string {
 		parts.peers.Status()
 	}
 	state, _ := n.reportedState()
-	why := ""
+	reason := ""
 	switch {
 	case n.Leaving():
-		why = fmt.Sprintf("handing over partitions to the other nodes before stopping; %d are left", n.countHeldPartitions())
+		reason = fmt.Sprintf("handing over partitions to the other nodes before stopping; %d are left", n.countHeldPartitions())
 	case state == observe.States.Values[observe.StateStarting]:
-		if why = n.awaited(); n.parts.Load() == nil {
+		if reason = n.externalWaitReason(); n.parts.Load() == nil {
 			state = "forming"
 		}
 	case state == observe.States.Values[observe.StateServing], state == observe.States.Values[observe.StateReadOnly]:
 		if err := n.ready(); err != nil {
-			why = err.Error()
+			reason = err.Error()
 		} else {
-			why = n.trouble()
+			reason = n.problem()
 		}
 	}
 	state = strings.ReplaceAll(state, "_", " ")
-	if why == "" {
+	if reason == "" {
 		return state
 	}
-	return state + ": " + why
+	return state + ": " + reason
 }
 
 // reportedState returns the node's state as /metrics shows it.
 func (n *Node) reportedState() (state string, ready bool) {
-	at := int(n.state.Load())
-	if parts := n.parts.Load(); at == observe.StateServing && parts.store.Status().Failed != nil {
-		at = observe.StateReadOnly
+	current := int(n.state.Load())
+	if parts := n.parts.Load(); current == observe.StateServing && parts.store.Status().Failed != nil {
+		current = observe.StateReadOnly
 	}
-	return observe.States.Values[at], n.ready() == nil
+	return observe.States.Values[current], n.ready() == nil
 }
 
 // ready returns nil if this node is ready for requests, or else an error that says why it is not.
 func (n *Node) ready() error {
 	switch n.state.Load() {
 	case observe.StateStarting:
-		return errors.New(n.waiting())
+		return errors.New(n.waitReason())
 	case observe.StateDraining, observe.StateStopping:
 		return errors.New("the node is draining")
 	}
-	if why := n.outdatedTable(); why != nil {
-		return why
+	if err := n.outdatedTable(); err != nil {
+		return err
 	}
-	if failed := n.parts.Load().store.Status().Failed; failed != nil {
-		return fmt.Errorf("%w: %w; move this data directory to a healthy disk and start the node there; meanwhile the other nodes continue without this one", register.ErrFailed, failed)
+	if err := n.parts.Load().store.Status().Failed; err != nil {
+		return fmt.Errorf("%w: %w; move this data directory to a healthy disk and start the node there; meanwhile the other nodes continue without this one", register.ErrFailed, err)
 	}
 	return nil
 }
 
-// waiting says why the node does not serve yet.
-func (n *Node) waiting() string { return cmp.Or(n.awaited(), "the node is starting") }
+// waitReason says why the node does not serve yet.
+func (n *Node) waitReason() string { return cmp.Or(n.externalWaitReason(), "the node is starting") }
 
-// awaited names the external event that the node needs before it can serve, or returns "".
-func (n *Node) awaited() string {
-	if why := n.refusal.Load(); why != nil {
-		return *why
+// externalWaitReason names the external event that the node needs before it can serve, or returns "".
+func (n *Node) externalWaitReason() string {
+	if reason := n.refusal.Load(); reason != nil {
+		return *reason
 	}
 	if n.parts.Load() != nil || n.cluster == nil {
 		return ""

@@ -14,7 +14,7 @@ import (
 // The watchdog restarts a node whose Condition method does not return. For the watchdog to detect a deadlock, Condition
 // must take every lock that requests need.
 func TestConditionWaitsForLocks(t *testing.T) {
-	s := serve(t, config(t, t.TempDir())).ready()
+	s := startNode(t, config(t, t.TempDir())).waitReady()
 	p := s.parts.Load()
 	for deadline := time.Now().Add(20 * time.Second); s.Condition() != "serving"; runtime.Gosched() { // etcd may still be starting
 		if time.Now().After(deadline) {
@@ -32,18 +32,18 @@ func TestConditionWaitsForLocks(t *testing.T) {
 					t.Fatal("there is no such lock any more: correct this test")
 				}
 			}
-			held := reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Interface().(sync.Locker)
-			said := make(chan string, 1)
-			held.Lock()
-			go func() { said <- s.Condition() }()
+			mu := reflect.NewAt(field.Type(), unsafe.Pointer(field.UnsafeAddr())).Interface().(sync.Locker)
+			result := make(chan string, 1)
+			mu.Lock()
+			go func() { result <- s.Condition() }()
 			for deadline := time.Now().Add(10 * time.Second); !conditionHangs("(*" + path[0] + ").Status("); {
-				if len(said) > 0 || time.Now().After(deadline) {
+				if len(result) > 0 || time.Now().After(deadline) {
 					t.Error("Condition did not block on the held lock")
 					break
 				}
 			}
-			held.Unlock()
-			if got := <-said; got != "serving" {
+			mu.Unlock()
+			if got := <-result; got != "serving" {
 				t.Errorf("after the unlock, Condition() = %q, want serving", got)
 			}
 		})
@@ -54,8 +54,8 @@ func TestConditionWaitsForLocks(t *testing.T) {
 func conditionHangs(funcName string) bool {
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
-	for one := range bytes.SplitSeq(stacks, []byte("\n\n")) {
-		state, calls, _ := bytes.Cut(one, []byte("\n"))
+	for stack := range bytes.SplitSeq(stacks, []byte("\n\n")) {
+		state, calls, _ := bytes.Cut(stack, []byte("\n"))
 		if bytes.Contains(state, []byte("[sync.")) && bytes.Contains(calls, []byte(funcName)) && bytes.Contains(calls, []byte("(*Node).Condition(")) {
 			return true
 		}

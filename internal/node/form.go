@@ -19,17 +19,17 @@ func (n *Node) loadStoredView() (*cluster.View, error) {
 	if n.identity.Node == 0 {
 		return nil, nil
 	}
-	known := &cluster.View{}
-	if found, err := datadir.Load(n.config.Directory, datadir.ViewFile, (*storedView)(known)); !found {
+	view := &cluster.View{}
+	if found, err := datadir.Load(n.config.Directory, datadir.ViewFile, (*storedView)(view)); !found {
 		return nil, err
 	}
-	if known.Settings.Cluster != n.identity.Cluster {
+	if view.Settings.Cluster != n.identity.Cluster {
 		return nil, n.config.Directory.Errorf(
 			"belongs to cluster %s, but its file %s belongs to cluster %s: restore the whole directory from a single backup, or give an empty directory",
-			n.identity.Cluster, datadir.ViewFile, known.Settings.Cluster,
+			n.identity.Cluster, datadir.ViewFile, view.Settings.Cluster,
 		)
 	}
-	return known, n.checkInitialCluster(known)
+	return view, n.checkInitialCluster(view)
 }
 
 // checkInitialCluster checks -initialCluster against the cluster that the directory belongs to. The flag never changes the
@@ -37,56 +37,56 @@ func (n *Node) loadStoredView() (*cluster.View, error) {
 // after an edit to -initialCluster. A list that names unknown nodes is an error in only two cases. In the first, this
 // node is a single-node cluster, and would silently keep running alone. In the second, the list names no other current
 // member, which suggests the wrong data directory.
-func (n *Node) checkInitialCluster(known *cluster.View) error {
-	member := func(name string) bool {
-		return slices.ContainsFunc(known.Members, func(m cluster.Member) bool { return m.Name == name })
+func (n *Node) checkInitialCluster(view *cluster.View) error {
+	isMember := func(name string) bool {
+		return slices.ContainsFunc(view.Members, func(m cluster.Member) bool { return m.Name == name })
 	}
-	var fellows, strangers []string
+	var peers, nonMembers []string
 	for _, i := range n.config.InitialCluster {
 		switch {
 		case i.Name == n.identity.Name:
-		case member(i.Name):
-			fellows = append(fellows, i.Name)
-		case slices.Contains(known.Former, i.Name):
+		case isMember(i.Name):
+			peers = append(peers, i.Name)
+		case slices.Contains(view.Former, i.Name):
 		default:
-			strangers = append(strangers, i.Name)
+			nonMembers = append(nonMembers, i.Name)
 		}
 	}
 	given := len(n.config.InitialCluster)
-	switch more := strings.Join(strangers, ", "); {
-	case len(strangers) > 0 && len(known.Members) == 1 && n.config.Add:
-		return n.config.Directory.Errorf("belongs to a single-node cluster, so it cannot join %s: give an empty directory (-dataPath), and copy the keys with curl", more)
-	case len(strangers) > 0 && len(known.Members) == 1:
+	switch nonMemberNames := strings.Join(nonMembers, ", "); {
+	case len(nonMembers) > 0 && len(view.Members) == 1 && n.config.Add:
+		return n.config.Directory.Errorf("belongs to a single-node cluster, so it cannot join %s: give an empty directory (-dataPath), and copy the keys with curl", nonMemberNames)
+	case len(nonMembers) > 0 && len(view.Members) == 1:
 		return n.config.Directory.Errorf(
 			"belongs to a single-node cluster, but -initialCluster names %s, too; nothing was changed. "+
-				"Remove the other nodes from this node's -initialCluster. To let them join this node, start them with -add", more,
+				"Remove the other nodes from this node's -initialCluster. To let them join this node, start them with -add", nonMemberNames,
 		)
-	case len(strangers) > 0 && len(fellows) == 0:
+	case len(nonMembers) > 0 && len(peers) == 0:
 		return n.config.Directory.Errorf(
-			"belongs to the cluster of %s, and -initialCluster names %s instead of this node's peers: give the data directory of the intended cluster, or correct -initialCluster", names(known.Members), more,
+			"belongs to the cluster of %s, and -initialCluster names %s instead of this node's peers: give the data directory of the intended cluster, or correct -initialCluster", memberNames(view.Members), nonMemberNames,
 		)
-	case len(strangers) > 0:
-		n.logger.Warn("-initialCluster names nodes that are not members; the membership is unchanged; to add those nodes, start them with -add", "strangers", more, "members", names(known.Members))
-		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !member(i.Name) })
-	case given > 0 && given < len(known.Members):
-		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; this node uses the members stored in its data directory", "given", given, "members", len(known.Members))
+	case len(nonMembers) > 0:
+		n.logger.Warn("-initialCluster names nodes that are not members; the membership is unchanged; to add those nodes, start them with -add", "strangers", nonMemberNames, "members", memberNames(view.Members))
+		n.config.InitialCluster = slices.DeleteFunc(slices.Clone(n.config.InitialCluster), func(i cluster.Initial) bool { return !isMember(i.Name) })
+	case given > 0 && given < len(view.Members):
+		n.logger.Warn("-initialCluster names fewer nodes than the cluster has; this node uses the members stored in its data directory", "given", given, "members", len(view.Members))
 	}
 	return nil
 }
 
-func (n *Node) startCluster(ctx context.Context, known *cluster.View) (*cluster.Cluster, error) {
+func (n *Node) startCluster(ctx context.Context, view *cluster.View) (*cluster.Cluster, error) {
 	n.initialMember = n.self()
-	c := n.clusterConfig(known)
+	c := n.clusterConfig(view)
 	c.Changed, c.Self, c.Events = n.onViewChange, n.initialMember, n.observer.ClusterEvents()
 	return cluster.Start(ctx, c)
 }
 
 // clusterConfig returns the configuration for package cluster.
-func (n *Node) clusterConfig(known *cluster.View) cluster.Config {
+func (n *Node) clusterConfig(view *cluster.View) cluster.Config {
 	c, s := n.config, n.config.Settings
 	return cluster.Config{
 		Network: c.Network, Name: s.Name, Dir: filepath.Join(c.Directory.Path, datadir.EtcdFolder), Bind: c.Bind, Host: c.Host, ClientPort: c.EtcdClientPort, PeerPort: c.EtcdPeerPort,
-		Initial: c.InitialCluster, Join: c.Add, Known: known, Check: c.CheckDatabase,
+		Initial: c.InitialCluster, Join: c.Add, Known: view, Check: c.CheckDatabase,
 		Wanted: cluster.Settings{
 			Cluster: n.identity.Cluster, HashSeed: n.identity.HashSeed,
 			Partitions: s.Partitions, Replicas: s.Replicas, MaxVoters: s.MaxVoters,
@@ -132,19 +132,19 @@ func (n *Node) form(ctx context.Context) error {
 
 // The delay before logWaiting's first line, and the interval between later lines.
 const (
-	tellFirst = 2 * time.Second // a cluster usually forms within this time if all its nodes are up
-	tellEvery = 5 * time.Second
+	waitLogDelay    = 2 * time.Second // a cluster usually forms within this time if all its nodes are up
+	waitLogInterval = 5 * time.Second
 )
 
 // logWaiting logs which nodes this one waits for, and why, until the done channel is closed.
 func (n *Node) logWaiting(done <-chan struct{}) {
-	for next := time.After(tellFirst); ; next = time.After(tellEvery) {
+	for next := time.After(waitLogDelay); ; next = time.After(waitLogInterval) {
 		select {
 		case <-done:
 			return
 		case <-next:
-			if why := n.cluster.Waiting(); why != "" { // "" means that the node waits only for its own etcd
-				n.logger.Warn("the cluster is not formed yet", "why", why)
+			if reason := n.cluster.Waiting(); reason != "" { // "" means that the node waits only for its own etcd
+				n.logger.Warn("the cluster is not formed yet", "why", reason)
 			}
 		}
 	}

@@ -9,39 +9,39 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// An impairment caches the number of partitions with unreachable replicas. Counting them in a large ring takes
+// An impairedCache caches the number of partitions with unreachable replicas. Counting them in a large ring takes
 // milliseconds, too long for each metrics scrape. So the counts are updated only when the ring table or the set of
 // unreachable nodes changes.
-type impairment struct {
+type impairedCache struct {
 	mu                    sync.Mutex // guards the fields below
 	table                 *ring.Table
-	missing               []ring.NodeID
+	unreachable           []ring.NodeID
 	degraded, unavailable int // cached results of ring.Table.Impaired
 }
 
-func (i *impairment) of(table *ring.Table, missing []ring.NodeID) (degraded, unavailable int) {
-	i.mu.Lock()
-	defer i.mu.Unlock()
-	if i.table != table || !slices.Equal(i.missing, missing) {
-		i.table, i.missing = table, missing
-		i.degraded, i.unavailable = table.Impaired(func(node ring.NodeID) bool { return !slices.Contains(missing, node) })
+func (c *impairedCache) counts(table *ring.Table, unreachable []ring.NodeID) (degraded, unavailable int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.table != table || !slices.Equal(c.unreachable, unreachable) {
+		c.table, c.unreachable = table, unreachable
+		c.degraded, c.unavailable = table.Impaired(func(node ring.NodeID) bool { return !slices.Contains(unreachable, node) })
 	}
-	return i.degraded, i.unavailable
+	return c.degraded, c.unavailable
 }
 
 // impaired counts the partitions with replicas that this node cannot reach. It returns zeros while this node is still
 // starting and connecting to its peers.
 func (n *Node) impaired() (degraded, unavailable int) {
 	select {
-	case <-n.peersMet:
+	case <-n.peersReady:
 	default:
 		return 0, 0
 	}
-	return n.impairment.of(n.table(), n.missing())
+	return n.impairedCache.counts(n.table(), n.unreachable())
 }
 
-// missing returns the members that cannot be reached.
-func (n *Node) missing() (list []ring.NodeID) {
+// unreachable returns the members that cannot be reached.
+func (n *Node) unreachable() (list []ring.NodeID) {
 	for _, m := range n.view.Load().Members {
 		if p := n.parts.Load().peers.To(m.Node); p != nil && !p.Up() {
 			list = append(list, m.Node)
@@ -50,37 +50,37 @@ func (n *Node) missing() (list []ring.NodeID) {
 	return list
 }
 
-// trouble describes in one line the problems of a serving node, and their remedies. It returns "" if there are none.
-func (n *Node) trouble() string {
-	said := n.clusterTrouble()
+// problem describes in one line the problems of a serving node, and their remedies. It returns "" if there are none.
+func (n *Node) problem() string {
+	msg := n.clusterProblem()
 	if !n.config.Tokens.Refused() {
-		return said
+		return msg
 	}
-	tokens := "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log"
-	if said == "" {
-		return tokens
+	tokenMsg := "the token file has changed but cannot be loaded, so the previous tokens stay in use; the node cannot restart with this file: see the log"
+	if msg == "" {
+		return tokenMsg
 	}
-	return said + "; " + tokens
+	return msg + "; " + tokenMsg
 }
 
-func (n *Node) clusterTrouble() string {
-	said := n.cluster.Status().Trouble()
+func (n *Node) clusterProblem() string {
+	msg := n.cluster.Status().Problem()
 	_, unavailable := n.impaired()
 	if unavailable == 0 {
-		if said != "" {
-			said += "; keys are served"
+		if msg != "" {
+			msg += "; keys are served"
 		}
-		return said
+		return msg
 	}
 	var names []string
-	for _, id := range n.missing() {
+	for _, id := range n.unreachable() {
 		names = append(names, n.nameOf(id))
 	}
 	slices.Sort(names)
-	keys := fmt.Sprintf("the keys of %d of %d partitions cannot be served (except for eventual reads), because too few of their replicas are reachable (unreachable: %s): start them, or repair the network",
+	keysMsg := fmt.Sprintf("the keys of %d of %d partitions cannot be served (except for eventual reads), because too few of their replicas are reachable (unreachable: %s): start them, or repair the network",
 		unavailable, len(n.table().Sets), strings.Join(names, ", "))
-	if said == "" {
-		return keys
+	if msg == "" {
+		return keysMsg
 	}
-	return keys + "; " + said
+	return keysMsg + "; " + msg
 }

@@ -18,9 +18,9 @@ import (
 // partition. A node that leaves a partition discards its copies once all live nodes use the new table.
 
 const (
-	discardsAtOnce = 64              // concurrent discards share syncs of the journal
-	discardLimit   = 1 * time.Minute // timeout for all discards that one new ring table requires
-	releaseEvery   = 5 * time.Second
+	maxConcurrentDiscards = 64              // concurrent discards share syncs of the journal
+	discardTimeout        = 1 * time.Minute // timeout for all discards that one new ring table requires
+	discardInterval       = 5 * time.Second
 )
 
 // epoch returns the epoch of the key's partition, or 0 while this node refuses requests for that partition. The result
@@ -49,23 +49,23 @@ func (n *Node) joiningPartitions(t *ring.Table) (parts []int) {
 	return parts
 }
 
-// discardEarlier discards stale copies in the partitions that this node joins in t. The node refuses requests for these
-// partitions until Node.joined is called. The caller holds tables.mu.
-func (n *Node) discardEarlier(t *ring.Table) error {
+// discardStale discards stale copies in the partitions that this node joins in t. The node refuses requests for these
+// partitions until Node.clearJoining is called. The caller holds tableState.mu.
+func (n *Node) discardStale(t *ring.Table) error {
 	parts := n.joiningPartitions(t)
 	if len(parts) == 0 {
 		return nil
 	}
 	n.tables.joining.Store(&parts)
-	ctx, cancel := context.WithTimeout(context.Background(), discardLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), discardTimeout)
 	defer cancel()
-	all, ctx := errgroup.WithContext(ctx)
-	all.SetLimit(discardsAtOnce)
+	g, ctx := errgroup.WithContext(ctx)
+	g.SetLimit(maxConcurrentDiscards)
 	p := n.parts.Load()
 	for _, part := range parts {
-		all.Go(func() error { return p.store.Discard(ctx, part, t.Sets[part].Epoch) })
+		g.Go(func() error { return p.store.Discard(ctx, part, t.Sets[part].Epoch) })
 	}
-	err := all.Wait()
+	err := g.Wait()
 	p.replica.Forget(func(k key.Key) bool { // needed even after an error, since some discards may have succeeded
 		_, part := n.locate(k)
 		return slices.Contains(parts, part)
@@ -77,18 +77,18 @@ func (n *Node) discardEarlier(t *ring.Table) error {
 	return nil
 }
 
-// joined stops refusing requests for the partitions that this node joins. The caller holds tables.mu.
-func (n *Node) joined() { n.tables.joining.Store(nil) }
+// clearJoining stops refusing requests for the partitions that this node joins. The caller holds tableState.mu.
+func (n *Node) clearJoining() { n.tables.joining.Store(nil) }
 
 // resumeJoining finishes discarding stale copies, in case the node's previous run ended before that was done.
 func (n *Node) resumeJoining(ctx context.Context) error {
 	for {
 		n.tables.mu.Lock()
 		var err error
-		// Skip the discards if a newer view is waiting to be saved, because Node.adopt will discard the copies.
+		// Skip the discards if a newer view is waiting to be saved, because Node.updateView will discard the copies.
 		if latest := n.tables.latest; latest == nil || latest == n.view.Load() {
-			if err = n.discardEarlier(n.table()); err == nil {
-				n.joined()
+			if err = n.discardStale(n.table()); err == nil {
+				n.clearJoining()
 			}
 		}
 		n.tables.mu.Unlock()
@@ -99,30 +99,30 @@ func (n *Node) resumeJoining(ctx context.Context) error {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-time.After(releaseEvery):
+		case <-time.After(discardInterval):
 		}
 	}
 }
 
-// releaseLeft discards the copies of partitions that this node has left, once all live nodes use the new table. Until
+// discardMovedLoop discards the copies of partitions that this node has left, once all live nodes use the new table. Until
 // then a node with the old table may still read values from this node.
-func (n *Node) releaseLeft(ctx context.Context) error {
-	tick := time.NewTicker(releaseEvery)
+func (n *Node) discardMovedLoop(ctx context.Context) error {
+	tick := time.NewTicker(discardInterval)
 	defer tick.Stop()
-	for done := uint64(0); ; {
+	for doneEpoch := uint64(0); ; {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-tick.C:
 		}
-		if t := n.table(); t.Epoch > done && n.allUse(t.Epoch) && n.discardLeft(ctx, t) == nil {
-			done = t.Epoch
+		if t := n.table(); t.Epoch > doneEpoch && n.peersReachedEpoch(t.Epoch) && n.discardMoved(ctx, t) == nil {
+			doneEpoch = t.Epoch
 		}
 	}
 }
 
-// allUse reports whether all nodes that are up use the ring table of the given epoch, or a later one.
-func (n *Node) allUse(epoch uint64) bool {
+// peersReachedEpoch reports whether all nodes that are up use the ring table of the given epoch, or a later one.
+func (n *Node) peersReachedEpoch(epoch uint64) bool {
 	for _, p := range n.parts.Load().peers.Status() {
 		if p.Up && p.Epoch < epoch {
 			return false
@@ -131,8 +131,8 @@ func (n *Node) allUse(epoch uint64) bool {
 	return true
 }
 
-func (n *Node) discardLeft(ctx context.Context, t *ring.Table) error {
-	p, parts := n.parts.Load(), 0
+func (n *Node) discardMoved(ctx context.Context, t *ring.Table) error {
+	p, discarded := n.parts.Load(), 0
 	for part, s := range t.Sets {
 		if s.Holds(n.identity.Node) || p.store.Empty(part) {
 			continue
@@ -140,10 +140,10 @@ func (n *Node) discardLeft(ctx context.Context, t *ring.Table) error {
 		if err := p.store.Discard(ctx, part, s.Epoch); err != nil {
 			return err // tried again at the next tick
 		}
-		parts++
+		discarded++
 	}
-	if parts > 0 {
-		n.logger.Info("discarded the copies of partitions that this node has left", "partitions", parts, "epoch", t.Epoch)
+	if discarded > 0 {
+		n.logger.Info("discarded the copies of partitions that this node has left", "partitions", discarded, "epoch", t.Epoch)
 	}
 	return nil
 }

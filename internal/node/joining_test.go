@@ -12,7 +12,7 @@ import (
 
 // useTable installs a new ring table on this node only, and returns its epoch. The table assigns the given replica set
 // to every partition.
-func (s *serving) useTable(set ring.Set) uint64 {
+func (s *testNode) useTable(set ring.Set) uint64 {
 	s.t.Helper()
 	v := *s.view.Load()
 	set.Epoch = v.Table.Epoch + 1
@@ -30,14 +30,14 @@ func (s *serving) useTable(set ring.Set) uint64 {
 func TestJoiningNodeDiscardsEarlierCopies(t *testing.T) {
 	c := config(t, t.TempDir())
 	path := c.Directory.Path
-	n := serve(t, c).ready()
+	n := startNode(t, c).waitReady()
 	const keys = 20
 	for i := range keys {
 		n.expect("PUT", fmt.Sprint("/k", i), "value", 201, "")
 	}
 	self, other := n.identity.Node, n.identity.Node+1
 	epoch := n.useTable(ring.Set{Current: []ring.NodeID{other}, Next: []ring.NodeID{other, self}})
-	check := func(n *serving, when string) {
+	check := func(n *testNode, when string) {
 		t.Helper()
 		for i := range keys {
 			k := key.Key(fmt.Sprint("k", i))
@@ -54,21 +54,21 @@ func TestJoiningNodeDiscardsEarlierCopies(t *testing.T) {
 	if err := n.stop(); err != nil {
 		t.Fatal(err)
 	}
-	again := config(t, path)
-	again.EtcdPeerPort, again.EtcdClientPort = c.EtcdPeerPort, c.EtcdClientPort
-	check(serve(t, again), "after a restart")
+	restartConfig := config(t, path)
+	restartConfig.EtcdPeerPort, restartConfig.EtcdClientPort = c.EtcdPeerPort, c.EtcdClientPort
+	check(startNode(t, restartConfig), "after a restart")
 }
 
 func TestNodeDiscardsPartitionsThatItHasLeft(t *testing.T) {
-	n := serve(t, config(t, t.TempDir())).ready()
+	n := startNode(t, config(t, t.TempDir())).waitReady()
 	n.expect("PUT", "/k", "value", 201, "")
 	_, part := n.locate("k")
 	store := n.parts.Load().store
-	if n.discardLeft(t.Context(), n.table()) != nil || store.Empty(part) {
+	if n.discardMoved(t.Context(), n.table()) != nil || store.Empty(part) {
 		t.Error("discardLeft failed, or discarded a partition that the node still holds")
 	}
 	n.useTable(ring.Set{Current: []ring.NodeID{n.identity.Node + 1}})
-	if err := n.discardLeft(t.Context(), n.table()); err != nil || !store.Empty(part) {
+	if err := n.discardMoved(t.Context(), n.table()); err != nil || !store.Empty(part) {
 		t.Errorf("the node kept a partition that it has left: %v", err)
 	}
 }

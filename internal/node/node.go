@@ -96,10 +96,10 @@ type Node struct {
 	adminListener net.Listener // nil if the admin port is disabled or could not be opened
 	fs            *disk.FS
 	tracer        *telemetry.Tracer
-	observer      seams
+	observer      instrumentation
 	server        *api.Server
 	cluster       *cluster.Cluster
-	leave         func()         // stops n.cluster; idempotent
+	stopCluster   func()         // stops n.cluster; idempotent
 	initialMember cluster.Member // this node's member record, for use until the cluster has formed
 
 	// state is one of the State constants of package observe. It is never StateReadOnly, which is derived from the
@@ -108,14 +108,14 @@ type Node struct {
 	hashSeed        atomic.Uint64                // the cluster's seed for hashing keys
 	parts           atomic.Pointer[parts]        // nil until the node knows its cluster
 	view            atomic.Pointer[cluster.View] // nil until the node knows its cluster
-	peersMet        chan struct{}                // closed once all peers are connected, or the wait for them has timed out
-	unconfirmed     chan struct{}                // once closed, requests fail instead of awaiting startup
-	markUnconfirmed func()                       // closes n.unconfirmed; idempotent
+	peersReady      chan struct{}                // closed once all peers are connected, or the wait for them has timed out
+	startupWaitDone chan struct{}                // once closed, requests fail instead of awaiting startup
+	endStartupWait  func()                       // closes n.startupWaitDone; idempotent
 	refusal         atomic.Pointer[string]       // if not nil, why requests are refused even though n.parts is set
-	halting         context.Context              // ends, with a cause, when the node must stop serving
+	haltCtx         context.Context              // ends, with a cause, when the node must stop serving
 	halt            context.CancelCauseFunc
-	tables          tables
-	impairment      impairment
+	tables          tableState
+	impairedCache   impairedCache
 	removalReported atomic.Bool // another node has said that this one was removed
 	leaving         atomic.Bool // true while handOffPartitions waits for partitions to move to other nodes
 }
@@ -124,9 +124,9 @@ type Node struct {
 // store and builds all parts. The node neither serves nor sends requests until Run is called. Open's errors are
 // one-line messages for the user.
 func Open(ctx context.Context, c Config) (_ *Node, err error) {
-	n := &Node{config: c, logger: c.Logger, peersMet: make(chan struct{}), unconfirmed: make(chan struct{})}
-	n.markUnconfirmed = sync.OnceFunc(func() { close(n.unconfirmed) })
-	n.halting, n.halt = context.WithCancelCause(context.Background())
+	n := &Node{config: c, logger: c.Logger, peersReady: make(chan struct{}), startupWaitDone: make(chan struct{})}
+	n.endStartupWait = sync.OnceFunc(func() { close(n.startupWaitDone) })
+	n.haltCtx, n.halt = context.WithCancelCause(context.Background())
 	defer func() {
 		if err != nil {
 			n.release()
@@ -139,15 +139,15 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 		return nil, err
 	}
 	n.listenAdmin(ctx)
-	if err := c.Directory.Begin(c.Settings); err != nil {
+	if err := c.Directory.RecordStart(c.Settings); err != nil {
 		return nil, err
 	}
 	n.identity = c.Directory.Identity
-	known, err := n.loadStoredView()
+	view, err := n.loadStoredView()
 	if err != nil {
 		return nil, err
 	}
-	n.reportMended()
+	n.logRepairedFiles()
 	if n.fs, err = disk.Open(c.Directory.Path); err != nil {
 		return nil, c.Directory.Errorf("cannot be opened: %v", err)
 	}
@@ -155,31 +155,31 @@ func Open(ctx context.Context, c Config) (_ *Node, err error) {
 		n.logger.Warn("syncfs may not report all errors on this system, so each file and folder is synced individually", "kind", n.fs.Kind())
 	}
 	n.tracer, err = telemetry.NewTracer(ctx, telemetry.TraceConfig{
-		Endpoint: c.OTLPEndpoint, Sample: c.TraceSample, Node: c.Settings.Name, Cluster: n.clusterName(),
+		Endpoint: c.OTLPEndpoint, Sample: c.TraceSample, Node: c.Settings.Name, Cluster: n.clusterID(),
 		Version: c.Version, Getenv: c.Getenv,
 	}, c.Metrics.Metrics, c.Logger)
 	if err != nil {
 		return nil, err
 	}
-	n.observe()
-	if n.server, err = n.serveHTTP(); err != nil {
+	n.initObserver()
+	if n.server, err = n.newAPIServer(); err != nil {
 		return nil, err
 	}
-	if n.cluster, err = n.startCluster(ctx, known); err != nil {
+	if n.cluster, err = n.startCluster(ctx, view); err != nil {
 		return nil, err
 	}
-	n.leave = sync.OnceFunc(n.cluster.Stop)
-	if known != nil {
-		if err := n.build(known); err != nil {
+	n.stopCluster = sync.OnceFunc(n.cluster.Stop)
+	if view != nil {
+		if err := n.build(view); err != nil {
 			return nil, err
 		}
 	}
 	return n, nil
 }
 
-// reportMended logs which of the data directory's metadata files were restored from their backup copies since the last
+// logRepairedFiles logs which of the data directory's metadata files were restored from their backup copies since the last
 // call.
-func (n *Node) reportMended() {
+func (n *Node) logRepairedFiles() {
 	d := n.config.Directory
 	for _, name := range d.Mended {
 		n.logger.Warn("a metadata file in the data directory was damaged and was restored from its backup copy: check the disk", "file", name)
@@ -187,8 +187,8 @@ func (n *Node) reportMended() {
 	d.Mended = nil
 }
 
-// clusterName returns the cluster's id, or "" until the node has joined a cluster.
-func (n *Node) clusterName() string {
+// clusterID returns the cluster's id, or "" until the node has joined a cluster.
+func (n *Node) clusterID() string {
 	if n.identity.Node == 0 {
 		return ""
 	}
@@ -213,8 +213,8 @@ func portOf(l net.Listener) int { return l.Addr().(*net.TCPAddr).Port }
 
 // release frees the resources that Open acquired. It also works after Open has failed halfway.
 func (n *Node) release() {
-	if n.leave != nil {
-		n.leave()
+	if n.stopCluster != nil {
+		n.stopCluster()
 	}
 	for _, l := range []net.Listener{n.listener, n.peerListener, n.adminListener} {
 		if l != nil {
@@ -228,4 +228,4 @@ func (n *Node) release() {
 }
 
 // SetTraceSample changes the fraction of traces that are sampled; see Config.TraceSample.
-func (n *Node) SetTraceSample(share float64) { n.tracer.SetSample(share) }
+func (n *Node) SetTraceSample(fraction float64) { n.tracer.SetSample(fraction) }

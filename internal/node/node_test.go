@@ -26,7 +26,7 @@ func TestMain(m *testing.M) {
 	// A connection between two etcd members may outlive both by up to 5 seconds, its read timeout. So retry the leak
 	// check for a while.
 	leaks := goleak.Find()
-	for end := time.Now().Add(15 * time.Second); leaks != nil && time.Now().Before(end); {
+	for deadline := time.Now().Add(15 * time.Second); leaks != nil && time.Now().Before(deadline); {
 		leaks = goleak.Find() // Find itself also waits a little
 	}
 	if leaks != nil {
@@ -56,21 +56,21 @@ func config(t *testing.T, path string) Config {
 
 func freePort(t *testing.T, host string) int {
 	t.Helper()
-	found, err := freeport.Free(1, host)
+	ports, err := freeport.Free(1, host)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return found[0]
+	return ports[0]
 }
 
-// serving is a running node with helper methods for tests.
-type serving struct {
+// testNode is a running node with helper methods for tests.
+type testNode struct {
 	*Node
 	t    *testing.T
 	stop func() error
 }
 
-func serve(t *testing.T, c Config) *serving {
+func startNode(t *testing.T, c Config) *testNode {
 	t.Helper()
 	n, err := Open(t.Context(), c)
 	if err != nil {
@@ -79,14 +79,14 @@ func serve(t *testing.T, c Config) *serving {
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- n.Run(ctx) }()
-	s := &serving{Node: n, t: t}
+	s := &testNode{Node: n, t: t}
 	s.stop = sync.OnceValue(func() error { cancel(); return <-done })
 	t.Cleanup(func() { _ = s.stop() })
 	return s
 }
 
-// ready waits until the node serves.
-func (s *serving) ready() *serving {
+// waitReady waits until the node serves.
+func (s *testNode) waitReady() *testNode {
 	s.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); ; {
 		status, body := s.call("GET", "/_ready", "")
@@ -100,7 +100,7 @@ func (s *serving) ready() *serving {
 }
 
 // call sends one request on a connection of its own, and returns status and body.
-func (s *serving) call(method, path, body string) (int, string) {
+func (s *testNode) call(method, path, body string) (int, string) {
 	s.t.Helper()
 	r, err := http.NewRequestWithContext(s.t.Context(), method, "http://"+s.Address()+path, strings.NewReader(body))
 	if err != nil {
@@ -119,7 +119,7 @@ func (s *serving) call(method, path, body string) (int, string) {
 	return resp.StatusCode, string(b)
 }
 
-func (s *serving) expect(method, path, body string, status int, want string) {
+func (s *testNode) expect(method, path, body string, status int, want string) {
 	s.t.Helper()
 	got, text := s.call(method, path, body)
 	if got != status || !strings.Contains(text, want) {
@@ -129,7 +129,7 @@ func (s *serving) expect(method, path, body string, status int, want string) {
 
 func TestKeysSurviveRestart(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "deep", "data")
-	s := serve(t, config(t, dir)).ready()
+	s := startNode(t, config(t, dir)).waitReady()
 	s.expect("POST", "/a/b", "v1", 201, "")
 	s.expect("PUT", "/a/b", "v2", 200, "")
 	s.expect("GET", "/_ready", "", 200, "")
@@ -140,7 +140,7 @@ func TestKeysSurviveRestart(t *testing.T) {
 	if err := s.stop(); err != nil {
 		t.Errorf("the node ended with %v", err)
 	}
-	s = serve(t, config(t, dir)).ready()
+	s = startNode(t, config(t, dir)).waitReady()
 	s.expect("GET", "/a/b", "", 200, "v2")
 	s.expect("GET", "/_cluster_status", "", 200, `"start":2`)
 }
@@ -148,10 +148,10 @@ func TestKeysSurviveRestart(t *testing.T) {
 func TestDrainingNodeIsUnreadyButAnswers(t *testing.T) {
 	c := config(t, t.TempDir())
 	c.DrainDelay = time.Minute // cut short below, by closing the listener
-	s := serve(t, c).ready()
+	s := startNode(t, c).waitReady()
 	s.expect("PUT", "/k", "v", 201, "")
-	ended := make(chan error, 1)
-	go func() { ended <- s.stop() }()
+	done := make(chan error, 1)
+	go func() { done <- s.stop() }()
 	deadline := time.Now().Add(10 * time.Second)
 	for status := 0; status != 503; {
 		if status, _ = s.call("GET", "/_ready", ""); time.Now().After(deadline) {
@@ -164,7 +164,7 @@ func TestDrainingNodeIsUnreadyButAnswers(t *testing.T) {
 		t.Errorf("a draining node still advertises itself to load balancers: %v", got)
 	}
 	s.listener.Close()
-	<-ended // Run returns the closed listener's error, which is expected here
+	<-done // Run returns the closed listener's error, which is expected here
 }
 
 func TestErrorNamesBusyPort(t *testing.T) {
@@ -185,7 +185,7 @@ func TestErrorNamesBusyPort(t *testing.T) {
 
 func TestErrorNamesDirectoryOfDamagedStore(t *testing.T) {
 	dir := t.TempDir()
-	s := serve(t, config(t, dir)).ready()
+	s := startNode(t, config(t, dir)).waitReady()
 	s.expect("PUT", "/k", "v", 201, "")
 	if err := s.stop(); err != nil {
 		t.Fatal(err)

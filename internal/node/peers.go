@@ -14,27 +14,27 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// local implements peer.Local. It serves requests from peers using this node's replica, coordinator and ring table.
-type local struct {
+// localHandler implements peer.Local. It serves requests from peers using this node's replica, coordinator and ring table.
+type localHandler struct {
 	*replica.Replica
 	coord *coordinator.Coordinator
 	node  *Node
 }
 
-func (l local) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {
+func (l localHandler) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {
 	return l.coord.Execute(ctx, k, o)
 }
 
-func (l local) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+func (l localHandler) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 	return l.coord.Get(ctx, k)
 }
 
-func (l local) State() peer.State {
+func (l localHandler) State() peer.State {
 	name, ready := l.node.reportedState()
 	return peer.State{Name: name, Ready: ready, Epoch: l.node.table().Epoch, Clock: l.Replica.Status().Clock}
 }
 
-func (l local) Table() []byte {
+func (l localHandler) Table() []byte {
 	b, err := l.node.table().Encode()
 	if err != nil {
 		return nil // a table in use can always be encoded
@@ -42,23 +42,23 @@ func (l local) Table() []byte {
 	return b
 }
 
-func (l local) Digests(_ context.Context, from ring.NodeID, i inventory.Inquiry) (inventory.Digests, error) {
-	return l.node.digests(from, i), nil
+func (l localHandler) Digests(_ context.Context, from ring.NodeID, req inventory.Inquiry) (inventory.Digests, error) {
+	return l.node.digests(from, req), nil
 }
 
 // digests answers a node's request for this node's digests. For partitions that move to this node, the answer includes
 // the number of keys received so far.
-func (n *Node) digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
+func (n *Node) digests(from ring.NodeID, req inventory.Inquiry) inventory.Digests {
 	p := n.parts.Load()
-	d := p.repair.Digests(from, i)
-	for at := range d.Moves {
-		d.Moves[at].Keys = p.store.Tally(d.Moves[at].Partition).Keys
+	d := p.repair.Digests(from, req)
+	for i := range d.Moves {
+		d.Moves[i].Keys = p.store.Tally(d.Moves[i].Partition).Keys
 	}
 	return d
 }
 
-func (l local) List(ctx context.Context, wanted inventory.Listing) (inventory.Entries, error) {
-	return l.node.parts.Load().repair.List(ctx, wanted)
+func (l localHandler) List(ctx context.Context, req inventory.Listing) (inventory.Entries, error) {
+	return l.node.parts.Load().repair.List(ctx, req)
 }
 
 // onPeerState handles a peer's reported state: it merges the peer's clock into this node's, and checks whether the peer
@@ -70,13 +70,13 @@ func (n *Node) onPeerState(s peer.State) {
 	}
 }
 
-// peerAt returns the connection to another node, or nil if that node is not a member.
-func (n *Node) peerAt(id ring.NodeID) coordinator.Peer {
+// peerFor returns the connection to another node, or nil if that node is not a member.
+func (n *Node) peerFor(id ring.NodeID) coordinator.Peer {
 	parts := n.parts.Load()
 	if parts == nil {
 		return nil
 	}
-	if observed, made := parts.observedPeers.Load(id); made {
+	if observed, ok := parts.observedPeers.Load(id); ok {
 		return observed.(coordinator.Peer)
 	}
 	p := parts.peers.To(id)
@@ -89,7 +89,7 @@ func (n *Node) peerAt(id ring.NodeID) coordinator.Peer {
 
 // fetch reads another node's copy of a value.
 func (n *Node) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ register.Stamp) (register.Record, io.ReadCloser, error) {
-	p := n.peerAt(from)
+	p := n.peerFor(from)
 	if p == nil {
 		return register.Record{}, nil, register.ErrUnreachable
 	}
@@ -99,22 +99,22 @@ func (n *Node) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ registe
 // repairPeer adapts a peer connection to repair.Peer.
 type repairPeer struct {
 	coordinator.Peer
-	wire *peer.Peer
+	conn *peer.Peer
 }
 
-// repairPeerAt returns the connection to another node, or nil if that node is not a member.
-func (n *Node) repairPeerAt(id ring.NodeID) repair.Peer {
-	observed, wire := n.peerAt(id), n.parts.Load().peers.To(id)
-	if observed == nil || wire == nil {
+// repairPeerFor returns the connection to another node, or nil if that node is not a member.
+func (n *Node) repairPeerFor(id ring.NodeID) repair.Peer {
+	observed, conn := n.peerFor(id), n.parts.Load().peers.To(id)
+	if observed == nil || conn == nil {
 		return nil
 	}
-	return repairPeer{observed, wire}
+	return repairPeer{observed, conn}
 }
 
-func (d repairPeer) Digests(ctx context.Context, i inventory.Inquiry) (inventory.Digests, error) {
-	return d.wire.Digests(ctx, i)
+func (p repairPeer) Digests(ctx context.Context, req inventory.Inquiry) (inventory.Digests, error) {
+	return p.conn.Digests(ctx, req)
 }
 
-func (d repairPeer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
-	return d.wire.List(ctx, l)
+func (p repairPeer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
+	return p.conn.List(ctx, l)
 }

@@ -13,12 +13,12 @@ import (
 // its cluster, so that it can say what the node waits for. Requests for keys are refused until there is a coordinator.
 // A restarted node has a coordinator at once, but needs a moment to connect to its peers. During that moment requests
 // wait instead of failing, because a load balancer that has not noticed the restart may still send them here. If the
-// check for an outdated data directory (rollback.go) takes longer than unconfirmedAfter, requests stop waiting and are
+// check for an outdated data directory (rollback.go) takes longer than startupWaitTimeout, requests stop waiting and are
 // refused.
 type readiness struct{ *Node }
 
 func (r readiness) Write(ctx context.Context, k key.Key, change register.Change, body io.Reader, size int64) (register.Outcome, error) {
-	parts, err := r.open(ctx)
+	parts, err := r.awaitReady(ctx)
 	if err != nil {
 		return register.Outcome{}, err
 	}
@@ -26,34 +26,34 @@ func (r readiness) Write(ctx context.Context, k key.Key, change register.Change,
 }
 
 func (r readiness) Read(ctx context.Context, k key.Key, eventual bool) (register.Record, io.ReadSeekCloser, error) {
-	parts, err := r.open(ctx)
+	parts, err := r.awaitReady(ctx)
 	if err != nil {
 		return register.Record{}, nil, err
 	}
 	return parts.coord.Read(ctx, k, eventual)
 }
 
-func (r readiness) open(ctx context.Context) (*parts, error) {
+func (r readiness) awaitReady(ctx context.Context) (*parts, error) {
 	parts := r.parts.Load()
 	if parts == nil || r.refusal.Load() != nil {
 		return nil, r.notReadyError()
 	}
 	select {
-	case <-r.peersMet:
+	case <-r.peersReady:
 		return parts, nil
 	default:
 	}
 	select {
-	case <-r.peersMet:
+	case <-r.peersReady:
 		return parts, nil
-	case <-r.unconfirmed:
+	case <-r.startupWaitDone:
 		return nil, r.notReadyError()
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
 }
 
-func (r readiness) notReadyError() error { return &register.NotReadyError{Why: r.waiting()} }
+func (r readiness) notReadyError() error { return &register.NotReadyError{Why: r.waitReason()} }
 
 // writable returns an error if a write of the given size would be refused now.
 func (n *Node) writable(size int64) error {

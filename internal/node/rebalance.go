@@ -28,19 +28,19 @@ func (n *Node) rebalancerView() (v rebalance.View, known bool) {
 		Table: view.Table, Replicas: view.Settings.Replicas,
 		Paused: wishes.Hold == cluster.Paused, Canceled: wishes.Hold == cluster.Canceled,
 	}
-	for i, m := range wishes.Planned(view.Members) {
-		of := view.Members[i]
+	for i, m := range wishes.RingMembers(view.Members) {
+		member := view.Members[i]
 		// A dead node that is being removed must not block moves, even if its software is too old to support moves.
-		lost := wishes.Nodes[of.Name].Remove && n.lost(m.ID)
-		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], Moves: of.Moves || lost})
+		lost := wishes.Nodes[member.Name].Remove && n.isLost(m.ID)
+		v.Members = append(v.Members, rebalance.Member{Member: m, Up: up[m.ID], Moves: member.Moves || lost})
 	}
 	return v, n.cluster.Status().Connected
 }
 
 const lostAfter = 30 * time.Second
 
-// lost reports whether a node has been down for longer than lostAfter.
-func (n *Node) lost(id ring.NodeID) bool {
+// isLost reports whether a node has been down for longer than lostAfter.
+func (n *Node) isLost(id ring.NodeID) bool {
 	for _, p := range n.parts.Load().peers.Status() {
 		if p.Node == id {
 			return !p.Up && time.Since(p.Since) > lostAfter
@@ -61,21 +61,21 @@ func (n *Node) askMoves(ctx context.Context, node ring.NodeID) (inventory.Digest
 	return p.Digests(ctx, inventory.Inquiry{})
 }
 
-var errOtherTable = errors.New("the ring has changed meanwhile")
+var errTableChanged = errors.New("the ring has changed meanwhile")
 
-func (n *Node) publishTable(ctx context.Context, after, next *ring.Table) error {
+func (n *Node) publishTable(ctx context.Context, prev, next *ring.Table) error {
 	view := n.view.Load()
-	if view.Table != after {
-		return errOtherTable
+	if view.Table != prev {
+		return errTableChanged
 	}
 	return n.cluster.PublishTable(ctx, view.TableRevision, next)
 }
 
-const retireEvery = time.Second
+const retireInterval = time.Second
 
 // retireRemoved unregisters the nodes that are being removed, once no ring table in use includes them.
 func (n *Node) retireRemoved(ctx context.Context) error {
-	tick := time.NewTicker(retireEvery)
+	tick := time.NewTicker(retireInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -85,7 +85,7 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 		}
 		view, wishes := n.view.Load(), n.cluster.Wishes()
 		for _, m := range view.Members {
-			if !wishes.Nodes[m.Name].Remove || view.Table.Names(m.Node) || !n.allUse(view.Table.Epoch) {
+			if !wishes.Nodes[m.Name].Remove || view.Table.Names(m.Node) || !n.peersReachedEpoch(view.Table.Epoch) {
 				continue
 			}
 			// Errors are ignored: either another node has already unregistered the member, or the next tick retries.
@@ -99,8 +99,8 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 // Timing of -drain-on-stop.
 const (
 	drainPollInterval = 200 * time.Millisecond
-	leaveLimit        = time.Minute      // if no move is in progress, give up the drain after this long
-	moveLimit         = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
+	drainIdleTimeout  = time.Minute      // if no move is in progress, give up the drain after this long
+	drainMoveTimeout  = 15 * time.Minute // if moves are in progress, give up when none has completed for this long
 )
 
 // handOffPartitions drains this node, and waits until other nodes have taken over its partitions or the moves stall.
@@ -113,8 +113,8 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 		n.logger.Warn("this node keeps its partitions while it is stopped", "why", err)
 		return
 	}
-	began, left, since := time.Now(), n.countHeldPartitions(), time.Now()
-	n.logger.Info("giving the partitions to the other nodes", "partitions", left)
+	began, remaining, lastProgress := time.Now(), n.countHeldPartitions(), time.Now()
+	n.logger.Info("giving the partitions to the other nodes", "partitions", remaining)
 	n.leaving.Store(true)
 	defer n.leaving.Store(false)
 	for tick := time.NewTicker(drainPollInterval); n.countHeldPartitions() > 0; {
@@ -123,11 +123,11 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if now := n.countHeldPartitions(); now != left {
-			left, since = now, time.Now()
+		if held := n.countHeldPartitions(); held != remaining {
+			remaining, lastProgress = held, time.Now()
 		}
-		if at := n.parts.Load().rebalancer.Status(); time.Since(since) > leaveTimeout(at, n.identity.Node) {
-			n.logger.Warn("the drain is making no progress, so this node stops and keeps its remaining partitions", "partitions", left, "why", at.Waits)
+		if status := n.parts.Load().rebalancer.Status(); time.Since(lastProgress) > leaveTimeout(status, n.identity.Node) {
+			n.logger.Warn("the drain is making no progress, so this node stops and keeps its remaining partitions", "partitions", remaining, "why", status.Waits)
 			return
 		}
 	}
@@ -135,15 +135,15 @@ func (n *Node) handOffPartitions(ctx context.Context) {
 }
 
 // leaveTimeout returns how long a stopping node waits for the next of its partitions to finish moving away.
-func leaveTimeout(at rebalance.Status, self ring.NodeID) time.Duration {
-	moving := slices.ContainsFunc(at.Moves, func(m rebalance.Move) bool { return m.Set.Leaves(self) })
+func leaveTimeout(status rebalance.Status, self ring.NodeID) time.Duration {
+	moving := slices.ContainsFunc(status.Moves, func(m rebalance.Move) bool { return m.Set.Leaves(self) })
 	switch {
-	case moving && at.Offline <= leaveLimit: // completing a move needs etcd; a short outage is tolerated
-		return moveLimit
-	case at.Paused || at.Canceled:
+	case moving && status.Offline <= drainIdleTimeout: // completing a move needs etcd; a short outage is tolerated
+		return drainMoveTimeout
+	case status.Paused || status.Canceled:
 		return 0
 	}
-	return leaveLimit
+	return drainIdleTimeout
 }
 
 // countHeldPartitions counts the partitions that this node holds.

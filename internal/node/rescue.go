@@ -22,30 +22,30 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 	if n.identity == nil || n.identity.Node == 0 {
 		return ring.Loss{}, c.Directory.Errorf("has never been in a cluster: nothing was changed")
 	}
-	known := &cluster.View{}
-	if found, err := datadir.Load(c.Directory, datadir.ViewFile, (*storedView)(known)); !found {
+	view := &cluster.View{}
+	if found, err := datadir.Load(c.Directory, datadir.ViewFile, (*storedView)(view)); !found {
 		return ring.Loss{}, errors.Join(err, c.Directory.Errorf("does not know its cluster: nothing was changed"))
 	}
 	for _, name := range lost {
-		at := slices.IndexFunc(known.Members, func(m cluster.Member) bool { return m.Name == name })
-		if at < 0 || name == n.identity.Name {
-			return ring.Loss{}, fmt.Errorf("%.64q is not another node of this cluster; its nodes are %s; nothing was changed", name, names(known.Members))
+		i := slices.IndexFunc(view.Members, func(m cluster.Member) bool { return m.Name == name })
+		if i < 0 || name == n.identity.Name {
+			return ring.Loss{}, fmt.Errorf("%.64q is not another node of this cluster; its nodes are %s; nothing was changed", name, memberNames(view.Members))
 		}
 	}
-	if known.Quorate(lost, n.identity.Name) {
+	if view.Quorate(lost, n.identity.Name) {
 		return ring.Loss{}, fmt.Errorf("etcd can go on without %s, so no rescue is needed: start this node, and then use 'estorajed forget'; nothing was changed", strings.Join(lost, " and "))
 	}
-	for _, m := range known.Members {
-		if slices.Contains(lost, m.Name) && answers(ctx, m) {
+	for _, m := range view.Members {
+		if slices.Contains(lost, m.Name) && peerPortOpen(ctx, m) {
 			return ring.Loss{}, fmt.Errorf("%s may still be running, because its peer port on %s accepts connections: stop that node permanently first; nothing was changed", m.Name, m.Host)
 		}
 	}
-	after, loss := known.Without(lost)
+	after, loss := view.Without(lost)
 	if !confirmed {
 		return loss, nil
 	}
-	at := slices.IndexFunc(after.Members, func(m cluster.Member) bool { return m.Node == n.identity.Node })
-	self := &after.Members[at]
+	i := slices.IndexFunc(after.Members, func(m cluster.Member) bool { return m.Node == n.identity.Node })
+	self := &after.Members[i]
 	self.Host, self.EtcdClientPort, self.EtcdPeerPort = c.Host, c.EtcdClientPort, c.EtcdPeerPort
 	if err := cluster.Refound(ctx, n.clusterConfig(nil), after); err != nil {
 		return loss, err
@@ -53,9 +53,9 @@ func Rescue(ctx context.Context, c Config, lost []string, confirmed bool) (ring.
 	return loss, c.Directory.Save(datadir.ViewFile, (*storedView)(after))
 }
 
-// answers reports whether a node's peer port accepts connections.
-func answers(ctx context.Context, m cluster.Member) bool {
-	ctx, cancel := context.WithTimeout(ctx, recallLimit)
+// peerPortOpen reports whether a node's peer port accepts connections.
+func peerPortOpen(ctx context.Context, m cluster.Member) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(m.Host, strconv.Itoa(m.PeerPort)))
 	if err == nil {

@@ -22,75 +22,75 @@ import (
 // But as soon as other nodes use a newer table, this node must not coordinate requests, because replicas would refuse
 // many of its messages. So it lets other nodes coordinate; see outdatedTable.
 
-// tables holds the state for fetching and storing new ring tables.
-type tables struct {
+// tableState holds the state for fetching and storing new ring tables.
+type tableState struct {
 	mu     sync.Mutex    // held while a newer view is written to disk
 	latest *cluster.View // the newest view, possibly not on disk yet; if nil, Node.view is the newest
 
 	joining atomic.Pointer[[]int] // partitions for which this node still refuses requests; see joining.go
 
-	unwritten atomic.Pointer[error]      // why saving the newest view failed; nil after a successful write
-	newer     atomic.Pointer[newerTable] // set whenever another node reports a newer epoch
-	fetching  atomic.Bool                // a newer table is being fetched or written
-	failed    atomic.Pointer[time.Time]  // when fetching or writing a table last failed
-	fetches   sync.WaitGroup             // fetches in progress
-	left      sync.Map                   // ring.NodeID → the time when that node's membership ended
+	saveErr  atomic.Pointer[error]      // why saving the newest view failed; nil after a successful write
+	newer    atomic.Pointer[newerTable] // set whenever another node reports a newer epoch
+	fetching atomic.Bool                // a newer table is being fetched or written
+	failedAt atomic.Pointer[time.Time]  // when fetching or writing a table last failed
+	fetches  sync.WaitGroup             // fetches in progress
+	leftAt   sync.Map                   // ring.NodeID → the time when that node's membership ended
 }
 
 // A newerTable records that another node reported a newer ring epoch than this node's, and when it did so.
 type newerTable struct {
-	epoch uint64
-	at    time.Time
+	epoch      uint64
+	reportedAt time.Time
 }
 
 const (
-	newerTableTTL = 2 * time.Second // a newerTable expires after this time, unless a heartbeat renews it
-	fetchLimit    = time.Second     // timeout for fetching a table from one peer
-	fetchPause    = time.Second     // delay after a failed fetch
+	newerTableTTL   = 2 * time.Second // a newerTable expires after this time, unless a heartbeat renews it
+	fetchTimeout    = time.Second     // timeout for fetching a table from one peer
+	fetchRetryDelay = time.Second     // delay after a failed fetch
 )
 
 // onViewChange applies a change of the cluster that etcd has reported.
 func (n *Node) onViewChange(v cluster.View) {
-	_ = n.adopt(func(was *cluster.View) *cluster.View {
-		if v.Table.Epoch < was.Table.Epoch {
-			v.Table, v.TableRevision = was.Table, was.TableRevision
+	_ = n.updateView(func(prev *cluster.View) *cluster.View {
+		if v.Table.Epoch < prev.Table.Epoch {
+			v.Table, v.TableRevision = prev.Table, prev.TableRevision
 		}
 		return &v
 	})
 }
 
-// adopt applies change to the latest view and saves the result. The node uses the new view once it is on disk. If the
+// updateView applies change to the latest view and saves the result. The node uses the new view once it is on disk. If the
 // write fails, adopt logs the error, and the next change builds on the unwritten view.
-func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
+func (n *Node) updateView(change func(*cluster.View) *cluster.View) error {
 	t := &n.tables
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	was := n.view.Load()
-	if was == nil {
+	prev := n.view.Load()
+	if prev == nil {
 		return nil // the cluster is still being formed
 	}
 	if t.latest == nil {
-		t.latest = was
+		t.latest = prev
 	}
-	if t.latest = change(t.latest); t.latest == was {
+	if t.latest = change(t.latest); t.latest == prev {
 		return nil
 	}
-	err := n.discardEarlier(t.latest.Table)
+	err := n.discardStale(t.latest.Table)
 	if err == nil {
 		err = n.config.Directory.Save(datadir.ViewFile, (*storedView)(t.latest))
 	}
 	if err != nil {
-		if t.unwritten.Swap(&err) == nil {
+		if t.saveErr.Swap(&err) == nil {
 			n.logger.Error("the updated cluster view cannot be written to disk, so this node keeps its previous view", "epoch", t.latest.Table.Epoch, "error", err)
 		}
 		return err
 	}
-	t.unwritten.Store(nil)
-	n.noteLeavers(was, t.latest)
+	t.saveErr.Store(nil)
+	n.recordDepartures(prev, t.latest)
 	n.view.Store(t.latest)
-	n.joined()
-	if epoch := t.latest.Table.Epoch; epoch > was.Table.Epoch {
-		n.logger.Info("ring changed", "epoch", epoch, "was", was.Table.Epoch)
+	n.clearJoining()
+	if epoch := t.latest.Table.Epoch; epoch > prev.Table.Epoch {
+		n.logger.Info("ring changed", "epoch", epoch, "was", prev.Table.Epoch)
 	}
 	if parts := n.parts.Load(); parts != nil {
 		for _, m := range t.latest.Members {
@@ -109,18 +109,18 @@ func (n *Node) adopt(change func(*cluster.View) *cluster.View) error {
 // removalGracePeriod is how long the other nodes still answer a removed node, so that it can finish its clients' requests.
 const removalGracePeriod = time.Minute
 
-// noteLeavers records the time of departure for each member that is missing from the new view.
-func (n *Node) noteLeavers(was, is *cluster.View) {
-	for _, m := range was.Members {
-		if !slices.ContainsFunc(is.Members, func(other cluster.Member) bool { return other.Node == m.Node }) {
-			n.tables.left.Store(m.Node, time.Now())
+// recordDepartures records the time of departure for each member that is missing from the new view.
+func (n *Node) recordDepartures(prev, next *cluster.View) {
+	for _, m := range prev.Members {
+		if !slices.ContainsFunc(next.Members, func(other cluster.Member) bool { return other.Node == m.Node }) {
+			n.tables.leftAt.Store(m.Node, time.Now())
 		}
 	}
 }
 
 func (n *Node) hasJustLeft(id ring.NodeID) bool {
-	at, left := n.tables.left.Load(id)
-	return left && time.Since(at.(time.Time)) < removalGracePeriod
+	leftAt, ok := n.tables.leftAt.Load(id)
+	return ok && time.Since(leftAt.(time.Time)) < removalGracePeriod
 }
 
 // isExpelled reports whether a node was removed or replaced. It returns false during the grace period
@@ -132,11 +132,11 @@ func (n *Node) isExpelled(id ring.NodeID) bool {
 // outdatedTable returns an error if other nodes use a newer ring table that this node cannot write to disk. This node
 // then lets those nodes coordinate requests.
 func (n *Node) outdatedTable() error {
-	why, newer, epoch := n.tables.unwritten.Load(), n.tables.newer.Load(), n.table().Epoch
-	if why == nil || newer == nil || newer.epoch <= epoch || time.Since(newer.at) > newerTableTTL {
+	saveErr, newer, epoch := n.tables.saveErr.Load(), n.tables.newer.Load(), n.table().Epoch
+	if saveErr == nil || newer == nil || newer.epoch <= epoch || time.Since(newer.reportedAt) > newerTableTTL {
 		return nil
 	}
-	return fmt.Errorf("others use a newer ring table, but this node stays at epoch %d because the new table cannot be written to its disk: %w", epoch, *why)
+	return fmt.Errorf("others use a newer ring table, but this node stays at epoch %d because the new table cannot be written to its disk: %w", epoch, *saveErr)
 }
 
 // onPeerEpoch is called on learning that another node uses the ring table of the given epoch. If this node's table is
@@ -147,20 +147,20 @@ func (n *Node) onPeerEpoch(epoch uint64) {
 	if view == nil {
 		return
 	}
-	older := epoch > view.Table.Epoch
-	if !older && t.unwritten.Load() == nil {
+	behind := epoch > view.Table.Epoch
+	if !behind && t.saveErr.Load() == nil {
 		return
 	}
-	if older {
+	if behind {
 		t.newer.Store(&newerTable{epoch, time.Now()})
 	}
-	if last := t.failed.Load(); last != nil && time.Since(*last) < fetchPause || t.fetching.Swap(true) {
+	if last := t.failedAt.Load(); last != nil && time.Since(*last) < fetchRetryDelay || t.fetching.Swap(true) {
 		return
 	}
 	t.fetches.Go(func() {
 		defer t.fetching.Store(false)
 		if err := n.fetchTable(epoch); err != nil {
-			t.failed.Store(new(time.Now()))
+			t.failedAt.Store(new(time.Now()))
 			n.logger.Debug("a newer ring table could not be fetched or written", "epoch", epoch, "error", err)
 		}
 	})
@@ -171,10 +171,10 @@ var errNoTable = errors.New("no peer gave a newer table")
 // fetchTable adopts a ring table of at least the given epoch. If an earlier view could not be written to disk, it
 // retries that write first. If there is no such view, or its table is too old, it asks the peers.
 func (n *Node) fetchTable(epoch uint64) error {
-	var known *cluster.View
-	same := func(v *cluster.View) *cluster.View { known = v; return v }
-	if n.tables.unwritten.Load() != nil {
-		if err := n.adopt(same); err != nil || known.Table.Epoch >= epoch {
+	var latest *cluster.View
+	unchanged := func(v *cluster.View) *cluster.View { latest = v; return v }
+	if n.tables.saveErr.Load() != nil {
+		if err := n.updateView(unchanged); err != nil || latest.Table.Epoch >= epoch {
 			return err
 		}
 	}
@@ -186,22 +186,22 @@ func (n *Node) fetchTable(epoch uint64) error {
 		if p == nil || !p.Up() {
 			continue
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), fetchLimit)
+		ctx, cancel := context.WithTimeout(context.Background(), fetchTimeout)
 		b, err := p.Table(ctx)
 		cancel()
 		if err != nil {
 			continue
 		}
 		table, err := ring.Decode(b)
-		// 'estorajed rescue' advances the epoch by RescueAhead. A table that far ahead is accepted only from etcd.
-		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueAhead {
+		// 'estorajed rescue' advances the epoch by RescueGap. A table that far ahead is accepted only from etcd.
+		if err != nil || table.Epoch < epoch || table.Epoch >= n.table().Epoch+cluster.RescueGap {
 			continue
 		}
-		return n.adopt(func(was *cluster.View) *cluster.View {
-			if table.Epoch <= was.Table.Epoch {
-				return was
+		return n.updateView(func(prev *cluster.View) *cluster.View {
+			if table.Epoch <= prev.Table.Epoch {
+				return prev
 			}
-			newer := *was
+			newer := *prev
 			newer.Table = table
 			return &newer
 		})

@@ -37,12 +37,12 @@ import (
 
 // Timing of the rollback check, and of storing the peers' progress.
 const (
-	recallLimit      = time.Second            // timeout of one request
-	recallPause      = 100 * time.Millisecond // delay between attempts
-	recallGrace      = 300 * time.Millisecond // extra wait for the remaining nodes once a majority has answered
-	recallStart      = 10 * time.Second       // longest extra wait for nodes whose port is open; they may be starting
-	unconfirmedAfter = 2 * time.Second        // if the check takes longer, the node refuses clients and logs a warning
-	rememberEvery    = 2 * time.Second
+	probeTimeout         = time.Second            // timeout of one request
+	probeRetryDelay      = 100 * time.Millisecond // delay between attempts
+	majorityGracePeriod  = 300 * time.Millisecond // extra wait for the remaining nodes once a majority has answered
+	startingPeerTimeout  = 10 * time.Second       // longest extra wait for nodes whose port is open; they may be starting
+	startupWaitTimeout   = 2 * time.Second        // if the check takes longer, the node refuses clients and logs a warning
+	progressSaveInterval = 2 * time.Second
 )
 
 // storedProgress returns the progress that the data directory had before this start.
@@ -50,8 +50,8 @@ func (n *Node) storedProgress(lsn, epoch uint64) peer.Progress {
 	return peer.Progress{Start: n.identity.Served.Start, Life: n.identity.Served.Life, LSN: lsn, Epoch: epoch}
 }
 
-// takePart runs the rollback check. If the check passes, this node starts to take part in the cluster.
-func (n *Node) takePart(ctx context.Context) error {
+// checkAndActivate runs the rollback check. If the check passes, this node starts to take part in the cluster.
+func (n *Node) checkAndActivate(ctx context.Context) error {
 	for view := n.view.Load(); view != nil; {
 		var err error
 		if view, err = n.checkRollback(ctx, view); err != nil {
@@ -67,7 +67,7 @@ func (n *Node) takePart(ctx context.Context) error {
 
 // A rollbackAnswer is a peer's answer to the rollback check.
 type rollbackAnswer struct {
-	by       cluster.Member
+	member   cluster.Member
 	progress []peer.KnownProgress
 	err      error // non-nil if this node was expelled, or its directory belongs to another cluster
 }
@@ -79,50 +79,50 @@ type rollbackAnswer struct {
 func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cluster.View, _ error) {
 	members := n.witnesses(view)
 	others := slices.DeleteFunc(slices.Clone(members), func(m cluster.Member) bool { return m.Node == n.identity.Node })
-	asking, enough := context.WithCancel(ctx)
-	var all sync.WaitGroup
-	defer all.Wait()
-	defer enough()
-	answers, latest := make(chan rollbackAnswer, len(others)), make(chan lookup)
-	quiet := make(map[ring.NodeID]*probeStatus, len(others))
+	probeCtx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
+	defer cancel()
+	answers, viewChanges := make(chan rollbackAnswer, len(others)), make(chan viewResult)
+	probes := make(map[ring.NodeID]*probeStatus, len(others))
 	for _, m := range others {
 		s := new(probeStatus)
-		quiet[m.Node] = s
-		all.Go(func() { n.ask(asking, m, s, answers) })
+		probes[m.Node] = s
+		wg.Go(func() { n.probePeer(probeCtx, m, s, answers) })
 	}
-	reminder := time.NewTimer(unconfirmedAfter)
+	reminder := time.NewTimer(startupWaitTimeout)
 	defer reminder.Stop()
 	var grace <-chan time.Time
-	var majority time.Time // when a majority had answered
-	for silent := others; len(silent) > 0; {
-		if grace == nil && len(others)-len(silent) >= len(members)/2 {
-			grace, majority = time.After(recallGrace), time.Now()
+	var majorityAt time.Time // when a majority had answered
+	for pending := others; len(pending) > 0; {
+		if grace == nil && len(others)-len(pending) >= len(members)/2 {
+			grace, majorityAt = time.After(majorityGracePeriod), time.Now()
 		}
 		select {
 		case a := <-answers:
-			if err := n.compareWith(a); err != nil {
+			if err := n.checkRollbackAnswer(a); err != nil {
 				return nil, err
 			}
-			silent = slices.DeleteFunc(silent, func(m cluster.Member) bool { return m.Node == a.by.Node })
+			pending = slices.DeleteFunc(pending, func(m cluster.Member) bool { return m.Node == a.member.Node })
 			if n.refusal.Load() != nil {
-				n.setWaitReason(silent, quiet, len(others)-len(silent) >= len(members)/2)
+				n.setWaitReason(pending, probes, len(others)-len(pending) >= len(members)/2)
 			}
 		case <-grace:
-			if time.Since(majority) >= recallStart || !slices.ContainsFunc(silent, func(m cluster.Member) bool { return quiet[m.Node].listens.Load() }) {
+			if time.Since(majorityAt) >= startingPeerTimeout || !slices.ContainsFunc(pending, func(m cluster.Member) bool { return probes[m.Node].portOpen.Load() }) {
 				n.refusal.Store(nil)
 				return nil, nil
 			}
-			grace = time.After(recallPause)
+			grace = time.After(probeRetryDelay)
 		case <-reminder.C:
-			n.setWaitReason(silent, quiet, grace != nil)
-			n.markUnconfirmed()
-			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", reasons(silent, quiet), "majority", grace != nil)
-			reminder.Reset(tellEvery)
+			n.setWaitReason(pending, probes, grace != nil)
+			n.endStartupWait()
+			n.logger.Warn("waiting for other nodes to say whether this node's data directory is up to date", "missing", describePending(pending, probes), "majority", grace != nil)
+			reminder.Reset(waitLogInterval)
 			if grace == nil {
-				all.Go(func() { n.lookUp(asking, members, latest) })
+				wg.Go(func() { n.checkMembersChanged(probeCtx, members, viewChanges) })
 			}
-		case l := <-latest:
-			return l.view, l.err
+		case result := <-viewChanges:
+			return result.view, result.err
 		case <-ctx.Done():
 			return nil, ctx.Err()
 		}
@@ -131,15 +131,15 @@ func (n *Node) checkRollback(ctx context.Context, view *cluster.View) (newer *cl
 	return nil, nil
 }
 
-// A lookup is a result of Node.lookUp: either the members have changed, or this node was removed.
-type lookup struct {
+// A viewResult is a result of Node.checkMembersChanged: either the members have changed, or this node was removed.
+type viewResult struct {
 	view *cluster.View
 	err  error // non-nil if this node is no longer a member
 }
 
-// lookUp reads the members from etcd. It sends a result only if the members to ask (see Node.witnesses) have changed,
+// checkMembersChanged reads the members from etcd. It sends a result only if the members to ask (see Node.witnesses) have changed,
 // or if the cluster refuses this node.
-func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- lookup) {
+func (n *Node) checkMembersChanged(ctx context.Context, asked []cluster.Member, results chan<- viewResult) {
 	view, err := n.cluster.Latest(ctx)
 	if _, refused := errors.AsType[*cluster.RefusalError](err); err != nil && !refused {
 		return // etcd may have no quorum until this node's etcd runs
@@ -149,7 +149,7 @@ func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- l
 	}
 	if err != nil || !slices.EqualFunc(n.witnesses(&view), asked, same) {
 		select {
-		case news <- lookup{&view, err}:
+		case results <- viewResult{&view, err}:
 		case <-ctx.Done():
 		}
 	}
@@ -157,16 +157,16 @@ func (n *Node) lookUp(ctx context.Context, asked []cluster.Member, news chan<- l
 
 // probeStatus holds the result of the latest attempt to reach a peer that has not answered.
 type probeStatus struct {
-	listens atomic.Bool // its port is open
-	why     atomic.Pointer[string]
+	portOpen atomic.Bool // its port is open
+	reason   atomic.Pointer[string]
 }
 
-// reasons lists the nodes that have not answered, each with the reason why the last attempt failed.
-func reasons(silent []cluster.Member, quiet map[ring.NodeID]*probeStatus) string {
+// describePending lists the nodes that have not answered, each with the reason why the last attempt failed.
+func describePending(pending []cluster.Member, probes map[ring.NodeID]*probeStatus) string {
 	var list []string
-	for _, m := range silent {
-		if why := quiet[m.Node].why.Load(); why != nil {
-			list = append(list, fmt.Sprintf("%s (%s)", m.Name, *why))
+	for _, m := range pending {
+		if reason := probes[m.Node].reason.Load(); reason != nil {
+			list = append(list, fmt.Sprintf("%s (%s)", m.Name, *reason))
 		} else {
 			list = append(list, m.Name)
 		}
@@ -176,12 +176,12 @@ func reasons(silent []cluster.Member, quiet map[ring.NodeID]*probeStatus) string
 
 // setWaitReason sets the message that clients and /_ready get during the rollback check. The message lists the nodes
 // that have not answered. Its wording depends on whether a majority has already answered.
-func (n *Node) setWaitReason(silent []cluster.Member, quiet map[ring.NodeID]*probeStatus, majority bool) {
-	why := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", reasons(silent, quiet))
-	if majority {
-		why = fmt.Sprintf("waiting up to %v for %s to say whether this node's data directory is up to date; they may still be starting", recallStart, reasons(silent, quiet))
+func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*probeStatus, hasMajority bool) {
+	reason := fmt.Sprintf("waiting for a majority of the nodes to say whether this node's data directory is up to date; no answer from %s: start them, or check the network; if their disks are lost, see 'estorajed rescue'", describePending(pending, probes))
+	if hasMajority {
+		reason = fmt.Sprintf("waiting up to %v for %s to say whether this node's data directory is up to date; they may still be starting", startingPeerTimeout, describePending(pending, probes))
 	}
-	n.refusal.Store(&why)
+	n.refusal.Store(&reason)
 }
 
 // witnesses returns the members that may know this node's progress. It leaves out members that joined after the cluster
@@ -192,7 +192,7 @@ func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	})
 }
 
-func names(members []cluster.Member) string {
+func memberNames(members []cluster.Member) string {
 	var list []string
 	for _, m := range members {
 		list = append(list, m.Name)
@@ -200,62 +200,62 @@ func names(members []cluster.Member) string {
 	return strings.Join(list, ", ")
 }
 
-// ask queries one peer until the peer answers. It records the reason for each failed attempt in s.
-func (n *Node) ask(ctx context.Context, m cluster.Member, s *probeStatus, answers chan<- rollbackAnswer) {
+// probePeer queries one peer until the peer answers. It records the reason for each failed attempt in s.
+func (n *Node) probePeer(ctx context.Context, m cluster.Member, s *probeStatus, answers chan<- rollbackAnswer) {
 	for {
-		found := false
-		for _, address := range n.addresses(m) {
-			attempt, cancel := context.WithTimeout(ctx, recallLimit)
-			conn, refused := (&net.Dialer{}).DialContext(attempt, "tcp", address)
-			if refused == nil {
+		starting := false
+		for _, address := range n.candidateAddresses(m) {
+			attemptCtx, cancel := context.WithTimeout(ctx, probeTimeout)
+			conn, dialErr := (&net.Dialer{}).DialContext(attemptCtx, "tcp", address)
+			if dialErr == nil {
 				conn.Close()
-				s.listens.Store(true)
+				s.portOpen.Store(true)
 			}
-			progress, err := n.parts.Load().peers.Recall(attempt, m.Node, address)
+			progress, err := n.parts.Load().peers.Recall(attemptCtx, m.Node, address)
 			// If the port is open but the request times out, the peer is probably still starting. An unrelated program
 			// would answer or hang up.
-			found = found || refused == nil && attempt.Err() != nil
+			starting = starting || dialErr == nil && attemptCtx.Err() != nil
 			cancel()
-			why := "its port is open, but it does not answer yet"
-			if refused != nil {
-				why = address + ": " + cluster.ExplainUnreachable(refused)
+			reason := "its port is open, but it does not answer yet"
+			if dialErr != nil {
+				reason = address + ": " + cluster.ExplainUnreachable(dialErr)
 			}
-			s.why.Store(&why)
+			s.reason.Store(&reason)
 			host, _, _ := net.SplitHostPort(address)
 			switch {
 			case err == nil:
-				answers <- rollbackAnswer{by: m, progress: progress}
+				answers <- rollbackAnswer{member: m, progress: progress}
 				return
 			case errors.Is(err, peer.ErrExpelled):
-				answers <- rollbackAnswer{by: m, err: expelled(m.Name)}
+				answers <- rollbackAnswer{member: m, err: expelledError(m.Name)}
 				return
 			case errors.Is(err, peer.ErrForeign) && slices.ContainsFunc(n.config.InitialCluster, func(i cluster.Initial) bool { return i.Name == m.Name && i.Host == host }):
-				answers <- rollbackAnswer{by: m, err: n.wrongClusterError(m, address)}
+				answers <- rollbackAnswer{member: m, err: n.wrongClusterError(m, address)}
 				return
 			}
 		}
-		s.listens.Store(found)
+		s.portOpen.Store(starting)
 		select {
-		case <-time.After(recallPause):
+		case <-time.After(probeRetryDelay):
 		case <-ctx.Done():
 			return
 		}
 	}
 }
 
-// addresses returns the candidate peer addresses of m, which may have moved. The hosts come from the stored view and
+// candidateAddresses returns the candidate peer addresses of m, which may have moved. The hosts come from the stored view and
 // from -initialCluster. Each host is combined with m's stored port and with this node's peer port.
-func (n *Node) addresses(m cluster.Member) (list []string) {
+func (n *Node) candidateAddresses(m cluster.Member) (list []string) {
 	hosts := []string{m.Host}
 	for _, i := range n.config.InitialCluster {
 		if i.Name == m.Name && i.Host != m.Host {
 			hosts = append(hosts, i.Host)
 		}
 	}
-	own := portOf(n.peerListener)
-	for _, port := range slices.Compact([]int{m.PeerPort, own}) {
+	ownPort := portOf(n.peerListener)
+	for _, port := range slices.Compact([]int{m.PeerPort, ownPort}) {
 		for _, host := range hosts {
-			if host != n.config.Host || port != own {
+			if host != n.config.Host || port != ownPort {
 				list = append(list, net.JoinHostPort(host, strconv.Itoa(port)))
 			}
 		}
@@ -270,18 +270,18 @@ func (n *Node) wrongClusterError(m cluster.Member, address string) error {
 	)
 }
 
-// compareWith checks the directory's progress against the progress that a peer remembers.
-func (n *Node) compareWith(a rollbackAnswer) error {
+// checkRollbackAnswer checks the directory's progress against the progress that a peer remembers.
+func (n *Node) checkRollbackAnswer(a rollbackAnswer) error {
 	if a.err != nil {
 		return a.err
 	}
 	parts := n.parts.Load()
-	for _, h := range a.progress {
-		if h.Node != n.identity.Node {
+	for _, known := range a.progress {
+		if known.Node != n.identity.Node {
 			continue
 		}
-		if why := h.DescribeLead(parts.progressAtStart); why != "" {
-			return n.rollbackError(a.by.Name, fmt.Sprintf("%s, at %s", why, time.Unix(h.At, 0).UTC().Format(time.RFC3339)))
+		if reason := known.DescribeLead(parts.progressAtStart); reason != "" {
+			return n.rollbackError(a.member.Name, fmt.Sprintf("%s, at %s", reason, time.Unix(known.At, 0).UTC().Format(time.RFC3339)))
 		}
 	}
 	parts.peers.Learn(a.progress)
@@ -289,97 +289,97 @@ func (n *Node) compareWith(a rollbackAnswer) error {
 }
 
 // rollbackError returns the error for a directory that was rolled back to an older copy.
-func (n *Node) rollbackError(by, why string) error {
+func (n *Node) rollbackError(reporter, reason string) error {
 	return n.config.Directory.Errorf(
-		"is an older copy of this node's directory (according to %s, %s), so acknowledged writes would be missing: restore the newest copy; %s", by, why, cluster.Lost,
+		"is an older copy of this node's directory (according to %s, %s), so acknowledged writes would be missing: restore the newest copy; %s", reporter, reason, cluster.LostDirectoryHint,
 	)
 }
 
-// expelled returns the error for a node that is no longer a member.
-func expelled(by string) error {
-	return &cluster.RefusalError{Removed: true, What: by + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
+// expelledError returns the error for a node that is no longer a member.
+func expelledError(reporter string) error {
+	return &cluster.RefusalError{Removed: true, What: reporter + " reports that this node was removed from the cluster, or replaced: this node's data directory is not needed any more"}
 }
 
 // onRollbackReported stops this node when a peer reports that this node's directory was rolled back. That can happen if
 // the peer was unreachable during the check at startup.
-func (n *Node) onRollbackReported(by ring.NodeID, why error) {
-	if errors.Is(why, peer.ErrExpelled) {
+func (n *Node) onRollbackReported(reporter ring.NodeID, cause error) {
+	if errors.Is(cause, peer.ErrExpelled) {
 		// Only log the peer's claim, because the peer may be wrong after a needless 'estorajed rescue'. The node stops
 		// only when etcd confirms its removal.
 		if n.removalReported.Swap(true) {
 			return
 		}
-		n.logger.Error("another node says that this one was removed or replaced; if 'estorajed rescue' was run on that node, stop either that node or this one", "node", n.nameOf(by))
+		n.logger.Error("another node says that this one was removed or replaced; if 'estorajed rescue' was run on that node, stop either that node or this one", "node", n.nameOf(reporter))
 		return
 	}
-	err := n.rollbackError(n.nameOf(by), why.Error())
-	if what := err.Error(); n.refusal.Swap(&what) == nil {
-		n.logger.Error("this node stops immediately: its directory is an older copy", "known_by", n.nameOf(by), "why", why)
+	err := n.rollbackError(n.nameOf(reporter), cause.Error())
+	if msg := err.Error(); n.refusal.Swap(&msg) == nil {
+		n.logger.Error("this node stops immediately: its directory is an older copy", "known_by", n.nameOf(reporter), "why", cause)
 	}
 	n.halt(err)
 }
 
-const mistakeLimit = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
+const foreignClaimTimeout = 1500 * time.Millisecond // time for another cluster's nodes to connect to this node
 
 // awaitForeignClaim delays the first start of a single-node cluster. This node may in fact be part of an existing cluster,
 // and look new only because it lost its disk. The delay gives that cluster's nodes time to connect and reveal the
 // mistake (see Node.onForeignClaim). A node on a loopback address without -initialCluster does not wait.
 func (n *Node) awaitForeignClaim(ctx context.Context) {
 	host, err := netip.ParseAddr(n.config.Host)
-	inside := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
-	if n.identity.Start > 1 || inside || len(n.view.Load().Members) > 1 {
+	localOnly := err == nil && host.IsLoopback() && len(n.config.InitialCluster) == 0
+	if n.identity.Start > 1 || localOnly || len(n.view.Load().Members) > 1 {
 		return
 	}
 	select {
 	case <-ctx.Done():
-	case <-n.halting.Done():
-	case <-time.After(mistakeLimit):
+	case <-n.haltCtx.Done():
+	case <-time.After(foreignClaimTimeout):
 	}
 }
 
 // onForeignClaim is called when another cluster considers this node a member. It stops this node if the node is a
 // single-node cluster without keys. Most likely the node lost its disk and was restarted with its usual flags. If it
 // kept running, it would serve an empty store.
-func (n *Node) onForeignClaim(by string) {
+func (n *Node) onForeignClaim(reporter string) {
 	view, parts := n.view.Load(), n.parts.Load()
 	if view == nil || parts == nil || len(view.Members) > 1 {
 		return
 	}
-	if at := parts.store.Status(); at.Keys+at.Tombstones > 0 {
+	if status := parts.store.Status(); status.Keys+status.Tombstones > 0 {
 		return
 	}
-	what := fmt.Sprintf(
+	msg := fmt.Sprintf(
 		"this node (%s) is an empty single-node cluster, but node %.64q of another cluster considers it a member: if this node has lost its disk, start it with -add, an empty directory, and %.64q in -initialCluster; "+
-			"if this node should start a new cluster, remove it from the other cluster first", n.identity.Name, by, by,
+			"if this node should start a new cluster, remove it from the other cluster first", n.identity.Name, reporter, reporter,
 	)
-	n.refusal.Store(&what)
-	n.halt(&cluster.RefusalError{What: what})
+	n.refusal.Store(&msg)
+	n.halt(&cluster.RefusalError{What: msg})
 }
 
 // persistPeerProgress stores the peers' known progress periodically, and once more when ctx ends.
 func (n *Node) persistPeerProgress(ctx context.Context, peers *peer.Peers) {
-	tick := time.NewTicker(rememberEvery)
+	tick := time.NewTicker(progressSaveInterval)
 	defer tick.Stop()
 	var written []peer.KnownProgress
 	failed := false
 	for {
-		over := false
+		done := false
 		select {
 		case <-tick.C:
 		case <-ctx.Done():
-			over = true
+			done = true
 		}
-		if now := peers.Known(); !slices.Equal(now, written) {
-			err := n.config.Directory.Save(datadir.HeardFile, now)
+		if current := peers.Known(); !slices.Equal(current, written) {
+			err := n.config.Directory.Save(datadir.PeerProgressFile, current)
 			if err == nil {
-				written = now
+				written = current
 			}
 			if err != nil && !failed {
 				n.logger.Warn("the progress of the other nodes cannot be saved; a rollback of their data directories may go unnoticed", "error", err)
 			}
 			failed = err != nil
 		}
-		if over {
+		if done {
 			return
 		}
 	}

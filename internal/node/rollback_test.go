@@ -12,7 +12,7 @@ import (
 )
 
 func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
-	configs, nodes := threeReady(t)
+	configs, nodes := startThreeNodes(t)
 	newest, older := nodes[2].config.Directory.Path, filepath.Join(t.TempDir(), "older")
 	for range 2 { // the first pass copies the directory and restarts the node, which makes the copy outdated
 		if err := nodes[2].stop(); err != nil {
@@ -22,7 +22,7 @@ func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
 			if err := os.CopyFS(older, os.DirFS(newest)); err != nil {
 				t.Fatal(err)
 			}
-			nodes[2] = serve(t, configs[2]()).ready()
+			nodes[2] = startNode(t, configs[2]()).waitReady()
 		}
 	}
 	c := configs[2]()
@@ -42,7 +42,7 @@ func TestOlderCopyOfDirectoryIsRefused(t *testing.T) {
 
 func TestLostClusterFileIsReported(t *testing.T) {
 	dir := t.TempDir()
-	s := serve(t, config(t, dir)).ready()
+	s := startNode(t, config(t, dir)).waitReady()
 	if err := s.stop(); err != nil {
 		t.Fatal(err)
 	}
@@ -63,7 +63,7 @@ func TestStartDoesNotWaitForJoinedNodeWithoutPartitions(t *testing.T) {
 		Members: []cluster.Member{{Node: 1, Name: "a"}, {Node: 2, Name: "b"}, {Node: 3, Name: "c", Joined: true}, {Node: 4, Name: "d", Joined: true}},
 		Table:   &ring.Table{Epoch: 1, Sets: []ring.Set{{Epoch: 1, Current: []ring.NodeID{1, 3}}}},
 	})
-	if got := names(n.witnesses(n.view.Load())); got != "a, b, c" {
+	if got := memberNames(n.witnesses(n.view.Load())); got != "a, b, c" {
 		t.Errorf("the start waits for %s, want a, b, c", got)
 	}
 }

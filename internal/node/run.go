@@ -14,22 +14,22 @@ import (
 // *datadir.Error means that the data directory cannot be used, for example because it was rolled back to an older copy.
 func (n *Node) Run(ctx context.Context) error {
 	defer n.release()
-	running, giveUp := context.WithCancel(ctx) // also ends when a task fails
-	defer giveUp()
-	defer context.AfterFunc(n.halting, giveUp)()
-	t := tasks{failed: giveUp}
-	err := n.start(running, &t)
+	runCtx, cancel := context.WithCancel(ctx) // also ends when a task fails
+	defer cancel()
+	defer context.AfterFunc(n.haltCtx, cancel)()
+	t := tasks{onFailure: cancel}
+	err := n.start(runCtx, &t)
 	if err == nil {
-		<-running.Done()
+		<-runCtx.Done()
 		if n.config.DrainOnStop && ctx.Err() != nil && n.state.Load() == observe.StateServing {
-			n.handOffPartitions(n.halting)
+			n.handOffPartitions(n.haltCtx)
 		}
-	} else if running.Err() != nil {
+	} else if runCtx.Err() != nil {
 		err = nil // the node was stopped during startup
 	}
 	err = errors.Join(err, n.stop(&t))
 	if err == nil {
-		err = context.Cause(n.halting)
+		err = context.Cause(n.haltCtx)
 	}
 	return err
 }
@@ -37,9 +37,9 @@ func (n *Node) Run(ctx context.Context) error {
 // start starts the API first, because the API reports what the node is waiting for. Then it starts the other parts from
 // the bottom up. It returns early if ctx ends.
 func (n *Node) start(ctx context.Context, t *tasks) error {
-	lasting := context.WithoutCancel(ctx) // for tasks that run until Node.stop ends them
-	t.api = t.launch(lasting, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates)
-	t.admin = t.launch(lasting, n.serveAdmin)
+	taskCtx := context.WithoutCancel(ctx) // for tasks that run until Node.stop ends them
+	t.api = t.launch(taskCtx, func(ctx context.Context) error { return n.server.Serve(ctx, n.listener) }, n.watchCertificates)
+	t.admin = t.launch(taskCtx, n.serveAdmin)
 	if n.parts.Load() == nil {
 		if err := n.form(ctx); err != nil {
 			return err
@@ -47,29 +47,29 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	}
 	p := n.parts.Load()
 
-	// In takePart, a node asks its peers whether its data directory was rolled back (rollback.go). The peer server must
+	// In checkAndActivate, a node asks its peers whether its data directory was rolled back (rollback.go). The peer server must
 	// already be running, or nodes that start together would wait for each other forever. The server stops as soon as
 	// the node learns that its directory was rolled back.
-	t.peers = t.launch(n.halting, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
-	if err := n.takePart(ctx); err != nil {
+	t.peers = t.launch(n.haltCtx, func(ctx context.Context) error { return p.peers.Serve(ctx, n.config.Network.Listen(n.peerListener)) })
+	if err := n.checkAndActivate(ctx); err != nil {
 		err = errors.Join(err, t.peers.stop(), p.store.Abandon())
 		t.peers = nil
 		return err
 	}
 
-	t.store = t.launch(lasting, n.cluster.Run, n.runStore, p.replica.Run,
+	t.store = t.launch(taskCtx, n.cluster.Run, n.runStore, p.replica.Run,
 		func(ctx context.Context) error {
 			return p.store.Scrub(ctx, store.Pace{Period: n.config.ScrubPeriod, BytesPerSecond: store.DefaultScrubRate})
 		},
 		func(ctx context.Context) error { n.persistPeerProgress(ctx, p.peers); return nil },
-		n.resumeJoining, n.releaseLeft,
+		n.resumeJoining, n.discardMovedLoop,
 	)
 	n.awaitPeers(ctx)
 	n.awaitForeignClaim(ctx)
-	if n.halting.Err() != nil {
-		return nil // n.peersMet stays open, so the client requests blocked on it will be refused
+	if n.haltCtx.Err() != nil {
+		return nil // n.peersReady stays open, so the client requests blocked on it will be refused
 	}
-	close(n.peersMet)
+	close(n.peersReady)
 	if ctx.Err() != nil {
 		return nil
 	}
@@ -78,7 +78,7 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 	if n.config.Serving != nil {
 		n.config.Serving()
 	}
-	t.repair = t.launch(lasting, p.repair.Run, p.rebalancer.Run, n.retireRemoved)
+	t.repair = t.launch(taskCtx, p.repair.Run, p.rebalancer.Run, n.retireRemoved)
 	return nil
 }
 
@@ -86,19 +86,19 @@ func (n *Node) start(ctx context.Context, t *tasks) error {
 // so each step finishes before the next begins.
 func (n *Node) stop(t *tasks) error {
 	var errs []error
-	end := func(t *task) { errs = append(errs, t.stop()) }
+	stopTask := func(t *task) { errs = append(errs, t.stop()) }
 	if t.repair != nil {
-		t.repair.end() // cancel repair first, so it does not compete with the last requests
+		t.repair.cancel() // cancel repair first, so it does not compete with the last requests
 	}
-	end(t.admin)
-	n.drain(t.api)  // load balancers and peers stop sending requests here
-	end(t.api)      // client requests in flight finish
-	end(t.repair)   // canceled above; this only waits
-	end(t.peers)    // peer requests in flight finish, and new ones are refused
-	n.disconnect()  // no remaining task sends requests to peers
-	end(t.store)    // pending records are written to their files
-	n.leave()       // etcd stops as late as possible, since the other voters may need its vote
-	n.flushTraces() // last, because the steps above may produce spans
+	stopTask(t.admin)
+	n.drain(t.api)     // load balancers and peers stop sending requests here
+	stopTask(t.api)    // client requests in flight finish
+	stopTask(t.repair) // canceled above; this only waits
+	stopTask(t.peers)  // peer requests in flight finish, and new ones are refused
+	n.disconnect()     // no remaining task sends requests to peers
+	stopTask(t.store)  // pending records are written to their files
+	n.stopCluster()    // etcd stops as late as possible, since the other voters may need its vote
+	n.flushTraces()    // last, because the steps above may produce spans
 	return errors.Join(errs...)
 }
 
@@ -129,13 +129,13 @@ func (n *Node) certificateExpires() time.Time {
 
 // drain reports the node as not ready, and gives load balancers and peers time to notice.
 func (n *Node) drain(api *task) {
-	n.markUnconfirmed() // refuse client requests that still wait for startup, so they do not delay the shutdown
+	n.endStartupWait() // refuse client requests that still wait for startup, so they do not delay the shutdown
 	if n.state.Swap(observe.StateDraining) == observe.StateServing {
 		n.logger.Info("draining", "delay", n.config.DrainDelay.String())
 		select {
 		case <-time.After(n.config.DrainDelay):
-		case <-api.over:
-		case <-n.halting.Done():
+		case <-api.done:
+		case <-n.haltCtx.Done():
 		}
 	}
 	n.state.Store(observe.StateStopping)
@@ -155,17 +155,17 @@ func (n *Node) disconnect() {
 func (n *Node) runStore(ctx context.Context) error {
 	s := n.parts.Load().store
 	err := s.Run(ctx)
-	if left := s.Status().Pending; left > 0 {
-		n.logger.Warn("some writes are still only in the journal; their key files will be written at the next start", "keys", left)
+	if pending := s.Status().Pending; pending > 0 {
+		n.logger.Warn("some writes are still only in the journal; their key files will be written at the next start", "keys", pending)
 	}
 	return err
 }
 
-// flushLimit bounds the wait for the trace collector at shutdown.
-const flushLimit = 3 * time.Second
+// flushTimeout bounds the wait for the trace collector at shutdown.
+const flushTimeout = 3 * time.Second
 
 func (n *Node) flushTraces() {
-	ctx, cancel := context.WithTimeout(context.Background(), flushLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), flushTimeout)
 	defer cancel()
 	if err := n.tracer.Shutdown(ctx); err != nil {
 		n.logger.Warn("traces were lost at shutdown", "error", err)
@@ -174,15 +174,15 @@ func (n *Node) flushTraces() {
 
 // How long a starting node waits for its peers before it reports that it is ready.
 const (
-	meetLimit = 2 * time.Second
-	meetEvery = 10 * time.Millisecond
+	peerWaitTimeout  = 2 * time.Second
+	peerPollInterval = 10 * time.Millisecond
 )
 
-// awaitPeers waits up to meetLimit for connections to all members, so that the first requests can reach every replica.
+// awaitPeers waits up to peerWaitTimeout for connections to all members, so that the first requests can reach every replica.
 func (n *Node) awaitPeers(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, meetLimit)
+	ctx, cancel := context.WithTimeout(ctx, peerWaitTimeout)
 	defer cancel()
-	tick := time.NewTicker(meetEvery)
+	tick := time.NewTicker(peerPollInterval)
 	defer tick.Stop()
 	for !n.allPeersUp() {
 		select {

@@ -153,10 +153,10 @@ func (n *Node) placement(k key.Key) (api.Placement, error) {
 	if n.parts.Load() == nil {
 		return api.Placement{}, readiness{n}.notReadyError()
 	}
-	_, at := n.locate(k)
+	_, part := n.locate(k)
 	table := n.table()
-	p := api.Placement{Partition: at, Epoch: table.Epoch, Replicas: []api.Node{}}
-	for id := range table.Sets[at].Members() {
+	p := api.Placement{Partition: part, Epoch: table.Epoch, Replicas: []api.Node{}}
+	for id := range table.Sets[part].Members() {
 		node := api.Node{ID: id}
 		if m, known := n.member(id); known {
 			node = toAPINode(m)
@@ -166,28 +166,28 @@ func (n *Node) placement(k key.Key) (api.Placement, error) {
 	return p, nil
 }
 
-// copyLimit bounds the time for asking all replicas what they hold.
-const copyLimit = 2 * time.Second
+// copiesTimeout bounds the time for asking all replicas what they hold.
+const copiesTimeout = 2 * time.Second
 
 // copies asks each replica of k for its record of k. It does not modify any replica.
 func (n *Node) copies(ctx context.Context, k key.Key) []api.Copy {
-	ctx, cancel := context.WithTimeout(ctx, copyLimit)
+	ctx, cancel := context.WithTimeout(ctx, copiesTimeout)
 	defer cancel()
-	_, at := n.locate(k)
-	set := n.table().Sets[at]
+	_, part := n.locate(k)
+	set := n.table().Sets[part]
 	list := make([]api.Copy, 0, len(set.Current))
 	for id := range set.Members() {
 		list = append(list, api.Copy{Node: n.nameOf(id)})
 	}
-	var asked sync.WaitGroup
+	var wg sync.WaitGroup
 	i := 0
 	for id := range set.Members() {
 		c := &list[i]
 		i++
-		asked.Go(func() {
+		wg.Go(func() {
 			var holder coordinator.Replica = n.parts.Load().replica
 			if id != n.identity.Node {
-				peer := n.peerAt(id)
+				peer := n.peerFor(id)
 				if peer == nil || !peer.Up() {
 					c.SetFromAnswer(register.Answer{}, errors.New("the node is down"))
 					return
@@ -198,17 +198,17 @@ func (n *Node) copies(ctx context.Context, k key.Key) []api.Copy {
 			c.SetFromAnswer(a, err)
 		})
 	}
-	asked.Wait()
+	wg.Wait()
 	return list
 }
 
 func (n *Node) status() Status {
 	view, parts := n.view.Load(), n.parts.Load()
-	s := Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []Member{}, Moves: []string{}, Etcd: etcdOf(n.cluster.Status())}
-	s.Etcd.Trouble = n.trouble()
+	s := Status{Node: n.identity.Name, Tokens: n.config.Tokens.Digest(), Members: []Member{}, Moves: []string{}, Etcd: etcdStatus(n.cluster.Status())}
+	s.Etcd.Trouble = n.problem()
 	if view == nil || parts == nil {
-		s.Waiting = n.waiting()
-		s.Members = append(s.Members, n.describe(n.initialMember))
+		s.Waiting = n.waitReason()
+		s.Members = append(s.Members, n.memberStatus(n.initialMember))
 		return s
 	}
 	s.Cluster, s.Epoch, s.Partitions, s.Replicas = view.Settings.Cluster, view.Table.Epoch, len(view.Table.Sets), minReplicaCount(view.Table)
@@ -218,49 +218,49 @@ func (n *Node) status() Status {
 		peers[p.Node] = p
 	}
 	wishes := n.cluster.Wishes()
-	holds, leads := shares(view.Table)
+	held, primary := countPartitions(view.Table)
 	for _, m := range view.Members {
-		member := n.describe(m)
+		member := n.memberStatus(m)
 		if m.Node != n.identity.Node {
 			member.applyPeerStatus(peers[m.Node])
 		}
-		member.Partitions, member.Primary = holds[m.Node], leads[m.Node]
-		member.Weight, member.Drained, member.Leaves = wishes.Weight(m), wishes.Drains(m), wishes.Nodes[m.Name].Remove
+		member.Partitions, member.Primary = held[m.Node], primary[m.Node]
+		member.Weight, member.Drained, member.Leaves = wishes.Weight(m), wishes.IsDraining(m), wishes.Nodes[m.Name].Remove
 		s.Members = append(s.Members, member)
 	}
-	s.Repair = n.repairs(parts)
+	s.Repair = n.repairStatus(parts)
 	s.describeMoves(parts.rebalancer.Status(), n.nameOf)
 	return s
 }
 
-func (s *Status) describeMoves(at rebalance.Status, name func(ring.NodeID) string) {
-	s.Rebalance = &Rebalance{Left: at.Left, Done: at.Done, End: at.End.Round(time.Second).Seconds(), Waits: at.Waits}
-	if at.Decides != 0 {
-		s.Rebalance.Decides = name(at.Decides)
+func (s *Status) describeMoves(status rebalance.Status, name func(ring.NodeID) string) {
+	s.Rebalance = &Rebalance{Left: status.Left, Done: status.Done, End: status.End.Round(time.Second).Seconds(), Waits: status.Waits}
+	if status.Decides != 0 {
+		s.Rebalance.Decides = name(status.Decides)
 	}
 	switch {
-	case at.Paused:
+	case status.Paused:
 		s.Rebalance.Hold = string(cluster.Paused)
-	case at.Canceled:
+	case status.Canceled:
 		s.Rebalance.Hold = string(cluster.Canceled)
 	}
-	named := func(nodes []ring.NodeID) string {
+	joinNames := func(nodes []ring.NodeID) string {
 		var names []string
 		for _, n := range nodes {
 			names = append(names, name(n))
 		}
 		return strings.Join(names, ", ")
 	}
-	for _, m := range at.Moves {
+	for _, m := range status.Moves {
 		s.Moves = append(s.Moves, fmt.Sprintf("partition %d moves from %s to %s, because %s; for %v; %s",
-			m.Partition, named(m.Set.Current), named(m.Set.Next), m.Reason, m.Age.Round(time.Second), m.Waits))
+			m.Partition, joinNames(m.Set.Current), joinNames(m.Set.Next), m.Reason, m.Age.Round(time.Second), m.Waits))
 	}
 }
 
-func (n *Node) repairs(parts *parts) *Repair {
-	at := parts.repair.Status()
-	s := &Repair{Digest: fmt.Sprintf("%016x", parts.repair.Digest()), CatchingUp: at.Catching, Peers: []PeerCopies{}}
-	for _, p := range at.Peers {
+func (n *Node) repairStatus(parts *parts) *Repair {
+	status := parts.repair.Status()
+	s := &Repair{Digest: fmt.Sprintf("%016x", parts.repair.Digest()), CatchingUp: status.Catching, Peers: []PeerCopies{}}
+	for _, p := range status.Peers {
 		c := PeerCopies{Name: n.nameOf(p.Node), OwedKeys: p.Owed, Differing: p.Differing}
 		if !p.Agreed.IsZero() {
 			c.AgreedSeconds = max(time.Since(p.Agreed).Round(time.Millisecond).Seconds(), 0.001)
@@ -270,9 +270,9 @@ func (n *Node) repairs(parts *parts) *Repair {
 	return s
 }
 
-func etcdOf(at cluster.Status) Etcd {
-	e := Etcd{Votes: at.Votes, HasLeader: at.HasLeader, Connected: at.Connected, Voters: []Voter{}, Revision: at.Revision, Bytes: at.Size}
-	for _, v := range at.Voters {
+func etcdStatus(status cluster.Status) Etcd {
+	e := Etcd{Votes: status.Votes, HasLeader: status.HasLeader, Connected: status.Connected, Voters: []Voter{}, Revision: status.Revision, Bytes: status.Size}
+	for _, v := range status.Voters {
 		e.Voters = append(e.Voters, Voter{Name: v.Name, Healthy: v.Healthy, Leader: v.Leader})
 	}
 	return e
@@ -280,44 +280,44 @@ func etcdOf(at cluster.Status) Etcd {
 
 // minReplicaCount returns the smallest number of copies that any partition has.
 func minReplicaCount(t *ring.Table) int {
-	least := ring.ReplicasMax
+	minCount := ring.ReplicasMax
 	for _, s := range t.Sets {
-		least = min(least, len(s.Current))
+		minCount = min(minCount, len(s.Current))
 	}
-	return least
+	return minCount
 }
 
-// shares counts the partitions that each node holds, and those where the node is first in the preference order.
-func shares(t *ring.Table) (holds, leads map[ring.NodeID]int) {
-	holds, leads = map[ring.NodeID]int{}, map[ring.NodeID]int{}
+// countPartitions counts the partitions that each node holds, and those where the node is first in the preference order.
+func countPartitions(t *ring.Table) (held, primary map[ring.NodeID]int) {
+	held, primary = map[ring.NodeID]int{}, map[ring.NodeID]int{}
 	for _, s := range t.Sets {
 		for id := range s.Members() {
-			holds[id]++
+			held[id]++
 		}
-		leads[s.Current[0]]++
+		primary[s.Current[0]]++
 	}
-	return holds, leads
+	return held, primary
 }
 
-// describe returns a member's status from its registration. For this node, it adds the live state.
-func (n *Node) describe(m cluster.Member) Member {
-	d := Member{Node: toAPINode(m), State: stateUnknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
+// memberStatus returns a member's status from its registration. For this node, it adds the live state.
+func (n *Node) memberStatus(m cluster.Member) Member {
+	member := Member{Node: toAPINode(m), State: stateUnknown, Weight: m.Weight, Zone: m.Zone, Version: m.Version, Start: m.Start}
 	if m.Name != n.identity.Name {
-		return d
+		return member
 	}
 	state, _ := n.reportedState()
-	d.State, d.Ready, d.Version, d.Start = state, true, n.config.Version, n.identity.Start
+	member.State, member.Ready, member.Version, member.Start = state, true, n.config.Version, n.identity.Start
 	if err := n.ready(); err != nil {
-		d.Ready, d.Reason = false, err.Error()
+		member.Ready, member.Reason = false, err.Error()
 	}
 	if parts := n.parts.Load(); parts != nil {
-		at := parts.store.Status()
-		d.Epoch = n.table().Epoch
-		ring := n.cluster.Status()
-		d.Expected, d.Requests = ring.ExpectedPrimary+ring.ExpectedReplicas, n.config.Metrics.KeyRequests()
-		d.Storage = &Storage{Keys: at.Keys, Tombstones: at.Tombstones, Bytes: at.Bytes, FreeBytes: at.Usage.Free, SizeBytes: at.Usage.Size}
+		status := parts.store.Status()
+		member.Epoch = n.table().Epoch
+		clusterStatus := n.cluster.Status()
+		member.Expected, member.Requests = clusterStatus.ExpectedPrimary+clusterStatus.ExpectedReplicas, n.config.Metrics.KeyRequests()
+		member.Storage = &Storage{Keys: status.Keys, Tombstones: status.Tombstones, Bytes: status.Bytes, FreeBytes: status.Usage.Free, SizeBytes: status.Usage.Size}
 	}
-	return d
+	return member
 }
 
 // applyPeerStatus fills in a peer's state from its heartbeats.

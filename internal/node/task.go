@@ -8,38 +8,38 @@ import (
 
 // tasks holds the node's background tasks. A task that was not started is nil.
 type tasks struct {
-	api    *task  // answers clients
-	admin  *task  // takes commands that change the cluster
-	peers  *task  // answers other nodes
-	store  *task  // runs the store, the replica and the cluster's background work
-	repair *task  // repairs copies, and moves partitions
-	failed func() // called when any task fails
+	api       *task  // answers clients
+	admin     *task  // takes commands that change the cluster
+	peers     *task  // answers other nodes
+	store     *task  // runs the store, the replica and the cluster's background work
+	repair    *task  // repairs copies, and moves partitions
+	onFailure func() // called when any task fails
 }
 
 // A task runs until it is stopped or its context ends.
 type task struct {
-	end  context.CancelFunc
-	over chan struct{} // closed when the task has ended
-	err  error         // the task's result; valid once the task has ended
+	cancel context.CancelFunc
+	done   chan struct{} // closed when the task has ended
+	err    error         // the task's result; valid once the task has ended
 }
 
 // launch runs functions together as one task.
 func (t *tasks) launch(ctx context.Context, run ...func(context.Context) error) *task {
-	ctx, end := context.WithCancel(ctx)
-	var all errgroup.Group
+	ctx, cancel := context.WithCancel(ctx)
+	var g errgroup.Group
 	for _, run := range run {
-		all.Go(func() error {
+		g.Go(func() error {
 			err := run(ctx)
 			if err != nil {
-				t.failed()
+				t.onFailure()
 			}
 			return err
 		})
 	}
-	launched := &task{end: end, over: make(chan struct{})}
+	launched := &task{cancel: cancel, done: make(chan struct{})}
 	go func() {
-		launched.err = all.Wait()
-		close(launched.over)
+		launched.err = g.Wait()
+		close(launched.done)
 	}()
 	return launched
 }
@@ -49,7 +49,7 @@ func (t *task) stop() error {
 	if t == nil {
 		return nil
 	}
-	t.end()
-	<-t.over
+	t.cancel()
+	<-t.done
 	return t.err
 }

@@ -21,14 +21,14 @@ import (
 // Only the benchmark uses this build. The message below warns anybody who runs it by accident.
 var _, _ = fmt.Fprintln(os.Stderr, "THIS BUILD OBSERVES NOTHING: requests produce no metrics, traces or log lines; use this build only for benchmarks")
 
-func (seams) Keys(next api.Keys) api.Keys                           { return next }
-func (seams) Requests() api.Events                                  { return api.Events{} }
-func (seams) Store(next replica.Store) replica.Store                { return next }
-func (seams) StoreEvents() store.Events                             { return store.Events{} }
-func (seams) ReplicaEvents() replica.Events                         { return replica.Events{} }
-func (seams) CoordinatorEvents(ring.NodeID) coordinator.Events      { return coordinator.Events{} }
-func (seams) RepairEvents() repair.Events                           { return repair.Events{} }
-func (seams) Peer(next observe.Peer) coordinator.Peer               { return next }
-func (seams) Local(next peer.Local) peer.Local                      { return next }
-func (seams) PeerEvents() peer.Events                               { return peer.Events{} }
-func (seams) Extract(ctx context.Context, _ string) context.Context { return ctx }
+func (instrumentation) Keys(next api.Keys) api.Keys                           { return next }
+func (instrumentation) Requests() api.Events                                  { return api.Events{} }
+func (instrumentation) Store(next replica.Store) replica.Store                { return next }
+func (instrumentation) StoreEvents() store.Events                             { return store.Events{} }
+func (instrumentation) ReplicaEvents() replica.Events                         { return replica.Events{} }
+func (instrumentation) CoordinatorEvents(ring.NodeID) coordinator.Events      { return coordinator.Events{} }
+func (instrumentation) RepairEvents() repair.Events                           { return repair.Events{} }
+func (instrumentation) Peer(next observe.Peer) coordinator.Peer               { return next }
+func (instrumentation) Local(next peer.Local) peer.Local                      { return next }
+func (instrumentation) PeerEvents() peer.Events                               { return peer.Events{} }
+func (instrumentation) Extract(ctx context.Context, _ string) context.Context { return ctx }

@@ -13,11 +13,11 @@ import (
 // rate-limited.
 type plan struct {
 	table    *ring.Table // nil if the members allow no valid placement
-	failure  error       // why table is nil
+	err      error       // why table is nil
 	members  []ring.Member
 	replicas int
 	epoch    uint64    // epoch of the table that the plan was computed from
-	due      time.Time // earliest time to recompute the plan for unchanged members
+	replanAt time.Time // earliest time to recompute the plan for unchanged members
 }
 
 func (p *plan) update(v *View, now time.Time) {
@@ -25,53 +25,55 @@ func (p *plan) update(v *View, now time.Time) {
 	for _, m := range v.Members {
 		members = append(members, m.Member)
 	}
-	if slices.Equal(members, p.members) && p.replicas == v.Replicas && (p.epoch == v.Table.Epoch || now.Before(p.due)) {
+	if slices.Equal(members, p.members) && p.replicas == v.Replicas && (p.epoch == v.Table.Epoch || now.Before(p.replanAt)) {
 		return
 	}
 	began := time.Now()
 	p.members, p.replicas, p.epoch = members, v.Replicas, v.Table.Epoch
-	p.table, p.failure = ring.Plan(v.Table, members, v.Replicas)
-	p.due = now.Add(max(planPause, planShare*time.Since(began)))
+	p.table, p.err = ring.Plan(v.Table, members, v.Replicas)
+	p.replanAt = now.Add(max(replanInterval, replanFactor*time.Since(began)))
 }
 
-// pause returns the minimum interval between published tables, for a ring with the given number of partitions.
-func pause(partitions int) time.Duration { return period * time.Duration(max(1, partitions/sizeShare)) }
+// publishInterval returns the minimum interval between published tables, for a ring with the given number of partitions.
+func publishInterval(partitions int) time.Duration {
+	return stepInterval * time.Duration(max(1, partitions/largeRingSize))
+}
 
-// Duration returns a lower bound on the time that one node needs for the given number of moves. It counts only the time
+// MinDuration returns a lower bound on the time that one node needs for the given number of moves. It counts only the time
 // to publish ring tables, not the time to copy data.
-func Duration(moves, partitions int) time.Duration {
-	return time.Duration(moves/movesAtOnce+1) * 2 * pause(partitions) // one table starts a batch, another ends it
+func MinDuration(moves, partitions int) time.Duration {
+	return time.Duration(moves/maxConcurrentMoves+1) * 2 * publishInterval(partitions) // one table starts a batch, another ends it
 }
 
-// A tally tracks the progress of a rebalancing.
-type tally struct {
-	left      int       // partitions that are not where they should be
-	most      int       // highest value of tally.left since it was last 0
-	began     time.Time // when tally.left reached that highest value
-	changed   time.Time // when the table last changed, or when tally.left was last 0
-	completed uint64    // number of completed moves
-	takenBack uint64
-	counted   time.Time
+// A progressTracker tracks the progress of a rebalancing.
+type progressTracker struct {
+	remaining  int       // partitions that are not where they should be
+	peak       int       // highest value of progressTracker.remaining since it was last 0
+	began      time.Time // when progressTracker.remaining reached that highest value
+	lastChange time.Time // when the table last changed, or when progressTracker.remaining was last 0
+	completed  uint64    // number of completed moves
+	rolledBack uint64
+	lastUpdate time.Time
 }
 
-func (t *tally) count(left int, held bool, now time.Time) {
-	if held {
-		t.began = t.began.Add(now.Sub(t.counted)) // exclude time spent paused or canceled from the estimate
+func (t *progressTracker) update(remaining int, onHold bool, now time.Time) {
+	if onHold {
+		t.began = t.began.Add(now.Sub(t.lastUpdate)) // exclude time spent paused or canceled from the estimate
 	}
-	t.counted = now
-	if left == 0 {
-		t.changed, t.most = now, 0
+	t.lastUpdate = now
+	if remaining == 0 {
+		t.lastChange, t.peak = now, 0
 	}
-	if left > t.most {
-		t.most, t.began = left, now
+	if remaining > t.peak {
+		t.peak, t.began = remaining, now
 	}
-	t.left = left
+	t.remaining = remaining
 }
 
-// end estimates the remaining time from the pace so far. It returns 0 if there is no progress to estimate from.
-func (t *tally) end(now time.Time) time.Duration {
-	if t.most == t.left {
+// estimateRemaining estimates the remaining time from the pace so far. It returns 0 if there is no progress to estimate from.
+func (t *progressTracker) estimateRemaining(now time.Time) time.Duration {
+	if t.peak == t.remaining {
 		return 0
 	}
-	return now.Sub(t.began) / time.Duration(t.most-t.left) * time.Duration(t.left)
+	return now.Sub(t.began) / time.Duration(t.peak-t.remaining) * time.Duration(t.remaining)
 }

@@ -24,18 +24,18 @@ import (
 )
 
 const (
-	period      = time.Second      // interval between steps; each step publishes at most one table
-	askLimit    = 2 * time.Second  // timeout for collecting the progress of moves
-	movesAtOnce = 64               // maximum number of concurrent moves per node
-	goneAfter   = 30 * time.Second // moves stop waiting for a node that has been down this long
+	stepInterval       = time.Second      // interval between steps; each step publishes at most one table
+	askTimeout         = 2 * time.Second  // timeout for collecting the progress of moves
+	maxConcurrentMoves = 64               // maximum number of concurrent moves per node
+	goneAfter          = 30 * time.Second // moves stop waiting for a node that has been down this long
 	// After each failoverInterval without a new table, one more live node may
 	// publish, in order of node number.
 	failoverInterval = 30 * time.Second
-	planPause        = 10 * time.Second // minimum time before replanning, unless the members change
-	// Rings with more than sizeShare partitions publish tables less often. Their tables are large, and etcd keeps every
+	replanInterval   = 10 * time.Second // minimum time before replanning, unless the members change
+	// Rings with more than largeRingSize partitions publish tables less often. Their tables are large, and etcd keeps every
 	// table for an hour.
-	sizeShare = 8192
-	planShare = 20 // the pause after a plan is at least this multiple of the planning time
+	largeRingSize = 8192
+	replanFactor  = 20 // the pause after a plan is at least this multiple of the planning time
 )
 
 // A View is the cluster as this node knows it.
@@ -76,29 +76,29 @@ type Config struct {
 
 // A Rebalancer plans and drives partition moves. Create it with New, then call Run. It is safe for concurrent use.
 type Rebalancer struct {
-	c Config
+	config Config
 
 	mu   sync.Mutex // guards the fields below
 	view View       // as of the latest step
 	plan plan
-	// seen records when each node was last up. For a node that has never been up, it records when the node first
+	// lastUp records when each node was last up. For a node that has never been up, it records when the node first
 	// appeared in the view.
-	seen        map[ring.NodeID]time.Time
-	moves       map[int]*move // by partition
-	tally       tally
-	published   uint64        // epoch of the latest table that this node has published
-	latest      time.Time     // when Config.View last succeeded; only step uses it
-	lastPublish time.Time     // when this node last published a table; only step uses it
-	offline     time.Duration // see Status.Offline
+	lastUp         map[ring.NodeID]time.Time
+	moves          map[int]*move // by partition
+	tracker        progressTracker
+	publishedEpoch uint64        // epoch of the latest table that this node has published
+	lastViewAt     time.Time     // when Config.View last succeeded; only step uses it
+	lastPublish    time.Time     // when this node last published a table; only step uses it
+	offline        time.Duration // see Status.Offline
 
 	// The fields below are updated only while this node is the deciding node.
-	obstacles map[ring.NodeID]string // why each node cannot finish copying; "" if it is not blocked
-	arrived   map[copyOf]int64       // number of keys in each copy of a moving partition
-	failure   error                  // why the latest table could not be published
+	obstacles  map[ring.NodeID]string // why each node cannot finish copying; "" if it is not blocked
+	keyCounts  map[copyID]int64       // number of keys in each copy of a moving partition
+	publishErr error                  // why the latest table could not be published
 }
 
-// A copyOf is a node's copy of a partition.
-type copyOf struct {
+// A copyID is a node's copy of a partition.
+type copyID struct {
 	node      ring.NodeID
 	partition int
 }
@@ -110,13 +110,13 @@ type move struct {
 }
 
 // New makes a Rebalancer; it starts nothing.
-func New(c Config) *Rebalancer {
-	return &Rebalancer{c: c, seen: map[ring.NodeID]time.Time{}, moves: map[int]*move{}, obstacles: map[ring.NodeID]string{}}
+func New(config Config) *Rebalancer {
+	return &Rebalancer{config: config, lastUp: map[ring.NodeID]time.Time{}, moves: map[int]*move{}, obstacles: map[ring.NodeID]string{}}
 }
 
 // Run calls step once per period, until ctx ends.
 func (r *Rebalancer) Run(ctx context.Context) error {
-	tick := time.NewTicker(period)
+	tick := time.NewTicker(stepInterval)
 	defer tick.Stop()
 	for {
 		select {
@@ -130,15 +130,15 @@ func (r *Rebalancer) Run(ctx context.Context) error {
 
 // step refreshes the view and the plan. On a deciding node, step also publishes the next table.
 func (r *Rebalancer) step(ctx context.Context, now time.Time) {
-	v, known := r.c.View()
+	v, known := r.config.View()
 	if !known {
 		r.recordOffline(v.Table, now)
 		return
 	}
-	if now.Sub(r.latest) > goneAfter { // this node may have been cut off, so measure downtimes from now
-		clear(r.seen)
+	if now.Sub(r.lastViewAt) > goneAfter { // this node may have been cut off, so measure downtimes from now
+		clear(r.lastUp)
 	}
-	r.latest = now
+	r.lastViewAt = now
 	r.replaceMissing(&v, now)
 	p := r.plan // no lock needed: only this goroutine writes r.plan
 	p.update(&v, now)
@@ -146,45 +146,45 @@ func (r *Rebalancer) step(ctx context.Context, now time.Time) {
 	r.plan, r.offline = p, 0
 	r.recordView(v, now)
 	target := r.target()
-	decides := r.decides(now)
+	deciding := r.isDeciding(now)
 	r.mu.Unlock()
-	if !decides || target == nil || len(v.Table.Sets) > sizeShare && now.Sub(r.lastPublish) < pause(len(v.Table.Sets)) {
+	if !deciding || target == nil || len(v.Table.Sets) > largeRingSize && now.Sub(r.lastPublish) < publishInterval(len(v.Table.Sets)) {
 		return
 	}
-	progress := r.ask(ctx, v, now)
-	next := ring.Advance(v.Table, target, progress, movesAtOnce)
+	progress := r.collectProgress(ctx, v, now)
+	next := ring.Advance(v.Table, target, progress, maxConcurrentMoves)
 	if next == v.Table {
 		return
 	}
 	r.lastPublish = now
-	err := r.c.Publish(ctx, v.Table, next)
+	err := r.config.Publish(ctx, v.Table, next)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.failure = err; err == nil {
-		r.published = next.Epoch
+	if r.publishErr = err; err == nil {
+		r.publishedEpoch = next.Epoch
 	}
 }
 
 // replaceMissing marks a node as draining once it has been down for ReplaceAfter. It does so only if enough nodes
 // remain for all replicas.
 func (r *Rebalancer) replaceMissing(v *View, now time.Time) {
-	if r.c.ReplaceAfter == 0 {
+	if r.config.ReplaceAfter == 0 {
 		return
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	away := func(m Member, least time.Duration) bool {
-		since, known := r.seen[m.ID]
-		return known && !m.Up && now.Sub(since) > least
+	downFor := func(m Member, d time.Duration) bool {
+		since, known := r.lastUp[m.ID]
+		return known && !m.Up && now.Sub(since) > d
 	}
 	holders := 0
 	for _, m := range v.Members {
-		if m.State == ring.Active && m.Weight > 0 && !away(m, goneAfter) {
+		if m.State == ring.Active && m.Weight > 0 && !downFor(m, goneAfter) {
 			holders++
 		}
 	}
 	for i := range v.Members {
-		if m := &v.Members[i]; m.State == ring.Active && away(*m, r.c.ReplaceAfter) && holders >= v.Replicas {
+		if m := &v.Members[i]; m.State == ring.Active && downFor(*m, r.config.ReplaceAfter) && holders >= v.Replicas {
 			m.State, m.missing = ring.Draining, true
 		}
 	}
@@ -197,23 +197,23 @@ func (r *Rebalancer) Missing(node ring.NodeID) bool {
 	return r.member(node).missing
 }
 
-// capable reports whether all nodes run a release that can move partitions. A node that runs the first release of
+// supportsMoves reports whether all nodes run a release that can move partitions. A node that runs the first release of
 // estorajed could lose acknowledged writes during a move. While such a node is a member, moves in progress are rolled
 // back.
-func (v *View) capable() bool {
+func (v *View) supportsMoves() bool {
 	return !slices.ContainsFunc(v.Members, func(m Member) bool { return !m.Moves })
 }
 
 // recordView records the current view, and updates liveness, moves and progress. The caller holds mu.
 func (r *Rebalancer) recordView(v View, now time.Time) {
 	for _, m := range v.Members {
-		if _, known := r.seen[m.ID]; !known || m.Up {
-			r.seen[m.ID] = now
+		if _, known := r.lastUp[m.ID]; !known || m.Up {
+			r.lastUp[m.ID] = now
 		}
 	}
 	r.recordTable(v.Table, now)
 	r.view = v
-	r.tally.count(r.left(), v.Paused || v.Canceled, now)
+	r.tracker.update(r.countRemaining(), v.Paused || v.Canceled, now)
 }
 
 // recordOffline keeps the status current while etcd is unreachable. Peers may still supply newer tables.
@@ -223,15 +223,15 @@ func (r *Rebalancer) recordOffline(t *ring.Table, now time.Time) {
 	if r.view.Table == nil {
 		return
 	}
-	r.offline = now.Sub(r.latest)
+	r.offline = now.Sub(r.lastViewAt)
 	r.recordTable(t, now)
-	r.tally.count(r.left(), r.view.Paused || r.view.Canceled, now)
+	r.tracker.update(r.countRemaining(), r.view.Paused || r.view.Canceled, now)
 }
 
 // recordTable makes t the current table. The caller holds mu.
 func (r *Rebalancer) recordTable(t *ring.Table, now time.Time) {
 	if r.view.Table == nil || r.view.Table.Epoch != t.Epoch {
-		r.tally.changed, r.failure = now, nil
+		r.tracker.lastChange, r.publishErr = now, nil
 		r.trackMoves(t, now)
 	}
 	r.view.Table = t
@@ -245,9 +245,9 @@ func (r *Rebalancer) trackMoves(t *ring.Table, now time.Time) {
 			continue
 		}
 		if ring.SameNodes(s.Current, m.set.Next) {
-			r.tally.completed++
+			r.tracker.completed++
 		} else {
-			r.tally.takenBack++
+			r.tracker.rolledBack++
 		}
 		delete(r.moves, part)
 	}
@@ -260,21 +260,21 @@ func (r *Rebalancer) trackMoves(t *ring.Table, now time.Time) {
 
 // target returns the table to move towards, or nil if there is no valid placement. The caller holds mu.
 func (r *Rebalancer) target() *ring.Table {
-	canceled := r.view.Canceled || !r.view.capable()
+	canceled := r.view.Canceled || !r.view.supportsMoves()
 	if !r.view.Paused && !canceled {
 		return r.plan.table
 	}
-	stay := &ring.Table{Sets: slices.Clone(r.view.Table.Sets)}
-	for part, s := range stay.Sets {
+	frozen := &ring.Table{Sets: slices.Clone(r.view.Table.Sets)}
+	for part, s := range frozen.Sets {
 		if len(s.Next) > 0 && !canceled {
-			stay.Sets[part].Current = s.Next
+			frozen.Sets[part].Current = s.Next
 		}
 	}
-	return stay
+	return frozen
 }
 
-// left counts the partitions that are not yet where they should be. The caller holds mu.
-func (r *Rebalancer) left() (n int) {
+// countRemaining counts the partitions that are not yet where they should be. The caller holds mu.
+func (r *Rebalancer) countRemaining() (n int) {
 	if r.plan.table == nil {
 		return 0
 	}
@@ -286,19 +286,19 @@ func (r *Rebalancer) left() (n int) {
 	return n
 }
 
-// decides reports whether this node publishes tables. A node that published the latest table keeps deciding while
+// isDeciding reports whether this node publishes tables. A node that published the latest table keeps deciding while
 // partitions are left to move. The caller holds mu.
-func (r *Rebalancer) decides(now time.Time) bool {
-	if r.published == r.view.Table.Epoch && r.tally.left > 0 {
+func (r *Rebalancer) isDeciding(now time.Time) bool {
+	if r.publishedEpoch == r.view.Table.Epoch && r.tracker.remaining > 0 {
 		return true
 	}
 	for _, m := range r.view.Members {
-		if m.ID == r.c.Node {
+		if m.ID == r.config.Node {
 			return m.Up
 		}
 		if m.Up {
 			now = now.Add(-failoverInterval)
-			if r.tally.left == 0 || now.Before(r.tally.changed) {
+			if r.tracker.remaining == 0 || now.Before(r.tracker.lastChange) {
 				return false
 			}
 		}
@@ -306,53 +306,53 @@ func (r *Rebalancer) decides(now time.Time) bool {
 	return false
 }
 
-// ask requests a progress report from every live node that is in Set.Next of a moving partition.
-func (r *Rebalancer) ask(ctx context.Context, v View, now time.Time) *ring.Progress {
-	asked := map[ring.NodeID]bool{}
+// collectProgress requests a progress report from every live node that is in Set.Next of a moving partition.
+func (r *Rebalancer) collectProgress(ctx context.Context, v View, now time.Time) *ring.Progress {
+	nextHolders := map[ring.NodeID]bool{}
 	for _, s := range v.Table.Sets {
 		for _, node := range s.Next {
-			asked[node] = true
+			nextHolders[node] = true
 		}
 	}
-	up, there := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, so Lost returns true
+	up, recentlyUp := map[ring.NodeID]bool{}, map[ring.NodeID]bool{} // non-members have no entry, so Lost returns true
 	r.mu.Lock()
 	for _, m := range v.Members {
-		up[m.ID], there[m.ID] = m.Up, now.Sub(r.seen[m.ID]) <= goneAfter
+		up[m.ID], recentlyUp[m.ID] = m.Up, now.Sub(r.lastUp[m.ID]) <= goneAfter
 	}
 	r.mu.Unlock()
 	progress := &ring.Progress{
-		Up: func(n ring.NodeID) bool { return up[n] }, Gone: func(n ring.NodeID) bool { return !there[n] },
-		Lost: func(n ring.NodeID) bool { _, member := there[n]; return !member },
+		Up: func(n ring.NodeID) bool { return up[n] }, Gone: func(n ring.NodeID) bool { return !recentlyUp[n] },
+		Lost: func(n ring.NodeID) bool { _, member := recentlyUp[n]; return !member },
 	}
 
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
-	var all errgroup.Group
+	var g errgroup.Group
 	var mu sync.Mutex // guards progress, obstacles and arrived
-	obstacles, arrived := map[ring.NodeID]string{}, map[copyOf]int64{}
-	for node := range asked {
+	obstacles, keyCounts := map[ring.NodeID]string{}, map[copyID]int64{}
+	for node := range nextHolders {
 		if !up[node] {
 			continue
 		}
-		all.Go(func() error {
-			said, err := r.c.Ask(ctx, node)
+		g.Go(func() error {
+			report, err := r.config.Ask(ctx, node)
 			mu.Lock()
 			defer mu.Unlock()
 			if err != nil {
 				obstacles[node] = err.Error()
 				return nil
 			}
-			obstacles[node] = said.Obstacle
-			for _, m := range said.Moves {
+			obstacles[node] = report.Obstacle
+			for _, m := range report.Moves {
 				progress.Report(node, m.Partition, m.Epoch, m.Complete)
-				arrived[copyOf{node, m.Partition}] = m.Keys
+				keyCounts[copyID{node, m.Partition}] = m.Keys
 			}
 			return nil
 		})
 	}
-	_ = all.Wait()
+	_ = g.Wait()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.obstacles, r.arrived = obstacles, arrived
+	r.obstacles, r.keyCounts = obstacles, keyCounts
 	return progress
 }

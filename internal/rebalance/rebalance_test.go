@@ -13,90 +13,90 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A rig is a fake cluster in which every node answers at once, with one Rebalancer for each node.
-type rig struct {
+// A fakeCluster is a fake cluster in which every node answers at once, with one Rebalancer for each node.
+type fakeCluster struct {
 	*testing.T
-	view     View
-	now      time.Time
-	nodes    []*Rebalancer
-	obstacle string               // the reason that a node reports while its copies are incomplete
-	lacking  map[ring.NodeID]bool // nodes whose copies do not become complete
-	unknown  map[ring.NodeID]bool // nodes without a connection to etcd
-	tables   int                  // number of tables published
-	by       []ring.NodeID        // the node that published each table
+	view         View
+	now          time.Time
+	nodes        []*Rebalancer
+	obstacle     string               // the reason that a node reports while its copies are incomplete
+	incomplete   map[ring.NodeID]bool // nodes whose copies do not become complete
+	offline      map[ring.NodeID]bool // nodes without a connection to etcd
+	numPublished int                  // number of tables published
+	publishers   []ring.NodeID        // the node that published each table
 }
 
-func newRig(t *testing.T, nodes, partitions int) *rig {
+func newFakeCluster(t *testing.T, nodes, partitions int) *fakeCluster {
 	t.Helper()
-	r := &rig{T: t, now: time.Unix(1e9, 0), lacking: map[ring.NodeID]bool{}, unknown: map[ring.NodeID]bool{}}
+	c := &fakeCluster{T: t, now: time.Unix(1e9, 0), incomplete: map[ring.NodeID]bool{}, offline: map[ring.NodeID]bool{}}
 	for i := range nodes {
-		r.view.Members = append(r.view.Members, Member{Member: ring.Member{ID: ring.NodeID(i + 1), Weight: 1000}, Up: true, Moves: true})
+		c.view.Members = append(c.view.Members, Member{Member: ring.Member{ID: ring.NodeID(i + 1), Weight: 1000}, Up: true, Moves: true})
 	}
-	r.view.Replicas = 3
+	c.view.Replicas = 3
 	empty, err := ring.New(partitions)
 	if err == nil {
-		r.view.Table, err = ring.Plan(empty, r.members(), 3)
+		c.view.Table, err = ring.Plan(empty, c.members(), 3)
 	}
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range r.view.Members {
-		r.nodes = append(r.nodes, New(Config{
+	for _, m := range c.view.Members {
+		c.nodes = append(c.nodes, New(Config{
 			Node: m.ID, ReplaceAfter: 15 * time.Minute, Name: func(n ring.NodeID) string { return fmt.Sprint("node_", uint32(n)) },
 			View: func() (View, bool) {
-				v := r.view
+				v := c.view
 				v.Members = slices.Clone(v.Members)
-				return v, !r.unknown[m.ID]
+				return v, !c.offline[m.ID]
 			},
-			Ask: r.ask,
-			Publish: func(_ context.Context, after, next *ring.Table) error {
-				if after != r.view.Table {
+			Ask: c.ask,
+			Publish: func(_ context.Context, prev, next *ring.Table) error {
+				if prev != c.view.Table {
 					return errors.New("another table was published")
 				}
-				r.view.Table = next
-				r.tables++
-				r.by = append(r.by, m.ID)
+				c.view.Table = next
+				c.numPublished++
+				c.publishers = append(c.publishers, m.ID)
 				return nil
 			},
 		}))
 	}
-	return r
+	return c
 }
 
-func (r *rig) members() (list []ring.Member) {
-	for _, m := range r.view.Members {
+func (c *fakeCluster) members() (list []ring.Member) {
+	for _, m := range c.view.Members {
 		list = append(list, m.Member)
 	}
 	return list
 }
 
-func (r *rig) ask(_ context.Context, node ring.NodeID) (d inventory.Digests, _ error) {
-	for part, s := range r.view.Table.Sets {
+func (c *fakeCluster) ask(_ context.Context, node ring.NodeID) (d inventory.Digests, _ error) {
+	for part, s := range c.view.Table.Sets {
 		if slices.Contains(s.Next, node) {
-			d.Moves = append(d.Moves, inventory.Move{Partition: part, Epoch: s.Epoch, Complete: !r.lacking[node]})
+			d.Moves = append(d.Moves, inventory.Move{Partition: part, Epoch: s.Epoch, Complete: !c.incomplete[node]})
 		}
 	}
-	if r.lacking[node] {
-		d.Obstacle = r.obstacle
+	if c.incomplete[node] {
+		d.Obstacle = c.obstacle
 	}
 	return d, nil
 }
 
-// pass advances the clock second by second, and runs one step of each live node per second.
-func (r *rig) pass(seconds int) {
+// advance advances the clock second by second, and runs one step of each live node per second.
+func (c *fakeCluster) advance(seconds int) {
 	for range seconds {
-		r.now = r.now.Add(time.Second)
-		for i, n := range r.nodes {
-			if r.view.Members[i].Up {
-				n.step(r.Context(), r.now)
+		c.now = c.now.Add(time.Second)
+		for i, n := range c.nodes {
+			if c.view.Members[i].Up {
+				n.step(c.Context(), c.now)
 			}
 		}
 	}
 }
 
 // held counts the partitions of a node.
-func (r *rig) held(node ring.NodeID) (n int) {
-	for _, s := range r.view.Table.Sets {
+func (c *fakeCluster) held(node ring.NodeID) (n int) {
+	for _, s := range c.view.Table.Sets {
 		if s.Holds(node) {
 			n++
 		}
@@ -105,187 +105,187 @@ func (r *rig) held(node ring.NodeID) (n int) {
 }
 
 func TestBalancedRingStaysAsItIs(t *testing.T) {
-	r := newRig(t, 4, 64)
-	r.pass(60)
-	if r.tables != 0 {
-		t.Errorf("%d tables were published although no change was requested; want 0", r.tables)
+	c := newFakeCluster(t, 4, 64)
+	c.advance(60)
+	if c.numPublished != 0 {
+		t.Errorf("%d tables were published although no change was requested; want 0", c.numPublished)
 	}
 }
 
 func TestDrainedNodeGivesAllPartitionsAway(t *testing.T) {
-	r := newRig(t, 4, 256)
-	r.view.Members[0].State = ring.Draining
-	r.pass(1)
-	if at := r.nodes[1].Status(); at.Left != 192 || at.Decides != 1 {
-		t.Errorf("after a second: %d partitions are left, the publisher is %v; want 192 and n1", at.Left, at.Decides)
+	c := newFakeCluster(t, 4, 256)
+	c.view.Members[0].State = ring.Draining
+	c.advance(1)
+	if status := c.nodes[1].Status(); status.Left != 192 || status.Decides != 1 {
+		t.Errorf("after a second: %d partitions are left, the publisher is %v; want 192 and n1", status.Left, status.Decides)
 	}
-	r.pass(1)
-	at := r.nodes[1].Status()
-	if len(at.Moves) == 0 || at.Moves[0].Reason != "node_1 is being drained" || at.Moves[0].Waits == "" {
-		t.Errorf("moves are missing or wrongly explained: %+v", at.Moves)
+	c.advance(1)
+	status := c.nodes[1].Status()
+	if len(status.Moves) == 0 || status.Moves[0].Reason != "node_1 is being drained" || status.Moves[0].Waits == "" {
+		t.Errorf("moves are missing or wrongly explained: %+v", status.Moves)
 	}
-	r.pass(30)
-	if r.held(1) != 0 {
-		t.Errorf("the drained node holds %d partitions, want 0", r.held(1))
+	c.advance(30)
+	if c.held(1) != 0 {
+		t.Errorf("the drained node holds %d partitions, want 0", c.held(1))
 	}
-	if at := r.nodes[1].Status(); at.Left != 0 || at.Completed != 192 || at.TakenBack != 0 || len(at.Moves) != 0 {
-		t.Errorf("at the end: %+v; want 192 moves completed and none pending or rolled back", at)
+	if status := c.nodes[1].Status(); status.Left != 0 || status.Completed != 192 || status.TakenBack != 0 || len(status.Moves) != 0 {
+		t.Errorf("at the end: %+v; want 192 moves completed and none pending or rolled back", status)
 	}
-	r.view.Members[0].State = ring.Active
-	r.pass(30)
-	if r.held(1) != 192 {
-		t.Errorf("the node holds %d partitions after its drain has ended, want 192", r.held(1))
+	c.view.Members[0].State = ring.Active
+	c.advance(30)
+	if c.held(1) != 192 {
+		t.Errorf("the node holds %d partitions after its drain has ended, want 192", c.held(1))
 	}
 }
 
 func TestHeldMovesDoNotBegin(t *testing.T) {
-	r := newRig(t, 4, 256)
-	r.lacking[4], r.lacking[3], r.lacking[2] = true, true, true
-	r.view.Members[0].State = ring.Draining
-	r.pass(2)
-	moving := len(r.nodes[0].Status().Moves)
-	r.view.Paused = true
-	r.lacking = map[ring.NodeID]bool{}
-	r.pass(5)
-	if at := r.nodes[0].Status(); moving == 0 || len(at.Moves) != 0 || at.Completed != uint64(moving) || !strings.Contains(at.Waits, "paused") {
-		t.Errorf("%d moves were in progress; after the pause, status is %+v; want those moves completed and no new ones", moving, at)
+	c := newFakeCluster(t, 4, 256)
+	c.incomplete[4], c.incomplete[3], c.incomplete[2] = true, true, true
+	c.view.Members[0].State = ring.Draining
+	c.advance(2)
+	moving := len(c.nodes[0].Status().Moves)
+	c.view.Paused = true
+	c.incomplete = map[ring.NodeID]bool{}
+	c.advance(5)
+	if status := c.nodes[0].Status(); moving == 0 || len(status.Moves) != 0 || status.Completed != uint64(moving) || !strings.Contains(status.Waits, "paused") {
+		t.Errorf("%d moves were in progress; after the pause, status is %+v; want those moves completed and no new ones", moving, status)
 	}
-	r.view.Paused = false
-	r.lacking[4], r.lacking[3], r.lacking[2] = true, true, true
-	r.pass(2)
-	r.view.Canceled = true
-	r.pass(3)
-	if at := r.nodes[0].Status(); len(at.Moves) != 0 || at.TakenBack == 0 || at.Completed != uint64(moving) || !strings.Contains(at.Waits, "canceled") {
-		t.Errorf("after the cancel, status is %+v; want the moves in progress rolled back", at)
+	c.view.Paused = false
+	c.incomplete[4], c.incomplete[3], c.incomplete[2] = true, true, true
+	c.advance(2)
+	c.view.Canceled = true
+	c.advance(3)
+	if status := c.nodes[0].Status(); len(status.Moves) != 0 || status.TakenBack == 0 || status.Completed != uint64(moving) || !strings.Contains(status.Waits, "canceled") {
+		t.Errorf("after the cancel, status is %+v; want the moves in progress rolled back", status)
 	}
 }
 
 func TestNothingMovesBesideOldRelease(t *testing.T) {
-	r := newRig(t, 4, 64)
-	r.view.Members[2].Moves = false
-	r.view.Members[0].State = ring.Draining
-	r.pass(60)
-	if at := r.nodes[0].Status(); r.tables != 0 || !strings.Contains(at.Waits, "node_3 runs a release that cannot move partitions") {
-		t.Errorf("%d tables were published, and Waits is %q; want no tables, and node_3's old release as the reason", r.tables, at.Waits)
+	c := newFakeCluster(t, 4, 64)
+	c.view.Members[2].Moves = false
+	c.view.Members[0].State = ring.Draining
+	c.advance(60)
+	if status := c.nodes[0].Status(); c.numPublished != 0 || !strings.Contains(status.Waits, "node_3 runs a release that cannot move partitions") {
+		t.Errorf("%d tables were published, and Waits is %q; want no tables, and node_3's old release as the reason", c.numPublished, status.Waits)
 	}
 }
 
 func TestMovesToDeadNodeAreTakenBack(t *testing.T) {
-	r := newRig(t, 5, 64)
-	r.lacking[2], r.obstacle = true, "the disk is full"
-	r.view.Members[0].State = ring.Draining
-	r.pass(2)
-	if at := r.nodes[0].Status(); !slices.ContainsFunc(at.Moves, func(m Move) bool {
+	c := newFakeCluster(t, 5, 64)
+	c.incomplete[2], c.obstacle = true, "the disk is full"
+	c.view.Members[0].State = ring.Draining
+	c.advance(2)
+	if status := c.nodes[0].Status(); !slices.ContainsFunc(status.Moves, func(m Move) bool {
 		return strings.Contains(m.Waits, "node_2 cannot finish copying yet: the disk is full")
 	}) {
-		t.Errorf("no move names node_2's full disk as its reason for waiting: %+v", at.Moves)
+		t.Errorf("no move names node_2's full disk as its reason for waiting: %+v", status.Moves)
 	}
-	r.view.Members[1].Up = false
-	r.pass(20)
-	if at := r.nodes[0].Status(); at.TakenBack != 0 || !slices.ContainsFunc(at.Moves, func(m Move) bool { return strings.Contains(m.Waits, "node_2 is down") }) {
-		t.Errorf("soon after the node went down: %+v; want the moves to wait for it", at)
+	c.view.Members[1].Up = false
+	c.advance(20)
+	if status := c.nodes[0].Status(); status.TakenBack != 0 || !slices.ContainsFunc(status.Moves, func(m Move) bool { return strings.Contains(m.Waits, "node_2 is down") }) {
+		t.Errorf("soon after the node went down: %+v; want the moves to wait for it", status)
 	}
-	r.pass(20)
-	if at := r.nodes[0].Status(); at.TakenBack == 0 || len(at.Moves) != 0 || !strings.Contains(at.Waits, "node_2 should take partitions, but is down") {
-		t.Errorf("long after the node went down: %+v; want the moves rolled back", at)
+	c.advance(20)
+	if status := c.nodes[0].Status(); status.TakenBack == 0 || len(status.Moves) != 0 || !strings.Contains(status.Waits, "node_2 should take partitions, but is down") {
+		t.Errorf("long after the node went down: %+v; want the moves rolled back", status)
 	}
 }
 
 // The node that publishes ring tables may lose its connection to etcd. The next node must then take over after a delay.
 func TestNextNodeDecidesAfterSilence(t *testing.T) {
-	r := newRig(t, 4, 64)
-	r.unknown[1] = true
-	r.view.Members[3].State = ring.Draining
-	r.pass(25)
-	if r.tables != 0 {
-		t.Errorf("%v published tables too early; want them to wait for the first node", r.by)
+	c := newFakeCluster(t, 4, 64)
+	c.offline[1] = true
+	c.view.Members[3].State = ring.Draining
+	c.advance(25)
+	if c.numPublished != 0 {
+		t.Errorf("%v published tables too early; want them to wait for the first node", c.publishers)
 	}
-	r.pass(15)
-	if r.tables == 0 || r.by[0] != 2 {
-		t.Errorf("tables were published by %v, want the second node", r.by)
+	c.advance(15)
+	if c.numPublished == 0 || c.publishers[0] != 2 {
+		t.Errorf("tables were published by %v, want the second node", c.publishers)
 	}
 }
 
 func TestImpossibleDrainSaysWhy(t *testing.T) {
-	r := newRig(t, 3, 64)
-	for i := range r.view.Members {
-		r.view.Members[i].State = ring.Draining
+	c := newFakeCluster(t, 3, 64)
+	for i := range c.view.Members {
+		c.view.Members[i].State = ring.Draining
 	}
-	r.pass(5)
-	if at := r.nodes[0].Status(); r.tables != 0 || !strings.Contains(at.Waits, "no member can hold data") {
-		t.Errorf("%d tables were published, and Waits is %q; want no tables, because no member can hold data", r.tables, at.Waits)
+	c.advance(5)
+	if status := c.nodes[0].Status(); c.numPublished != 0 || !strings.Contains(status.Waits, "no member can hold data") {
+		t.Errorf("%d tables were published, and Waits is %q; want no tables, because no member can hold data", c.numPublished, status.Waits)
 	}
 }
 
 func TestOthersReplaceNodeThatStaysDown(t *testing.T) {
-	r := newRig(t, 4, 64)
-	r.view.Members[3].Up = false
-	r.pass(14 * 60)
-	if r.tables != 0 {
-		t.Errorf("%d tables were published for a node that has been down for only 14 minutes; want 0", r.tables)
+	c := newFakeCluster(t, 4, 64)
+	c.view.Members[3].Up = false
+	c.advance(14 * 60)
+	if c.numPublished != 0 {
+		t.Errorf("%d tables were published for a node that has been down for only 14 minutes; want 0", c.numPublished)
 	}
-	r.pass(5 * 60)
-	if held := r.held(4); held != 0 {
+	c.advance(5 * 60)
+	if held := c.held(4); held != 0 {
 		t.Errorf("a node that stays down still has %d partitions, want 0", held)
 	}
-	r.view.Members[3].Up = true
-	r.pass(5 * 60)
-	if held := r.held(4); held != 48 {
+	c.view.Members[3].Up = true
+	c.advance(5 * 60)
+	if held := c.held(4); held != 48 {
 		t.Errorf("the node is back and has %d partitions, want 48", held)
 	}
 }
 
 func TestMissingNodeStaysIfNobodyCanReplaceIt(t *testing.T) {
-	r := newRig(t, 3, 64)
-	r.view.Members[2].Up = false
-	r.pass(30 * 60)
-	if r.tables != 0 {
-		t.Errorf("%d tables were published; want 0, because dropping the node would leave each key with fewer copies", r.tables)
+	c := newFakeCluster(t, 3, 64)
+	c.view.Members[2].Up = false
+	c.advance(30 * 60)
+	if c.numPublished != 0 {
+		t.Errorf("%d tables were published; want 0, because dropping the node would leave each key with fewer copies", c.numPublished)
 	}
 }
 
 // A node that loses its data directory loses all its copies. Its successor gets a different node number.
 func TestSuccessorTakesAllPartitionsOfLostNode(t *testing.T) {
-	r := newRig(t, 3, 64)
-	r.view.Members[2].ID = 7
-	r.nodes = r.nodes[:2]
-	r.pass(2)
-	if at := r.nodes[0].Status(); len(at.Moves) == 0 || !strings.Contains(at.Moves[0].Reason, "node_3 is gone for good") {
-		t.Errorf("moves are missing or wrongly explained: %+v", at.Moves)
+	c := newFakeCluster(t, 3, 64)
+	c.view.Members[2].ID = 7
+	c.nodes = c.nodes[:2]
+	c.advance(2)
+	if status := c.nodes[0].Status(); len(status.Moves) == 0 || !strings.Contains(status.Moves[0].Reason, "node_3 is gone for good") {
+		t.Errorf("moves are missing or wrongly explained: %+v", status.Moves)
 	}
-	r.pass(60)
-	if lost, held := r.held(3), r.held(7); lost != 0 || held != 64 {
+	c.advance(60)
+	if lost, held := c.held(3), c.held(7); lost != 0 || held != 64 {
 		t.Errorf("the lost node is named in %d partitions, its successor has %d; want 0 and 64", lost, held)
 	}
 }
 
 // A large ring must publish tables less often: its tables are large, and etcd keeps all tables of the last hour.
 func TestLargeRingsGetFewerTables(t *testing.T) {
-	r := newRig(t, 4, 4*sizeShare)
-	r.view.Members[0].State = ring.Draining
-	r.pass(21)
-	if r.tables < 3 || r.tables > 6 {
-		t.Errorf("%d tables in 21 seconds, want about one every 4 seconds", r.tables)
+	c := newFakeCluster(t, 4, 4*largeRingSize)
+	c.view.Members[0].State = ring.Draining
+	c.advance(21)
+	if c.numPublished < 3 || c.numPublished > 6 {
+		t.Errorf("%d tables in 21 seconds, want about one every 4 seconds", c.numPublished)
 	}
 }
 
 func TestStatusStaysCurrentWithoutEtcd(t *testing.T) {
-	r := newRig(t, 4, 64)
-	r.view.Members[3].State, r.lacking[2] = ring.Draining, true
-	r.pass(2)
-	r.unknown[4] = true
-	r.pass(10)
-	if at := r.nodes[3].Status(); len(at.Moves) == 0 || at.Offline != 10*time.Second || !strings.Contains(at.Waits, "etcd") {
-		t.Errorf("after 10s without etcd: %d moves, offline for %v, %q; want some moves, 10s, and etcd as the reason", len(at.Moves), at.Offline, at.Waits)
+	c := newFakeCluster(t, 4, 64)
+	c.view.Members[3].State, c.incomplete[2] = ring.Draining, true
+	c.advance(2)
+	c.offline[4] = true
+	c.advance(10)
+	if status := c.nodes[3].Status(); len(status.Moves) == 0 || status.Offline != 10*time.Second || !strings.Contains(status.Waits, "etcd") {
+		t.Errorf("after 10s without etcd: %d moves, offline for %v, %q; want some moves, 10s, and etcd as the reason", len(status.Moves), status.Offline, status.Waits)
 	}
-	r.lacking[2] = false
-	r.pass(10)
-	if at := r.nodes[3].Status(); len(at.Moves) != 0 || at.Left != 0 {
-		t.Errorf("the other nodes have completed all moves, but %d are listed and %d are left", len(at.Moves), at.Left)
+	c.incomplete[2] = false
+	c.advance(10)
+	if status := c.nodes[3].Status(); len(status.Moves) != 0 || status.Left != 0 {
+		t.Errorf("the other nodes have completed all moves, but %d are listed and %d are left", len(status.Moves), status.Left)
 	}
-	r.unknown[4] = false
-	r.pass(1)
-	if at := r.nodes[3].Status(); at.Offline != 0 || at.Completed != 48 {
-		t.Errorf("etcd is back: %+v; want the node online and 48 moves completed", at)
+	c.offline[4] = false
+	c.advance(1)
+	if status := c.nodes[3].Status(); status.Offline != 0 || status.Completed != 48 {
+		t.Errorf("etcd is back: %+v; want the node online and 48 moves completed", status)
 	}
 }

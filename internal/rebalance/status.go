@@ -50,8 +50,8 @@ func (r *Rebalancer) Status() Status {
 		return Status{}
 	}
 	s := Status{
-		Paused: v.Paused, Canceled: v.Canceled, Left: r.tally.left, Done: r.tally.most - r.tally.left, End: r.tally.end(now),
-		Waits: r.blockedReason(), Completed: r.tally.completed, TakenBack: r.tally.takenBack, Offline: r.offline,
+		Paused: v.Paused, Canceled: v.Canceled, Left: r.tracker.remaining, Done: r.tracker.peak - r.tracker.remaining, End: r.tracker.estimateRemaining(now),
+		Waits: r.blockedReason(), Completed: r.tracker.completed, TakenBack: r.tracker.rolledBack, Offline: r.offline,
 	}
 	if first := slices.IndexFunc(v.Members, func(m Member) bool { return m.Up }); first >= 0 {
 		s.Decides = v.Members[first].ID
@@ -60,7 +60,7 @@ func (r *Rebalancer) Status() Status {
 		s.End = 0 // no estimate while moves are blocked
 	}
 	for part, m := range r.moves {
-		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.reason(m.set), Age: now.Sub(m.since), Waits: r.moveWaitReason(part, m, now)})
+		s.Moves = append(s.Moves, Move{Partition: part, Set: m.set, Reason: r.moveReason(m.set), Age: now.Sub(m.since), Waits: r.moveWaitReason(part, m, now)})
 	}
 	slices.SortFunc(s.Moves, func(a, b Move) int { return a.Partition - b.Partition })
 	return s
@@ -78,21 +78,21 @@ func (r *Rebalancer) member(id ring.NodeID) Member {
 func (r *Rebalancer) names(nodes []ring.NodeID) string {
 	var names []string
 	for _, n := range nodes {
-		names = append(names, r.c.Name(n))
+		names = append(names, r.config.Name(n))
 	}
 	return strings.Join(names, ", ")
 }
 
-// reason says why a partition moves.
-func (r *Rebalancer) reason(s ring.Set) string {
+// moveReason says why a partition moves.
+func (r *Rebalancer) moveReason(s ring.Set) string {
 	for _, n := range ring.Without(s.Current, s.Next) {
 		switch m := r.member(n); {
 		case m.ID == 0:
-			return r.c.Name(n) + " is gone for good"
+			return r.config.Name(n) + " is gone for good"
 		case m.missing:
-			return r.c.Name(n) + " has been down for too long"
+			return r.config.Name(n) + " has been down for too long"
 		case m.State == ring.Draining:
-			return r.c.Name(n) + " is being drained"
+			return r.config.Name(n) + " is being drained"
 		}
 	}
 	return "the nodes' shares have changed"
@@ -104,23 +104,23 @@ func (r *Rebalancer) moveWaitReason(part int, m *move, now time.Time) string {
 	for _, n := range ring.Without(s.Next, s.Current) {
 		switch obstacle := r.obstacles[n]; {
 		case !r.member(n).Up:
-			return fmt.Sprintf("%s is down; the move will be rolled back once the node has been down for %v", r.c.Name(n), goneAfter)
+			return fmt.Sprintf("%s is down; the move will be rolled back once the node has been down for %v", r.config.Name(n), goneAfter)
 		case obstacle != "":
-			return fmt.Sprintf("%s cannot finish copying yet: %s", r.c.Name(n), obstacle)
+			return fmt.Sprintf("%s cannot finish copying yet: %s", r.config.Name(n), obstacle)
 		}
 	}
-	joins := ring.Without(s.Next, s.Current)
-	if len(joins) == 0 {
+	joiners := ring.Without(s.Next, s.Current)
+	if len(joiners) == 0 {
 		return "the copies are being compared"
 	}
-	text := r.names(joins) + " is copying the missing keys"
-	var all int64
+	text := r.names(joiners) + " is copying the missing keys"
+	var total int64
 	for _, n := range s.Next {
-		all = max(all, r.arrived[copyOf{n, part}])
+		total = max(total, r.keyCounts[copyID{n, part}])
 	}
-	if arrived := r.arrived[copyOf{joins[0], part}]; arrived > 0 {
-		rest := time.Duration(float64(now.Sub(m.since)) * float64(all-arrived) / float64(arrived))
-		text += fmt.Sprintf(": %d of %d keys have arrived, about %v to go", arrived, all, rest.Round(time.Second))
+	if arrived := r.keyCounts[copyID{joiners[0], part}]; arrived > 0 {
+		remaining := time.Duration(float64(now.Sub(m.since)) * float64(total-arrived) / float64(arrived))
+		text += fmt.Sprintf(": %d of %d keys have arrived, about %v to go", arrived, total, remaining.Round(time.Second))
 	}
 	return text
 }
@@ -130,20 +130,20 @@ func (r *Rebalancer) blockedReason() string {
 	v := &r.view
 	old := slices.DeleteFunc(slices.Clone(v.Members), func(m Member) bool { return m.Moves })
 	switch {
-	case r.plan.failure != nil:
-		return r.plan.failure.Error()
-	case r.tally.left == 0:
+	case r.plan.err != nil:
+		return r.plan.err.Error()
+	case r.tracker.remaining == 0:
 		return ""
 	case r.offline > 0:
-		return r.c.Name(r.c.Node) + " cannot reach etcd, which is needed to begin and complete moves"
+		return r.config.Name(r.config.Node) + " cannot reach etcd, which is needed to begin and complete moves"
 	case v.Paused:
 		return "rebalancing is paused: continue with 'estorajed resume'"
 	case v.Canceled:
 		return "rebalancing was canceled: restart it with 'estorajed resume'"
 	case len(old) > 0:
-		return r.c.Name(old[0].ID) + " runs a release that cannot move partitions: upgrade it"
-	case r.failure != nil:
-		return fmt.Sprintf("the next ring table was not published: %v", r.failure)
+		return r.config.Name(old[0].ID) + " runs a release that cannot move partitions: upgrade it"
+	case r.publishErr != nil:
+		return fmt.Sprintf("the next ring table was not published: %v", r.publishErr)
 	}
 	for part, s := range v.Table.Sets {
 		if len(s.Next) > 0 {
@@ -152,8 +152,8 @@ func (r *Rebalancer) blockedReason() string {
 		if down := slices.DeleteFunc(slices.Clone(s.Current), func(n ring.NodeID) bool { return r.member(n).Up }); len(down) > (len(s.Current)-1)/2 {
 			return r.names(down) + " must be up before all partitions can move"
 		}
-		if joins := ring.Without(r.plan.table.Sets[part].Current, s.Current); len(joins) > 0 && !slices.ContainsFunc(joins, func(n ring.NodeID) bool { return r.member(n).Up }) {
-			return r.names(joins) + " should take partitions, but is down; the moves will start when the node is back"
+		if joiners := ring.Without(r.plan.table.Sets[part].Current, s.Current); len(joiners) > 0 && !slices.ContainsFunc(joiners, func(n ring.NodeID) bool { return r.member(n).Up }) {
+			return r.names(joiners) + " should take partitions, but is down; the moves will start when the node is back"
 		}
 		wanted := r.plan.table.Sets[part].Current
 		if down := slices.DeleteFunc(slices.Clone(wanted), func(n ring.NodeID) bool { return r.member(n).Up }); len(down) > (len(wanted)-1)/2 {
