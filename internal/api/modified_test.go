@@ -85,7 +85,7 @@ func TestIfModifiedSinceNeverHidesALaterWrite(t *testing.T) {
 		for range 30 {
 			wall = wall.Add(time.Duration(rng.IntN(900)-100) * time.Millisecond)
 			version := clock.Now(wall)
-			history := append([]register.Past{{Version: record.Version, Operation: record.Operation}}, record.History...)
+			history := append([]register.HistoryEntry{{Version: record.Version, Operation: record.Operation}}, record.History...)
 			record = register.Record{Version: version, Operation: version, Kind: register.Data, History: history[:min(len(history), register.HistoryDepth)]}
 			now := wall.Add(time.Duration(rng.IntN(4000)-2000) * time.Millisecond) // the responding node's skewed clock
 			for text, old := range versionByDate {

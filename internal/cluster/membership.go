@@ -36,7 +36,7 @@ func (c *Cluster) Retire(ctx context.Context, node ring.NodeID) error {
 		return err
 	}
 	i := slices.IndexFunc(view.Members, func(m Member) bool { return m.Node == node })
-	if i < 0 || !wishes.Nodes[view.Members[i].Name].Remove || view.Table.Names(node) {
+	if i < 0 || !wishes.Nodes[view.Members[i].Name].Remove || view.Table.HasNode(node) {
 		return errConflict
 	}
 	if member, err := findMember(ctx, etcd, view.Members[i].Vote); err != nil || member != nil {
@@ -101,7 +101,7 @@ func (v *View) dropCopies(nodes ...ring.NodeID) (*ring.Table, ring.Loss) {
 	if len(remaining) == 0 {
 		return v.Table, ring.Loss{}
 	}
-	return ring.GiveUp(v.Table, gone, remaining[0].Node)
+	return ring.AcceptLoss(v.Table, gone, remaining[0].Node)
 }
 
 // Loss returns what is lost if the disks of these nodes are gone for good.

@@ -71,7 +71,7 @@ func (v *View) Quorate(lost []string, selfName string) bool {
 }
 
 // Refound makes a new etcd in c.Dir, with this node as its only voter, and stores v in it. The old etcd's files are
-// moved to a directory named member.lost.* in c.Dir.
+// moved to a directory named member.shouldDrop.* in c.Dir.
 func Refound(ctx context.Context, c Config, v *View) error {
 	ctx, cancel := context.WithTimeout(ctx, refoundTimeout)
 	defer cancel()

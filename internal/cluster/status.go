@@ -156,7 +156,7 @@ func (c *Cluster) setView(v View) {
 	primary, replicas := countHeld(v.Table, self)
 	expected := 0.0
 	if v.Table != nil {
-		expected = ring.Expected(c.Wishes().RingMembers(v.Members), v.Settings.Replicas, len(v.Table.Sets))[self]
+		expected = ring.ExpectedShares(c.Wishes().RingMembers(v.Members), v.Settings.Replicas, len(v.Table.Sets))[self]
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()

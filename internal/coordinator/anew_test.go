@@ -35,22 +35,22 @@ func TestBlindWriteReplacesKeyWithTooManyDamagedCopies(t *testing.T) {
 				c.Events.Overwrote = func(context.Context, key.Key, register.Stamp) { overwritten++ }
 			})
 			c.nodes[1].mustPut(t, "k", "old")
-			c.settle()
+			c.waitIdle()
 			for _, m := range c.nodes[:tc.damaged] {
 				m.store.Damage("k")
 			}
 			for _, m := range c.nodes[tc.nodes-tc.down:] {
 				m.down.Store(true)
-				m.known.Store(true)
+				m.knownDown.Store(true)
 			}
 			m := c.nodes[1]
-			quorum := (*register.QuorumError)(nil)
+			quorumErr := (*register.QuorumError)(nil)
 			_, _, err := m.Coordinator.Read(t.Context(), "k", false)
-			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "a PUT or POST without a condition, or a DELETE, makes the key usable again") {
+			if !errors.As(err, &quorumErr) || !strings.Contains(err.Error(), "a PUT or POST without a condition, or a DELETE, makes the key usable again") {
 				t.Errorf("read: got %v, want a QuorumError that explains how to recover", err)
 			}
 			_, err = m.Write(t.Context(), "k", putAbsent, strings.NewReader("new"), 3)
-			if !errors.As(err, &quorum) || !strings.Contains(err.Error(), "makes the key usable again") {
+			if !errors.As(err, &quorumErr) || !strings.Contains(err.Error(), "makes the key usable again") {
 				t.Errorf("conditional write: got %v, want a QuorumError that explains how to recover", err)
 			}
 			if tc.damaged+tc.down < tc.nodes {
@@ -89,10 +89,10 @@ func TestWriteReplacesDamagedCopy(t *testing.T) {
 		}
 	})
 	c.nodes[1].mustPut(t, "k", "old")
-	c.settle()
+	c.waitIdle()
 	c.nodes[0].store.Damage("k")
 	o := c.nodes[0].mustPut(t, "k", "new")
-	c.settle()
+	c.waitIdle()
 	if r, err := c.nodes[0].store.Head(t.Context(), "k"); err != nil || r.Version != o.Version {
 		t.Errorf("the damaged copy now has version %v (%v), want %v", r.Version, err, o.Version)
 	}

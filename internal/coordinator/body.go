@@ -24,7 +24,7 @@ type resumingBody struct {
 
 	body  io.ReadSeekCloser // stream from the current replica; never nil
 	tried []ring.NodeID     // replicas that were asked so far, including the first one
-	at    int64             // offset of the next byte to return
+	pos   int64             // offset of the next byte to return
 }
 
 // wrapResumable wraps a body that comes from the given node, so that other replicas can continue the stream. A short local
@@ -42,16 +42,16 @@ func (c *Coordinator) wrapResumable(ctx context.Context, k key.Key, set ring.Set
 // Read returns the next bytes. If the replica fails and no other one can continue, Read returns the failed replica's
 // error.
 func (b *resumingBody) Read(p []byte) (int, error) {
-	if b.at >= b.length {
+	if b.pos >= b.length {
 		return 0, io.EOF
 	}
 	if len(p) == 0 {
 		return 0, nil
 	}
 	for {
-		n, err := b.body.Read(p[:min(int64(len(p)), b.length-b.at)])
-		b.at += int64(n)
-		if err == io.EOF && b.at < b.length {
+		n, err := b.body.Read(p[:min(int64(len(p)), b.length-b.pos)])
+		b.pos += int64(n)
+		if err == io.EOF && b.pos < b.length {
 			err = io.ErrUnexpectedEOF
 		}
 		if n > 0 || err == nil || err == io.EOF {
@@ -67,13 +67,13 @@ func (b *resumingBody) Read(p []byte) (int, error) {
 // succeeded.
 func (b *resumingBody) resume() bool {
 	for node := range b.set.Members() {
-		if slices.Contains(b.tried, node) || !b.up(node) || b.ctx.Err() != nil {
+		if slices.Contains(b.tried, node) || !b.isUp(node) || b.ctx.Err() != nil {
 			continue
 		}
 		b.tried = append(b.tried, node)
 		rec, body, err := b.fetch(b.ctx, b.k, node, Peer.Read)
 		if err == nil && body != nil && rec.Version == b.version {
-			if _, err = body.Seek(b.at, io.SeekStart); err == nil {
+			if _, err = body.Seek(b.pos, io.SeekStart); err == nil {
 				b.body.Close()
 				b.body = body
 				return true
@@ -88,11 +88,11 @@ func (b *resumingBody) resume() bool {
 
 // Seek sets where the next Read begins.
 func (b *resumingBody) Seek(offset int64, whence int) (int64, error) {
-	offset, err := valueio.Position(b.at, b.length, offset, whence)
+	offset, err := valueio.Position(b.pos, b.length, offset, whence)
 	if err != nil {
 		return offset, err
 	}
-	b.at = offset
+	b.pos = offset
 	if _, err := b.body.Seek(offset, io.SeekStart); err != nil && !b.resume() {
 		return 0, err
 	}

@@ -16,90 +16,92 @@ type bodyReader struct {
 	node      ring.NodeID
 	dataReady chan struct{} // signals that a chunk was added or the body has ended; capacity 1
 
-	at       int  // index of the chunk to read next
-	offset   int  // read position within that chunk
-	detached bool // the replica has finished, or the write no longer waits for it
-	done     bool // Stage has returned
-	value    register.Value
-	err      error
+	nextChunk int  // index of the chunk to read next
+	offset    int  // read position within that chunk
+	detached  bool // the replica has finished, or the write no longer waits for it
+	done      bool // Stage has returned
+	value     register.Value
+	err       error
 }
 
 // stageAtReplica stages the body at one replica.
-func (c *Coordinator) stageAtReplica(ctx context.Context, t *bodyReader, size int64) {
-	replica := c.at(t.node)
+func (c *Coordinator) stageAtReplica(ctx context.Context, r *bodyReader, size int64) {
+	replica := c.replicaOn(r.node)
 	if replica == nil {
-		t.finish(register.Value{}, register.ErrUnreachable)
+		r.finish(register.Value{}, register.ErrUnreachable)
 		return
 	}
-	value, err := replica.Stage(ctx, t.id, t, size)
-	if unwanted := t.finish(value, err); unwanted && err == nil {
+	value, err := replica.Stage(ctx, r.id, r, size)
+	if unwanted := r.finish(value, err); unwanted && err == nil {
 		replica.Unstage(value)
 	}
 }
 
 // finish records the result of Stage. It returns true if nobody will use the staged value.
-func (t *bodyReader) finish(value register.Value, err error) (unwanted bool) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	unwanted = t.detached || t.aborted
-	t.done, t.detached, t.value = true, true, value
-	if t.err == nil {
-		t.err = err
+func (r *bodyReader) finish(value register.Value, err error) (unwanted bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	unwanted = r.detached || r.aborted
+	r.done, r.detached, r.value = true, true, value
+	if r.err == nil {
+		r.err = err
 	}
 	if err != nil {
-		t.votes.Refuse(t.node)
+		r.votes.Refuse(r.node)
 	}
-	signal(t.moved)
+	signal(r.progress)
 	return unwanted
 }
 
 // staged reports whether the replica has staged the value. If so, and staging as a whole has failed, the caller must
 // unstage the value.
-func (t *bodyReader) staged() bool {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return t.done && t.err == nil
+func (r *bodyReader) staged() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.done && r.err == nil
 }
 
 // Read returns the body's next bytes, and waits for them if need be.
-func (t *bodyReader) Read(p []byte) (int, error) {
+func (r *bodyReader) Read(p []byte) (int, error) {
 	for {
-		t.mu.Lock()
-		n, ok, err := t.next(p)
-		t.mu.Unlock()
+		r.mu.Lock()
+		n, ok, err := r.next(p)
+		r.mu.Unlock()
 		if ok {
 			return n, err
 		}
-		<-t.dataReady
+		<-r.dataReady
 	}
 }
 
-var errBehind = errors.New("could not keep up with the other replicas and was left behind")
+var errLeftBehind = errors.New("could not keep up with the other replicas and was left behind")
 
 // next copies the next bytes to p; ok is false if there are none yet. The caller must hold t.mu. Without the lock, this
 // reader could be detached in the middle of the copy, and the chunk that it is copying could be overwritten.
-func (t *bodyReader) next(p []byte) (n int, ok bool, err error) {
+func (r *bodyReader) next(p []byte) (n int, ok bool, err error) {
 	switch {
-	case t.detached && t.end != nil && t.end != io.EOF:
-		return 0, true, t.end
-	case t.detached:
-		return 0, true, errBehind
-	case t.at < t.written:
-		slot := t.at % windowChunks
-		n = copy(p, t.window[slot][t.offset:t.lengths[slot]])
-		if t.offset += n; t.offset == t.lengths[slot] {
-			t.at, t.offset = t.at+1, 0
-			signal(t.moved)
+	case r.detached && r.endErr != nil && r.endErr != io.EOF:
+		return 0, true, r.endErr
+	case r.detached:
+		return 0, true, errLeftBehind
+	case r.nextChunk < r.written:
+		slot := r.nextChunk % windowChunks
+		n = copy(p, r.window[slot][r.offset:r.lengths[slot]])
+		if r.offset += n; r.offset == r.lengths[slot] {
+			r.nextChunk, r.offset = r.nextChunk+1, 0
+			signal(r.progress)
 		}
 		return n, true, nil
-	case t.end != nil:
-		return 0, true, t.end
+	case r.endErr != nil:
+		return 0, true, r.endErr
 	}
 	return 0, false, nil
 }
 
-// full reports whether the reader lags by a whole window, so that no further chunk can be written.
-func (t *bodyReader) full() bool { return !t.detached && t.written-t.at >= windowChunks }
+// lagsFullWindow reports whether the reader lags by a whole window, so that no further chunk can be written.
+func (r *bodyReader) lagsFullWindow() bool {
+	return !r.detached && r.written-r.nextChunk >= windowChunks
+}
 
 // busy reports whether the replica is still staging.
-func (t *bodyReader) busy() bool { return !t.detached }
+func (r *bodyReader) busy() bool { return !r.detached }

@@ -15,72 +15,72 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// breaking wraps a Peer so that every body it returns fails with err after a fixed number of bytes.
-type breaking struct {
+// failingPeer wraps a Peer so that every body it returns fails with err after a fixed number of bytes.
+type failingPeer struct {
 	coordinator.Peer
-	after int64
-	err   error
+	failAfter int64
+	err       error
 }
 
-func (b breaking) broken(rec register.Record, body io.ReadSeekCloser, err error) (register.Record, io.ReadSeekCloser, error) {
+func (p failingPeer) wrapBody(rec register.Record, body io.ReadSeekCloser, err error) (register.Record, io.ReadSeekCloser, error) {
 	if body == nil {
 		return rec, body, err
 	}
-	return rec, &shortBody{body, io.MultiReader(io.LimitReader(body, b.after), iotest.ErrReader(b.err))}, err
+	return rec, &shortBody{body, io.MultiReader(io.LimitReader(body, p.failAfter), iotest.ErrReader(p.err))}, err
 }
 
-func (b breaking) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return b.broken(b.Peer.Read(ctx, k))
+func (p failingPeer) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	return p.wrapBody(p.Peer.Read(ctx, k))
 }
 
-func (b breaking) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	return b.broken(b.Peer.Get(ctx, k))
+func (p failingPeer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	return p.wrapBody(p.Peer.Get(ctx, k))
 }
 
 type shortBody struct {
 	io.ReadSeekCloser
-	from io.Reader
+	r io.Reader
 }
 
-func (s *shortBody) Read(p []byte) (int, error) { return s.from.Read(p) }
+func (s *shortBody) Read(p []byte) (int, error) { return s.r.Read(p) }
 
 func TestInterruptedBodyContinuesFromAnotherReplica(t *testing.T) {
-	lost := errors.New("the connection was lost")
+	errConnLost := errors.New("the connection was lost")
 	value := make([]byte, 3*register.InlineMax+17)
 	for i := range value {
 		value[i] = byte(i * i >> 8)
 	}
 	for _, tc := range []struct {
-		name   string
-		after  [3]int64 // number of bytes that n1, n2 and n3 each return before failing; -1 means no failure
-		err    error
-		entry  int
-		seek   int64
-		broken bool
+		name      string
+		failAfter [3]int64 // number of bytes that n1, n2 and n3 each return before failing; -1 means no failure
+		err       error
+		entry     int
+		seek      int64
+		wantErr   bool
 	}{
-		{"no replica fails", [3]int64{-1, -1, -1}, lost, 3, 0, false},
-		{"failure at the start", [3]int64{0, -1, -1}, lost, 3, 0, false},
-		{"failure in the middle", [3]int64{100_000, -1, -1}, lost, 3, 0, false},
-		{"two replicas fail", [3]int64{100_000, 50_000, -1}, lost, 3, 0, false},
-		{"failure after a seek", [3]int64{1000, -1, -1}, lost, 3, 70_000, false},
+		{"no replica fails", [3]int64{-1, -1, -1}, errConnLost, 3, 0, false},
+		{"failure at the start", [3]int64{0, -1, -1}, errConnLost, 3, 0, false},
+		{"failure in the middle", [3]int64{100_000, -1, -1}, errConnLost, 3, 0, false},
+		{"two replicas fail", [3]int64{100_000, 50_000, -1}, errConnLost, 3, 0, false},
+		{"failure after a seek", [3]int64{1000, -1, -1}, errConnLost, 3, 70_000, false},
 		{"premature EOF", [3]int64{100_000, -1, -1}, io.EOF, 3, 0, false},
-		{"all replicas fail", [3]int64{100_000, 50_000, 20}, lost, 3, 0, true},
-		{"the entry node's own copy is damaged", [3]int64{100_000, -1, -1}, lost, 1, 0, false},
+		{"all replicas fail", [3]int64{100_000, 50_000, 20}, errConnLost, 3, 0, true},
+		{"the entry node's own copy is damaged", [3]int64{100_000, -1, -1}, errConnLost, 1, 0, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newWideCluster(t, 4, 3, func(i int, config *coordinator.Config, _ *replicatest.Store) {
-				to := config.Peer
+				realPeer := config.Peer
 				config.Peer = func(node ring.NodeID) coordinator.Peer {
-					if int(node) > 3 || tc.after[node-1] < 0 {
-						return to(node)
+					if int(node) > 3 || tc.failAfter[node-1] < 0 {
+						return realPeer(node)
 					}
-					return breaking{to(node), tc.after[node-1], tc.err}
+					return failingPeer{realPeer(node), tc.failAfter[node-1], tc.err}
 				}
 			})
 			if _, err := c.nodes[0].Write(t.Context(), "k", put, bytes.NewReader(value), int64(len(value))); err != nil {
 				t.Fatal(err)
 			}
-			c.settle()
+			c.waitIdle()
 			if tc.entry < 3 {
 				c.nodes[tc.entry].store.Damage("k")
 			}
@@ -89,11 +89,11 @@ func TestInterruptedBodyContinuesFromAnotherReplica(t *testing.T) {
 				t.Fatal(err)
 			}
 			defer body.Close()
-			if at, err := body.Seek(tc.seek, io.SeekStart); err != nil || at != tc.seek {
-				t.Fatalf("seek: %d, %v", at, err)
+			if pos, err := body.Seek(tc.seek, io.SeekStart); err != nil || pos != tc.seek {
+				t.Fatalf("seek: %d, %v", pos, err)
 			}
 			got, err := io.ReadAll(body)
-			if tc.broken {
+			if tc.wantErr {
 				if !errors.Is(err, tc.err) {
 					t.Errorf("got error %v, want %v", err, tc.err)
 				}

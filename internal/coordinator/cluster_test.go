@@ -35,20 +35,20 @@ type cluster struct {
 type member struct {
 	*replica.Replica
 	*coordinator.Coordinator
-	id        ring.NodeID
-	store     *replicatest.Store
-	down      atomic.Bool // messages to this node fail with an error
-	known     atomic.Bool // the others know that this node is down
-	deaf      atomic.Bool // messages to this node get no answer if lost(m) returns true
-	lost      func(m register.Message) bool
-	hot       bool                          // Fresh always returns true, as if every key were contended
-	hasty     bool                          // Prompt predicts an immediate answer to every Look and Prepare
-	mute      time.Duration                 // how long this node delays its report on a delegated write
-	fatal     func(m register.Message) bool // if set, this node dies on sending a message that matches
-	dead      chan struct{}                 // closed when this node has died
-	dying     sync.Once
-	delegated sync.WaitGroup // operations that other nodes have delegated to this one
-	rng       *rng           // if set, injects random faults into accepts, delegated writes and reports
+	id              ring.NodeID
+	store           *replicatest.Store
+	down            atomic.Bool // messages to this node fail with an error
+	knownDown       atomic.Bool // the others know that this node is down
+	dropsMessages   atomic.Bool // messages to this node get no answer if lost(m) returns true
+	shouldDrop      func(m register.Message) bool
+	alwaysContended bool                          // Fresh always returns true, as if every key were contended
+	predictsNoWait  bool                          // Prompt predicts an immediate answer to every Look and Prepare
+	reportDelay     time.Duration                 // how long this node delays its report on a delegated write
+	dieOn           func(m register.Message) bool // if set, this node dies on sending a message that matches
+	dead            chan struct{}                 // closed when this node has died
+	dieOnce         sync.Once
+	delegated       sync.WaitGroup // operations that other nodes have delegated to this one
+	rng             *rng           // if set, injects random faults into accepts, delegated writes and reports
 
 	delay        time.Duration // mean time that a message to or from this node takes
 	firstRelease bool          // KeepsLineage returns false, as for a node that runs the first release
@@ -56,21 +56,21 @@ type member struct {
 
 // An rng decides at random when to inject a fault.
 type rng struct {
-	over atomic.Bool
+	disabled atomic.Bool
 
 	mu sync.Mutex
 	*rand.Rand
 }
 
-// strikes reports whether to inject a fault, which happens with the given probability in percent. It returns false if l
-// is nil or l.over is set.
-func (l *rng) strikes(percent int) bool {
-	if l == nil || l.over.Load() {
+// shouldFail reports whether to inject a fault, which happens with the given probability in percent. It returns false if l
+// is nil or l.disabled is set.
+func (r *rng) shouldFail(percent int) bool {
+	if r == nil || r.disabled.Load() {
 		return false
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.IntN(100) < percent
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.IntN(100) < percent
 }
 
 var errLost = errors.New("the connection was reset")
@@ -78,38 +78,38 @@ var errLost = errors.New("the connection was reset")
 var errDown = fmt.Errorf("%w: the connection was refused", register.ErrUnreachable)
 
 // newCluster makes n nodes, which all hold every key.
-func newCluster(t testing.TB, n int, change func(i int, c *coordinator.Config, s *replicatest.Store)) *cluster {
-	return newWideCluster(t, n, n, change)
+func newCluster(t testing.TB, n int, configure func(i int, c *coordinator.Config, s *replicatest.Store)) *cluster {
+	return newWideCluster(t, n, n, configure)
 }
 
 // newWideCluster makes n nodes. Nodes 1 to numReplicas hold every key, and the rest hold none.
-func newWideCluster(t testing.TB, n, numReplicas int, change func(i int, c *coordinator.Config, s *replicatest.Store)) *cluster {
+func newWideCluster(t testing.TB, n, numReplicas int, configure func(i int, c *coordinator.Config, s *replicatest.Store)) *cluster {
 	c := &cluster{TB: t}
 	c.table.Store(&ring.Table{Epoch: 1, Sets: make([]ring.Set, 4)})
-	var all []ring.NodeID
+	var replicas []ring.NodeID
 	for i := range numReplicas {
-		all = append(all, ring.NodeID(i+1))
+		replicas = append(replicas, ring.NodeID(i+1))
 	}
 	for p := range c.table.Load().Sets {
-		c.table.Load().Sets[p] = ring.Set{Epoch: 1, Current: all}
+		c.table.Load().Sets[p] = ring.Set{Epoch: 1, Current: replicas}
 	}
 	for i := range n {
-		m := &member{id: ring.NodeID(i + 1), store: &replicatest.Store{}, hot: true, dead: make(chan struct{})}
-		m.lost = func(register.Message) bool { return true }
-		to := func(node ring.NodeID) remote { return remote{c.nodes[node-1], m} }
+		m := &member{id: ring.NodeID(i + 1), store: &replicatest.Store{}, alwaysContended: true, dead: make(chan struct{})}
+		m.shouldDrop = func(register.Message) bool { return true }
+		connect := func(node ring.NodeID) remote { return remote{c.nodes[node-1], m} }
 		config := coordinator.Config{
 			Node:  m.id,
 			Table: func() *ring.Table { return c.table.Load() },
 			Hash:  func(k key.Key) uint64 { return uint64(len(k)) << 60 },
-			Peer:  func(node ring.NodeID) coordinator.Peer { return to(node) },
+			Peer:  func(node ring.NodeID) coordinator.Peer { return connect(node) },
 		}
-		if change != nil {
-			change(i, &config, m.store)
+		if configure != nil {
+			configure(i, &config, m.store)
 		}
 		m.Replica = replica.New(replica.Config{
 			Node: m.id, Store: m.store, Epoch: func(key.Key) uint64 { return c.table.Load().Sets[0].Epoch },
 			Fetch: func(ctx context.Context, from ring.NodeID, k key.Key, _ register.Stamp) (register.Record, io.ReadCloser, error) {
-				return to(from).Read(ctx, k)
+				return connect(from).Read(ctx, k)
 			},
 		})
 		config.Local, config.Clock = remote{m, m}, m.Replica
@@ -117,9 +117,9 @@ func newWideCluster(t testing.TB, n, numReplicas int, change func(i int, c *coor
 		c.nodes = append(c.nodes, m)
 	}
 	t.Cleanup(func() {
-		c.settle()
+		c.waitIdle()
 		for _, m := range c.nodes {
-			for _, w := range m.store.Wrong() {
+			for _, w := range m.store.Violations() {
 				t.Error(w)
 			}
 		}
@@ -127,16 +127,16 @@ func newWideCluster(t testing.TB, n, numReplicas int, change func(i int, c *coor
 	return c
 }
 
-// settle waits until all messages have arrived. Call it before damaging a copy, or a late accept may overwrite the
+// waitIdle waits until all messages have arrived. Call it before damaging a copy, or a late accept may overwrite the
 // damage.
-func (c *cluster) settle() {
+func (c *cluster) waitIdle() {
 	for _, m := range c.nodes {
 		m.delegated.Wait()
 		m.Wait()
 	}
 }
 
-func (m *member) die() { m.dying.Do(func() { close(m.dead) }) }
+func (m *member) die() { m.dieOnce.Do(func() { close(m.dead) }) }
 
 func (m *member) isDead() bool {
 	select {
@@ -153,14 +153,14 @@ type remote struct {
 	from *member
 }
 
-func (r remote) Up() bool { return !r.known.Load() }
+func (r remote) Up() bool { return !r.knownDown.Load() }
 
 func (r remote) Ready() bool { return true }
 
 func (r remote) KeepsLineage() bool { return !r.firstRelease }
 
-// travel simulates the network delay between the two nodes.
-func (r remote) travel() {
+// simulateDelay simulates the network delay between the two nodes.
+func (r remote) simulateDelay() {
 	if d := max(r.delay, r.from.delay); d > 0 && r.from != r.member {
 		<-time.After(d/2 + rand.N(d))
 	}
@@ -168,9 +168,9 @@ func (r remote) travel() {
 
 func (r remote) Why() string { return "down for 40s" }
 
-// pass decides whether a message arrives. If the sender is dead, pass waits until ctx ends. If the receiver is dead or
+// checkReachable decides whether a message arrives. If the sender is dead, pass waits until ctx ends. If the receiver is dead or
 // down, pass fails at once.
-func (r remote) pass(ctx context.Context) error {
+func (r remote) checkReachable(ctx context.Context) error {
 	switch {
 	case r.from.isDead():
 		<-ctx.Done()
@@ -182,20 +182,20 @@ func (r remote) pass(ctx context.Context) error {
 }
 
 func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	r.travel()
-	defer r.travel()
-	if r.from.fatal != nil && r.from.fatal(m) {
+	r.simulateDelay()
+	defer r.simulateDelay()
+	if r.from.dieOn != nil && r.from.dieOn(m) {
 		r.from.die()
 	}
-	if err := r.pass(ctx); err != nil {
+	if err := r.checkReachable(ctx); err != nil {
 		return register.Answer{}, err
 	}
-	if r.deaf.Load() && r.lost(m) {
+	if r.dropsMessages.Load() && r.shouldDrop(m) {
 		<-ctx.Done()
 		return register.Answer{}, ctx.Err()
 	}
-	if r.from != r.member && m.Phase == register.Accept && r.rng.strikes(10) {
-		if r.rng.strikes(50) {
+	if r.from != r.member && m.Phase == register.Accept && r.rng.shouldFail(10) {
+		if r.rng.shouldFail(50) {
 			_, _ = r.Replica.Ask(ctx, k, m)
 		}
 		return register.Answer{}, errLost
@@ -208,54 +208,54 @@ func (r remote) Ask(ctx context.Context, k key.Key, m register.Message) (registe
 	return r.Replica.Ask(ctx, k, m)
 }
 
-// Prompt reports whether m will probably be answered at once. Unless hasty is set, it returns false on a node that may
+// CanAnswerNow reports whether m will probably be answered at once. Unless hasty is set, it returns false on a node that may
 // die, because a dead node's call to its own replica blocks.
-func (r remote) Prompt(k key.Key, m register.Message, opens bool) bool {
-	return r.from.hasty && m.Phase <= register.Prepare || r.from.fatal == nil && !r.from.isDead() && r.Replica.Prompt(k, m, opens)
+func (r remote) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
+	return r.from.predictsNoWait && m.Phase <= register.Prepare || r.from.dieOn == nil && !r.from.isDead() && r.Replica.CanAnswerNow(k, m, withValue)
 }
 
-func (r remote) Fresh(k key.Key, within time.Duration) bool {
-	return r.from.hot || r.Replica.Fresh(k, within)
+func (r remote) RecentlyWritten(k key.Key, window time.Duration) bool {
+	return r.from.alwaysContended || r.Replica.RecentlyWritten(k, window)
 }
 
 func (r remote) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	if err := r.pass(ctx); err != nil {
+	if err := r.checkReachable(ctx); err != nil {
 		return register.Record{}, nil, err
 	}
 	return r.Replica.Read(ctx, k)
 }
 
 func (r remote) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	if err := r.pass(ctx); err != nil {
+	if err := r.checkReachable(ctx); err != nil {
 		return register.Value{}, err
 	}
 	return r.Replica.Stage(ctx, id, body, size)
 }
 
 func (r remote) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
-	r.travel()
-	defer r.travel()
-	if err := r.pass(ctx); err != nil {
+	r.simulateDelay()
+	defer r.simulateDelay()
+	if err := r.checkReachable(ctx); err != nil {
 		return register.Report{Err: err}, nil
 	}
-	if r.rng.strikes(10) {
+	if r.rng.shouldFail(10) {
 		return register.Report{}, errLost
 	}
-	lost := r.rng.strikes(15)
+	dropReport := r.rng.shouldFail(15)
 	reports := make(chan register.Report, 1)
 	r.delegated.Go(func() {
-		if r.rng.strikes(10) {
+		if r.rng.shouldFail(10) {
 			<-time.After(3 * time.Second)
 		}
 		report := r.Coordinator.Execute(ctx, k, o)
-		if r.mute > 0 {
-			<-time.After(r.mute)
+		if r.reportDelay > 0 {
+			<-time.After(r.reportDelay)
 		}
 		reports <- report
 	})
 	select {
 	case report := <-reports:
-		if lost {
+		if dropReport {
 			return register.Report{}, errLost
 		}
 		return report, nil
@@ -267,18 +267,18 @@ func (r remote) Execute(ctx context.Context, k key.Key, o register.Order) (regis
 }
 
 func (r remote) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	if err := r.pass(ctx); err != nil {
+	if err := r.checkReachable(ctx); err != nil {
 		return register.Record{}, nil, err
 	}
-	if r.deaf.Load() {
+	if r.dropsMessages.Load() {
 		<-ctx.Done()
 		return register.Record{}, nil, ctx.Err()
 	}
 	return r.Coordinator.Get(ctx, k)
 }
 
-func (r remote) Mend(ctx context.Context, k key.Key, round func(ctx context.Context) (register.Found, error)) error {
-	return r.Replica.Mend(ctx, k, round)
+func (r remote) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error {
+	return r.Replica.Mend(ctx, k, runRound)
 }
 
 var (
@@ -322,15 +322,15 @@ func (m *member) expect(t testing.TB, k key.Key, value string) register.Record {
 	return rec
 }
 
-// within polls until ok returns true. It fails the test after 5 seconds.
-func within(t testing.TB, what string, ok func() bool) {
+// waitFor polls until ok returns true. It fails the test after 5 seconds.
+func waitFor(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	end, beat := time.After(5*time.Second), time.NewTicker(time.Millisecond)
-	defer beat.Stop()
+	timeout, ticker := time.After(5*time.Second), time.NewTicker(time.Millisecond)
+	defer ticker.Stop()
 	for !ok() {
 		select {
-		case <-beat.C:
-		case <-end:
+		case <-ticker.C:
+		case <-timeout:
 			t.Fatal("timed out waiting for " + what)
 		}
 	}

@@ -67,18 +67,18 @@ import (
 
 // Limits of a coordinator.
 const (
-	OperationsMax = 16 << 10        // default limit of concurrent operations
-	Patience      = 5 * time.Second // default time limit of an operation, once its body is staged
-	roundLimit    = 1 * time.Second // time limit of one phase; then a new round begins
-	retryAfter    = 2 * time.Second // retry delay suggested to clients when there is no quorum
-	fetchesMax    = 4               // maximum read attempts if the value keeps changing before it is fetched
+	OperationsMax  = 16 << 10        // default limit of concurrent operations
+	DefaultTimeout = 5 * time.Second // default time limit of an operation, once its body is staged
+	phaseTimeout   = 1 * time.Second // time limit of one phase; then a new round begins
+	retryAfter     = 2 * time.Second // retry delay suggested to clients when there is no quorum
+	fetchesMax     = 4               // maximum read attempts if the value keeps changing before it is fetched
 
-	contention        = 50 * time.Millisecond // a key counts as contended for this long after a write
+	contentionWindow  = 50 * time.Millisecond // a key counts as contended for this long after a write
 	assignmentTimeout = 2 * time.Second       // timeout for a remote coordinator's report; then another node takes over
 	coordinatorsMax   = 4                     // maximum number of coordinators that may try one write
-	// roundTime is the time that a remote coordinator reserves for the write itself. The coordinator stops waiting for
+	// writeTimeReserve is the time that a remote coordinator reserves for the write itself. The coordinator stops waiting for
 	// the key's turn when only this much time is left.
-	roundTime         = 250 * time.Millisecond
+	writeTimeReserve  = 250 * time.Millisecond
 	remoteReadTimeout = 2 * time.Second // timeout for a remote read to start answering; then the next node is asked
 
 	slowPenalty = 1 * time.Second // how long a replica is asked last after a late answer
@@ -106,7 +106,7 @@ type Config struct {
 	// quick, and may be nil.
 	Missed func(node ring.NodeID, k key.Key)
 	// Jitter picks a random pause no longer than its argument. The default is uniformly distributed.
-	Jitter     func(most time.Duration) time.Duration
+	Jitter     func(limit time.Duration) time.Duration
 	Operations int           // limit of concurrent operations; defaults to OperationsMax
 	Patience   time.Duration // time limit of an operation; defaults to the constant Patience
 	Events     Events
@@ -114,29 +114,29 @@ type Config struct {
 
 // A Coordinator runs the operations of this node. It is safe for concurrent use.
 type Coordinator struct {
-	node     ring.NodeID
-	local    Local
-	peer     func(ring.NodeID) Peer // never nil
-	clock    Clock
-	table    func() *ring.Table
-	hash     func(key.Key) uint64
-	name     func(ring.NodeID) string
-	behind   func(uint64)               // never nil
-	outdated func() bool                // never nil
-	missed   func(ring.NodeID, key.Key) // never nil
-	jitter   func(time.Duration) time.Duration
-	limit    int64
-	patience time.Duration
-	events   Events
+	node          ring.NodeID
+	local         Local
+	peer          func(ring.NodeID) Peer // never nil
+	clock         Clock
+	table         func() *ring.Table
+	hash          func(key.Key) uint64
+	name          func(ring.NodeID) string
+	onNewerEpoch  func(uint64)               // never nil
+	tableOutdated func() bool                // never nil
+	onMissedWrite func(ring.NodeID, key.Key) // never nil
+	jitter        func(time.Duration) time.Duration
+	maxOperations int64
+	timeout       time.Duration
+	events        Events
 
-	running    atomic.Int64 // operations under way; at most limit
-	turns      turns
-	lineage    Lineage
-	slow       slowNodes
-	latency    latency
-	reads      latencyHistogram
-	writes     latencyHistogram
-	stragglers sync.WaitGroup // goroutines that may outlive their operation
+	running      atomic.Int64 // operations under way; at most limit
+	turns        turns
+	lineage      Lineage
+	slow         slowNodes
+	latency      latencyEstimator
+	readLatency  latencyHistogram
+	writeLatency latencyHistogram
+	stragglers   sync.WaitGroup // goroutines that may outlive their operation
 }
 
 // New makes a coordinator; it starts nothing.
@@ -145,7 +145,7 @@ func New(c Config) *Coordinator {
 		c.Operations = OperationsMax
 	}
 	if c.Patience == 0 {
-		c.Patience = Patience
+		c.Patience = DefaultTimeout
 	}
 	if c.Peer == nil {
 		c.Peer = func(ring.NodeID) Peer { return nil }
@@ -163,39 +163,39 @@ func New(c Config) *Coordinator {
 		c.Missed = func(ring.NodeID, key.Key) {}
 	}
 	if c.Jitter == nil {
-		c.Jitter = func(most time.Duration) time.Duration { return rand.N(most + 1) }
+		c.Jitter = func(limit time.Duration) time.Duration { return rand.N(limit + 1) }
 	}
 	return &Coordinator{
-		node:     c.Node,
-		local:    c.Local,
-		peer:     c.Peer,
-		clock:    c.Clock,
-		table:    c.Table,
-		hash:     c.Hash,
-		name:     c.Name,
-		behind:   c.Behind,
-		outdated: c.Outdated,
-		missed:   c.Missed,
-		jitter:   c.Jitter,
-		limit:    int64(c.Operations),
-		patience: c.Patience,
-		events:   c.Events,
-		turns:    turns{queues: map[key.Key][]chan struct{}{}},
+		node:          c.Node,
+		local:         c.Local,
+		peer:          c.Peer,
+		clock:         c.Clock,
+		table:         c.Table,
+		hash:          c.Hash,
+		name:          c.Name,
+		onNewerEpoch:  c.Behind,
+		tableOutdated: c.Outdated,
+		onMissedWrite: c.Missed,
+		jitter:        c.Jitter,
+		maxOperations: int64(c.Operations),
+		timeout:       c.Patience,
+		events:        c.Events,
+		turns:         turns{queues: map[key.Key][]chan struct{}{}},
 	}
 }
 
 // admit counts a new operation, or refuses it if too many are under way.
 func (c *Coordinator) admit(ctx context.Context) error {
-	if c.running.Add(1) > c.limit {
+	if c.running.Add(1) > c.maxOperations {
 		c.running.Add(-1)
-		return c.overload(ctx, OverloadOperations)
+		return c.reportOverload(ctx, OverloadOperations)
 	}
 	return nil
 }
 
-func (c *Coordinator) overload(ctx context.Context, where string) error {
+func (c *Coordinator) reportOverload(ctx context.Context, limitName string) error {
 	if c.events.Overloaded != nil {
-		c.events.Overloaded(ctx, where)
+		c.events.Overloaded(ctx, limitName)
 	}
 	return register.ErrOverload
 }
@@ -203,17 +203,17 @@ func (c *Coordinator) overload(ctx context.Context, where string) error {
 // coordinate runs a write at this node until its outcome is known. The value is staged already. maxWait limits the wait
 // for the key's turn. The operation id (o.Entry.Operation) is zero if no other node can take the write over. In that
 // case propose generates the id after the turn is acquired.
-func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, until time.Time) register.Report {
+func (c *Coordinator) coordinate(ctx context.Context, k key.Key, o register.Order, maxWait time.Duration, deadline time.Time) register.Report {
 	urgent := o.Entry.SentBefore // refusing this write for overload would leave its outcome unknown
-	if err := c.take(ctx, k, maxWait, urgent); err != nil {
+	if err := c.acquireTurn(ctx, k, maxWait, urgent); err != nil {
 		return register.Report{Err: err}
 	}
-	defer c.turns.leave(k)
-	return c.propose(ctx, k, o, until)
+	defer c.turns.release(k)
+	return c.propose(ctx, k, o, deadline)
 }
 
 // propose runs the rounds of a write. The caller must hold the key's turn.
-func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, until time.Time) register.Report {
+func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, deadline time.Time) register.Report {
 	if o.Entry.Operation.IsZero() {
 		id, err := c.clock.Stamp(ctx, 0)
 		if err != nil {
@@ -223,31 +223,31 @@ func (c *Coordinator) propose(ctx context.Context, k key.Key, o register.Order, 
 	}
 	op := register.NewWrite(o.Change, o.Value, o.Entry)
 	op.UseLineage(&c.lineage)
-	r := proposer{Coordinator: c, k: k, op: op, until: until}
-	defer r.close()
-	if err := r.run(ctx); err != nil {
+	p := proposer{Coordinator: c, k: k, op: op, deadline: deadline}
+	defer p.close()
+	if err := p.run(ctx); err != nil {
 		return register.Report{Err: err}
 	}
-	if chosen, err := op.State(); err == nil && !c.isSoleReplica(r.set) {
+	if chosen, err := op.State(); err == nil && !c.isSoleReplica(p.set) {
 		c.lineage.Note(&chosen)
 	}
 	return op.Report()
 }
 
-func (c *Coordinator) take(ctx context.Context, k key.Key, patience time.Duration, urgent bool) error {
+func (c *Coordinator) acquireTurn(ctx context.Context, k key.Key, maxWait time.Duration, urgent bool) error {
 	began := time.Now()
-	waited, err := c.turns.take(ctx, k, patience, urgent)
+	waited, err := c.turns.acquire(ctx, k, maxWait, urgent)
 	if waited && c.events.Waited != nil {
 		c.events.Waited(ctx, time.Since(began))
 	}
 	if errors.Is(err, register.ErrOverload) {
-		err = c.overload(ctx, OverloadTurn)
+		err = c.reportOverload(ctx, OverloadTurn)
 	}
 	return err
 }
 
-// place returns the key's partition and its replica set, according to the newest ring table.
-func (c *Coordinator) place(k key.Key) (int, ring.Set) {
+// locate returns the key's partition and its replica set, according to the newest ring table.
+func (c *Coordinator) locate(k key.Key) (int, ring.Set) {
 	t := c.table()
 	p := ring.Partition(c.hash(k), len(t.Sets))
 	return p, t.Sets[p]
@@ -255,11 +255,11 @@ func (c *Coordinator) place(k key.Key) (int, ring.Set) {
 
 // isSoleReplica reports whether this node holds the only copy.
 func (c *Coordinator) isSoleReplica(set ring.Set) bool {
-	return register.Alone(set) && set.Current[0] == c.node
+	return register.HasSingleReplica(set) && set.Current[0] == c.node
 }
 
 // The method at returns the replica on a node, or nil if the node is unknown.
-func (c *Coordinator) at(node ring.NodeID) Replica {
+func (c *Coordinator) replicaOn(node ring.NodeID) Replica {
 	if node == c.node {
 		return c.local
 	}
@@ -269,8 +269,8 @@ func (c *Coordinator) at(node ring.NodeID) Replica {
 	return nil
 }
 
-// up reports whether the node was heard from recently, so that it is worth asking.
-func (c *Coordinator) up(node ring.NodeID) bool {
+// isUp reports whether the node was heard from recently, so that it is worth asking.
+func (c *Coordinator) isUp(node ring.NodeID) bool {
 	if node == c.node {
 		return true
 	}
@@ -278,10 +278,10 @@ func (c *Coordinator) up(node ring.NodeID) bool {
 	return p != nil && p.Up()
 }
 
-// ready reports whether the given node can coordinate operations.
-func (c *Coordinator) ready(node ring.NodeID) bool {
+// canCoordinate reports whether the given node can coordinate operations.
+func (c *Coordinator) canCoordinate(node ring.NodeID) bool {
 	if node == c.node {
-		return !c.outdated()
+		return !c.tableOutdated()
 	}
 	p := c.peer(node)
 	return p != nil && p.Up() && p.Ready()
@@ -290,7 +290,7 @@ func (c *Coordinator) ready(node ring.NodeID) bool {
 // Status returns the number of operations, and of writes that wait for their turn.
 func (c *Coordinator) Status() Status {
 	keys, waiting := c.turns.status()
-	return Status{Operations: int(c.running.Load()), Limit: int(c.limit), Turns: keys, Waiting: waiting}
+	return Status{Operations: int(c.running.Load()), Limit: int(c.maxOperations), Turns: keys, Waiting: waiting}
 }
 
 // Wait waits for messages that are still in flight after their operation has ended. Each message times out within

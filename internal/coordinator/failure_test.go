@@ -21,7 +21,7 @@ func TestWriteReturnsErrorOfOnlyStore(t *testing.T) {
 	long := bytes.Repeat([]byte("x"), 2*register.InlineMax)
 	for _, tc := range []struct {
 		fault   error
-		is      error
+		wantErr error
 		unknown bool
 	}{
 		{register.ErrFull, register.ErrFull, false},
@@ -45,7 +45,7 @@ func TestWriteReturnsErrorOfOnlyStore(t *testing.T) {
 			fault = tc.fault
 			_, err := m.Write(t.Context(), "k", put, bytes.NewReader(long), -1)
 			var unknown *register.UnknownError
-			if !errors.Is(err, tc.is) || errors.As(err, &unknown) != tc.unknown {
+			if !errors.Is(err, tc.wantErr) || errors.As(err, &unknown) != tc.unknown {
 				t.Errorf("error %v, unknown %v", err, unknown != nil)
 			}
 			if strings.Count(err.Error(), "outcome unknown") > 1 || strings.Count(err.Error(), "nothing was written") > 1 {
@@ -115,22 +115,22 @@ func TestLostAcceptsEndInUnknownOutcomeWithinPatience(t *testing.T) {
 			config.Events.Silent = func(context.Context, ring.NodeID, register.Phase, error) { silent++ }
 		})
 		for _, m := range c.nodes[1:] {
-			m.lost = func(m register.Message) bool { return m.Phase == register.Accept }
-			m.deaf.Store(true)
+			m.shouldDrop = func(m register.Message) bool { return m.Phase == register.Accept }
+			m.dropsMessages.Store(true)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		began := time.Now()
 		_, err := c.nodes[0].put(ctx, "k", "value")
-		var outcome *register.UnknownError
-		if !errors.As(err, &outcome) || unknown != 1 {
+		var unknownErr *register.UnknownError
+		if !errors.As(err, &unknownErr) || unknown != 1 {
 			t.Errorf("got error %v and %d Unknown events; want an UnknownError and 1 event", err, unknown)
 		}
-		if took := time.Since(began); took > coordinator.Patience+time.Second {
+		if took := time.Since(began); took > coordinator.DefaultTimeout+time.Second {
 			t.Errorf("the write took %v, want at most Patience plus 1s", took)
 		}
 		for _, m := range c.nodes {
-			m.deaf.Store(false)
+			m.dropsMessages.Store(false)
 		}
 		c.nodes[2].down.Store(true)
 		c.nodes[1].expect(t, "k", "value") // one replica had accepted the write, so the read completes it
@@ -141,18 +141,18 @@ func TestSilentQuorumIsGivenUpWithinPatience(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		for _, m := range c.nodes[1:] {
-			m.deaf.Store(true)
+			m.dropsMessages.Store(true)
 		}
 		began := time.Now()
 		_, err := c.nodes[0].put(t.Context(), "k", "value")
-		var quorum *register.QuorumError
-		if !errors.As(err, &quorum) || quorum.Answered != 1 {
+		var quorumErr *register.QuorumError
+		if !errors.As(err, &quorumErr) || quorumErr.Answered != 1 {
 			t.Errorf("write: got %v, want a QuorumError with 1 answer", err)
 		}
-		if _, _, err = c.nodes[0].Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorum) {
+		if _, _, err = c.nodes[0].Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorumErr) {
 			t.Errorf("read: %v", err)
 		}
-		if took := time.Since(began); took > 2*coordinator.Patience+time.Second {
+		if took := time.Since(began); took > 2*coordinator.DefaultTimeout+time.Second {
 			t.Errorf("the write and the read took too long: %v", took)
 		}
 		if puts := c.nodes[0].store.Calls("Put"); puts != 0 {
@@ -164,7 +164,7 @@ func TestSilentQuorumIsGivenUpWithinPatience(t *testing.T) {
 func TestSilentReplicaDelaysNoRequest(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.nodes[2].deaf.Store(true)
+		c.nodes[2].dropsMessages.Store(true)
 		began := time.Now()
 		c.nodes[0].mustPut(t, "k", "value")
 		c.nodes[1].expect(t, "k", "value")

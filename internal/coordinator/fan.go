@@ -13,20 +13,20 @@ import (
 // replicas.
 const membersMax = 2 * ring.ReplicasMax
 
-// A fan holds the state that an operation needs to fan out messages to other nodes and collect their answers.
-type fan struct {
+// A fanout holds the state that an operation needs to fan out messages to other nodes and collect their answers.
+type fanout struct {
 	replies        chan reply         // incoming answers, including late ones from earlier rounds
-	asking         context.Context    // context of Look and Prepare requests; ends with the operation
-	cancelRequests context.CancelFunc // cancels fan.asking
-	expire         *time.Timer        // fires at the operation's deadline
-	timer          *time.Timer        // fires when held-back messages are due, and again when the round times out
-	agreed         bool               // no answer in this phase has been an error, a refusal or a damaged copy
+	requestCtx     context.Context    // context of Look and Prepare requests; ends with the operation
+	cancelRequests context.CancelFunc // cancels fanout.requestCtx
+	deadlineTimer  *time.Timer        // fires at the operation's deadline
+	phaseTimer     *time.Timer        // fires when held-back messages are due, and again when the round times out
+	allOK          bool               // no answer in this phase has been an error, a refusal or a damaged copy
 	preempted      bool               // a replica has refused the ballot of this phase
-	held           []register.Message // messages held back; sent only if the replicas asked first do not suffice
+	hedges         []register.Message // messages held back; sent only if the replicas asked first do not suffice
 	exchanges      []exchange         // the latest message to each replica, and what came of it
-	own            openRecord         // this node's copy, as opened by the latest Look
+	localCopy      openRecord         // this node's copy, as opened by the latest Look
 
-	fewExchanges [membersMax / 2]exchange // backing array for exchanges, to save an allocation
+	exchangesBuf [membersMax / 2]exchange // backing array for exchanges, to save an allocation
 }
 
 // A reply holds the answer to one message, or the error that prevented an answer.
@@ -42,7 +42,7 @@ type exchange struct {
 	node    ring.NodeID
 	round   uint32
 	waiting bool           // the answer is still to come
-	asked   time.Time      // when the message was sent
+	sentAt  time.Time      // when the message was sent
 	late    bool           // no answer came in time
 	version register.Stamp // the version that the replica reported or accepted
 	err     error
@@ -61,37 +61,37 @@ func (o *openRecord) close() {
 	}
 }
 
-// open returns r.fan, creating it on first use.
-func (r *proposer) open(ctx context.Context) *fan {
-	if r.fan == nil {
-		f := &fan{replies: make(chan reply), expire: time.NewTimer(time.Until(r.until))}
-		f.exchanges = f.fewExchanges[:0]
-		f.asking, f.cancelRequests = context.WithCancel(context.WithoutCancel(ctx))
-		r.fan = f
+// ensureFanout returns r.fanout, creating it on first use.
+func (p *proposer) ensureFanout(ctx context.Context) *fanout {
+	if p.fanout == nil {
+		f := &fanout{replies: make(chan reply), deadlineTimer: time.NewTimer(time.Until(p.deadline))}
+		f.exchanges = f.exchangesBuf[:0]
+		f.requestCtx, f.cancelRequests = context.WithCancel(context.WithoutCancel(ctx))
+		p.fanout = f
 	}
-	return r.fan
+	return p.fanout
 }
 
 // close cancels the Look and Prepare requests that are still in flight. Accepts are not cancelled.
-func (r *proposer) close() {
-	if f := r.fan; f != nil {
+func (p *proposer) close() {
+	if f := p.fanout; f != nil {
 		f.cancelRequests()
-		f.expire.Stop()
-		f.own.close()
-		if f.timer != nil {
-			f.timer.Stop()
+		f.deadlineTimer.Stop()
+		f.localCopy.close()
+		if f.phaseTimer != nil {
+			f.phaseTimer.Stop()
 		}
 	}
 }
 
-// agrees reports whether the reply is a Shown or Promised answer from an undamaged copy. It also returns true for
+// isOK reports whether the reply is a Shown or Promised answer from an undamaged copy. It also returns true for
 // replies to other rounds, so that they do not affect the given round.
-func (d *reply) agrees(round uint32) bool {
-	return d.message.Round != round || d.err == nil && !d.answer.Damaged && (d.answer.Reply == register.Shown || d.answer.Reply == register.Promised)
+func (resp *reply) isOK(round uint32) bool {
+	return resp.message.Round != round || resp.err == nil && !resp.answer.Damaged && (resp.answer.Reply == register.Shown || resp.answer.Reply == register.Promised)
 }
 
 // hasPending reports whether an answer to the given round is still outstanding.
-func (f *fan) hasPending(round uint32) bool {
+func (f *fanout) hasPending(round uint32) bool {
 	for i := range f.exchanges {
 		if f.exchanges[i].waiting && f.exchanges[i].round == round {
 			return true
@@ -101,63 +101,63 @@ func (f *fan) hasPending(round uint32) bool {
 }
 
 // setTimer makes the phase's timer fire after d.
-func (f *fan) setTimer(d time.Duration) {
-	if f.timer == nil {
-		f.timer = time.NewTimer(d)
+func (f *fanout) setTimer(d time.Duration) {
+	if f.phaseTimer == nil {
+		f.phaseTimer = time.NewTimer(d)
 	} else {
-		f.timer.Reset(d)
+		f.phaseTimer.Reset(d)
 	}
 }
 
 // track records h as the latest exchange with its replica.
-func (r *proposer) track(h exchange) {
-	for i := range r.fan.exchanges {
-		if r.fan.exchanges[i].node == h.node {
-			r.fan.exchanges[i] = h
+func (p *proposer) track(ex exchange) {
+	for i := range p.fanout.exchanges {
+		if p.fanout.exchanges[i].node == ex.node {
+			p.fanout.exchanges[i] = ex
 			return
 		}
 	}
-	r.fan.exchanges = append(r.fan.exchanges, h)
+	p.fanout.exchanges = append(p.fanout.exchanges, ex)
 }
 
-// record updates the replica's exchange with a reply. If the reply carries this node's opened copy, the copy is kept in
-// fan.own.
-func (r *proposer) record(d *reply) {
-	f := r.fan
+// recordReply updates the replica's exchange with a reply. If the reply carries this node's opened copy, the copy is kept in
+// fanout.localCopy.
+func (p *proposer) recordReply(resp *reply) {
+	f := p.fanout
 	if f == nil {
 		return
 	}
-	if d.body != nil {
-		f.own.close()
-		f.own = openRecord{d.answer.Record, d.body}
+	if resp.body != nil {
+		f.localCopy.close()
+		f.localCopy = openRecord{resp.answer.Record, resp.body}
 	}
 	for i := range f.exchanges {
-		if h := &f.exchanges[i]; h.node == d.message.To && h.round == d.message.Round {
-			if d.err == nil && h.node != r.node && d.message.Phase != register.Accept {
-				r.latency.note(time.Since(h.asked))
+		if ex := &f.exchanges[i]; ex.node == resp.message.To && ex.round == resp.message.Round {
+			if resp.err == nil && ex.node != p.node && resp.message.Phase != register.Accept {
+				p.latency.observe(time.Since(ex.sentAt))
 			}
-			h.waiting, h.late, h.err = false, false, d.err
-			h.version = d.answer.Record.Version
-			if d.answer.Reply == register.Accepted {
-				h.version = d.message.Record.Version
+			ex.waiting, ex.late, ex.err = false, false, resp.err
+			ex.version = resp.answer.Record.Version
+			if resp.answer.Reply == register.Accepted {
+				ex.version = resp.message.Record.Version
 			}
 		}
 	}
 }
 
 // replies returns the channel of incoming answers. It is nil if the operation has asked only this node.
-func (r *proposer) replies() <-chan reply {
-	if r.fan == nil {
+func (p *proposer) replies() <-chan reply {
+	if p.fanout == nil {
 		return nil
 	}
-	return r.fan.replies
+	return p.fanout.replies
 }
 
 // expired returns a channel that fires at the operation's deadline. The channel is nil, so no deadline applies, if the
 // operation has asked only this node.
-func (r *proposer) expired() <-chan time.Time {
-	if r.fan == nil {
+func (p *proposer) expired() <-chan time.Time {
+	if p.fanout == nil {
 		return nil
 	}
-	return r.fan.expire.C
+	return p.fanout.deadlineTimer.C
 }

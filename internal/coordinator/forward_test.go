@@ -16,26 +16,26 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// hops lists the nodes to which an entry node (the node that a client called) has delegated operations.
-type hops struct {
+// hopRecorder lists the nodes to which an entry node (the node that a client called) has delegated operations.
+type hopRecorder struct {
 	mu    sync.Mutex
 	steps []string
 }
 
-func (h *hops) add(step string) {
+func (h *hopRecorder) add(step string) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	h.steps = append(h.steps, step)
 }
 
-func (h *hops) String() string {
+func (h *hopRecorder) String() string {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return strings.Join(h.steps, ", ")
 }
 
-// watched returns a configuration hook that records in h where node i delegates its operations.
-func (h *hops) watched(i int) func(int, *coordinator.Config, *replicatest.Store) {
+// watch returns a configuration hook that records in h where node i delegates its operations.
+func (h *hopRecorder) watch(i int) func(int, *coordinator.Config, *replicatest.Store) {
 	return func(n int, config *coordinator.Config, _ *replicatest.Store) {
 		if n != i {
 			return
@@ -51,7 +51,7 @@ func (h *hops) watched(i int) func(int, *coordinator.Config, *replicatest.Store)
 // ballots from competing.
 func TestBurstOnOneKeyIsCoordinatedByOneNode(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const writers, each = 8, 20
+		const writers, writesEach = 8, 20
 		var retries, elsewhere atomic.Int64
 		c := newWideCluster(t, 3, 3, func(i int, config *coordinator.Config, store *replicatest.Store) {
 			store.Before = func(ctx context.Context, call replicatest.Call) error {
@@ -68,19 +68,19 @@ func TestBurstOnOneKeyIsCoordinatedByOneNode(t *testing.T) {
 			}
 		})
 		for _, m := range c.nodes {
-			m.hot = false
+			m.alwaysContended = false
 		}
-		var all sync.WaitGroup
+		var wg sync.WaitGroup
 		for w := range writers {
-			all.Go(func() {
-				for range each {
+			wg.Go(func() {
+				for range writesEach {
 					c.nodes[w%3].mustPut(t, "k", "value")
 				}
 			})
 		}
-		all.Wait()
+		wg.Wait()
 		if r, e := retries.Load(), elsewhere.Load(); r > writers || e > writers {
-			t.Errorf("%d writes: %d retries, %d not coordinated by the first replica; want at most one of each per writer", writers*each, r, e)
+			t.Errorf("%d writes: %d retries, %d not coordinated by the first replica; want at most one of each per writer", writers*writesEach, r, e)
 		}
 	})
 }
@@ -104,10 +104,10 @@ func TestAWriteGoesToTheFirstLiveReplica(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var h hops
-				c := newWideCluster(t, tc.nodes, 3, h.watched(tc.entry))
+				var h hopRecorder
+				c := newWideCluster(t, tc.nodes, 3, h.watch(tc.entry))
 				for _, i := range tc.down {
-					c.nodes[i].known.Store(true)
+					c.nodes[i].knownDown.Store(true)
 					c.nodes[i].down.Store(true)
 				}
 				for _, i := range tc.refusing {
@@ -157,9 +157,9 @@ func TestOutdatedNodeLeavesRequestsToOthers(t *testing.T) {
 			t.Errorf("forwarding three requests took %v, want at most 1s", took)
 		}
 		c.nodes[1].down.Store(true)
-		c.nodes[1].known.Store(true)
+		c.nodes[1].knownDown.Store(true)
 		c.nodes[2].down.Store(true)
-		c.nodes[2].known.Store(true)
+		c.nodes[2].knownDown.Store(true)
 		if _, err := entry.put(t.Context(), "written", "another"); err == nil {
 			t.Error("a write succeeded while all other nodes were down; want an error")
 		}
@@ -177,10 +177,10 @@ func TestForwardedReadIsNotAnsweredByOwnCopyAlone(t *testing.T) {
 	})
 	entry := c.nodes[0]
 	entry.mustPut(t, "k", "old")
-	c.settle()
+	c.waitIdle()
 	entry.down.Store(true)
 	c.nodes[1].mustPut(t, "k", "new")
-	c.settle()
+	c.waitIdle()
 	entry.down.Store(false)
 	outdated.Store(true)
 	entry.expect(t, "k", "new")

@@ -11,81 +11,81 @@ import (
 )
 
 // gather runs a phase that asks several replicas, or a single remote replica. It returns when the phase is over.
-func (r *proposer) gather(ctx context.Context, out []register.Message, now time.Time) error {
-	f := r.open(ctx)
+func (p *proposer) gather(ctx context.Context, out []register.Message, now time.Time) error {
+	f := p.ensureFanout(ctx)
 	round, phase := out[0].Round, out[0].Phase
-	own, prompt := r.dispatch(ctx, out, now)
-	limit := roundLimit
-	if len(f.held) > 0 {
-		limit = r.latency.hedgeDelay()
+	localMsg, askInline := p.dispatch(ctx, out, now)
+	timeout := phaseTimeout
+	if len(f.hedges) > 0 {
+		timeout = p.latency.hedgeDelay()
 	}
-	f.agreed, f.preempted = true, false
-	f.setTimer(limit)
-	if prompt {
-		own.Now = true
-		answered := r.ask(ctx, f.asking, r.k, own, r.opensValue && own.Phase == register.Look)
-		if own.Now = false; answered.err == nil && answered.answer.Reply == 0 {
-			r.send(ctx, own, now) // the local replica would have blocked, so ask it from a goroutine
+	f.allOK, f.preempted = true, false
+	f.setTimer(timeout)
+	if askInline {
+		localMsg.Now = true
+		resp := p.ask(ctx, f.requestCtx, p.k, localMsg, p.opensValue && localMsg.Phase == register.Look)
+		if localMsg.Now = false; resp.err == nil && resp.answer.Reply == 0 {
+			p.send(ctx, localMsg, now) // the local replica would have blocked, so ask it from a goroutine
 		} else {
-			r.take(ctx, round, answered)
+			p.handleReply(ctx, round, resp)
 		}
 	}
-	for r.op.Awaits(round) {
+	for p.op.Awaits(round) {
 		select {
-		case answered := <-f.replies:
-			r.take(ctx, round, answered)
-		case <-f.timer.C:
+		case resp := <-f.replies:
+			p.handleReply(ctx, round, resp)
+		case <-f.phaseTimer.C:
 			if !f.preempted {
-				r.markLateReplicas(ctx, round, now)
+				p.markLateReplicas(ctx, round, now)
 			}
-			if len(f.held) == 0 {
-				r.op.Timeout()
+			if len(f.hedges) == 0 {
+				p.op.Timeout()
 				continue
 			}
-			r.sendHedges(ctx)
-			f.setTimer(roundLimit - limit)
-		case <-r.expired():
-			r.markLateReplicas(ctx, round, now)
-			r.op.Expire()
-		case <-r.cancelled(ctx):
+			p.sendHedges(ctx)
+			f.setTimer(phaseTimeout - timeout)
+		case <-p.expired():
+			p.markLateReplicas(ctx, round, now)
+			p.op.Expire()
+		case <-p.cancelled(ctx):
 			return ctx.Err()
 		}
 	}
-	if r.op.Idle() && phase == register.Look && f.agreed {
-		r.sendHedges(ctx) // the records differ; answers from more replicas may make another round unnecessary
+	if p.op.Idle() && phase == register.Look && f.allOK {
+		p.sendHedges(ctx) // the records differ; answers from more replicas may make another round unnecessary
 	}
-	f.held = f.held[:0]
+	f.hedges = f.hedges[:0]
 	return nil
 }
 
-// take delivers an answer to the operation. If the round is still undecided, take may also send the messages that
+// handleReply delivers an answer to the operation. If the round is still undecided, take may also send the messages that
 // dispatch held back. It does so if a replica has failed, refused or reported damage, or if no answer is outstanding.
-func (r *proposer) take(ctx context.Context, round uint32, answered reply) {
-	f, rests := r.fan, r.op.Rests()
-	r.deliver(ctx, answered)
-	f.agreed = f.agreed && answered.agrees(round)
-	if len(f.held) > 0 && r.op.Awaits(round) && (!f.agreed || !f.hasPending(round)) {
-		r.sendHedges(ctx)
-		f.setTimer(roundLimit)
+func (p *proposer) handleReply(ctx context.Context, round uint32, resp reply) {
+	f, prevRefusal := p.fanout, p.op.HighestRefusal()
+	p.deliver(ctx, resp)
+	f.allOK = f.allOK && resp.isOK(round)
+	if len(f.hedges) > 0 && p.op.Awaits(round) && (!f.allOK || !f.hasPending(round)) {
+		p.sendHedges(ctx)
+		f.setTimer(phaseTimeout)
 	}
-	if r.op.Rests() != rests && r.op.Awaits(round) {
+	if p.op.HighestRefusal() != prevRefusal && p.op.Awaits(round) {
 		// A replica has refused this ballot, so a quorum may now need the answer of the slowest replica. Starting a new
 		// round is quicker, so shorten the timeout. The timeout grows with each round, so that one of the competing
 		// rounds eventually completes, even if all disks are slow.
 		f.preempted = true
-		f.setTimer(min(r.latency.hedgeDelay()*time.Duration(r.op.Rounds()), roundLimit))
+		f.setTimer(min(p.latency.hedgeDelay()*time.Duration(p.op.Rounds()), phaseTimeout))
 	}
 }
 
 // markLateReplicas marks a replica as slow if it has not yet answered in the given round. Operations ask such a replica
 // last until roundStart + slowPenalty.
-func (r *proposer) markLateReplicas(ctx context.Context, round uint32, roundStart time.Time) {
-	for i := range r.fan.exchanges {
-		if h := &r.fan.exchanges[i]; h.waiting && h.round == round {
-			h.late = true
-			r.slow.mark(h.node, roundStart.Add(slowPenalty))
-			if report := r.events.Late; report != nil {
-				report(ctx, h.node)
+func (p *proposer) markLateReplicas(ctx context.Context, round uint32, roundStart time.Time) {
+	for i := range p.fanout.exchanges {
+		if ex := &p.fanout.exchanges[i]; ex.waiting && ex.round == round {
+			ex.late = true
+			p.slow.mark(ex.node, roundStart.Add(slowPenalty))
+			if report := p.events.Late; report != nil {
+				report(ctx, ex.node)
 			}
 		}
 	}
@@ -95,135 +95,135 @@ func (r *proposer) markLateReplicas(ctx context.Context, round uint32, roundStar
 // back the rest. Messages to replicas that are known to be down fail at once. If the local replica is expected to
 // answer promptly, dispatch returns that replica's message unsent, with prompt set to true. The caller then asks the
 // local replica while the other messages are in flight.
-func (r *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (own register.Message, prompt bool) {
+func (p *proposer) dispatch(ctx context.Context, out []register.Message, now time.Time) (localMsg register.Message, askInline bool) {
 	var order, down [membersMax]uint8
-	n, downs := r.rank(out, now, &order, &down)
+	n, numDown := p.rank(out, now, &order, &down)
 	round, accept := out[0].Round, out[0].Phase == register.Accept
-	if downs > 0 && !accept {
-		if r.fail(ctx, out, down[:downs]); !r.op.Awaits(round) {
-			return own, false // the remaining replicas cannot make up a quorum
+	if numDown > 0 && !accept {
+		if p.failUnreachable(ctx, out, down[:numDown]); !p.op.Awaits(round) {
+			return localMsg, false // the remaining replicas cannot make up a quorum
 		}
 	}
-	votes := r.set.Votes()
-	first := r.op.Rounds() == 1 && !accept && !r.all
+	votes := p.set.Votes()
+	majorityOnly := p.op.Rounds() == 1 && !accept && !p.askAll
 	for _, i := range order[:n] {
-		if first && votes.Verdict() == ring.Won {
-			r.fan.held = append(r.fan.held, out[i])
+		if majorityOnly && votes.Verdict() == ring.Won {
+			p.fanout.hedges = append(p.fanout.hedges, out[i])
 			continue
 		}
 		votes.Ack(out[i].To)
-		if m := out[i]; m.To == r.node && r.local.Prompt(r.k, m, r.opensValue) {
-			r.track(exchange{node: m.To, round: m.Round, waiting: true})
-			own, prompt = m, true
+		if m := out[i]; m.To == p.node && p.local.CanAnswerNow(p.k, m, p.opensValue) {
+			p.track(exchange{node: m.To, round: m.Round, waiting: true})
+			localMsg, askInline = m, true
 			continue
 		}
-		r.send(ctx, out[i], now)
+		p.send(ctx, out[i], now)
 	}
-	if downs > 0 && accept { // live replicas get the accept first, even if a quorum is out of reach
-		r.fail(ctx, out, down[:downs])
+	if numDown > 0 && accept { // live replicas get the accept first, even if a quorum is out of reach
+		p.failUnreachable(ctx, out, down[:numDown])
 	}
-	return own, prompt
+	return localMsg, askInline
 }
 
-// fail tells the operation that the messages at the given indexes cannot be delivered, because their replicas are down.
+// failUnreachable tells the operation that the messages at the given indexes cannot be delivered, because their replicas are down.
 // It copies these messages first, because the operation may overwrite its outbox as it handles each failure.
-func (r *proposer) fail(ctx context.Context, out []register.Message, down []uint8) {
-	gone := make([]register.Message, len(down))
+func (p *proposer) failUnreachable(ctx context.Context, out []register.Message, down []uint8) {
+	undeliverable := make([]register.Message, len(down))
 	for j, i := range down {
-		gone[j] = out[i]
+		undeliverable[j] = out[i]
 	}
-	for _, m := range gone {
+	for _, m := range undeliverable {
 		if m.Phase == register.Accept {
-			r.missed(m.To, r.k)
+			p.onMissedWrite(m.To, p.k)
 		}
-		r.track(exchange{node: m.To, round: m.Round, waiting: true})
-		r.deliver(ctx, reply{message: m, err: register.ErrUnreachable})
+		p.track(exchange{node: m.To, round: m.Round, waiting: true})
+		p.deliver(ctx, reply{message: m, err: register.ErrUnreachable})
 	}
 }
 
 // rank sorts the messages into sending order: this node first, then replicas that have not been slow recently, then the
 // others. It writes each message's index to sendOrder, or to downIndexes if the message's replica is down. It returns
 // the number of indexes in each array.
-func (r *proposer) rank(out []register.Message, now time.Time, sendOrder, downIndexes *[membersMax]uint8) (n, downs int) {
-	var tardy [membersMax]uint8
-	slow := 0
+func (p *proposer) rank(out []register.Message, now time.Time, sendOrder, downIndexes *[membersMax]uint8) (n, numDown int) {
+	var slowIndexes [membersMax]uint8
+	numSlow := 0
 	for i := range out {
 		switch node := out[i].To; {
-		case node == r.node:
+		case node == p.node:
 			copy(sendOrder[1:n+1], sendOrder[:n])
 			sendOrder[0] = uint8(i)
 			n++
-		case !r.up(node):
-			downIndexes[downs] = uint8(i)
-			downs++
-		case r.slow.isSlow(node, now):
-			tardy[slow] = uint8(i)
-			slow++
+		case !p.isUp(node):
+			downIndexes[numDown] = uint8(i)
+			numDown++
+		case p.slow.isSlow(node, now):
+			slowIndexes[numSlow] = uint8(i)
+			numSlow++
 		default:
 			sendOrder[n] = uint8(i)
 			n++
 		}
 	}
-	copy(sendOrder[n:], tardy[:slow])
-	return n + slow, downs
+	copy(sendOrder[n:], slowIndexes[:numSlow])
+	return n + numSlow, numDown
 }
 
 // sendHedges sends the messages that were held back.
-func (r *proposer) sendHedges(ctx context.Context) {
-	if len(r.fan.held) == 0 {
+func (p *proposer) sendHedges(ctx context.Context) {
+	if len(p.fanout.hedges) == 0 {
 		return
 	}
 	now := time.Now()
-	for _, m := range r.fan.held {
-		if r.events.Hedged != nil {
-			r.events.Hedged(ctx, m.To)
+	for _, m := range p.fanout.hedges {
+		if p.events.Hedged != nil {
+			p.events.Hedged(ctx, m.To)
 		}
-		r.send(ctx, m, now)
+		p.send(ctx, m, now)
 	}
-	r.fan.held = r.fan.held[:0]
+	p.fanout.hedges = p.fanout.hedges[:0]
 }
 
 // send sends a message from a goroutine of its own. It does so even for this node's replica, because the local disk may
 // be the slowest.
-func (r *proposer) send(ctx context.Context, m register.Message, now time.Time) {
-	r.track(exchange{node: m.To, round: m.Round, waiting: true, asked: now})
-	c, k, f, opens := r.Coordinator, r.k, r.fan, r.opensValue && m.To == r.node && m.Phase == register.Look
+func (p *proposer) send(ctx context.Context, m register.Message, now time.Time) {
+	p.track(exchange{node: m.To, round: m.Round, waiting: true, sentAt: now})
+	c, k, f, openValue := p.Coordinator, p.k, p.fanout, p.opensValue && m.To == p.node && m.Phase == register.Look
 	c.stragglers.Go(func() {
 		stack.Grow()
-		c.askAndDeliver(ctx, k, m, f, opens)
+		c.askAndDeliver(ctx, k, m, f, openValue)
 	})
 }
 
 // askAndDeliver sends one message and hands the answer to the operation. An accept goes to its replica even if other
 // replicas have decided the operation meanwhile.
-func (c *Coordinator) askAndDeliver(ctx context.Context, k key.Key, m register.Message, f *fan, opens bool) {
-	asking := f.asking
+func (c *Coordinator) askAndDeliver(ctx context.Context, k key.Key, m register.Message, f *fanout, openValue bool) {
+	askCtx := f.requestCtx
 	if m.Phase == register.Accept {
-		var enough context.CancelFunc
-		asking, enough = context.WithTimeout(context.WithoutCancel(ctx), c.patience)
-		defer enough()
+		var cancel context.CancelFunc
+		askCtx, cancel = context.WithTimeout(context.WithoutCancel(ctx), c.timeout)
+		defer cancel()
 	}
-	answered := c.ask(ctx, asking, k, m, opens)
+	resp := c.ask(ctx, askCtx, k, m, openValue)
 	select {
-	case f.replies <- answered:
-	case <-f.asking.Done():
-		if answered.body != nil {
-			answered.body.Close()
+	case f.replies <- resp:
+	case <-f.requestCtx.Done():
+		if resp.body != nil {
+			resp.body.Close()
 		}
 	}
 }
 
 // ask sends one message and waits for the answer until askCtx ends. A local value is opened under ctx instead, so that
 // its body stays readable after askCtx has ended.
-func (c *Coordinator) ask(ctx, askCtx context.Context, k key.Key, m register.Message, opens bool) reply {
-	answered := reply{message: m, err: register.ErrUnreachable}
-	if opens {
-		answered.answer, answered.body, answered.err = c.local.Open(ctx, k, m)
-	} else if replica := c.at(m.To); replica != nil {
-		answered.answer, answered.err = replica.Ask(askCtx, k, m)
+func (c *Coordinator) ask(ctx, askCtx context.Context, k key.Key, m register.Message, openValue bool) reply {
+	resp := reply{message: m, err: register.ErrUnreachable}
+	if openValue {
+		resp.answer, resp.body, resp.err = c.local.Open(ctx, k, m)
+	} else if replica := c.replicaOn(m.To); replica != nil {
+		resp.answer, resp.err = replica.Ask(askCtx, k, m)
 	}
-	if m.Phase == register.Accept && (answered.err != nil || answered.answer.Reply == register.Stale) {
-		c.missed(m.To, k)
+	if m.Phase == register.Accept && (resp.err != nil || resp.answer.Reply == register.Stale) {
+		c.onMissedWrite(m.To, k)
 	}
-	return answered
+	return resp
 }

@@ -17,23 +17,23 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// asked returns one counter per node, which counts the messages of the given phase that the node receives.
-func asked(c *cluster, phase register.Phase) []*atomic.Int32 {
+// countMessages returns one counter per node, which counts the messages of the given phase that the node receives.
+func countMessages(c *cluster, phase register.Phase) []*atomic.Int32 {
 	counts := make([]*atomic.Int32, len(c.nodes))
 	for i, m := range c.nodes {
 		counts[i] = new(atomic.Int32)
-		m.lost = func(m register.Message) bool {
+		m.shouldDrop = func(m register.Message) bool {
 			if m.Phase == phase {
 				counts[i].Add(1)
 			}
 			return false
 		}
-		m.deaf.Store(true)
+		m.dropsMessages.Store(true)
 	}
 	return counts
 }
 
-func numbers(counts []*atomic.Int32) string {
+func formatCounts(counts []*atomic.Int32) string {
 	var s []string
 	for _, n := range counts {
 		s = append(s, fmt.Sprint(n.Load()))
@@ -66,22 +66,22 @@ func TestQuestionsGoToTheNearestMajority(t *testing.T) {
 				}
 				m := c.nodes[tc.entry]
 				if tc.down >= 0 {
-					c.nodes[tc.down].known.Store(true)
+					c.nodes[tc.down].knownDown.Store(true)
 				}
-				accepts := asked(c, register.Accept)
-				if r := m.Execute(t.Context(), "k", order(t, m, "value")); r.Err != nil {
+				accepts := countMessages(c, register.Accept)
+				if r := m.Execute(t.Context(), "k", newPutOrder(t, m, "value")); r.Err != nil {
 					t.Fatal(r.Err)
 				}
 				synctest.Wait()
-				if got := numbers(accepts); got != tc.accepts {
+				if got := formatCounts(accepts); got != tc.accepts {
 					t.Errorf("accepts went to %s, want %s", got, tc.accepts)
 				}
-				looks := asked(c, register.Look)
+				looks := countMessages(c, register.Look)
 				if rec, body, err := m.Get(t.Context(), "k"); err != nil || body == nil {
 					t.Fatalf("%+v, %v", rec, err)
 				}
 				synctest.Wait()
-				got := numbers(looks)
+				got := formatCounts(looks)
 				if i := strings.Index(tc.looks, "1"); i >= 0 && tc.entry == 0 {
 					got = "1" + got[1:] // the coordinator reads its own copy with Open, which bypasses the counter
 				}
@@ -96,8 +96,8 @@ func TestQuestionsGoToTheNearestMajority(t *testing.T) {
 	}
 }
 
-// order stages value at m and returns a register.Order for a put that m both receives and coordinates.
-func order(t *testing.T, m *member, value string) register.Order {
+// newPutOrder stages value at m and returns a register.Order for a put that m both receives and coordinates.
+func newPutOrder(t *testing.T, m *member, value string) register.Order {
 	id, err := m.Stamp(t.Context(), 0)
 	if err != nil {
 		t.Fatal(err)
@@ -121,19 +121,19 @@ func TestSlowReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 		m := c.nodes[0]
 		m.mustPut(t, "k", "value")
 		synctest.Wait()
-		c.nodes[1].deaf.Store(true)
-		took := func() time.Duration {
+		c.nodes[1].dropsMessages.Store(true)
+		timeRead := func() time.Duration {
 			began := time.Now()
 			m.expect(t, "k", "value")
 			return time.Since(began)
 		}
-		if d := took(); d != 20*time.Millisecond || len(hedged) != 1 || hedged[0] != 3 {
+		if d := timeRead(); d != 20*time.Millisecond || len(hedged) != 1 || hedged[0] != 3 {
 			t.Errorf("the read took %v and hedged to %v; want 20ms and node 3", d, hedged)
 		}
 		if !slices.Equal(late, []ring.NodeID{2}) {
 			t.Errorf("%v were reported as late, want node 2 once", late)
 		}
-		if d := took(); d != 0 || len(hedged) != 1 {
+		if d := timeRead(); d != 0 || len(hedged) != 1 {
 			t.Errorf("with node 2 known to be slow, the read took %v, hedges %v; want no delay and no new hedge", d, hedged)
 		}
 		began := time.Now()
@@ -142,7 +142,7 @@ func TestSlowReplicaIsHedgedAndThenAskedLast(t *testing.T) {
 			t.Errorf("a write took %v, want no delay", d)
 		}
 		time.Sleep(2 * time.Second)
-		if d := took(); d != 20*time.Millisecond {
+		if d := timeRead(); d != 20*time.Millisecond {
 			t.Errorf("the read that tried the slow node again took %v, want 20ms", d)
 		}
 	})
@@ -168,7 +168,7 @@ func TestReadFollowsTheMajority(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var settles int
 		c := newCluster(t, 3, func(_ int, config *coordinator.Config, _ *replicatest.Store) {
-			config.Jitter = func(most time.Duration) time.Duration { return most }
+			config.Jitter = func(limit time.Duration) time.Duration { return limit }
 			config.Events.Settle = func(context.Context, register.Stamp) { settles++ }
 		})
 		c.nodes[0].mustPut(t, "k", "old")
@@ -200,27 +200,27 @@ func TestReadThatSettlesReturnsTheValue(t *testing.T) {
 					c.nodes[1].down.Store(true)
 					c.nodes[2].down.Store(true)
 					m := c.nodes[0]
-					o := order(t, m, value)
+					o := newPutOrder(t, m, value)
 					id, _ := m.Stamp(t.Context(), 0)
 					rec := register.Record{Ballot: id, Version: id, Operation: o.Entry.Operation, Kind: register.Data, Value: o.Value}
 					if a, err := m.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Epoch: 1, Record: &rec}); err != nil || a.Reply != register.Accepted {
 						t.Fatalf("%+v, %v", a, err)
 					}
-					with, without := c.nodes[1], c.nodes[2]
+					reachable, unreachable := c.nodes[1], c.nodes[2]
 					if reader == 2 {
-						with, without = without, with
+						reachable, unreachable = unreachable, reachable
 					}
-					with.down.Store(false)
-					without.known.Store(true)
+					reachable.down.Store(false)
+					unreachable.knownDown.Store(true)
 					got := c.nodes[reader].expect(t, "k", value)
 					if got.Version != id {
 						t.Errorf("version %v, want %v", got.Version, id)
 					}
 					synctest.Wait()
 					m.down.Store(true)
-					m.known.Store(true)
-					without.down.Store(false)
-					without.known.Store(false)
+					m.knownDown.Store(true)
+					unreachable.down.Store(false)
+					unreachable.knownDown.Store(false)
 					c.nodes[1].expect(t, "k", value)
 					c.nodes[2].expect(t, "k", value)
 					for _, m := range c.nodes {
@@ -236,20 +236,20 @@ func TestReadThatSettlesReturnsTheValue(t *testing.T) {
 
 func TestNewerEpochIsReported(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told atomic.Uint64
+		var reportedEpoch atomic.Uint64
 		old := &ring.Table{Epoch: 9, Sets: []ring.Set{{Epoch: 0, Current: []ring.NodeID{1, 2, 3}}}}
 		c := newCluster(t, 3, nil)
 		fresh := c.table.Load()
 		c = newCluster(t, 3, func(_ int, config *coordinator.Config, _ *replicatest.Store) {
 			config.Table = func() *ring.Table { return old }
 			config.Behind = func(epoch uint64) {
-				told.Store(epoch)
+				reportedEpoch.Store(epoch)
 				old = fresh
 			}
 		})
 		c.nodes[0].mustPut(t, "k", "value")
-		if told.Load() != 1 {
-			t.Errorf("Behind was called with epoch %d, want 1", told.Load())
+		if reportedEpoch.Load() != 1 {
+			t.Errorf("Behind was called with epoch %d, want 1", reportedEpoch.Load())
 		}
 	})
 }
@@ -260,7 +260,7 @@ func TestDamagedCopyIsReadFromAnotherReplica(t *testing.T) {
 		c := newCluster(t, 3, nil)
 		m := c.nodes[0]
 		m.mustPut(t, "k", value)
-		c.settle()
+		c.waitIdle()
 		m.store.Damage("k")
 		m.expect(t, "k", value)
 		if rec, body, err := m.Coordinator.Read(t.Context(), "k", true); err != nil || body == nil {
@@ -269,11 +269,11 @@ func TestDamagedCopyIsReadFromAnotherReplica(t *testing.T) {
 		for _, m := range c.nodes {
 			m.store.Damage("k")
 		}
-		var quorum *register.QuorumError
-		if _, _, err := m.Coordinator.Read(t.Context(), "k", true); !errors.As(err, &quorum) || !strings.Contains(err.Error(), "n3 has a damaged copy: damage injected by the test") {
+		var quorumErr *register.QuorumError
+		if _, _, err := m.Coordinator.Read(t.Context(), "k", true); !errors.As(err, &quorumErr) || !strings.Contains(err.Error(), "n3 has a damaged copy: damage injected by the test") {
 			t.Errorf("eventual read with all copies damaged: got %v, want a QuorumError that names the damage", err)
 		}
-		if _, _, err := m.Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorum) {
+		if _, _, err := m.Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorumErr) {
 			t.Errorf("read with all copies damaged: got %v, want a QuorumError", err)
 		}
 	}
@@ -283,23 +283,23 @@ func TestDamagedCopyIsReadFromAnotherReplica(t *testing.T) {
 // again and wait, as it would for a remote replica.
 func TestSlowOwnReplicaIsAwaited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const sync = 300 * time.Millisecond
+		const syncTime = 300 * time.Millisecond
 		c := newCluster(t, 3, func(i int, _ *coordinator.Config, store *replicatest.Store) {
 			store.Before = func(_ context.Context, call replicatest.Call) error {
 				if i == 0 && call.Method == "Put" {
-					time.Sleep(sync)
+					time.Sleep(syncTime)
 				}
 				return nil
 			}
 		})
-		c.nodes[0].hasty = true
+		c.nodes[0].predictsNoWait = true
 		c.nodes[1].mustPut(t, "k", "first")
-		c.nodes[2].known.Store(true)
+		c.nodes[2].knownDown.Store(true)
 		c.nodes[2].down.Store(true)
 		began := time.Now()
 		c.nodes[0].mustPut(t, "k", "second")
-		if took := time.Since(began); took > 3*sync {
-			t.Errorf("the write took %v, want at most three times the sync time of %v", took, sync)
+		if took := time.Since(began); took > 3*syncTime {
+			t.Errorf("the write took %v, want at most three times the sync time of %v", took, syncTime)
 		}
 	})
 }

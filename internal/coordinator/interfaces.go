@@ -12,7 +12,7 @@ import (
 // Replica holds copies of keys, in this process or on another node. It is safe for concurrent use.
 type Replica interface {
 	// Ask returns the replica's answer to one message about k. An error means that there is no answer. A
-	// *register.NothingError also guarantees that the replica has not stored the accept's record, and never will.
+	// *register.NotWrittenError also guarantees that the replica has not stored the accept's record, and never will.
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	// Read returns the replica's own copy and, if the record is Present, its bytes. The caller closes body.
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
@@ -29,13 +29,13 @@ type Local interface {
 	Open(ctx context.Context, k key.Key, m register.Message) (a register.Answer, body io.ReadSeekCloser, err error)
 	// Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas.
 	// It calls runRound only if the copy is damaged.
-	Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.Found, error)) error
-	// Prompt reports whether m will most likely be answered without a wait for the disk or for another request. The
+	Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error
+	// CanAnswerNow reports whether m will most likely be answered without a wait for the disk or for another request. The
 	// caller sets withValue if it will pass m to Open instead of Ask.
-	Prompt(k key.Key, m register.Message, withValue bool) bool
-	// Fresh reports whether k is being written here, or was written within the given duration. It consults only what is
+	CanAnswerNow(k key.Key, m register.Message, withValue bool) bool
+	// RecentlyWritten reports whether k is being written here, or was written within the given duration. It consults only what is
 	// in memory.
-	Fresh(k key.Key, within time.Duration) bool
+	RecentlyWritten(k key.Key, window time.Duration) bool
 }
 
 // Peer is another node, which holds copies and coordinates operations. A Peer may also have a method Why() string,
@@ -64,5 +64,5 @@ type Peer interface {
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
 	// Merge advances the clock to a time received from another node. It fails if that time is too far ahead.
-	Merge(heard register.Time) error
+	Merge(remote register.Time) error
 }

@@ -24,11 +24,11 @@ func TestLatenessIsRelativeToUsualLatency(t *testing.T) {
 		m.mustPut(t, "k", "value")
 		synctest.Wait()
 		for _, other := range c.nodes[1:] {
-			other.lost = func(register.Message) bool {
+			other.shouldDrop = func(register.Message) bool {
 				time.Sleep(100 * time.Millisecond)
 				return false
 			}
-			other.deaf.Store(true)
+			other.dropsMessages.Store(true)
 		}
 		read := func() time.Duration {
 			began := time.Now()
@@ -49,7 +49,7 @@ func TestLatenessIsRelativeToUsualLatency(t *testing.T) {
 			t.Errorf("%d requests were hedged at the usual latency, want 0", hedges)
 		}
 		for _, other := range c.nodes[1:] {
-			other.lost = func(register.Message) bool { return other == c.nodes[1] }
+			other.shouldDrop = func(register.Message) bool { return other == c.nodes[1] }
 		}
 		if took := max(read(), read()); took < 100*time.Millisecond || took > 250*time.Millisecond {
 			t.Errorf("a read with one unresponsive node took %v, want 100 to 250 ms", took)

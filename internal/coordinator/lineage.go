@@ -21,7 +21,7 @@ type Lineage struct {
 	mu sync.Mutex // guards the fields below
 	// Both maps hold the predecessor of each state. Versions are unique across keys, so all keys can share the maps.
 	// When the young map is full, it replaces the old one.
-	young, old map[register.Past]register.Past
+	young, old map[register.HistoryEntry]register.HistoryEntry
 }
 
 // Note remembers the history of a chosen record, if its key is hot. A key is hot if it was written at least
@@ -30,13 +30,13 @@ type Lineage struct {
 func (l *Lineage) Note(chosen *register.Record) {
 	const half = register.HistoryDepth / 2
 	h := chosen.History
-	if len(h) < half || h[half-1].Version.Time.Add(Patience) < chosen.Ballot.Time {
+	if len(h) < half || h[half-1].Version.Time.Add(DefaultTimeout) < chosen.Ballot.Time {
 		return
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.young == nil || len(l.young)+len(h) > lineageMax {
-		l.young, l.old = map[register.Past]register.Past{}, l.young
+		l.young, l.old = map[register.HistoryEntry]register.HistoryEntry{}, l.young
 	}
 	for ; len(h) > 1; h = h[1:] {
 		if _, known := l.young[h[0]]; known {
@@ -47,11 +47,11 @@ func (l *Lineage) Note(chosen *register.Record) {
 }
 
 // Predecessor returns the state that the given one replaced, if that is remembered.
-func (l *Lineage) Predecessor(state register.Past) (before register.Past, known bool) {
+func (l *Lineage) Predecessor(state register.HistoryEntry) (prev register.HistoryEntry, known bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if before, known = l.young[state]; !known {
-		before, known = l.old[state]
+	if prev, known = l.young[state]; !known {
+		prev, known = l.old[state]
 	}
-	return before, known
+	return prev, known
 }

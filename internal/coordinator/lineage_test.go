@@ -11,17 +11,17 @@ import (
 func TestLineageKeepsRecentStatesOfHotKeys(t *testing.T) {
 	const writes = 3 * lineageMax
 	for _, tc := range []struct {
-		name        string
-		every       time.Duration
-		least, most int
+		name             string
+		interval         time.Duration
+		wantMin, wantMax int
 	}{
 		{"a hot key", time.Millisecond, lineageMax - register.HistoryDepth, 2 * lineageMax},
-		{"a quiet key", Patience, 0, 0},
+		{"a quiet key", DefaultTimeout, 0, 0},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			state := func(i int) register.Past {
-				s := register.Stamp{Time: register.Time(0).Add(time.Duration(i) * tc.every), Node: 1}
-				return register.Past{Version: s, Operation: s}
+			state := func(i int) register.HistoryEntry {
+				s := register.Stamp{Time: register.Time(0).Add(time.Duration(i) * tc.interval), Node: 1}
+				return register.HistoryEntry{Version: s, Operation: s}
 			}
 			var l Lineage
 			for i := 9; i <= writes; i += 3 { // other nodes coordinate the writes in between
@@ -31,14 +31,14 @@ func TestLineageKeepsRecentStatesOfHotKeys(t *testing.T) {
 				}
 				l.Note(&r)
 			}
-			reach := 0
-			for at, known := l.Predecessor(state(writes - 1)); known; at, known = l.Predecessor(at) {
-				if reach++; at != state(writes-1-reach) {
-					t.Fatalf("predecessor %d is %v, want %v", reach, at, state(writes-1-reach))
+			depth := 0
+			for prev, known := l.Predecessor(state(writes - 1)); known; prev, known = l.Predecessor(prev) {
+				if depth++; prev != state(writes-1-depth) {
+					t.Fatalf("predecessor %d is %v, want %v", depth, prev, state(writes-1-depth))
 				}
 			}
-			if reach < tc.least || reach > tc.most {
-				t.Errorf("the lineage reaches %d states back, want %d to %d", reach, tc.least, tc.most)
+			if depth < tc.wantMin || depth > tc.wantMax {
+				t.Errorf("the lineage reaches %d states back, want %d to %d", depth, tc.wantMin, tc.wantMax)
 			}
 		})
 	}

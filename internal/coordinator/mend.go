@@ -18,35 +18,35 @@ var (
 // An undamaged copy is left as it is. Mend fails if there is no other copy. Other errors: *register.QuorumError,
 // register.ErrOverload, context and store errors.
 func (c *Coordinator) Mend(ctx context.Context, k key.Key) error {
-	switch _, set := c.place(k); {
+	switch _, set := c.locate(k); {
 	case !set.Holds(c.node):
 		return errNoCopy
 	case len(set.Without(c.node).Current) == 0:
 		return errOnlyCopy
 	}
 	// The round must not compete with this node's own writes.
-	if err := c.take(ctx, k, c.patience, false); err != nil {
+	if err := c.acquireTurn(ctx, k, c.timeout, false); err != nil {
 		return err
 	}
-	defer c.turns.leave(k)
-	return c.local.Mend(ctx, k, func(ctx context.Context) (register.Found, error) {
+	defer c.turns.release(k)
+	return c.local.Mend(ctx, k, func(ctx context.Context) (register.MendResult, error) {
 		op := register.NewMend(c.node)
-		r := proposer{Coordinator: c, k: k, op: op, until: time.Now().Add(c.patience)}
-		defer r.close()
-		if err := r.run(ctx); err != nil {
-			return register.Found{}, err
+		p := proposer{Coordinator: c, k: k, op: op, deadline: time.Now().Add(c.timeout)}
+		defer p.close()
+		if err := p.run(ctx); err != nil {
+			return register.MendResult{}, err
 		}
 		rec, err := op.State()
 		if err != nil {
-			if quorum, is := errors.AsType[*register.QuorumError](err); is {
-				err = quorum.Cause
+			if quorumErr, ok := errors.AsType[*register.QuorumError](err); ok {
+				err = quorumErr.Cause
 			}
 			// This node's own copy took no part in the round, so leave it out of the error's replica counts.
-			return register.Found{}, c.newQuorumError(k, r.set.Without(c.node), err, r.exchanges())
+			return register.MendResult{}, c.newQuorumError(k, p.set.Without(c.node), err, p.exchanges())
 		}
-		found := register.Found{Epoch: r.set.Epoch, Record: rec, Floor: op.Floor()}
-		for node := range r.set.Members() {
-			if r.fan != nil && r.showed(node, rec.Version) {
+		found := register.MendResult{Epoch: p.set.Epoch, Record: rec, Floor: op.Floor()}
+		for node := range p.set.Members() {
+			if p.fanout != nil && p.showed(node, rec.Version) {
 				found.Sources = append(found.Sources, node)
 			}
 		}

@@ -10,9 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// mendCluster makes n nodes and writes the values to "k" in order; an empty value deletes the key. It then damages the
+// newDamagedCluster makes n nodes and writes the values to "k" in order; an empty value deletes the key. It then damages the
 // first node's copy.
-func mendCluster(t *testing.T, n int, values ...string) *cluster {
+func newDamagedCluster(t *testing.T, n int, values ...string) *cluster {
 	c := newCluster(t, n, nil)
 	for _, v := range values {
 		change, body := put, io.Reader(strings.NewReader(v))
@@ -23,7 +23,7 @@ func mendCluster(t *testing.T, n int, values ...string) *cluster {
 			t.Fatal(err)
 		}
 	}
-	c.settle()
+	c.waitIdle()
 	c.nodes[0].store.Damage("k")
 	return c
 }
@@ -34,18 +34,18 @@ func TestDamagedCopyIsMendedFromOtherReplicas(t *testing.T) {
 		"a value": {"first", "short"}, "a long value": {strings.Repeat("long", register.InlineMax)}, "a tombstone": {"first", ""}, "no record": nil,
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := mendCluster(t, 3, values...)
+			c := newDamagedCluster(t, 3, values...)
 			n := c.nodes[0]
 			if err := n.Coordinator.Mend(t.Context(), "k"); err != nil {
 				t.Fatal(err)
 			}
-			here, err := n.store.Head(t.Context(), "k")
+			repaired, err := n.store.Head(t.Context(), "k")
 			if err != nil {
 				t.Fatal(err)
 			}
 			for _, other := range c.nodes[1:] {
-				if there, _ := other.store.Head(t.Context(), "k"); there.Ballot != here.Ballot || there.Version != here.Version {
-					t.Errorf("%v holds %v, version %v, but the repaired copy holds %v, version %v", other.id, there.Ballot, there.Version, here.Ballot, here.Version)
+				if otherRec, _ := other.store.Head(t.Context(), "k"); otherRec.Ballot != repaired.Ballot || otherRec.Version != repaired.Version {
+					t.Errorf("%v holds %v, version %v, but the repaired copy holds %v, version %v", other.id, otherRec.Ballot, otherRec.Version, repaired.Ballot, repaired.Version)
 				}
 			}
 			if len(values) == 0 || values[len(values)-1] == "" {
@@ -66,11 +66,11 @@ func TestDamagedCopyIsMendedFromOtherReplicas(t *testing.T) {
 // A repair needs a majority of the other replicas. A smaller group might miss a write that the damaged copy had
 // acknowledged.
 func TestMendNeedsMajorityOfOtherReplicas(t *testing.T) {
-	c := mendCluster(t, 3, "value")
+	c := newDamagedCluster(t, 3, "value")
 	c.nodes[2].down.Store(true)
-	c.nodes[2].known.Store(true)
-	quorum := (*register.QuorumError)(nil)
-	if err := c.nodes[0].Coordinator.Mend(t.Context(), "k"); !errors.As(err, &quorum) {
+	c.nodes[2].knownDown.Store(true)
+	quorumErr := (*register.QuorumError)(nil)
+	if err := c.nodes[0].Coordinator.Mend(t.Context(), "k"); !errors.As(err, &quorumErr) {
 		t.Errorf("Mend with one of the two other replicas down: got %v, want a QuorumError", err)
 	}
 	damage := (*register.DamageError)(nil)
@@ -85,11 +85,11 @@ func TestDamagedCopiesDoNotMendEachOther(t *testing.T) {
 		2: "0 of 1 replicas answered (n2 has a damaged copy: ",
 		3: "1 of 2 replicas answered (n2 has a damaged copy: ",
 	} {
-		c := mendCluster(t, n, "value")
+		c := newDamagedCluster(t, n, "value")
 		c.nodes[1].store.Damage("k")
 		err := c.nodes[0].Coordinator.Mend(t.Context(), "k")
-		quorum, is := errors.AsType[*register.QuorumError](err)
-		if !is || quorum.Damaged != 1 || quorum.Replicas != n-1 || !strings.Contains(err.Error(), want) {
+		quorumErr, ok := errors.AsType[*register.QuorumError](err)
+		if !ok || quorumErr.Damaged != 1 || quorumErr.Replicas != n-1 || !strings.Contains(err.Error(), want) {
 			t.Errorf("%d nodes: %v", n, err)
 		}
 	}
@@ -97,7 +97,7 @@ func TestDamagedCopiesDoNotMendEachOther(t *testing.T) {
 
 // A key's only copy cannot be repaired, because there is no other copy to restore it from.
 func TestOnlyCopyIsNotMended(t *testing.T) {
-	c := mendCluster(t, 2, "value")
+	c := newDamagedCluster(t, 2, "value")
 	c.table.Load().Sets[0], c.table.Load().Sets[1] = ring.Set{Epoch: 1, Current: []ring.NodeID{1}}, ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 	if err := c.nodes[0].Coordinator.Mend(t.Context(), "k"); err == nil || !strings.Contains(err.Error(), "no other copy") {
 		t.Errorf("Mend of the only copy: got %v, want a 'no other copy' error", err)

@@ -15,50 +15,50 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// notes records the calls of Config.Missed. Each call names a replica and a key whose write the replica missed.
-type notes struct {
+// missedWrites records the calls of Config.Missed. Each call names a replica and a key whose write the replica missed.
+type missedWrites struct {
 	mu   sync.Mutex // guards list
 	list []string
 }
 
-func (n *notes) note(node ring.NodeID, k key.Key) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.list = append(n.list, fmt.Sprint(node, " ", k))
+func (missed *missedWrites) record(node ring.NodeID, k key.Key) {
+	missed.mu.Lock()
+	defer missed.mu.Unlock()
+	missed.list = append(missed.list, fmt.Sprint(node, " ", k))
 }
 
-func (n *notes) noted() []string {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return slices.Clone(n.list)
+func (missed *missedWrites) snapshot() []string {
+	missed.mu.Lock()
+	defer missed.mu.Unlock()
+	return slices.Clone(missed.list)
 }
 
 func TestReplicaThatMissedWriteIsReported(t *testing.T) {
 	for _, tc := range []struct {
-		name string
-		away func(m *member)
+		name       string
+		disconnect func(m *member)
 	}{
-		{"known to be down", func(m *member) { m.down.Store(true); m.known.Store(true) }},
+		{"known to be down", func(m *member) { m.down.Store(true); m.knownDown.Store(true) }},
 		{"not yet known to be down", func(m *member) { m.down.Store(true) }},
-		{"silent", func(m *member) { m.deaf.Store(true) }},
+		{"silent", func(m *member) { m.dropsMessages.Store(true) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				n := &notes{}
-				c := newCluster(t, 3, func(_ int, c *coordinator.Config, _ *replicatest.Store) { c.Missed = n.note })
+				missed := &missedWrites{}
+				c := newCluster(t, 3, func(_ int, c *coordinator.Config, _ *replicatest.Store) { c.Missed = missed.record })
 				c.nodes[0].mustPut(t, "all", "have it")
 				c.nodes[0].Wait() // until the last replica has the write, too
-				if got := n.noted(); len(got) > 0 {
+				if got := missed.snapshot(); len(got) > 0 {
 					t.Errorf("%q reported as missed, although every replica has the write", got)
 				}
-				tc.away(c.nodes[2])
+				tc.disconnect(c.nodes[2])
 				c.nodes[0].mustPut(t, "k", "v")
 				c.nodes[1].expect(t, "k", "v")
-				time.Sleep(2 * coordinator.Patience) // wait until the coordinator has given up on the answer
-				if got := n.noted(); !slices.Equal(got, []string{"n3 k"}) {
+				time.Sleep(2 * coordinator.DefaultTimeout) // wait until the coordinator has given up on the answer
+				if got := missed.snapshot(); !slices.Equal(got, []string{"n3 k"}) {
 					t.Errorf("%q reported as missed, want n3 k", got)
 				}
-				c.nodes[2].deaf.Store(false)
+				c.nodes[2].dropsMessages.Store(false)
 			})
 		})
 	}
@@ -124,15 +124,15 @@ func TestSettleChoosesStateOfSingleReplica(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			grave := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Tombstone}
-			if err := c.nodes[holder].store.Put(t.Context(), "k", 1, grave); err != nil {
+			tombstone := register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Tombstone}
+			if err := c.nodes[holder].store.Put(t.Context(), "k", 1, tombstone); err != nil {
 				t.Fatal(err)
 			}
 			time.Sleep(time.Second)
 			if err := c.nodes[0].Settle(t.Context(), "k"); err != nil {
 				t.Fatal(err)
 			}
-			c.settle()
+			c.waitIdle()
 			var states [3]register.Record
 			for i, m := range c.nodes {
 				if states[i], err = m.store.Head(t.Context(), "k"); err != nil {
@@ -156,7 +156,7 @@ func TestSettleOfNothingEndsWithoutTheLastReplica(t *testing.T) {
 				t.Errorf("Settle returned %v after %v, want nil within %v", err, time.Since(began), limit)
 			}
 		}
-		c.nodes[2].deaf.Store(true)
+		c.nodes[2].dropsMessages.Store(true)
 		settlesWithin(time.Second)
 		c.nodes[2].down.Store(true)
 		settlesWithin(0)

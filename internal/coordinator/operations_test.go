@@ -34,9 +34,9 @@ func TestReadReturnsWhatWasWritten(t *testing.T) {
 				t.Errorf("%d nodes: record %+v", n, rec)
 			}
 		}
-		gone, err := m.Write(t.Context(), "k", del, nil, -1)
-		if err != nil || !gone.Replaced || !second.Version.Less(gone.Version) {
-			t.Errorf("%d nodes: delete: %+v, %v", n, gone, err)
+		deleted, err := m.Write(t.Context(), "k", del, nil, -1)
+		if err != nil || !deleted.Replaced || !second.Version.Less(deleted.Version) {
+			t.Errorf("%d nodes: delete: %+v, %v", n, deleted, err)
 		}
 		for _, m := range c.nodes {
 			m.expect(t, "k", "")
@@ -132,9 +132,9 @@ func TestUnusedStagedValueIsRemoved(t *testing.T) {
 
 func TestWriteReturnsErrorOfBody(t *testing.T) {
 	c := newCluster(t, 1, nil)
-	broken := errors.New("the digest does not match")
-	body := io.MultiReader(strings.NewReader("begun"), errReader{broken})
-	if _, err := c.nodes[0].Write(t.Context(), "k", put, body, -1); !errors.Is(err, broken) {
+	errBody := errors.New("the digest does not match")
+	body := io.MultiReader(strings.NewReader("begun"), errReader{errBody})
+	if _, err := c.nodes[0].Write(t.Context(), "k", put, body, -1); !errors.Is(err, errBody) {
 		t.Errorf("got error %v, want the error from reading the body", err)
 	}
 	c.nodes[0].expect(t, "k", "")
@@ -143,14 +143,14 @@ func TestWriteReturnsErrorOfBody(t *testing.T) {
 func TestRequestsSucceedWithMinorityDown(t *testing.T) {
 	c := newCluster(t, 3, nil)
 	c.nodes[0].mustPut(t, "k", "one")
-	within(t, "the third copy", func() bool {
+	waitFor(t, "the third copy", func() bool {
 		rec, _, err := c.nodes[2].Replica.Read(t.Context(), "k")
 		return err == nil && rec.Present()
 	})
 	c.nodes[2].down.Store(true)
 	c.nodes[0].mustPut(t, "k", "two")
 	c.nodes[1].expect(t, "k", "two")
-	c.settle()
+	c.waitIdle()
 	c.nodes[2].down.Store(false)
 	if rec, _, err := c.nodes[2].Coordinator.Read(t.Context(), "k", true); err != nil || len(rec.History) != 1 {
 		t.Errorf("eventual read: got %+v, %v; want the outdated local copy", rec, err)
@@ -159,11 +159,11 @@ func TestRequestsSucceedWithMinorityDown(t *testing.T) {
 	c.nodes[1].down.Store(true)
 	c.nodes[2].down.Store(true)
 	_, err := c.nodes[0].put(t.Context(), "k", "three")
-	var quorum *register.QuorumError
-	if !errors.As(err, &quorum) || quorum.Answered > 1 || quorum.Replicas != 3 || quorum.RetryAfter == 0 || !errors.Is(err, errDown) {
+	var quorumErr *register.QuorumError
+	if !errors.As(err, &quorumErr) || quorumErr.Answered > 1 || quorumErr.Replicas != 3 || quorumErr.RetryAfter == 0 || !errors.Is(err, errDown) {
 		t.Errorf("a write without a majority: %v, want a QuorumError", err)
 	}
-	if _, _, err := c.nodes[0].Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorum) {
+	if _, _, err := c.nodes[0].Coordinator.Read(t.Context(), "k", false); !errors.As(err, &quorumErr) {
 		t.Errorf("a read without a majority: %v, want a QuorumError", err)
 	}
 	if rec, body, err := c.nodes[0].Coordinator.Read(t.Context(), "k", true); err != nil || body == nil || len(rec.History) != 2 {
@@ -174,13 +174,13 @@ func TestRequestsSucceedWithMinorityDown(t *testing.T) {
 // A node that joins a partition lacks most of its keys at first. An eventual read must not report them as missing.
 func TestEventualReadSkipsJoiningNode(t *testing.T) {
 	c := newCluster(t, 3, nil)
-	use := func(epoch uint64, s ring.Set) {
+	setTable := func(epoch uint64, s ring.Set) {
 		s.Epoch = epoch
 		c.table.Store(&ring.Table{Epoch: epoch, Sets: slices.Repeat([]ring.Set{s}, 4)})
 	}
-	use(2, ring.Set{Current: []ring.NodeID{1}})
+	setTable(2, ring.Set{Current: []ring.NodeID{1}})
 	c.nodes[0].mustPut(t, "k", "value")
-	use(3, ring.Set{Current: []ring.NodeID{1}, Next: []ring.NodeID{2, 3}})
+	setTable(3, ring.Set{Current: []ring.NodeID{1}, Next: []ring.NodeID{2, 3}})
 	for _, n := range c.nodes {
 		if rec, body, err := n.Coordinator.Read(t.Context(), "k", true); err != nil || body == nil {
 			t.Errorf("eventual read at %v: got %+v, %v; want the value", n.id, rec, err)
@@ -193,6 +193,6 @@ func TestReadFetchesChosenVersion(t *testing.T) {
 	c.nodes[0].down.Store(true)
 	c.nodes[1].mustPut(t, "k", "chosen")
 	c.nodes[0].down.Store(false)
-	c.settle()
+	c.waitIdle()
 	c.nodes[0].expect(t, "k", "chosen") // n1 has no copy, so the bytes come from another node
 }

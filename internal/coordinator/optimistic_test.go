@@ -27,16 +27,16 @@ func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
 			}
 		}
 	}
-	written := func(c *cluster) { c.nodes[0].mustPut(c, "k", "old") }
+	writeKey := func(c *cluster) { c.nodes[0].mustPut(c, "k", "old") }
 	for _, tc := range []struct {
-		name   string
-		before func(c *cluster)
-		pause  time.Duration
-		want   string
+		name  string
+		setup func(c *cluster)
+		pause time.Duration
+		want  string
 	}{
 		{"a new key", func(*cluster) {}, 0, ""},
-		{"a key that was written a second ago", written, time.Second, ""},
-		{"a key that was just written", written, 0, "preferred n1"},
+		{"a key that was written a second ago", writeKey, time.Second, ""},
+		{"a key that was just written", writeKey, 0, "preferred n1"},
 		{"a key with a slow round under way", func(c *cluster) { promise(c, 2) }, time.Second, "preferred n1"},
 		{"a round that only the others know of", func(c *cluster) { promise(c, 0, 1) }, 0, "preferred n1"},
 		{"the first replica runs the first release", func(c *cluster) { c.nodes[0].firstRelease = true }, 0, "preferred n1"},
@@ -45,10 +45,10 @@ func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				var h hops
-				c := newCluster(t, 3, h.watched(2))
-				c.nodes[2].hot = false
-				tc.before(c)
+				var h hopRecorder
+				c := newCluster(t, 3, h.watch(2))
+				c.nodes[2].alwaysContended = false
+				tc.setup(c)
 				synctest.Wait()
 				time.Sleep(tc.pause)
 				c.nodes[2].mustPut(t, "k", "new")
@@ -67,10 +67,10 @@ func TestReplicaCoordinatesUnlessOthersWrite(t *testing.T) {
 func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 	const ms = time.Millisecond
 	for _, tc := range []struct {
-		name            string
-		near, far, sync time.Duration // message delay of nodes 1 and 2, message delay of node 3, duration of a Put
-		writers, size   int
-		mayOverload     bool
+		name                          string
+		nearDelay, farDelay, syncTime time.Duration // message delay of nodes 1 and 2, message delay of node 3, duration of a Put
+		writers, size                 int
+		mayOverload                   bool
 	}{
 		{"one rack", ms / 10, ms / 10, ms, 48, 5, false},
 		{"three zones", 5 * ms, 5 * ms, ms, 24, 5, false},
@@ -84,22 +84,22 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 				c := newCluster(t, 3, func(_ int, _ *coordinator.Config, store *replicatest.Store) {
 					store.Before = func(_ context.Context, call replicatest.Call) error {
 						if call.Method == "Put" {
-							time.Sleep(tc.sync)
+							time.Sleep(tc.syncTime)
 						}
 						return nil
 					}
 				})
-				for i, delay := range []time.Duration{tc.near, tc.near, tc.far} {
-					c.nodes[i].hot, c.nodes[i].delay = false, delay
+				for i, delay := range []time.Duration{tc.nearDelay, tc.nearDelay, tc.farDelay} {
+					c.nodes[i].alwaysContended, c.nodes[i].delay = false, delay
 				}
 				value := strings.Repeat("v", tc.size)
 				for burst := range 60 {
 					k := key.Key(fmt.Sprint(burst))
-					starts := []time.Duration{rand.N(4 * tc.far), rand.N(4 * tc.far), 0}
+					starts := []time.Duration{rand.N(4 * tc.farDelay), rand.N(4 * tc.farDelay), 0}
 					var created atomic.Int64
-					var all sync.WaitGroup
+					var wg sync.WaitGroup
 					for w := range tc.writers {
-						all.Go(func() {
+						wg.Go(func() {
 							time.Sleep(starts[w%3])
 							for range 2 {
 								outcome, err := c.nodes[w%3].put(t.Context(), k, value)
@@ -114,7 +114,7 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 							}
 						})
 					}
-					all.Wait()
+					wg.Wait()
 					if n := created.Load(); n != 1 {
 						t.Errorf("burst %d: %d writes reported creating the key, want 1", burst, n)
 					}
@@ -129,20 +129,20 @@ func TestBurstsHaveNoUnknownOutcome(t *testing.T) {
 func TestCollidingWritesDoNotWaitForASilentReplica(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.nodes[2].deaf.Store(true)
+		c.nodes[2].dropsMessages.Store(true)
 		for _, m := range c.nodes {
-			m.hot, m.delay = false, time.Millisecond
+			m.alwaysContended, m.delay = false, time.Millisecond
 		}
 		for i := range 50 {
 			began := time.Now()
-			var all sync.WaitGroup
+			var wg sync.WaitGroup
 			for _, m := range c.nodes[:2] {
-				all.Go(func() {
+				wg.Go(func() {
 					time.Sleep(rand.N(4 * time.Millisecond))
 					m.mustPut(t, key.Key(fmt.Sprint(i)), "value")
 				})
 			}
-			all.Wait()
+			wg.Wait()
 			if took := time.Since(began); took > 200*time.Millisecond {
 				t.Fatalf("two writes took %v, want at most 200ms", took)
 			}

@@ -15,39 +15,39 @@ type proposer struct {
 	*Coordinator
 	k          key.Key
 	op         *register.Operation
-	until      time.Time // deadline; it applies only if other nodes are asked
+	deadline   time.Time // deadline; it applies only if other nodes are asked
 	opensValue bool      // set for a read that opens the local value together with its record
-	all        bool      // ask all replicas at once, because the newest state may exist on just one of them
+	askAll     bool      // ask all replicas at once, because the newest state may exist on just one of them
 
-	set ring.Set // replica set of the current round
-	fan *fan     // made when other nodes are first asked
+	set    ring.Set // replica set of the current round
+	fanout *fanout  // made when other nodes are first asked
 }
 
 // run drives the operation until it is decided. An error means that no accept was sent: ctx ended, no ballot could be
 // generated, or the ring table is outdated. All other failures are recorded in r.op.
-func (r *proposer) run(ctx context.Context) error {
-	for !r.op.Decided() {
-		if err := r.begin(ctx); err != nil {
-			if !r.op.Sent() {
+func (p *proposer) run(ctx context.Context) error {
+	for !p.op.Decided() {
+		if err := p.beginRound(ctx); err != nil {
+			if !p.op.Sent() {
 				return err
 			}
-			r.op.Expire() // end the operation; r.op.Outcome then tells whether the result is known
+			p.op.Expire() // end the operation; r.op.Outcome then tells whether the result is known
 		}
-		if err := r.exchange(ctx); err != nil {
+		if err := p.runRound(ctx); err != nil {
 			return err
 		}
 	}
-	r.annotateQuorumError()
+	p.annotateQuorumError()
 	return nil
 }
 
-// exchange runs the phases of a round until the round is over. It stops early if ctx ends before an accept was sent.
-func (r *proposer) exchange(ctx context.Context) error {
-	for !r.op.Decided() && !r.op.Idle() {
-		if !r.op.Sent() && ctx.Err() != nil {
+// runRound runs the phases of a round until the round is over. It stops early if ctx ends before an accept was sent.
+func (p *proposer) runRound(ctx context.Context) error {
+	for !p.op.Decided() && !p.op.Idle() {
+		if !p.op.Sent() && ctx.Err() != nil {
 			return ctx.Err()
 		}
-		if err := r.phase(ctx, r.op.Outbox()); err != nil {
+		if err := p.runPhase(ctx, p.op.Outbox()); err != nil {
 			return err
 		}
 	}
@@ -56,113 +56,113 @@ func (r *proposer) exchange(ctx context.Context) error {
 
 var errOutdated = errors.New("this node cannot write the newest ring table to its disk, so another node must coordinate")
 
-// begin starts a round if one is due. It pauses before every round except the first. It gives up with errOutdated if
+// beginRound starts a round if one is due. It pauses before every round except the first. It gives up with errOutdated if
 // the previous round may have failed because of an outdated table.
-func (r *proposer) begin(ctx context.Context) error {
-	if !r.op.Idle() {
+func (p *proposer) beginRound(ctx context.Context) error {
+	if !p.op.Idle() {
 		return nil
 	}
-	if r.op.Rounds() > 0 && r.outdated() {
-		return r.newQuorumError(r.k, r.set, errOutdated, r.exchanges())
+	if p.op.Rounds() > 0 && p.tableOutdated() {
+		return p.newQuorumError(p.k, p.set, errOutdated, p.exchanges())
 	}
-	if pause := r.jitter(r.op.Pause()); r.op.Rounds() > 0 {
-		if r.events.Retry != nil {
-			r.events.Retry(ctx, r.op.Rounds()+1, pause)
+	if pause := p.jitter(p.op.MaxPause()); p.op.Rounds() > 0 {
+		if p.events.Retry != nil {
+			p.events.Retry(ctx, p.op.Rounds()+1, pause)
 		}
-		if err := r.pause(ctx, pause); err != nil || !r.op.Idle() {
+		if err := p.pause(ctx, pause); err != nil || !p.op.Idle() {
 			return err
 		}
 	}
 	// Each round uses one ring table, the newest. If a replica finds that table outdated, the next round can use a
 	// newer table.
-	_, r.set = r.place(r.k)
+	_, p.set = p.locate(p.k)
 	var ballot register.Stamp
-	if r.op.NeedsBallot() {
+	if p.op.NeedsBallot() {
 		var err error
-		if ballot, err = r.clock.Stamp(ctx, r.op.Rests().Time); err != nil {
+		if ballot, err = p.clock.Stamp(ctx, p.op.HighestRefusal().Time); err != nil {
 			return err
 		}
 	}
-	r.op.Begin(r.set, ballot)
+	p.op.Begin(p.set, ballot)
 	return nil
 }
 
 // pause waits for d. It ends early when a late answer decides the operation.
-func (r *proposer) pause(ctx context.Context, d time.Duration) error {
+func (p *proposer) pause(ctx context.Context, d time.Duration) error {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
-	for r.op.Idle() {
+	for p.op.Idle() {
 		select {
 		case <-timer.C:
 			return nil
-		case answered := <-r.replies():
-			r.deliver(ctx, answered)
-		case <-r.expired():
-			r.op.Expire()
-		case <-r.cancelled(ctx):
+		case resp := <-p.replies():
+			p.deliver(ctx, resp)
+		case <-p.expired():
+			p.op.Expire()
+		case <-p.cancelled(ctx):
 			return ctx.Err()
 		}
 	}
 	return nil
 }
 
-// phase sends the messages of a phase and delivers the answers until the phase is over.
-func (r *proposer) phase(ctx context.Context, out []register.Message) error {
-	began, phase, quorums := time.Now(), r.op.Phase(), r.op.Quorums()
-	if r.op.Settles() && r.events.Settle != nil {
-		r.events.Settle(ctx, out[0].Record.Version)
+// runPhase sends the messages of a phase and delivers the answers until the phase is over.
+func (p *proposer) runPhase(ctx context.Context, out []register.Message) error {
+	began, phase, quorums := time.Now(), p.op.Phase(), p.op.Quorums()
+	if p.op.IsSettling() && p.events.Settle != nil {
+		p.events.Settle(ctx, out[0].Record.Version)
 	}
-	if r.op.Overwrites() && r.events.Overwrote != nil {
-		r.events.Overwrote(ctx, r.k, out[0].Record.Version)
+	if p.op.IsOverwriting() && p.events.Overwrote != nil {
+		p.events.Overwrote(ctx, p.k, out[0].Record.Version)
 	}
-	if m := out[0]; len(out) == 1 && m.To == r.node && !r.opensValue {
-		answer, err := r.local.Ask(ctx, r.k, m)
-		r.deliver(ctx, reply{message: m, answer: answer, err: err})
-		if r.op.Awaits(m.Round) {
-			r.op.Timeout() // the reply is not valid for this phase
+	if m := out[0]; len(out) == 1 && m.To == p.node && !p.opensValue {
+		answer, err := p.local.Ask(ctx, p.k, m)
+		p.deliver(ctx, reply{message: m, answer: answer, err: err})
+		if p.op.Awaits(m.Round) {
+			p.op.Timeout() // the reply is not valid for this phase
 		}
-	} else if err := r.gather(ctx, out, began); err != nil {
+	} else if err := p.gather(ctx, out, began); err != nil {
 		return err
 	}
-	if r.op.Quorums() > quorums && r.events.Quorum != nil {
-		r.events.Quorum(ctx, phase, time.Since(began))
+	if p.op.Quorums() > quorums && p.events.Quorum != nil {
+		p.events.Quorum(ctx, phase, time.Since(began))
 	}
 	return nil
 }
 
 // deliver passes a replica's answer, or its failure to answer, to the operation.
-func (r *proposer) deliver(ctx context.Context, d reply) {
-	m := &d.message
-	if m.To != r.node && d.err == nil {
+func (p *proposer) deliver(ctx context.Context, resp reply) {
+	m := &resp.message
+	if m.To != p.node && resp.err == nil {
 		// Merge fails if a time is too far in the future. For a record's ballot, ignore that error: the record is valid
 		// even if its writer's clock was wrong. For a refusal, treat the error as a missing answer, because this node
 		// cannot generate a ballot high enough for that replica.
-		_ = r.clock.Merge(d.answer.Record.Ballot.Time)
-		if d.answer.Reply == register.Refused {
-			d.err = r.clock.Merge(d.answer.Rests.Time)
+		_ = p.clock.Merge(resp.answer.Record.Ballot.Time)
+		if resp.answer.Reply == register.Refused {
+			resp.err = p.clock.Merge(resp.answer.Rests.Time)
 		}
 	}
-	r.record(&d)
-	if d.err != nil {
-		if r.events.Silent != nil {
-			r.events.Silent(ctx, m.To, m.Phase, d.err)
+	p.recordReply(&resp)
+	if resp.err != nil {
+		if p.events.Silent != nil {
+			p.events.Silent(ctx, m.To, m.Phase, resp.err)
 		}
-		r.op.Fail(m.To, m.Round, d.err)
+		p.op.Fail(m.To, m.Round, resp.err)
 		return
 	}
 	switch {
-	case d.answer.Reply == register.Refused && r.events.Conflict != nil:
-		r.events.Conflict(ctx, m.To, m.Phase, d.answer.Rests)
-	case d.answer.Reply == register.Stale && d.answer.Epoch > m.Epoch:
-		r.behind(d.answer.Epoch)
+	case resp.answer.Reply == register.Refused && p.events.Conflict != nil:
+		p.events.Conflict(ctx, m.To, m.Phase, resp.answer.Rests)
+	case resp.answer.Reply == register.Stale && resp.answer.Epoch > m.Epoch:
+		p.onNewerEpoch(resp.answer.Epoch)
 	}
-	r.op.Deliver(m.To, m.Round, d.answer)
+	p.op.Deliver(m.To, m.Round, resp.answer)
 }
 
 // cancelled returns ctx.Done(), or nil once an accept has been sent. From that point on, the operation ignores
 // cancellation and waits for its outcome.
-func (r *proposer) cancelled(ctx context.Context) <-chan struct{} {
-	if r.op.Sent() {
+func (p *proposer) cancelled(ctx context.Context) <-chan struct{} {
+	if p.op.Sent() {
 		return nil
 	}
 	return ctx.Done()

@@ -12,55 +12,55 @@ import (
 
 // annotateQuorumError adds details to the operation's error if that error is a *register.QuorumError. The
 // register.Operation itself does not know the partition, or why replicas gave no answer.
-func (r *proposer) annotateQuorumError() {
-	_, err := r.op.Outcome()
-	quorum, is := errors.AsType[*register.QuorumError](err)
-	if !is {
+func (p *proposer) annotateQuorumError() {
+	_, err := p.op.Outcome()
+	quorumErr, ok := errors.AsType[*register.QuorumError](err)
+	if !ok {
 		return
 	}
-	r.explain(r.k, r.set, quorum, r.exchanges())
+	p.fillQuorumError(p.k, p.set, quorumErr, p.exchanges())
 }
 
 // exchanges returns the latest message to each replica, and what came of it.
-func (r *proposer) exchanges() []exchange {
-	if r.fan == nil {
+func (p *proposer) exchanges() []exchange {
+	if p.fanout == nil {
 		return nil
 	}
-	return r.fan.exchanges
+	return p.fanout.exchanges
 }
 
 // newQuorumError returns a *register.QuorumError with the given cause, for an operation that reached too few replicas.
 func (c *Coordinator) newQuorumError(k key.Key, set ring.Set, cause error, exchanges []exchange) error {
-	quorum := &register.QuorumError{Cause: cause}
-	c.explain(k, set, quorum, exchanges)
-	return quorum
+	quorumErr := &register.QuorumError{Cause: cause}
+	c.fillQuorumError(k, set, quorumErr, exchanges)
+	return quorumErr
 }
 
-// explain fills in a quorum error's partition, and lists the replicas that failed to answer. An operation stops asking
+// fillQuorumError fills in a quorum error's partition, and lists the replicas that failed to answer. An operation stops asking
 // and waiting as soon as a quorum is impossible. Live replicas that it skipped for this reason are counted as having
 // answered.
-func (c *Coordinator) explain(k key.Key, set ring.Set, quorum *register.QuorumError, exchanges []exchange) {
-	quorum.Partition, _ = c.place(k)
-	quorum.RetryAfter = retryAfter
-	quorum.Answered, quorum.Replicas = 0, 0
-	quorum.Damaged = 0
+func (c *Coordinator) fillQuorumError(k key.Key, set ring.Set, quorumErr *register.QuorumError, exchanges []exchange) {
+	quorumErr.Partition, _ = c.locate(k)
+	quorumErr.RetryAfter = retryAfter
+	quorumErr.Answered, quorumErr.Replicas = 0, 0
+	quorumErr.Damaged = 0
 	var silent []string
 	for node := range set.Members() {
-		quorum.Replicas++
-		if i := slices.IndexFunc(exchanges, func(h exchange) bool { return h.node == node }); i >= 0 {
+		quorumErr.Replicas++
+		if i := slices.IndexFunc(exchanges, func(ex exchange) bool { return ex.node == node }); i >= 0 {
 			if _, damaged := errors.AsType[*register.DamageError](exchanges[i].err); damaged {
-				quorum.Damaged++
+				quorumErr.Damaged++
 			}
 		}
-		if why := c.noAnswerReason(node, exchanges); why != "" {
-			silent = append(silent, c.name(node)+" "+why)
+		if reason := c.noAnswerReason(node, exchanges); reason != "" {
+			silent = append(silent, c.name(node)+" "+reason)
 			continue
 		}
-		quorum.Answered++
+		quorumErr.Answered++
 	}
-	quorum.Detail = strings.Join(silent, ", ")
-	if quorum.Damaged > 0 && quorum.Answered+quorum.Damaged > quorum.Replicas/2 {
-		quorum.Detail += "; " + overwriteAdvice
+	quorumErr.Detail = strings.Join(silent, ", ")
+	if quorumErr.Damaged > 0 && quorumErr.Answered+quorumErr.Damaged > quorumErr.Replicas/2 {
+		quorumErr.Detail += "; " + overwriteAdvice
 	}
 }
 
@@ -69,24 +69,24 @@ const overwriteAdvice = "a PUT or POST without a condition, or a DELETE, makes t
 
 // noAnswerReason returns a human-readable reason why a replica gave no answer. It returns "" if the replica answered.
 func (c *Coordinator) noAnswerReason(node ring.NodeID, exchanges []exchange) string {
-	reached := c.up(node)
-	if i := slices.IndexFunc(exchanges, func(h exchange) bool { return h.node == node }); i >= 0 {
-		switch h := exchanges[i]; {
-		case h.late:
+	reached := c.isUp(node)
+	if i := slices.IndexFunc(exchanges, func(ex exchange) bool { return ex.node == node }); i >= 0 {
+		switch ex := exchanges[i]; {
+		case ex.late:
 			return "gave no answer"
-		case h.waiting || h.err == nil:
+		case ex.waiting || ex.err == nil:
 			return ""
-		case !errors.Is(h.err, register.ErrUnreachable):
-			return shortReason(h.err)
+		case !errors.Is(ex.err, register.ErrUnreachable):
+			return shortReason(ex.err)
 		}
 		reached = false
 	}
 	if reached {
 		return ""
 	}
-	if w, can := c.peer(node).(interface{ Why() string }); can {
-		if why := w.Why(); why != "" {
-			return why
+	if w, ok := c.peer(node).(interface{ Why() string }); ok {
+		if reason := w.Why(); reason != "" {
+			return reason
 		}
 	}
 	return "not reached"

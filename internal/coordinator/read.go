@@ -20,33 +20,33 @@ func (c *Coordinator) Read(ctx context.Context, k key.Key, eventual bool) (regis
 		return register.Record{}, nil, err
 	}
 	defer c.running.Add(-1)
-	defer c.reads.note(time.Now())
-	if rec, body, mine, err := c.readOnlyCopy(ctx, k); mine {
+	defer c.readLatency.observeSince(time.Now())
+	if rec, body, ok, err := c.readSoleCopy(ctx, k); ok {
 		return rec, body, err
 	}
-	_, set := c.place(k)
+	_, set := c.locate(k)
 	switch {
 	case eventual:
 		return c.readAny(ctx, k, set)
-	case set.Holds(c.node) && c.ready(c.node):
+	case set.Holds(c.node) && c.canCoordinate(c.node):
 		rec, body, err := c.read(ctx, k, set)
 		if !errors.Is(err, errOutdated) {
 			return rec, body, err
 		}
 	}
-	return c.forward(ctx, k, set)
+	return c.forwardRead(ctx, k, set)
 }
 
-// readOnlyCopy reads a key whose only replica is this node. It returns isOnlyCopy == false for any other key. It does
+// readSoleCopy reads a key whose only replica is this node. It returns isSoleCopy == false for any other key. It does
 // the same if the key's replica set changed during the read, because the new replicas may never accept the record that
 // was read.
-func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isOnlyCopy bool, err error) {
-	_, set := c.place(k)
+func (c *Coordinator) readSoleCopy(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, isSoleCopy bool, err error) {
+	_, set := c.locate(k)
 	if !c.isSoleReplica(set) {
 		return register.Record{}, nil, false, nil
 	}
 	rec, body, err = c.local.Read(ctx, k)
-	if _, now := c.place(k); now.Epoch == set.Epoch {
+	if _, current := c.locate(k); current.Epoch == set.Epoch {
 		return rec, body, true, err
 	}
 	if body != nil {
@@ -55,17 +55,17 @@ func (c *Coordinator) readOnlyCopy(ctx context.Context, k key.Key) (rec register
 	return register.Record{}, nil, false, nil
 }
 
-// forward asks a replica to coordinate the read. It tries the live replicas in preference order, and finally this node
+// forwardRead asks a replica to coordinate the read. It tries the live replicas in preference order, and finally this node
 // itself.
-func (c *Coordinator) forward(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
-	asked, until := ring.NodeID(0), time.Now().Add(c.patience)
+func (c *Coordinator) forwardRead(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
+	prev, deadline := ring.NodeID(0), time.Now().Add(c.timeout)
 	var cause error
 	for node := range set.Members() {
-		if node == c.node || !c.ready(node) || !time.Now().Before(until) {
+		if node == c.node || !c.canCoordinate(node) || !time.Now().Before(deadline) {
 			continue
 		}
-		c.reportRead(ctx, asked, node, cause)
-		asked = node
+		c.reportRead(ctx, prev, node, cause)
+		prev = node
 		rec, body, err := c.fetch(ctx, k, node, Peer.Get)
 		if err == nil {
 			return rec, c.wrapResumable(ctx, k, set, node, &rec, body), nil
@@ -75,7 +75,7 @@ func (c *Coordinator) forward(ctx context.Context, k key.Key, set ring.Set) (reg
 		}
 		cause = err
 	}
-	c.reportRead(ctx, asked, c.node, cause)
+	c.reportRead(ctx, prev, c.node, cause)
 	return c.read(ctx, k, set)
 }
 
@@ -100,11 +100,11 @@ func (c *Coordinator) reportRead(ctx context.Context, from, to ring.NodeID, caus
 // If a majority shows the same ballot as the local copy, read returns the local bytes. If not, or if the copy is
 // damaged, the bytes come from a replica that showed the chosen version.
 func (c *Coordinator) read(ctx context.Context, k key.Key, set ring.Set) (register.Record, io.ReadSeekCloser, error) {
-	until := time.Now().Add(c.patience)
+	deadline := time.Now().Add(c.timeout)
 	var cause error
 	for range fetchesMax {
-		r := proposer{Coordinator: c, k: k, op: register.NewRead(), until: until, opensValue: set.Holds(c.node)}
-		rec, body, err := r.read(ctx)
+		p := proposer{Coordinator: c, k: k, op: register.NewRead(), deadline: deadline, opensValue: set.Holds(c.node)}
+		rec, body, err := p.read(ctx)
 		if cause = err; !errors.Is(err, errValueUnavailable) {
 			return rec, body, err
 		}
@@ -116,35 +116,35 @@ var errValueUnavailable = errors.New("no replica could supply the value: it is u
 
 // read runs the operation, and then opens the value of the resulting record. The error is errValueUnavailable if no
 // replica can supply the bytes.
-func (r *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser, error) {
-	defer r.close()
-	if err := r.run(ctx); err != nil {
+func (p *proposer) read(ctx context.Context) (register.Record, io.ReadSeekCloser, error) {
+	defer p.close()
+	if err := p.run(ctx); err != nil {
 		return register.Record{}, nil, err
 	}
-	state, err := r.op.State()
+	state, err := p.op.State()
 	if err != nil || !state.Present() {
 		return state, nil, err
 	}
-	if own := &r.open(ctx).own; own.body != nil && own.record.Version == state.Version {
-		body := own.body
-		own.body = nil
-		return own.record, r.wrapResumable(ctx, r.k, r.set, r.node, &own.record, body), nil
+	if localCopy := &p.ensureFanout(ctx).localCopy; localCopy.body != nil && localCopy.record.Version == state.Version {
+		body := localCopy.body
+		localCopy.body = nil
+		return localCopy.record, p.wrapResumable(ctx, p.k, p.set, p.node, &localCopy.record, body), nil
 	}
-	return r.fetchVersion(ctx, state.Version)
+	return p.fetchVersion(ctx, state.Version)
 }
 
 // fetchVersion fetches the bytes of a version: first from the replicas that showed that version, then from the
 // others.
-func (r *proposer) fetchVersion(ctx context.Context, version register.Stamp) (register.Record, io.ReadSeekCloser, error) {
-	missing := errValueUnavailable
+func (p *proposer) fetchVersion(ctx context.Context, version register.Stamp) (register.Record, io.ReadSeekCloser, error) {
+	lastErr := errValueUnavailable
 	for _, showed := range [...]bool{true, false} {
-		for node := range r.set.Members() {
-			if r.showed(node, version) != showed || !r.up(node) {
+		for node := range p.set.Members() {
+			if p.showed(node, version) != showed || !p.isUp(node) {
 				continue
 			}
-			rec, body, err := r.fetch(ctx, r.k, node, Peer.Read)
+			rec, body, err := p.fetch(ctx, p.k, node, Peer.Read)
 			if err == nil && rec.Version == version && body != nil {
-				return rec, r.wrapResumable(ctx, r.k, r.set, node, &rec, body), nil
+				return rec, p.wrapResumable(ctx, p.k, p.set, node, &rec, body), nil
 			}
 			if body != nil {
 				body.Close()
@@ -153,18 +153,18 @@ func (r *proposer) fetchVersion(ctx context.Context, version register.Stamp) (re
 				return register.Record{}, nil, ctx.Err()
 			}
 			if err != nil {
-				missing = fmt.Errorf("%w: %s: %w", errValueUnavailable, r.name(node), err)
+				lastErr = fmt.Errorf("%w: %s: %w", errValueUnavailable, p.name(node), err)
 			}
 		}
 	}
-	return register.Record{}, nil, missing
+	return register.Record{}, nil, lastErr
 }
 
 // showed reports whether the node's latest answer reported or accepted the given version.
-func (r *proposer) showed(node ring.NodeID, version register.Stamp) bool {
-	for _, h := range r.fan.exchanges {
-		if h.node == node {
-			return h.err == nil && h.version == version
+func (p *proposer) showed(node ring.NodeID, version register.Stamp) bool {
+	for _, ex := range p.fanout.exchanges {
+		if ex.node == node {
+			return ex.err == nil && ex.version == version
 		}
 	}
 	return false
@@ -205,7 +205,7 @@ func (c *Coordinator) distance(node ring.NodeID) int {
 	switch {
 	case node == c.node:
 		return distanceLocal
-	case c.up(node):
+	case c.isUp(node):
 		return distanceLive
 	}
 	return distanceDown
@@ -213,7 +213,7 @@ func (c *Coordinator) distance(node ring.NodeID) int {
 
 // fetch gets a record and its bytes from a node. The node must begin its answer within remoteReadTimeout. The bytes may
 // take as long as ctx allows.
-func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, from func(Peer, context.Context, key.Key) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
+func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, readFn func(Peer, context.Context, key.Key) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
 	if node == c.node {
 		return c.local.Read(ctx, k)
 	}
@@ -221,10 +221,10 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 	if peer == nil {
 		return register.Record{}, nil, register.ErrUnreachable
 	}
-	asking, cancel := context.WithCancelCause(ctx)
-	late := time.AfterFunc(remoteReadTimeout, func() { cancel(context.DeadlineExceeded) })
-	rec, body, err := from(peer, asking, k)
-	if !late.Stop() && err == nil {
+	fetchCtx, cancel := context.WithCancelCause(ctx)
+	timer := time.AfterFunc(remoteReadTimeout, func() { cancel(context.DeadlineExceeded) })
+	rec, body, err := readFn(peer, fetchCtx, k)
+	if !timer.Stop() && err == nil {
 		err = context.DeadlineExceeded // the answer came at the last moment, and the timeout has cancelled its body
 	}
 	// The client's next write must get a higher version than rec. Merge fails if the ballot's time is too far ahead,
@@ -234,7 +234,7 @@ func (c *Coordinator) fetch(ctx context.Context, k key.Key, node ring.NodeID, fr
 		if body != nil {
 			body.Close()
 		}
-		if context.Cause(asking) == context.DeadlineExceeded {
+		if context.Cause(fetchCtx) == context.DeadlineExceeded {
 			err = ErrLate
 		}
 		cancel(nil)
@@ -249,7 +249,7 @@ type cancelOnClose struct {
 	cancel context.CancelCauseFunc
 }
 
-func (l *cancelOnClose) Close() error {
-	defer l.cancel(nil)
-	return l.ReadSeekCloser.Close()
+func (c *cancelOnClose) Close() error {
+	defer c.cancel(nil)
+	return c.ReadSeekCloser.Close()
 }

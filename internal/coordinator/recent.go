@@ -16,12 +16,14 @@ type latencyHistogram struct {
 	counts [24 * bucketsPerDoubling]atomic.Int32 // the last bucket also counts all longer durations
 }
 
-func (r *latencyHistogram) note(began time.Time) { r.counts[recentBucket(time.Since(began))].Add(1) }
+func (h *latencyHistogram) observeSince(began time.Time) {
+	h.counts[bucketIndex(time.Since(began))].Add(1)
+}
 
-func recentBucket(took time.Duration) int {
+func bucketIndex(took time.Duration) int {
 	us := uint64(max(took.Microseconds(), bucketsPerDoubling))
-	double := bits.Len64(us) - bits.Len64(bucketsPerDoubling)
-	return min(double*bucketsPerDoubling+int(us>>double)-bucketsPerDoubling, 24*bucketsPerDoubling-1)
+	doublings := bits.Len64(us) - bits.Len64(bucketsPerDoubling)
+	return min(doublings*bucketsPerDoubling+int(us>>doublings)-bucketsPerDoubling, 24*bucketsPerDoubling-1)
 }
 
 // bucketLowerBound is the shortest duration in a bucket.
@@ -30,17 +32,17 @@ func bucketLowerBound(bucket int) time.Duration {
 }
 
 // p99 returns the 99th percentile and resets the histogram. It returns 0 if there are too few samples.
-func (r *latencyHistogram) p99() (p99 time.Duration) {
-	var counts [len(r.counts)]int
-	all, slower := 0, 0
+func (h *latencyHistogram) p99() (p99 time.Duration) {
+	var counts [len(h.counts)]int
+	total, slower := 0, 0
 	for i := range counts {
-		counts[i] = int(r.counts[i].Swap(0))
-		all += counts[i]
+		counts[i] = int(h.counts[i].Swap(0))
+		total += counts[i]
 	}
-	if all < minSamples {
+	if total < minSamples {
 		return 0
 	}
-	for i := len(counts) - 1; slower <= all/100; i-- {
+	for i := len(counts) - 1; slower <= total/100; i-- {
 		slower += counts[i]
 		p99 = bucketLowerBound(i)
 	}
@@ -49,4 +51,6 @@ func (r *latencyHistogram) p99() (p99 time.Duration) {
 
 // P99 returns the p99 latency of reads and of writes since the last call, or 0 if there are too few samples. It covers
 // operations that this node coordinated or forwarded. Transferring a value from or to the client is not counted.
-func (c *Coordinator) P99() (reads, writes time.Duration) { return c.reads.p99(), c.writes.p99() }
+func (c *Coordinator) P99() (reads, writes time.Duration) {
+	return c.readLatency.p99(), c.writeLatency.p99()
+}

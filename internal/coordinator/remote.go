@@ -37,30 +37,30 @@ func (c *Coordinator) execute(ctx context.Context, k key.Key, o register.Order) 
 	}
 	defer c.running.Add(-1)
 	began := time.Now()
-	defer c.writes.note(began)
-	until := began.Add(c.patience)
+	defer c.writeLatency.observeSince(began)
+	deadline := began.Add(c.timeout)
 	if o.Entry.Last.IsZero() {
-		return c.coordinate(ctx, k, o, c.patience, until)
+		return c.coordinate(ctx, k, o, c.timeout, deadline)
 	}
 	now, err := c.clock.Stamp(ctx, 0)
 	if err != nil {
 		return register.Report{Err: err}
 	}
 	last := o.Entry.Last.Time.Wall()
-	given, left := last.Sub(o.Clock.Wall()), last.Sub(now.Time.Wall())
+	budget, remaining := last.Sub(o.Clock.Wall()), last.Sub(now.Time.Wall())
 	if o.Entry.Last.Less(now) {
-		return register.Report{Err: c.expired(k)}
+		return register.Report{Err: c.newExpiredError(k)}
 	}
-	report := c.coordinate(ctx, k, o, max(min(c.patience, left-roundTime), 0), until)
-	if errors.Is(report.Err, register.ErrOverload) && left < given/2 {
-		report.Err = c.expired(k) // the order arrived late, so it had little time to wait for other writes
+	report := c.coordinate(ctx, k, o, max(min(c.timeout, remaining-writeTimeReserve), 0), deadline)
+	if errors.Is(report.Err, register.ErrOverload) && remaining < budget/2 {
+		report.Err = c.newExpiredError(k) // the order arrived late, so it had little time to wait for other writes
 	}
 	return report
 }
 
-// expired wraps errExpired in a *register.QuorumError, which tells the entry node that no accept was sent.
-func (c *Coordinator) expired(k key.Key) error {
-	partition, set := c.place(k)
+// newExpiredError wraps errExpired in a *register.QuorumError, which tells the entry node that no accept was sent.
+func (c *Coordinator) newExpiredError(k key.Key) error {
+	partition, set := c.locate(k)
 	n := len(slices.Collect(set.Members()))
 	return &register.QuorumError{Partition: partition, Answered: n, Replicas: n, RetryAfter: retryAfter, Cause: errExpired}
 }
@@ -71,22 +71,22 @@ func (c *Coordinator) Get(ctx context.Context, k key.Key) (register.Record, io.R
 		return register.Record{}, nil, err
 	}
 	defer c.running.Add(-1)
-	defer c.reads.note(time.Now())
-	if rec, body, mine, err := c.readOnlyCopy(ctx, k); mine {
+	defer c.readLatency.observeSince(time.Now())
+	if rec, body, mine, err := c.readSoleCopy(ctx, k); mine {
 		return rec, body, err
 	}
-	_, set := c.place(k)
+	_, set := c.locate(k)
 	return c.read(ctx, k, set)
 }
 
 // Settle proposes the newest state of k again to all reachable replicas, so that this state is chosen. Afterwards those
 // replicas hold the same state, unless another write intervenes. Errors: *register.QuorumError, context errors.
 func (c *Coordinator) Settle(ctx context.Context, k key.Key) error {
-	r := proposer{Coordinator: c, k: k, op: register.NewSettle(), until: time.Now().Add(c.patience), all: true}
-	defer r.close()
-	if err := r.run(ctx); err != nil {
+	p := proposer{Coordinator: c, k: k, op: register.NewSettle(), deadline: time.Now().Add(c.timeout), askAll: true}
+	defer p.close()
+	if err := p.run(ctx); err != nil {
 		return err
 	}
-	_, err := r.op.State()
+	_, err := p.op.State()
 	return err
 }

@@ -18,27 +18,27 @@ import (
 
 // Limits for streaming one body to several replicas.
 const (
-	chunk        = 64 << 10        // bytes read at once
-	windowChunks = 4               // chunks by which the slowest replica may lag
-	stallLimit   = 2 * time.Second // how long a minority of the replicas may lag by a full window
-	// stallMax is how long to wait for replicas that are needed for a majority. It limits both the wait for a replica
+	chunkSize            = 64 << 10        // bytes read at once
+	windowChunks         = 4               // chunks by which the slowest replica may lag
+	minorityStallTimeout = 2 * time.Second // how long a minority of the replicas may lag by a full window
+	// majorityStallTimeout is how long to wait for replicas that are needed for a majority. It limits both the wait for a replica
 	// that lags by a full window, and the wait for the sync at the end of the body.
-	stallMax  = 30 * time.Second
-	lastGrace = 250 * time.Millisecond // extra time for the other replicas once a majority has staged the value
+	majorityStallTimeout = 30 * time.Second
+	stragglerGrace       = 250 * time.Millisecond // extra time for the other replicas once a majority has staged the value
 )
 
 // A spread stages one body at several replicas at once. The body is read chunk by chunk into a window, from which each
 // replica reads at its own pace. The window advances once every replica has read the window's oldest chunk. It does not
 // wait for replicas that were dropped for being slow.
 type spread struct {
-	id     register.Stamp
-	window [windowChunks]*[chunk]byte // each chunk is allocated when it is first needed
-	moved  chan struct{}              // signals that a replica has read a chunk or is done; capacity 1
+	id       register.Stamp
+	window   [windowChunks]*[chunkSize]byte // each chunk is allocated when it is first needed
+	progress chan struct{}                  // signals that a replica has read a chunk or is done; capacity 1
 
 	mu      sync.Mutex // guards the fields below, the chunks written so far, and the fields of readers
 	lengths [windowChunks]int
 	written int           // number of chunks written
-	end     error         // io.EOF once the body is complete, or the error that cut it short
+	endErr  error         // io.EOF once the body is complete, or the error that cut it short
 	aborted bool          // the write has failed, so nobody will use what is staged
 	readers []*bodyReader // one for each replica
 	votes   ring.Votes
@@ -47,17 +47,17 @@ type spread struct {
 // spread stages the body at all live replicas while the body is read. It returns when a majority has staged all of it.
 func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	ctx, cancel := context.WithCancel(ctx)
-	s := &spread{id: id, moved: make(chan struct{}, 1), votes: set.Votes()}
+	s := &spread{id: id, progress: make(chan struct{}, 1), votes: set.Votes()}
 	s.mu.Lock() // the first replica may fail before the last one has begun
 	for node := range set.Members() {
-		t := &bodyReader{spread: s, node: node, dataReady: make(chan struct{}, 1)}
-		s.readers = append(s.readers, t)
-		if !c.up(node) {
-			t.detached, t.done, t.err = true, true, register.ErrUnreachable
+		r := &bodyReader{spread: s, node: node, dataReady: make(chan struct{}, 1)}
+		s.readers = append(s.readers, r)
+		if !c.isUp(node) {
+			r.detached, r.done, r.err = true, true, register.ErrUnreachable
 			s.votes.Refuse(node)
 			continue
 		}
-		c.stragglers.Go(func() { c.stageAtReplica(ctx, t, size) })
+		c.stragglers.Go(func() { c.stageAtReplica(ctx, r, size) })
 	}
 	s.mu.Unlock()
 	value, err := s.pump(ctx, body, size)
@@ -68,13 +68,13 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 		err = c.newQuorumError(k, set, s.cause(), s.exchanges())
 	}
 	cancel() // abort staging at the replicas that have not finished
-	s.detach(err)
+	s.detachAll(err)
 	if err == nil {
 		return value, nil
 	}
-	for _, t := range s.readers {
-		if replica := c.at(t.node); replica != nil && t.staged() {
-			c.stragglers.Go(func() { replica.Unstage(t.value) })
+	for _, r := range s.readers {
+		if replica := c.replicaOn(r.node); replica != nil && r.staged() {
+			c.stragglers.Go(func() { replica.Unstage(r.value) })
 		}
 	}
 	return register.Value{}, err
@@ -84,12 +84,12 @@ func (c *Coordinator) spread(ctx context.Context, k key.Key, set ring.Set, id re
 func (s *spread) pump(ctx context.Context, body io.Reader, size int64) (register.Value, error) {
 	value, sum := register.Value{Stage: s.id}, xxhash.New()
 	for last := false; !last; {
-		if err := s.await(ctx); err != nil {
+		if err := s.awaitWindow(ctx); err != nil {
 			return value, err
 		}
 		slot := s.written % windowChunks // only this goroutine writes s.written
 		if s.window[slot] == nil {
-			s.window[slot] = new([chunk]byte)
+			s.window[slot] = new([chunkSize]byte)
 		}
 		var n int
 		var err error
@@ -101,14 +101,14 @@ func (s *spread) pump(ctx context.Context, body io.Reader, size int64) (register
 		if last && size >= 0 && value.Length != size {
 			return value, fmt.Errorf("read the body: %w", io.ErrUnexpectedEOF)
 		}
-		s.add(n, last)
+		s.publishChunk(n, last)
 	}
 	value.Sum = sum.Sum64()
 	return value, nil
 }
 
-// add makes a chunk available to the replicas.
-func (s *spread) add(n int, last bool) {
+// publishChunk makes a chunk available to the replicas.
+func (s *spread) publishChunk(n int, last bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if n > 0 {
@@ -116,15 +116,15 @@ func (s *spread) add(n int, last bool) {
 		s.written++
 	}
 	if last {
-		s.end = io.EOF
+		s.endErr = io.EOF
 	}
 	s.wake()
 }
 
 // wake wakes all readers that are waiting for data. The caller holds mu.
 func (s *spread) wake() {
-	for _, t := range s.readers {
-		signal(t.dataReady)
+	for _, r := range s.readers {
+		signal(r.dataReady)
 	}
 }
 
@@ -137,32 +137,32 @@ func signal(c chan struct{}) {
 
 var errNoMajority = errors.New("too few replicas have staged the value")
 
-// await waits until the window can advance. Readers that hold it back for too long are dropped, if the others still
+// awaitWindow waits until the window can advance. Readers that hold it back for too long are dropped, if the others still
 // make up a majority.
-func (s *spread) await(ctx context.Context) error {
+func (s *spread) awaitWindow(ctx context.Context) error {
 	var stall *time.Timer // made only if there is a wait, which is rare
-	patience := stallLimit
+	timeout := minorityStallTimeout
 	for {
-		lost, late := s.look()
-		if lost {
+		quorumLost, stalled := s.checkReaders()
+		if quorumLost {
 			return errNoMajority
 		}
-		if !late {
+		if !stalled {
 			return nil
 		}
 		if stall == nil {
-			stall = time.NewTimer(patience)
+			stall = time.NewTimer(timeout)
 			defer stall.Stop()
 		}
 		select {
-		case <-s.moved:
+		case <-s.progress:
 		case <-stall.C:
-			if !s.drop() {
-				if patience == stallMax {
+			if !s.dropLagging() {
+				if timeout == majorityStallTimeout {
 					return errNoMajority
 				}
-				patience = stallMax
-				stall.Reset(patience)
+				timeout = majorityStallTimeout
+				stall.Reset(timeout)
 			}
 		case <-ctx.Done():
 			return ctx.Err()
@@ -170,44 +170,44 @@ func (s *spread) await(ctx context.Context) error {
 	}
 }
 
-// look reports whether a majority is out of reach (lost), and whether a reader holds the window back (late).
-func (s *spread) look() (lost, late bool) {
+// checkReaders reports whether a majority is out of reach (lost), and whether a reader holds the window back (late).
+func (s *spread) checkReaders() (quorumLost, stalled bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range s.readers {
-		late = late || t.full()
+	for _, r := range s.readers {
+		stalled = stalled || r.lagsFullWindow()
 	}
-	return s.votes.Verdict() == ring.Lost, late
+	return s.votes.Verdict() == ring.Lost, stalled
 }
 
-// drop detaches the readers that hold the window back, if the others can still make up a majority. It reports whether
+// dropLagging detaches the readers that hold the window back, if the others can still make up a majority. It reports whether
 // it did so.
-func (s *spread) drop() bool {
+func (s *spread) dropLagging() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	without := s.votes
-	for _, t := range s.readers {
-		if t.full() {
-			without.Refuse(t.node)
+	votes := s.votes
+	for _, r := range s.readers {
+		if r.lagsFullWindow() {
+			votes.Refuse(r.node)
 		}
 	}
-	if without.Verdict() == ring.Lost {
+	if votes.Verdict() == ring.Lost {
 		return false
 	}
-	s.votes = without
-	for _, t := range s.readers {
-		if t.full() {
-			t.detached, t.err = true, errBehind
-			signal(t.dataReady)
+	s.votes = votes
+	for _, r := range s.readers {
+		if r.lagsFullWindow() {
+			r.detached, r.err = true, errLeftBehind
+			signal(r.dataReady)
 		}
 	}
 	return true
 }
 
-// awaitStaged waits until a majority has staged the value, and then up to lastGrace for the others.
+// awaitStaged waits until a majority has staged the value, and then up to stragglerGrace for the others.
 func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
-	limit, grace := time.NewTimer(stallMax), false
-	defer limit.Stop()
+	timer, inGrace := time.NewTimer(majorityStallTimeout), false
+	defer timer.Stop()
 	for {
 		verdict, busy := s.tallyStaged(value)
 		switch {
@@ -215,14 +215,14 @@ func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
 			return errNoMajority
 		case verdict == ring.Won && !busy:
 			return nil
-		case verdict == ring.Won && !grace:
-			grace = true
-			limit.Reset(lastGrace)
+		case verdict == ring.Won && !inGrace:
+			inGrace = true
+			timer.Reset(stragglerGrace)
 		}
 		select {
-		case <-s.moved:
-		case <-limit.C:
-			if !grace {
+		case <-s.progress:
+		case <-timer.C:
+			if !inGrace {
 				return errNoMajority
 			}
 			return nil
@@ -232,38 +232,38 @@ func (s *spread) awaitStaged(ctx context.Context, value register.Value) error {
 	}
 }
 
-var errDiffers = errors.New("the staged bytes differ from those that were sent")
+var errStagedMismatch = errors.New("the staged bytes differ from those that were sent")
 
 // tallyStaged returns the quorum verdict, and whether any replica is still staging. A replica counts towards the quorum
 // once it has staged a value with the expected length and checksum.
 func (s *spread) tallyStaged(value register.Value) (v ring.Verdict, busy bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range s.readers {
+	for _, r := range s.readers {
 		switch {
-		case t.busy():
+		case r.busy():
 			busy = true
-		case !t.done || t.err != nil:
-		case t.value.Length != value.Length || t.value.Sum != value.Sum:
-			t.err = errDiffers
-			s.votes.Refuse(t.node)
+		case !r.done || r.err != nil:
+		case r.value.Length != value.Length || r.value.Sum != value.Sum:
+			r.err = errStagedMismatch
+			s.votes.Refuse(r.node)
 		default:
-			s.votes.Ack(t.node)
+			s.votes.Ack(r.node)
 		}
 	}
 	return s.votes.Verdict(), busy
 }
 
-// detach ends the readers that are still running. If err is not nil, nobody will use what was staged.
-func (s *spread) detach(err error) {
+// detachAll ends the readers that are still running. If err is not nil, nobody will use what was staged.
+func (s *spread) detachAll(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.aborted = err != nil
-	if s.end == nil {
-		s.end = err
+	if s.endErr == nil {
+		s.endErr = err
 	}
-	for _, t := range s.readers {
-		t.detached = true
+	for _, r := range s.readers {
+		r.detached = true
 	}
 	s.wake()
 }
@@ -272,8 +272,8 @@ func (s *spread) detach(err error) {
 func (s *spread) exchanges() (list []exchange) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, t := range s.readers {
-		list = append(list, exchange{node: t.node, err: t.err})
+	for _, r := range s.readers {
+		list = append(list, exchange{node: r.node, err: r.err})
 	}
 	return list
 }
@@ -283,9 +283,9 @@ func (s *spread) cause() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	best := error(register.ErrUnreachable)
-	for _, t := range s.readers {
-		if t.err != nil && (errors.Is(best, register.ErrUnreachable) || errors.Is(t.err, register.ErrFull)) {
-			best = t.err
+	for _, r := range s.readers {
+		if r.err != nil && (errors.Is(best, register.ErrUnreachable) || errors.Is(r.err, register.ErrFull)) {
+			best = r.err
 		}
 	}
 	return best

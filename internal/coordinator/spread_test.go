@@ -18,7 +18,7 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-func staged(c *cluster) (n int) {
+func countStaged(c *cluster) (n int) {
 	for _, m := range c.nodes {
 		n += m.store.Staged()
 	}
@@ -42,7 +42,7 @@ func TestLargeValueMayEnterAtAnyNode(t *testing.T) {
 				for _, m := range c.nodes {
 					m.expect(t, "k", value)
 				}
-				if n := staged(c); n > 0 {
+				if n := countStaged(c); n > 0 {
 					t.Errorf("from n%d: %d values are still staged", entry+1, n)
 				}
 			})
@@ -65,15 +65,15 @@ func TestBodyOfUnknownLengthIsStored(t *testing.T) {
 
 func TestUnusedStagedValuesAreRemovedEverywhere(t *testing.T) {
 	long := bytes.Repeat([]byte("x"), 5*register.InlineMax)
-	broken := errors.New("the digest does not match")
+	errBody := errors.New("the digest does not match")
 	for _, tc := range []struct {
-		name string
-		body io.Reader
-		size int64
-		is   error
+		name    string
+		body    io.Reader
+		size    int64
+		wantErr error
 	}{
 		{"the condition does not hold", bytes.NewReader(long), int64(len(long)), register.ErrPrecondition},
-		{"reading the body fails", io.MultiReader(bytes.NewReader(long), errReader{broken}), -1, broken},
+		{"reading the body fails", io.MultiReader(bytes.NewReader(long), errReader{errBody}), -1, errBody},
 		{"the body is shorter than declared", bytes.NewReader(long), int64(len(long)) + 1, io.ErrUnexpectedEOF},
 		{"the body is longer than declared", bytes.NewReader(long), int64(len(long)) - 1, io.ErrUnexpectedEOF},
 		{"the body returns ErrUnexpectedEOF", io.MultiReader(bytes.NewReader(long), errReader{io.ErrUnexpectedEOF}), -1, io.ErrUnexpectedEOF},
@@ -83,11 +83,11 @@ func TestUnusedStagedValuesAreRemovedEverywhere(t *testing.T) {
 				c := newWideCluster(t, 5, 3, nil)
 				m := c.nodes[4]
 				m.mustPut(t, "k", "there")
-				if _, err := m.Write(t.Context(), "k", putAbsent, tc.body, tc.size); !errors.Is(err, tc.is) {
+				if _, err := m.Write(t.Context(), "k", putAbsent, tc.body, tc.size); !errors.Is(err, tc.wantErr) {
 					t.Errorf("the write did not fail with the expected error: got %v", err)
 				}
 				synctest.Wait()
-				if n := staged(c); n > 0 {
+				if n := countStaged(c); n > 0 {
 					t.Errorf("%d values are still staged", n)
 				}
 				m.expect(t, "k", "there")
@@ -102,11 +102,11 @@ func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 	long := strings.Repeat("a long value ", 100_000)
 	for _, entry := range []int{3, 0} { // a node without a copy, and the coordinator itself
 		synctest.Test(t, func(t *testing.T) {
-			var lacking atomic.Int64
+			var noBytesErrors atomic.Int64
 			c := newWideCluster(t, 4, 3, func(_ int, config *coordinator.Config, s *replicatest.Store) {
 				config.Events.Silent = func(_ context.Context, _ ring.NodeID, p register.Phase, cause error) {
 					if p == register.Accept && errors.Is(cause, register.ErrNoBytes) {
-						lacking.Add(1)
+						noBytesErrors.Add(1)
 					}
 				}
 				s.Before = func(_ context.Context, c replicatest.Call) error {
@@ -123,10 +123,10 @@ func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 			if _, unknown := errors.AsType[*register.UnknownError](err); !unknown {
 				t.Errorf("from n%d: %v, want an UnknownError", entry+1, err)
 			}
-			if took := time.Since(began); took > coordinator.Patience+time.Second {
+			if took := time.Since(began); took > coordinator.DefaultTimeout+time.Second {
 				t.Errorf("from n%d: the write took %v, want at most Patience plus 1s", entry+1, took)
 			}
-			if lacking.Load() == 0 {
+			if noBytesErrors.Load() == 0 {
 				t.Errorf("from n%d: no replica reported ErrNoBytes", entry+1)
 			}
 			for _, m := range c.nodes {
@@ -137,8 +137,8 @@ func TestWriteWithoutStagedValuesIsNotAcknowledged(t *testing.T) {
 	}
 }
 
-// stagingAs configures the nodes with index i or higher to call hook before each Stage.
-func stagingAs(i int, hook func(ctx context.Context) error) func(int, *coordinator.Config, *replicatest.Store) {
+// withStageHook configures the nodes with index i or higher to call hook before each Stage.
+func withStageHook(i int, hook func(ctx context.Context) error) func(int, *coordinator.Config, *replicatest.Store) {
 	return func(n int, _ *coordinator.Config, s *replicatest.Store) {
 		s.Before = func(ctx context.Context, c replicatest.Call) error {
 			if c.Method == "Stage" && n >= i {
@@ -156,32 +156,32 @@ func TestUploadSucceedsIfMajorityStages(t *testing.T) {
 	}
 	full := func(context.Context) error { return register.ErrFull }
 	for _, tc := range []struct {
-		name   string
-		change func(int, *coordinator.Config, *replicatest.Store)
-		after  func(c *cluster)
-		value  string
-		most   time.Duration
+		name        string
+		configure   func(int, *coordinator.Config, *replicatest.Store)
+		setup       func(c *cluster)
+		value       string
+		maxDuration time.Duration
 	}{
-		{"one replica is full", stagingAs(2, full), nil, long, 0},
-		{"one replica is known to be down", nil, func(c *cluster) { c.nodes[2].known.Store(true) }, long, 0},
+		{"one replica is full", withStageHook(2, full), nil, long, 0},
+		{"one replica is known to be down", nil, func(c *cluster) { c.nodes[2].knownDown.Store(true) }, long, 0},
 		{"one replica refuses", nil, func(c *cluster) { c.nodes[2].down.Store(true) }, long, 0},
-		{"one replica stalls while the body is read", stagingAs(2, stall(time.Minute)), nil, long, 2 * time.Second},
-		{"one replica stalls at the end of the body", stagingAs(2, stall(time.Minute)), nil, long[:3*register.InlineMax], 250 * time.Millisecond},
+		{"one replica stalls while the body is read", withStageHook(2, stall(time.Minute)), nil, long, 2 * time.Second},
+		{"one replica stalls at the end of the body", withStageHook(2, stall(time.Minute)), nil, long[:3*register.InlineMax], 250 * time.Millisecond},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newWideCluster(t, 4, 3, tc.change)
-				if tc.after != nil {
-					tc.after(c)
+				c := newWideCluster(t, 4, 3, tc.configure)
+				if tc.setup != nil {
+					tc.setup(c)
 				}
 				began := time.Now()
 				c.nodes[3].mustPut(t, "k", tc.value)
-				if took := time.Since(began); took > tc.most {
-					t.Errorf("the write took %v, want at most %v", took, tc.most)
+				if took := time.Since(began); took > tc.maxDuration {
+					t.Errorf("the write took %v, want at most %v", took, tc.maxDuration)
 				}
 				c.nodes[1].expect(t, "k", tc.value)
 				time.Sleep(2 * time.Minute)
-				if n := staged(c); n > 0 {
+				if n := countStaged(c); n > 0 {
 					t.Errorf("%d values are still staged", n)
 				}
 			})
@@ -191,26 +191,26 @@ func TestUploadSucceedsIfMajorityStages(t *testing.T) {
 
 func TestUploadFailsUnlessMajorityStages(t *testing.T) {
 	long := strings.Repeat("a long value ", 100_000)
-	failed := errors.New("something else")
+	errOther := errors.New("something else")
 	for _, tc := range []struct {
-		name string
-		err  error
-		is   error
-		text string
+		name     string
+		err      error
+		wantErr  error
+		wantText string
 	}{
 		{"two are full", register.ErrFull, register.ErrFull, "1 of 3 replicas answered (n2 has a full disk, n3 has a full disk); nothing was written"},
-		{"two fail", failed, failed, "(n2 failed: something else, n3 failed: something else); nothing was written"},
+		{"two fail", errOther, errOther, "(n2 failed: something else, n3 failed: something else); nothing was written"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				c := newWideCluster(t, 4, 3, stagingAs(1, func(context.Context) error { return tc.err }))
+				c := newWideCluster(t, 4, 3, withStageHook(1, func(context.Context) error { return tc.err }))
 				_, err := c.nodes[3].put(t.Context(), "k", long)
-				var quorum *register.QuorumError
-				if !errors.As(err, &quorum) || !errors.Is(err, tc.is) || !strings.Contains(err.Error(), tc.text) {
+				var quorumErr *register.QuorumError
+				if !errors.As(err, &quorumErr) || !errors.Is(err, tc.wantErr) || !strings.Contains(err.Error(), tc.wantText) {
 					t.Errorf("the write did not fail with the expected error: got %v", err)
 				}
 				synctest.Wait()
-				if n := staged(c); n > 0 {
+				if n := countStaged(c); n > 0 {
 					t.Errorf("%d values are still staged", n)
 				}
 			})
@@ -218,11 +218,11 @@ func TestUploadFailsUnlessMajorityStages(t *testing.T) {
 	}
 	t.Run("two are known to be down, and the body is not even read", func(t *testing.T) {
 		c := newWideCluster(t, 4, 3, nil)
-		c.nodes[0].known.Store(true)
-		c.nodes[1].known.Store(true)
-		var quorum *register.QuorumError
-		_, err := c.nodes[3].Write(t.Context(), "k", put, errReader{failed}, int64(len(long)))
-		if !errors.As(err, &quorum) {
+		c.nodes[0].knownDown.Store(true)
+		c.nodes[1].knownDown.Store(true)
+		var quorumErr *register.QuorumError
+		_, err := c.nodes[3].Write(t.Context(), "k", put, errReader{errOther}, int64(len(long)))
+		if !errors.As(err, &quorumErr) {
 			t.Errorf("the write did not fail with the expected error: got %v", err)
 		}
 	})
@@ -230,14 +230,14 @@ func TestUploadFailsUnlessMajorityStages(t *testing.T) {
 
 func TestInterruptedUploadLeavesNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newWideCluster(t, 4, 3, stagingAs(1, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }))
+		c := newWideCluster(t, 4, 3, withStageHook(1, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() }))
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		if _, err := c.nodes[3].put(ctx, "k", strings.Repeat("a long value ", 100_000)); !errors.Is(err, context.DeadlineExceeded) {
 			t.Errorf("the write did not fail with the expected error: got %v", err)
 		}
 		synctest.Wait()
-		if n := staged(c); n > 0 {
+		if n := countStaged(c); n > 0 {
 			t.Errorf("%d values are still staged", n)
 		}
 	})
@@ -248,7 +248,7 @@ func TestTakeoverOfLargeWriteUsesStagedValues(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		long := strings.Repeat("a long value ", 100_000)
 		c := newWideCluster(t, 5, 3, nil)
-		c.nodes[0].fatal = func(m register.Message) bool { return m.Phase == register.Accept }
+		c.nodes[0].dieOn = func(m register.Message) bool { return m.Phase == register.Accept }
 		c.nodes[4].mustPut(t, "k", long)
 		synctest.Wait()
 		for _, m := range c.nodes[1:3] {
@@ -272,9 +272,9 @@ func TestUploadCountsFailuresWhileItBegins(t *testing.T) {
 		}
 	})
 	c.nodes[1].down.Store(true)
-	c.nodes[4].known.Store(true)
+	c.nodes[4].knownDown.Store(true)
 	for range 50 {
 		c.nodes[0].mustPut(t, "k", strings.Repeat("v", register.InlineMax+1))
-		c.settle()
+		c.waitIdle()
 	}
 }

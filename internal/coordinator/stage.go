@@ -13,13 +13,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// stageUse is the longest time from the end of a body to the last use of its staged value. First a majority finishes
-// staging (stallMax and lastGrace). Three steps follow, each of which takes up to Patience: trying coordinators one
+// maxStageUseTime is the longest time from the end of a body to the last use of its staged value. First a majority finishes
+// staging (majorityStallTimeout and stragglerGrace). Three steps follow, each of which takes up to Patience: trying coordinators one
 // after another, waiting for the last of them, and delivering an accept.
-const stageUse = stallMax + lastGrace + 3*Patience
+const maxStageUseTime = majorityStallTimeout + stragglerGrace + 3*DefaultTimeout
 
-// Compile-time check: replicas keep a staged value for at least twice stageUse, to allow for slow machines.
-const _ = uint64(register.StageLife - 2*stageUse)
+// Compile-time check: replicas keep a staged value for at least twice maxStageUseTime, to allow for slow machines.
+const _ = uint64(register.StageTTL - 2*maxStageUseTime)
 
 // stage reads the body before the write takes the key's lock, so that a slow upload delays no other write. A value that
 // fits into its record is returned inline. A longer value is on stable storage at a majority of the replicas when stage
@@ -39,7 +39,7 @@ func (c *Coordinator) stage(ctx context.Context, k key.Key, set ring.Set, body i
 		return c.spread(ctx, k, set, id, body, size)
 	}
 	if size >= 0 {
-		return c.inline(ctx, id, body, size)
+		return c.readInline(ctx, id, body, size)
 	}
 	head, err := io.ReadAll(io.LimitReader(body, register.InlineMax+1))
 	if err != nil {
@@ -48,17 +48,17 @@ func (c *Coordinator) stage(ctx context.Context, k key.Key, set ring.Set, body i
 	if len(head) > register.InlineMax {
 		return c.spread(ctx, k, set, id, io.MultiReader(bytes.NewReader(head), body), -1)
 	}
-	return c.inline(ctx, id, bytes.NewReader(head), int64(len(head)))
+	return c.readInline(ctx, id, bytes.NewReader(head), int64(len(head)))
 }
 
-var errLonger = errors.New("the body is longer than its declared size")
+var errBodyTooLong = errors.New("the body is longer than its declared size")
 
-// inline reads a short value into memory. It writes nothing to disk.
-func (c *Coordinator) inline(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+// readInline reads a short value into memory. It writes nothing to disk.
+func (c *Coordinator) readInline(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	value, err := c.local.Stage(ctx, id, body, size)
 	if err == nil && !value.Stage.IsZero() {
 		c.local.Unstage(value)
-		return register.Value{}, errLonger
+		return register.Value{}, errBodyTooLong
 	}
 	return value, err
 }
@@ -74,16 +74,16 @@ func (c *Coordinator) unstage(set ring.Set, value register.Value, maybeUsed bool
 			c.local.Unstage(value)
 		}
 	case maybeUsed:
-		time.AfterFunc(2*c.patience, func() {
+		time.AfterFunc(2*c.timeout, func() {
 			for node := range set.Members() {
-				if r := c.at(node); r != nil && c.up(node) {
+				if r := c.replicaOn(node); r != nil && c.isUp(node) {
 					r.Unstage(value)
 				}
 			}
 		})
 	default:
 		for node := range set.Members() {
-			if r := c.at(node); r != nil && c.up(node) {
+			if r := c.replicaOn(node); r != nil && c.isUp(node) {
 				c.stragglers.Go(func() { r.Unstage(value) })
 			}
 		}

@@ -22,23 +22,23 @@ import (
 // A coordinator dies before or while it sends its accepts. The entry node, which received the client's request, gets
 // the write finished. The write is applied only once.
 func TestWriteOfDyingCoordinatorIsTakenOver(t *testing.T) {
-	phase := func(p register.Phase, to ring.NodeID) func(register.Message) bool {
+	matchPhase := func(p register.Phase, to ring.NodeID) func(register.Message) bool {
 		return func(m register.Message) bool { return m.Phase == p && (to == 0 || m.To == to) }
 	}
 	for _, tc := range []struct {
-		name   string
-		fatal  func(register.Message) bool
-		change register.Change
-		before string
-		after  string
-		is     error
+		name    string
+		dieOn   func(register.Message) bool
+		change  register.Change
+		before  string
+		after   string
+		wantErr error
 	}{
-		{"before it prepares", phase(register.Prepare, 0), put, "", "new", nil},
-		{"before it sends an accept", phase(register.Accept, 0), put, "old", "new", nil},
-		{"after it has sent an accept to itself", phase(register.Accept, 2), put, "old", "new", nil},
-		{"after it has sent an accept of a delete", phase(register.Accept, 2), del, "old", "", nil},
-		{"after it has sent an accept of a put-if-absent", phase(register.Accept, 3), putAbsent, "", "new", nil},
-		{"before it refuses", phase(register.Prepare, 0), putAbsent, "old", "old", register.ErrPrecondition},
+		{"before it prepares", matchPhase(register.Prepare, 0), put, "", "new", nil},
+		{"before it sends an accept", matchPhase(register.Accept, 0), put, "old", "new", nil},
+		{"after it has sent an accept to itself", matchPhase(register.Accept, 2), put, "old", "new", nil},
+		{"after it has sent an accept of a delete", matchPhase(register.Accept, 2), del, "old", "", nil},
+		{"after it has sent an accept of a put-if-absent", matchPhase(register.Accept, 3), putAbsent, "", "new", nil},
+		{"before it refuses", matchPhase(register.Prepare, 0), putAbsent, "old", "old", register.ErrPrecondition},
 	} {
 		for _, entry := range []int{2, 4} {
 			t.Run(tc.name, func(t *testing.T) {
@@ -48,7 +48,7 @@ func TestWriteOfDyingCoordinatorIsTakenOver(t *testing.T) {
 						c.nodes[0].mustPut(t, "k", tc.before)
 						synctest.Wait()
 					}
-					c.nodes[0].fatal = tc.fatal
+					c.nodes[0].dieOn = tc.dieOn
 					var body *strings.Reader
 					size := int64(0)
 					if tc.change.Kind == register.Data {
@@ -56,14 +56,14 @@ func TestWriteOfDyingCoordinatorIsTakenOver(t *testing.T) {
 					}
 					began := time.Now()
 					outcome, err := write(t.Context(), c.nodes[entry], tc.change, body, size)
-					if !errors.Is(err, tc.is) || tc.is == nil && err != nil {
+					if !errors.Is(err, tc.wantErr) || tc.wantErr == nil && err != nil {
 						t.Fatalf("%+v, %v", outcome, err)
 					}
 					if took := time.Since(began); took > 100*time.Millisecond {
 						t.Errorf("the write took %v, want at most 100ms because the connection broke immediately", took)
 					}
 					c.nodes[entry].expect(t, "k", tc.after)
-					if tc.is == nil && outcome.Version.IsZero() {
+					if tc.wantErr == nil && outcome.Version.IsZero() {
 						t.Errorf("outcome %+v, want a non-zero version", outcome)
 					}
 				})
@@ -83,9 +83,9 @@ func write(ctx context.Context, m *member, change register.Change, body *strings
 func TestWriteOfSlowCoordinatorIsAppliedOnce(t *testing.T) {
 	for _, change := range []register.Change{put, putAbsent} {
 		synctest.Test(t, func(t *testing.T) {
-			var h hops
-			c := newCluster(t, 3, h.watched(1))
-			c.nodes[0].mute = 4 * time.Second
+			var h hopRecorder
+			c := newCluster(t, 3, h.watch(1))
+			c.nodes[0].reportDelay = 4 * time.Second
 			began := time.Now()
 			outcome, err := write(t.Context(), c.nodes[1], change, strings.NewReader("new"), 3)
 			if err != nil {
@@ -137,9 +137,9 @@ func TestStalledCoordinatorUndoesNoLaterWrite(t *testing.T) {
 func TestLateSuccessOfEarlierCoordinatorCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.nodes[0].mute = 3 * time.Second
+		c.nodes[0].reportDelay = 3 * time.Second
 		local := c.nodes[1]
-		local.fatal = func(register.Message) bool { return true } // this node reaches no replica, not even its own
+		local.dieOn = func(register.Message) bool { return true } // this node reaches no replica, not even its own
 		began := time.Now()
 		outcome, err := local.put(t.Context(), "k", "new")
 		if err != nil || time.Since(began) != 3*time.Second {
@@ -151,7 +151,7 @@ func TestLateSuccessOfEarlierCoordinatorCounts(t *testing.T) {
 func TestOutcomeIsReportedUnknownOnlyIfItIs(t *testing.T) {
 	for _, tc := range []struct {
 		name    string
-		prepare func(c *cluster)
+		setup   func(c *cluster)
 		unknown bool
 	}{
 		{"no replica is reachable", func(c *cluster) {
@@ -161,7 +161,7 @@ func TestOutcomeIsReportedUnknownOnlyIfItIs(t *testing.T) {
 		}, false},
 		{"all replicas are known to be down", func(c *cluster) {
 			for _, m := range c.nodes[:3] {
-				m.known.Store(true)
+				m.knownDown.Store(true)
 			}
 		}, false},
 		{"the coordinator reports that nothing was written", func(c *cluster) {
@@ -169,16 +169,16 @@ func TestOutcomeIsReportedUnknownOnlyIfItIs(t *testing.T) {
 			c.nodes[2].down.Store(true)
 		}, false},
 		{"the coordinator dies, and no other replica can determine the outcome", func(c *cluster) {
-			c.nodes[0].fatal = func(m register.Message) bool { return m.Phase == register.Accept && m.To == 2 }
-			c.nodes[1].fatal = func(m register.Message) bool { return true }
-			c.nodes[2].known.Store(true)
+			c.nodes[0].dieOn = func(m register.Message) bool { return m.Phase == register.Accept && m.To == 2 }
+			c.nodes[1].dieOn = func(m register.Message) bool { return true }
+			c.nodes[2].knownDown.Store(true)
 			c.nodes[2].down.Store(true)
 		}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newWideCluster(t, 4, 3, nil)
-				tc.prepare(c)
+				tc.setup(c)
 				began := time.Now()
 				_, err := c.nodes[3].put(t.Context(), "k", "value")
 				var unknown *register.UnknownError
@@ -189,7 +189,7 @@ func TestOutcomeIsReportedUnknownOnlyIfItIs(t *testing.T) {
 				if tc.unknown && strings.Contains(err.Error(), "nothing was written") {
 					t.Errorf("the error reports both an unknown outcome and that nothing was written: %v", err)
 				}
-				if took := time.Since(began); took > coordinator.Patience || !tc.unknown && took > 0 {
+				if took := time.Since(began); took > coordinator.DefaultTimeout || !tc.unknown && took > 0 {
 					t.Errorf("unexpected request duration %v", took)
 				}
 			})
@@ -202,7 +202,7 @@ func TestMissingMajorityIsExplained(t *testing.T) {
 		c := newWideCluster(t, 4, 3, nil)
 		c.nodes[0].mustPut(t, "k", "value")
 		synctest.Wait()
-		c.nodes[1].known.Store(true)
+		c.nodes[1].knownDown.Store(true)
 		c.nodes[1].down.Store(true)
 		c.nodes[2].down.Store(true)
 		for _, entry := range []int{0, 3} {
@@ -248,7 +248,7 @@ func TestOverloadedCoordinatorIsNotTakenOver(t *testing.T) {
 func TestWriteOutlivesItsClient(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, nil)
-		c.nodes[0].mute = time.Second
+		c.nodes[0].reportDelay = time.Second
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 		defer cancel()
 		if _, err := c.nodes[1].put(ctx, "k", "value"); err != nil {
@@ -270,20 +270,20 @@ func TestWriteOutlivesItsClient(t *testing.T) {
 func TestIncrementsUnderFaultsAreAppliedAtMostOnce(t *testing.T) {
 	for seed := range uint64(20) {
 		synctest.Test(t, func(t *testing.T) {
-			const clients, each = 4, 12
+			const clients, writesEach = 4, 12
 			c := newWideCluster(t, 5, 3, nil)
 			c.nodes[0].mustPut(t, "n", "0")
 			synctest.Wait()
 			for i, m := range c.nodes {
 				m.rng = &rng{Rand: rand.New(rand.NewPCG(seed, uint64(i)))}
-				m.hot = seed%2 == 0
+				m.alwaysContended = seed%2 == 0
 			}
 			var done, unknown, refused atomic.Int64
 			var wg sync.WaitGroup
 			for i := range clients {
 				wg.Go(func() {
-					for range each {
-						switch err := c.nodes[(int(seed)+i)%5].countUp(t, "n"); {
+					for range writesEach {
+						switch err := c.nodes[(int(seed)+i)%5].increment(t, "n"); {
 						case err == nil:
 							done.Add(1)
 						case errors.Is(err, register.ErrPrecondition):
@@ -297,9 +297,9 @@ func TestIncrementsUnderFaultsAreAppliedAtMostOnce(t *testing.T) {
 			wg.Wait()
 			time.Sleep(time.Minute) // let all slow operations finish
 			for _, m := range c.nodes {
-				m.rng.over.Store(true)
+				m.rng.disabled.Store(true)
 			}
-			n := c.nodes[0].number(t, "n")
+			n := c.nodes[0].counterValue(t, "n")
 			t.Logf("seed %d: %d after %d done, %d refused, %d unknown", seed, n, done.Load(), refused.Load(), unknown.Load())
 			if n < done.Load() || n > done.Load()+unknown.Load() || done.Load() == 0 {
 				t.Errorf("seed %d: the counter is %d after %d successes and %d unknown outcomes", seed, n, done.Load(), unknown.Load())

@@ -10,8 +10,8 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// turnMax is how many writes may wait for one key's turn, that is, for the lock on that key.
-const turnMax = 1024
+// turnWaitersMax is how many writes may wait for one key's turn, that is, for the lock on that key.
+const turnWaitersMax = 1024
 
 // turns is a set of per-key locks. It runs the writes of one key at this node one at a time, in order of arrival.
 // Concurrent writes would only preempt each other's ballots. Other nodes may still write the same key: Paxos resolves
@@ -22,29 +22,29 @@ type turns struct {
 	waiting int
 }
 
-// take waits for k's turn, but no longer than maxWait. If the error is nil, the caller has the turn and must call
+// acquire waits for k's turn, but no longer than maxWait. If the error is nil, the caller has the turn and must call
 // leave. An urgent write goes to the front of the queue. Errors: register.ErrOverload; context errors.
-func (t *turns) take(ctx context.Context, k key.Key, maxWait time.Duration, urgent bool) (waited bool, err error) {
-	mine, err := t.queue(k, urgent)
-	if mine == nil {
+func (t *turns) acquire(ctx context.Context, k key.Key, maxWait time.Duration, urgent bool) (waited bool, err error) {
+	granted, err := t.enqueue(k, urgent)
+	if granted == nil {
 		return false, err
 	}
-	limit := time.NewTimer(maxWait)
-	defer limit.Stop()
+	timer := time.NewTimer(maxWait)
+	defer timer.Stop()
 	select {
-	case <-mine:
+	case <-granted:
 		return true, nil
 	case <-ctx.Done():
 		err = ctx.Err()
-	case <-limit.C:
+	case <-timer.C:
 		err = register.ErrOverload
 	}
-	t.cancelWait(k, mine)
+	t.cancelWait(k, granted)
 	return true, err
 }
 
-// try takes k's turn if it is free.
-func (t *turns) try(k key.Key) bool {
+// tryAcquire takes k's turn if it is free.
+func (t *turns) tryAcquire(k key.Key) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	_, taken := t.queues[k]
@@ -54,9 +54,9 @@ func (t *turns) try(k key.Key) bool {
 	return !taken
 }
 
-// queue takes the turn and returns (nil, nil) if the turn is free. Otherwise it joins the queue and returns a channel,
+// enqueue takes the turn and returns (nil, nil) if the turn is free. Otherwise it joins the queue and returns a channel,
 // which is closed when the turn comes.
-func (t *turns) queue(k key.Key, urgent bool) (chan struct{}, error) {
+func (t *turns) enqueue(k key.Key, urgent bool) (chan struct{}, error) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	queue, taken := t.queues[k]
@@ -64,21 +64,21 @@ func (t *turns) queue(k key.Key, urgent bool) (chan struct{}, error) {
 		t.queues[k] = nil
 		return nil, nil
 	}
-	if len(queue) >= turnMax && !urgent {
+	if len(queue) >= turnWaitersMax && !urgent {
 		return nil, register.ErrOverload
 	}
-	mine := make(chan struct{})
-	at := len(queue)
+	granted := make(chan struct{})
+	i := len(queue)
 	if urgent {
-		at = 0
+		i = 0
 	}
-	t.queues[k] = slices.Insert(queue, at, mine)
+	t.queues[k] = slices.Insert(queue, i, granted)
 	t.waiting++
-	return mine, nil
+	return granted, nil
 }
 
-// leave passes the turn to the first write that waits for it.
-func (t *turns) leave(k key.Key) {
+// release passes the turn to the first write that waits for it.
+func (t *turns) release(k key.Key) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	queue := t.queues[k]
@@ -93,16 +93,16 @@ func (t *turns) leave(k key.Key) {
 
 // cancelWait leaves the queue. If the caller was given the turn in the meantime, cancelWait passes the turn to the next
 // write.
-func (t *turns) cancelWait(k key.Key, mine chan struct{}) {
+func (t *turns) cancelWait(k key.Key, granted chan struct{}) {
 	t.mu.Lock()
-	i := slices.Index(t.queues[k], mine)
+	i := slices.Index(t.queues[k], granted)
 	if i >= 0 {
 		t.queues[k] = slices.Delete(t.queues[k], i, i+1)
 		t.waiting--
 	}
 	t.mu.Unlock()
 	if i < 0 {
-		t.leave(k)
+		t.release(k)
 	}
 }
 

@@ -20,8 +20,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// slowly returns a configuration hook that delays each Put of the store by d.
-func slowly(d time.Duration) func(int, *coordinator.Config, *replicatest.Store) {
+// withPutDelay returns a configuration hook that delays each Put of the store by d.
+func withPutDelay(d time.Duration) func(int, *coordinator.Config, *replicatest.Store) {
 	return func(_ int, _ *coordinator.Config, s *replicatest.Store) {
 		s.Before = func(_ context.Context, c replicatest.Call) error {
 			if c.Method == "Put" {
@@ -34,7 +34,7 @@ func slowly(d time.Duration) func(int, *coordinator.Config, *replicatest.Store) 
 
 func TestOnlyWritesOfSameKeyTakeTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, slowly(10*time.Millisecond))
+		c := newCluster(t, 1, withPutDelay(10*time.Millisecond))
 		m := c.nodes[0]
 		m.mustPut(t, "warm", "")
 		began := time.Now()
@@ -58,15 +58,15 @@ func TestOnlyWritesOfSameKeyTakeTurns(t *testing.T) {
 
 func TestTurnsAreTakenInOrder(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, slowly(10*time.Millisecond))
+		c := newCluster(t, 1, withPutDelay(10*time.Millisecond))
 		m := c.nodes[0]
 		var wg sync.WaitGroup
 		var last atomic.Int32
 		for i := range int32(10) {
 			wg.Go(func() {
 				m.mustPut(t, "k", fmt.Sprint(i))
-				if was := last.Swap(i); was > i {
-					t.Errorf("%d was written after %d", i, was)
+				if prev := last.Swap(i); prev > i {
+					t.Errorf("%d was written after %d", i, prev)
 				}
 			})
 			synctest.Wait()
@@ -80,9 +80,9 @@ func TestWaitForTurnIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var overloaded atomic.Int32
 		c := newCluster(t, 1, func(i int, config *coordinator.Config, s *replicatest.Store) {
-			slowly(time.Minute)(i, config, s)
-			config.Events.Overloaded = func(_ context.Context, where string) {
-				if where == coordinator.OverloadTurn {
+			withPutDelay(time.Minute)(i, config, s)
+			config.Events.Overloaded = func(_ context.Context, limitName string) {
+				if limitName == coordinator.OverloadTurn {
 					overloaded.Add(1)
 				}
 			}
@@ -97,19 +97,19 @@ func TestWaitForTurnIsBounded(t *testing.T) {
 			t.Errorf("write that timed out in the queue: got %v, want DeadlineExceeded", err)
 		}
 		began := time.Now()
-		if _, err := m.put(t.Context(), "k", "impatient"); !errors.Is(err, register.ErrOverload) || time.Since(began) != coordinator.Patience {
+		if _, err := m.put(t.Context(), "k", "impatient"); !errors.Is(err, register.ErrOverload) || time.Since(began) != coordinator.DefaultTimeout {
 			t.Errorf("after %v the queued write returned %v; want ErrOverload after Patience", time.Since(began), err)
 		}
-		var turnedAway int32
+		var refused int32
 		for range 1100 {
 			wg.Go(func() {
 				if _, err := m.put(t.Context(), "k", "one of many"); errors.Is(err, register.ErrOverload) {
-					atomic.AddInt32(&turnedAway, 1)
+					atomic.AddInt32(&refused, 1)
 				}
 			})
 		}
 		synctest.Wait()
-		if n := atomic.LoadInt32(&turnedAway); n != 1100-1024 {
+		if n := atomic.LoadInt32(&refused); n != 1100-1024 {
 			t.Errorf("%d of 1100 writes were refused at once, want all but 1024", n)
 		}
 		wg.Wait()
@@ -128,17 +128,17 @@ func TestSlowUploadDelaysNoOtherWrite(t *testing.T) {
 		c := newCluster(t, 1, nil)
 		m := c.nodes[0]
 		reader, writer := io.Pipe()
-		ended := make(chan error)
+		done := make(chan error)
 		go func() {
 			_, err := m.Write(t.Context(), "k", put, reader, -1)
-			ended <- err
+			done <- err
 		}()
 		_, _ = io.WriteString(writer, "slow ")
 		m.mustPut(t, "k", "fast")
 		m.expect(t, "k", "fast")
 		_, _ = io.WriteString(writer, "upload")
 		writer.Close()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Fatal(err)
 		}
 		m.expect(t, "k", "slow upload")
@@ -171,7 +171,7 @@ func TestTooManyOperationsAreRefused(t *testing.T) {
 func TestConcurrentConditionalWritesLoseNothing(t *testing.T) {
 	for _, nodes := range []int{1, 3} {
 		t.Run(fmt.Sprint(nodes, " nodes"), func(t *testing.T) {
-			const clients, each = 6, 15
+			const clients, writesEach = 6, 15
 			var conflicts, retries, settles, quorums atomic.Int64
 			c := newCluster(t, nodes, func(_ int, config *coordinator.Config, _ *replicatest.Store) {
 				config.Events = coordinator.Events{
@@ -186,8 +186,8 @@ func TestConcurrentConditionalWritesLoseNothing(t *testing.T) {
 			var wg sync.WaitGroup
 			for i := range clients {
 				wg.Go(func() {
-					for range each {
-						switch err := c.nodes[i%nodes].countUp(t, "n"); {
+					for range writesEach {
+						switch err := c.nodes[i%nodes].increment(t, "n"); {
 						case err == nil:
 							done.Add(1)
 						case !errors.Is(err, register.ErrPrecondition):
@@ -197,7 +197,7 @@ func TestConcurrentConditionalWritesLoseNothing(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			n := c.nodes[0].number(t, "n")
+			n := c.nodes[0].counterValue(t, "n")
 			if n < done.Load() || n > done.Load()+unknown.Load() || nodes == 1 && unknown.Load() > 0 {
 				t.Errorf("the counter is %d after %d successes and %d unknown outcomes", n, done.Load(), unknown.Load())
 			}
@@ -213,8 +213,8 @@ func TestConcurrentConditionalWritesLoseNothing(t *testing.T) {
 	}
 }
 
-// read returns the number at k, and its version.
-func (m *member) read(t *testing.T, k key.Key) (int64, register.Stamp) {
+// readCounter returns the number at k, and its version.
+func (m *member) readCounter(t *testing.T, k key.Key) (int64, register.Stamp) {
 	rec, body, err := m.Coordinator.Read(t.Context(), k, false)
 	if err != nil || body == nil {
 		t.Errorf("read: %+v, %v", rec, err)
@@ -232,14 +232,14 @@ func (m *member) read(t *testing.T, k key.Key) (int64, register.Stamp) {
 	return n, rec.Version
 }
 
-func (m *member) number(t *testing.T, k key.Key) int64 {
-	n, _ := m.read(t, k)
+func (m *member) counterValue(t *testing.T, k key.Key) int64 {
+	n, _ := m.readCounter(t, k)
 	return n
 }
 
-// countUp adds one to the number at k, unless another client changes it meanwhile.
-func (m *member) countUp(t *testing.T, k key.Key) error {
-	n, version := m.read(t, k)
+// increment adds one to the number at k, unless another client changes it meanwhile.
+func (m *member) increment(t *testing.T, k key.Key) error {
+	n, version := m.readCounter(t, k)
 	change := put
 	change.Condition.IfMatch = register.Tags{Sent: true, Versions: []register.Stamp{version}}
 	_, err := m.Write(t.Context(), k, change, strings.NewReader(strconv.FormatInt(n+1, 10)), -1)

@@ -28,7 +28,7 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 		return register.Outcome{}, err
 	}
 	defer c.running.Add(-1)
-	_, set := c.place(k)
+	_, set := c.locate(k)
 	value, err := c.stage(ctx, k, set, body, size)
 	if err != nil {
 		return register.Outcome{}, err
@@ -37,17 +37,17 @@ func (c *Coordinator) Write(ctx context.Context, k key.Key, change register.Chan
 	var report register.Report
 	if c.isSoleReplica(set) {
 		order := register.Order{Change: change, Value: value}
-		report = c.coordinate(ctx, k, order, c.patience, began.Add(c.patience))
+		report = c.coordinate(ctx, k, order, c.timeout, began.Add(c.timeout))
 	} else {
 		report = c.delegate(ctx, k, set, change, value)
 	}
-	c.writes.note(began)
-	unknown, outcomeUnknown := errors.AsType[*register.UnknownError](report.Err)
+	c.writeLatency.observeSince(began)
+	unknownErr, outcomeUnknown := errors.AsType[*register.UnknownError](report.Err)
 	if outcomeUnknown && c.events.Unknown != nil {
-		c.events.Unknown(ctx, unknown)
+		c.events.Unknown(ctx, unknownErr)
 	}
-	used := report.Err == nil || outcomeUnknown || report.Sent && !errors.Is(report.Err, register.ErrPrecondition)
-	c.unstage(set, value, used)
+	maybeUsed := report.Err == nil || outcomeUnknown || report.Sent && !errors.Is(report.Err, register.ErrPrecondition)
+	c.unstage(set, value, maybeUsed)
 	return report.Outcome, report.Err
 }
 
@@ -63,22 +63,22 @@ var (
 type delegation struct {
 	*Coordinator
 	*register.Delegation
-	k      key.Key
-	set    ring.Set
-	change register.Change
-	value  register.Value
-	until  time.Time      // no new assignment starts after this deadline
-	now    register.Stamp // start of the current assignment; that assignment's coordinator uses no lower ballot
+	k          key.Key
+	set        ring.Set
+	change     register.Change
+	value      register.Value
+	deadline   time.Time      // no new assignment starts after this deadline
+	assignedAt register.Stamp // start of the current assignment; that assignment's coordinator uses no lower ballot
 
 	assignees     []ring.NodeID // nodes that had an assignment, in order; excludes the attempt made by tryOptimisticRound
 	quorumsMissed int           // number of assignments that failed for lack of a quorum
-	latest        error         // why the latest assignment ended without a result
+	lastErr       error         // why the latest assignment ended without a result
 	cause         error         // the most informative reason so far why the write was not applied
-	unknown       error         // why the outcome is unknown
+	unknownCause  error         // why the outcome is unknown
 
 	// The fields below are set once another node works on the write.
 	reports           chan assignmentResult // at most one for each assignment
-	carrying          context.Context       // context for the coordinators; ends with the delegation
+	assignmentCtx     context.Context       // context for the coordinators; ends with the delegation
 	cancelAssignments context.CancelFunc
 }
 
@@ -96,230 +96,230 @@ func (c *Coordinator) delegate(ctx context.Context, k key.Key, set ring.Set, cha
 	if err != nil {
 		return register.Report{Err: err}
 	}
-	p := &delegation{
+	d := &delegation{
 		Coordinator: c, Delegation: register.NewDelegation(id), k: k, set: set, change: change, value: value,
-		until: time.Now().Add(c.patience), now: id,
+		deadline: time.Now().Add(c.timeout), assignedAt: id,
 	}
-	defer p.close()
-	p.tryOptimisticRound(ctx)
-	if p.Sent() {
+	defer d.close()
+	d.tryOptimisticRound(ctx)
+	if d.Sent() {
 		ctx = context.WithoutCancel(ctx) // an accept was sent, so the write can no longer be cancelled
 	}
-	for !p.Decided() {
-		to, ok := p.next(ctx)
+	for !d.Decided() {
+		to, ok := d.nextCoordinator(ctx)
 		if !ok {
-			p.giveUp(ctx)
+			d.giveUp(ctx)
 			break
 		}
-		if err := p.advanceClock(ctx); err != nil {
-			p.GiveUp(err)
+		if err := d.advanceClock(ctx); err != nil {
+			d.GiveUp(err)
 			break
 		}
-		p.reportAssignment(ctx, to)
-		p.assignees = append(p.assignees, to)
+		d.reportAssignment(ctx, to)
+		d.assignees = append(d.assignees, to)
 		if to == c.node {
-			p.coordinateLocally(ctx)
+			d.coordinateLocally(ctx)
 		} else {
-			p.coordinateRemotely(ctx, to)
+			d.coordinateRemotely(ctx, to)
 		}
 	}
-	return p.Report()
+	return d.Report()
 }
 
 // tryOptimisticRound runs one optimistic round locally, if this node holds a copy and nobody else seems to be writing
 // the key. If the round fails, the first live replica takes over. To find out whether the round was applied, that
 // replica must remember the key's recent states (see Lineage). So tryOptimisticRound does nothing if that replica runs
 // a release without Lineage.
-func (p *delegation) tryOptimisticRound(ctx context.Context) {
-	first, ok := p.next(ctx)
-	if !ok || first == p.node || !p.set.Holds(p.node) || !p.ready(p.node) {
+func (d *delegation) tryOptimisticRound(ctx context.Context) {
+	first, ok := d.nextCoordinator(ctx)
+	if !ok || first == d.node || !d.set.Holds(d.node) || !d.canCoordinate(d.node) {
 		return
 	}
-	if peer := p.peer(first); peer == nil || !peer.KeepsLineage() {
+	if peer := d.peer(first); peer == nil || !peer.KeepsLineage() {
 		return
 	}
-	if p.local.Fresh(p.k, contention) || !p.turns.try(p.k) {
+	if d.local.RecentlyWritten(d.k, contentionWindow) || !d.turns.tryAcquire(d.k) {
 		return
 	}
-	defer p.turns.leave(p.k)
-	assignment, entry := p.BeginAssignment(register.Stamp{})
+	defer d.turns.release(d.k)
+	assignment, entry := d.BeginAssignment(register.Stamp{})
 	entry.Optimistic = true
-	report := p.propose(ctx, p.k, register.Order{Entry: entry, Change: p.change, Value: p.value}, p.until)
-	p.Answer(assignment, report)
+	report := d.propose(ctx, d.k, register.Order{Entry: entry, Change: d.change, Value: d.value}, d.deadline)
+	d.HandleReport(assignment, report)
 	if report.Sent {
-		p.unknown = report.Err
+		d.unknownCause = report.Err
 	}
 }
 
-// next chooses the coordinator for the next assignment. The first assignment goes to the first live replica in
+// nextCoordinator chooses the coordinator for the next assignment. The first assignment goes to the first live replica in
 // preference order. After that, this node is preferred if it holds a copy, because a local report cannot be lost. Then
 // come the other live replicas. If this node has no copy, it comes last.
-func (p *delegation) next(ctx context.Context) (ring.NodeID, bool) {
-	if len(p.assignees) >= coordinatorsMax || p.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(p.until) {
+func (d *delegation) nextCoordinator(ctx context.Context) (ring.NodeID, bool) {
+	if len(d.assignees) >= coordinatorsMax || d.quorumsMissed > 1 || ctx.Err() != nil || !time.Now().Before(d.deadline) {
 		return 0, false
 	}
-	if len(p.assignees) > 0 && p.set.Holds(p.node) && p.ready(p.node) && p.untried(p.node) {
-		return p.node, true
+	if len(d.assignees) > 0 && d.set.Holds(d.node) && d.canCoordinate(d.node) && d.untried(d.node) {
+		return d.node, true
 	}
-	for node := range p.set.Members() {
-		if p.untried(node) && p.ready(node) {
+	for node := range d.set.Members() {
+		if d.untried(node) && d.canCoordinate(node) {
 			return node, true
 		}
 	}
-	return p.node, p.untried(p.node)
+	return d.node, d.untried(d.node)
 }
 
 // untried reports whether the node has not had an assignment yet.
-func (p *delegation) untried(node ring.NodeID) bool { return !slices.Contains(p.assignees, node) }
+func (d *delegation) untried(node ring.NodeID) bool { return !slices.Contains(d.assignees, node) }
 
 // advanceClock moves the clock past all ballots that earlier coordinators may still use.
-func (p *delegation) advanceClock(ctx context.Context) (err error) {
-	if p.Assignments() > 0 {
-		p.now, err = p.clock.Stamp(ctx, p.Passed())
+func (d *delegation) advanceClock(ctx context.Context) (err error) {
+	if d.Assignments() > 0 {
+		d.assignedAt, err = d.clock.Stamp(ctx, d.MinClock())
 	}
 	return err
 }
 
 // reportAssignment emits the Forwarded or TakenOver event for a new assignment.
-func (p *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
-	if n := len(p.assignees); n > 0 {
-		if p.events.TakenOver != nil {
-			p.events.TakenOver(ctx, p.assignees[n-1], to, p.latest)
+func (d *delegation) reportAssignment(ctx context.Context, to ring.NodeID) {
+	if n := len(d.assignees); n > 0 {
+		if d.events.TakenOver != nil {
+			d.events.TakenOver(ctx, d.assignees[n-1], to, d.lastErr)
 		}
 		return
 	}
-	if to != p.node && p.events.Forwarded != nil {
+	if to != d.node && d.events.Forwarded != nil {
 		reason := ReasonPreferred
-		if !p.set.Holds(p.node) {
+		if !d.set.Holds(d.node) {
 			reason = ReasonNoCopy
 		}
-		p.events.Forwarded(ctx, to, reason)
+		d.events.Forwarded(ctx, to, reason)
 	}
 }
 
 // coordinateLocally coordinates the write at this node. If an earlier coordinator is still at work, a report of success
 // from that coordinator also decides the write.
-func (p *delegation) coordinateLocally(ctx context.Context) {
-	assignment, entry := p.BeginAssignment(register.Stamp{})
-	order := register.Order{Entry: entry, Change: p.change, Value: p.value}
-	if p.reports == nil {
-		p.handle(assignmentResult{assignment, p.node, p.coordinate(ctx, p.k, order, time.Until(p.until), p.until), nil})
+func (d *delegation) coordinateLocally(ctx context.Context) {
+	assignment, entry := d.BeginAssignment(register.Stamp{})
+	order := register.Order{Entry: entry, Change: d.change, Value: d.value}
+	if d.reports == nil {
+		d.handle(assignmentResult{assignment, d.node, d.coordinate(ctx, d.k, order, time.Until(d.deadline), d.deadline), nil})
 		return
 	}
-	p.stragglers.Go(func() {
+	d.stragglers.Go(func() {
 		stack.Grow()
-		p.reports <- assignmentResult{assignment, p.node, p.coordinate(p.carrying, p.k, order, time.Until(p.until), p.until), nil}
+		d.reports <- assignmentResult{assignment, d.node, d.coordinate(d.assignmentCtx, d.k, order, time.Until(d.deadline), d.deadline), nil}
 	})
-	p.await(assignment, 0)
+	d.await(assignment, 0)
 }
 
 // coordinateRemotely delegates the write to another node and waits a while for the report. If ctx ends meanwhile, the
 // write is not cancelled: nobody could tell whether the cancellation came in time.
-func (p *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
-	patience := max(min(assignmentTimeout, time.Until(p.until)), time.Millisecond) // 0 would mean no limit
-	assignment, entry := p.BeginAssignment(register.LastBallot(p.now.Time.Add(patience)))
-	order := register.Order{Entry: entry, Change: p.change, Value: p.value, Clock: p.now.Time}
-	peer := p.peer(to)
+func (d *delegation) coordinateRemotely(ctx context.Context, to ring.NodeID) {
+	timeout := max(min(assignmentTimeout, time.Until(d.deadline)), time.Millisecond) // 0 would mean no limit
+	assignment, entry := d.BeginAssignment(register.LastBallot(d.assignedAt.Time.Add(timeout)))
+	order := register.Order{Entry: entry, Change: d.change, Value: d.value, Clock: d.assignedAt.Time}
+	peer := d.peer(to)
 	if peer == nil {
-		p.handle(assignmentResult{assignment, to, register.Report{Err: register.ErrUnreachable}, nil})
+		d.handle(assignmentResult{assignment, to, register.Report{Err: register.ErrUnreachable}, nil})
 		return
 	}
-	if p.reports == nil {
-		p.reports = make(chan assignmentResult, coordinatorsMax)
-		p.carrying, p.cancelAssignments = context.WithTimeout(context.WithoutCancel(ctx), p.patience)
+	if d.reports == nil {
+		d.reports = make(chan assignmentResult, coordinatorsMax)
+		d.assignmentCtx, d.cancelAssignments = context.WithTimeout(context.WithoutCancel(ctx), d.timeout)
 	}
-	p.stragglers.Go(func() {
+	d.stragglers.Go(func() {
 		stack.Grow()
-		report, err := peer.Execute(p.carrying, p.k, order)
-		p.reports <- assignmentResult{assignment, to, report, err}
+		report, err := peer.Execute(d.assignmentCtx, d.k, order)
+		d.reports <- assignmentResult{assignment, to, report, err}
 	})
-	p.await(assignment, patience)
+	d.await(assignment, timeout)
 }
 
 // await handles reports until the write is decided or the given assignment is over. An assignment is over when its
 // report arrives or the timeout expires. A timeout of 0 means no limit.
-func (p *delegation) await(assignment int, timeout time.Duration) {
-	var late <-chan time.Time
+func (d *delegation) await(assignment int, timeout time.Duration) {
+	var timedOut <-chan time.Time
 	if timeout > 0 {
 		timer := time.NewTimer(timeout)
 		defer timer.Stop()
-		late = timer.C
+		timedOut = timer.C
 	}
-	for !p.Decided() {
+	for !d.Decided() {
 		select {
-		case h := <-p.reports:
-			p.handle(h)
-			if h.assignment == assignment {
+		case res := <-d.reports:
+			d.handle(res)
+			if res.assignment == assignment {
 				return
 			}
-		case <-late:
-			p.overdue(fmt.Errorf("%w: %s has not responded for %v", ErrLate, p.name(p.assignees[len(p.assignees)-1]), timeout.Round(time.Millisecond)))
+		case <-timedOut:
+			d.markOverdue(fmt.Errorf("%w: %s has not responded for %v", ErrLate, d.name(d.assignees[len(d.assignees)-1]), timeout.Round(time.Millisecond)))
 			return
 		}
 	}
 }
 
 // handle processes the result of an assignment.
-func (p *delegation) handle(h assignmentResult) {
-	current := h.assignment == p.Assignments()
-	if h.err != nil {
+func (d *delegation) handle(res assignmentResult) {
+	current := res.assignment == d.Assignments()
+	if res.err != nil {
 		if current {
-			p.overdue(fmt.Errorf("%w: %s: %w", ErrLost, p.name(h.node), h.err))
+			d.markOverdue(fmt.Errorf("%w: %s: %w", ErrLost, d.name(res.node), res.err))
 		}
 		return
 	}
-	_ = p.clock.Merge(h.report.Clock) // a time that is too far ahead is ignored
-	if errors.Is(h.report.Err, context.Canceled) && h.node != p.node {
-		h.report.Err = register.ErrStopped // this node did not cancel, so the coordinator must be shutting down
+	_ = d.clock.Merge(res.report.Clock) // a time that is too far ahead is ignored
+	if errors.Is(res.report.Err, context.Canceled) && res.node != d.node {
+		res.report.Err = register.ErrStopped // this node did not cancel, so the coordinator must be shutting down
 	}
-	p.Answer(h.assignment, h.report)
-	if p.Decided() || !current {
+	d.HandleReport(res.assignment, res.report)
+	if d.Decided() || !current {
 		return
 	}
-	p.latest = h.report.Err
-	if _, unknown := errors.AsType[*register.UnknownError](p.latest); unknown || h.report.Sent {
-		p.unknown = p.latest
+	d.lastErr = res.report.Err
+	if _, unknown := errors.AsType[*register.UnknownError](d.lastErr); unknown || res.report.Sent {
+		d.unknownCause = d.lastErr
 		return
 	}
-	quorum, is := errors.AsType[*register.QuorumError](p.latest)
-	lacking := is && quorum.Answered < quorum.Replicas // the assignment failed for lack of replicas, not for lack of time
-	if lacking {
-		p.quorumsMissed++
+	quorumErr, ok := errors.AsType[*register.QuorumError](d.lastErr)
+	tooFewReplicas := ok && quorumErr.Answered < quorumErr.Replicas // the assignment failed for lack of replicas, not for lack of time
+	if tooFewReplicas {
+		d.quorumsMissed++
 	}
-	if lacking || p.quorumsMissed == 0 {
-		p.cause = p.latest
+	if tooFewReplicas || d.quorumsMissed == 0 {
+		d.cause = d.lastErr
 	}
-	if errors.Is(p.latest, register.ErrOverload) && !p.Sent() {
-		p.GiveUp(p.latest) // another coordinator would only add load
+	if errors.Is(d.lastErr, register.ErrOverload) && !d.Sent() {
+		d.GiveUp(d.lastErr) // another coordinator would only add load
 	}
 }
 
-func (p *delegation) overdue(cause error) {
-	p.Overdue()
-	p.unknown, p.latest = cause, cause
+func (d *delegation) markOverdue(cause error) {
+	d.MarkOverdue()
+	d.unknownCause, d.lastErr = cause, cause
 }
 
 // giveUp ends the delegation and reports the most informative cause.
-func (p *delegation) giveUp(ctx context.Context) {
-	for len(p.reports) > 0 {
-		p.handle(<-p.reports)
+func (d *delegation) giveUp(ctx context.Context) {
+	for len(d.reports) > 0 {
+		d.handle(<-d.reports)
 	}
-	cause := p.cause
+	cause := d.cause
 	switch {
-	case p.Sent() && p.unknown != nil:
-		cause = p.unknown
+	case d.Sent() && d.unknownCause != nil:
+		cause = d.unknownCause
 	case ctx.Err() != nil:
 		cause = ctx.Err()
-	case cause == nil, p.quorumsMissed == 0 && errors.Is(cause, register.ErrUnreachable):
-		cause = p.newQuorumError(p.k, p.set, register.ErrUnreachable, nil)
+	case cause == nil, d.quorumsMissed == 0 && errors.Is(cause, register.ErrUnreachable):
+		cause = d.newQuorumError(d.k, d.set, register.ErrUnreachable, nil)
 	}
-	p.GiveUp(cause)
+	d.GiveUp(cause)
 }
 
 // close cancels the coordinators that are still at work. Those that have sent an accept continue until the write is
 // decided.
-func (p *delegation) close() {
-	if p.cancelAssignments != nil {
-		p.cancelAssignments()
+func (d *delegation) close() {
+	if d.cancelAssignments != nil {
+		d.cancelAssignments()
 	}
 }

@@ -9,9 +9,9 @@ import (
 
 // The prefixes of the two kinds of file name, and the longest name that file systems allow (NAME_MAX), in bytes.
 const (
-	readable = "k-"
-	hashed   = "h-"
-	nameMax  = 255
+	readablePrefix = "k-"
+	hashedPrefix   = "h-"
+	nameMax        = 255
 )
 
 const upperHex = "0123456789ABCDEF"
@@ -34,7 +34,7 @@ const upperHex = "0123456789ABCDEF"
 //
 // Then `find data -name NAME` locates the file, whatever its partition.
 func FileName(k Key) string {
-	length := len(readable)
+	length := len(readablePrefix)
 	for i := range len(k) {
 		if unreserved(k[i]) {
 			length++
@@ -47,7 +47,7 @@ func FileName(k Key) string {
 	}
 	var b strings.Builder
 	b.Grow(length)
-	b.WriteString(readable)
+	b.WriteString(readablePrefix)
 	for i := range len(k) {
 		c := k[i]
 		if unreserved(c) {
@@ -64,7 +64,7 @@ func FileName(k Key) string {
 // HashedName returns "h-" followed by the SHA-256 of k in hex. It works for any key, not only for long ones.
 func HashedName(k Key) string {
 	sum := sha256.Sum256([]byte(k))
-	return hashed + hex.EncodeToString(sum[:])
+	return hashedPrefix + hex.EncodeToString(sum[:])
 }
 
 // FoldedName is the file name of k on a file system that ignores case: HashedName if k has a capital letter, else
@@ -80,7 +80,7 @@ func FoldedName(k Key) string {
 
 // The function Tells reports whether the key can be decoded from a file name. For a hashed name, the key is only inside
 // the file.
-func Tells(name string) bool { return strings.HasPrefix(name, readable) }
+func IsDecodable(name string) bool { return strings.HasPrefix(name, readablePrefix) }
 
 // FromFileName is the inverse of FileName. For a hashed name, which does not contain the key, it sets known to
 // false. A name that FileName cannot produce is an error, so each "k-" name matches exactly one key.
@@ -88,12 +88,12 @@ func FromFileName(name string) (k Key, known bool, err error) {
 	if len(name) > nameMax {
 		return "", false, fmt.Errorf("%.32q... is not a valid key file name: it has %d bytes, at most %d are allowed", name, len(name), nameMax)
 	}
-	if digits, ok := strings.CutPrefix(name, hashed); ok {
+	if digits, ok := strings.CutPrefix(name, hashedPrefix); ok {
 		return "", false, checkHashed(name, digits)
 	}
-	encoded, ok := strings.CutPrefix(name, readable)
+	encoded, ok := strings.CutPrefix(name, readablePrefix)
 	if !ok {
-		return "", false, fmt.Errorf("%q is not a valid key file name: it begins with neither %s nor %s", name, readable, hashed)
+		return "", false, fmt.Errorf("%q is not a valid key file name: it begins with neither %s nor %s", name, readablePrefix, hashedPrefix)
 	}
 	if encoded == "" {
 		return "", false, fmt.Errorf("%q is not a valid key file name: the key would be empty", name)
@@ -111,7 +111,7 @@ func FromFileName(name string) (k Key, known bool, err error) {
 
 func checkHashed(name, digits string) error {
 	if len(digits) != hex.EncodedLen(sha256.Size) || strings.Trim(digits, "0123456789abcdef") != "" {
-		return fmt.Errorf("%q is not a valid key file name: 64 lower-case hexadecimal digits must follow %s", name, hashed)
+		return fmt.Errorf("%q is not a valid key file name: 64 lower-case hexadecimal digits must follow %s", name, hashedPrefix)
 	}
 	return nil
 }

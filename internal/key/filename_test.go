@@ -32,7 +32,7 @@ func TestFileNameMatchesStandardTools(t *testing.T) {
 }
 
 func TestOnlyCanonicalNamesAreRead(t *testing.T) {
-	for name, why := range map[string]string{
+	for name, wantErr := range map[string]string{
 		"":                                    "neither",
 		"a":                                   "neither",
 		"K-a":                                 "neither",
@@ -56,8 +56,8 @@ func TestOnlyCanonicalNamesAreRead(t *testing.T) {
 		"h-" + strings.Repeat("0", 64) + ".t": "64 lower-case",
 	} {
 		k, known, err := key.FromFileName(name)
-		if err == nil || !strings.Contains(err.Error(), why) || k != "" || known {
-			t.Errorf("FromFileName(%q) = %q, %v, %v, want an error with %q", name, k, known, err, why)
+		if err == nil || !strings.Contains(err.Error(), wantErr) || k != "" || known {
+			t.Errorf("FromFileName(%q) = %q, %v, %v, want an error with %q", name, k, known, err, wantErr)
 		}
 	}
 }
@@ -75,8 +75,8 @@ func FuzzFileName(f *testing.F) {
 	f.Add("..", "\x00")
 	f.Add(strings.Repeat("a", 253), strings.Repeat("a", 254))
 	f.Add(strings.Repeat("/", 84), strings.Repeat("/", 85))
-	f.Fuzz(func(t *testing.T, one, other string) {
-		for _, k := range []string{one, other} {
+	f.Fuzz(func(t *testing.T, a, b string) {
+		for _, k := range []string{a, b} {
 			if k == "" || len(k) > key.Max {
 				return
 			}
@@ -89,8 +89,8 @@ func FuzzFileName(f *testing.F) {
 				t.Fatalf("FileName(%q) = %q, %d bytes; want a valid file name, hashed only for a long key", k, name, len(name))
 			}
 		}
-		if (key.FileName(key.Key(one)) == key.FileName(key.Key(other))) != (one == other) {
-			t.Fatalf("%q and %q share the name %q", one, other, key.FileName(key.Key(one)))
+		if (key.FileName(key.Key(a)) == key.FileName(key.Key(b))) != (a == b) {
+			t.Fatalf("%q and %q share the name %q", a, b, key.FileName(key.Key(a)))
 		}
 	})
 }

@@ -72,13 +72,13 @@ func (e *PathError) Error() string {
 	case TooLong:
 		return fmt.Sprintf("key is %d bytes; at most %d are allowed", e.Length, Max)
 	case Reserved:
-		return fmt.Sprintf("key is reserved: the daemon uses /%s and all paths whose first segment starts with _ (here %.32q)", metrics, e.Text)
+		return fmt.Sprintf("key is reserved: the daemon uses /%s and all paths whose first segment starts with _ (here %.32q)", metricsKey, e.Text)
 	}
 	return "no key"
 }
 
-// metrics is the one reserved key that does not start with an underscore. Keys such as metrics/x are allowed.
-const metrics = "metrics"
+// metricsKey is the one reserved key that does not start with an underscore. Keys such as metrics/x are allowed.
+const metricsKey = "metrics"
 
 // FromPath reads the key from a URL's path as it was sent (url.URL.EscapedPath). The key is everything after the first
 // slash, with its percent-escapes decoded once. The path is not normalized: "a", "a/", "a//b" and "a/../b" are four
@@ -104,7 +104,7 @@ func FromPath(escaped string) (Key, error) {
 	if escapes > 0 {
 		decoded = unescape(raw, length)
 	}
-	if decoded[0] == '_' || decoded == metrics {
+	if decoded[0] == '_' || decoded == metricsKey {
 		segment, _, _ := strings.Cut(decoded, "/")
 		return "", &PathError{Fault: Reserved, Length: length, Text: segment}
 	}

@@ -82,9 +82,9 @@ func TestPathIsDecodedOnceAndNotCleaned(t *testing.T) {
 
 func TestErrorNamesTheFaultOfAPath(t *testing.T) {
 	for _, tc := range []struct {
-		path  string
-		fault key.Fault
-		says  string
+		path    string
+		fault   key.Fault
+		wantErr string
 	}{
 		{"", key.Empty, "1 to 1024 bytes"},
 		{"/", key.Empty, "1 to 1024 bytes"},
@@ -112,8 +112,8 @@ func TestErrorNamesTheFaultOfAPath(t *testing.T) {
 			t.Errorf("FromPath(%.40q) = %q, %v, want a PathError", tc.path, got, err)
 			continue
 		}
-		if fault.Fault != tc.fault || !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("FromPath(%.40q) fails with %v, %q, want %v and %q", tc.path, fault.Fault, err, tc.fault, tc.says)
+		if fault.Fault != tc.fault || !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("FromPath(%.40q) fails with %v, %q, want %v and %q", tc.path, fault.Fault, err, tc.fault, tc.wantErr)
 		}
 	}
 }
@@ -147,11 +147,11 @@ func FuzzFromPath(f *testing.F) {
 		if err != nil && (!errors.As(err, &fault) || fault.Fault.String() == "unknown" || got != "") {
 			t.Fatalf("FromPath(%q) = %q, %v, want a PathError and no key", path, got, err)
 		}
-		raw, slash := strings.CutPrefix(path, "/")
-		want, escape := url.PathUnescape(raw)
-		ok := slash && escape == nil && want != "" && len(want) <= key.Max && want[0] != '_' && want != "metrics"
+		raw, hasSlash := strings.CutPrefix(path, "/")
+		want, unescapeErr := url.PathUnescape(raw)
+		ok := hasSlash && unescapeErr == nil && want != "" && len(want) <= key.Max && want[0] != '_' && want != "metrics"
 		if (err == nil) != ok {
-			t.Fatalf("FromPath(%q) returned error %v, which is inconsistent with url.PathUnescape: %q, %v", path, err, want, escape)
+			t.Fatalf("FromPath(%q) returned error %v, which is inconsistent with url.PathUnescape: %q, %v", path, err, want, unescapeErr)
 		}
 		if ok && string(got) != want {
 			t.Fatalf("FromPath(%q) = %q, net/url says %q", path, got, want)

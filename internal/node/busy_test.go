@@ -26,9 +26,9 @@ func (slowReplica) Open(ctx context.Context, k key.Key, m register.Message) (reg
 	return a, nil, err
 }
 
-func (slowReplica) Prompt(key.Key, register.Message, bool) bool { return false }
+func (slowReplica) CanAnswerNow(key.Key, register.Message, bool) bool { return false }
 
-func (slowReplica) Mend(ctx context.Context, _ key.Key, round func(ctx context.Context) (register.Found, error)) error {
+func (slowReplica) Mend(ctx context.Context, _ key.Key, round func(ctx context.Context) (register.MendResult, error)) error {
 	time.Sleep(time.Second)
 	_, err := round(ctx)
 	return err

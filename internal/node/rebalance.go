@@ -85,7 +85,7 @@ func (n *Node) retireRemoved(ctx context.Context) error {
 		}
 		view, wishes := n.view.Load(), n.cluster.Wishes()
 		for _, m := range view.Members {
-			if !wishes.Nodes[m.Name].Remove || view.Table.Names(m.Node) || !n.peersReachedEpoch(view.Table.Epoch) {
+			if !wishes.Nodes[m.Name].Remove || view.Table.HasNode(m.Node) || !n.peersReachedEpoch(view.Table.Epoch) {
 				continue
 			}
 			// Errors are ignored: either another node has already unregistered the member, or the next tick retries.

@@ -188,7 +188,7 @@ func (n *Node) setWaitReason(pending []cluster.Member, probes map[ring.NodeID]*p
 // was formed and hold no partition. Such members have seen no write, and may never start again.
 func (n *Node) witnesses(view *cluster.View) []cluster.Member {
 	return slices.DeleteFunc(slices.Clone(view.Members), func(m cluster.Member) bool {
-		return m.Joined && m.Node != n.identity.Node && !view.Table.Names(m.Node)
+		return m.Joined && m.Node != n.identity.Node && !view.Table.HasNode(m.Node)
 	})
 }
 

@@ -76,7 +76,7 @@ func (f *fakePeer) Execute(_ context.Context, k key.Key, o register.Order) (regi
 // The type "here" is a fake peer.Local, which answers incoming requests.
 type fakeLocal struct{ fakeEndpoint }
 
-func (f *fakeLocal) Prompt(key.Key, register.Message, bool) bool { return true }
+func (f *fakeLocal) CanAnswerNow(key.Key, register.Message, bool) bool { return true }
 
 func (f *fakeLocal) Execute(_ context.Context, k key.Key, o register.Order) register.Report {
 	f.args = append(f.args, k, o)

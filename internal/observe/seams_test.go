@@ -68,7 +68,7 @@ func (st *fakeStore) Stage(_ context.Context, id register.Stamp, body io.Reader,
 	return st.value, st.err
 }
 
-func (st *fakeStore) Glance(k key.Key, withValue bool) (register.Stamp, bool) {
+func (st *fakeStore) Peek(k key.Key, withValue bool) (register.Stamp, bool) {
 	st.args = append(st.args, k, withValue)
 	return st.record.Ballot, true
 }
@@ -126,7 +126,7 @@ func TestObserverChangesNoCallOrResult(t *testing.T) {
 						return []any{v, err}
 					}},
 					{"glance", func(_ api.Keys, st replica.Store) []any {
-						ballot, ok := st.Glance("k", true)
+						ballot, ok := st.Peek("k", true)
 						return []any{ballot, ok}
 					}},
 					{"unstage", func(_ api.Keys, st replica.Store) []any { st.Unstage(rec.Value); return nil }},
@@ -292,7 +292,7 @@ func TestObservingUnsampledWorkRarelyAllocates(t *testing.T) {
 // noopStore and noopKeys are parts that allocate nothing themselves.
 type noopStore struct{ record register.Record }
 
-func (*noopStore) Glance(key.Key, bool) (register.Stamp, bool) { return register.Stamp{}, true }
+func (*noopStore) Peek(key.Key, bool) (register.Stamp, bool) { return register.Stamp{}, true }
 
 func (s *noopStore) Head(context.Context, key.Key) (register.Record, error) { return s.record, nil }
 func (s *noopStore) Read(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {

@@ -63,8 +63,8 @@ func (s *instrumentedStore) Read(ctx context.Context, k key.Key) (register.Recor
 	}}, err
 }
 
-func (s *instrumentedStore) Glance(k key.Key, withValue bool) (register.Stamp, bool) {
-	return s.next.Glance(k, withValue)
+func (s *instrumentedStore) Peek(k key.Key, withValue bool) (register.Stamp, bool) {
+	return s.next.Peek(k, withValue)
 }
 
 // resultOfRead is like resultOf, but returns ResultNotFound if a successful read found no value.

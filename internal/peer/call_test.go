@@ -229,7 +229,7 @@ func TestExcessRequestsAreRefused(t *testing.T) {
 	})
 	for range 10 {
 		err := ask(soon)
-		if _, nothing := errors.AsType[*register.NothingError](err); !nothing || !errors.Is(err, register.ErrOverload) {
+		if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrOverload) {
 			t.Errorf("a request over the limit returned %v, want a NothingError with ErrOverload", err)
 		}
 	}

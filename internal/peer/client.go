@@ -30,12 +30,12 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 
 // Ask sends m to the peer's replica of k and returns the answer. It may instead fail with a *DownError,
 // register.ErrOverload, a context error, or an error from that replica. If a Paxos accept fails and it is certain that
-// the peer will never write the record, the error is wrapped in a *register.NothingError.
+// the peer will never write the record, the error is wrapped in a *register.NotWrittenError.
 func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_ASK, Key: []byte(k), Ask: encodeAsk(&m)})
 	if err != nil {
 		if m.Phase == register.Accept && !sent {
-			err = &register.NothingError{Cause: err}
+			err = &register.NotWrittenError{Cause: err}
 		}
 		return register.Answer{}, fmt.Errorf("%v at %v: %w", m.Phase, p.node, err)
 	}

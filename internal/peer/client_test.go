@@ -216,7 +216,7 @@ func TestErrorsOfPeerAreReturned(t *testing.T) {
 	server, to := pair(t, nil)
 	damage := &register.DamageError{Where: "there", What: "rot"}
 	server.local.ask = func(context.Context, key.Key, register.Message) (register.Answer, error) {
-		return register.Answer{}, &register.NothingError{Cause: register.ErrFull}
+		return register.Answer{}, &register.NotWrittenError{Cause: register.ErrFull}
 	}
 	server.local.read = func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
 		return register.Record{}, nil, fmt.Errorf("read: %w", damage)
@@ -225,7 +225,7 @@ func TestErrorsOfPeerAreReturned(t *testing.T) {
 		return register.Report{Sent: true, Lost: true, Err: &register.UnknownError{Cause: register.ErrFailed}}
 	}
 	_, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look})
-	if _, nothing := errors.AsType[*register.NothingError](err); !nothing || !errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrUnreachable) {
+	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Ask returned %v, want a NothingError with ErrFull", err)
 	}
 	_, _, err = to.Read(t.Context(), "k")

@@ -59,7 +59,7 @@ func encodePart(err error, depth int, parts *int) *wire.Fault {
 	var causes []error
 	// Unlike errors.As, the type switch ignores wrapped errors. Each wrapped error is encoded as a separate part.
 	switch e := err.(type) {
-	case *register.NothingError:
+	case *register.NotWrittenError:
 		f.Code, causes = wire.Fault_NOTHING, []error{e.Cause}
 	case *register.UnknownError:
 		f.Code, causes = wire.Fault_UNKNOWN, []error{e.Cause}
@@ -137,7 +137,7 @@ func decodePart(f *wire.Fault, depth int) error {
 	}
 	switch f.GetCode() {
 	case wire.Fault_NOTHING:
-		return &register.NothingError{Cause: cause}
+		return &register.NotWrittenError{Cause: cause}
 	case wire.Fault_UNKNOWN:
 		return &register.UnknownError{Cause: cause}
 	case wire.Fault_QUORUM:

@@ -46,9 +46,9 @@ func TestErrorsKeepTheirTypesAcrossNodes(t *testing.T) {
 		{"overload", register.ErrOverload, []error{register.ErrOverload}},
 		{"stopped", register.ErrStopped, []error{register.ErrStopped}},
 		{"precondition", register.ErrPrecondition, []error{register.ErrPrecondition}},
-		{"no bytes", &register.NothingError{Cause: register.ErrNoBytes}, []error{register.ErrNoBytes}},
-		{"nothing was written", fmt.Errorf("accept at n3: %w", &register.NothingError{Cause: fmt.Errorf("x: %w", register.ErrFull)}), []error{register.ErrFull}},
-		{"nothing was written, with a plain cause", &register.NothingError{Cause: errOther}, nil},
+		{"no bytes", &register.NotWrittenError{Cause: register.ErrNoBytes}, []error{register.ErrNoBytes}},
+		{"nothing was written", fmt.Errorf("accept at n3: %w", &register.NotWrittenError{Cause: fmt.Errorf("x: %w", register.ErrFull)}), []error{register.ErrFull}},
+		{"nothing was written, with a plain cause", &register.NotWrittenError{Cause: errOther}, nil},
 		{"unknown", &register.UnknownError{Cause: context.DeadlineExceeded}, []error{context.DeadlineExceeded}},
 		{"quorum", &register.QuorumError{Partition: 311, Answered: 1, Replicas: 3, RetryAfter: 2 * time.Second, Cause: register.ErrFailed}, []error{register.ErrFailed}},
 		{"quorum without a cause", &register.QuorumError{Partition: 3, Replicas: 3}, nil},
@@ -77,7 +77,7 @@ func TestErrorsKeepTheirTypesAcrossNodes(t *testing.T) {
 					t.Errorf("the decoded error no longer matches %q", want)
 				}
 			}
-			same[*register.NothingError](t, got, tc.err)
+			same[*register.NotWrittenError](t, got, tc.err)
 			same[*register.UnknownError](t, got, tc.err)
 			same[*register.QuorumError](t, got, tc.err)
 			same[*register.DamageError](t, got, tc.err)

@@ -37,7 +37,7 @@ func at(time register.Time, node ring.NodeID) register.Stamp {
 func fullRecord(v register.Value) *register.Record {
 	return &register.Record{
 		Ballot: at(9, 1), Version: at(8, 2), Operation: at(7, 3), Kind: register.Data, Value: v,
-		History:  []register.Past{{Version: at(6, 1), Operation: at(5, 2)}, {Version: at(4, 1), Operation: at(3, math.MaxUint32)}},
+		History:  []register.HistoryEntry{{Version: at(6, 1), Operation: at(5, 2)}, {Version: at(4, 1), Operation: at(3, math.MaxUint32)}},
 		Metadata: []register.Field{{Name: "content-type", Value: "text/plain"}, {Name: "x-meta-a", Value: "\xff"}},
 	}
 }

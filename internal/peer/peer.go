@@ -69,9 +69,9 @@ type Local interface {
 	Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	Unstage(v register.Value)
-	// Prompt reports whether Ask is likely to answer m without blocking. If withValue is set, Prompt returns true only
+	// CanAnswerNow reports whether Ask is likely to answer m without blocking. If withValue is set, Prompt returns true only
 	// if the value can also be read without blocking.
-	Prompt(k key.Key, m register.Message, withValue bool) bool
+	CanAnswerNow(k key.Key, m register.Message, withValue bool) bool
 	// Execute coordinates a write that entered the cluster at another node. ctx ends when that node gives up, or when
 	// its connection breaks.
 	Execute(ctx context.Context, k key.Key, o register.Order) register.Report

@@ -86,7 +86,7 @@ func (d *double) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 	return d.get(ctx, k)
 }
 
-func (d *double) Prompt(key.Key, register.Message, bool) bool { return d.prompt.Load() }
+func (d *double) CanAnswerNow(key.Key, register.Message, bool) bool { return d.prompt.Load() }
 
 func (d *double) Digests(_ context.Context, from ring.NodeID, s inventory.Inquiry) (inventory.Digests, error) {
 	if d.digests == nil {

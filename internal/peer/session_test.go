@@ -78,7 +78,7 @@ func checkLost(t *testing.T, errs <-chan error) {
 			if !is || down.Node != 2 || down.Cause == nil || down.Since.IsZero() {
 				t.Errorf("got error %v, want a DownError for node 2 with a cause and a time", err)
 			}
-			if _, nothing := errors.AsType[*register.NothingError](err); nothing || errors.Is(err, register.ErrUnreachable) {
+			if _, nothing := errors.AsType[*register.NotWrittenError](err); nothing || errors.Is(err, register.ErrUnreachable) {
 				t.Errorf("a request was sent, but its error says that it was not: %v", err)
 			}
 		case <-time.After(patience):
@@ -91,7 +91,7 @@ func checkLost(t *testing.T, errs <-chan error) {
 func checkUnreachable(t *testing.T, to *Peer) {
 	t.Helper()
 	_, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
-	if _, nothing := errors.AsType[*register.NothingError](err); !nothing || !errors.Is(err, register.ErrUnreachable) {
+	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Ask returned %v, want a DownError for an unsent request", err)
 	}
 	if down, is := errors.AsType[*DownError](err); !is || down.Node != to.Node() || down.Cause == nil {
@@ -292,7 +292,7 @@ func TestCancelledContextSendsNoRequest(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	_, err := to.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
-	if _, nothing := errors.AsType[*register.NothingError](err); !nothing || !errors.Is(err, context.Canceled) {
+	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
 	if r, err := to.Execute(ctx, "k", register.Order{}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) || !errors.Is(r.Err, context.Canceled) {

@@ -33,7 +33,7 @@ func (w *inboundOperation) tryInline() bool {
 		return false
 	}
 	m, err := decodeAsk(e.GetAsk(), w.peers.config.Node)
-	if err != nil || !local.Prompt(k, m, false) {
+	if err != nil || !local.CanAnswerNow(k, m, false) {
 		return false
 	}
 	if err := w.admit(); err != nil {
@@ -102,7 +102,7 @@ func (w *inboundOperation) refuse(err error) {
 		w.answer(&wire.Envelope{Report: encodeReport(&register.Report{Err: err})})
 		return
 	case e.GetKind() == wire.Kind_ASK && e.GetAsk().GetPhase() == uint32(register.Accept):
-		err = &register.NothingError{Cause: err}
+		err = &register.NotWrittenError{Cause: err}
 	}
 	w.answer(&wire.Envelope{Fault: encodeFault(err)})
 }

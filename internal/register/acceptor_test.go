@@ -20,8 +20,8 @@ func learn(b Stamp, evidence int) Message {
 	return Message{Phase: Learn, Record: &Record{Ballot: b, Kind: Data}, Evidence: Time(evidence)}
 }
 
-// A copied is one acceptor's copy of the key "k". Its fake disk completes every step immediately.
-type copied struct {
+// A testCopy is one acceptor's copy of the key "k". Its fake disk completes every step immediately.
+type testCopy struct {
 	a     *Acceptor
 	disk  Record
 	loads int
@@ -29,19 +29,19 @@ type copied struct {
 
 // newCopy returns a copy whose stored record has the given ballot. An acceptor only promises and accepts ballots
 // between a lower limit (its floor) and a durable upper limit (its ceiling).
-func newCopy(ceiling int, accepted Stamp) *copied {
-	c := &copied{a: NewAcceptor(0), disk: Record{Ballot: accepted}}
-	c.a.Raised(Time(ceiling))
+func newCopy(ceiling int, accepted Stamp) *testCopy {
+	c := &testCopy{a: NewAcceptor(0), disk: Record{Ballot: accepted}}
+	c.a.CeilingRaised(Time(ceiling))
 	return c
 }
 
-func (c *copied) ask(m Message) Answer {
+func (c *testCopy) ask(m Message) Answer {
 	q := c.a.Begin("k", m)
-	return c.carry(&q)
+	return c.run(&q)
 }
 
-// carry runs q until it finishes or has to wait for a higher ceiling or for the key's lock (its turn).
-func (c *copied) carry(q *Request) Answer {
+// run runs q until it finishes or has to wait for a higher ceiling or for the key's lock (its turn).
+func (c *testCopy) run(q *Request) Answer {
 	for {
 		switch q.Step() {
 		case Done:
@@ -70,7 +70,7 @@ func TestLearnWaitsForCeiling(t *testing.T) {
 	if a := c.ask(learn(bal(150, 1), 90)); a.Reply != Stale || c.disk.Ballot != bal(10, 1) {
 		t.Errorf("Learn above the ceiling: got %+v with %v on disk; want it to wait and store nothing", a, c.disk.Ballot)
 	}
-	c.a.Raised(200)
+	c.a.CeilingRaised(200)
 	if a := c.ask(learn(bal(150, 1), 90)); a.Reply != Accepted || c.disk.Ballot != bal(150, 1) {
 		t.Errorf("Learn after the ceiling was raised: got %+v with %v on disk; want the new record stored", a, c.disk.Ballot)
 	}
@@ -78,9 +78,9 @@ func TestLearnWaitsForCeiling(t *testing.T) {
 
 func TestAcceptorFollowsPaxos(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		asked []Message
-		want  string // the last reply, followed by the ballot of the refusal or of the returned record
+		name     string
+		messages []Message
+		want     string // the last reply, followed by the ballot of the refusal or of the returned record
 	}{
 		{"a first prepare is granted", []Message{prepare(bal(10, 1))}, "promised"},
 		{"a lower prepare is refused", []Message{prepare(bal(10, 2)), prepare(bal(10, 1))}, "refused a-2"},
@@ -108,9 +108,9 @@ func TestAcceptorFollowsPaxos(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := newCopy(100, Stamp{})
-			c.a.Raise(5)
+			c.a.RaiseFloor(5)
 			var answer Answer
-			for _, m := range tc.asked {
+			for _, m := range tc.messages {
 				answer = c.ask(m)
 			}
 			got := answer.Reply.String()
@@ -128,10 +128,10 @@ func TestAcceptorFollowsPaxos(t *testing.T) {
 
 func TestRequestsWaitForPendingAccept(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		asked Message
-		first Step   // the request's step while an accept at bal(10, 1) is being stored
-		then  string // the request's answer once that accept is durable
+		name       string
+		msg        Message
+		wantStep   Step   // the request's step while an accept at bal(10, 1) is being stored
+		wantAnswer string // the request's answer once that accept is durable
 	}{
 		{"a higher prepare waits and returns the new record", prepare(bal(11, 1)), AwaitTurn, "promised a-1"},
 		{"a lower prepare is refused at once", prepare(bal(9, 1)), Done, "refused"},
@@ -150,18 +150,18 @@ func TestRequestsWaitForPendingAccept(t *testing.T) {
 			if s := writer.Step(); s != StoreRecord {
 				t.Fatalf("the accept's second step is %d, want StoreRecord", s)
 			}
-			if c.a.Free("k", 11) || !c.a.Free("another key", 11) || c.a.Free("another key", 100) {
+			if c.a.CanPrepareNow("k", 11) || !c.a.CanPrepareNow("another key", 11) || c.a.CanPrepareNow("another key", 100) {
 				t.Error("Free is wrong; want true only if the key is unlocked and the time is below the ceiling")
 			}
-			now := tc.asked
-			now.Now = true
-			impatient := c.a.Begin("k", now)
-			if s := impatient.Step(); tc.first == AwaitTurn && (s != Done || impatient.Answer().Reply != 0) {
-				t.Fatalf("non-blocking request: step %d, answer %+v; want Done and no answer", s, impatient.Answer())
+			noWaitMsg := tc.msg
+			noWaitMsg.Now = true
+			noWaitReq := c.a.Begin("k", noWaitMsg)
+			if s := noWaitReq.Step(); tc.wantStep == AwaitTurn && (s != Done || noWaitReq.Answer().Reply != 0) {
+				t.Fatalf("non-blocking request: step %d, answer %+v; want Done and no answer", s, noWaitReq.Answer())
 			}
-			q := c.a.Begin("k", tc.asked)
-			if s := q.Step(); s != tc.first {
-				t.Fatalf("step %d, want %d", s, tc.first)
+			q := c.a.Begin("k", tc.msg)
+			if s := q.Step(); s != tc.wantStep {
+				t.Fatalf("step %d, want %d", s, tc.wantStep)
 			}
 			other := c.a.Begin("another key", prepare(bal(9, 1)))
 			if s := other.Step(); s != LoadRecord {
@@ -186,8 +186,8 @@ func TestRequestsWaitForPendingAccept(t *testing.T) {
 			if b := q.Answer().Record.Ballot; !b.IsZero() {
 				got += " " + b.String()
 			}
-			if got != tc.then {
-				t.Errorf("answer %q, want %q", got, tc.then)
+			if got != tc.wantAnswer {
+				t.Errorf("answer %q, want %q", got, tc.wantAnswer)
 			}
 		})
 	}
@@ -229,7 +229,7 @@ func TestPromisesSurviveRestart(t *testing.T) {
 			t.Errorf("%v at %v after a restart: %+v, want it refused by the floor", m.Phase, m.ballot(), a)
 		}
 	}
-	c.a.Raised(200)
+	c.a.CeilingRaised(200)
 	if a := c.ask(prepare(bal(100, 1))); a.Reply != Promised {
 		t.Errorf("a prepare above the floor got %v, want Promised", a.Reply)
 	}
@@ -237,12 +237,12 @@ func TestPromisesSurviveRestart(t *testing.T) {
 
 func TestFloorNeverExceedsCeiling(t *testing.T) {
 	a := NewAcceptor(0)
-	a.Raised(100)
-	a.Raise(200)
+	a.CeilingRaised(100)
+	a.RaiseFloor(200)
 	if a.Floor() != 100 {
 		t.Errorf("floor %v, ceiling %v; want them equal", a.Floor(), a.Ceiling())
 	}
-	a.Raised(50)
+	a.CeilingRaised(50)
 	if a.Ceiling() != 100 {
 		t.Errorf("the ceiling fell to %v", a.Ceiling())
 	}
@@ -251,13 +251,13 @@ func TestFloorNeverExceedsCeiling(t *testing.T) {
 func TestFloorRisesWithTime(t *testing.T) {
 	a := NewAcceptor(0)
 	now := TimeOf(time.UnixMilli(1_000_000))
-	a.Raised(now.Add(time.Second))
+	a.CeilingRaised(now.Add(time.Second))
 	a.Tick(now)
-	if want := now.Add(-Window); a.Floor() != want {
+	if want := now.Add(-PromiseWindow); a.Floor() != want {
 		t.Errorf("floor %v, want %v", a.Floor(), want)
 	}
 	a.Tick(Time(5)) // a time close to zero
-	if want := now.Add(-Window); a.Floor() != want {
+	if want := now.Add(-PromiseWindow); a.Floor() != want {
 		t.Errorf("floor %v after an early time, want %v", a.Floor(), want)
 	}
 }
@@ -276,7 +276,7 @@ func TestRedundantPromisesAreForgotten(t *testing.T) {
 		t.Errorf("a write cost %d reads of the record, want 1", c.loads)
 	}
 	c.ask(prepare(bal(20, 1)))
-	c.a.Raise(21)
+	c.a.RaiseFloor(21)
 	if n := c.a.Promises(); n != 0 {
 		t.Errorf("%d promises are remembered, want 0: the floor makes the promise redundant", n)
 	}
@@ -289,8 +289,8 @@ func TestRedundantPromisesAreForgotten(t *testing.T) {
 
 func TestTooManyPromisesRaiseTheFloor(t *testing.T) {
 	a := NewAcceptor(0)
-	a.limit = 100
-	a.Raised(1 << 40)
+	a.maxKeys = 100
+	a.CeilingRaised(1 << 40)
 	for i := range 1000 {
 		q := a.Begin(fmt.Sprint(i), prepare(bal(1000+i, 1)))
 		q.Step()
@@ -298,8 +298,8 @@ func TestTooManyPromisesRaiseTheFloor(t *testing.T) {
 		if q.Step(); q.Answer().Reply != Promised {
 			t.Fatalf("promise %d: %+v", i, q.Answer())
 		}
-		if a.Promises() > a.limit {
-			t.Fatalf("%d promises are remembered, limit %d", a.Promises(), a.limit)
+		if a.Promises() > a.maxKeys {
+			t.Fatalf("%d promises are remembered, limit %d", a.Promises(), a.maxKeys)
 		}
 	}
 	for i := range 1000 { // every promise still holds: it is either remembered or covered by the floor
@@ -311,33 +311,33 @@ func TestTooManyPromisesRaiseTheFloor(t *testing.T) {
 }
 
 func TestDamagedCopyGivesNoAnswer(t *testing.T) {
-	anew := prepare(bal(10, 1))
-	anew.Unconditional = true
+	unconditional := prepare(bal(10, 1))
+	unconditional.Unconditional = true
 	for _, tc := range []struct {
-		name   string
-		m      Message
-		answer bool
+		name       string
+		m          Message
+		wantAnswer bool
 	}{
 		{"prepare", prepare(bal(10, 1)), false},
 		{"look", Message{Phase: Look}, false},
 		{"accept", accept(bal(10, 1)), false},
 		{"learn", learn(bal(10, 1), 5), false},
-		{"prepare of an unconditional write", anew, true},
+		{"prepare of an unconditional write", unconditional, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			a := NewAcceptor(0)
-			a.Raised(100)
+			a.CeilingRaised(100)
 			q := a.Begin("k", tc.m)
 			if s := q.Step(); s != LoadRecord {
 				t.Fatalf("step %d", s)
 			}
-			if got := q.Unreadable(); got != tc.answer {
+			if got := q.Unreadable(); got != tc.wantAnswer {
 				t.Fatalf("Unreadable() = %v, want the opposite", got)
 			}
 			if q.Step() != Done {
 				t.Fatal("the request has not finished; want step Done")
 			}
-			if got := q.Answer(); (got.Reply != 0) != tc.answer || got.Damaged != tc.answer {
+			if got := q.Answer(); (got.Reply != 0) != tc.wantAnswer || got.Damaged != tc.wantAnswer {
 				t.Errorf("answer %+v", got)
 			}
 			next := a.Begin("k", prepare(bal(20, 1)))
@@ -352,14 +352,14 @@ func TestDamagedCopyGivesNoAnswer(t *testing.T) {
 // passes its evidence time.
 func TestLearnIsCheckedBeforeItsValueIsFetched(t *testing.T) {
 	a := NewAcceptor(0)
-	a.Raised(100)
+	a.CeilingRaised(100)
 	q := a.Begin("k", learn(bal(5, 1), 20))
 	q.Step()
 	q.Loaded(Record{Ballot: bal(3, 1), Kind: Data})
 	if step := q.Step(); step != StoreRecord {
 		t.Fatalf("Learn above the floor: step %v, want StoreRecord", step)
 	}
-	a.Raise(50)
+	a.RaiseFloor(50)
 	late := a.Begin("k", accept(bal(60, 1)))
 	if step := late.Step(); step != AwaitTurn {
 		t.Errorf("accept during the Learn's fetch: step %v, want AwaitTurn", step)
@@ -379,24 +379,24 @@ func TestLearnIsCheckedBeforeItsValueIsFetched(t *testing.T) {
 // A node that rejoins a partition discards its old copies. The acceptor must forget that they were stored, but must
 // keep its promises.
 func TestForgetKeepsOnlyPromises(t *testing.T) {
-	for _, during := range []bool{false, true} {
+	for _, midRequest := range []bool{false, true} {
 		c := newCopy(100, bal(5, 1))
 		c.ask(prepare(bal(8, 1)))
 		q := c.a.Begin("k", learn(bal(5, 1), 50))
-		if during {
+		if midRequest {
 			q.Step()
 			q.Loaded(c.disk) // the request now holds the key's lock and has read the record
 		}
 		c.a.Forget(func(k string) bool { return k == "k" })
-		if during {
-			c.carry(&q)
+		if midRequest {
+			c.run(&q)
 		}
 		c.disk = Record{}
 		if a := c.ask(learn(bal(5, 1), 50)); a.Reply != Accepted || c.disk.Ballot != bal(5, 1) {
-			t.Errorf("Learn after Forget (mid-request: %v): got %+v with %v on disk; want the record stored", during, a, c.disk.Ballot)
+			t.Errorf("Learn after Forget (mid-request: %v): got %+v with %v on disk; want the record stored", midRequest, a, c.disk.Ballot)
 		}
 		if a := c.ask(prepare(bal(7, 1))); a.Reply != Refused {
-			t.Errorf("prepare below the promise after Forget (mid-request: %v): got %+v, want Refused", during, a)
+			t.Errorf("prepare below the promise after Forget (mid-request: %v): got %+v, want Refused", midRequest, a)
 		}
 	}
 }

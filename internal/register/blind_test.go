@@ -8,9 +8,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// damaged starts a request for m and reports the copy as unreadable if the request tries to load it. It returns the
+// beginDamaged starts a request for m and reports the copy as unreadable if the request tries to load it. It returns the
 // request and its next step.
-func (c *copied) damaged(t *testing.T, m Message) (*Request, Step) {
+func (c *testCopy) beginDamaged(t *testing.T, m Message) (*Request, Step) {
 	t.Helper()
 	q := c.a.Begin("k", m)
 	if s := q.Step(); s == LoadRecord {
@@ -19,9 +19,11 @@ func (c *copied) damaged(t *testing.T, m Message) (*Request, Step) {
 	return &q, q.Step()
 }
 
-// anew returns the Prepare of an unconditional write, which even a damaged copy may answer. Such a write is called
+// unconditionalPrepare returns the Prepare of an unconditional write, which even a damaged copy may answer. Such a write is called
 // blind if it replaces a state that can no longer be read.
-func anew(b Stamp) Message { return Message{Phase: Prepare, Ballot: b, Unconditional: true} }
+func unconditionalPrepare(b Stamp) Message {
+	return Message{Phase: Prepare, Ballot: b, Unconditional: true}
+}
 
 // A damaged copy knows an upper bound of the ballots that it may have accepted. It promises only ballots above that
 // bound, and reports the bound in Answer.Rests.
@@ -34,25 +36,25 @@ func TestDamagedCopyPromisesOnlyAboveItsBound(t *testing.T) {
 		}
 	}
 	other := c.a.Begin("other", accept(bal(25, 1)))
-	c.carry(&other)
+	c.run(&other)
 	for _, step := range []struct {
 		name string
 		m    Message
 		want Answer
 	}{
-		{"a prepare below the accepted ballot", anew(bal(15, 3)), Answer{Reply: Refused, Rests: bal(25, 1)}},
+		{"a prepare below the accepted ballot", unconditionalPrepare(bal(15, 3)), Answer{Reply: Refused, Rests: bal(25, 1)}},
 		{"a Learn, which may be older than the lost record", learn(bal(30, 1), 90), Answer{}},
-		{"a prepare above all stored ballots", anew(bal(30, 3)), Answer{Reply: Promised, Damaged: true, Rests: bal(25, 1)}},
+		{"a prepare above all stored ballots", unconditionalPrepare(bal(30, 3)), Answer{Reply: Promised, Damaged: true, Rests: bal(25, 1)}},
 		{"a prepare that needs the old record", prepare(bal(40, 1)), Answer{}},
-		{"another promise", anew(bal(31, 3)), Answer{Reply: Promised, Damaged: true, Rests: bal(25, 1)}},
+		{"another promise", unconditionalPrepare(bal(31, 3)), Answer{Reply: Promised, Damaged: true, Rests: bal(25, 1)}},
 		{"an accept below the promise", accept(bal(30, 3)), Answer{Reply: Refused, Rests: bal(31, 3)}},
 	} {
-		q, s := c.damaged(t, step.m)
+		q, s := c.beginDamaged(t, step.m)
 		if got := q.Answer(); s != Done || got.Reply != step.want.Reply || got.Damaged != step.want.Damaged || got.Rests != step.want.Rests {
 			t.Errorf("%s: step %v, answer %+v, want %+v", step.name, s, got, step.want)
 		}
 	}
-	q, s := c.damaged(t, accept(bal(31, 3)))
+	q, s := c.beginDamaged(t, accept(bal(31, 3)))
 	if s != StoreRecord {
 		t.Fatalf("accept at the promised ballot: step %v, want StoreRecord", s)
 	}
@@ -60,7 +62,7 @@ func TestDamagedCopyPromisesOnlyAboveItsBound(t *testing.T) {
 	if q.Step(); q.Answer().Reply != Accepted {
 		t.Errorf("accept at the promised ballot: got %+v, want Accepted", q.Answer())
 	}
-	if q, _ := c.damaged(t, anew(bal(32, 1))); q.Answer().Rests != bal(31, 3) {
+	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(32, 1))); q.Answer().Rests != bal(31, 3) {
 		t.Errorf("after being damaged again, the copy reports the bound %v, want 1f-3", q.Answer().Rests)
 	}
 }
@@ -68,52 +70,54 @@ func TestDamagedCopyPromisesOnlyAboveItsBound(t *testing.T) {
 // An acceptor keeps an upper limit for its ballots on disk (the ceiling). After a restart, a damaged copy uses that
 // limit as its bound.
 func TestBoundOfDamagedCopySurvivesRestart(t *testing.T) {
-	c := &copied{a: NewAcceptor(50)}
-	c.a.Raised(100)
-	if q, _ := c.damaged(t, anew(bal(49, 1))); q.Answer().Reply != Refused {
+	c := &testCopy{a: NewAcceptor(50)}
+	c.a.CeilingRaised(100)
+	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(49, 1))); q.Answer().Reply != Refused {
 		t.Errorf("prepare below the ceiling from before the restart: got %+v, want Refused", q.Answer())
 	}
-	if q, _ := c.damaged(t, anew(bal(60, 1))); q.Answer().Reply != Promised || q.Answer().Rests != (Stamp{Time: 50}) {
+	if q, _ := c.beginDamaged(t, unconditionalPrepare(bal(60, 1))); q.Answer().Reply != Promised || q.Answer().Rests != (Stamp{Time: 50}) {
 		t.Errorf("prepare above the old ceiling: got %+v, want a promise with that ceiling as its bound", q.Answer())
 	}
 }
 
-// lost returns the promise of a damaged copy that may have held any ballot up to b.
-func lost(b int) Answer { return Answer{Reply: Promised, Damaged: true, Rests: bal(b, 1), Floor: 5} }
+// damagedPromise returns the promise of a damaged copy that may have held any ballot up to b.
+func damagedPromise(b int) Answer {
+	return Answer{Reply: Promised, Damaged: true, Rests: bal(b, 1), Floor: 5}
+}
 
-func shown(r Record) Answer { return Answer{Reply: Promised, Record: r, Floor: 5} }
+func soundPromise(r Record) Answer { return Answer{Reply: Promised, Record: r, Floor: 5} }
 
 // Promises from damaged copies count when too few sound (undamaged) copies promise. If a sound copy is above the bounds
 // of all damaged copies, it holds the newest state. Otherwise the newest state is unknown.
 func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
-	value, grave, silent := state(Data, 0x21, 0x20, 0x10), state(Tombstone, 0x21, 0x20, 0x10), Answer{}
-	taker, first := Entry{Operation: bal(40, 9), SentBefore: true}, Entry{Operation: bal(40, 9)}
+	value, tombstone, silent := makeRecord(Data, 0x21, 0x20, 0x10), makeRecord(Tombstone, 0x21, 0x20, 0x10), Answer{}
+	takeover, first := Entry{Operation: bal(40, 9), SentBefore: true}, Entry{Operation: bal(40, 9)}
 	for _, tc := range []struct {
-		name   string
-		change Change
-		entry  Entry
-		seen   []Answer // answers of nodes 1 to 3; the zero Answer means that the node is unreachable
-		want   string
-		past   []Past
+		name        string
+		change      Change
+		entry       Entry
+		seen        []Answer // answers of nodes 1 to 3; the zero Answer means that the node is unreachable
+		want        string
+		wantHistory []HistoryEntry
 	}{
-		{"sound copies are preferred", put, first, []Answer{lost(0x30), shown(value), shown(value)}, "propose value 50-9 then replaced 50-9", []Past{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
-		{"the write waits for sound copies", put, first, []Answer{lost(0x30), shown(value)}, "undecided", nil},
-		{"a damaged copy and a possibly older sound copy", put, first, []Answer{lost(0x30), shown(value), silent}, "propose value 50-9 then replaced 50-9", []Past{{Version: bal(0x30, 1)}}},
-		{"two damaged copies", put, first, []Answer{lost(0x30), lost(0x31)}, "propose value 50-9 then replaced 50-9", []Past{{Version: bal(0x31, 1)}}},
-		{"a delete writes a tombstone", del, first, []Answer{lost(0x30), lost(0x31)}, "propose tombstone 50-9 then replaced 50-9", []Past{{Version: bal(0x31, 1)}}},
-		{"a delete where there may be a value", del, first, []Answer{lost(0x30), shown(grave), silent}, "propose tombstone 50-9 then replaced 50-9", []Past{{Version: bal(0x30, 1)}}},
-		{"the sound copy is newer", put, first, []Answer{lost(0x20), shown(grave), silent}, "propose value 50-9 then done 50-9", []Past{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
-		{"a delete only proposes a newer sound tombstone again", del, first, []Answer{lost(0x20), shown(grave), silent}, "propose tombstone 20-1 then done 20-1", []Past{{bal(0x10, 1), bal(0xf, 1)}}},
-		{"one damaged copy is not a majority", put, first, []Answer{lost(0x30), silent, silent}, "no quorum for partition 0: 0 of 3 replicas answered; nothing was written: the node cannot be reached", nil},
-		{"a damaged copy without a bound does not count", put, first, []Answer{{Reply: Promised, Damaged: true}, shown(value), silent}, "no quorum for partition 0: 1 of 3 replicas answered; nothing was written: the node cannot be reached", nil},
-		{"the lost record may be an earlier coordinator's attempt", put, taker, []Answer{lost(0x45), lost(0x30)}, "unknown", nil},
-		{"an earlier attempt is found, but a lost record may have replaced it", put, taker, []Answer{lost(0x46), shown(mine(Data, 0x45, 0x45, 0x20)), silent}, "unknown", nil},
-		{"an earlier attempt above the bound is completed", put, taker, []Answer{lost(0x44), shown(mine(Data, 0x45, 0x45, 0x20)), silent}, "propose value 45-9 then replaced 45-9", []Past{{bal(0x20, 1), bal(0x1f, 1)}}},
-		{"the lost records are older than the operation", put, taker, []Answer{lost(0x26), lost(0x27)}, "propose value 50-9 then replaced 50-9", []Past{{Version: bal(0x27, 1)}}},
+		{"sound copies are preferred", put, first, []Answer{damagedPromise(0x30), soundPromise(value), soundPromise(value)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
+		{"the write waits for sound copies", put, first, []Answer{damagedPromise(0x30), soundPromise(value)}, "undecided", nil},
+		{"a damaged copy and a possibly older sound copy", put, first, []Answer{damagedPromise(0x30), soundPromise(value), silent}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x30, 1)}}},
+		{"two damaged copies", put, first, []Answer{damagedPromise(0x30), damagedPromise(0x31)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x31, 1)}}},
+		{"a delete writes a tombstone", del, first, []Answer{damagedPromise(0x30), damagedPromise(0x31)}, "propose tombstone 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x31, 1)}}},
+		{"a delete where there may be a value", del, first, []Answer{damagedPromise(0x30), soundPromise(tombstone), silent}, "propose tombstone 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x30, 1)}}},
+		{"the sound copy is newer", put, first, []Answer{damagedPromise(0x20), soundPromise(tombstone), silent}, "propose value 50-9 then done 50-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}, {bal(0x10, 1), bal(0xf, 1)}}},
+		{"a delete only proposes a newer sound tombstone again", del, first, []Answer{damagedPromise(0x20), soundPromise(tombstone), silent}, "propose tombstone 20-1 then done 20-1", []HistoryEntry{{bal(0x10, 1), bal(0xf, 1)}}},
+		{"one damaged copy is not a majority", put, first, []Answer{damagedPromise(0x30), silent, silent}, "no quorum for partition 0: 0 of 3 replicas answered; nothing was written: the node cannot be reached", nil},
+		{"a damaged copy without a bound does not count", put, first, []Answer{{Reply: Promised, Damaged: true}, soundPromise(value), silent}, "no quorum for partition 0: 1 of 3 replicas answered; nothing was written: the node cannot be reached", nil},
+		{"the lost record may be an earlier coordinator's attempt", put, takeover, []Answer{damagedPromise(0x45), damagedPromise(0x30)}, "unknown", nil},
+		{"an earlier attempt is found, but a lost record may have replaced it", put, takeover, []Answer{damagedPromise(0x46), soundPromise(ownRecord(Data, 0x45, 0x45, 0x20)), silent}, "unknown", nil},
+		{"an earlier attempt above the bound is completed", put, takeover, []Answer{damagedPromise(0x44), soundPromise(ownRecord(Data, 0x45, 0x45, 0x20)), silent}, "propose value 45-9 then replaced 45-9", []HistoryEntry{{bal(0x20, 1), bal(0x1f, 1)}}},
+		{"the lost records are older than the operation", put, takeover, []Answer{damagedPromise(0x26), damagedPromise(0x27)}, "propose value 50-9 then replaced 50-9", []HistoryEntry{{Version: bal(0x27, 1)}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewWrite(tc.change, Value{}, tc.entry)
-			o.Begin(three, bal(0x50, 9))
+			o.Begin(threeReplicas, bal(0x50, 9))
 			round := o.Outbox()[0].Round
 			for i, a := range tc.seen {
 				if a.Reply == 0 {
@@ -122,10 +126,10 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 				}
 				o.Deliver(ring.NodeID(i+1), round, a)
 			}
-			if r := o.proposal; r != nil && !slices.Equal(r.History, tc.past) {
-				t.Errorf("history %v, want %v", r.History, tc.past)
+			if r := o.proposal; r != nil && !slices.Equal(r.History, tc.wantHistory) {
+				t.Errorf("history %v, want %v", r.History, tc.wantHistory)
 			}
-			if got := verdict(o); got != tc.want {
+			if got := acceptAndDescribe(o); got != tc.want {
 				t.Errorf("%s, want %s", got, tc.want)
 			}
 		})
@@ -136,24 +140,24 @@ func TestBlindWriteReplacesDamagedCopies(t *testing.T) {
 // if it includes damaged copies.
 func TestBlindWriteWaitsForSoundCopies(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	round := o.Outbox()[0].Round
-	o.Deliver(1, round, lost(0x30))
-	o.Deliver(2, round, shown(state(Data, 0x21, 0x20, 0x10)))
+	o.Deliver(1, round, damagedPromise(0x30))
+	o.Deliver(2, round, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10)))
 	if o.Phase() != Prepare {
 		t.Fatalf("the write moved on to %v; want it to wait while a sound majority is possible", o.Phase())
 	}
 	o.Timeout()
-	if !o.Overwrites() || o.Quorums() != 1 {
-		t.Errorf("after the timeout: phase %v, %d quorums, Overwrites() = %v; want 1 quorum and true", o.Phase(), o.Quorums(), o.Overwrites())
+	if !o.IsOverwriting() || o.Quorums() != 1 {
+		t.Errorf("after the timeout: phase %v, %d quorums, Overwrites() = %v; want 1 quorum and true", o.Phase(), o.Quorums(), o.IsOverwriting())
 	}
 	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	o.Begin(ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}, bal(0x50, 9))
-	o.Deliver(1, round, lost(0x30))
+	o.Deliver(1, round, damagedPromise(0x30))
 	o.Deliver(2, round, Answer{Reply: Refused, Rests: bal(0x60, 1)})
-	o.Deliver(3, round, shown(state(Data, 0x21, 0x20, 0x10)))
-	o.Deliver(4, round, lost(0x31))
-	if o.Timeout(); o.Phase() != 0 || o.Overwrites() {
+	o.Deliver(3, round, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10)))
+	o.Deliver(4, round, damagedPromise(0x31))
+	if o.Timeout(); o.Phase() != 0 || o.IsOverwriting() {
 		t.Errorf("the write moved on to %v after the timeout; want a retry, because a sound copy refused", o.Phase())
 	}
 }
@@ -161,14 +165,14 @@ func TestBlindWriteWaitsForSoundCopies(t *testing.T) {
 // A sound copy that refused one ballot may still promise a higher one. So the write retries instead of relying on
 // damaged copies.
 func TestRefusingSoundCopyIsAskedAgain(t *testing.T) {
-	refused, value := Answer{Reply: Refused, Rests: bal(0x60, 1)}, shown(state(Data, 0x21, 0x20, 0x10))
+	refused, value := Answer{Reply: Refused, Rests: bal(0x60, 1)}, soundPromise(makeRecord(Data, 0x21, 0x20, 0x10))
 	for name, seen := range map[string][]Answer{
-		"refusal comes last":             {lost(0x30), value, refused},
-		"refusal comes first":            {refused, lost(0x30), value},
-		"refusal and two damaged copies": {refused, lost(0x30), lost(0x31)},
+		"refusal comes last":             {damagedPromise(0x30), value, refused},
+		"refusal comes first":            {refused, damagedPromise(0x30), value},
+		"refusal and two damaged copies": {refused, damagedPromise(0x30), damagedPromise(0x31)},
 	} {
 		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-		o.Begin(three, bal(0x50, 9))
+		o.Begin(threeReplicas, bal(0x50, 9))
 		round := o.Outbox()[0].Round
 		for i, a := range seen {
 			o.Deliver(ring.NodeID(i+1), round, a)
@@ -183,17 +187,17 @@ func TestRefusingSoundCopyIsAskedAgain(t *testing.T) {
 func TestOnlyUnconditionalWritesReplaceDamagedCopies(t *testing.T) {
 	for name, o := range map[string]*Operation{
 		"put if absent": NewWrite(putAbsent, Value{}, Entry{Operation: bal(40, 9)}),
-		"put over":      NewWrite(putOver20, Value{}, Entry{Operation: bal(40, 9)}),
+		"put over":      NewWrite(putIfMatch20, Value{}, Entry{Operation: bal(40, 9)}),
 		"settle":        NewSettle(),
 		"mend":          NewMend(3),
 	} {
-		o.Begin(three, bal(0x50, 9))
+		o.Begin(threeReplicas, bal(0x50, 9))
 		if o.Outbox()[0].Unconditional {
 			t.Errorf("%s: damaged copies are asked for a promise", name)
 		}
 	}
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	if !o.Outbox()[0].Unconditional {
 		t.Error("put: damaged copies are not asked for a promise")
 	}
@@ -207,24 +211,24 @@ func TestBlindWriteFindsItsEarlierAttempt(t *testing.T) {
 		seen  Record
 		want  string
 	}{
-		{"the attempt is the newest record", 0x30, mine(Data, 0x50, 0x50), "propose value 50-9 then replaced 50-9"},
+		{"the attempt is the newest record", 0x30, ownRecord(Data, 0x50, 0x50), "propose value 50-9 then replaced 50-9"},
 		{"the attempt is not found", 0x30, Record{}, "propose value 60-9 then replaced 60-9"},
 		{"the attempt may be in the damaged copy", 0x51, Record{}, "unknown"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-			o.Begin(three, bal(0x50, 9))
+			o.Begin(threeReplicas, bal(0x50, 9))
 			round := o.Outbox()[0].Round
-			o.Deliver(1, round, lost(0x30))
-			o.Deliver(2, round, lost(0x30))
+			o.Deliver(1, round, damagedPromise(0x30))
+			o.Deliver(2, round, damagedPromise(0x30))
 			o.Outbox()
 			o.Timeout()
-			o.Begin(three, bal(0x60, 9))
+			o.Begin(threeReplicas, bal(0x60, 9))
 			round = o.Outbox()[0].Round
 			o.Fail(3, round, ErrUnreachable)
-			o.Deliver(1, round, lost(tc.bound))
-			o.Deliver(2, round, shown(tc.seen))
-			if got := verdict(o); got != tc.want {
+			o.Deliver(1, round, damagedPromise(tc.bound))
+			o.Deliver(2, round, soundPromise(tc.seen))
+			if got := acceptAndDescribe(o); got != tc.want {
 				t.Errorf("%s, want %s", got, tc.want)
 			}
 			var unknown *UnknownError
@@ -238,8 +242,8 @@ func TestBlindWriteFindsItsEarlierAttempt(t *testing.T) {
 // A write retries and finds the record of a blind write. If its first attempt is at or below the bound in that record's
 // history, its outcome is unknown. An attempt above the bound cannot have been replaced by the blind write.
 func TestOutcomeOfWriteBelowBlindWriteIsUnknown(t *testing.T) {
-	blind := state(Data, 0x58, 0x58)
-	blind.History = []Past{{Version: bal(0x50, 1)}}
+	blind := makeRecord(Data, 0x58, 0x58)
+	blind.History = []HistoryEntry{{Version: bal(0x50, 1)}}
 	for _, tc := range []struct {
 		name          string
 		first, second int // ballots of the retrying write's two attempts
@@ -250,15 +254,15 @@ func TestOutcomeOfWriteBelowBlindWriteIsUnknown(t *testing.T) {
 		{"first attempt above the blind write", 0x59, 0x60, "propose value 60-9 then replaced 60-9"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			base := state(Data, 0x21, 0x20, 0x10)
+			base := makeRecord(Data, 0x21, 0x20, 0x10)
 			o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-			o.Begin(three, bal(tc.first, 9))
-			promise(o, 5, base, base)
+			o.Begin(threeReplicas, bal(tc.first, 9))
+			deliverPromises(o, 5, base, base)
 			o.Outbox()
 			o.Timeout()
-			o.Begin(three, bal(tc.second, 9))
-			promise(o, 5, blind, base)
-			if got := verdict(o); got != tc.want {
+			o.Begin(threeReplicas, bal(tc.second, 9))
+			deliverPromises(o, 5, blind, base)
+			if got := acceptAndDescribe(o); got != tc.want {
 				t.Errorf("%s, want %s", got, tc.want)
 			}
 		})

@@ -65,8 +65,8 @@ func (c *Clock) Now(wall time.Time) Stamp {
 
 // Time is the hybrid time at the given moment. Later stamps lie above it.
 func (c *Clock) Time(wall time.Time) Time {
-	if passed := wall.Sub(c.wall); passed > 0 && !c.wall.IsZero() {
-		c.last += Time(min(passed, maxElapsed) / counterTick)
+	if elapsed := wall.Sub(c.wall); elapsed > 0 && !c.wall.IsZero() {
+		c.last += Time(min(elapsed, maxElapsed) / counterTick)
 	}
 	c.wall = wall
 	c.last = max(c.last, TimeOf(wall))
@@ -75,14 +75,14 @@ func (c *Clock) Time(wall time.Time) Time {
 
 // Merge advances the clock to a time that another node sent. If that time exceeds both the hybrid time and the wall
 // clock plus MaxAhead, Merge rejects it with *SkewError. The caller must then ignore the message that carried the time.
-func (c *Clock) Merge(heard Time, wall time.Time) error {
-	if heard <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time
+func (c *Clock) Merge(remote Time, wall time.Time) error {
+	if remote <= c.Time(wall) { // advance the clock first, so that elapsed time is not added to the received time
 		return nil // a time in this clock's past is harmless, even if the wall clock was set back
 	}
-	if heard > TimeOf(wall.Add(MaxAhead)) {
-		return &SkewError{Ahead: heard.Wall().Sub(wall)}
+	if remote > TimeOf(wall.Add(MaxAhead)) {
+		return &SkewError{Ahead: remote.Wall().Sub(wall)}
 	}
-	c.last = heard
+	c.last = remote
 	return nil
 }
 

@@ -32,12 +32,12 @@ func TestClockGoesOnSlowlyWhileTheWallClockIsBehind(t *testing.T) {
 		wall = wall.Add(100 * time.Millisecond)
 		c.Time(wall)
 	}
-	if passed := c.Time(wall).Wall().Sub(first.Wall()); passed < 4*time.Second || passed > 5*time.Second {
-		t.Errorf("hybrid time advanced by %v in 10 s, want 4 to 5 s", passed)
+	if elapsed := c.Time(wall).Wall().Sub(first.Wall()); elapsed < 4*time.Second || elapsed > 5*time.Second {
+		t.Errorf("hybrid time advanced by %v in 10 s, want 4 to 5 s", elapsed)
 	}
 	before := c.Time(wall)
-	if passed := c.Time(wall.Add(30 * time.Minute)).Wall().Sub(before.Wall()); passed > time.Second {
-		t.Errorf("a correction of the wall clock by half an hour moved hybrid time by %v, want at most 1 s", passed)
+	if elapsed := c.Time(wall.Add(30 * time.Minute)).Wall().Sub(before.Wall()); elapsed > time.Second {
+		t.Errorf("a correction of the wall clock by half an hour moved hybrid time by %v, want at most 1 s", elapsed)
 	}
 	if now := c.Time(wall.Add(2 * time.Hour)); now != TimeOf(wall.Add(2*time.Hour)) {
 		t.Errorf("hybrid time is %v; want it to match the wall clock, which has caught up", now.Wall())
@@ -48,17 +48,17 @@ func TestClocksDoNotDriveEachOtherAhead(t *testing.T) {
 	for _, ahead := range []time.Duration{0, time.Hour} {
 		wall := time.UnixMilli(1_000_000)
 		clocks := []Clock{NewClock(1, 0), NewClock(2, 0), NewClock(3, 0)}
-		heard := TimeOf(wall.Add(ahead))
+		remote := TimeOf(wall.Add(ahead))
 		for i := range 1000 {
 			wall = wall.Add(10 * time.Millisecond)
 			c := &clocks[i%3]
-			if err := c.Merge(heard, wall); err != nil {
+			if err := c.Merge(remote, wall); err != nil {
 				t.Fatal(err)
 			}
-			heard = c.Time(wall)
+			remote = c.Time(wall)
 		}
-		if still := heard.Wall().Sub(wall); still > max(0, ahead-5*time.Second) {
-			t.Errorf("hybrid time started %v ahead and is %v ahead after 10 s; want no lead, or at least 5 s less", ahead, still)
+		if lead := remote.Wall().Sub(wall); lead > max(0, ahead-5*time.Second) {
+			t.Errorf("hybrid time started %v ahead and is %v ahead after 10 s; want no lead, or at least 5 s less", ahead, lead)
 		}
 	}
 }
@@ -75,9 +75,9 @@ func TestClockBeginsAtTheCeiling(t *testing.T) {
 func TestClockPassesMergedTime(t *testing.T) {
 	wall := time.UnixMilli(1_000_000)
 	for _, tc := range []struct {
-		name  string
-		ahead time.Duration
-		taken bool
+		name       string
+		ahead      time.Duration
+		wantMerged bool
 	}{
 		{"behind", -time.Hour, true},
 		{"a second ahead", time.Second, true},
@@ -87,16 +87,16 @@ func TestClockPassesMergedTime(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			c := NewClock(1, 0)
 			before := c.Now(wall)
-			heard := TimeOf(wall.Add(tc.ahead))
-			err := c.Merge(heard, wall)
-			if skew := (*SkewError)(nil); (err == nil) != tc.taken || err != nil && !errors.As(err, &skew) {
-				t.Fatalf("Merge = %v, want success: %v", err, tc.taken)
+			remote := TimeOf(wall.Add(tc.ahead))
+			err := c.Merge(remote, wall)
+			if skew := (*SkewError)(nil); (err == nil) != tc.wantMerged || err != nil && !errors.As(err, &skew) {
+				t.Fatalf("Merge = %v, want success: %v", err, tc.wantMerged)
 			}
 			s := c.Now(wall)
-			if tc.taken && s.Time <= heard {
-				t.Errorf("got stamp %v, want it above the merged time %v", s, heard)
+			if tc.wantMerged && s.Time <= remote {
+				t.Errorf("got stamp %v, want it above the merged time %v", s, remote)
 			}
-			if !tc.taken && s.Time != before.Time+1 {
+			if !tc.wantMerged && s.Time != before.Time+1 {
 				t.Errorf("a refused time moved the clock from %v to %v", before, s)
 			}
 		})

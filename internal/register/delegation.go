@@ -22,8 +22,8 @@ type Report struct {
 	Clock Time
 }
 
-// answers reports whether r is a definite result: either success or ErrPrecondition.
-func (r *Report) answers() bool {
+// isDefinite reports whether r is a definite result: either success or ErrPrecondition.
+func (r *Report) isDefinite() bool {
 	return r.Err == nil || errors.Is(r.Err, ErrPrecondition)
 }
 
@@ -57,14 +57,14 @@ type Order struct {
 // refusal is final only if it comes from the current coordinator. An earlier coordinator's refusal may be outdated: a
 // later coordinator may have applied the write since.
 type Delegation struct {
-	operation  Stamp
-	assignment int
-	last       Stamp   // last ballot of the current assignment; zero if the entry node itself has the assignment
-	passed     Time    // the entry node's clock must pass this time before the next assignment
-	sent       bool    // some coordinator may have sent an accept
-	proposed   Outcome // outcome of the first assignment's proposal, if that assignment was optimistic and failed
-	decided    bool
-	report     Report
+	operation         Stamp
+	assignment        int
+	lastBallot        Stamp   // last ballot of the current assignment; zero if the entry node itself has the assignment
+	minClock          Time    // the entry node's clock must pass this time before the next assignment
+	sent              bool    // some coordinator may have sent an accept
+	optimisticOutcome Outcome // outcome of the first assignment's proposal, if that assignment was optimistic and failed
+	decided           bool
+	report            Report
 }
 
 // NewDelegation begins the delegation of a write. Its argument is the write's unique ID, a stamp generated at the entry
@@ -75,77 +75,77 @@ func NewDelegation(operation Stamp) *Delegation { return &Delegation{operation: 
 // ballot that the coordinator may use; the caller gets it by calling LastBallot with a future time. lastBallot is zero
 // if the entry node itself coordinates, because the entry node always waits for its own attempt to finish and so needs
 // no limit.
-func (p *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
-	p.assignment++
-	p.last = lastBallot
-	return p.assignment, Entry{Operation: p.operation, Last: lastBallot, SentBefore: p.sent}
+func (d *Delegation) BeginAssignment(lastBallot Stamp) (assignment int, e Entry) {
+	d.assignment++
+	d.lastBallot = lastBallot
+	return d.assignment, Entry{Operation: d.operation, Last: lastBallot, SentBefore: d.sent}
 }
 
 // LastBallot is the highest ballot that any node can generate at time t.
 func LastBallot(t Time) Stamp { return Stamp{Time: t, Node: ^ring.NodeID(0)} }
 
 // Assignments is how many assignments have begun.
-func (p *Delegation) Assignments() int { return p.assignment }
+func (d *Delegation) Assignments() int { return d.assignment }
 
-// Answer processes the report for an assignment. That assignment may be over already. If the coordinator never started
+// HandleReport processes the report for an assignment. That assignment may be over already. If the coordinator never started
 // the write, r.Err says why, and r.Sent is false.
-func (p *Delegation) Answer(assignment int, r Report) {
-	current := assignment == p.assignment
+func (d *Delegation) HandleReport(assignment int, r Report) {
+	current := assignment == d.assignment
 	switch {
-	case p.decided:
-	case r.answers() && (current || r.Changed):
-		if r.Changed && r.Outcome.Version == p.proposed.Version {
-			r.Outcome = p.proposed // only the proposer knows whether the key was new
+	case d.decided:
+	case r.isDefinite() && (current || r.Changed):
+		if r.Changed && r.Outcome.Version == d.optimisticOutcome.Version {
+			r.Outcome = d.optimisticOutcome // only the proposer knows whether the key was new
 		}
-		p.decided, p.report = true, r
+		d.decided, d.report = true, r
 	case !current:
 	case r.Lost:
-		p.decided, p.report = true, r
+		d.decided, d.report = true, r
 	default:
 		if r.Sent {
-			p.markInFlight()
+			d.markInFlight()
 		}
 		if assignment == 1 { // only the first assignment can be optimistic
-			p.proposed = r.Outcome
+			d.optimisticOutcome = r.Outcome
 		}
-		p.report = r
+		d.report = r
 	}
 }
 
 // markInFlight records that Accept messages from the current coordinator may still be in flight, with ballots up to its
 // last ballot. The coordinator's clock may be ahead of the entry node's, so the coordinator may already have reached
 // its last ballot. The next coordinator must use higher ballots.
-func (p *Delegation) markInFlight() {
-	p.sent = true
-	p.passed = max(p.passed, p.last.Time)
+func (d *Delegation) markInFlight() {
+	d.sent = true
+	d.minClock = max(d.minClock, d.lastBallot.Time)
 }
 
-// Overdue records that the entry node no longer waits for the current remote coordinator. That coordinator may be dead
+// MarkOverdue records that the entry node no longer waits for the current remote coordinator. That coordinator may be dead
 // or slow.
-func (p *Delegation) Overdue() { p.markInFlight() }
+func (d *Delegation) MarkOverdue() { d.markInFlight() }
 
-// Passed is the time that the entry node's clock must have passed before the next assignment. The runner may advance
+// MinClock is the time that the entry node's clock must have passed before the next assignment. The runner may advance
 // the clock to that time instead of waiting.
-func (p *Delegation) Passed() Time { return p.passed }
+func (d *Delegation) MinClock() Time { return d.minClock }
 
 // GiveUp ends the delegation. cause says why: no coordinator is left, or the time is up.
-func (p *Delegation) GiveUp(cause error) {
-	if p.decided {
+func (d *Delegation) GiveUp(cause error) {
+	if d.decided {
 		return
 	}
-	p.decided = true
-	if _, unknown := errors.AsType[*UnknownError](cause); p.sent && !unknown {
+	d.decided = true
+	if _, unknown := errors.AsType[*UnknownError](cause); d.sent && !unknown {
 		cause = &UnknownError{cause}
 	}
-	p.report = Report{Sent: p.sent, Err: cause}
+	d.report = Report{Sent: d.sent, Err: cause}
 }
 
 // Decided reports whether the delegation is over.
-func (p *Delegation) Decided() bool { return p.decided }
+func (d *Delegation) Decided() bool { return d.decided }
 
 // Sent reports whether some coordinator may have sent an accept.
-func (p *Delegation) Sent() bool { return p.sent }
+func (d *Delegation) Sent() bool { return d.sent }
 
 // Report returns the latest report that was not ignored as outdated. Once the delegation is decided, this report is the
 // result for the client.
-func (p *Delegation) Report() Report { return p.report }
+func (d *Delegation) Report() Report { return d.report }

@@ -10,17 +10,17 @@ import (
 )
 
 var (
-	success   = Report{Outcome: Outcome{Version: bal(0x50, 9)}, Changed: true, Sent: true}
-	nothingTo = Report{Outcome: Outcome{Version: bal(0x20, 1)}}
-	refusal   = Report{Outcome: Outcome{Version: bal(0x20, 1)}, Err: ErrPrecondition}
-	tooLate   = Report{Err: &QuorumError{Cause: errBallotLimit}}
-	cutShort  = Report{Sent: true, Err: &UnknownError{errBallotLimit}}
-	hopeless  = Report{Sent: true, Lost: true, Err: &UnknownError{errHistoryTooShort}}
-	notBegun  = Report{Err: ErrOverload}
+	reportSuccess         = Report{Outcome: Outcome{Version: bal(0x50, 9)}, Changed: true, Sent: true}
+	reportNothingToDelete = Report{Outcome: Outcome{Version: bal(0x20, 1)}}
+	reportRefused         = Report{Outcome: Outcome{Version: bal(0x20, 1)}, Err: ErrPrecondition}
+	reportTooLate         = Report{Err: &QuorumError{Cause: errBallotLimit}}
+	reportInterrupted     = Report{Sent: true, Err: &UnknownError{errBallotLimit}}
+	reportUndecidable     = Report{Sent: true, Lost: true, Err: &UnknownError{errHistoryTooShort}}
+	reportNotStarted      = Report{Err: ErrOverload}
 )
 
-// told summarizes what the client is told.
-func told(r Report) string {
+// clientResult summarizes what the client is told.
+func clientResult(r Report) string {
 	var unknown *UnknownError
 	switch {
 	case errors.As(r.Err, &unknown):
@@ -39,158 +39,178 @@ func told(r Report) string {
 // coordinator) or here (the node that received the write), and then calls Answer, Overdue or GiveUp. A "taker" is a
 // coordinator that is told that an earlier coordinator may have sent an accept.
 func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
-	elsewhere := func(p *Delegation, last Time) string {
-		assignment, e := p.BeginAssignment(LastBallot(last))
-		return fmt.Sprintf("assignment %d%s", assignment, taker(e))
+	assignRemote := func(d *Delegation, last Time) string {
+		assignment, e := d.BeginAssignment(LastBallot(last))
+		return fmt.Sprintf("assignment %d%s", assignment, takeoverSuffix(e))
 	}
-	here := func(p *Delegation) string {
-		assignment, e := p.BeginAssignment(Stamp{})
-		return fmt.Sprintf("assignment %d%s", assignment, taker(e))
+	assignLocal := func(d *Delegation) string {
+		assignment, e := d.BeginAssignment(Stamp{})
+		return fmt.Sprintf("assignment %d%s", assignment, takeoverSuffix(e))
 	}
 	for _, tc := range []struct {
 		name        string
-		steps       func(p *Delegation) []string // returns what each assignment's coordinator was told
+		steps       func(d *Delegation) []string // returns what each assignment's coordinator was told
 		assignments string
 		want        string // what the client is told; "" if nothing yet
 	}{
 		{
 			"the first coordinator decides",
-			func(p *Delegation) []string { s := elsewhere(p, 100); p.Answer(1, success); return []string{s} },
+			func(d *Delegation) []string {
+				s := assignRemote(d, 100)
+				d.HandleReport(1, reportSuccess)
+				return []string{s}
+			},
 			"assignment 1", "done",
 		},
 		{
 			"a refusal from the current coordinator counts",
-			func(p *Delegation) []string { s := elsewhere(p, 100); p.Answer(1, refusal); return []string{s} },
+			func(d *Delegation) []string {
+				s := assignRemote(d, 100)
+				d.HandleReport(1, reportRefused)
+				return []string{s}
+			},
 			"assignment 1", "refused",
 		},
 		{
 			"'nothing to delete' from the current coordinator counts",
-			func(p *Delegation) []string { s := here(p); p.Answer(1, nothingTo); return []string{s} },
+			func(d *Delegation) []string {
+				s := assignLocal(d)
+				d.HandleReport(1, reportNothingToDelete)
+				return []string{s}
+			},
 			"assignment 1", "nothing there",
 		},
 		{
 			"no takeover is needed if the coordinator gave up before sending an accept",
-			func(p *Delegation) []string {
-				a := elsewhere(p, 100)
-				p.Answer(1, tooLate)
-				return []string{a, here(p)}
+			func(d *Delegation) []string {
+				a := assignRemote(d, 100)
+				d.HandleReport(1, reportTooLate)
+				return []string{a, assignLocal(d)}
 			},
 			"assignment 1, assignment 2", "",
 		},
 		{
 			"a takeover follows a coordinator that sent an accept",
-			func(p *Delegation) []string {
-				a := here(p)
-				p.Answer(1, cutShort)
-				return []string{a, elsewhere(p, 200)}
+			func(d *Delegation) []string {
+				a := assignLocal(d)
+				d.HandleReport(1, reportInterrupted)
+				return []string{a, assignRemote(d, 200)}
 			},
 			"assignment 1, assignment 2 as taker", "",
 		},
 		{
 			"a takeover follows a coordinator that does not answer",
-			func(p *Delegation) []string { a := elsewhere(p, 100); p.Overdue(); return []string{a, here(p)} },
+			func(d *Delegation) []string {
+				a := assignRemote(d, 100)
+				d.MarkOverdue()
+				return []string{a, assignLocal(d)}
+			},
 			"assignment 1, assignment 2 as taker", "",
 		},
 		{
 			"once an accept may have been sent, every later assignment is a takeover",
-			func(p *Delegation) []string {
-				a := elsewhere(p, 100)
-				p.Overdue()
-				b := elsewhere(p, 200)
-				p.Answer(2, notBegun)
-				return []string{a, b, here(p)}
+			func(d *Delegation) []string {
+				a := assignRemote(d, 100)
+				d.MarkOverdue()
+				b := assignRemote(d, 200)
+				d.HandleReport(2, reportNotStarted)
+				return []string{a, b, assignLocal(d)}
 			},
 			"assignment 1, assignment 2 as taker, assignment 3 as taker", "",
 		},
 		{
 			"a success of an earlier coordinator counts",
-			func(p *Delegation) []string {
-				s := []string{elsewhere(p, 100)}
-				p.Overdue()
-				s = append(s, here(p))
-				p.Answer(1, success)
+			func(d *Delegation) []string {
+				s := []string{assignRemote(d, 100)}
+				d.MarkOverdue()
+				s = append(s, assignLocal(d))
+				d.HandleReport(1, reportSuccess)
 				return s
 			},
 			"assignment 1, assignment 2 as taker", "done",
 		},
 		{
 			"an earlier coordinator's refusal is ignored, since a later coordinator may have applied the write",
-			func(p *Delegation) []string {
-				s := []string{elsewhere(p, 100)}
-				p.Overdue()
-				s = append(s, here(p))
-				p.Answer(1, refusal)
-				p.Answer(1, nothingTo)
+			func(d *Delegation) []string {
+				s := []string{assignRemote(d, 100)}
+				d.MarkOverdue()
+				s = append(s, assignLocal(d))
+				d.HandleReport(1, reportRefused)
+				d.HandleReport(1, reportNothingToDelete)
 				return s
 			},
 			"assignment 1, assignment 2 as taker", "",
 		},
 		{
 			"an earlier coordinator's unknown outcome is ignored",
-			func(p *Delegation) []string {
-				s := []string{elsewhere(p, 100)}
-				p.Overdue()
-				s = append(s, here(p))
-				p.Answer(1, hopeless)
+			func(d *Delegation) []string {
+				s := []string{assignRemote(d, 100)}
+				d.MarkOverdue()
+				s = append(s, assignLocal(d))
+				d.HandleReport(1, reportUndecidable)
 				return s
 			},
 			"assignment 1, assignment 2 as taker", "",
 		},
 		{
 			"no other coordinator is tried if the history cannot reveal the outcome",
-			func(p *Delegation) []string { s := here(p); p.Answer(1, hopeless); return []string{s} },
+			func(d *Delegation) []string {
+				s := assignLocal(d)
+				d.HandleReport(1, reportUndecidable)
+				return []string{s}
+			},
 			"assignment 1", "unknown",
 		},
 		{
 			"a decision is final",
-			func(p *Delegation) []string {
-				s := []string{elsewhere(p, 100)}
-				p.Answer(1, success)
-				p.Answer(1, refusal)
-				p.GiveUp(ErrOverload)
+			func(d *Delegation) []string {
+				s := []string{assignRemote(d, 100)}
+				d.HandleReport(1, reportSuccess)
+				d.HandleReport(1, reportRefused)
+				d.GiveUp(ErrOverload)
 				return s
 			},
 			"assignment 1", "done",
 		},
 		{
 			"giving up before any accept reports that nothing happened",
-			func(p *Delegation) []string {
-				s := []string{elsewhere(p, 100)}
-				p.Answer(1, notBegun)
-				p.GiveUp(ErrOverload)
+			func(d *Delegation) []string {
+				s := []string{assignRemote(d, 100)}
+				d.HandleReport(1, reportNotStarted)
+				d.GiveUp(ErrOverload)
 				return s
 			},
 			"assignment 1", "nothing happened",
 		},
 		{
 			"giving up after a possible accept reports an unknown outcome",
-			func(p *Delegation) []string {
-				s := []string{elsewhere(p, 100)}
-				p.Overdue()
-				p.GiveUp(ErrOverload)
+			func(d *Delegation) []string {
+				s := []string{assignRemote(d, 100)}
+				d.MarkOverdue()
+				d.GiveUp(ErrOverload)
 				return s
 			},
 			"assignment 1", "unknown",
 		},
 		{
 			"the outcome stays unknown even if the last coordinator never started",
-			func(p *Delegation) []string {
-				s := []string{here(p)}
-				p.Answer(1, cutShort)
-				s = append(s, elsewhere(p, 100))
-				p.Answer(2, notBegun)
-				p.GiveUp(ErrOverload)
+			func(d *Delegation) []string {
+				s := []string{assignLocal(d)}
+				d.HandleReport(1, reportInterrupted)
+				s = append(s, assignRemote(d, 100))
+				d.HandleReport(2, reportNotStarted)
+				d.GiveUp(ErrOverload)
 				return s
 			},
 			"assignment 1, assignment 2 as taker", "unknown",
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			p := NewDelegation(bal(0x40, 9))
-			assignments := strings.Join(tc.steps(p), ", ")
+			d := NewDelegation(bal(0x40, 9))
+			assignments := strings.Join(tc.steps(d), ", ")
 			got := ""
-			if p.Decided() {
-				got = told(p.Report())
+			if d.Decided() {
+				got = clientResult(d.Report())
 			}
 			if assignments != tc.assignments || got != tc.want {
 				t.Errorf("got %s with result %q, want %s with result %q", assignments, got, tc.assignments, tc.want)
@@ -199,7 +219,7 @@ func TestDelegationTriesCoordinatorsInTurn(t *testing.T) {
 	}
 }
 
-func taker(e Entry) string {
+func takeoverSuffix(e Entry) string {
 	if e.SentBefore {
 		return " as taker"
 	}
@@ -207,23 +227,23 @@ func taker(e Entry) string {
 }
 
 func TestLaterTurnsUseHigherBallots(t *testing.T) {
-	p := NewDelegation(bal(0x40, 9))
-	if _, e := p.BeginAssignment(LastBallot(100)); e.Operation != bal(0x40, 9) || e.Last.Time != 100 || p.Passed() != 0 {
-		t.Fatalf("entry %+v, passed %v", e, p.Passed())
+	d := NewDelegation(bal(0x40, 9))
+	if _, e := d.BeginAssignment(LastBallot(100)); e.Operation != bal(0x40, 9) || e.Last.Time != 100 || d.MinClock() != 0 {
+		t.Fatalf("entry %+v, passed %v", e, d.MinClock())
 	}
-	p.Overdue()
-	if p.Passed() != 100 {
-		t.Errorf("Passed() = %v, want the ballot limit of assignment 1", p.Passed())
+	d.MarkOverdue()
+	if d.MinClock() != 100 {
+		t.Errorf("Passed() = %v, want the ballot limit of assignment 1", d.MinClock())
 	}
-	p.BeginAssignment(LastBallot(300))
-	p.Answer(2, cutShort)
-	if p.Passed() != 300 {
-		t.Errorf("Passed() = %v, want 300: accepts may still be in flight after their coordinator has reported", p.Passed())
+	d.BeginAssignment(LastBallot(300))
+	d.HandleReport(2, reportInterrupted)
+	if d.MinClock() != 300 {
+		t.Errorf("Passed() = %v, want 300: accepts may still be in flight after their coordinator has reported", d.MinClock())
 	}
-	p.BeginAssignment(LastBallot(200))
-	p.Overdue()
-	if p.Passed() != 300 {
-		t.Errorf("Passed() = %v, want the highest ballot limit of all assignments", p.Passed())
+	d.BeginAssignment(LastBallot(200))
+	d.MarkOverdue()
+	if d.MinClock() != 300 {
+		t.Errorf("Passed() = %v, want the highest ballot limit of all assignments", d.MinClock())
 	}
 	highest := Stamp{Time: 200, Node: ^ring.NodeID(0)}
 	if LastBallot(200) != highest || !LastBallot(200).Less(Stamp{Time: 201}) {
@@ -234,23 +254,23 @@ func TestLaterTurnsUseHigherBallots(t *testing.T) {
 // A slow coordinator stops at the highest ballot that it may use (its last ballot). The next coordinator is told that
 // an accept may have been sent.
 func TestSlowCoordinatorStopsAtItsLastBallot(t *testing.T) {
-	p := NewDelegation(bal(0x40, 9))
-	assignment, e := p.BeginAssignment(LastBallot(0x60))
+	d := NewDelegation(bal(0x40, 9))
+	assignment, e := d.BeginAssignment(LastBallot(0x60))
 	o := NewWrite(del, Value{}, e)
-	o.Begin(three, bal(0x50, 9))
-	promise(o, 5, state(Data, 0x21, 0x20, 0x10), state(Data, 0x21, 0x20, 0x10))
+	o.Begin(threeReplicas, bal(0x50, 9))
+	deliverPromises(o, 5, makeRecord(Data, 0x21, 0x20, 0x10), makeRecord(Data, 0x21, 0x20, 0x10))
 	for _, m := range o.Outbox() { // the accepts are sent, but get lost
 		if m.Phase != Accept {
 			t.Fatalf("%v, want an accept", m.Phase)
 		}
 	}
 	o.Timeout()
-	o.Begin(three, bal(0x61, 9))
+	o.Begin(threeReplicas, bal(0x61, 9))
 	if !o.Decided() || !o.Report().Sent {
 		t.Fatalf("report above the last ballot: %+v; want the write to end with Sent set", o.Report())
 	}
-	p.Answer(assignment, o.Report())
-	if _, e := p.BeginAssignment(Stamp{}); !e.SentBefore || p.Decided() {
+	d.HandleReport(assignment, o.Report())
+	if _, e := d.BeginAssignment(Stamp{}); !e.SentBefore || d.Decided() {
 		t.Errorf("the next coordinator is told %+v; want SentBefore and an undecided write", e)
 	}
 }

@@ -106,7 +106,7 @@
 // answers come from the same epoch, in which the partition does not move. Each replica reads its copy first, then its
 // clock, and reports both. Let P be the latest of these clock readings. Each replica is then told of the proof. If it
 // still holds T in that epoch, it marks T as proven. Once its floor has passed P, it locks the key and purges T (see
-// [Acceptor.Due]).
+// [Acceptor.DueUnlinks]).
 //
 // Let V be a record older than T. V could reach a replica i after i has purged T in these ways only:
 //
@@ -185,7 +185,7 @@
 // not depend on the old state, so it may replace whatever was there. Such a write is called blind.
 //
 // A damaged replica has lost its record, not its promises. It also knows an upper bound for the ballots that it had
-// accepted. Everything stored since the node's start lies at or below Acceptor.top; everything stored earlier lies
+// accepted. Everything stored since the node's start lies at or below Acceptor.maxStored; everything stored earlier lies
 // below the ceiling that the node read at startup. When first asked, the damaged replica promises this bound
 // (Acceptor.markDamaged). From then on it can truthfully promise and accept any ballot above the bound. It behaves like any
 // other replica, except that it shows the bound instead of a record.

@@ -83,11 +83,11 @@ type DamageError struct {
 
 func (e *DamageError) Error() string { return fmt.Sprintf("damaged copy: %s: %s", e.Where, e.What) }
 
-// A NothingError says that a replica did not store a record: none of it was written there, and none will be.
-type NothingError struct {
+// A NotWrittenError says that a replica did not store a record: none of it was written there, and none will be.
+type NotWrittenError struct {
 	Cause error
 }
 
-func (e *NothingError) Error() string { return e.Cause.Error() + "; nothing was written" }
+func (e *NotWrittenError) Error() string { return e.Cause.Error() + "; nothing was written" }
 
-func (e *NothingError) Unwrap() error { return e.Cause }
+func (e *NotWrittenError) Unwrap() error { return e.Cause }

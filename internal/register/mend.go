@@ -15,14 +15,14 @@ import (
 // Once the operation is decided, State returns the record to install. That record carries the mend's ballot. If there
 // is no record, Floor returns the highest floor of the replicas that promised. A replica's floor is the time up to
 // which it may have purged tombstones.
-func NewMend(self ring.NodeID) *Operation { return &Operation{task: task{mends: self}} }
+func NewMend(self ring.NodeID) *Operation { return &Operation{task: task{damagedNode: self}} }
 
 // Floor is the highest floor among the answers that decided the operation. It is set only if the operation found no
 // record.
-func (o *Operation) Floor() Time { return o.end.floor }
+func (o *Operation) Floor() Time { return o.result.floor }
 
-// A Found is the outcome of a mend's round.
-type Found struct {
+// A MendResult is the outcome of a mend's round.
+type MendResult struct {
 	Epoch   uint64 // epoch of the replica set that the round used
 	Record  Record // the record to install; zero if the key has none
 	Sources []ring.NodeID
@@ -30,37 +30,37 @@ type Found struct {
 }
 
 // Gathered passes the outcome of a mend's round to the Mend request that asked for the round.
-func (q *Request) Gathered(f Found) {
-	q.Message.Epoch, q.Message.Sources, q.found, q.todo = f.Epoch, f.Sources, true, Done
-	if f.Record.Ballot.IsZero() {
-		q.Message.Evidence = f.Floor
+func (q *Request) Gathered(res MendResult) {
+	q.Message.Epoch, q.Message.Sources, q.gathered, q.pending = res.Epoch, res.Sources, true, Done
+	if res.Record.Ballot.IsZero() {
+		q.Message.Evidence = res.Floor
 		return
 	}
-	q.Message.Record = &f.Record
+	q.Message.Record = &res.Record
 }
 
 // install replaces a damaged copy, in two steps. First it registers the mend, releases the key's lock and asks the
 // caller to run the round. This order ensures that the round's ballot is generated after the damage was found. Second,
 // it stores the round's outcome, but only if nothing else was stored meanwhile. A record stored meanwhile may be newer
 // than the outcome. It must not be replaced, even if it is now damaged too.
-func (q *Request) install(c cell) Step {
+func (q *Request) install(ks keyState) Step {
 	switch {
 	case !q.answer.Damaged: // the copy is no longer damaged
-		q.leave(c)
+		q.unlock(ks)
 		return q.acknowledge()
-	case !q.found:
-		q.a.mendSeq++
-		q.mend = q.a.mendSeq
-		q.a.mends[q.Key] = q.mend
-		q.leave(c)
+	case !q.gathered:
+		q.acceptor.mendSeq++
+		q.mendSeq = q.acceptor.mendSeq
+		q.acceptor.mends[q.Key] = q.mendSeq
+		q.unlock(ks)
 		q.loaded, q.answer = false, Answer{}
 		return q.await(GatherRecord)
-	case q.a.mends[q.Key] != q.mend:
-		q.leave(c)
-		return q.refuse(c.accepted)
+	case q.acceptor.mends[q.Key] != q.mendSeq:
+		q.unlock(ks)
+		return q.refuse(ks.accepted)
 	case q.Message.Record == nil: // adopt the other replicas' highest floor, which covers all that they have purged
-		q.a.Raise(q.Message.Evidence)
+		q.acceptor.RaiseFloor(q.Message.Evidence)
 		return q.await(ClearRecord)
 	}
-	return q.write(c)
+	return q.write(ks)
 }

@@ -6,9 +6,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// mending starts a Mend request, which repairs a damaged copy. It runs the request until it asks for a Paxos round
+// beginMend starts a Mend request, which repairs a damaged copy. It runs the request until it asks for a Paxos round
 // among the other replicas.
-func mending(t *testing.T, a *Acceptor) *Request {
+func beginMend(t *testing.T, a *Acceptor) *Request {
 	t.Helper()
 	q := a.Begin("k", Message{Phase: Mend})
 	if s := q.Step(); s != LoadRecord || !q.Unreadable() {
@@ -20,8 +20,8 @@ func mending(t *testing.T, a *Acceptor) *Request {
 	return &q
 }
 
-// again resumes q after the Paxos round, reports that the copy is still damaged, and returns the next step.
-func again(t *testing.T, q *Request) Step {
+// resumeMend resumes q after the Paxos round, reports that the copy is still damaged, and returns the next step.
+func resumeMend(t *testing.T, q *Request) Step {
 	t.Helper()
 	if s := q.Step(); s != LoadRecord || !q.Unreadable() {
 		t.Fatalf("step %d after the round", s)
@@ -31,17 +31,17 @@ func again(t *testing.T, q *Request) Step {
 
 func TestMendedCopyTakesRecordOfTheOthers(t *testing.T) {
 	a := NewAcceptor(0)
-	a.Raised(100)
-	q := mending(t, a)
-	q.Gathered(Found{Epoch: 1, Record: Record{Ballot: bal(20, 1), Kind: Data}})
-	if s := again(t, q); s != StoreRecord || q.Message.Record.Ballot != bal(20, 1) {
+	a.CeilingRaised(100)
+	q := beginMend(t, a)
+	q.Gathered(MendResult{Epoch: 1, Record: Record{Ballot: bal(20, 1), Kind: Data}})
+	if s := resumeMend(t, q); s != StoreRecord || q.Message.Record.Ballot != bal(20, 1) {
 		t.Fatalf("step %d", s)
 	}
 	q.Stored()
 	if q.Step() != Done || q.Answer().Reply != Accepted {
 		t.Errorf("answer %+v, want Accepted", q.Answer())
 	}
-	c := copied{a: a, disk: *q.Message.Record}
+	c := testCopy{a: a, disk: *q.Message.Record}
 	if late := c.ask(accept(bal(19, 2))); late.Reply != Refused {
 		t.Errorf("accept below the repaired record's ballot: got %+v, want Refused", late)
 	}
@@ -51,14 +51,14 @@ func TestMendedCopyTakesRecordOfTheOthers(t *testing.T) {
 // the highest floor of the other replicas, so that purged records cannot come back.
 func TestMendWithoutRecordRaisesFloor(t *testing.T) {
 	a := NewAcceptor(0)
-	a.Raised(100)
-	q := mending(t, a)
-	q.Gathered(Found{Epoch: 1, Floor: 150})
+	a.CeilingRaised(100)
+	q := beginMend(t, a)
+	q.Gathered(MendResult{Epoch: 1, Floor: 150})
 	if s := q.Step(); s != RaiseCeiling || q.Message.Time() != 150 {
 		t.Fatalf("step %d with time %d, want RaiseCeiling with the other replicas' floor, 150", s, q.Message.Time())
 	}
-	a.Raised(200)
-	if s := again(t, q); s != ClearRecord || a.Floor() != 150 {
+	a.CeilingRaised(200)
+	if s := resumeMend(t, q); s != ClearRecord || a.Floor() != 150 {
 		t.Fatalf("step %d with floor %d, want ClearRecord with floor 150", s, a.Floor())
 	}
 	q.Stored()
@@ -71,12 +71,12 @@ func TestMendWithoutRecordRaisesFloor(t *testing.T) {
 // record that was lost the second time.
 func TestMendDoesNotCoverLaterDamage(t *testing.T) {
 	a := NewAcceptor(0)
-	a.Raised(100)
-	q := mending(t, a)
-	c := copied{a: a}
+	a.CeilingRaised(100)
+	q := beginMend(t, a)
+	c := testCopy{a: a}
 	c.ask(accept(bal(30, 2))) // a record is stored during the round, and is damaged later
-	q.Gathered(Found{Epoch: 1, Record: Record{Ballot: bal(20, 1), Kind: Data}})
-	if s := again(t, q); s != Done || q.Answer().Reply != Refused {
+	q.Gathered(MendResult{Epoch: 1, Record: Record{Ballot: bal(20, 1), Kind: Data}})
+	if s := resumeMend(t, q); s != Done || q.Answer().Reply != Refused {
 		t.Errorf("step %d, answer %+v; want Done and Refused", s, q.Answer())
 	}
 	if len(a.mends) > 0 {
@@ -89,7 +89,7 @@ func TestSoundCopyIsNotMended(t *testing.T) {
 	if a := c.ask(Message{Phase: Mend}); a.Reply != Accepted || c.disk.Ballot != bal(10, 1) {
 		t.Errorf("repair of an undamaged copy: got %+v with %v on disk; want Accepted and no change", a, c.disk.Ballot)
 	}
-	q := mending(t, c.a)
+	q := beginMend(t, c.a)
 	q.Fail()
 	if len(c.a.mends) > 0 || c.a.Promises() > 0 {
 		t.Error("the acceptor still tracks the abandoned repair")
@@ -99,14 +99,14 @@ func TestSoundCopyIsNotMended(t *testing.T) {
 // A repair needs a majority of the other replicas. While a partition moves, it needs such a majority in both the
 // current and the next set.
 func TestMendNeedsMajorityOfTheOthers(t *testing.T) {
-	shown := func(b Stamp, floor int) Answer {
+	promised := func(b Stamp, floor int) Answer {
 		return Answer{Reply: Promised, Record: Record{Ballot: b, Version: b, Kind: Data}, Floor: Time(floor)}
 	}
 	for _, tc := range []struct {
-		name     string
-		set      ring.Set
-		promises []ring.NodeID
-		enough   bool
+		name      string
+		set       ring.Set
+		promises  []ring.NodeID
+		hasQuorum bool
 	}{
 		{"one of two others", ring.Set{Current: []ring.NodeID{1, 2, 3}}, []ring.NodeID{2}, false},
 		{"both others", ring.Set{Current: []ring.NodeID{1, 2, 3}}, []ring.NodeID{2, 3}, true},
@@ -128,13 +128,13 @@ func TestMendNeedsMajorityOfTheOthers(t *testing.T) {
 				round = m.Round
 			}
 			for i, from := range tc.promises {
-				o.Deliver(from, round, shown(bal(10+i, 2), i))
+				o.Deliver(from, round, promised(bal(10+i, 2), i))
 			}
 			out := o.Outbox()
-			if enough := len(out) > 0; enough != tc.enough {
+			if hasQuorum := len(out) > 0; hasQuorum != tc.hasQuorum {
 				t.Fatalf("the repair sent %d messages; want accepts exactly if a majority has promised", len(out))
 			}
-			if !tc.enough {
+			if !tc.hasQuorum {
 				return
 			}
 			for _, m := range out {

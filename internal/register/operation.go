@@ -10,11 +10,11 @@ import (
 
 // Limits of one operation. Time limits are up to the caller, which calls Timeout and Expire.
 const (
-	roundsMax      = 64                   // rounds before the operation gives up
-	roundsForTable = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
-	looksMax       = 2                    // how often a read retries when replicas disagree, before it starts a Paxos round
-	pauseFirst     = 2 * time.Millisecond // longest pause after the first round; doubles with each round
-	doublings      = 5                    // maximum number of times that the pause doubles
+	roundsMax           = 64                   // rounds before the operation gives up
+	staleTableRoundsMax = 16                   // rounds to wait for a replica to update its ring table; about 300 ms
+	looksMax            = 2                    // how often a read retries when replicas disagree, before it starts a Paxos round
+	initialPause        = 2 * time.Millisecond // longest pause after the first round; doubles with each round
+	pauseDoublingsMax   = 5                    // maximum number of times that the pause doubles
 )
 
 // An Entry identifies a write. It also describes the attempts of earlier coordinators. It comes from the entry node,
@@ -57,19 +57,19 @@ type Operation struct {
 	attempts         // used by writes only
 	lineage  Lineage // used by writes only; may be nil
 
-	look  bool // the next round sends Look instead of Prepare; set only for reads
-	looks int  // Look rounds in which the replicas disagreed; reset when the read tries to settle
+	lookNext    bool // the next round sends Look instead of Prepare; set only for reads
+	failedLooks int  // Look rounds in which the replicas disagreed; reset when the read tries to settle
 
-	end end // set once the operation is decided
+	result result // set once the operation is decided
 }
 
 // A task is what an operation was asked to do. It never changes.
 type task struct {
-	write         bool
+	isWrite       bool
 	change        Change // only writes set change, value and entry
 	value         Value
 	entry         Entry
-	mends         ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
+	damagedNode   ring.NodeID // the damaged replica, which a mend does not ask; 0 in other operations
 	waitForRecord bool        // set by NewSettle; see awaitsRecord
 }
 
@@ -92,7 +92,7 @@ type phaseState struct {
 	outbox      []Message
 	outboxTaken bool // the runner has already fetched these messages by calling Outbox
 
-	oneMessage [1]Message // backing array for outbox; saves an allocation if there is one replica
+	outboxBuf [1]Message // backing array for outbox; saves an allocation if there is one replica
 }
 
 // latestProposal describes the record of the latest accept phase.
@@ -102,9 +102,9 @@ type latestProposal struct {
 	sources   []ring.NodeID // replicas that have the value's bytes, if the proposal settles an existing state
 	settling  bool          // the proposal repeats a state found at the replicas, to make it chosen
 	blind     bool          // the proposal overwrites a state that is unknown because too many copies are damaged
-	then      end           // the outcome, once the proposal is accepted
+	onAccept  result        // the outcome, once the proposal is accepted
 
-	oneRecord Record // holds the first proposal, to save an allocation
+	proposalBuf Record // holds the first proposal, to save an allocation
 }
 
 // stage is what an operation waits for.
@@ -118,8 +118,8 @@ const (
 	decided
 )
 
-// An end holds the final result of an operation.
-type end struct {
+// A result holds the final result of an operation.
+type result struct {
 	outcome Outcome
 	record  *Record
 	floor   Time // highest Answer.Floor in the quorum, if a mend found no record
@@ -134,23 +134,23 @@ func (o *Operation) Decided() bool { return o.stage == decided }
 // Outcome returns a decided write's result for the client. With ErrPrecondition, Outcome.Version is the version that
 // failed the condition. Other errors are *UnknownError and *QuorumError. The caller must fill in QuorumError.Partition.
 // If the key has a single replica, Outcome may return that replica's error.
-func (o *Operation) Outcome() (Outcome, error) { return o.end.outcome, o.end.err }
+func (o *Operation) Outcome() (Outcome, error) { return o.result.outcome, o.result.err }
 
 // State returns the chosen record that the result is based on. Call it after the operation has finished. For a read,
 // that is the key's state. If the operation proposed nothing, the record comes from a replica's answer and may be
 // incomplete (see Answer.Record). The errors are the same as for Outcome.
 func (o *Operation) State() (Record, error) {
-	if o.end.record == nil {
-		return Record{}, o.end.err
+	if o.result.record == nil {
+		return Record{}, o.result.err
 	}
-	return *o.end.record, o.end.err
+	return *o.result.record, o.result.err
 }
 
 // Report returns a decided write's result for the entry node.
 func (o *Operation) Report() Report {
-	r := Report{Outcome: o.end.outcome, Changed: o.end.changed, Sent: o.sent, Lost: o.end.lost, Err: o.end.err}
+	r := Report{Outcome: o.result.outcome, Changed: o.result.changed, Sent: o.sent, Lost: o.result.lost, Err: o.result.err}
 	if o.entry.Optimistic && o.sent {
-		r.Outcome = o.then.outcome
+		r.Outcome = o.onAccept.outcome
 	}
 	return r
 }
@@ -158,11 +158,11 @@ func (o *Operation) Report() Report {
 // Sent reports whether an accept with the operation's own record may have reached a replica.
 func (o *Operation) Sent() bool { return o.sent }
 
-// Settles reports whether the operation is settling a state that it found.
-func (o *Operation) Settles() bool { return o.stage == accepting && o.settling }
+// IsSettling reports whether the operation is settling a state that it found.
+func (o *Operation) IsSettling() bool { return o.stage == accepting && o.settling }
 
-// Overwrites reports whether the operation is replacing a state that is unknown because too many copies are damaged.
-func (o *Operation) Overwrites() bool { return o.stage == accepting && o.blind }
+// IsOverwriting reports whether the operation is replacing a state that is unknown because too many copies are damaged.
+func (o *Operation) IsOverwriting() bool { return o.stage == accepting && o.blind }
 
 // Quorums is how many phases have reached their quorum.
 func (o *Operation) Quorums() int { return o.quorums }
@@ -183,26 +183,26 @@ func (o *Operation) Rounds() int { return o.rounds }
 // Idle reports whether a new round must begin, after a pause.
 func (o *Operation) Idle() bool { return o.stage == idle }
 
-// Pause is the longest pause before the next round. The runner waits for a random fraction of that time, so that
+// MaxPause is the longest pause before the next round. The runner waits for a random fraction of that time, so that
 // competing proposers do not block each other forever.
-func (o *Operation) Pause() time.Duration {
+func (o *Operation) MaxPause() time.Duration {
 	if o.rounds == 0 {
 		return 0
 	}
-	return pauseFirst << min(o.rounds-1, doublings)
+	return initialPause << min(o.rounds-1, pauseDoublingsMax)
 }
 
 // NeedsBallot reports whether the next round proposes something. Its ballot must then lie above o.Rests().
-func (o *Operation) NeedsBallot() bool { return !o.look }
+func (o *Operation) NeedsBallot() bool { return !o.lookNext }
 
-// Rests returns the highest ballot reported in any Refused answer.
-func (o *Operation) Rests() Stamp { return o.highestRefusal }
+// HighestRefusal returns the highest ballot reported in any Refused answer.
+func (o *Operation) HighestRefusal() Stamp { return o.highestRefusal }
 
 // Begin starts a round with the replicas of set. The ballot must be newly generated; it is ignored if the round needs
 // none.
 func (o *Operation) Begin(set ring.Set, ballot Stamp) {
-	if o.mends != 0 {
-		set = set.Without(o.mends)
+	if o.damagedNode != 0 {
+		set = set.Without(o.damagedNode)
 	}
 	o.set = set
 	o.rounds++
@@ -212,7 +212,7 @@ func (o *Operation) Begin(set ring.Set, ballot Stamp) {
 		o.giveUp() // no other node holds a copy
 	case o.rounds > roundsMax:
 		o.giveUp()
-	case o.look:
+	case o.lookNext:
 		o.beginPhase(looking, Message{Phase: Look})
 	case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):
 		o.cause = errBallotLimit // the entry node may have delegated the write again
@@ -233,7 +233,7 @@ func (o *Operation) beginPhase(s stage, m Message) {
 	o.round++
 	o.reset()
 	if o.outbox == nil {
-		o.outbox = o.oneMessage[:0]
+		o.outbox = o.outboxBuf[:0]
 	}
 	o.outbox, o.outboxTaken = o.outbox[:0], false
 	m.Epoch, m.Round = o.set.Epoch, o.round
@@ -250,7 +250,7 @@ func (o *Operation) Outbox() []Message {
 		return nil
 	}
 	o.outboxTaken = true
-	o.sent = o.sent || o.write && o.stage == accepting && !o.settling
+	o.sent = o.sent || o.isWrite && o.stage == accepting && !o.settling
 	return o.outbox
 }
 
@@ -262,22 +262,22 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	}
 	switch {
 	case answer.Reply == Shown && (o.stage == looking || o.stage == idle):
-		o.count(from, answer)
-		o.compare()
+		o.recordAnswer(from, answer)
+		o.compareLooks()
 	case o.stage == idle:
 		// the round is over
 	case answer.Reply == Promised && o.stage == preparing && answer.Damaged:
 		o.addDamaged(from, answer)
 		o.exclude(from)
 	case answer.Reply == Promised && o.stage == preparing:
-		o.count(from, answer)
-		if o.won() {
+		o.recordAnswer(from, answer)
+		if o.checkQuorum() {
 			o.decide()
 		}
 	case answer.Reply == Accepted && o.stage == accepting:
 		o.ack(from)
-		if o.won() {
-			o.finish(o.then)
+		if o.checkQuorum() {
+			o.finish(o.onAccept)
 		}
 	case answer.Reply == Refused:
 		o.highestRefusal = highest(o.highestRefusal, answer.Rests)
@@ -285,9 +285,9 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 		o.exclude(from)
 	case answer.Reply == Stale && answer.Epoch < o.set.Epoch:
 		// The replica's ring table is outdated. If the others cannot form a quorum, retry while it catches up. After
-		// roundsForTable rounds, treat the replica as if it had not answered.
+		// staleTableRoundsMax rounds, treat the replica as if it had not answered.
 		o.cause = errOlderTable
-		o.refused = o.refused || o.rounds < roundsForTable
+		o.refused = o.refused || o.rounds < staleTableRoundsMax
 		o.exclude(from)
 	case answer.Reply == Stale:
 		o.refused = true
@@ -295,8 +295,8 @@ func (o *Operation) Deliver(from ring.NodeID, round uint32, answer Answer) {
 	}
 }
 
-// count records the state that an undamaged copy showed.
-func (o *Operation) count(from ring.NodeID, answer Answer) {
+// recordAnswer records the state that an undamaged copy showed.
+func (o *Operation) recordAnswer(from ring.NodeID, answer Answer) {
 	o.add(from, answer)
 	o.answered = len(o.responses)
 }
@@ -307,14 +307,14 @@ func (o *Operation) Fail(from ring.NodeID, round uint32, cause error) {
 		return
 	}
 	o.cause = cause
-	if _, nothing := errors.AsType[*NothingError](cause); nothing && o.stage == accepting && o.hasSingleReplica() && o.proposals == 1 {
+	if _, notWritten := errors.AsType[*NotWrittenError](cause); notWritten && o.stage == accepting && o.hasSingleReplica() && o.proposals == 1 {
 		o.sent = false // this was the only proposal, and the replica will never accept it
 	}
 	o.exclude(from)
 }
 
-// won reports whether the phase has its quorum.
-func (o *Operation) won() bool {
+// checkQuorum reports whether the phase has its quorum.
+func (o *Operation) checkQuorum() bool {
 	if o.verdict() != ring.Won || o.awaitsRecord() {
 		return false
 	}
@@ -328,7 +328,7 @@ func (o *Operation) exclude(from ring.NodeID) {
 	switch {
 	case o.refused && o.votes.Verdict() == ring.Lost:
 		o.failRound() // a retry at a higher ballot may still get a quorum of undamaged copies
-	case o.won():
+	case o.checkQuorum():
 		o.decide()
 	case o.verdict() != ring.Lost:
 		// others may still make up a quorum
@@ -360,7 +360,7 @@ func (o *Operation) failRound() {
 	o.stage = idle
 	o.round++ // late answers are ignored
 	o.outboxTaken = true
-	o.look = !o.write && o.mends == 0 // a read looks again: the conflicting write may be complete by now
+	o.lookNext = !o.isWrite && o.damagedNode == 0 // a read looks again: the conflicting write may be complete by now
 }
 
 // Expire ends the operation, since its time is up.
@@ -372,32 +372,32 @@ func (o *Operation) Expire() {
 
 // giveUp ends the operation without a result. If a replica may have accepted the write, its outcome is unknown.
 func (o *Operation) giveUp() {
-	replicas := o.replicas()
+	replicas := o.replicaCount()
 	switch {
-	case o.write && o.sent && o.hasSingleReplica() && o.cause != nil:
-		o.finish(end{err: &UnknownError{o.cause}})
-	case o.write && (o.sent || o.entry.SentBefore):
-		o.unknown(fmt.Errorf("too few of the %d replicas confirmed the write", replicas))
+	case o.isWrite && o.sent && o.hasSingleReplica() && o.cause != nil:
+		o.finish(result{err: &UnknownError{o.cause}})
+	case o.isWrite && (o.sent || o.entry.SentBefore):
+		o.finishUnknown(fmt.Errorf("too few of the %d replicas confirmed the write", replicas))
 	case o.hasSingleReplica() && o.cause != nil:
-		o.finish(end{err: o.cause})
+		o.finish(result{err: o.cause})
 	default:
-		o.finish(end{err: &QuorumError{Answered: o.answered, Replicas: replicas, Cause: o.cause}})
+		o.finish(result{err: &QuorumError{Answered: o.answered, Replicas: replicas, Cause: o.cause}})
 	}
 }
 
-func (o *Operation) unknown(why error) {
+func (o *Operation) finishUnknown(reason error) {
 	if o.cause != nil {
-		why = fmt.Errorf("%w: %w", why, o.cause)
+		reason = fmt.Errorf("%w: %w", reason, o.cause)
 	}
-	o.finish(end{err: &UnknownError{why}})
+	o.finish(result{err: &UnknownError{reason}})
 }
 
-func (o *Operation) finish(e end) {
-	o.end, o.stage, o.outboxTaken = e, decided, true
+func (o *Operation) finish(res result) {
+	o.result, o.stage, o.outboxTaken = res, decided, true
 }
 
-func (o *Operation) hasSingleReplica() bool { return Alone(o.set) }
+func (o *Operation) hasSingleReplica() bool { return HasSingleReplica(o.set) }
 
-// Alone reports whether set has a single replica. A record that is durable on that replica is chosen, so it can be read
+// HasSingleReplica reports whether set has a single replica. A record that is durable on that replica is chosen, so it can be read
 // without an Operation.
-func Alone(set ring.Set) bool { return len(set.Current) == 1 && len(set.Next) == 0 }
+func HasSingleReplica(set ring.Set) bool { return len(set.Current) == 1 && len(set.Next) == 0 }

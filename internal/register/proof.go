@@ -10,80 +10,80 @@ import (
 // and repair sends them again later.
 const MaxProven = 1 << 16
 
-// A mark records that every replica of the key durably held a tombstone. The tombstone is due for removal once
-// Acceptor.Floor has passed the time of the proof (the field mark.after). From then on, the acceptor refuses all
+// A tombstoneProof records that every replica of the key durably held a tombstone. The tombstone is due for removal once
+// Acceptor.Floor has passed the time of the proof (the field tombstoneProof.provenAt). From then on, the acceptor refuses all
 // ballots and survey results that predate the proof.
-type mark struct {
+type tombstoneProof struct {
 	ballot    Stamp
 	epoch     uint64 // the proof holds in this epoch only; other epochs may have other replicas
-	after     Time
+	provenAt  Time
 	unlinking bool // a request to remove the tombstone is in progress
 }
 
-func (m mark) due(floor Time) bool { return m.after < floor }
+func (p tombstoneProof) due(floor Time) bool { return p.provenAt < floor }
 
-// proves reports whether r is a tombstone that is proven in the given epoch.
-func (a *Acceptor) proves(k string, r *Record, epoch uint64) bool {
-	if len(a.marks) == 0 || r.Kind != Tombstone {
+// isProven reports whether r is a tombstone that is proven in the given epoch.
+func (a *Acceptor) isProven(k string, r *Record, epoch uint64) bool {
+	if len(a.proofs) == 0 || r.Kind != Tombstone {
 		return false
 	}
-	m, marked := a.marks[k]
-	return marked && m.ballot == r.Ballot && m.epoch == epoch
+	p, ok := a.proofs[k]
+	return ok && p.ballot == r.Ballot && p.epoch == epoch
 }
 
-func (a *Acceptor) unmark(k string, ballot Stamp) {
-	if a.marks[k].ballot == ballot {
-		delete(a.marks, k)
+func (a *Acceptor) dropProof(k string, ballot Stamp) {
+	if a.proofs[k].ballot == ballot {
+		delete(a.proofs, k)
 	}
 }
 
 // Proven returns the number of proven tombstones that this acceptor has not removed yet.
-func (a *Acceptor) Proven() int { return len(a.marks) }
+func (a *Acceptor) Proven() int { return len(a.proofs) }
 
-// Due returns up to maxCount Unlink requests, one for each tombstone that is due for removal. The caller must carry out
+// DueUnlinks returns up to maxCount Unlink requests, one for each tombstone that is due for removal. The caller must carry out
 // each request or call its Fail method. It calls Fail, for example, if the key's epoch no longer matches the epoch in
 // the request.
-func (a *Acceptor) Due(maxCount int) []Request {
+func (a *Acceptor) DueUnlinks(maxCount int) []Request {
 	var due []Request
-	if len(a.marks) == 0 {
+	if len(a.proofs) == 0 {
 		return nil
 	}
-	for _, k := range slices.Sorted(maps.Keys(a.marks)) { // sorted, so that a simulation is repeatable
-		m := a.marks[k]
+	for _, k := range slices.Sorted(maps.Keys(a.proofs)) { // sorted, so that a simulation is repeatable
+		p := a.proofs[k]
 		if len(due) == maxCount {
 			break
 		}
-		if m.unlinking || !m.due(a.floor) {
+		if p.unlinking || !p.due(a.floor) {
 			continue
 		}
-		m.unlinking = true
-		a.marks[k] = m
-		due = append(due, a.Begin(k, Message{Phase: Unlink, Epoch: m.epoch, Ballot: m.ballot}))
+		p.unlinking = true
+		a.proofs[k] = p
+		due = append(due, a.Begin(k, Message{Phase: Unlink, Epoch: p.epoch, Ballot: p.ballot}))
 	}
 	return due
 }
 
-// prove handles a Purge message. It marks the tombstone with the message's ballot as proven, if that tombstone is still
+// markProven handles a Purge message. It marks the tombstone with the message's ballot as proven, if that tombstone is still
 // the newest state here.
-func (q *Request) prove(c cell) Step {
-	q.leave(c)
+func (q *Request) markProven(ks keyState) Step {
+	q.unlock(ks)
 	newest := &q.answer.Record
-	_, marked := q.a.marks[q.Key]
+	_, hasProof := q.acceptor.proofs[q.Key]
 	switch {
-	case newest.Ballot != q.Message.Ballot || newest.Kind != Tombstone || !marked && len(q.a.marks) >= MaxProven:
+	case newest.Ballot != q.Message.Ballot || newest.Kind != Tombstone || !hasProof && len(q.acceptor.proofs) >= MaxProven:
 		return q.refuse(newest.Ballot)
-	case !q.a.proves(q.Key, newest, q.Message.Epoch): // keep an existing mark: it is due sooner
-		q.a.marks[q.Key] = mark{ballot: newest.Ballot, epoch: q.Message.Epoch, after: q.Message.Evidence}
+	case !q.acceptor.isProven(q.Key, newest, q.Message.Epoch): // keep an existing mark: it is due sooner
+		q.acceptor.proofs[q.Key] = tombstoneProof{ballot: newest.Ballot, epoch: q.Message.Epoch, provenAt: q.Message.Evidence}
 	}
 	return q.acknowledge()
 }
 
-// unlink requests the removal of a proven tombstone once the floor has passed mark.after. The request holds the key's
+// unlink requests the removal of a proven tombstone once the floor has passed tombstoneProof.provenAt. The request holds the key's
 // lock. So no write of the key is queued in the store, and none can arrive before the tombstone is gone.
-func (q *Request) unlink(c cell) Step {
-	m, newest := q.a.marks[q.Key], &q.answer.Record
-	if !q.a.proves(q.Key, newest, q.Message.Epoch) || newest.Ballot != q.Message.Ballot || !m.due(q.a.floor) {
-		q.leave(c)
+func (q *Request) unlink(ks keyState) Step {
+	p, newest := q.acceptor.proofs[q.Key], &q.answer.Record
+	if !q.acceptor.isProven(q.Key, newest, q.Message.Epoch) || newest.Ballot != q.Message.Ballot || !p.due(q.acceptor.floor) {
+		q.unlock(ks)
 		return q.refuse(newest.Ballot)
 	}
 	return q.await(UnlinkRecord)

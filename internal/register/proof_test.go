@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-func grave(b Stamp) Record { return Record{Ballot: b, Version: b, Kind: Tombstone} }
+func tombstoneAt(b Stamp) Record { return Record{Ballot: b, Version: b, Kind: Tombstone} }
 
 // purge returns a message with a proof: the statement that every replica holds the tombstone at ballot b. A replica may
 // remove the proven tombstone once its floor (its lower limit for ballots) has passed proofTime.
@@ -12,32 +12,32 @@ func purge(b Stamp, epoch uint64, proofTime int) Message {
 	return Message{Phase: Purge, Epoch: epoch, Ballot: b, Evidence: Time(proofTime)}
 }
 
-// graveyard makes a copy that holds a tombstone of ballot 10.
-func graveyard() *copied {
+// newTombstoneCopy makes a copy that holds a tombstone of ballot 10.
+func newTombstoneCopy() *testCopy {
 	c := newCopy(1000, bal(10, 1))
-	c.disk = grave(bal(10, 1))
+	c.disk = tombstoneAt(bal(10, 1))
 	return c
 }
 
-// due runs the purge requests that are due, and fails those from another epoch. It returns the number of requests and
+// runDuePurges runs the purge requests that are due, and fails those from another epoch. It returns the number of requests and
 // the reply to the last one.
-func (c *copied) due(epoch uint64) (n int, last Reply) {
-	for _, q := range c.a.Due(10) {
+func (c *testCopy) runDuePurges(epoch uint64) (n int, last Reply) {
+	for _, q := range c.a.DueUnlinks(10) {
 		n++
 		if q.Message.Epoch != epoch {
 			q.Fail()
 		}
-		last = c.carry(&q).Reply
+		last = c.run(&q).Reply
 	}
 	return n, last
 }
 
 func TestTombstoneIsPurgedOnceProvenAndBelowFloor(t *testing.T) {
 	for _, tc := range []struct {
-		name  string
-		asked []Message
-		floor int
-		gone  bool
+		name     string
+		messages []Message
+		floor    int
+		purged   bool
 	}{
 		{"there is no proof", nil, 60, false},
 		{"the floor is at the proof's time", []Message{purge(bal(10, 1), 1, 50)}, 50, false},
@@ -49,16 +49,16 @@ func TestTombstoneIsPurgedOnceProvenAndBelowFloor(t *testing.T) {
 		{"a later proof does not delay the purge", []Message{purge(bal(10, 1), 1, 50), purge(bal(10, 1), 1, 70)}, 60, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := graveyard()
-			for _, m := range tc.asked {
+			c := newTombstoneCopy()
+			for _, m := range tc.messages {
 				c.ask(m)
 			}
-			c.a.Raise(Time(tc.floor))
-			c.due(1)
-			if gone := c.disk.Ballot.IsZero(); gone != tc.gone {
-				t.Errorf("the disk holds %v; want purged = %v", c.disk.Ballot, tc.gone)
+			c.a.RaiseFloor(Time(tc.floor))
+			c.runDuePurges(1)
+			if purged := c.disk.Ballot.IsZero(); purged != tc.purged {
+				t.Errorf("the disk holds %v; want purged = %v", c.disk.Ballot, tc.purged)
 			}
-			if n, _ := c.due(1); n > 0 {
+			if n, _ := c.runDuePurges(1); n > 0 {
 				t.Errorf("a purge is still due, want none")
 			}
 		})
@@ -66,7 +66,7 @@ func TestTombstoneIsPurgedOnceProvenAndBelowFloor(t *testing.T) {
 }
 
 func TestProofMustNameHeldTombstone(t *testing.T) {
-	c := graveyard()
+	c := newTombstoneCopy()
 	if a := c.ask(purge(bal(9, 1), 1, 50)); a.Reply != Refused || a.Rests != bal(10, 1) {
 		t.Errorf("proof for another ballot: got %+v, want a refusal that names the stored ballot", a)
 	}
@@ -81,7 +81,7 @@ func TestProofMustNameHeldTombstone(t *testing.T) {
 
 // A proof is valid only in its own epoch. In another epoch, the key may have other replicas that lack the tombstone.
 func TestProofCountsOnlyInItsEpoch(t *testing.T) {
-	c := graveyard()
+	c := newTombstoneCopy()
 	look := Message{Phase: Look, Epoch: 1}
 	if c.ask(look).Proven {
 		t.Error("the tombstone is marked as proven before any proof has arrived")
@@ -96,8 +96,8 @@ func TestProofCountsOnlyInItsEpoch(t *testing.T) {
 	if c.ask(Message{Phase: Look, Epoch: 2}).Proven {
 		t.Error("the tombstone counts as proven in another epoch")
 	}
-	c.a.Raise(100)
-	if n, _ := c.due(2); n != 1 {
+	c.a.RaiseFloor(100)
+	if n, _ := c.runDuePurges(2); n != 1 {
 		t.Errorf("%d purges are due, want 1", n)
 	}
 	if c.disk.Ballot.IsZero() || c.a.Proven() != 0 {
@@ -107,10 +107,10 @@ func TestProofCountsOnlyInItsEpoch(t *testing.T) {
 
 // After a purge, no Accept, Prepare or Learn can bring back an older record.
 func TestPurgeKeepsOlderRecordsOut(t *testing.T) {
-	c := graveyard()
+	c := newTombstoneCopy()
 	c.ask(purge(bal(10, 1), 1, 50))
-	c.a.Raise(51)
-	if n, reply := c.due(1); n != 1 || reply != Accepted {
+	c.a.RaiseFloor(51)
+	if n, reply := c.runDuePurges(1); n != 1 || reply != Accepted {
 		t.Fatalf("%d purged, reply %v", n, reply)
 	}
 	for name, m := range map[string]Message{
@@ -127,14 +127,14 @@ func TestPurgeKeepsOlderRecordsOut(t *testing.T) {
 
 // A write that is still queued in the store must not land after the purge.
 func TestPurgeWaitsForPendingWrite(t *testing.T) {
-	c := graveyard()
+	c := newTombstoneCopy()
 	c.ask(purge(bal(10, 1), 1, 50))
-	c.a.Raise(55)
+	c.a.RaiseFloor(55)
 	writing := c.a.Begin("k", accept(bal(60, 2)))
 	if s := writing.Step(); s != LoadRecord {
 		t.Fatalf("the write's first step is %d, want LoadRecord", s)
 	}
-	due := c.a.Due(10)
+	due := c.a.DueUnlinks(10)
 	if len(due) != 1 {
 		t.Fatalf("%d purges are due, want 1", len(due))
 	}
@@ -142,8 +142,8 @@ func TestPurgeWaitsForPendingWrite(t *testing.T) {
 		t.Errorf("the purge's step is %d while a write holds the key's lock, want AwaitTurn", s)
 	}
 	writing.Loaded(c.disk)
-	c.carry(&writing)
-	if c.carry(&due[0]); c.disk.Kind != Data {
+	c.run(&writing)
+	if c.run(&due[0]); c.disk.Kind != Data {
 		t.Errorf("after the write the disk holds a %v, want a value", c.disk.Kind)
 	}
 }

@@ -6,7 +6,7 @@ package register
 // the Look phase. If the ballots still differ, the read settles the newest state: it proposes that state again at a new
 // ballot, to make it chosen. If that round is refused, the read returns to the Look phase. It does not simply propose
 // again, because concurrent readers could then preempt each other forever.
-func NewRead() *Operation { return &Operation{look: true} }
+func NewRead() *Operation { return &Operation{lookNext: true} }
 
 // NewSettle begins a round that settles the newest state, even if that state is already known to be chosen. Afterwards
 // all replicas that accepted the proposal hold the same record. If the round finds no record, it writes nothing.
@@ -20,57 +20,57 @@ func (o *Operation) awaitsRecord() bool {
 		return false
 	}
 	newest, _ := o.newest()
-	return newest.Ballot.IsZero() && len(o.responses)+o.failed < o.replicas()
+	return newest.Ballot.IsZero() && len(o.responses)+o.failed < o.replicaCount()
 }
 
-// compare continues the read once the states seen so far form a quorum.
-func (o *Operation) compare() {
+// compareLooks continues the read once the states seen so far form a quorum.
+func (o *Operation) compareLooks() {
 	if o.stage == idle {
-		o.compareLate()
+		o.compareLateLook()
 		return
 	}
-	if !o.won() {
+	if !o.checkQuorum() {
 		return
 	}
-	if i, ok := o.agreed(); ok {
-		o.finish(end{record: o.chosen(i)})
+	if i, ok := o.findAgreed(); ok {
+		o.finish(result{record: o.recordAt(i)})
 		return
 	}
 	o.stage = idle
-	o.looks++
-	if o.looks > looksMax {
-		o.looks, o.look = 0, false
+	o.failedLooks++
+	if o.failedLooks > looksMax {
+		o.failedLooks, o.lookNext = 0, false
 	}
 }
 
-// compareLate handles an answer that arrives during the pause between two rounds. If a quorum now agrees, the next
+// compareLateLook handles an answer that arrives during the pause between two rounds. If a quorum now agrees, the next
 // round is unnecessary.
-func (o *Operation) compareLate() {
-	if i, ok := o.agreed(); ok {
-		o.finish(end{record: o.chosen(i)})
+func (o *Operation) compareLateLook() {
+	if i, ok := o.findAgreed(); ok {
+		o.finish(result{record: o.recordAt(i)})
 	}
 }
 
 // settle proposes the newest state again, at this operation's ballot. If the proposal is accepted, e is the outcome.
-func (o *Operation) settle(newest *Record, e end) {
-	again := *newest
-	again.Ballot = o.ballot
+func (o *Operation) settle(newest *Record, res result) {
+	rec := *newest
+	rec.Ballot = o.ballot
 	o.sources = o.holders(newest)
-	o.propose(again, e)
+	o.propose(rec, res)
 	o.settling = true
 }
 
 // propose starts this round's accept phase for r. If r is accepted, e is the outcome.
-func (o *Operation) propose(r Record, e end) {
+func (o *Operation) propose(r Record, res result) {
 	if o.proposal == nil {
-		o.proposal = &o.oneRecord
+		o.proposal = &o.proposalBuf
 	} else {
 		o.proposal = new(Record) // messages in flight may still point to the previous proposal
 	}
 	*o.proposal, o.settling, o.blind = r, false, false
 	o.proposals++
-	e.record = o.proposal
-	o.then = e
+	res.record = o.proposal
+	o.onAccept = res
 	o.beginPhase(accepting, Message{Phase: Accept, Record: o.proposal, Sources: o.sources})
 	o.sources = nil
 }

@@ -7,42 +7,42 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// show starts a read-only round (a Look) and delivers the given answers, one per replica in order.
-func show(o *Operation, set ring.Set, seen ...Answer) {
+// runLook starts a read-only round (a Look) and delivers the given answers, one per replica in order.
+func runLook(o *Operation, set ring.Set, answers ...Answer) {
 	o.Begin(set, Stamp{})
 	for i, m := range o.Outbox() {
-		if i < len(seen) {
-			seen[i].Reply = Shown
-			o.Deliver(m.To, m.Round, seen[i])
+		if i < len(answers) {
+			answers[i].Reply = Shown
+			o.Deliver(m.To, m.Round, answers[i])
 		}
 	}
 }
 
 func TestReadNeedsMajorityWithOneBallot(t *testing.T) {
-	five := ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}
+	fiveReplicas := ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}
 	moving := ring.Set{Epoch: 2, Current: []ring.NodeID{1, 2, 3}, Next: []ring.NodeID{3, 4, 5}}
-	one := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
-	none, old, recent := Answer{}, Answer{Record: state(Data, 0x20, 0x20)}, Answer{Record: state(Data, 0x30, 0x30)}
-	raised := Answer{Record: state(Data, 0x25, 0x20)}
-	grave := Answer{Record: state(Tombstone, 0x30, 0x30)}
-	proven := Answer{Record: grave.Record, Proven: true}
+	oneReplica := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
+	none, old, recent := Answer{}, Answer{Record: makeRecord(Data, 0x20, 0x20)}, Answer{Record: makeRecord(Data, 0x30, 0x30)}
+	raised := Answer{Record: makeRecord(Data, 0x25, 0x20)}
+	tombstone := Answer{Record: makeRecord(Tombstone, 0x30, 0x30)}
+	proven := Answer{Record: tombstone.Record, Proven: true}
 	for _, tc := range []struct {
-		name string
-		set  ring.Set
-		seen []Answer
-		want string // the version that was read, or what the operation does next
+		name    string
+		set     ring.Set
+		answers []Answer
+		want    string // the version that was read, or what the operation does next
 	}{
-		{"two of three agree", three, []Answer{old, old}, "20-1"},
-		{"a single replica", one, []Answer{recent}, "30-1"},
-		{"one of three proves nothing", three, []Answer{old}, "waits"},
-		{"two that differ prove nothing", three, []Answer{old, recent}, "again"},
-		{"the same version at different ballots does not agree", three, []Answer{old, raised}, "again"},
-		{"two agree, whatever the third holds", three, []Answer{old, recent, old}, "20-1"},
-		{"the key is absent if a majority has no record", three, []Answer{none, none}, "0-0"},
-		{"no record and a tombstone are different answers", three, []Answer{none, grave}, "again"},
-		{"no record equals a tombstone that all replicas are known to have held", three, []Answer{none, proven}, "0-0"},
-		{"two tombstones agree", three, []Answer{grave, grave}, "30-1"},
-		{"three of five", five, []Answer{old, recent, old, recent, old}, "20-1"},
+		{"two of three agree", threeReplicas, []Answer{old, old}, "20-1"},
+		{"a single replica", oneReplica, []Answer{recent}, "30-1"},
+		{"one of three proves nothing", threeReplicas, []Answer{old}, "waits"},
+		{"two that differ prove nothing", threeReplicas, []Answer{old, recent}, "again"},
+		{"the same version at different ballots does not agree", threeReplicas, []Answer{old, raised}, "again"},
+		{"two agree, whatever the third holds", threeReplicas, []Answer{old, recent, old}, "20-1"},
+		{"the key is absent if a majority has no record", threeReplicas, []Answer{none, none}, "0-0"},
+		{"no record and a tombstone are different answers", threeReplicas, []Answer{none, tombstone}, "again"},
+		{"no record equals a tombstone that all replicas are known to have held", threeReplicas, []Answer{none, proven}, "0-0"},
+		{"two tombstones agree", threeReplicas, []Answer{tombstone, tombstone}, "30-1"},
+		{"three of five", fiveReplicas, []Answer{old, recent, old, recent, old}, "20-1"},
 		{"a majority of the old set alone", moving, []Answer{old, old, recent}, "waits"},
 		{"a majority of each set", moving, []Answer{old, recent, old, old}, "20-1"},
 		{"a majority of each set answered, but no ballot has both", moving, []Answer{old, old, recent, recent}, "again"},
@@ -52,7 +52,7 @@ func TestReadNeedsMajorityWithOneBallot(t *testing.T) {
 			if o.NeedsBallot() {
 				t.Error("NeedsBallot() = true for a new read, want false")
 			}
-			show(o, tc.set, tc.seen...)
+			runLook(o, tc.set, tc.answers...)
 			got := "waits"
 			if o.Idle() {
 				got = "again"
@@ -74,20 +74,20 @@ func TestReadNeedsMajorityWithOneBallot(t *testing.T) {
 // If replicas disagree, a read first asks them again. If they still disagree, it settles the newest state: it proposes
 // that state again at a new ballot.
 func TestReadDuringWriteRetriesThenSettles(t *testing.T) {
-	old, recent := Answer{Record: state(Data, 0x20, 0x20)}, Answer{Record: state(Data, 0x30, 0x30)}
+	old, recent := Answer{Record: makeRecord(Data, 0x20, 0x20)}, Answer{Record: makeRecord(Data, 0x30, 0x30)}
 	o := NewRead()
 	for range looksMax + 1 {
 		if o.NeedsBallot() {
 			t.Fatal("the read started to settle before it had used up its retries")
 		}
-		show(o, three, old, recent)
+		runLook(o, threeReplicas, old, recent)
 	}
 	if !o.Idle() || !o.NeedsBallot() {
 		t.Fatal("the read did not start to settle after its last retry")
 	}
-	o.Begin(three, bal(0x50, 9))
-	promise(o, 0, old.Record, recent.Record)
-	if !o.Settles() {
+	o.Begin(threeReplicas, bal(0x50, 9))
+	deliverPromises(o, 0, old.Record, recent.Record)
+	if !o.IsSettling() {
 		t.Fatal("the read proposed nothing, want it to settle the newest state")
 	}
 	r := o.Outbox()[0].Record
@@ -102,8 +102,8 @@ func TestReadDuringWriteRetriesThenSettles(t *testing.T) {
 	if !o.Idle() || o.NeedsBallot() {
 		t.Error("the read did not return to a Look after its proposal was refused")
 	}
-	if o.Rests() != bal(0x60, 8) {
-		t.Errorf("Rests() = %v, want the highest ballot among the refusals", o.Rests())
+	if o.HighestRefusal() != bal(0x60, 8) {
+		t.Errorf("Rests() = %v, want the highest ballot among the refusals", o.HighestRefusal())
 	}
 	if o.Sent() {
 		t.Error("Sent() = true, want false: a read has no record of its own")
@@ -111,9 +111,9 @@ func TestReadDuringWriteRetriesThenSettles(t *testing.T) {
 }
 
 func TestLateAnswerCompletesRead(t *testing.T) {
-	old, recent := Answer{Record: state(Data, 0x20, 0x20)}, Answer{Record: state(Data, 0x30, 0x30)}
+	old, recent := Answer{Record: makeRecord(Data, 0x20, 0x20)}, Answer{Record: makeRecord(Data, 0x30, 0x30)}
 	o := NewRead()
-	show(o, three, old, recent)
+	runLook(o, threeReplicas, old, recent)
 	if !o.Idle() {
 		t.Fatal("the read is not idle after two different answers")
 	}
@@ -126,23 +126,23 @@ func TestLateAnswerCompletesRead(t *testing.T) {
 
 func TestAnswersToEarlierRoundsAreIgnored(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-	o.Begin(three, bal(0x50, 9))
-	early := o.Outbox()[0].Round
+	o.Begin(threeReplicas, bal(0x50, 9))
+	oldRound := o.Outbox()[0].Round
 	o.Timeout()
 	if !o.Idle() {
 		t.Fatal("the write is not ready for a new round after a timeout")
 	}
-	o.Deliver(1, early, Answer{Reply: Promised})
-	o.Begin(three, bal(0x51, 9))
-	o.Deliver(1, early, Answer{Reply: Promised})
-	o.Deliver(2, early, Answer{Reply: Refused})
-	o.Deliver(3, early, Answer{Reply: Promised})
+	o.Deliver(1, oldRound, Answer{Reply: Promised})
+	o.Begin(threeReplicas, bal(0x51, 9))
+	o.Deliver(1, oldRound, Answer{Reply: Promised})
+	o.Deliver(2, oldRound, Answer{Reply: Refused})
+	o.Deliver(3, oldRound, Answer{Reply: Promised})
 	if o.Phase() != Prepare {
 		t.Error("promises to an earlier ballot were counted")
 	}
-	now := o.Outbox()[0].Round
-	o.Deliver(1, now, Answer{Reply: Promised})
-	o.Deliver(1, now, Answer{Reply: Promised})
+	currentRound := o.Outbox()[0].Round
+	o.Deliver(1, currentRound, Answer{Reply: Promised})
+	o.Deliver(1, currentRound, Answer{Reply: Promised})
 	if o.Phase() != Prepare {
 		t.Error("one replica was counted twice")
 	}
@@ -150,9 +150,9 @@ func TestAnswersToEarlierRoundsAreIgnored(t *testing.T) {
 
 func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 	cause := errors.New("not reached")
-	begun := func(change Change) *Operation {
+	beginWrite := func(change Change) *Operation {
 		o := NewWrite(change, Value{}, Entry{Operation: bal(40, 9)})
-		o.Begin(three, bal(0x50, 9))
+		o.Begin(threeReplicas, bal(0x50, 9))
 		return o
 	}
 	for _, tc := range []struct {
@@ -161,34 +161,34 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 		unknown bool
 		answers int
 	}{
-		{"before any answer", func() *Operation { return begun(put) }, false, 0},
+		{"before any answer", func() *Operation { return beginWrite(put) }, false, 0},
 		{"one promise short of a majority", func() *Operation {
-			o := begun(put)
-			promise(o, 0, Record{})
+			o := beginWrite(put)
+			deliverPromises(o, 0, Record{})
 			return o
 		}, false, 1},
 		{"after the accepts were sent", func() *Operation {
-			o := begun(put)
-			promise(o, 0, Record{}, Record{})
+			o := beginWrite(put)
+			deliverPromises(o, 0, Record{}, Record{})
 			o.Outbox()
 			return o
 		}, true, 0},
 		{"with the accepts still in the outbox", func() *Operation {
-			o := begun(put)
-			promise(o, 0, Record{}, Record{})
+			o := beginWrite(put)
+			deliverPromises(o, 0, Record{}, Record{})
 			return o
 		}, false, 2},
 		{"while settling the state that failed the condition", func() *Operation {
-			o := begun(putAbsent)
-			promise(o, 0, state(Data, 0x20, 0x20), Record{})
+			o := beginWrite(putAbsent)
+			deliverPromises(o, 0, makeRecord(Data, 0x20, 0x20), Record{})
 			o.Outbox()
 			return o
 		}, false, 2},
 		{"a read that settles", func() *Operation {
 			o := NewRead()
-			o.look = false
-			o.Begin(three, bal(0x50, 9))
-			promise(o, 0, state(Data, 0x20, 0x20), Record{})
+			o.lookNext = false
+			o.Begin(threeReplicas, bal(0x50, 9))
+			deliverPromises(o, 0, makeRecord(Data, 0x20, 0x20), Record{})
 			o.Outbox()
 			return o
 		}, false, 2},
@@ -199,12 +199,12 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 			o.Expire()
 			_, err := o.Outcome()
 			var unknown *UnknownError
-			var quorum *QuorumError
-			if errors.As(err, &unknown) != tc.unknown || errors.As(err, &quorum) == tc.unknown || !errors.Is(err, cause) {
+			var quorumErr *QuorumError
+			if errors.As(err, &unknown) != tc.unknown || errors.As(err, &quorumErr) == tc.unknown || !errors.Is(err, cause) {
 				t.Fatalf("error %v", err)
 			}
-			if quorum != nil && (quorum.Answered != tc.answers || quorum.Replicas != 3) {
-				t.Errorf("%+v, want %d of 3 answers", quorum, tc.answers)
+			if quorumErr != nil && (quorumErr.Answered != tc.answers || quorumErr.Replicas != 3) {
+				t.Errorf("%+v, want %d of 3 answers", quorumErr, tc.answers)
 			}
 		})
 	}
@@ -214,7 +214,7 @@ func TestFailedOperationReportsPossibleWrite(t *testing.T) {
 // a quorum. The number of rounds is bounded.
 func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	o.Fail(1, o.round, errors.New("down"))
 	if o.Decided() {
 		t.Fatal("the write gave up although a majority could still answer")
@@ -224,7 +224,7 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 		t.Error("the write continues although a majority is down")
 	}
 	o = NewRead()
-	o.Begin(three, Stamp{})
+	o.Begin(threeReplicas, Stamp{})
 	o.Fail(1, o.round, errors.New("down"))
 	o.Fail(3, o.round, errors.New("down"))
 	if !o.Decided() {
@@ -232,14 +232,14 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 	}
 	o = NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
 	for range roundsMax {
-		o.Begin(three, bal(0x50, 9))
+		o.Begin(threeReplicas, bal(0x50, 9))
 		o.Deliver(1, o.round, Answer{Reply: Refused, Rests: bal(0x60, 1)})
 		o.Fail(2, o.round, errors.New("down"))
 		if !o.Idle() {
 			t.Fatal("the write does not retry at a higher ballot")
 		}
 	}
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	if !o.Decided() {
 		t.Errorf("the write continues after %d rounds, want it to give up", roundsMax)
 	}
@@ -247,7 +247,7 @@ func TestOperationWithoutQuorumFailsAtOnce(t *testing.T) {
 
 func TestOutdatedEpochEndsTheRound(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	o.Deliver(1, o.round, Answer{Reply: Stale, Epoch: 2})
 	if !o.Idle() {
 		t.Fatal("the round continues with the outdated replica set")
@@ -281,7 +281,7 @@ func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 	if !o.Idle() {
 		t.Error("the write does not retry, though two of three replicas may soon have the new table")
 	}
-	for o.Rounds() < roundsForTable {
+	for o.Rounds() < staleTableRoundsMax {
 		o.Begin(newer, bal(0x51, 9))
 		o.Deliver(1, o.round, outdated)
 		o.Deliver(2, o.round, outdated)
@@ -292,10 +292,10 @@ func TestReplicaWithAnOlderRingTableEndsNoRound(t *testing.T) {
 }
 
 func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
-	one := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
+	oneReplica := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 	begin := func() *Operation {
 		o := NewWrite(put, Value{}, Entry{Operation: bal(40, 9)})
-		o.Begin(one, bal(0x50, 9))
+		o.Begin(oneReplica, bal(0x50, 9))
 		if !o.Outbox()[0].Unconditional {
 			t.Error("the Prepare of an unconditional write does not have Anew set")
 		}
@@ -308,11 +308,11 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 	}{
 		{"no promise", func(o *Operation) { o.Fail(1, o.round, ErrStopped) }, false},
 		{"a record that was surely not written", func(o *Operation) {
-			promiseOutbox(o)
-			o.Fail(1, o.round, &NothingError{ErrStopped})
+			promiseAndSendAccept(o)
+			o.Fail(1, o.round, &NotWrittenError{ErrStopped})
 		}, false},
 		{"a record that may have been written", func(o *Operation) {
-			promiseOutbox(o)
+			promiseAndSendAccept(o)
 			o.Fail(1, o.round, ErrStopped)
 		}, true},
 	} {
@@ -321,8 +321,8 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 			tc.fail(o)
 			_, err := o.Outcome()
 			var unknown *UnknownError
-			var quorum *QuorumError
-			if !o.Decided() || !errors.Is(err, ErrStopped) || errors.As(err, &unknown) != tc.unknown || errors.As(err, &quorum) {
+			var quorumErr *QuorumError
+			if !o.Decided() || !errors.Is(err, ErrStopped) || errors.As(err, &unknown) != tc.unknown || errors.As(err, &quorumErr) {
 				t.Errorf("error %v", err)
 			}
 			if o.Sent() != tc.unknown {
@@ -332,38 +332,38 @@ func TestErrorOfOnlyReplicaIsReturned(t *testing.T) {
 	}
 }
 
-// promiseOutbox lets the only replica promise, and takes the accept from the outbox.
-func promiseOutbox(o *Operation) {
+// promiseAndSendAccept lets the only replica promise, and takes the accept from the outbox.
+func promiseAndSendAccept(o *Operation) {
 	o.Deliver(1, o.round, Answer{Reply: Promised})
 	o.Outbox()
 }
 
 func TestDamagedOnlyCopyIsReplaced(t *testing.T) {
-	one := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
+	oneReplica := ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 	for _, tc := range []struct {
-		name   string
-		change Change
-		anew   bool
-		want   string
+		name              string
+		change            Change
+		wantUnconditional bool
+		want              string
 	}{
 		{"put", put, true, "propose value 50-9 then replaced 50-9"},
 		{"delete", del, true, "propose tombstone 50-9 then replaced 50-9"},
-		{"a conditional put needs the old record", putOver20, false, "undecided"},
+		{"a conditional put needs the old record", putIfMatch20, false, "undecided"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(40, 9)})
-			o.Begin(one, bal(0x50, 9))
+			o.Begin(oneReplica, bal(0x50, 9))
 			m := o.Outbox()[0]
-			if m.Unconditional != tc.anew {
+			if m.Unconditional != tc.wantUnconditional {
 				t.Errorf("Anew = %v, want the opposite", m.Unconditional)
 			}
 			if m.Unconditional {
 				o.Deliver(1, m.Round, Answer{Reply: Promised, Damaged: true, Rests: bal(0x30, 1), Floor: 5})
-				if h := o.proposal.History; len(h) != 1 || h[0] != (Past{Version: bal(0x30, 1)}) {
+				if h := o.proposal.History; len(h) != 1 || h[0] != (HistoryEntry{Version: bal(0x30, 1)}) {
 					t.Errorf("history %v, want only the upper bound that the damaged copy reported", h)
 				}
 			}
-			if got := verdict(o); got != tc.want {
+			if got := acceptAndDescribe(o); got != tc.want {
 				t.Errorf("%s, want %s", got, tc.want)
 			}
 		})

@@ -31,13 +31,13 @@ const HistoryDepth = 8
 // files of their own.
 const InlineMax = 64 << 10
 
-// StageLife is how long a replica keeps a staged value while it waits for an accept that refers to the value. StageLife
-// is longer than the time limit of any operation, which the coordinator sets. Safety does not depend on StageLife: an
+// StageTTL is how long a replica keeps a staged value while it waits for an accept that refers to the value. StageTTL
+// is longer than the time limit of any operation, which the coordinator sets. Safety does not depend on StageTTL: an
 // accept that comes too late finds no bytes and is refused.
-const StageLife = 2 * time.Minute
+const StageTTL = 2 * time.Minute
 
-// A Past identifies an earlier state of a key by its version and by the operation that wrote it.
-type Past struct {
+// A HistoryEntry identifies an earlier state of a key by its version and by the operation that wrote it.
+type HistoryEntry struct {
 	Version   Stamp
 	Operation Stamp
 }
@@ -63,10 +63,10 @@ type Value struct {
 
 // A Record is what one replica has accepted for one key. The zero Record means 'no record'.
 type Record struct {
-	Ballot    Stamp  // ballot at which the record was accepted
-	Version   Stamp  // ballot of the write's first proposal; clients see it as the ETag
-	Operation Stamp  // unique ID of the write, assigned by the node that received it from the client
-	History   []Past // the states that this record replaced, newest first; at most HistoryDepth
+	Ballot    Stamp          // ballot at which the record was accepted
+	Version   Stamp          // ballot of the write's first proposal; clients see it as the ETag
+	Operation Stamp          // unique ID of the write, assigned by the node that received it from the client
+	History   []HistoryEntry // the states that this record replaced, newest first; at most HistoryDepth
 	Kind      Kind
 	Metadata  []Field
 	Value     Value
@@ -111,16 +111,16 @@ func (r *Record) AppendFields(b []byte) []byte {
 	return binary.LittleEndian.AppendUint64(b, r.Value.Sum)
 }
 
-var errFields = errors.New("record fields are malformed")
+var errMalformedFields = errors.New("record fields are malformed")
 
 // DecodeFields reads what AppendFields wrote and also returns the remaining bytes.
 func DecodeFields(b []byte) (Record, []byte, error) {
 	d := decoder{rest: b}
 	r := Record{Kind: Kind(d.byte()), Ballot: d.stamp(), Version: d.stamp(), Operation: d.stamp()}
 	if n := d.count(HistoryDepth); n > 0 {
-		r.History = make([]Past, n)
+		r.History = make([]HistoryEntry, n)
 		for i := range r.History {
-			r.History[i] = Past{d.stamp(), d.stamp()}
+			r.History[i] = HistoryEntry{d.stamp(), d.stamp()}
 		}
 	}
 	if n := d.count(metadataMax); n > 0 {
@@ -132,7 +132,7 @@ func DecodeFields(b []byte) (Record, []byte, error) {
 	r.Value.Length = int64(d.uvarint())
 	r.Value.Sum = d.uint64()
 	if d.bad || r.Kind > Tombstone || r.Value.Length < 0 {
-		return Record{}, nil, fmt.Errorf("%w (%d bytes)", errFields, len(b))
+		return Record{}, nil, fmt.Errorf("%w (%d bytes)", errMalformedFields, len(b))
 	}
 	return r, d.rest, nil
 }

@@ -6,15 +6,15 @@ import (
 	"testing"
 )
 
-func full() Record {
-	r := state(Data, 0x30, 0x20, 1, 2, 3, 4, 5, 6, 7, 8)
+func fullRecord() Record {
+	r := makeRecord(Data, 0x30, 0x20, 1, 2, 3, 4, 5, 6, 7, 8)
 	r.Metadata = []Field{{ContentType, "text/plain"}, {"", ""}, {"x", strings.Repeat("long", 100)}}
 	r.Value = Value{Length: 1 << 40, Sum: 1<<64 - 1}
 	return r
 }
 
 func TestRecordFieldsRoundTrip(t *testing.T) {
-	for _, r := range []Record{{}, full(), state(Tombstone, 1, 1)} {
+	for _, r := range []Record{{}, fullRecord(), makeRecord(Tombstone, 1, 1)} {
 		b := append(r.AppendFields([]byte("before")), "after"...)
 		got, rest, err := DecodeFields(b[len("before"):])
 		if err != nil || string(rest) != "after" || !bytes.Equal(got.AppendFields(nil), r.AppendFields(nil)) {
@@ -24,7 +24,7 @@ func TestRecordFieldsRoundTrip(t *testing.T) {
 }
 
 func TestTruncatedFieldsAreRefused(t *testing.T) {
-	r := full()
+	r := fullRecord()
 	b := r.AppendFields(nil)
 	for n := range b {
 		if got, _, err := DecodeFields(b[:n]); err == nil {
@@ -34,7 +34,7 @@ func TestTruncatedFieldsAreRefused(t *testing.T) {
 }
 
 func FuzzDecodeFields(f *testing.F) {
-	r := full()
+	r := fullRecord()
 	f.Add(r.AppendFields(nil))
 	f.Add([]byte{})
 	f.Fuzz(func(t *testing.T, b []byte) {

@@ -11,7 +11,7 @@ type Step uint8
 const (
 	Done         Step = iota // the request is over
 	AwaitTurn                // another request has the key's turn: wait until that request is over
-	RaiseCeiling             // persist a ceiling above the message's Time, then call Acceptor.Raised
+	RaiseCeiling             // persist a ceiling above the message's Time, then call Acceptor.CeilingRaised
 	LoadRecord               // read the key's newest durable record, then call Loaded, Unreadable or Fail
 	StoreRecord              // make the message's record durable, then call Stored or Fail
 	UnlinkRecord             // durably remove the tombstone at Message.Ballot, then call Stored or Fail
@@ -27,20 +27,20 @@ type Request struct {
 	Key     string
 	Message Message
 
-	a      *Acceptor
-	held   bool // the request has the key's turn
-	todo   Step // the step whose result the caller has yet to report, or Done
-	loaded bool // answer.Record is what the disk holds
-	stored bool
-	mend   uint64 // sequence number of a Mend; 0 until Step has returned GatherRecord
-	found  bool   // Gathered has reported what a Mend must install
-	done   bool
-	answer Answer
+	acceptor  *Acceptor
+	holdsTurn bool // the request has the key's turn
+	pending   Step // the step whose result the caller has yet to report, or Done
+	loaded    bool // answer.Record is what the disk holds
+	stored    bool
+	mendSeq   uint64 // sequence number of a Mend; 0 until Step has returned GatherRecord
+	gathered  bool   // Gathered has reported what a Mend must install
+	done      bool
+	answer    Answer
 }
 
 // Begin creates the request for a message about key k. It changes nothing yet.
 func (a *Acceptor) Begin(k string, m Message) Request {
-	return Request{Key: k, Message: m, a: a}
+	return Request{Key: k, Message: m, acceptor: a}
 }
 
 // Step returns what must happen next. It keeps returning the same step until the caller has carried it out. A finished
@@ -58,13 +58,13 @@ func (q *Request) next() Step {
 	switch {
 	case q.done:
 		return Done
-	case q.todo != Done:
-		return q.todo
+	case q.pending != Done:
+		return q.pending
 	case q.stored:
 		return q.finishStored()
 	case q.loaded:
-		return q.evaluate(q.a.cells[q.Key])
-	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.a.Covers(q.Message.Evidence):
+		return q.evaluate(q.acceptor.keys[q.Key])
+	case q.Message.Phase == Look && q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):
 		return RaiseCeiling // the clock must stay above the survey's start time, even after a restart
 	case q.Message.Phase == Look:
 		return q.await(LoadRecord)
@@ -78,7 +78,7 @@ func (q *Request) Answer() Answer { return q.answer }
 
 // Loaded gives the request the key's newest durable record, or the zero Record if there is none.
 func (q *Request) Loaded(newest Record) {
-	q.answer.Record, q.loaded, q.todo = newest, true, Done
+	q.answer.Record, q.loaded, q.pending = newest, true, Done
 }
 
 // Unreadable reports that the key's copy is damaged, and returns whether the request continues. A request that cannot
@@ -87,147 +87,147 @@ func (q *Request) Loaded(newest Record) {
 //   - A prepare for a change that does not depend on the old state (Unconditional). Although the accepted ballot is unreadable, the replica can promise a ballot that is certain to be higher.
 //   - An accept after such a promise.
 func (q *Request) Unreadable() bool {
-	goesOn := q.Message.Phase == Mend
+	proceed := q.Message.Phase == Mend
 	switch q.Message.Phase {
 	case Prepare:
-		goesOn = q.Message.Unconditional
+		proceed = q.Message.Unconditional
 	case Accept:
-		goesOn = !q.a.cells[q.Key].lost.IsZero()
+		proceed = !q.acceptor.keys[q.Key].lostBound.IsZero()
 	}
-	if !goesOn {
+	if !proceed {
 		q.Fail()
 		return false
 	}
-	q.answer.Damaged, q.loaded, q.todo = true, true, Done
+	q.answer.Damaged, q.loaded, q.pending = true, true, Done
 	return true
 }
 
 // Stored reports that the requested write or removal is durable.
-func (q *Request) Stored() { q.stored, q.todo = true, Done }
+func (q *Request) Stored() { q.stored, q.pending = true, Done }
 
 // Fail reports that the step failed or was given up. The request is over without an answer. If a record was being
 // stored, it may or may not be durable. The next request reads the disk to find out. If the store cannot determine the
 // outcome either, that request gets no answer (ErrUnsettled).
 func (q *Request) Fail() {
-	writing := q.todo >= StoreRecord && q.todo != GatherRecord
+	writing := q.pending >= StoreRecord && q.pending != GatherRecord
 	q.done, q.answer = true, Answer{}
-	q.end()
-	if !q.held {
+	q.unregister()
+	if !q.holdsTurn {
 		return
 	}
-	c := q.a.cells[q.Key]
+	ks := q.acceptor.keys[q.Key]
 	if writing {
-		c.known = false
+		ks.acceptedKnown = false
 	}
-	q.leave(c)
+	q.unlock(ks)
 }
 
 // tryLock refuses the request if the state in memory already rules it out. Otherwise it tries to take the key's turn.
 func (q *Request) tryLock() Step {
-	c, b := q.a.cells[q.Key], q.Message.ballot()
-	if r := q.minBallot(c); b.Less(r) || b == r && q.Message.Phase == Prepare {
-		return q.refuse(r)
+	ks, b := q.acceptor.keys[q.Key], q.Message.ballot()
+	if bound := q.minBallot(ks); b.Less(bound) || b == bound && q.Message.Phase == Prepare {
+		return q.refuse(bound)
 	}
-	if c.turn {
+	if ks.locked {
 		return AwaitTurn
 	}
-	if !q.covered() {
+	if !q.belowCeiling() {
 		return RaiseCeiling
 	}
-	q.a.lockKey(q.Key, c)
-	q.held = true
-	if c.known && (q.Message.Phase == Accept || q.Message.Phase == Learn) {
-		return q.evaluate(q.a.cells[q.Key])
+	q.acceptor.lockKey(q.Key, ks)
+	q.holdsTurn = true
+	if ks.acceptedKnown && (q.Message.Phase == Accept || q.Message.Phase == Learn) {
+		return q.evaluate(q.acceptor.keys[q.Key])
 	}
 	return q.await(LoadRecord)
 }
 
 // minBallot returns the lower bound for the message's ballot. The ballot of an Accept may equal the bound. The
 // ballot of a Prepare must exceed it.
-func (q *Request) minBallot(c cell) Stamp {
+func (q *Request) minBallot(ks keyState) Stamp {
 	if q.Message.Phase != Prepare && q.Message.Phase != Accept {
 		return Stamp{} // a chosen record may be stored regardless of the replica's promises
 	}
-	return highest(q.a.under(), c.promised, c.writing, c.accepted)
+	return highest(q.acceptor.floorBallot(), ks.promised, ks.writing, ks.accepted)
 }
 
-// covered reports whether the durable ceiling lies above the ballot that the request will promise or store. A Mend may
+// belowCeiling reports whether the durable ceiling lies above the ballot that the request will promise or store. A Mend may
 // raise the floor to Message.Evidence, so for a Mend the ceiling must lie above that time instead.
-func (q *Request) covered() bool {
+func (q *Request) belowCeiling() bool {
 	switch q.Message.Phase {
 	case Prepare, Accept, Learn: // a restart turns the ceiling into the floor, which must exceed all stored ballots
-		return q.a.Covers(q.Message.ballot().Time)
+		return q.acceptor.Covers(q.Message.ballot().Time)
 	case Mend:
-		return q.a.Covers(q.Message.Evidence)
+		return q.acceptor.Covers(q.Message.Evidence)
 	default:
 		return true
 	}
 }
 
 // evaluate decides a request once the accepted state is known. Every request but a Look has the key's turn by now.
-func (q *Request) evaluate(c cell) Step {
+func (q *Request) evaluate(ks keyState) Step {
 	if q.loaded && !q.answer.Damaged {
-		c.accepted, c.known, c.lost = q.answer.Record.Ballot, true, Stamp{}
+		ks.accepted, ks.acceptedKnown, ks.lostBound = q.answer.Record.Ballot, true, Stamp{}
 	}
 	switch q.Message.Phase {
 	case Look:
 		return q.replyWithRecord(Shown)
 	case Prepare:
-		if q.answer.Damaged && c.lost.IsZero() {
-			c = q.a.markDamaged(c)
+		if q.answer.Damaged && ks.lostBound.IsZero() {
+			ks = q.acceptor.markDamaged(ks)
 		}
-		return q.promise(c)
+		return q.promise(ks)
 	case Learn:
-		return q.learn(c)
+		return q.learn(ks)
 	case Purge:
-		return q.prove(c)
+		return q.markProven(ks)
 	case Unlink:
-		return q.unlink(c)
+		return q.unlink(ks)
 	case Mend:
-		return q.install(c)
+		return q.install(ks)
 	default:
-		return q.accept(c)
+		return q.accept(ks)
 	}
 }
 
 // promise is the prepare step of an acceptor: "Returns a conflict if it already saw a greater ballot number ...
 // persists the ballot number as a promise" (Rystsov 2018, 2.2). This acceptor persists only the ceiling, not each
 // promise.
-func (q *Request) promise(c cell) Step {
-	if r := q.minBallot(c); !r.Less(q.Message.Ballot) {
-		q.leave(c)
-		return q.refuse(r)
+func (q *Request) promise(ks keyState) Step {
+	if bound := q.minBallot(ks); !bound.Less(q.Message.Ballot) {
+		q.unlock(ks)
+		return q.refuse(bound)
 	}
-	c.promised = q.Message.Ballot
-	q.leave(c)
-	q.answer.Rests = c.lost
+	ks.promised = q.Message.Ballot
+	q.unlock(ks)
+	q.answer.Rests = ks.lostBound
 	return q.replyWithRecord(Promised)
 }
 
 // accept is the accept step of an acceptor: "Returns a conflict if it already saw a greater ballot number, ... marks
 // the received tuple (ballot, value) as the accepted value" (Rystsov 2018, 2.2).
-func (q *Request) accept(c cell) Step {
+func (q *Request) accept(ks keyState) Step {
 	b := q.Message.ballot()
-	if r := q.minBallot(c); b.Less(r) {
-		q.leave(c)
-		return q.refuse(r)
+	if bound := q.minBallot(ks); b.Less(bound) {
+		q.unlock(ks)
+		return q.refuse(bound)
 	}
-	if b == c.accepted {
-		q.leave(c)
+	if b == ks.accepted {
+		q.unlock(ks)
 		return q.acknowledge()
 	}
-	c.promised = b
-	return q.write(c)
+	ks.promised = b
+	return q.write(ks)
 }
 
 // write asks the caller to make the message's record durable. The record replaces whatever is here, even a damaged copy
 // or a tombstone that is about to be purged.
-func (q *Request) write(c cell) Step {
-	delete(q.a.marks, q.Key)
-	delete(q.a.mends, q.Key)
-	c.writing, c.lost = q.Message.ballot(), Stamp{}
-	q.a.top = highest(q.a.top, c.writing)
-	q.a.cells[q.Key] = c
+func (q *Request) write(ks keyState) Step {
+	delete(q.acceptor.proofs, q.Key)
+	delete(q.acceptor.mends, q.Key)
+	ks.writing, ks.lostBound = q.Message.ballot(), Stamp{}
+	q.acceptor.maxStored = highest(q.acceptor.maxStored, ks.writing)
+	q.acceptor.keys[q.Key] = ks
 	return q.await(StoreRecord)
 }
 
@@ -243,56 +243,56 @@ func (q *Request) write(c cell) Step {
 //   - After the check, the turn is kept until the record is durable. So no newer tombstone is stored here, and no Look
 //     sees one. Such a tombstone therefore cannot be purged anywhere, since that requires every replica to show it. A
 //     purge would have to wait for the turn as well.
-func (q *Request) learn(c cell) Step {
-	if q.Message.Evidence < q.a.floor {
-		q.leave(c)
-		return q.refuse(q.a.under())
+func (q *Request) learn(ks keyState) Step {
+	if q.Message.Evidence < q.acceptor.floor {
+		q.unlock(ks)
+		return q.refuse(q.acceptor.floorBallot())
 	}
-	if !c.accepted.Less(q.Message.ballot()) {
-		q.leave(c)
+	if !ks.accepted.Less(q.Message.ballot()) {
+		q.unlock(ks)
 		return q.acknowledge()
 	}
-	return q.write(c)
+	return q.write(ks)
 }
 
 // finishStored answers once the record, or its removal, is durable.
 func (q *Request) finishStored() Step {
-	c := q.a.cells[q.Key]
-	c.accepted, c.known, c.lost = c.writing, true, Stamp{}
-	q.end()
-	q.leave(c)
+	ks := q.acceptor.keys[q.Key]
+	ks.accepted, ks.acceptedKnown, ks.lostBound = ks.writing, true, Stamp{}
+	q.unregister()
+	q.unlock(ks)
 	return q.acknowledge()
 }
 
-func (q *Request) await(todo Step) Step {
-	q.todo = todo
-	return todo
+func (q *Request) await(step Step) Step {
+	q.pending = step
+	return step
 }
 
-func (q *Request) leave(c cell) {
-	q.held = false
-	q.a.unlockKey(q.Key, c)
+func (q *Request) unlock(ks keyState) {
+	q.holdsTurn = false
+	q.acceptor.unlockKey(q.Key, ks)
 }
 
-// end removes this request's entry, if any, from Acceptor.marks or Acceptor.mends.
-func (q *Request) end() {
+// unregister removes this request's entry, if any, from Acceptor.proofs or Acceptor.mends.
+func (q *Request) unregister() {
 	if q.Message.Phase == Unlink {
-		q.a.unmark(q.Key, q.Message.Ballot)
+		q.acceptor.dropProof(q.Key, q.Message.Ballot)
 	}
-	if q.mend != 0 && q.a.mends[q.Key] == q.mend {
-		delete(q.a.mends, q.Key)
+	if q.mendSeq != 0 && q.acceptor.mends[q.Key] == q.mendSeq {
+		delete(q.acceptor.mends, q.Key)
 	}
 }
 
-func (q *Request) refuse(rests Stamp) Step {
-	q.end()
-	q.answer = Answer{Reply: Refused, Rests: rests}
+func (q *Request) refuse(bound Stamp) Step {
+	q.unregister()
+	q.answer = Answer{Reply: Refused, Rests: bound}
 	q.done = true
 	return Done
 }
 
 func (q *Request) acknowledge() Step {
-	q.end()
+	q.unregister()
 	q.answer = Answer{Reply: Accepted}
 	q.done = true
 	return Done
@@ -301,8 +301,8 @@ func (q *Request) acknowledge() Step {
 // replyWithRecord answers with the record. The floor is read only now, after the record was loaded. If there is no
 // record, the coordinator takes the floor as an upper bound of any purged version.
 func (q *Request) replyWithRecord(r Reply) Step {
-	q.answer.Reply, q.answer.Floor = r, q.a.floor
-	q.answer.Proven = q.a.proves(q.Key, &q.answer.Record, q.Message.Epoch)
+	q.answer.Reply, q.answer.Floor = r, q.acceptor.floor
+	q.answer.Proven = q.acceptor.isProven(q.Key, &q.answer.Record, q.Message.Epoch)
 	q.done = true
 	return Done
 }

@@ -22,7 +22,7 @@ type Survey struct {
 	set       ring.Set
 	began     Time
 	responses []response
-	clock     Time // latest clock among the answers
+	maxClock  Time // latest clock among the answers
 }
 
 // NewSurvey begins a survey of the given replica set. The start time is the caller's current hybrid time, which must
@@ -47,7 +47,7 @@ func (s *Survey) Deliver(from ring.NodeID, a Answer) bool {
 	}
 	a.Record.Value.Inline, a.Record.Value.Stage = nil, Stamp{}
 	s.responses = append(s.responses, response{from, a})
-	s.clock = max(s.clock, a.Clock)
+	s.maxClock = max(s.maxClock, a.Clock)
 	return true
 }
 
@@ -62,7 +62,7 @@ func (s *Survey) Complete() bool {
 }
 
 func (s *Survey) response(node ring.NodeID) *response {
-	i := slices.IndexFunc(s.responses, func(t response) bool { return t.from == node })
+	i := slices.IndexFunc(s.responses, func(resp response) bool { return resp.from == node })
 	if i < 0 {
 		return nil
 	}
@@ -74,32 +74,32 @@ func (s *Survey) response(node ring.NodeID) *response {
 // the newest state. It returns the zero Record if the key has no record, or only a tombstone that all replicas are
 // known to hold.
 func (s *Survey) Verdict() (ring.Verdict, Record) {
-	all, none := s.set.Votes(), s.set.Votes()
+	answered, noRecord := s.set.Votes(), s.set.Votes()
 	var newest Record
 	for i := range s.responses {
-		t := &s.responses[i]
-		all.Ack(t.from)
-		if t.Record.Ballot.IsZero() || t.Proven {
-			none.Ack(t.from)
+		resp := &s.responses[i]
+		answered.Ack(resp.from)
+		if resp.Record.Ballot.IsZero() || resp.Proven {
+			noRecord.Ack(resp.from)
 		}
-		if newest.Ballot.Less(t.Record.Ballot) {
-			newest = t.Record
+		if newest.Ballot.Less(resp.Record.Ballot) {
+			newest = resp.Record
 		}
 	}
-	if all.Verdict() != ring.Won {
+	if answered.Verdict() != ring.Won {
 		return ring.Open, Record{}
 	}
-	if none.Verdict() == ring.Won && (newest.Ballot.IsZero() || s.proven(newest.Ballot)) {
+	if noRecord.Verdict() == ring.Won && (newest.Ballot.IsZero() || s.isProven(newest.Ballot)) {
 		return ring.Won, Record{}
 	}
-	if s.holders(newest.Ballot) {
+	if s.quorumHolds(newest.Ballot) {
 		return ring.Won, newest
 	}
 	return ring.Lost, newest
 }
 
-// holders reports whether a quorum showed the given ballot.
-func (s *Survey) holders(ballot Stamp) bool {
+// quorumHolds reports whether a quorum showed the given ballot.
+func (s *Survey) quorumHolds(ballot Stamp) bool {
 	same := s.set.Votes()
 	for i := range s.responses {
 		if s.responses[i].Record.Ballot == ballot {
@@ -109,8 +109,8 @@ func (s *Survey) holders(ballot Stamp) bool {
 	return same.Verdict() == ring.Won
 }
 
-func (s *Survey) proven(ballot Stamp) bool {
-	return slices.ContainsFunc(s.responses, func(t response) bool { return t.Proven && t.Record.Ballot == ballot })
+func (s *Survey) isProven(ballot Stamp) bool {
+	return slices.ContainsFunc(s.responses, func(resp response) bool { return resp.Proven && resp.Record.Ballot == ballot })
 }
 
 // CatchUp returns a Learn message that carries the chosen state to the given replica. That replica need not have
@@ -118,7 +118,7 @@ func (s *Survey) proven(ballot Stamp) bool {
 // The caller may fill in Record.Value.Inline.
 func (s *Survey) CatchUp(node ring.NodeID) (m Message, isBehind bool) {
 	v, chosen := s.Verdict()
-	if t := s.response(node); v != ring.Won || chosen.Ballot.IsZero() || t != nil && t.Record.Ballot == chosen.Ballot {
+	if resp := s.response(node); v != ring.Won || chosen.Ballot.IsZero() || resp != nil && resp.Record.Ballot == chosen.Ballot {
 		return Message{}, false
 	}
 	m = Message{To: node, Epoch: s.set.Epoch, Phase: Learn, Record: &chosen, Evidence: s.began}
@@ -145,7 +145,7 @@ func (s *Survey) Proof() []Message {
 	}
 	var out []Message
 	for node := range s.set.Members() {
-		out = append(out, Message{To: node, Epoch: s.set.Epoch, Phase: Purge, Ballot: tombstone.Ballot, Evidence: max(s.clock, tombstone.Ballot.Time)})
+		out = append(out, Message{To: node, Epoch: s.set.Epoch, Phase: Purge, Ballot: tombstone.Ballot, Evidence: max(s.maxClock, tombstone.Ballot.Time)})
 	}
 	return out
 }

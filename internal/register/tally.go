@@ -7,12 +7,12 @@ type tally struct {
 	set       ring.Set
 	votes     ring.Votes
 	promises  ring.Votes // like votes, but also counts promises from damaged copies
-	gone      Stamp      // upper bound of the ballots that the damaged copies had accepted
+	lostBound Stamp      // upper bound of the ballots that the damaged copies had accepted
 	responses []response // answers from undamaged copies that showed their state
 	failed    int        // replicas that refused, or gave no answer
-	none      Record     // always zero; a pointer to it represents 'no record'
+	noRecord  Record     // always zero; a pointer to it represents 'no record'
 
-	oneResponse [1]response // backing array for responses; saves an allocation if there is one replica
+	responsesBuf [1]response // backing array for responses; saves an allocation if there is one replica
 }
 
 // A response is one replica's answer.
@@ -24,9 +24,9 @@ type response struct {
 // reset clears the tally for the next phase.
 func (t *tally) reset() {
 	t.votes = t.set.Votes()
-	t.promises, t.gone, t.failed = t.votes, Stamp{}, 0
+	t.promises, t.lostBound, t.failed = t.votes, Stamp{}, 0
 	if t.responses == nil {
-		t.responses = t.oneResponse[:0]
+		t.responses = t.responsesBuf[:0]
 	}
 	t.responses = t.responses[:0]
 }
@@ -42,7 +42,7 @@ func (t *tally) add(from ring.NodeID, answer Answer) {
 func (t *tally) addDamaged(from ring.NodeID, answer Answer) {
 	if !answer.Rests.IsZero() {
 		t.promises.Ack(from)
-		t.gone = highest(t.gone, answer.Rests, Stamp{Time: answer.Floor})
+		t.lostBound = highest(t.lostBound, answer.Rests, Stamp{Time: answer.Floor})
 	}
 }
 
@@ -57,8 +57,8 @@ func (t *tally) refuseVote(from ring.NodeID) {
 	t.failed++
 }
 
-// replicas is how many replicas the phase asks.
-func (t *tally) replicas() (n int) {
+// replicaCount is how many replicas the phase asks.
+func (t *tally) replicaCount() (n int) {
 	for range t.set.Members() {
 		n++
 	}
@@ -84,17 +84,17 @@ func (t *tally) seen(from ring.NodeID) bool {
 	return false
 }
 
-// agreed finds a state on which a quorum of the replicas agrees. It returns the state's index in responses, or -1 for
+// findAgreed finds a state on which a quorum of the replicas agrees. It returns the state's index in responses, or -1 for
 // 'no record'. A tombstone that every replica is known to hold (Answer.Proven) counts as 'no record'. Any other
 // tombstone is a separate state.
-func (t *tally) agreed() (int, bool) {
-	none := t.set.Votes()
+func (t *tally) findAgreed() (int, bool) {
+	noRecord := t.set.Votes()
 	for i := range t.responses {
 		if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Proven {
-			none.Ack(t.responses[i].from)
+			noRecord.Ack(t.responses[i].from)
 		}
 	}
-	if none.Verdict() == ring.Won {
+	if noRecord.Verdict() == ring.Won {
 		return -1, true
 	}
 	for i := range t.responses {
@@ -111,9 +111,9 @@ func (t *tally) agreed() (int, bool) {
 	return 0, false
 }
 
-func (t *tally) chosen(i int) *Record {
+func (t *tally) recordAt(i int) *Record {
 	if i < 0 {
-		return &t.none
+		return &t.noRecord
 	}
 	return &t.responses[i].Record
 }
@@ -121,7 +121,7 @@ func (t *tally) chosen(i int) *Record {
 // newest returns the record with the highest ballot among the answers, or the zero Record. It also returns the highest
 // Answer.Floor among the answers.
 func (t *tally) newest() (newest *Record, floor Stamp) {
-	newest = &t.none
+	newest = &t.noRecord
 	for i := range t.responses {
 		r := &t.responses[i]
 		if newest.Ballot.Less(r.Record.Ballot) {
@@ -132,10 +132,10 @@ func (t *tally) newest() (newest *Record, floor Stamp) {
 	return newest, floor
 }
 
-// known reports whether this quorum of promises proves that the newest state is chosen. It returns false if the quorum
+// isKnownChosen reports whether this quorum of promises proves that the newest state is chosen. It returns false if the quorum
 // agrees only on an older state.
-func (t *tally) known(newest *Record) bool {
-	i, ok := t.agreed()
+func (t *tally) isKnownChosen(newest *Record) bool {
+	i, ok := t.findAgreed()
 	if !ok {
 		return false
 	}

@@ -9,13 +9,13 @@ import (
 // NewWrite begins a write. The write applies the change if change.Condition holds. The value argument describes the
 // bytes to store.
 func NewWrite(change Change, value Value, entry Entry) *Operation {
-	return &Operation{task: task{write: true, change: change, value: value, entry: entry}}
+	return &Operation{task: task{isWrite: true, change: change, value: value, entry: entry}}
 }
 
 // A Lineage remembers chosen states that are too old to appear in Record.History.
 type Lineage interface {
 	// Predecessor returns the state that the given one replaced.
-	Predecessor(state Past) (before Past, known bool)
+	Predecessor(state HistoryEntry) (prev HistoryEntry, known bool)
 }
 
 // UseLineage lets a write search for its earlier attempts among states that are too old for Record.History.
@@ -23,32 +23,32 @@ func (o *Operation) UseLineage(l Lineage) { o.lineage = l }
 
 // isUnconditional reports whether the write may replace unreadable copies. Only an unconditional write may do so.
 func (o *Operation) isUnconditional() bool {
-	return o.write && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
+	return o.isWrite && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent
 }
 
 // decide chooses the next step once a quorum has promised. It may finish, propose a new record, or settle the newest
 // state. To settle a state is to propose it again at this round's ballot, so that it becomes chosen.
 func (o *Operation) decide() {
 	newest, floor := o.newest()
-	if !o.write {
+	if !o.isWrite {
 		o.settleRead(newest, floor)
 		return
 	}
-	if o.votes.Verdict() != ring.Won && !o.gone.Less(newest.Ballot) {
-		o.overwrite(highest(floor, o.gone))
+	if o.votes.Verdict() != ring.Won && !o.lostBound.Less(newest.Ballot) {
+		o.overwrite(highest(floor, o.lostBound))
 		return
 	}
-	version, fresh := o.trace(newest, floor)
-	if !fresh {
+	version, notApplied := o.resolveEarlierAttempts(newest, floor)
+	if !notApplied {
 		return
 	}
 	switch {
 	case !o.change.Condition.Holds(newest):
-		o.refuse(newest, ErrPrecondition)
+		o.finishUnchanged(newest, ErrPrecondition)
 	case o.nothingToDelete(newest):
-		o.refuse(newest, nil) // deleting an absent key succeeds, but takes the same path as a refusal
+		o.finishUnchanged(newest, nil) // deleting an absent key succeeds, but takes the same path as a refusal
 	default:
-		o.build(newest, floor, version, newest.Present())
+		o.proposeChange(newest, floor, version, newest.Present())
 	}
 }
 
@@ -58,12 +58,12 @@ var errTooManyDamaged = errors.New("cannot tell whether the write was applied: t
 // upper bound of the old state's ballot. The damaged records may include an earlier attempt of this write, if the
 // attempt's version is at or below that bound. Clients may have read that attempt, so writing again could apply the
 // change twice. In this case the write ends with an unknown outcome instead.
-func (o *Operation) overwrite(lost Stamp) {
-	if (o.sent || o.entry.SentBefore) && !lost.Less(o.earliest()) {
+func (o *Operation) overwrite(lostBound Stamp) {
+	if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {
 		o.finishUndecidable(errTooManyDamaged)
 		return
 	}
-	o.build(&o.none, lost, Stamp{}, true)
+	o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)
 	o.blind = true
 }
 
@@ -77,21 +77,21 @@ func (o *Operation) nothingToDelete(newest *Record) bool {
 
 func (o *Operation) settleRead(newest *Record, floor Stamp) {
 	if newest.Ballot.IsZero() {
-		o.finish(end{record: newest, floor: floor.Time}) // a quorum has no record, so the key is absent
+		o.finish(result{record: newest, floor: floor.Time}) // a quorum has no record, so the key is absent
 		return
 	}
-	o.settle(newest, end{})
+	o.settle(newest, result{})
 }
 
 var errHistoryTooShort = errors.New("cannot tell whether the write was applied: the key was written again, and its history is too short")
 
 // finishUndecidable ends a write whose outcome can no longer be determined.
-func (o *Operation) finishUndecidable(why error) {
-	o.unknown(why)
-	o.end.lost = true
+func (o *Operation) finishUndecidable(reason error) {
+	o.finishUnknown(reason)
+	o.result.lost = true
 }
 
-// trace runs before the change is evaluated. It looks for an earlier attempt of this write, made by any coordinator.
+// resolveEarlierAttempts runs before the change is evaluated. It looks for an earlier attempt of this write, made by any coordinator.
 // This is necessary because an interrupted attempt may have reached a minority of the replicas, and another round may
 // complete that attempt.
 //
@@ -100,26 +100,26 @@ func (o *Operation) finishUndecidable(why error) {
 // newest, trace returns that attempt's version for the next proposal to reuse. Otherwise it returns a zero version.
 //
 // The floor is the highest Answer.Floor in the quorum, an upper bound of all versions that those replicas have purged.
-func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
-	tried, none := o.sent, newest.Ballot.IsZero()
-	first := o.earliest()
-	top := newest.Version
-	if none {
-		top = floor // purged records lay at or below the floor
+func (o *Operation) resolveEarlierAttempts(newest *Record, floor Stamp) (version Stamp, notApplied bool) {
+	tried, noRecord := o.sent, newest.Ballot.IsZero()
+	minVersion := o.minVersion()
+	maxVersion := newest.Version
+	if noRecord {
+		maxVersion = floor // purged records lay at or below the floor
 	}
-	past, complete := o.search(newest.History, first)
+	applied, searchedAll := o.searchHistory(newest.History, minVersion)
 	switch {
-	case !none && newest.Operation == o.entry.Operation:
-		o.settle(o.whole(newest), o.success(newest.Version)) // this write is the newest record: complete it
-	case past != nil && o.known(newest):
-		o.finish(o.success(past.Version)) // this write was applied, and replaced since
-	case past != nil:
-		o.settle(newest, o.success(past.Version))
-	case tried && newest.Version == o.base && (!none || floor.Less(first)):
-		return o.last, true // the last attempt's base is still the newest state: repeat that proposal
-	case top.Less(first):
+	case !noRecord && newest.Operation == o.entry.Operation:
+		o.settle(o.withValue(newest), o.success(newest.Version)) // this write is the newest record: complete it
+	case applied != nil && o.isKnownChosen(newest):
+		o.finish(o.success(applied.Version)) // this write was applied, and replaced since
+	case applied != nil:
+		o.settle(newest, o.success(applied.Version))
+	case tried && newest.Version == o.baseVersion && (!noRecord || floor.Less(minVersion)):
+		return o.lastVersion, true // the last attempt's base is still the newest state: repeat that proposal
+	case maxVersion.Less(minVersion):
 		return Stamp{}, true // even the newest version predates this write, so the history cannot contain it
-	case !none && complete:
+	case !noRecord && searchedAll:
 		return Stamp{}, true // the history starts before this write and does not contain it
 	case !tried && !o.entry.SentBefore:
 		return Stamp{}, true // nobody has sent an accept
@@ -129,10 +129,10 @@ func (o *Operation) trace(newest *Record, floor Stamp) (version Stamp, notApplie
 	return Stamp{}, false
 }
 
-// search looks for this write in a history, and then among the older states that the Lineage remembers. minVersion is
+// searchHistory looks for this write in a history, and then among the older states that the Lineage remembers. minVersion is
 // the lowest version that the write can have. If the write is not found, searchedAll reports whether the search covered
 // all states since that version.
-func (o *Operation) search(history []Past, minVersion Stamp) (found *Past, searchedAll bool) {
+func (o *Operation) searchHistory(history []HistoryEntry, minVersion Stamp) (found *HistoryEntry, searchedAll bool) {
 	for i := range history {
 		if history[i].Operation == o.entry.Operation {
 			return &history[i], true
@@ -143,48 +143,48 @@ func (o *Operation) search(history []Past, minVersion Stamp) (found *Past, searc
 	}
 	oldest := history[len(history)-1]
 	for (o.sent || o.entry.SentBefore) && o.lineage != nil && !oldest.Version.Less(minVersion) {
-		before, known := o.lineage.Predecessor(oldest)
-		if !known || !before.Version.Less(oldest.Version) {
+		prev, known := o.lineage.Predecessor(oldest)
+		if !known || !prev.Version.Less(oldest.Version) {
 			return nil, false
 		}
-		if before.Operation == o.entry.Operation {
-			return new(before), true
+		if prev.Operation == o.entry.Operation {
+			return new(prev), true
 		}
-		oldest = before
+		oldest = prev
 	}
 	return nil, oldest.Version.Less(minVersion)
 }
 
-// earliest returns a lower bound for the versions of this write.
-func (o *Operation) earliest() Stamp {
+// minVersion returns a lower bound for the versions of this write.
+func (o *Operation) minVersion() Stamp {
 	if o.sent && !o.entry.SentBefore {
-		return o.first // no earlier coordinator has sent an accept
+		return o.firstVersion // no earlier coordinator has sent an accept
 	}
 	return o.entry.Operation
 }
 
-// refuse ends the write without a change. err says why; it is nil if there was nothing to change. The refusal depends
+// finishUnchanged ends the write without a change. err says why; it is nil if there was nothing to change. The refusal depends
 // on the newest state, which must be chosen, so refuse settles that state if necessary. If an accept of this write may
 // have reached a replica, refuse always settles. The higher ballot ensures that the earlier attempt can never be
 // chosen. If such an accept may exist but there is no record to settle, the outcome is unknown.
-func (o *Operation) refuse(newest *Record, err error) {
-	e := end{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
-	sent, none := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
+func (o *Operation) finishUnchanged(newest *Record, err error) {
+	res := result{outcome: Outcome{Version: newest.Version, Replaced: newest.Present()}, record: newest, err: err}
+	sent, noRecord := o.sent || o.entry.SentBefore, newest.Ballot.IsZero()
 	switch {
-	case !sent && (none || o.known(newest)):
-		o.finish(e)
-	case none:
+	case !sent && (noRecord || o.isKnownChosen(newest)):
+		o.finish(res)
+	case noRecord:
 		o.finishUndecidable(errHistoryTooShort)
 	default:
-		o.settle(newest, e)
+		o.settle(newest, res)
 	}
 }
 
-// build proposes the change on top of the newest state. If an earlier attempt built on the same state, the caller
+// proposeChange proposes the change on top of the newest state. If an earlier attempt built on the same state, the caller
 // passes that attempt's version, and otherwise a zero version. hasValue is true if the key has a value, or may have
 // one.
-func (o *Operation) build(newest *Record, floor, version Stamp, hasValue bool) {
-	o.base = newest.Version
+func (o *Operation) proposeChange(newest *Record, floor, version Stamp, hasValue bool) {
+	o.baseVersion = newest.Version
 	if version.IsZero() {
 		version = o.ballot
 		o.attempt(version, hasValue)
@@ -205,13 +205,13 @@ func (o *Operation) build(newest *Record, floor, version Stamp, hasValue bool) {
 // attempts tracks a write's attempts, which are the proposals of its new record. Settling a state that the write found
 // does not count as an attempt.
 type attempts struct {
-	sent  bool      // Outbox has returned an attempt, so it may have reached a replica
-	first Stamp     // version of the first attempt that was sent
-	last  Stamp     // version of the latest attempt
-	base  Stamp     // version that the latest attempt replaces; zero if there was no record
-	made  []attempt // one for each version
+	sent         bool      // Outbox has returned an attempt, so it may have reached a replica
+	firstVersion Stamp     // version of the first attempt that was sent
+	lastVersion  Stamp     // version of the latest attempt
+	baseVersion  Stamp     // version that the latest attempt replaces; zero if there was no record
+	attempted    []attempt // one for each version
 
-	oneMade [1]attempt // backing array for made, to save an allocation
+	attemptedBuf [1]attempt // backing array for made, to save an allocation
 }
 
 // An attempt records a proposal's version, and whether the proposal replaces an existing value.
@@ -222,13 +222,13 @@ type attempt struct {
 
 // attempt records a proposal with a new version.
 func (a *attempts) attempt(version Stamp, replaces bool) {
-	a.last = version
-	if a.made == nil {
-		a.made = a.oneMade[:0]
+	a.lastVersion = version
+	if a.attempted == nil {
+		a.attempted = a.attemptedBuf[:0]
 	}
-	a.made = append(a.made, attempt{version, replaces})
+	a.attempted = append(a.attempted, attempt{version, replaces})
 	if !a.sent {
-		a.first = version
+		a.firstVersion = version
 	}
 }
 
@@ -236,34 +236,34 @@ func (a *attempts) attempt(version Stamp, replaces bool) {
 // be the latest attempt: another round may have completed an abandoned attempt. If another coordinator made the
 // attempt, it is unknown what the attempt replaced. Replaced is then true, so that the client is not told that the key
 // is new.
-func (o *Operation) success(version Stamp) end {
-	e := end{outcome: Outcome{Version: version, Replaced: true}, changed: true}
-	for _, a := range o.made {
+func (o *Operation) success(version Stamp) result {
+	res := result{outcome: Outcome{Version: version, Replaced: true}, changed: true}
+	for _, a := range o.attempted {
 		if a.version == version {
-			e.outcome.Replaced = a.replaces
+			res.outcome.Replaced = a.replaces
 		}
 	}
-	return e
+	return res
 }
 
-// whole returns a copy of r with the value's bytes attached, if this node has them. The replicas then need not fetch
+// withValue returns a copy of r with the value's bytes attached, if this node has them. The replicas then need not fetch
 // the bytes. r must be a record of this write.
-func (o *Operation) whole(r *Record) *Record {
-	own := *r
-	if own.Kind == Data {
-		own.Value.Inline, own.Value.Stage = o.value.Inline, o.value.Stage
+func (o *Operation) withValue(r *Record) *Record {
+	rec := *r
+	if rec.Kind == Data {
+		rec.Value.Inline, rec.Value.Stage = o.value.Inline, o.value.Stage
 	}
-	return &own
+	return &rec
 }
 
 // successorHistory returns the history of a record that replaces r. If r is the zero Record, earlier records may have
 // been purged or lost. Their versions were all at or below floor, so the history gets a single entry whose Version is
 // floor.
-func (r *Record) successorHistory(floor Stamp) []Past {
+func (r *Record) successorHistory(floor Stamp) []HistoryEntry {
 	if r.Ballot.IsZero() {
-		return []Past{{Version: floor}}
+		return []HistoryEntry{{Version: floor}}
 	}
-	h := make([]Past, 0, HistoryDepth)
-	h = append(h, Past{r.Version, r.Operation})
+	h := make([]HistoryEntry, 0, HistoryDepth)
+	h = append(h, HistoryEntry{r.Version, r.Operation})
 	return append(h, r.History[:min(len(r.History), HistoryDepth-1)]...)
 }

@@ -7,36 +7,36 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-var three = ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3}}
+var threeReplicas = ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3}}
 
-// state returns a record written by node 1 and accepted at ballot time b. Its operation ID is one tick before its
+// makeRecord returns a record written by node 1 and accepted at ballot time b. Its operation ID is one tick before its
 // version. Any further arguments are the versions in its history.
-func state(kind Kind, b, version int, past ...int) Record {
+func makeRecord(kind Kind, b, version int, history ...int) Record {
 	r := Record{Ballot: bal(b, 1), Version: bal(version, 1), Operation: bal(version-1, 1), Kind: kind}
-	for _, v := range past {
-		r.History = append(r.History, Past{bal(v, 1), bal(v-1, 1)})
+	for _, v := range history {
+		r.History = append(r.History, HistoryEntry{bal(v, 1), bal(v-1, 1)})
 	}
 	return r
 }
 
-// mine is like state, but the record belongs to the operation under test.
-func mine(kind Kind, b, version int, past ...int) Record {
-	r := state(kind, b, version, past...)
+// ownRecord is like state, but the record belongs to the operation under test.
+func ownRecord(kind Kind, b, version int, history ...int) Record {
+	r := makeRecord(kind, b, version, history...)
 	r.Version, r.Operation = bal(version, 9), bal(40, 9)
 	return r
 }
 
-// promise delivers one promise for each given record, starting with node 1. Each promise reports the given floor, which
+// deliverPromises delivers one promise for each given record, starting with node 1. Each promise reports the given floor, which
 // is the replica's lower limit for ballots.
-func promise(o *Operation, floor int, seen ...Record) {
+func deliverPromises(o *Operation, floor int, seen ...Record) {
 	out := o.Outbox()
 	for i, r := range seen {
 		o.Deliver(out[i].To, out[i].Round, Answer{Reply: Promised, Record: r, Floor: Time(floor)})
 	}
 }
 
-// verdict summarizes what the operation proposes now, if anything, and its outcome once the proposal is accepted.
-func verdict(o *Operation) string {
+// acceptAndDescribe summarizes what the operation proposes now, if anything, and its outcome once the proposal is accepted.
+func acceptAndDescribe(o *Operation) string {
 	s := ""
 	if o.Phase() == Accept {
 		r := o.Outbox()[0].Record
@@ -64,16 +64,16 @@ func verdict(o *Operation) string {
 }
 
 var (
-	put       = Change{Kind: Data}
-	del       = Change{Kind: Tombstone}
-	putAbsent = Change{Kind: Data, Condition: Condition{IfNoneMatch: Tags{Sent: true, Any: true}}}
-	putOver20 = Change{Kind: Data, Condition: Condition{IfMatch: Tags{Sent: true, Versions: []Stamp{bal(0x20, 1)}}}}
+	put          = Change{Kind: Data}
+	del          = Change{Kind: Tombstone}
+	putAbsent    = Change{Kind: Data, Condition: Condition{IfNoneMatch: Tags{Sent: true, Any: true}}}
+	putIfMatch20 = Change{Kind: Data, Condition: Condition{IfMatch: Tags{Sent: true, Versions: []Stamp{bal(0x20, 1)}}}}
 )
 
 // In the names of these cases, to settle a state is to propose it again unchanged, so that it is known to be chosen.
 func TestFirstAttemptEvaluatesNewestState(t *testing.T) {
-	none, value, tombstone := Record{}, state(Data, 0x21, 0x20, 0x10), state(Tombstone, 0x21, 0x20, 0x10)
-	older := state(Data, 0x15, 0x15, 0x10)
+	none, value, tombstone := Record{}, makeRecord(Data, 0x21, 0x20, 0x10), makeRecord(Tombstone, 0x21, 0x20, 0x10)
+	older := makeRecord(Data, 0x15, 0x15, 0x10)
 	for _, tc := range []struct {
 		name   string
 		change Change
@@ -92,17 +92,17 @@ func TestFirstAttemptEvaluatesNewestState(t *testing.T) {
 		{"the newest state is settled before the write is refused", putAbsent, []Record{value, older}, "propose value 20-1 then refused 20-1"},
 		{"If-None-Match: * on a tombstone holds", putAbsent, []Record{tombstone, older}, "propose value 50-9 then done 50-9"},
 		{"If-None-Match: * on no record holds", putAbsent, []Record{none, none}, "propose value 50-9 then done 50-9"},
-		{"If-Match on the current version holds", putOver20, []Record{value, older}, "propose value 50-9 then replaced 50-9"},
-		{"If-Match on another version is refused", putOver20, []Record{older, older}, "refused 15-1"},
-		{"If-Match on a missing key is refused", putOver20, []Record{none, none}, "refused 0-0"},
-		{"a failed condition takes precedence over 'nothing to delete'", Change{Kind: Tombstone, Condition: putOver20.Condition}, []Record{none, none}, "refused 0-0"},
+		{"If-Match on the current version holds", putIfMatch20, []Record{value, older}, "propose value 50-9 then replaced 50-9"},
+		{"If-Match on another version is refused", putIfMatch20, []Record{older, older}, "refused 15-1"},
+		{"If-Match on a missing key is refused", putIfMatch20, []Record{none, none}, "refused 0-0"},
+		{"a failed condition takes precedence over 'nothing to delete'", Change{Kind: Tombstone, Condition: putIfMatch20.Condition}, []Record{none, none}, "refused 0-0"},
 		{"one promise is not a majority", put, []Record{value}, "undecided"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			o := NewWrite(tc.change, Value{}, Entry{Operation: bal(0x40, 9)})
-			o.Begin(three, bal(0x50, 9))
-			promise(o, 5, tc.seen...)
-			if got := verdict(o); got != tc.want {
+			o.Begin(threeReplicas, bal(0x50, 9))
+			deliverPromises(o, 5, tc.seen...)
+			if got := acceptAndDescribe(o); got != tc.want {
 				t.Errorf("%s, want %s", got, tc.want)
 			}
 		})
@@ -110,13 +110,13 @@ func TestFirstAttemptEvaluatesNewestState(t *testing.T) {
 }
 
 func TestProvenTombstoneCountsAsNoRecord(t *testing.T) {
-	tombstone := state(Tombstone, 0x21, 0x20, 0x10)
+	tombstone := makeRecord(Tombstone, 0x21, 0x20, 0x10)
 	o := NewWrite(del, Value{}, Entry{Operation: bal(0x40, 9)})
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	out := o.Outbox()
 	o.Deliver(1, out[0].Round, Answer{Reply: Promised, Record: tombstone, Proven: true})
 	o.Deliver(2, out[0].Round, Answer{Reply: Promised})
-	if got, want := verdict(o), "done 20-1"; got != want {
+	if got, want := acceptAndDescribe(o), "done 20-1"; got != want {
 		t.Errorf("%s, want %s", got, want)
 	}
 }
@@ -124,7 +124,7 @@ func TestProvenTombstoneCountsAsNoRecord(t *testing.T) {
 func TestHistoryKeepsTheLastStates(t *testing.T) {
 	r := Record{}
 	for i := range 12 {
-		next := state(Data, 0x10+i, 0x10+i)
+		next := makeRecord(Data, 0x10+i, 0x10+i)
 		next.History = r.successorHistory(bal(7, 0))
 		r = next
 	}
@@ -140,66 +140,66 @@ func TestHistoryKeepsTheLastStates(t *testing.T) {
 
 func TestHistoryWithoutRecordStartsAtFloor(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9)})
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	out := o.Outbox()
 	o.Deliver(1, out[0].Round, Answer{Reply: Promised, Floor: 0x30})
 	o.Deliver(2, out[0].Round, Answer{Reply: Promised, Floor: 0x20})
 	h := o.Outbox()[0].Record.History
-	if len(h) != 1 || h[0] != (Past{Version: bal(0x30, 0)}) {
+	if len(h) != 1 || h[0] != (HistoryEntry{Version: bal(0x30, 0)}) {
 		t.Errorf("history %v, want the highest floor, 30-0", h)
 	}
 }
 
 func TestWriteStopsAtItsLastBallot(t *testing.T) {
 	o := NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), Last: bal(0x50, 9)})
-	o.Begin(three, bal(0x50, 9))
+	o.Begin(threeReplicas, bal(0x50, 9))
 	if o.Decided() {
 		t.Fatal("the write gave up at Entry.Last; want that ballot to be allowed")
 	}
-	promise(o, 5, Record{}, Record{})
+	deliverPromises(o, 5, Record{}, Record{})
 	if o.Sent() {
 		t.Error("an accept counts as sent before the outbox was read")
 	}
 	o.Outbox()
 	o.Timeout()
-	o.Begin(three, bal(0x50, 10))
-	if got := verdict(o); got != "unknown" || !o.Sent() {
+	o.Begin(threeReplicas, bal(0x50, 10))
+	if got := acceptAndDescribe(o); got != "unknown" || !o.Sent() {
 		t.Errorf("%s, sent %v; want it to give up and to say that it sent an accept", got, o.Sent())
 	}
 	o = NewWrite(put, Value{}, Entry{Operation: bal(0x40, 9), Last: bal(0x50, 9)})
-	o.Begin(three, bal(0x51, 9))
-	var quorum *QuorumError
-	if _, err := o.Outcome(); !errors.As(err, &quorum) || o.Sent() {
+	o.Begin(threeReplicas, bal(0x51, 9))
+	var quorumErr *QuorumError
+	if _, err := o.Outcome(); !errors.As(err, &quorumErr) || o.Sent() {
 		t.Errorf("error %v, sent %v; want it to give up and to say that it sent nothing", err, o.Sent())
 	}
 }
 
 func TestConditionsAreEvaluatedByTheRFC(t *testing.T) {
-	value, grave, none := state(Data, 0x20, 0x20), state(Tombstone, 0x20, 0x20), Record{}
-	any, this, other := Tags{Sent: true, Any: true}, Tags{Sent: true, Versions: []Stamp{bal(0x10, 1), bal(0x20, 1)}}, Tags{Sent: true, Versions: []Stamp{bal(0x10, 1)}}
+	value, tombstone, none := makeRecord(Data, 0x20, 0x20), makeRecord(Tombstone, 0x20, 0x20), Record{}
+	wildcard, current, other := Tags{Sent: true, Any: true}, Tags{Sent: true, Versions: []Stamp{bal(0x10, 1), bal(0x20, 1)}}, Tags{Sent: true, Versions: []Stamp{bal(0x10, 1)}}
 	empty := Tags{Sent: true}
 	for _, tc := range []struct {
-		name               string
-		match, noneMatch   Tags
-		value, grave, none bool // whether the condition holds for a value, a tombstone and no record
+		name                   string
+		match, noneMatch       Tags
+		value, tombstone, none bool // whether the condition holds for a value, a tombstone and no record
 	}{
 		{"no condition", Tags{}, Tags{}, true, true, true},
-		{"If-Match: *", any, Tags{}, true, false, false},
-		{"If-Match with the current version", this, Tags{}, true, false, false},
+		{"If-Match: *", wildcard, Tags{}, true, false, false},
+		{"If-Match with the current version", current, Tags{}, true, false, false},
 		{"If-Match with another version", other, Tags{}, false, false, false},
 		{"If-Match with no valid version", empty, Tags{}, false, false, false},
-		{"If-None-Match: *", Tags{}, any, false, true, true},
-		{"If-None-Match with the current version", Tags{}, this, false, true, true},
+		{"If-None-Match: *", Tags{}, wildcard, false, true, true},
+		{"If-None-Match with the current version", Tags{}, current, false, true, true},
 		{"If-None-Match with another version", Tags{}, other, true, true, true},
 		{"If-None-Match with no valid version", Tags{}, empty, true, true, true},
-		{"both, one of which does not hold", this, any, false, false, false},
-		{"both hold", this, other, true, false, false},
+		{"both, one of which does not hold", current, wildcard, false, false, false},
+		{"both hold", current, other, true, false, false},
 	} {
 		c := Condition{IfMatch: tc.match, IfNoneMatch: tc.noneMatch}
 		for _, s := range []struct {
 			r    *Record
 			want bool
-		}{{&value, tc.value}, {&grave, tc.grave}, {&none, tc.none}} {
+		}{{&value, tc.value}, {&tombstone, tc.tombstone}, {&none, tc.none}} {
 			if got := c.Holds(s.r); got != s.want {
 				t.Errorf("%s on %v: Holds = %v, want the opposite", tc.name, s.r.Kind, got)
 			}

@@ -38,7 +38,7 @@ func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.In
 		if part < 0 || part >= len(t.Sets) {
 			continue
 		}
-		if !t.StandsSince(part, i.Epoch) {
+		if !t.UnchangedSince(part, i.Epoch) {
 			return inventory.Digests{Epoch: t.Epoch}
 		}
 		leaves := digest(part)
@@ -74,7 +74,7 @@ var errTruncated = errors.New("there are more entries than fit in one answer")
 // collect returns the entries that a Listing asks for.
 func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
 	t := r.c.Table()
-	if l.Partition < 0 || l.Partition >= len(t.Sets) || !t.StandsSince(l.Partition, l.Epoch) {
+	if l.Partition < 0 || l.Partition >= len(t.Sets) || !t.UnchangedSince(l.Partition, l.Epoch) {
 		return inventory.Entries{Epoch: t.Epoch}, nil
 	}
 	e := inventory.Entries{Epoch: l.Epoch}

@@ -151,7 +151,7 @@ func (c *cluster) run() {
 		all.Wait()
 		for _, n := range c.nodes {
 			n.Coordinator.Wait()
-			for _, w := range n.disk.Wrong() {
+			for _, w := range n.disk.Violations() {
 				c.Error(w)
 			}
 		}

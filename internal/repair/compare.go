@@ -131,7 +131,7 @@ func (staleTableError) Error() string {
 func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {
 	t := r.c.Table()
 	for _, p := range parts {
-		if t.StandsSince(p, epoch) {
+		if t.UnchangedSince(p, epoch) {
 			list = append(list, p)
 		}
 	}

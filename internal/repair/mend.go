@@ -56,7 +56,9 @@ func (r *Repairer) mend(ctx context.Context) {
 
 // mendable reports whether a damaged copy on this node can be repaired. There must be another replica, and this node
 // must still hold the partition.
-func (r *Repairer) mendable(set ring.Set) bool { return set.Holds(r.c.Node) && !register.Alone(set) }
+func (r *Repairer) mendable(set ring.Set) bool {
+	return set.Holds(r.c.Node) && !register.HasSingleReplica(set)
+}
 
 // damaged returns up to mendMax damaged keys that can be repaired.
 func (r *Repairer) damaged() (keys []key.Key) {
@@ -115,7 +117,7 @@ func (r *Repairer) mendLeaf(ctx context.Context, w *sweep, s inventory.Suspect) 
 			_, failed := r.mendKeys(ctx, w, l.Keys(), CauseSuspect)
 			l.Mended(failed)
 		case RaiseFloor:
-			l.Raised(r.c.Clock.Rise(ctx, l.Floor()))
+			l.Raised(r.c.Clock.RaiseFloor(ctx, l.Floor()))
 		case ClearLeaf:
 			l.Cleared(r.c.Store.ClearSuspect(ctx, s, l.Began()))
 		}

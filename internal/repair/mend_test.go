@@ -60,7 +60,7 @@ type floors struct {
 
 func (f *floors) Floor() register.Time { return f.stands }
 
-func (f *floors) Rise(_ context.Context, floor register.Time) error {
+func (f *floors) RaiseFloor(_ context.Context, floor register.Time) error {
 	f.stands = max(f.stands, floor)
 	return nil
 }

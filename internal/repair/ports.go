@@ -61,6 +61,6 @@ type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
 	Merge(heard register.Time) error
 	Floor() register.Time
-	// Rise durably raises this node's floor to the floor that another node reported.
-	Rise(ctx context.Context, floor register.Time) error
+	// RaiseFloor durably raises this node's floor to the floor that another node reported.
+	RaiseFloor(ctx context.Context, floor register.Time) error
 }

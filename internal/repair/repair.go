@@ -67,7 +67,7 @@ const (
 	lookGrace  = 1 * time.Second // wait for the remaining replicas once enough have answered
 	surveysMax = 4               // maximum surveys of one key; a survey is repeated if it gets too old
 	// evidenceMax is the maximum age of a survey whose result may still be sent. Receivers refuse results that are
-	// older than register.Window.
+	// older than register.PromiseWindow.
 	evidenceMax = 2 * time.Second
 	hintTries   = 4 // attempts to deliver a hint that the replica keeps refusing
 

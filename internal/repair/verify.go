@@ -150,7 +150,7 @@ func (r *Repairer) verify(ctx context.Context) {
 // compared records the result of a comparison that began when t was the ring table.
 func (r *Repairer) compared(ctx context.Context, node ring.NodeID, t *ring.Table, c *Comparison) {
 	parts, floor := c.Complete()
-	if len(parts) == 0 || r.c.Clock.Rise(ctx, floor) != nil {
+	if len(parts) == 0 || r.c.Clock.RaiseFloor(ctx, floor) != nil {
 		return
 	}
 	r.mu.Lock()

@@ -62,7 +62,7 @@ type floorClock struct {
 	err   error
 }
 
-func (c *floorClock) Rise(_ context.Context, floor register.Time) error {
+func (c *floorClock) RaiseFloor(_ context.Context, floor register.Time) error {
 	if c.err == nil {
 		c.floor = max(c.floor, floor)
 	}

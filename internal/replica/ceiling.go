@@ -17,22 +17,22 @@ import (
 func (r *Replica) Run(ctx context.Context) error {
 	var purges sync.WaitGroup
 	defer purges.Wait()
-	beat := time.NewTicker(heartbeat)
-	defer beat.Stop()
+	ticker := time.NewTicker(tickInterval)
+	defer ticker.Stop()
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-beat.C:
-			r.beat(ctx)
+		case <-ticker.C:
+			r.tick(ctx)
 			if !r.purging.Swap(true) {
-				purges.Go(func() { r.purge(ctx) }) // in the background, so that purges do not delay r.beat
+				purges.Go(func() { r.purge(ctx) }) // in the background, so that purges do not delay r.tick
 			}
 		}
 	}
 }
 
-func (r *Replica) beat(ctx context.Context) {
+func (r *Replica) tick(ctx context.Context) {
 	r.mu.Lock()
 	now := r.clock.Time(r.wall())
 	r.acceptor.Tick(now)
@@ -41,9 +41,9 @@ func (r *Replica) beat(ctx context.Context) {
 	if covered || !r.active.Swap(false) {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, raiseLimit)
+	ctx, cancel := context.WithTimeout(ctx, raiseCeilingTimeout)
 	defer cancel()
-	_ = r.raise(ctx, now.Add(minCeilingLead), false) // errors go to Events.Raised; requests retry on demand
+	_ = r.raiseCeiling(ctx, now.Add(minCeilingLead), false) // errors go to Events.Raised; requests retry on demand
 }
 
 // Stamp generates a new stamp for this node. The stamp lies above the given time, and above every stamp that this node
@@ -61,7 +61,7 @@ func (r *Replica) Stamp(ctx context.Context, above register.Time) (register.Stam
 	covered := r.acceptor.Covers(s.Time)
 	r.mu.Unlock()
 	if !covered {
-		if err := r.raise(ctx, s.Time, true); err != nil {
+		if err := r.raiseCeiling(ctx, s.Time, true); err != nil {
 			return register.Stamp{}, err
 		}
 	}
@@ -77,10 +77,10 @@ func (r *Replica) markActive() {
 
 // Merge advances the clock to a hybrid time that came with a message. It returns a *register.SkewError if that time is
 // too far ahead.
-func (r *Replica) Merge(heard register.Time) error {
+func (r *Replica) Merge(remote register.Time) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.clock.Merge(heard, r.wall())
+	return r.clock.Merge(remote, r.wall())
 }
 
 // Floor returns the time at or below which this replica refuses all ballots. Tombstones at or below that time may have
@@ -91,27 +91,27 @@ func (r *Replica) Floor() register.Time {
 	return r.acceptor.Floor()
 }
 
-// Rise raises this replica's floor to the given floor, which comes from another node. It first makes a higher ceiling
+// RaiseFloor raises this replica's floor to the given floor, which comes from another node. It first makes a higher ceiling
 // durable, so that a restart cannot lower the floor. Errors: *register.SkewError; those of the store or ctx.
-func (r *Replica) Rise(ctx context.Context, floor register.Time) error {
+func (r *Replica) RaiseFloor(ctx context.Context, floor register.Time) error {
 	if err := r.Merge(floor); err != nil {
 		return err
 	}
-	if err := r.raise(ctx, floor, true); err != nil {
+	if err := r.raiseCeiling(ctx, floor, true); err != nil {
 		return err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.acceptor.Raise(floor)
+	r.acceptor.RaiseFloor(floor)
 	return nil
 }
 
-// raise persists a ceiling above t. Callers run one at a time, so those that had to wait usually find the ceiling
+// raiseCeiling persists a ceiling above t. Callers run one at a time, so those that had to wait usually find the ceiling
 // already above t.
-func (r *Replica) raise(ctx context.Context, t register.Time, onDemand bool) error {
+func (r *Replica) raiseCeiling(ctx context.Context, t register.Time, onDemand bool) error {
 	select {
-	case r.raising <- struct{}{}:
-		defer func() { <-r.raising }()
+	case r.ceilingSem <- struct{}{}:
+		defer func() { <-r.ceilingSem }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
@@ -131,7 +131,7 @@ func (r *Replica) raise(ctx context.Context, t register.Time, onDemand bool) err
 		return fmt.Errorf("raise the promise ceiling: %w", unwrapUnknown(err))
 	}
 	r.mu.Lock()
-	r.acceptor.Raised(ceiling)
+	r.acceptor.CeilingRaised(ceiling)
 	r.mu.Unlock()
 	return nil
 }

@@ -35,15 +35,15 @@ func TestRestartKeepsPromisesAndOrderOfStamps(t *testing.T) {
 		promised := d.stamp()
 		d.prepare("k", promised)
 		last := d.stamp()
-		again := driver{t, newReplica(store.Crash(), replica.Events{})}
-		if a := again.accept("k", promised); a.Reply != register.Refused {
+		restarted := driver{t, newReplica(store.Crash(), replica.Events{})}
+		if a := restarted.accept("k", promised); a.Reply != register.Refused {
 			t.Errorf("an accept that might break a promise made before the restart: got %+v, want Refused", a)
 		}
-		s := again.stamp()
+		s := restarted.stamp()
 		if !last.Less(s) {
 			t.Errorf("stamp %v after a restart, want one above %v", s, last)
 		}
-		if a := again.prepare("k", s); a.Reply != register.Promised {
+		if a := restarted.prepare("k", s); a.Reply != register.Promised {
 			t.Errorf("prepare: got %+v, want Promised", a)
 		}
 	})
@@ -53,14 +53,14 @@ func TestCeilingIsRaisedAheadOnlyWhileBusy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		store := &replicatest.Store{}
 		waited := 0
-		d := driver{t, newReplica(store, replica.Events{Raised: func(_ register.Time, _ time.Duration, asked bool, _ error) {
-			if asked {
+		d := driver{t, newReplica(store, replica.Events{Raised: func(_ register.Time, _ time.Duration, onDemand bool, _ error) {
+			if onDemand {
 				waited++
 			}
 		}})}
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
-		go func() { ended <- d.Run(ctx) }()
+		done := make(chan error)
+		go func() { done <- d.Run(ctx) }()
 		time.Sleep(time.Hour)
 		if n := store.Calls("RaiseCeiling"); n != 0 {
 			t.Errorf("an idle node raised its ceiling %d times", n)
@@ -86,7 +86,7 @@ func TestCeilingIsRaisedAheadOnlyWhileBusy(t *testing.T) {
 			t.Errorf("status %+v", s)
 		}
 		cancel()
-		if err := <-ended; err != nil {
+		if err := <-done; err != nil {
 			t.Error(err)
 		}
 	})
@@ -103,7 +103,7 @@ func TestPromisesBelowFloorAreForgotten(t *testing.T) {
 		if s := d.Status(); s.Promises != 1 {
 			t.Fatalf("status %+v, want 1 promise", s)
 		}
-		for range 2 * int(register.Window/time.Second) {
+		for range 2 * int(register.PromiseWindow/time.Second) {
 			d.stamp()
 			time.Sleep(time.Second)
 		}
@@ -123,20 +123,20 @@ func TestRaisedFloorSurvivesRestart(t *testing.T) {
 		d := driver{t, newReplica(store, replica.Events{})}
 		old := d.stamp()
 		floor := old.Time.Add(time.Minute)
-		if err := d.Rise(t.Context(), floor); err != nil || d.Floor() != floor {
+		if err := d.RaiseFloor(t.Context(), floor); err != nil || d.Floor() != floor {
 			t.Errorf("the floor is %v, want %v: %v", d.Floor(), floor, err)
 		}
 		if a := d.prepare("k", old); a.Reply != register.Refused {
 			t.Errorf("a prepare below the floor: got %+v, want Refused", a)
 		}
-		if again := newReplica(store.Crash(), replica.Events{}); again.Floor() < floor {
-			t.Errorf("after a restart the floor is %v, want at least %v", again.Floor(), floor)
+		if restarted := newReplica(store.Crash(), replica.Events{}); restarted.Floor() < floor {
+			t.Errorf("after a restart the floor is %v, want at least %v", restarted.Floor(), floor)
 		}
-		if err := d.Rise(t.Context(), floor.Add(-time.Second)); err != nil || d.Floor() != floor {
+		if err := d.RaiseFloor(t.Context(), floor.Add(-time.Second)); err != nil || d.Floor() != floor {
 			t.Errorf("the floor fell to %v: %v", d.Floor(), err)
 		}
 		skew := &register.SkewError{}
-		if err := d.Rise(t.Context(), floor.Add(30*24*time.Hour)); !errors.As(err, &skew) || d.Floor() != floor {
+		if err := d.RaiseFloor(t.Context(), floor.Add(30*24*time.Hour)); !errors.As(err, &skew) || d.Floor() != floor {
 			t.Errorf("Rise to a month ahead returned %v; want a SkewError and an unchanged floor", err)
 		}
 	})
@@ -161,19 +161,19 @@ func TestReplicaWorksAfterWallClockIsSetBack(t *testing.T) {
 }
 
 func TestFailedCeilingPreventsPromises(t *testing.T) {
-	broken := errors.New("no room for the ceiling")
+	errStore := errors.New("no room for the ceiling")
 	store := &replicatest.Store{Before: func(_ context.Context, c replicatest.Call) error {
 		if c.Method == "RaiseCeiling" {
-			return broken
+			return errStore
 		}
 		return nil
 	}}
 	d := driver{t, newReplica(store, replica.Events{})}
-	if _, err := d.Stamp(t.Context(), 0); !errors.Is(err, broken) {
+	if _, err := d.Stamp(t.Context(), 0); !errors.Is(err, errStore) {
 		t.Errorf("Stamp returned %v, want the store's error", err)
 	}
 	b := register.Stamp{Time: register.TimeOf(time.Now()), Node: 2}
-	if _, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Prepare, Ballot: b, Epoch: 1}); !errors.Is(err, broken) {
+	if _, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Prepare, Ballot: b, Epoch: 1}); !errors.Is(err, errStore) {
 		t.Errorf("prepare returned %v, want the store's error", err)
 	}
 	if s := d.Status(); s.Promises != 0 {

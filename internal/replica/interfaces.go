@@ -17,10 +17,10 @@ type Store interface {
 	Head(ctx context.Context, k key.Key) (register.Record, error)
 	// Read is like Head, but also returns the value's bytes. The caller closes body, which is nil unless rec.Present().
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
-	// Glance looks k up in memory only. It returns the ballot of the newest durable record, or zero if that record is
+	// Peek looks k up in memory only. It returns the ballot of the newest durable record, or zero if that record is
 	// unknown or absent. inMemory reports whether Head (or Read, if withValue is set) can probably answer without
 	// reading the disk.
-	Glance(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
+	Peek(k key.Key, withValue bool) (ballot register.Stamp, inMemory bool)
 	// Stage reads a value from body, so that a later write can use it. Values of up to
 	// register.InlineMax are returned inline. Longer ones are written to disk under id and synced. size is the expected
 	// length, or -1 if unknown. Errors: register.ErrFull, register.ErrFailed, those of body (wrapped with %w).
@@ -30,7 +30,7 @@ type Store interface {
 	// Put makes rec the only version of its key. It returns when rec is on stable storage. The caller ensures that the
 	// ballots of each key increase. If rec's value is neither inline nor staged, Put reuses the local copy's bytes. In
 	// that case, the local copy's Version must equal rec.Version. If the versions differ, Put returns a
-	// *register.NothingError that wraps register.ErrNoBytes. epoch is the replica set's epoch when the record was
+	// *register.NotWrittenError that wraps register.ErrNoBytes. epoch is the replica set's epoch when the record was
 	// accepted. If the partition's copies were discarded in a later epoch, Put refuses.
 	//
 	// Once the record is queued, Put ignores the cancellation of ctx. The following errors guarantee that nothing was
@@ -54,9 +54,9 @@ type Store interface {
 type Events struct {
 	// Refused is called when the replica refuses a prepare, accept or learn message. Either the replica has seen a
 	// higher ballot, or the request is too old (see Replica.Floor).
-	Refused func(ctx context.Context, phase register.Phase, rests register.Stamp)
+	Refused func(ctx context.Context, phase register.Phase, lowerBound register.Stamp)
 	// Stale is called when a message's epoch differs from this node's epoch for the key.
-	Stale func(ctx context.Context, have, got uint64)
+	Stale func(ctx context.Context, localEpoch, msgEpoch uint64)
 	// Waited is called after a request has waited for the disk I/O of another request for the same key.
 	Waited func(ctx context.Context, phase register.Phase, took time.Duration)
 	// Fetched is called after each attempt to fetch a missing value from another node.

@@ -14,12 +14,12 @@ import (
 func (r *Replica) purge(ctx context.Context) {
 	defer r.purging.Store(false)
 	r.mu.Lock()
-	due := r.acceptor.Due(purgesMax)
+	due := r.acceptor.DueUnlinks(purgesMax)
 	r.mu.Unlock()
 	work := make(chan *register.Request)
-	var g sync.WaitGroup
-	for range min(purgers, len(due)) {
-		g.Go(func() {
+	var wg sync.WaitGroup
+	for range min(purgeWorkers, len(due)) {
+		wg.Go(func() {
 			for q := range work {
 				r.unlink(ctx, q)
 			}
@@ -29,7 +29,7 @@ func (r *Replica) purge(ctx context.Context) {
 		work <- &due[i]
 	}
 	close(work)
-	g.Wait()
+	wg.Wait()
 }
 
 // unlink removes one tombstone, unless the key's replicas have changed. After such a change, it is no longer certain
@@ -37,7 +37,7 @@ func (r *Replica) purge(ctx context.Context) {
 func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 	k := key.Key(q.Key)
 	if r.epoch(k) != q.Message.Epoch {
-		r.giveUp(k, q)
+		r.failRequest(k, q)
 		return
 	}
 	// The store has already reported any error. After an error, the tombstone stays until repair confirms again that
@@ -45,39 +45,39 @@ func (r *Replica) unlink(ctx context.Context, q *register.Request) {
 	_ = r.process(ctx, k, q, nil, nil)
 }
 
-// stored handles the result of a store operation. It calls q.Stored if err is nil. It returns err without any
+// reportStored handles the result of a store operation. It calls q.Stored if err is nil. It returns err without any
 // *register.UnknownError wrapper.
-func stored(q *register.Request, err error) error {
+func reportStored(q *register.Request, err error) error {
 	if err == nil {
 		q.Stored()
 	}
 	return unwrapUnknown(err)
 }
 
-var errOvertaken = errors.New("the copy was overwritten and damaged again during the repair, so the repair's result is outdated")
+var errMendOutdated = errors.New("the copy was overwritten and damaged again during the repair, so the repair's result is outdated")
 
 // Mend replaces this node's damaged copy of k with the result of runRound, a Paxos round among the other replicas. This
 // replica's next answer about k is based on that result. Mend does nothing if the copy is not damaged. It returns an
 // error if the round or the store fails.
-func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.Found, error)) error {
+func (r *Replica) Mend(ctx context.Context, k key.Key, runRound func(ctx context.Context) (register.MendResult, error)) error {
 	r.markActive()
 	q := r.acceptor.Begin(string(k), register.Message{Phase: register.Mend})
 	err := r.process(ctx, k, &q, nil, func(ctx context.Context, q *register.Request) error {
-		found, err := runRound(ctx)
+		res, err := runRound(ctx)
 		if err != nil {
 			return err
 		}
-		if err := r.Merge(found.Floor); err != nil {
+		if err := r.Merge(res.Floor); err != nil {
 			return err
 		}
-		if have := r.epoch(k); have != found.Epoch {
-			return fmt.Errorf("the round ran in epoch %d, but the key's replica set is now in epoch %d", found.Epoch, have)
+		if epoch := r.epoch(k); epoch != res.Epoch {
+			return fmt.Errorf("the round ran in epoch %d, but the key's replica set is now in epoch %d", res.Epoch, epoch)
 		}
-		q.Gathered(found)
+		q.Gathered(res)
 		return nil
 	})
 	if err == nil && q.Answer().Reply == register.Refused {
-		err = errOvertaken
+		err = errMendOutdated
 	}
 	if err != nil {
 		return fmt.Errorf("repair this node's copy: %w", err)

@@ -15,16 +15,16 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-var oneSet = ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
+var oneReplica = ring.Set{Epoch: 1, Current: []ring.NodeID{1}}
 
-// deleted stores a tombstone for k and returns its ballot. It also sends the replica the proof: the message that all
+// deleteAndProve stores a tombstone for k and returns its ballot. It also sends the replica the proof: the message that all
 // replicas hold the tombstone. Only such a proven tombstone may be purged.
-func (d driver) deleted(k key.Key) register.Stamp {
+func (d driver) deleteAndProve(k key.Key) register.Stamp {
 	d.Helper()
 	b := d.stamp()
 	d.prepare(k, b)
 	d.ask(k, register.Message{Phase: register.Accept, Record: &register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Tombstone}})
-	survey := register.NewSurvey(oneSet, b.Time)
+	survey := register.NewSurvey(oneReplica, b.Time)
 	for _, m := range survey.Outbox() {
 		survey.Deliver(m.To, d.ask(k, m))
 	}
@@ -47,15 +47,15 @@ func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan error)
 		go func() { done <- d.Run(ctx) }()
-		first := d.deleted("k")
-		d.deleted("again")
+		first := d.deleteAndProve("k")
+		d.deleteAndProve("again")
 		if a := d.look("k"); a.Record.Ballot != first || !a.Proven {
 			t.Errorf("before the purge is due: got %+v, want the proven tombstone", a)
 		}
-		again := d.stamp()
-		d.prepare("again", again)
-		d.accept("again", again)
-		for range 2 * int(register.Window/time.Second) {
+		rewriteBallot := d.stamp()
+		d.prepare("again", rewriteBallot)
+		d.accept("again", rewriteBallot)
+		for range 2 * int(register.PromiseWindow/time.Second) {
 			d.stamp()
 			time.Sleep(time.Second)
 		}
@@ -65,7 +65,7 @@ func TestProvenTombstonesArePurgedBelowFloor(t *testing.T) {
 		if a := d.look("k"); !a.Record.Ballot.IsZero() {
 			t.Errorf("after the purge is due: got %+v, want no record", a)
 		}
-		if a := d.look("again"); a.Record.Ballot != again {
+		if a := d.look("again"); a.Record.Ballot != rewriteBallot {
 			t.Errorf("key rewritten after its delete: got %+v, want the new record", a)
 		}
 		cancel()
@@ -88,8 +88,8 @@ func TestProvenTombstonesArePurgedWhileHybridTimeIsAhead(t *testing.T) {
 		if err := d.Merge(register.TimeOf(time.Now().Add(8 * time.Hour))); err != nil {
 			t.Fatal(err)
 		}
-		d.deleted("k")
-		time.Sleep(3 * register.Window)
+		d.deleteAndProve("k")
+		time.Sleep(3 * register.PromiseWindow)
 		if s := d.Status(); s.Proven != 0 || store.Calls("Purge") != 1 {
 			t.Errorf("%d purges, status %+v; want 1 purge and no proven tombstones left", store.Calls("Purge"), s)
 		}
@@ -106,9 +106,9 @@ func TestProofEndsWithItsEpoch(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go d.Run(ctx)
-		b := d.deleted("k")
+		b := d.deleteAndProve("k")
 		epoch.Store(2)
-		for range 2 * int(register.Window/time.Second) {
+		for range 2 * int(register.PromiseWindow/time.Second) {
 			d.stamp()
 			time.Sleep(time.Second)
 		}
@@ -119,16 +119,18 @@ func TestProofEndsWithItsEpoch(t *testing.T) {
 }
 
 func TestDamagedCopyIsMended(t *testing.T) {
-	found := register.Found{Epoch: 1, Floor: 1}
+	result := register.MendResult{Epoch: 1, Floor: 1}
 	for name, tc := range map[string]struct {
-		found  func(b register.Stamp) register.Found
-		reply  error
-		mended bool
+		result     func(b register.Stamp) register.MendResult
+		roundErr   error
+		wantMended bool
 	}{
-		"with a record":             {found: func(b register.Stamp) register.Found { return register.Found{Epoch: 1, Record: *value(b)} }, mended: true},
-		"with no record":            {found: func(register.Stamp) register.Found { return found }, mended: true},
-		"the round failed":          {found: func(register.Stamp) register.Found { return found }, reply: errors.New("no quorum")},
-		"result from another epoch": {found: func(register.Stamp) register.Found { return register.Found{Epoch: 2} }},
+		"with a record": {result: func(b register.Stamp) register.MendResult {
+			return register.MendResult{Epoch: 1, Record: *valueRecord(b)}
+		}, wantMended: true},
+		"with no record":            {result: func(register.Stamp) register.MendResult { return result }, wantMended: true},
+		"the round failed":          {result: func(register.Stamp) register.MendResult { return result }, roundErr: errors.New("no quorum")},
+		"result from another epoch": {result: func(register.Stamp) register.MendResult { return register.MendResult{Epoch: 2} }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			store := &replicatest.Store{}
@@ -137,13 +139,13 @@ func TestDamagedCopyIsMended(t *testing.T) {
 			d.prepare("k", b)
 			d.accept("k", b)
 			store.Damage("k")
-			want := tc.found(d.stamp())
-			err := d.Mend(t.Context(), "k", func(context.Context) (register.Found, error) { return want, tc.reply })
-			if (err == nil) != tc.mended {
+			want := tc.result(d.stamp())
+			err := d.Mend(t.Context(), "k", func(context.Context) (register.MendResult, error) { return want, tc.roundErr })
+			if (err == nil) != tc.wantMended {
 				t.Fatalf("Mend returned %v; want an error exactly if the round failed or used another epoch", err)
 			}
 			head, err := store.Head(t.Context(), "k")
-			if tc.mended && (err != nil || head.Ballot != want.Record.Ballot) || !tc.mended && err == nil {
+			if tc.wantMended && (err != nil || head.Ballot != want.Record.Ballot) || !tc.wantMended && err == nil {
 				t.Errorf("Head returned %v, %v; want the round's result after a repair, and an error otherwise", head.Ballot, err)
 			}
 		})
@@ -152,7 +154,7 @@ func TestDamagedCopyIsMended(t *testing.T) {
 
 func TestMendOfSoundCopyNeedsNoRound(t *testing.T) {
 	d := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}
-	if err := d.Mend(t.Context(), "k", func(context.Context) (register.Found, error) { panic("unexpected round for an intact copy") }); err != nil {
+	if err := d.Mend(t.Context(), "k", func(context.Context) (register.MendResult, error) { panic("unexpected round for an intact copy") }); err != nil {
 		t.Error(err)
 	}
 }
@@ -164,7 +166,7 @@ func TestPurgeStopsIfReplicasChangeMeanwhile(t *testing.T) {
 		var epoch atomic.Uint64
 		epoch.Store(1)
 		d := driver{t, replica.New(replica.Config{Node: 1, Store: store, Epoch: func(key.Key) uint64 { return epoch.Load() }})}
-		b := d.deleted("k")
+		b := d.deleteAndProve("k")
 		store.Before = func(_ context.Context, c replicatest.Call) error {
 			if c.Method == "Head" { // only the purge reads from now on
 				epoch.Store(2)
@@ -174,7 +176,7 @@ func TestPurgeStopsIfReplicasChangeMeanwhile(t *testing.T) {
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
 		go d.Run(ctx)
-		time.Sleep(3 * register.Window)
+		time.Sleep(3 * register.PromiseWindow)
 		if n := store.Calls("Purge"); n != 0 || epoch.Load() != 2 {
 			t.Errorf("%d purges of %v in epoch %d; want no purge, and epoch 2", n, b, epoch.Load())
 		}

@@ -25,11 +25,11 @@ func (r *Replica) put(ctx context.Context, k key.Key, q *register.Request) error
 		q.Stored()
 		return nil
 	}
-	if nothing, is := errors.AsType[*register.NothingError](err); is {
-		return nothing
+	if notWritten, ok := errors.AsType[*register.NotWrittenError](err); ok {
+		return notWritten
 	}
 	if isNothingWritten(err) {
-		return &register.NothingError{Cause: err}
+		return &register.NotWrittenError{Cause: err}
 	}
 	return unwrapUnknown(err)
 }
@@ -39,8 +39,8 @@ func isNothingWritten(err error) bool {
 	if _, unknown := errors.AsType[*register.UnknownError](err); unknown {
 		return false
 	}
-	for _, certain := range []error{register.ErrFull, register.ErrFailed, register.ErrStopped, context.Canceled, context.DeadlineExceeded} {
-		if errors.Is(err, certain) {
+	for _, target := range []error{register.ErrFull, register.ErrFailed, register.ErrStopped, context.Canceled, context.DeadlineExceeded} {
+		if errors.Is(err, target) {
 			return true
 		}
 	}
@@ -50,7 +50,7 @@ func isNothingWritten(err error) bool {
 // unwrapUnknown strips the *register.UnknownError wrapper from a store error. Only the coordinator, which sees all
 // replicas, can tell whether a write's outcome is unknown.
 func unwrapUnknown(err error) error {
-	if unknown, is := errors.AsType[*register.UnknownError](err); is {
+	if unknown, ok := errors.AsType[*register.UnknownError](err); ok {
 		return unknown.Cause
 	}
 	return err
@@ -66,12 +66,12 @@ func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request
 			continue
 		}
 		began := time.Now()
-		value, cause := r.bytesFrom(ctx, from, k, &rec)
+		value, fetchErr := r.fetchValue(ctx, from, k, &rec)
 		if r.events.Fetched != nil {
-			r.events.Fetched(ctx, from, rec.Value.Length, time.Since(began), cause)
+			r.events.Fetched(ctx, from, rec.Value.Length, time.Since(began), fetchErr)
 		}
-		if cause != nil {
-			err = fmt.Errorf("%w; from %v: %w", err, from, cause)
+		if fetchErr != nil {
+			err = fmt.Errorf("%w; from %v: %w", err, from, fetchErr)
 			continue
 		}
 		rec.Value = value
@@ -80,21 +80,21 @@ func (r *Replica) putFetched(ctx context.Context, k key.Key, q *register.Request
 		}
 		return err
 	}
-	return &register.NothingError{Cause: err}
+	return &register.NotWrittenError{Cause: err}
 }
 
-// bytesFrom fetches the bytes of rec's value from another replica. Version, length and checksum must match those of
+// fetchValue fetches the bytes of rec's value from another replica. Version, length and checksum must match those of
 // rec.
-func (r *Replica) bytesFrom(ctx context.Context, from ring.NodeID, k key.Key, rec *register.Record) (register.Value, error) {
-	there, body, err := r.fetch(ctx, from, k, rec.Version)
+func (r *Replica) fetchValue(ctx context.Context, from ring.NodeID, k key.Key, rec *register.Record) (register.Value, error) {
+	remote, body, err := r.fetch(ctx, from, k, rec.Version)
 	if body != nil {
 		defer body.Close()
 	}
 	if err != nil {
 		return register.Value{}, err
 	}
-	if there.Version != rec.Version || body == nil {
-		return register.Value{}, fmt.Errorf("that node's copy has version %v", there.Version)
+	if remote.Version != rec.Version || body == nil {
+		return register.Value{}, fmt.Errorf("that node's copy has version %v", remote.Version)
 	}
 	value, err := r.receiveValue(ctx, rec, body)
 	if err != nil {

@@ -20,28 +20,28 @@ import (
 
 func TestMissingValueIsFetchedFromOtherReplicas(t *testing.T) {
 	version := register.Stamp{Time: 7, Node: 2}
-	gone := errors.New("the connection was lost")
+	errConnLost := errors.New("the connection was lost")
 	type source struct {
 		value   string
 		version register.Stamp
 		err     error
 	}
 	for _, tc := range []struct {
-		name    string
-		sources map[ring.NodeID]source // what each other node returns; the node under test is 1
-		asked   []ring.NodeID
-		fails   bool
+		name          string
+		sources       map[ring.NodeID]source // what each other node returns; the node under test is 1
+		listedSources []ring.NodeID
+		wantErr       bool
 	}{
 		{"first source has the value", map[ring.NodeID]source{2: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"first source is unreachable", map[ring.NodeID]source{2: {err: gone}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
+		{"first source is unreachable", map[ring.NodeID]source{2: {err: errConnLost}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
 		{"first source has another version", map[ring.NodeID]source{2: {"right", register.Stamp{Time: 8}, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
 		{"first source sends wrong bytes", map[ring.NodeID]source{2: {"wrong", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
 		{"first source sends too few bytes", map[ring.NodeID]source{2: {"r", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
 		{"first source sends too many bytes", map[ring.NodeID]source{2: {"rightright", version, nil}, 3: {"right", version, nil}}, []ring.NodeID{2, 3}, false},
-		{"no source has the value", map[ring.NodeID]source{2: {"wrong", version, nil}, 3: {err: gone}}, []ring.NodeID{2, 3}, true},
+		{"no source has the value", map[ring.NodeID]source{2: {"wrong", version, nil}, 3: {err: errConnLost}}, []ring.NodeID{2, 3}, true},
 		{"no other node is listed as a source", nil, []ring.NodeID{1}, true},
 	} {
-		for _, times := range []int{1, register.InlineMax} {
+		for _, repeats := range []int{1, register.InlineMax} {
 			t.Run(tc.name, func(t *testing.T) {
 				store := &replicatest.Store{}
 				fetched := 0
@@ -55,7 +55,7 @@ func TestMissingValueIsFetchedFromOtherReplicas(t *testing.T) {
 						if s.err != nil {
 							return register.Record{}, nil, s.err
 						}
-						return register.Record{Version: s.version, Kind: register.Data}, io.NopCloser(strings.NewReader(strings.Repeat(s.value, times))), nil
+						return register.Record{Version: s.version, Kind: register.Data}, io.NopCloser(strings.NewReader(strings.Repeat(s.value, repeats))), nil
 					},
 					Events: replica.Events{Fetched: func(_ context.Context, _ ring.NodeID, _ int64, _ time.Duration, err error) {
 						if err == nil {
@@ -63,20 +63,20 @@ func TestMissingValueIsFetchedFromOtherReplicas(t *testing.T) {
 						}
 					}},
 				})}
-				want := bytes.Repeat([]byte("right"), times)
+				want := bytes.Repeat([]byte("right"), repeats)
 				b := d.stamp()
 				rec := register.Record{
 					Ballot: b, Version: version, Operation: version, Kind: register.Data,
 					Value: register.Value{Length: int64(len(want)), Sum: xxhash.Sum64(want)},
 				}
-				m := register.Message{Phase: register.Accept, Epoch: 1, Record: &rec, Sources: tc.asked}
+				m := register.Message{Phase: register.Accept, Epoch: 1, Record: &rec, Sources: tc.listedSources}
 				a, err := d.Ask(t.Context(), "k", m)
 				if n := store.Staged(); n > 0 {
 					t.Errorf("%d values are still staged", n)
 				}
-				if tc.fails {
-					var nothing *register.NothingError
-					if !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &nothing) {
+				if tc.wantErr {
+					var notWritten *register.NotWrittenError
+					if !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &notWritten) {
 						t.Errorf("Ask = %+v, %v; want a NothingError that wraps ErrNoBytes", a, err)
 					}
 					if a := d.look("k"); !a.Record.Ballot.IsZero() {
@@ -110,7 +110,7 @@ func TestOpenReturnsRecordAndValue(t *testing.T) {
 		t.Errorf("Open of a missing key = %+v, %v; want no record", a, err)
 	}
 	b := d.stamp()
-	if _, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Epoch: 2, Record: value(b)}); err != nil {
+	if _, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Epoch: 2, Record: valueRecord(b)}); err != nil {
 		t.Fatal(err)
 	}
 	a, body, err := d.Open(t.Context(), "k", look)
@@ -120,9 +120,9 @@ func TestOpenReturnsRecordAndValue(t *testing.T) {
 	if got, _ := io.ReadAll(body); string(got) != "v" {
 		t.Errorf("the value is %q, want v", got)
 	}
-	for epoch, told := range map[uint64]uint64{1: 0, 3: 3} {
+	for epoch, wantBehind := range map[uint64]uint64{1: 0, 3: 3} {
 		behind, look.Epoch = 0, epoch
-		if a, body, err := d.Open(t.Context(), "k", look); err != nil || body != nil || a.Reply != register.Stale || behind != told {
+		if a, body, err := d.Open(t.Context(), "k", look); err != nil || body != nil || a.Reply != register.Stale || behind != wantBehind {
 			t.Errorf("Open in epoch %d = %+v, %v, and Behind got %d; want Stale, with Behind called only for a newer epoch", epoch, a, err, behind)
 		}
 	}

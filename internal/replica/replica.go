@@ -35,13 +35,13 @@ import (
 
 // Limits of a replica.
 const (
-	waitingMax     = 16 << 10         // requests that wait for their key's turn
-	purgesMax      = 1 << 10          // tombstones removed per tick of Run
-	purgers        = 64               // tombstones removed at the same time; they share syncs
-	ceilingLead    = 6 * time.Second  // how far ahead of the clock a new ceiling is set
-	minCeilingLead = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
-	heartbeat      = 1 * time.Second  // interval between ticks of Run
-	raiseLimit     = 10 * time.Second // timeout when Run raises the ceiling
+	waitingMax          = 16 << 10         // requests that wait for their key's turn
+	purgesMax           = 1 << 10          // tombstones removed per tick of Run
+	purgeWorkers        = 64               // tombstones removed at the same time; they share syncs
+	ceilingLead         = 6 * time.Second  // how far ahead of the clock a new ceiling is set
+	minCeilingLead      = 3 * time.Second  // Run raises the ceiling when it is less than this far ahead of the clock
+	tickInterval        = 1 * time.Second  // interval between ticks of Run
+	raiseCeilingTimeout = 10 * time.Second // timeout when Run raises the ceiling
 )
 
 // Config configures a Replica.
@@ -62,17 +62,17 @@ type Config struct {
 
 // A Replica is this node's replica of every key that the node holds. It is safe for concurrent use.
 type Replica struct {
-	node   ring.NodeID
-	store  Store
-	epoch  func(key.Key) uint64
-	behind func(uint64) // never nil
-	fetch  func(context.Context, ring.NodeID, key.Key, register.Stamp) (register.Record, io.ReadCloser, error)
-	wall   func() time.Time
-	events Events
+	node         ring.NodeID
+	store        Store
+	epoch        func(key.Key) uint64
+	onNewerEpoch func(uint64) // never nil
+	fetch        func(context.Context, ring.NodeID, key.Key, register.Stamp) (register.Record, io.ReadCloser, error)
+	wall         func() time.Time
+	events       Events
 
-	active  atomic.Bool   // the ceiling was used since Run last checked
-	raising chan struct{} // held by the goroutine that raises the ceiling; capacity 1
-	purging atomic.Bool   // tombstones are being removed
+	active     atomic.Bool   // the ceiling was used since Run last checked
+	ceilingSem chan struct{} // held by the goroutine that raises the ceiling; capacity 1
+	purging    atomic.Bool   // tombstones are being removed
 
 	mu       sync.Mutex // guards the fields below; never held during I/O
 	clock    register.Clock
@@ -91,23 +91,23 @@ func New(c Config) *Replica {
 		c.Wall = time.Now
 	}
 	return &Replica{
-		node:     c.Node,
-		store:    c.Store,
-		epoch:    c.Epoch,
-		behind:   c.Behind,
-		fetch:    c.Fetch,
-		wall:     c.Wall,
-		events:   c.Events,
-		raising:  make(chan struct{}, 1),
-		clock:    register.NewClock(c.Node, ceiling),
-		acceptor: register.NewAcceptor(ceiling),
-		turns:    map[key.Key]chan struct{}{},
+		node:         c.Node,
+		store:        c.Store,
+		epoch:        c.Epoch,
+		onNewerEpoch: c.Behind,
+		fetch:        c.Fetch,
+		wall:         c.Wall,
+		events:       c.Events,
+		ceilingSem:   make(chan struct{}, 1),
+		clock:        register.NewClock(c.Node, ceiling),
+		acceptor:     register.NewAcceptor(ceiling),
+		turns:        map[key.Key]chan struct{}{},
 	}
 }
 
 // Ask answers one message about k. It returns when the answer is final and durable. Cancelling ctx ends the wait, but
 // does not abort an accept that was already passed to the store. An error means that there is no answer. Errors:
-// *register.DamageError; register.ErrOverload; *register.SkewError; *register.NothingError if it is certain that no
+// *register.DamageError; register.ErrOverload; *register.SkewError; *register.NotWrittenError if it is certain that no
 // record was written; errors of the store or ctx.
 func (r *Replica) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	return r.ask(ctx, k, m, nil)
@@ -121,38 +121,38 @@ func (r *Replica) Open(ctx context.Context, k key.Key, m register.Message) (a re
 	return a, body, err
 }
 
-// Prompt reports whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine of
+// CanAnswerNow reports whether m, a Look or a Prepare, will probably be answered at once, so that it needs no goroutine of
 // its own. This requires the record to be in memory. If withValue is set, the value must be in memory too. For a
 // Prepare, the key's turn must also be free, and the ballot must be below the ceiling.
-func (r *Replica) Prompt(k key.Key, m register.Message, withValue bool) bool {
+func (r *Replica) CanAnswerNow(k key.Key, m register.Message, withValue bool) bool {
 	if m.Phase > register.Prepare || m.Evidence != 0 { // a Survey's Look may have to raise the ceiling first
 		return false
 	}
-	if _, inMemory := r.store.Glance(k, withValue); !inMemory || m.Phase == register.Look {
+	if _, inMemory := r.store.Peek(k, withValue); !inMemory || m.Phase == register.Look {
 		return inMemory
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.acceptor.Free(string(k), m.Ballot.Time)
+	return r.acceptor.CanPrepareNow(string(k), m.Ballot.Time)
 }
 
-// Fresh reports whether the local copy of k is being written, or was written within the given duration. It does not
+// RecentlyWritten reports whether the local copy of k is being written, or was written within the given duration. It does not
 // read the disk.
-func (r *Replica) Fresh(k key.Key, within time.Duration) bool {
-	ballot, _ := r.store.Glance(k, false)
+func (r *Replica) RecentlyWritten(k key.Key, window time.Duration) bool {
+	ballot, _ := r.store.Peek(k, false)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !r.acceptor.Promised(string(k)).IsZero() {
 		return true // a write is in progress; ignore its age, since disks may be slow
 	}
-	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(within)
+	return !ballot.IsZero() && r.clock.Time(r.wall()) < ballot.Time.Add(window)
 }
 
 // ask answers a message. If body is not nil and the key's record is loaded, ask sets *body to a reader of the record's
 // bytes.
 func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *io.ReadSeekCloser) (register.Answer, error) {
-	if have := r.epoch(k); m.Epoch != have {
-		return r.stale(ctx, have, m.Epoch), nil
+	if localEpoch := r.epoch(k); m.Epoch != localEpoch {
+		return r.staleAnswer(ctx, localEpoch, m.Epoch), nil
 	}
 	if err := r.Merge(m.Time()); err != nil {
 		return register.Answer{}, err
@@ -164,12 +164,12 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	}
 	// The request may have waited, and the key's replicas may have changed meanwhile. The new replicas may have copied
 	// the partition without this record, so the answer must not count towards a quorum.
-	if now := r.epoch(k); now != m.Epoch {
+	if localEpoch := r.epoch(k); localEpoch != m.Epoch {
 		if body != nil && *body != nil {
 			(*body).Close()
 			*body = nil
 		}
-		return r.stale(ctx, now, m.Epoch), nil
+		return r.staleAnswer(ctx, localEpoch, m.Epoch), nil
 	}
 	answer := q.Answer()
 	if answer.Reply == register.Shown && m.Evidence != 0 {
@@ -183,18 +183,18 @@ func (r *Replica) ask(ctx context.Context, k key.Key, m register.Message, body *
 	return answer, nil
 }
 
-// stale answers a message whose epoch differs from this node's epoch for the key.
-func (r *Replica) stale(ctx context.Context, have, got uint64) register.Answer {
+// staleAnswer answers a message whose epoch differs from this node's epoch for the key.
+func (r *Replica) staleAnswer(ctx context.Context, localEpoch, msgEpoch uint64) register.Answer {
 	if r.events.Stale != nil {
-		r.events.Stale(ctx, have, got)
+		r.events.Stale(ctx, localEpoch, msgEpoch)
 	}
-	if got > have {
-		r.behind(got)
+	if msgEpoch > localEpoch {
+		r.onNewerEpoch(msgEpoch)
 	}
-	return register.Answer{Reply: register.Stale, Epoch: have}
+	return register.Answer{Reply: register.Stale, Epoch: localEpoch}
 }
 
-var errReplaced = errors.New("the key's replicas have changed, so all replicas must confirm the tombstone again before it is purged")
+var errReplicasChanged = errors.New("the key's replicas have changed, so all replicas must confirm the tombstone again before it is purged")
 
 // process carries out the request's steps. For a Mend request, it calls gather to run the Paxos round that repairs the
 // damaged copy.
@@ -206,26 +206,26 @@ func (r *Replica) process(ctx context.Context, k key.Key, q *register.Request, b
 		case register.Done:
 			return nil
 		case register.AwaitTurn:
-			err = r.await(ctx, q.Message.Phase, turn)
+			err = r.awaitTurn(ctx, q.Message.Phase, turn)
 		case register.RaiseCeiling:
-			err = r.raise(ctx, q.Message.Time(), true)
+			err = r.raiseCeiling(ctx, q.Message.Time(), true)
 		case register.LoadRecord:
 			err = r.load(ctx, k, q, body)
 		case register.StoreRecord:
 			err = r.put(ctx, k, q)
 		case register.UnlinkRecord:
-			if err = errReplaced; r.epoch(k) == q.Message.Epoch {
-				err = stored(q, r.store.Purge(ctx, k, q.Message.Ballot))
+			if err = errReplicasChanged; r.epoch(k) == q.Message.Epoch {
+				err = reportStored(q, r.store.Purge(ctx, k, q.Message.Ballot))
 			}
 		case register.GatherRecord:
 			err = gather(ctx, q)
 		case register.ClearRecord:
-			err = stored(q, r.store.Clear(ctx, k))
+			err = reportStored(q, r.store.Clear(ctx, k))
 		}
 		if err != nil {
-			r.giveUp(k, q)
+			r.failRequest(k, q)
 			if q.Message.Phase == register.Accept && step != register.StoreRecord {
-				err = &register.NothingError{Cause: err} // the store has not received the record
+				err = &register.NotWrittenError{Cause: err} // the store has not received the record
 			}
 			return err
 		}
@@ -254,7 +254,7 @@ func (r *Replica) step(k key.Key, q *register.Request) (step register.Step, turn
 	return step, turn
 }
 
-func (r *Replica) giveUp(k key.Key, q *register.Request) {
+func (r *Replica) failRequest(k key.Key, q *register.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	q.Fail()
@@ -270,7 +270,7 @@ func (r *Replica) wake(k key.Key) {
 	}
 }
 
-func (r *Replica) await(ctx context.Context, phase register.Phase, turn chan struct{}) error {
+func (r *Replica) awaitTurn(ctx context.Context, phase register.Phase, turn chan struct{}) error {
 	if turn == nil {
 		return register.ErrOverload
 	}
@@ -302,14 +302,14 @@ func (r *Replica) load(ctx context.Context, k key.Key, q *register.Request, body
 		q.Loaded(newest)
 		return nil
 	}
-	if _, damaged := errors.AsType[*register.DamageError](err); !damaged || !r.unreadable(q) {
+	if _, damaged := errors.AsType[*register.DamageError](err); !damaged || !r.reportUnreadable(q) {
 		return err
 	}
 	return nil
 }
 
-// unreadable reports to the request that the copy is damaged, and returns whether the request continues.
-func (r *Replica) unreadable(q *register.Request) bool {
+// reportUnreadable reports to the request that the copy is damaged, and returns whether the request continues.
+func (r *Replica) reportUnreadable(q *register.Request) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return q.Unreadable()

@@ -55,13 +55,13 @@ func (d driver) prepare(k key.Key, b register.Stamp) register.Answer {
 	return d.ask(k, register.Message{Phase: register.Prepare, Ballot: b})
 }
 
-func value(b register.Stamp) *register.Record {
+func valueRecord(b register.Stamp) *register.Record {
 	return &register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: register.Value{Length: 1, Inline: []byte("v")}}
 }
 
 func (d driver) accept(k key.Key, b register.Stamp) register.Answer {
 	d.Helper()
-	return d.ask(k, register.Message{Phase: register.Accept, Record: value(b)})
+	return d.ask(k, register.Message{Phase: register.Accept, Record: valueRecord(b)})
 }
 
 // look asks for the record of k without requesting a promise.
@@ -111,7 +111,7 @@ func TestNewerEpochIsRefused(t *testing.T) {
 // A message from an older epoch is refused, because the key may have had different replicas in that epoch.
 func TestOlderEpochIsRefused(t *testing.T) {
 	r := replica.New(replica.Config{Node: 1, Store: &replicatest.Store{}, Epoch: func(key.Key) uint64 { return 3 }})
-	for _, m := range []register.Message{{Phase: register.Look}, {Phase: register.Prepare, Ballot: register.Stamp{Time: 1, Node: 2}}, {Phase: register.Accept, Record: value(register.Stamp{Time: 1, Node: 2})}} {
+	for _, m := range []register.Message{{Phase: register.Look}, {Phase: register.Prepare, Ballot: register.Stamp{Time: 1, Node: 2}}, {Phase: register.Accept, Record: valueRecord(register.Stamp{Time: 1, Node: 2})}} {
 		m.Epoch = 2
 		if a, err := r.Ask(t.Context(), "k", m); err != nil || a.Reply != register.Stale || a.Epoch != 3 {
 			t.Errorf("%v in epoch 2: got %+v, %v; want Stale with epoch 3", m.Phase, a, err)
@@ -127,7 +127,7 @@ func TestRequestIsStaleIfEpochChangesMeanwhile(t *testing.T) {
 	d := driver{t, replica.New(replica.Config{Node: 1, Store: store, Epoch: func(key.Key) uint64 { return epoch }})}
 	first, second := d.stamp(), d.stamp()
 	d.accept("k", first)
-	changes := func(method string) {
+	changeEpochOn := func(method string) {
 		epoch = 1
 		store.Before = func(_ context.Context, c replicatest.Call) error {
 			if c.Method == method {
@@ -136,15 +136,15 @@ func TestRequestIsStaleIfEpochChangesMeanwhile(t *testing.T) {
 			return nil
 		}
 	}
-	changes("Put")
+	changeEpochOn("Put")
 	if a := d.accept("k", second); a.Reply != register.Stale || a.Epoch != 2 {
 		t.Errorf("accept: got %+v, want Stale with epoch 2", a)
 	}
-	changes("Head")
+	changeEpochOn("Head")
 	if a := d.look("k"); a.Reply != register.Stale {
 		t.Errorf("look: %+v", a)
 	}
-	changes("Read")
+	changeEpochOn("Read")
 	a, body, err := d.Open(t.Context(), "k", register.Message{Phase: register.Look, Epoch: 1})
 	if a.Reply != register.Stale || body != nil || err != nil {
 		t.Errorf("look with the value: got %+v, %v, %v; want Stale and no body", a, body, err)
@@ -153,11 +153,11 @@ func TestRequestIsStaleIfEpochChangesMeanwhile(t *testing.T) {
 
 func TestOnlyDurableStateIsShown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sync := make(chan struct{})
+		unblockPut := make(chan struct{})
 		store := &replicatest.Store{}
 		store.Before = func(_ context.Context, c replicatest.Call) error {
 			if c.Method == "Put" {
-				<-sync
+				<-unblockPut
 			}
 			return nil
 		}
@@ -190,12 +190,12 @@ func TestOnlyDurableStateIsShown(t *testing.T) {
 			t.Fatalf("got the answer %q before anything was durable", a)
 		default:
 		}
-		close(sync)
+		close(unblockPut)
 		got := map[string]bool{<-answers: true, <-answers: true, <-answers: true}
 		if !got["accept accepted"] || !got["prepare promised "+mid.String()] || !got["accept again accepted"] && !got["accept again refused"] {
 			t.Errorf("got answers %v; want the first accept to succeed, the promise to show it, and the second accept answered", got)
 		}
-		if w := store.Wrong(); len(w) > 0 {
+		if w := store.Violations(); len(w) > 0 {
 			t.Error(w)
 		}
 	})
@@ -203,11 +203,11 @@ func TestOnlyDurableStateIsShown(t *testing.T) {
 
 func TestCancelledRequestStopsWaiting(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		sync := make(chan struct{})
+		unblockPut := make(chan struct{})
 		store := &replicatest.Store{}
 		store.Before = func(_ context.Context, c replicatest.Call) error {
 			if c.Method == "Put" {
-				<-sync
+				<-unblockPut
 			}
 			return nil
 		}
@@ -216,18 +216,18 @@ func TestCancelledRequestStopsWaiting(t *testing.T) {
 		go d.accept("k", first)
 		synctest.Wait()
 		ctx, cancel := context.WithCancel(t.Context())
-		ended := make(chan error)
+		done := make(chan error)
 		go func() {
-			_, err := d.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: value(second), Epoch: 1})
-			ended <- err
+			_, err := d.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: valueRecord(second), Epoch: 1})
+			done <- err
 		}()
 		synctest.Wait()
 		cancel()
-		var nothing *register.NothingError
-		if err := <-ended; !errors.Is(err, context.Canceled) || !errors.As(err, &nothing) {
+		var notWritten *register.NotWrittenError
+		if err := <-done; !errors.Is(err, context.Canceled) || !errors.As(err, &notWritten) {
 			t.Errorf("Ask returned %v, want a NothingError that wraps context.Canceled", err)
 		}
-		close(sync)
+		close(unblockPut)
 		synctest.Wait()
 		if s := d.Status(); s.Waiting != 0 || s.Promises != 0 {
 			t.Errorf("status %+v", s)
@@ -240,10 +240,10 @@ func TestCancelledRequestStopsWaiting(t *testing.T) {
 
 func TestFailedAcceptReportsWhetherItWrote(t *testing.T) {
 	for _, tc := range []struct {
-		name    string
-		fault   error
-		is      error
-		nothing bool
+		name       string
+		fault      error
+		wantErr    error
+		notWritten bool
 	}{
 		{"a full disk", register.ErrFull, register.ErrFull, true},
 		{"a store that is shutting down", register.ErrStopped, register.ErrStopped, true},
@@ -261,10 +261,10 @@ func TestFailedAcceptReportsWhetherItWrote(t *testing.T) {
 				return nil
 			}}
 			d := driver{t, newReplica(store, replica.Events{})}
-			_, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: value(d.stamp()), Epoch: 1})
-			var nothing *register.NothingError
-			if !errors.Is(err, tc.is) || errors.As(err, &nothing) != tc.nothing {
-				t.Errorf("got error %v; is a NothingError: %v, want %v", err, nothing != nil, tc.nothing)
+			_, err := d.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: valueRecord(d.stamp()), Epoch: 1})
+			var notWritten *register.NotWrittenError
+			if !errors.Is(err, tc.wantErr) || errors.As(err, &notWritten) != tc.notWritten {
+				t.Errorf("got error %v; is a NothingError: %v, want %v", err, notWritten != nil, tc.notWritten)
 			}
 			if n := strings.Count(err.Error(), "outcome unknown"); n > 0 {
 				t.Errorf("the replica's error claims an unknown outcome, which only the coordinator can judge: %v", err)
@@ -286,7 +286,7 @@ func TestDamagedCopyAnswersOnlyBlindWrites(t *testing.T) {
 	for _, m := range []register.Message{
 		{Phase: register.Look, Epoch: 1},
 		{Phase: register.Prepare, Ballot: d.stamp(), Epoch: 1},
-		{Phase: register.Accept, Record: value(d.stamp()), Epoch: 1},
+		{Phase: register.Accept, Record: valueRecord(d.stamp()), Epoch: 1},
 	} {
 		if a, err := d.Ask(t.Context(), "k", m); !errors.As(err, &damage) {
 			t.Errorf("%v: got %+v, %v; want a DamageError", m.Phase, a, err)
@@ -304,8 +304,8 @@ func TestDamagedCopyAnswersOnlyBlindWrites(t *testing.T) {
 		t.Errorf("look returned %v, want %v", a.Record.Ballot, b)
 	}
 	store.Damage("k")
-	found := register.Found{Epoch: 1, Record: *value(d.stamp())}
-	if err := d.Mend(t.Context(), "k", func(context.Context) (register.Found, error) { return found, nil }); err != nil {
+	found := register.MendResult{Epoch: 1, Record: *valueRecord(d.stamp())}
+	if err := d.Mend(t.Context(), "k", func(context.Context) (register.MendResult, error) { return found, nil }); err != nil {
 		t.Fatal(err)
 	}
 	if a := d.look("k"); a.Record.Ballot != found.Record.Ballot {
@@ -324,9 +324,9 @@ func TestDamagedCopiesAreHandledConcurrently(t *testing.T) {
 		store.Damage(k)
 		keys = append(keys, k)
 	}
-	var g sync.WaitGroup
+	var wg sync.WaitGroup
 	for range 8 {
-		g.Go(func() {
+		wg.Go(func() {
 			for range 100 {
 				for _, k := range keys {
 					var damage *register.DamageError
@@ -337,7 +337,7 @@ func TestDamagedCopiesAreHandledConcurrently(t *testing.T) {
 			}
 		})
 	}
-	g.Wait()
+	wg.Wait()
 }
 
 func TestTimeTooFarAheadIsRefused(t *testing.T) {
@@ -365,17 +365,17 @@ func TestConcurrentRoundsKeepTheOrderOfBallots(t *testing.T) {
 	run.Go(func() { _ = d.Run(ctx) })
 	var mu sync.Mutex
 	newest := map[key.Key]register.Stamp{} // the highest acknowledged ballot of each key
-	drawn := map[register.Stamp]bool{}
+	issued := map[register.Stamp]bool{}
 	for w := range workers {
 		work.Go(func() {
 			for i := range rounds {
 				k := key.Key(fmt.Sprint((w + i) % keys))
 				b := d.stamp()
 				mu.Lock()
-				if drawn[b] {
+				if issued[b] {
 					t.Errorf("stamp %v was issued twice", b)
 				}
-				drawn[b] = true
+				issued[b] = true
 				before := newest[k]
 				mu.Unlock()
 				a := d.prepare(k, b)
@@ -401,7 +401,7 @@ func TestConcurrentRoundsKeepTheOrderOfBallots(t *testing.T) {
 	work.Wait()
 	cancel()
 	run.Wait()
-	if w := store.Wrong(); len(w) > 0 {
+	if w := store.Violations(); len(w) > 0 {
 		t.Error(w)
 	}
 	for k, b := range newest {
@@ -412,10 +412,10 @@ func TestConcurrentRoundsKeepTheOrderOfBallots(t *testing.T) {
 }
 
 func TestRequestsAnsweredFromMemoryArePrompt(t *testing.T) {
-	near, far := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}, driver{t, newReplica(&replicatest.Store{
+	inMemory, onDisk := driver{t, newReplica(&replicatest.Store{}, replica.Events{})}, driver{t, newReplica(&replicatest.Store{
 		Before: func(context.Context, replicatest.Call) error { return nil },
 	}, replica.Events{})}
-	b := near.stamp()
+	b := inMemory.stamp()
 	above := register.Stamp{Time: b.Time.Add(time.Minute), Node: 1}
 	for _, tc := range []struct {
 		name string
@@ -423,15 +423,15 @@ func TestRequestsAnsweredFromMemoryArePrompt(t *testing.T) {
 		m    register.Message
 		want bool
 	}{
-		{"look with the record in memory", near, register.Message{Phase: register.Look}, true},
-		{"prepare with the record in memory", near, register.Message{Phase: register.Prepare, Ballot: b}, true},
-		{"an accept waits for a sync", near, register.Message{Phase: register.Accept, Record: value(b)}, false},
-		{"prepare above the ceiling (the durable bound on ballots) waits for a sync", near, register.Message{Phase: register.Prepare, Ballot: above}, false},
-		{"look with an Evidence time may have to raise the ceiling first", near, register.Message{Phase: register.Look, Evidence: above.Time}, false},
-		{"look that must read the disk", far, register.Message{Phase: register.Look}, false},
-		{"prepare that must read the disk", far, register.Message{Phase: register.Prepare, Ballot: far.stamp()}, false},
+		{"look with the record in memory", inMemory, register.Message{Phase: register.Look}, true},
+		{"prepare with the record in memory", inMemory, register.Message{Phase: register.Prepare, Ballot: b}, true},
+		{"an accept waits for a sync", inMemory, register.Message{Phase: register.Accept, Record: valueRecord(b)}, false},
+		{"prepare above the ceiling (the durable bound on ballots) waits for a sync", inMemory, register.Message{Phase: register.Prepare, Ballot: above}, false},
+		{"look with an Evidence time may have to raise the ceiling first", inMemory, register.Message{Phase: register.Look, Evidence: above.Time}, false},
+		{"look that must read the disk", onDisk, register.Message{Phase: register.Look}, false},
+		{"prepare that must read the disk", onDisk, register.Message{Phase: register.Prepare, Ballot: onDisk.stamp()}, false},
 	} {
-		if got := tc.d.Prompt("k", tc.m, false); got != tc.want {
+		if got := tc.d.CanAnswerNow("k", tc.m, false); got != tc.want {
 			t.Errorf("%s: Prompt = %v, want the opposite", tc.name, got)
 		}
 	}

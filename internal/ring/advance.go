@@ -43,7 +43,7 @@ func Advance(current, target *Table, p *Progress, maxMoves int) *Table {
 			continue
 		}
 		if next.Sets[part] = p.step(part, s, target.Sets[part].Current); len(next.Sets[part].Next) > 0 {
-			count(moves, s)
+			countMove(moves, s)
 		}
 	}
 	for part, s := range current.Sets {
@@ -52,10 +52,10 @@ func Advance(current, target *Table, p *Progress, maxMoves int) *Table {
 		}
 		after := p.step(part, s, target.Sets[part].Current)
 		if begins := len(after.Next) > 0; begins {
-			if busiest(moves, after) >= maxMoves {
+			if maxMovesPerNode(moves, after) >= maxMoves {
 				continue
 			}
-			count(moves, after)
+			countMove(moves, after)
 		}
 		next.Sets[part] = after
 	}
@@ -73,13 +73,13 @@ func Advance(current, target *Table, p *Progress, maxMoves int) *Table {
 	return next
 }
 
-func count(moves map[NodeID]int, s Set) {
+func countMove(moves map[NodeID]int, s Set) {
 	for node := range s.Members() {
 		moves[node]++
 	}
 }
 
-func busiest(moves map[NodeID]int, s Set) (n int) {
+func maxMovesPerNode(moves map[NodeID]int, s Set) (n int) {
 	for node := range s.Members() {
 		n = max(n, moves[node])
 	}
@@ -89,7 +89,7 @@ func busiest(moves map[NodeID]int, s Set) (n int) {
 // step returns the set that follows s on the way to the wanted nodes.
 func (p *Progress) step(part int, s Set, wanted []NodeID) Set {
 	if p.Lost != nil {
-		if shrunk, can := s.shrunk(p.Lost); can {
+		if shrunk, ok := s.shrinkToSurvivors(p.Lost); ok {
 			return shrunk
 		}
 	}
@@ -97,19 +97,19 @@ func (p *Progress) step(part int, s Set, wanted []NodeID) Set {
 	case len(s.Next) == 0 && SameNodes(s.Current, wanted):
 		return Set{Current: wanted} // at most the order changes
 	case len(s.Next) == 0:
-		return p.begin(s, wanted)
-	case p.abandoned(s, wanted):
+		return p.beginMove(s, wanted)
+	case p.mustRollBack(s, wanted):
 		return Set{Current: s.Current}
-	case p.complete(part, s):
+	case p.canFinishMove(part, s):
 		return Set{Current: s.Next}
 	}
 	return s
 }
 
-// begin returns the joint set of the next move, or s if that move has to wait. All joining nodes and a quorum of the
+// beginMove returns the joint set of the next move, or s if that move has to wait. All joining nodes and a quorum of the
 // joint set must be up.
-func (p *Progress) begin(s Set, wanted []NodeID) Set {
-	joint := Set{Current: s.Current, Next: exchange(s.Current, wanted, p.Up)}
+func (p *Progress) beginMove(s Set, wanted []NodeID) Set {
+	joint := Set{Current: s.Current, Next: nodesAfterMove(s.Current, wanted, p.Up)}
 	votes := joint.Votes()
 	for node := range joint.Members() {
 		if p.Up(node) {
@@ -124,28 +124,28 @@ func (p *Progress) begin(s Set, wanted []NodeID) Set {
 	return joint
 }
 
-// exchange returns the nodes after one move from the current nodes towards the wanted ones. If nodes are only added or
+// nodesAfterMove returns the nodes after one move from the current nodes towards the wanted ones. If nodes are only added or
 // only removed, a single move is enough. Otherwise one node replaces another. Nodes that are down are replaced first.
-func exchange(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
-	leaves, joins := Without(current, wanted), Without(wanted, current)
-	if len(leaves) == 0 || len(joins) == 0 {
+func nodesAfterMove(current, wanted []NodeID, up func(NodeID) bool) []NodeID {
+	leaving, joining := Without(current, wanted), Without(wanted, current)
+	if len(leaving) == 0 || len(joining) == 0 {
 		return wanted
 	}
-	leaver := leaves[0]
-	if i := slices.IndexFunc(leaves, func(n NodeID) bool { return !up(n) }); i >= 0 {
-		leaver = leaves[i]
+	leaver := leaving[0]
+	if i := slices.IndexFunc(leaving, func(n NodeID) bool { return !up(n) }); i >= 0 {
+		leaver = leaving[i]
 	}
-	joiner := joins[0]
-	if i := slices.IndexFunc(joins, up); i >= 0 {
-		joiner = joins[i]
+	joiner := joining[0]
+	if i := slices.IndexFunc(joining, up); i >= 0 {
+		joiner = joining[i]
 	}
 	next := slices.Clone(current)
 	next[slices.Index(next, leaver)] = joiner
 	return next
 }
 
-// abandoned reports whether a move must be rolled back, because a joining node is gone or the target has changed.
-func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
+// mustRollBack reports whether a move must be rolled back, because a joining node is gone or the target has changed.
+func (p *Progress) mustRollBack(s Set, wanted []NodeID) bool {
 	for _, node := range Without(s.Next, s.Current) {
 		if p.Gone(node) || !slices.Contains(wanted, node) {
 			return true
@@ -159,29 +159,29 @@ func (p *Progress) abandoned(s Set, wanted []NodeID) bool {
 	return false
 }
 
-// complete reports whether Next can take over. Every joining node must have reported that it uses the joint set. That
+// canFinishMove reports whether Next can take over. Every joining node must have reported that it uses the joint set. That
 // report implies that the node has discarded its earlier copies. If a node is leaving and is not gone (see
 // Progress.Gone), all joining nodes must also have complete copies.
-func (p *Progress) complete(part int, s Set) bool {
-	joins, filled := Without(s.Next, s.Current), true
-	for _, node := range joins {
+func (p *Progress) canFinishMove(part int, s Set) bool {
+	joining, allComplete := Without(s.Next, s.Current), true
+	for _, node := range joining {
 		complete, reported := p.reports[report{node, part, s.Epoch}]
 		if !reported {
 			return false
 		}
-		filled = filled && complete
+		allComplete = allComplete && complete
 	}
-	if !filled && slices.ContainsFunc(Without(s.Current, s.Next), func(n NodeID) bool { return !p.Gone(n) }) {
+	if !allComplete && slices.ContainsFunc(Without(s.Current, s.Next), func(n NodeID) bool { return !p.Gone(n) }) {
 		return false
 	}
-	return s.covered(func(node NodeID) bool { return p.reports[report{node, part, s.Epoch}] })
+	return s.nextHasAllRecords(func(node NodeID) bool { return p.reports[report{node, part, s.Epoch}] })
 }
 
-// covered reports whether every record that was committed before the move is on a majority of Next. Such a record is on
+// nextHasAllRecords reports whether every record that was committed before the move is on a majority of Next. Such a record is on
 // a majority of Current. In the worst case, that majority includes all leaving nodes. So only the other nodes of that
 // majority are certain to be in Next and to have the record. In addition, every node whose copies are complete has the
 // record.
-func (s Set) covered(complete func(NodeID) bool) bool {
+func (s Set) nextHasAllRecords(complete func(NodeID) bool) bool {
 	stayed, joined := 0, 0
 	for _, node := range s.Next {
 		switch {

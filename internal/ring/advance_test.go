@@ -11,8 +11,8 @@ func always(NodeID) bool { return true }
 func never(NodeID) bool  { return false }
 
 // subset returns the nodes whose bits are set.
-func subset(of []NodeID, bits int) (list []NodeID) {
-	for i, n := range of {
+func subset(nodes []NodeID, bits int) (list []NodeID) {
+	for i, n := range nodes {
 		if bits&(1<<i) != 0 {
 			list = append(list, n)
 		}
@@ -20,7 +20,7 @@ func subset(of []NodeID, bits int) (list []NodeID) {
 	return list
 }
 
-// Set.covered must return true if and only if every chosen record is on a majority of Next, no matter which majority of
+// Set.nextHasAllRecords must return true if and only if every chosen record is on a majority of Next, no matter which majority of
 // Current accepted the record.
 func TestCoveredMovesKeepEveryChosenRecord(t *testing.T) {
 	all := []NodeID{1, 2, 3, 4, 5}
@@ -37,7 +37,7 @@ func TestCoveredMovesKeepEveryChosenRecord(t *testing.T) {
 					holders := slices.DeleteFunc(slices.Clone(s.Next), func(n NodeID) bool { return !slices.Contains(quorum, n) && !slices.Contains(complete, n) })
 					want = want && len(holders) > len(s.Next)/2
 				}
-				if got := s.covered(func(n NodeID) bool { return slices.Contains(complete, n) }); got != want {
+				if got := s.nextHasAllRecords(func(n NodeID) bool { return slices.Contains(complete, n) }); got != want {
 					t.Fatalf("%v with complete copies at %v: covered %v, want %v", s, complete, got, want)
 				}
 			}
@@ -58,18 +58,18 @@ func randomSets(r *rand.Rand, partitions int) *Table {
 	return t
 }
 
-// intersect reports whether every quorum of a shares a node with every quorum of b.
-func intersect(a, b Set) bool {
+// quorumsIntersect reports whether every quorum of a shares a node with every quorum of b.
+func quorumsIntersect(a, b Set) bool {
 	for bits := range 1 << 7 {
-		one, other := a.Votes(), b.Votes()
+		votesA, votesB := a.Votes(), b.Votes()
 		for n := range NodeID(7) {
 			if bits&(1<<n) != 0 {
-				one.Ack(n + 1)
+				votesA.Ack(n + 1)
 			} else {
-				other.Ack(n + 1)
+				votesB.Ack(n + 1)
 			}
 		}
-		if one.Verdict() == Won && other.Verdict() == Won {
+		if votesA.Verdict() == Won && votesB.Verdict() == Won {
 			return false
 		}
 	}
@@ -79,35 +79,35 @@ func intersect(a, b Set) bool {
 func TestMovesReachTheTarget(t *testing.T) {
 	for seed := range uint64(300) {
 		r := rand.New(rand.NewPCG(seed, 1))
-		now, target := randomSets(r, 8), randomSets(r, 8)
-		most := 1 + r.IntN(8)
+		current, target := randomSets(r, 8), randomSets(r, 8)
+		maxMoves := 1 + r.IntN(8)
 		for steps := 0; ; steps++ {
 			p := &Progress{Up: func(NodeID) bool { return r.IntN(10) > 0 }, Gone: func(NodeID) bool { return r.IntN(50) == 0 }}
-			for part, s := range now.Sets {
+			for part, s := range current.Sets {
 				for node := range s.Members() {
 					if r.IntN(3) > 0 {
 						p.Report(node, part, s.Epoch, r.IntN(3) > 0)
 					}
 				}
 			}
-			next := Advance(now, target, p, most)
-			if next == now && !slices.ContainsFunc(now.Sets, func(s Set) bool { return len(s.Next) > 0 }) && arrived(now, target) {
+			next := Advance(current, target, p, maxMoves)
+			if next == current && !slices.ContainsFunc(current.Sets, func(s Set) bool { return len(s.Next) > 0 }) && reachedTarget(current, target) {
 				break
 			}
 			if steps > 10_000 {
-				t.Fatalf("seed %d: the sets are still %v, want %v", seed, now.Sets, target.Sets)
+				t.Fatalf("seed %d: the sets are still %v, want %v", seed, current.Sets, target.Sets)
 			}
-			if next != now {
-				checkStep(t, now, next, most)
+			if next != current {
+				checkStep(t, current, next, maxMoves)
 			}
-			now = next
+			current = next
 		}
 	}
 }
 
-func arrived(now, target *Table) bool {
-	for p := range now.Sets {
-		if !slices.Equal(now.Sets[p].Current, target.Sets[p].Current) {
+func reachedTarget(current, target *Table) bool {
+	for p := range current.Sets {
+		if !slices.Equal(current.Sets[p].Current, target.Sets[p].Current) {
 			return false
 		}
 	}
@@ -115,28 +115,28 @@ func arrived(now, target *Table) bool {
 }
 
 // checkStep checks the invariants between two consecutive tables.
-func checkStep(t *testing.T, now, next *Table, most int) {
+func checkStep(t *testing.T, current, next *Table, maxMoves int) {
 	t.Helper()
-	if err := next.check(); err != nil || next.Epoch != now.Epoch+1 {
-		t.Fatalf("epoch %d after %d: %v; want a valid table with the next epoch", next.Epoch, now.Epoch, err)
+	if err := next.check(); err != nil || next.Epoch != current.Epoch+1 {
+		t.Fatalf("epoch %d after %d: %v; want a valid table with the next epoch", next.Epoch, current.Epoch, err)
 	}
 	moves := map[NodeID]int{}
 	for p, s := range next.Sets {
-		was := now.Sets[p]
-		same := SameNodes(was.Current, s.Current) && SameNodes(was.Next, s.Next)
-		if same != (s.Epoch == was.Epoch) || !same && s.Epoch != next.Epoch {
-			t.Fatalf("%v follows %v in epoch %d; want a set to get the new epoch exactly when its nodes change", s, was, next.Epoch)
+		prev := current.Sets[p]
+		same := SameNodes(prev.Current, s.Current) && SameNodes(prev.Next, s.Next)
+		if same != (s.Epoch == prev.Epoch) || !same && s.Epoch != next.Epoch {
+			t.Fatalf("%v follows %v in epoch %d; want a set to get the new epoch exactly when its nodes change", s, prev, next.Epoch)
 		}
-		if !intersect(was, s) {
-			t.Fatalf("a quorum of %v shares no node with a quorum of %v", s, was)
+		if !quorumsIntersect(prev, s) {
+			t.Fatalf("a quorum of %v shares no node with a quorum of %v", s, prev)
 		}
 		if len(s.Next) > 0 {
-			count(moves, s)
+			countMove(moves, s)
 		}
 	}
 	for node, n := range moves {
-		if n > most {
-			t.Fatalf("%v takes part in %d moves, want at most %d", node, n, most)
+		if n > maxMoves {
+			t.Fatalf("%v takes part in %d moves, want at most %d", node, n, maxMoves)
 		}
 	}
 }
@@ -150,7 +150,7 @@ func TestMoveWaitsForItsNodes(t *testing.T) {
 	}
 	type reports map[NodeID]bool
 	for name, c := range map[string]struct {
-		now      *Table
+		current  *Table
 		up, gone func(NodeID) bool
 		epoch    uint64
 		reports  reports
@@ -172,7 +172,7 @@ func TestMoveWaitsForItsNodes(t *testing.T) {
 		for node, complete := range c.reports {
 			p.Report(node, 0, c.epoch, complete)
 		}
-		got := Advance(c.now, target, p, 1).Sets[0]
+		got := Advance(c.current, target, p, 1).Sets[0]
 		if got.Epoch != c.want.Epoch || !slices.Equal(got.Current, c.want.Current) || !slices.Equal(got.Next, c.want.Next) {
 			t.Errorf("%s: %v, want %v", name, got, c.want)
 		}
@@ -195,17 +195,17 @@ func TestMoveGoesBackIfOthersAreWanted(t *testing.T) {
 // report on the joint set, even if the other nodes have every record. Otherwise the old copies could bring deleted
 // values back.
 func TestMoveWaitsUntilJoinerHasDiscarded(t *testing.T) {
-	now := &Table{Epoch: 2, Sets: []Set{{Epoch: 2, Current: []NodeID{1, 2, 3}, Next: []NodeID{1, 2, 4}}}}
+	current := &Table{Epoch: 2, Sets: []Set{{Epoch: 2, Current: []NodeID{1, 2, 3}, Next: []NodeID{1, 2, 4}}}}
 	target := &Table{Epoch: 3, Sets: []Set{{Epoch: 3, Current: []NodeID{1, 2, 4}}}}
 	p := &Progress{Up: func(n NodeID) bool { return n != 3 }, Gone: func(n NodeID) bool { return n == 3 }}
 	p.Report(1, 0, 2, true)
 	p.Report(2, 0, 2, true)
 	p.Report(4, 0, 1, true) // a report on an earlier epoch
-	if next := Advance(now, target, p, 10); next != now {
+	if next := Advance(current, target, p, 10); next != current {
 		t.Errorf("the set became %v before node 4 used the joint set; want no change", next.Sets[0])
 	}
 	p.Report(4, 0, 2, false)
-	if next := Advance(now, target, p, 10); len(next.Sets[0].Next) > 0 {
+	if next := Advance(current, target, p, 10); len(next.Sets[0].Next) > 0 {
 		t.Errorf("the set is still %v; want the move completed, because a majority has every record and the third copy is lost", next.Sets[0])
 	}
 }

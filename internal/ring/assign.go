@@ -12,7 +12,7 @@ import (
 // 'Network Flows', 1993, section 9.7). A partition has one place to fill per replica, and supplies one unit of flow for
 // each place. A unit flows through a zone to a node. The field assignment.maxPerZone limits how many units of one partition
 // may pass through the same zone. Each node receives the integer part of its share (share.low), plus one unit if the
-// share is rounded up. The field assignment.pool limits how many shares are rounded up. A unit costs 0 if the node held
+// share is rounded up. The field assignment.maxRoundedUp limits how many shares are rounded up. A unit costs 0 if the node held
 // the partition before, else 1.
 //
 // A complete flow always exists: the ideal shares form a fractional flow, so an integral flow exists too. Two greedy
@@ -24,15 +24,15 @@ type assignment struct {
 	old        [][]int // by partition: its previous holders; keeping one costs 0
 	allowed    [][]int // by partition: its candidate nodes, including the previous ones; nil allows every node
 	// The ID of each node. Ties are broken by ID, not by index, so that the next plan breaks them in the same way.
-	id        []NodeID
-	zone      []int   // by node
-	zoneNodes [][]int // by zone: its nodes
-	share     []share // by node
-	pool      int     // how many shares are to be rounded up
+	id           []NodeID
+	zone         []int   // by node
+	zoneNodes    [][]int // by zone: its nodes
+	share        []share // by node
+	maxRoundedUp int     // how many shares are to be rounded up
 
-	nodes      [][]int // by partition: its nodes
-	partitions [][]int // by node: its partitions; the inverse of nodes
-	extra      int     // how many nodes hold more than share.low
+	nodes        [][]int // by partition: its nodes
+	partitions   [][]int // by node: its partitions; the inverse of nodes
+	numRoundedUp int     // how many nodes hold more than share.low
 }
 
 func newAssignment(members []Member, zone []int, shares []share) *assignment {
@@ -49,11 +49,11 @@ func newAssignment(members []Member, zone []int, shares []share) *assignment {
 // places.
 func (a *assignment) solve() [][]int {
 	a.nodes = make([][]int, len(a.old))
-	a.pool = a.places * len(a.old)
+	a.maxRoundedUp = a.places * len(a.old)
 	for _, s := range a.share {
-		a.pool -= s.low
+		a.maxRoundedUp -= s.low
 	}
-	a.keep()
+	a.keepExisting()
 	s := newSearch(a)
 	for s.augment(true) {
 	}
@@ -68,11 +68,11 @@ func (a *assignment) solve() [][]int {
 	return a.nodes
 }
 
-// keep retains as many old replicas as the limits allow. First, each partition drops nodes until it is within its
+// keepExisting retains as many old replicas as the limits allow. First, each partition drops nodes until it is within its
 // replica count and the limit per zone. Then each node gives up partitions beyond its share, preferring partitions that
 // have lost the fewest nodes. The empty places must be spread over many partitions, because the few nodes with spare
 // capacity cannot take the same partition twice.
-func (a *assignment) keep() {
+func (a *assignment) keepExisting() {
 	for i, list := range a.old {
 		for _, n := range list {
 			a.add(i, n)
@@ -80,7 +80,7 @@ func (a *assignment) keep() {
 	}
 	target := a.targets()
 	for i := range a.nodes {
-		for n := a.surplus(i, target); n >= 0; n = a.surplus(i, target) {
+		for n := a.surplusNode(i, target); n >= 0; n = a.surplusNode(i, target) {
 			a.remove(i, n)
 		}
 	}
@@ -99,15 +99,15 @@ func (a *assignment) keep() {
 	}
 }
 
-// surplus returns the node that partition i must give up, or -1 if none. It picks the node furthest above its target.
-func (a *assignment) surplus(i int, target []int) int {
-	crowded := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.inZone(i, a.zone[n]) > a.maxPerZone })
-	if !crowded && len(a.nodes[i]) <= a.places {
+// surplusNode returns the node that partition i must give up, or -1 if none. It picks the node furthest above its target.
+func (a *assignment) surplusNode(i int, target []int) int {
+	overZoneLimit := slices.ContainsFunc(a.nodes[i], func(n int) bool { return a.countInZone(i, a.zone[n]) > a.maxPerZone })
+	if !overZoneLimit && len(a.nodes[i]) <= a.places {
 		return -1
 	}
 	worst := -1
 	for _, n := range a.nodes[i] {
-		if crowded && a.inZone(i, a.zone[n]) <= a.maxPerZone {
+		if overZoneLimit && a.countInZone(i, a.zone[n]) <= a.maxPerZone {
 			continue
 		}
 		if worst < 0 || len(a.partitions[n])-target[n] > len(a.partitions[worst])-target[worst] {
@@ -121,17 +121,17 @@ func (a *assignment) surplus(i int, target []int) int {
 // hold more than share.low come first, followed by the nodes with the largest fractions.
 func (a *assignment) targets() []int {
 	target := make([]int, len(a.share))
-	var up []int
+	var fractional []int
 	for n, s := range a.share {
 		target[n] = s.low
 		if s.fraction > 0 {
-			up = append(up, n)
+			fractional = append(fractional, n)
 		}
 	}
-	slices.SortFunc(up, func(m, n int) int {
+	slices.SortFunc(fractional, func(m, n int) int {
 		return cmp.Or(a.roundedUp(n)-a.roundedUp(m), cmp.Compare(a.share[n].fraction, a.share[m].fraction), cmp.Compare(m, n))
 	})
-	for _, n := range up[:a.pool] {
+	for _, n := range fractional[:a.maxRoundedUp] {
 		target[n]++
 	}
 	return target
@@ -151,29 +151,29 @@ func (a *assignment) roundedUp(n int) int {
 // replicas.
 func (a *assignment) fill() {
 	target := a.targets()
-	lack := make([]int, len(a.zoneNodes)) // by zone: replicas still needed
+	shortfall := make([]int, len(a.zoneNodes)) // by zone: replicas still needed
 	for n := range target {
-		lack[a.zone[n]] += target[n] - len(a.partitions[n])
+		shortfall[a.zone[n]] += target[n] - len(a.partitions[n])
 	}
 	for i := range a.nodes {
 		for len(a.nodes[i]) < a.places {
-			n := a.neediest(i, target, lack)
+			n := a.neediest(i, target, shortfall)
 			if n < 0 {
 				break
 			}
 			a.add(i, n)
-			lack[a.zone[n]]--
+			shortfall[a.zone[n]]--
 		}
 	}
 }
 
-func (a *assignment) neediest(i int, target, lack []int) int {
+func (a *assignment) neediest(i int, target, shortfall []int) int {
 	best := -1
 	for n := range target {
-		if len(a.partitions[n]) >= target[n] || !a.allows(i, n) || a.inZone(i, a.zone[n]) >= a.maxPerZone {
+		if len(a.partitions[n]) >= target[n] || !a.allows(i, n) || a.countInZone(i, a.zone[n]) >= a.maxPerZone {
 			continue
 		}
-		if best < 0 || a.compareNeed(n, best, i, target, lack) > 0 {
+		if best < 0 || a.compareNeed(n, best, i, target, shortfall) > 0 {
 			best = n
 		}
 	}
@@ -182,10 +182,10 @@ func (a *assignment) neediest(i int, target, lack []int) int {
 
 // compareNeed returns a positive number if node m needs a replica of partition i more than node n does. A zone's need
 // is its shortfall, divided by the number of replicas that it can take from one partition.
-func (a *assignment) compareNeed(m, n, i int, target, lack []int) int {
+func (a *assignment) compareNeed(m, n, i int, target, shortfall []int) int {
 	zm, zn := a.zone[m], a.zone[n]
 	return cmp.Or(
-		lack[zm]*min(a.maxPerZone, len(a.zoneNodes[zn]))-lack[zn]*min(a.maxPerZone, len(a.zoneNodes[zm])),
+		shortfall[zm]*min(a.maxPerZone, len(a.zoneNodes[zn]))-shortfall[zn]*min(a.maxPerZone, len(a.zoneNodes[zm])),
 		(target[m]-len(a.partitions[m]))-(target[n]-len(a.partitions[n])),
 		cmp.Compare(a.hash(i, m), a.hash(i, n)),
 	)
@@ -200,20 +200,20 @@ func (a *assignment) add(i, n int) {
 	a.nodes[i] = append(a.nodes[i], n)
 	a.partitions[n] = append(a.partitions[n], i)
 	if len(a.partitions[n]) == a.share[n].low+1 {
-		a.extra++
+		a.numRoundedUp++
 	}
 }
 
 func (a *assignment) remove(i, n int) {
 	if len(a.partitions[n]) == a.share[n].low+1 {
-		a.extra--
+		a.numRoundedUp--
 	}
 	a.nodes[i] = slices.DeleteFunc(a.nodes[i], func(m int) bool { return m == n })
 	a.partitions[n] = slices.DeleteFunc(a.partitions[n], func(j int) bool { return j == i })
 }
 
-// inZone counts the nodes of partition i in a zone.
-func (a *assignment) inZone(i, zone int) int {
+// countInZone counts the nodes of partition i in a zone.
+func (a *assignment) countInZone(i, zone int) int {
 	count := 0
 	for _, n := range a.nodes[i] {
 		if a.zone[n] == zone {

@@ -57,8 +57,8 @@ func (t *Table) encode(nodes []NodeID) []byte {
 		b = binary.AppendUvarint(b, t.Epoch-s.Epoch)
 		for _, holders := range [][]NodeID{s.Current, s.Next} {
 			for _, n := range holders {
-				place, _ := slices.BinarySearch(nodes, n)
-				b = binary.AppendUvarint(b, uint64(place))
+				i, _ := slices.BinarySearch(nodes, n)
+				b = binary.AppendUvarint(b, uint64(i))
 			}
 		}
 	}
@@ -120,7 +120,7 @@ type decoder struct {
 }
 
 // number reads one number, which must not exceed limit.
-func (d *decoder) number(what string, limit uint64) uint64 {
+func (d *decoder) number(field string, limit uint64) uint64 {
 	if d.err != nil {
 		return 0
 	}
@@ -131,7 +131,7 @@ func (d *decoder) number(what string, limit uint64) uint64 {
 	}
 	d.rest = d.rest[n:]
 	if v > limit {
-		d.err = fmt.Errorf("ring table: %s is %d; at most %d is allowed", what, v, limit)
+		d.err = fmt.Errorf("ring table: %s is %d; at most %d is allowed", field, v, limit)
 		return 0
 	}
 	return v

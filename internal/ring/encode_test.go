@@ -10,8 +10,8 @@ import (
 	"testing"
 )
 
-// sample returns a table of four partitions, one of them moving.
-func sample() *Table {
+// sampleTable returns a table of four partitions, one of them moving.
+func sampleTable() *Table {
 	return &Table{Epoch: 300, Sets: []Set{
 		{Epoch: 1, Current: []NodeID{1, 2, 3}},
 		{Epoch: 300, Current: []NodeID{3, 1, 2}, Next: []NodeID{3, 1, 70000}},
@@ -23,7 +23,7 @@ func sample() *Table {
 // The encoded form is kept in etcd and on disks. A release that changes the form must raise its version, and must still
 // read the old one.
 func TestEncodedFormIsStable(t *testing.T) {
-	b, err := sample().Encode()
+	b, err := sampleTable().Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,21 +35,21 @@ func TestEncodedFormIsStable(t *testing.T) {
 }
 
 func TestTableRoundTrip(t *testing.T) {
-	b, err := sample().Encode()
+	b, err := sampleTable().Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
 	got, err := Decode(b)
-	if err != nil || !reflect.DeepEqual(got, sample()) {
-		t.Errorf("Decode(Encode(t)) = %+v, %v, want %+v", got, err, sample())
+	if err != nil || !reflect.DeepEqual(got, sampleTable()) {
+		t.Errorf("Decode(Encode(t)) = %+v, %v, want %+v", got, err, sampleTable())
 	}
 }
 
 func TestBrokenTableIsNotEncoded(t *testing.T) {
 	for _, tc := range []struct {
-		name   string
-		damage func(*Table)
-		says   string
+		name    string
+		damage  func(*Table)
+		wantErr string
 	}{
 		{"three partitions", func(t *Table) { t.Sets = t.Sets[:3] }, "3 partitions"},
 		{"no partitions", func(t *Table) { t.Sets = nil }, "power of two"},
@@ -61,10 +61,10 @@ func TestBrokenTableIsNotEncoded(t *testing.T) {
 		{"node 0", func(t *Table) { t.Sets[0].Current[1] = 0 }, "0 is not a valid node number"},
 		{"eight holders", func(t *Table) { t.Sets[0].Next = []NodeID{1, 2, 3, 4, 5, 6, 7, 8} }, "8 holders"},
 	} {
-		table := sample()
+		table := sampleTable()
 		tc.damage(table)
-		if _, err := table.Encode(); err == nil || !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("%s: Encode fails with %v, want %q", tc.name, err, tc.says)
+		if _, err := table.Encode(); err == nil || !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("%s: Encode fails with %v, want %q", tc.name, err, tc.wantErr)
 		}
 	}
 }
@@ -104,7 +104,7 @@ func TestLargestTableFitsIntoEtcd(t *testing.T) {
 }
 
 func TestDecodeDetectsEveryChangedByte(t *testing.T) {
-	b, err := sample().Encode()
+	b, err := sampleTable().Encode()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestDecodeDetectsEveryChangedByte(t *testing.T) {
 }
 
 func TestDecodeNamesTheFault(t *testing.T) {
-	for _, tc := range []struct{ name, body, says string }{
+	for _, tc := range []struct{ name, body, wantErr string }{
 		{"nothing", "", "has format version 0"},
 		{"a later version", "02" + "0100010101000000", "has format version 2; this release supports version 1"},
 		{"2^17 partitions", "01" + "01" + "11" + "0101" + "010000", "log2 of partitions is 17"},
@@ -146,20 +146,20 @@ func TestDecodeNamesTheFault(t *testing.T) {
 		if err != nil {
 			t.Fatal(tc.name, err)
 		}
-		_, err = Decode(summed(body))
-		if err == nil || !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("%s: Decode fails with %v, want %q", tc.name, err, tc.says)
+		_, err = Decode(withChecksum(body))
+		if err == nil || !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("%s: Decode fails with %v, want %q", tc.name, err, tc.wantErr)
 		}
 	}
 }
 
-// summed returns a copy of body with its checksum appended.
-func summed(body []byte) []byte {
+// withChecksum returns a copy of body with its checksum appended.
+func withChecksum(body []byte) []byte {
 	return binary.LittleEndian.AppendUint32(slices.Clone(body), crc32.Checksum(body, crc32.MakeTable(crc32.Castagnoli)))
 }
 
 func FuzzDecode(f *testing.F) {
-	b, err := sample().Encode()
+	b, err := sampleTable().Encode()
 	if err != nil {
 		f.Fatal(err)
 	}
@@ -168,16 +168,16 @@ func FuzzDecode(f *testing.F) {
 	f.Add([]byte{1, 1, 14, 1, 1, 1, 0, 0})
 	f.Fuzz(func(t *testing.T, body []byte) {
 		// Append a valid checksum. Without it, Decode would reject the input before reading any field.
-		table, err := Decode(summed(body))
+		table, err := Decode(withChecksum(body))
 		if err != nil {
 			return
 		}
 		if err := table.check(); err != nil {
 			t.Fatalf("Decode(%x) gives a table that breaks a rule: %v", body, err)
 		}
-		again, err := table.Encode()
-		if err != nil || !slices.Equal(again, summed(body)) {
-			t.Fatalf("Decode(%x) is encoded again as %x, %v; want the original bytes", body, again, err)
+		reencoded, err := table.Encode()
+		if err != nil || !slices.Equal(reencoded, withChecksum(body)) {
+			t.Fatalf("Decode(%x) is encoded again as %x, %v; want the original bytes", body, reencoded, err)
 		}
 	})
 }

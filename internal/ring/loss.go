@@ -18,18 +18,18 @@ func (s Set) survivors(gone func(NodeID) bool) []NodeID {
 
 // Survives reports whether the surviving copies still have every committed record.
 func (s Set) Survives(gone func(NodeID) bool) bool {
-	left := len(s.survivors(gone))
-	return left > len(s.Current)/2 || left == 1 && len(s.Current) == 2
+	survivors := len(s.survivors(gone))
+	return survivors > len(s.Current)/2 || survivors == 1 && len(s.Current) == 2
 }
 
-// shrunk reduces a set that has lost its quorum to its surviving nodes. It returns false if the set still has a
+// shrinkToSurvivors reduces a set that has lost its quorum to its surviving nodes. It returns false if the set still has a
 // quorum, or if records could be lost.
-func (s Set) shrunk(gone func(NodeID) bool) (Set, bool) {
-	left := s.survivors(gone)
-	if len(left) > len(s.Current)/2 || !s.Survives(gone) {
+func (s Set) shrinkToSurvivors(gone func(NodeID) bool) (Set, bool) {
+	survivors := s.survivors(gone)
+	if len(survivors) > len(s.Current)/2 || !s.Survives(gone) {
 		return s, false
 	}
-	return Set{Current: left}, true
+	return Set{Current: survivors}, true
 }
 
 // A Loss lists the partitions that lose records.
@@ -58,33 +58,33 @@ func (l Loss) String() string {
 
 const numbersShown = 20
 
-func formatNumbers(of []int) string {
-	text := strings.Trim(fmt.Sprint(of[:min(len(of), numbersShown)]), "[]")
-	if len(of) > numbersShown {
+func formatNumbers(numbers []int) string {
+	text := strings.Trim(fmt.Sprint(numbers[:min(len(numbers), numbersShown)]), "[]")
+	if len(numbers) > numbersShown {
 		text += " ..."
 	}
 	return strings.ReplaceAll(text, " ", ", ")
 }
 
-// GiveUp accepts the loss of the nodes that are gone, and returns the table that follows t. Each partition that has
+// AcceptLoss accepts the loss of the nodes that are gone, and returns the table that follows t. Each partition that has
 // lost its majority shrinks to its surviving copies, even if that loses records. Partitions with no surviving copy are
 // assigned to the node given as heir, and start out empty.
-func GiveUp(t *Table, gone func(NodeID) bool, heir NodeID) (*Table, Loss) {
+func AcceptLoss(t *Table, gone func(NodeID) bool, fallback NodeID) (*Table, Loss) {
 	var loss Loss
 	changed := false
 	next := &Table{Epoch: t.Epoch + 1, Sets: slices.Clone(t.Sets)}
 	for part, s := range t.Sets {
-		left := s.survivors(gone)
+		survivors := s.survivors(gone)
 		switch {
-		case len(left) > len(s.Current)/2:
+		case len(survivors) > len(s.Current)/2:
 			continue
-		case len(left) == 0:
-			left = []NodeID{heir}
+		case len(survivors) == 0:
+			survivors = []NodeID{fallback}
 			loss.Gone = append(loss.Gone, part)
 		case !s.Survives(gone):
 			loss.Behind = append(loss.Behind, part)
 		}
-		next.Sets[part], changed = Set{Epoch: next.Epoch, Current: left}, true
+		next.Sets[part], changed = Set{Epoch: next.Epoch, Current: survivors}, true
 	}
 	if !changed {
 		return t, loss

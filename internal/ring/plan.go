@@ -60,7 +60,7 @@ func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	if err := current.checkSize(); err != nil {
 		return nil, err
 	}
-	active, err := holders(members)
+	active, err := eligibleMembers(members)
 	if err != nil {
 		return nil, err
 	}
@@ -73,8 +73,8 @@ func Plan(current *Table, members []Member, replicas int) (*Table, error) {
 	return p.table(current), nil
 }
 
-// holders returns the members that can hold data, ordered by ID.
-func holders(members []Member) ([]Member, error) {
+// eligibleMembers returns the members that can hold data, ordered by ID.
+func eligibleMembers(members []Member) ([]Member, error) {
 	members = slices.SortedFunc(slices.Values(members), func(a, b Member) int { return cmp.Compare(a.ID, b.ID) })
 	for i, m := range members {
 		if m.ID == 0 || i > 0 && m.ID == members[i-1].ID {
@@ -140,9 +140,9 @@ func (s Set) destination() []NodeID {
 
 // place finds the holders of every partition.
 func (p *planner) place() {
-	apart, shares := idealShares(p.members, p.zone, p.replicas, len(p.before))
+	maxPerZone, shares := idealShares(p.members, p.zone, p.replicas, len(p.before))
 	a := newAssignment(p.members, p.zone, shares)
-	a.places, a.maxPerZone, a.old = p.replicas, apart, p.before
+	a.places, a.maxPerZone, a.old = p.replicas, maxPerZone, p.before
 	p.after = a.solve()
 }
 
@@ -150,23 +150,23 @@ func (p *planner) place() {
 // assignment problem, which picks one node for each partition. evenShares computes the nodes' shares for that
 // assignment.
 func (p *planner) order() {
-	apart := make([]int, len(p.members)) // zones do not affect the order, so give each node its own zone
-	for n := range apart {
-		apart[n] = n
+	ownZones := make([]int, len(p.members)) // zones do not affect the order, so give each node its own zone
+	for n := range ownZones {
+		ownZones[n] = n
 	}
-	left := p.after
-	ordered := make([][]int, len(left))
+	unranked := p.after
+	ordered := make([][]int, len(unranked))
 	for places := p.replicas; places > 0; places-- {
-		a := newAssignment(p.members, apart, evenShares(left, len(p.members), places))
+		a := newAssignment(p.members, ownZones, evenShares(unranked, len(p.members), places))
 		a.places, a.maxPerZone = 1, 1
-		a.allowed = left
-		a.old = make([][]int, len(left))
-		for i := range left {
-			a.old[i] = firstOf(p.before[i], left[i])
+		a.allowed = unranked
+		a.old = make([][]int, len(unranked))
+		for i := range unranked {
+			a.old[i] = firstOf(p.before[i], unranked[i])
 		}
 		for i, chosen := range a.solve() {
 			ordered[i] = append(ordered[i], chosen[0])
-			left[i] = slices.DeleteFunc(left[i], func(n int) bool { return n == chosen[0] })
+			unranked[i] = slices.DeleteFunc(unranked[i], func(n int) bool { return n == chosen[0] })
 		}
 	}
 	p.after = ordered

@@ -10,9 +10,9 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// cluster parses a list of members of the form "name[:weight][@zone][!state]", such as "a b:2 c@east d!draining". Node
+// parseMembers parses a list of members of the form "name[:weight][@zone][!state]", such as "a b:2 c@east d!draining". Node
 // a is number 1, b is 2.
-func cluster(t *testing.T, text string) []ring.Member {
+func parseMembers(t *testing.T, text string) []ring.Member {
 	t.Helper()
 	var members []ring.Member
 	for word := range strings.FieldsSeq(text) {
@@ -30,7 +30,7 @@ func cluster(t *testing.T, text string) []ring.Member {
 	return members
 }
 
-func plan(t *testing.T, current *ring.Table, members []ring.Member, replicas int) *ring.Table {
+func mustPlan(t *testing.T, current *ring.Table, members []ring.Member, replicas int) *ring.Table {
 	t.Helper()
 	table, err := ring.Plan(current, members, replicas)
 	if err != nil {
@@ -39,7 +39,7 @@ func plan(t *testing.T, current *ring.Table, members []ring.Member, replicas int
 	return table
 }
 
-func empty(t *testing.T, partitions int) *ring.Table {
+func emptyTable(t *testing.T, partitions int) *ring.Table {
 	t.Helper()
 	table, err := ring.New(partitions)
 	if err != nil {
@@ -48,8 +48,8 @@ func empty(t *testing.T, partitions int) *ring.Table {
 	return table
 }
 
-// held counts each node's replicas, and the partitions in which the node comes first.
-func held(table *ring.Table) (all, first map[ring.NodeID]int) {
+// countReplicas counts each node's replicas, and the partitions in which the node comes first.
+func countReplicas(table *ring.Table) (all, first map[ring.NodeID]int) {
 	all, first = map[ring.NodeID]int{}, map[ring.NodeID]int{}
 	for _, s := range table.Sets {
 		first[s.Current[0]]++
@@ -60,20 +60,20 @@ func held(table *ring.Table) (all, first map[ring.NodeID]int) {
 	return all, first
 }
 
-// heading returns the nodes that hold a partition or, while it moves, those that will hold it.
-func heading(s ring.Set) []ring.NodeID {
+// destination returns the nodes that hold a partition or, while it moves, those that will hold it.
+func destination(s ring.Set) []ring.NodeID {
 	if len(s.Next) > 0 {
 		return s.Next
 	}
 	return s.Current
 }
 
-// moved counts the replicas that have to be copied to get from the first table to the second.
-func moved(from, to *ring.Table) int {
+// countMoves counts the replicas that have to be copied to get from the first table to the second.
+func countMoves(from, to *ring.Table) int {
 	count := 0
 	for p := range to.Sets {
 		for _, n := range to.Sets[p].Current {
-			if !slices.Contains(heading(from.Sets[p]), n) {
+			if !slices.Contains(destination(from.Sets[p]), n) {
 				count++
 			}
 		}
@@ -106,7 +106,7 @@ func TestPartitionsAreSharedByWeight(t *testing.T) {
 		{"a node without a zone counts as its own zone", "a b c@x d@x", 3, "64 64 32 32"},
 		{"the largest weights", "a:1048576 b:1048576 c:1", 1, "32 32 0"},
 	} {
-		all, _ := held(plan(t, empty(t, 64), cluster(t, tc.members), tc.replicas))
+		all, _ := countReplicas(mustPlan(t, emptyTable(t, 64), parseMembers(t, tc.members), tc.replicas))
 		var got []string
 		for i := range len(strings.Fields(tc.members)) {
 			got = append(got, fmt.Sprint(all[ring.NodeID(i+1)]))
@@ -119,9 +119,9 @@ func TestPartitionsAreSharedByWeight(t *testing.T) {
 
 func TestPlanMovesAsLittleAsPossible(t *testing.T) {
 	for _, tc := range []struct {
-		name, before, after   string
-		replicas, replicasNow int
-		want                  int // replicas moved, with 64 partitions
+		name, before, after     string
+		replicas, replicasAfter int
+		want                    int // replicas moved, with 64 partitions
 	}{
 		{"nothing changes", "a b c d", "a b c d", 3, 3, 0},
 		{"a fourth node takes its share", "a b c", "a b c d", 3, 3, 48},
@@ -135,27 +135,27 @@ func TestPlanMovesAsLittleAsPossible(t *testing.T) {
 		{"new zones that match the current placement", "a b c", "a@x b@y c@z", 3, 3, 0},
 		{"a new zone takes a copy of each partition", "a@x b@x c@x", "a@x b@x c@x d@y", 2, 2, 64},
 	} {
-		before := plan(t, empty(t, 64), cluster(t, tc.before), tc.replicas)
-		after := plan(t, before, cluster(t, tc.after), tc.replicasNow)
-		if got := moved(before, after); got != tc.want {
+		before := mustPlan(t, emptyTable(t, 64), parseMembers(t, tc.before), tc.replicas)
+		after := mustPlan(t, before, parseMembers(t, tc.after), tc.replicasAfter)
+		if got := countMoves(before, after); got != tc.want {
 			t.Errorf("%s: from %s to %s, %d replicas are moved, want %d", tc.name, tc.before, tc.after, got, tc.want)
 		}
 	}
 }
 
 func TestEveryPairOfNodesSharesFewPartitions(t *testing.T) {
-	table := plan(t, empty(t, 1024), cluster(t, "a b c d e f g h i j"), 3)
-	together := map[[2]ring.NodeID]int{}
+	table := mustPlan(t, emptyTable(t, 1024), parseMembers(t, "a b c d e f g h i j"), 3)
+	shared := map[[2]ring.NodeID]int{}
 	for _, s := range table.Sets {
 		for _, m := range s.Current {
 			for _, n := range s.Current {
-				together[[2]ring.NodeID{m, n}]++
+				shared[[2]ring.NodeID{m, n}]++
 			}
 		}
 	}
 	for m := ring.NodeID(1); m <= 10; m++ {
 		for n := m + 1; n <= 10; n++ {
-			if got := together[[2]ring.NodeID{m, n}]; got < 34 || got > 136 { // an even spread gives 68
+			if got := shared[[2]ring.NodeID{m, n}]; got < 34 || got > 136 { // an even spread gives 68
 				t.Errorf("%v and %v hold %d partitions together, want about 68", m, n, got)
 			}
 		}
@@ -163,7 +163,7 @@ func TestEveryPairOfNodesSharesFewPartitions(t *testing.T) {
 }
 
 func TestFailoverOfANodeSpreadsOverAllOthers(t *testing.T) {
-	table := plan(t, empty(t, 1024), cluster(t, "a b c d e f g h i j"), 3)
+	table := mustPlan(t, emptyTable(t, 1024), parseMembers(t, "a b c d e f g h i j"), 3)
 	second := map[[2]ring.NodeID]int{}
 	for _, s := range table.Sets {
 		second[[2]ring.NodeID(s.Current)]++
@@ -178,31 +178,31 @@ func TestFailoverOfANodeSpreadsOverAllOthers(t *testing.T) {
 }
 
 func TestPlanKeepsFirstReplicas(t *testing.T) {
-	before := plan(t, empty(t, 1024), cluster(t, "a b c d e f g"), 3)
-	after := plan(t, before, cluster(t, "a b c d e f g h"), 3)
-	changed, must := 0, 0
+	before := mustPlan(t, emptyTable(t, 1024), parseMembers(t, "a b c d e f g"), 3)
+	after := mustPlan(t, before, parseMembers(t, "a b c d e f g h"), 3)
+	changed, forced := 0, 0
 	for p, s := range after.Sets {
 		if first := before.Sets[p].Current[0]; first != s.Current[0] {
 			changed++
 			if s.Current[0] == 8 || !s.Holds(first) {
-				must++
+				forced++
 			}
 		}
 	}
-	if changed > must {
-		t.Errorf("%d partitions changed their first replica, want only the %d that had to", changed, must)
+	if changed > forced {
+		t.Errorf("%d partitions changed their first replica, want only the %d that had to", changed, forced)
 	}
 }
 
 func TestEpochGrowsOnlyWhereSetsChange(t *testing.T) {
-	first := plan(t, empty(t, 64), cluster(t, "a b c"), 3)
+	first := mustPlan(t, emptyTable(t, 64), parseMembers(t, "a b c"), 3)
 	if first.Epoch != 1 || first.Sets[0].Epoch != 1 {
 		t.Errorf("the first table has epoch %d, and its first set has epoch %d, want 1 and 1", first.Epoch, first.Sets[0].Epoch)
 	}
-	if again := plan(t, first, cluster(t, "a b c"), 3); again != first {
+	if again := mustPlan(t, first, parseMembers(t, "a b c"), 3); again != first {
 		t.Errorf("a plan that changes nothing has epoch %d, want the input table returned", again.Epoch)
 	}
-	joined := plan(t, first, cluster(t, "a b c d"), 3)
+	joined := mustPlan(t, first, parseMembers(t, "a b c d"), 3)
 	for p, s := range joined.Sets {
 		want := uint64(1)
 		if s.Holds(4) {
@@ -215,8 +215,8 @@ func TestEpochGrowsOnlyWhereSetsChange(t *testing.T) {
 }
 
 func TestPlanContinuesMovesInProgress(t *testing.T) {
-	first := plan(t, empty(t, 64), cluster(t, "a b c"), 3)
-	target := plan(t, first, cluster(t, "a b c d"), 3)
+	first := mustPlan(t, emptyTable(t, 64), parseMembers(t, "a b c"), 3)
+	target := mustPlan(t, first, parseMembers(t, "a b c d"), 3)
 	moving := &ring.Table{Epoch: 2, Sets: slices.Clone(first.Sets)}
 	for p := range moving.Sets {
 		if target.Sets[p].Holds(4) {
@@ -224,25 +224,25 @@ func TestPlanContinuesMovesInProgress(t *testing.T) {
 			moving.Sets[p].Next = target.Sets[p].Current
 		}
 	}
-	arrived := plan(t, moving, cluster(t, "a b c d"), 3)
-	for p, s := range arrived.Sets {
+	final := mustPlan(t, moving, parseMembers(t, "a b c d"), 3)
+	for p, s := range final.Sets {
 		if len(s.Next) > 0 || !slices.Equal(s.Current, target.Sets[p].Current) {
 			t.Errorf("partition %d: the move %v -> %v is planned as %v, want the move's destination", p, moving.Sets[p].Current, moving.Sets[p].Next, s.Current)
 		}
 	}
-	if arrived.Epoch != 3 {
-		t.Errorf("the table in which nothing moves any more has epoch %d, want 3", arrived.Epoch)
+	if final.Epoch != 3 {
+		t.Errorf("the table in which nothing moves any more has epoch %d, want 3", final.Epoch)
 	}
 }
 
 func TestPlanDoesNotChangeItsInputs(t *testing.T) {
-	members := cluster(t, "d c@x b!draining a:2@x")
-	first := plan(t, empty(t, 64), cluster(t, "a b c"), 3)
+	members := parseMembers(t, "d c@x b!draining a:2@x")
+	first := mustPlan(t, emptyTable(t, 64), parseMembers(t, "a b c"), 3)
 	tableCopy, membersCopy := &ring.Table{Epoch: first.Epoch}, slices.Clone(members)
 	for _, s := range first.Sets {
 		tableCopy.Sets = append(tableCopy.Sets, ring.Set{Epoch: s.Epoch, Current: slices.Clone(s.Current)})
 	}
-	plan(t, first, members, 2)
+	mustPlan(t, first, members, 2)
 	if !reflect.DeepEqual(first, tableCopy) || !reflect.DeepEqual(members, membersCopy) {
 		t.Error("Plan modified its arguments")
 	}
@@ -257,22 +257,22 @@ func TestImpossiblePlanIsRefused(t *testing.T) {
 		name     string
 		members  []ring.Member
 		replicas int
-		says     string
+		wantErr  string
 	}{
 		{"no members", nil, 3, "no member can hold data"},
-		{"no member that may hold data", cluster(t, "a!draining b!removed c:0"), 3, "no member can hold data"},
-		{"no replicas", cluster(t, "a"), 0, "0 replicas"},
-		{"eight replicas", cluster(t, "a"), 8, "use 1 to 7"},
-		{"two members with the same number", cluster(t, "a b a!removed"), 3, "node number 1"},
+		{"no member that may hold data", parseMembers(t, "a!draining b!removed c:0"), 3, "no member can hold data"},
+		{"no replicas", parseMembers(t, "a"), 0, "0 replicas"},
+		{"eight replicas", parseMembers(t, "a"), 8, "use 1 to 7"},
+		{"two members with the same number", parseMembers(t, "a b a!removed"), 3, "node number 1"},
 		{"number 0", []ring.Member{{Weight: 1}}, 3, "node number 0"},
-		{"a weight over the limit", cluster(t, "a:1048577"), 3, "weight of n1 is 1048577"},
+		{"a weight over the limit", parseMembers(t, "a:1048577"), 3, "weight of n1 is 1048577"},
 		{"too many members", many, 3, "4097 members"},
 	} {
-		if _, err := ring.Plan(empty(t, 64), tc.members, tc.replicas); err == nil || !strings.Contains(err.Error(), tc.says) {
-			t.Errorf("%s: Plan fails with %v, want %q", tc.name, err, tc.says)
+		if _, err := ring.Plan(emptyTable(t, 64), tc.members, tc.replicas); err == nil || !strings.Contains(err.Error(), tc.wantErr) {
+			t.Errorf("%s: Plan fails with %v, want %q", tc.name, err, tc.wantErr)
 		}
 	}
-	if _, err := ring.Plan(&ring.Table{Sets: make([]ring.Set, 3)}, cluster(t, "a"), 3); err == nil {
+	if _, err := ring.Plan(&ring.Table{Sets: make([]ring.Set, 3)}, parseMembers(t, "a"), 3); err == nil {
 		t.Error("Plan accepted a table of 3 partitions; want an error")
 	}
 }

@@ -13,15 +13,15 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A world is a random cluster and its current table.
-type world struct {
-	rng      *rand.Rand
-	members  []ring.Member
-	replicas int // requested copies per partition; may exceed the number of members
-	table    *ring.Table
-	nextID   ring.NodeID
-	zones    int // number of zones to choose from; 0 if zones are not used
-	heaviest uint32
+// A randomCluster is a random cluster and its current table.
+type randomCluster struct {
+	rng       *rand.Rand
+	members   []ring.Member
+	replicas  int // requested copies per partition; may exceed the number of members
+	table     *ring.Table
+	nextID    ring.NodeID
+	zones     int // number of zones to choose from; 0 if zones are not used
+	maxWeight uint32
 }
 
 // Each seed generates a random cluster that goes through several changes. To run a single seed: go test -run
@@ -40,89 +40,89 @@ func TestPlanInvariants(t *testing.T) {
 	}
 	for _, seed := range seeds {
 		t.Run(fmt.Sprintf("seed=%d", seed), func(t *testing.T) {
-			w := newWorld(t, rand.New(rand.NewPCG(seed, 0)))
+			c := newRandomCluster(t, rand.New(rand.NewPCG(seed, 0)))
 			for step := range 4 {
-				what := w.change(step)
-				next, err := ring.Plan(w.table, w.members, w.replicas)
+				desc := c.change(step)
+				next, err := ring.Plan(c.table, c.members, c.replicas)
 				if err != nil {
 					t.Fatal(err)
 				}
-				if err := w.check(next); err != nil {
-					t.Fatalf("step %d, %s: %d members, %d partitions, %d replicas: %v", step, what, len(w.members), len(next.Sets), w.replicas, err)
+				if err := c.check(next); err != nil {
+					t.Fatalf("step %d, %s: %d members, %d partitions, %d replicas: %v", step, desc, len(c.members), len(next.Sets), c.replicas, err)
 				}
-				w.table = w.halfway(next)
+				c.table = c.partlyMoved(next)
 			}
 		})
 	}
 }
 
-func newWorld(t *testing.T, rng *rand.Rand) *world {
-	w := &world{
-		rng:      rng,
-		replicas: pick(rng, 1, 2, 3, 3, 3, 3, 5, 7),
-		table:    empty(t, pick(rng, 1, 16, 256, 1024, 1024)),
-		zones:    pick(rng, 0, 0, 2, 3, 4, 10),
-		heaviest: pick[uint32](rng, 1, 3, 10, 1000, ring.WeightMax),
+func newRandomCluster(t *testing.T, rng *rand.Rand) *randomCluster {
+	c := &randomCluster{
+		rng:       rng,
+		replicas:  pick(rng, 1, 2, 3, 3, 3, 3, 5, 7),
+		table:     emptyTable(t, pick(rng, 1, 16, 256, 1024, 1024)),
+		zones:     pick(rng, 0, 0, 2, 3, 4, 10),
+		maxWeight: pick[uint32](rng, 1, 3, 10, 1000, ring.WeightMax),
 	}
 	for range 1 + rng.IntN(pick(rng, 3, 10, 40, 200)) {
-		w.join()
+		c.join()
 	}
-	return w
+	return c
 }
 
 func pick[T any](rng *rand.Rand, choices ...T) T { return choices[rng.IntN(len(choices))] }
 
-func (w *world) join() {
-	w.nextID += ring.NodeID(1 + w.rng.IntN(3))
-	w.members = append(w.members, ring.Member{ID: w.nextID, Weight: 1 + w.rng.Uint32N(w.heaviest), Zone: w.zone()})
+func (c *randomCluster) join() {
+	c.nextID += ring.NodeID(1 + c.rng.IntN(3))
+	c.members = append(c.members, ring.Member{ID: c.nextID, Weight: 1 + c.rng.Uint32N(c.maxWeight), Zone: c.zone()})
 }
 
 // zone picks a zone, or sometimes none. Some zones get far fewer nodes than others.
-func (w *world) zone() string {
-	if w.zones == 0 || w.rng.IntN(10) == 0 {
+func (c *randomCluster) zone() string {
+	if c.zones == 0 || c.rng.IntN(10) == 0 {
 		return ""
 	}
-	return fmt.Sprint("z", w.rng.IntN(1+w.rng.IntN(w.zones)))
+	return fmt.Sprint("z", c.rng.IntN(1+c.rng.IntN(c.zones)))
 }
 
 // change makes a random change that an operator could make.
-func (w *world) change(step int) string {
-	one := &w.members[w.rng.IntN(len(w.members))]
+func (c *randomCluster) change(step int) string {
+	m := &c.members[c.rng.IntN(len(c.members))]
 	switch {
 	case step == 0:
 		return "first table"
-	case w.rng.IntN(3) == 0:
-		w.join()
+	case c.rng.IntN(3) == 0:
+		c.join()
 		return "join"
-	case w.rng.IntN(3) == 0:
-		one.State = pick(w.rng, ring.Draining, ring.Removed)
-		w.join()
-		return fmt.Sprintf("%v leaves and another node joins", one.ID)
-	case w.rng.IntN(3) == 0:
-		one.Weight = 1 + w.rng.Uint32N(w.heaviest)
-		return fmt.Sprintf("%v gets a new weight", one.ID)
-	case w.rng.IntN(3) == 0:
-		w.replicas = pick(w.rng, 1, 2, 3, 4, 5)
+	case c.rng.IntN(3) == 0:
+		m.State = pick(c.rng, ring.Draining, ring.Removed)
+		c.join()
+		return fmt.Sprintf("%v leaves and another node joins", m.ID)
+	case c.rng.IntN(3) == 0:
+		m.Weight = 1 + c.rng.Uint32N(c.maxWeight)
+		return fmt.Sprintf("%v gets a new weight", m.ID)
+	case c.rng.IntN(3) == 0:
+		c.replicas = pick(c.rng, 1, 2, 3, 4, 5)
 		return "another number of replicas"
 	}
-	for i := range w.members {
-		if w.rng.IntN(4) == 0 {
-			w.members[i].Weight = 1 + w.rng.Uint32N(w.heaviest)
-			w.members[i].Zone = w.zone()
+	for i := range c.members {
+		if c.rng.IntN(4) == 0 {
+			c.members[i].Weight = 1 + c.rng.Uint32N(c.maxWeight)
+			c.members[i].Zone = c.zone()
 		}
 	}
 	return "new weights and zones"
 }
 
-// halfway returns a table on the way to target: some partitions have moved, some are moving, and the others still have
+// partlyMoved returns a table on the way to target: some partitions have moved, some are moving, and the others still have
 // to move.
-func (w *world) halfway(target *ring.Table) *ring.Table {
+func (c *randomCluster) partlyMoved(target *ring.Table) *ring.Table {
 	table := &ring.Table{Epoch: target.Epoch + 1, Sets: slices.Clone(target.Sets)}
-	for p, old := range w.table.Sets {
+	for p, old := range c.table.Sets {
 		if len(old.Current) == 0 {
 			continue
 		}
-		switch w.rng.IntN(4) {
+		switch c.rng.IntN(4) {
 		case 0:
 			table.Sets[p] = old
 		case 1:
@@ -132,9 +132,9 @@ func (w *world) halfway(target *ring.Table) *ring.Table {
 	return table
 }
 
-func (w *world) check(next *ring.Table) error {
-	ideal := newYardstick(w.members, w.replicas, len(next.Sets))
-	for _, check := range []func(*ring.Table, *yardstick) error{w.expected, w.apart, w.balanced, w.ordered, w.fewest, w.repeatable} {
+func (c *randomCluster) check(next *ring.Table) error {
+	ideal := newOracle(c.members, c.replicas, len(next.Sets))
+	for _, check := range []func(*ring.Table, *oracle) error{c.checkExpectedShares, c.checkZones, c.checkBalance, c.checkOrder, c.checkMinimalMoves, c.checkDeterministic} {
 		if err := check(next, ideal); err != nil {
 			return err
 		}
@@ -142,9 +142,9 @@ func (w *world) check(next *ring.Table) error {
 	return nil
 }
 
-// expected checks that Expected returns the shares that the plan must follow.
-func (w *world) expected(next *ring.Table, ideal *yardstick) error {
-	expected := ring.Expected(w.members, w.replicas, len(next.Sets))
+// checkExpectedShares checks that Expected returns the shares that the plan must follow.
+func (c *randomCluster) checkExpectedShares(next *ring.Table, ideal *oracle) error {
+	expected := ring.ExpectedShares(c.members, c.replicas, len(next.Sets))
 	if len(expected) != len(ideal.share) {
 		return fmt.Errorf("Expected returned shares for %d nodes, want %d", len(expected), len(ideal.share))
 	}
@@ -156,15 +156,15 @@ func (w *world) expected(next *ring.Table, ideal *yardstick) error {
 	return nil
 }
 
-// apart checks rule 1 of Plan: a partition's replicas are on different active nodes, in as many zones as possible.
-func (w *world) apart(next *ring.Table, ideal *yardstick) error {
+// checkZones checks rule 1 of Plan: a partition's replicas are on different active nodes, in as many zones as possible.
+func (c *randomCluster) checkZones(next *ring.Table, ideal *oracle) error {
 	for p, s := range next.Sets {
 		zones, seen := map[string]int{}, map[ring.NodeID]bool{}
 		for _, n := range s.Current {
 			zone, active := ideal.zone[n]
 			zones[zone]++
-			if !active || seen[n] || zones[zone] > ideal.apart {
-				return fmt.Errorf("partition %d: %v has %v, which is inactive, listed twice, or over the limit of %d per zone", p, s.Current, n, ideal.apart)
+			if !active || seen[n] || zones[zone] > ideal.maxPerZone {
+				return fmt.Errorf("partition %d: %v has %v, which is inactive, listed twice, or over the limit of %d per zone", p, s.Current, n, ideal.maxPerZone)
 			}
 			seen[n] = true
 		}
@@ -178,20 +178,20 @@ func (w *world) apart(next *ring.Table, ideal *yardstick) error {
 	return nil
 }
 
-// balanced checks rule 2 of Plan: each node's number of replicas is its ideal share, rounded down or up.
-func (w *world) balanced(next *ring.Table, ideal *yardstick) error {
-	all, _ := held(next)
+// checkBalance checks rule 2 of Plan: each node's number of replicas is its ideal share, rounded down or up.
+func (c *randomCluster) checkBalance(next *ring.Table, ideal *oracle) error {
+	all, _ := countReplicas(next)
 	for n, share := range ideal.share {
-		if low, up := ideal.rounded(n); all[n] != low && (all[n] != low+1 || !up) {
+		if low, mayRoundUp := ideal.rounded(n); all[n] != low && (all[n] != low+1 || !mayRoundUp) {
 			return fmt.Errorf("%v holds %d replicas, want %.3f", n, all[n], share)
 		}
 	}
 	return nil
 }
 
-// ordered checks rule 4 of Plan: each node is the first replica in the same fraction of the partitions that it holds.
-func (w *world) ordered(next *ring.Table, ideal *yardstick) error {
-	all, first := held(next)
+// checkOrder checks rule 4 of Plan: each node is the first replica in the same fraction of the partitions that it holds.
+func (c *randomCluster) checkOrder(next *ring.Table, ideal *oracle) error {
+	all, first := countReplicas(next)
 	for n := range all {
 		if low := all[n] / ideal.replicas; first[n] != low && (first[n] != low+1 || all[n]%ideal.replicas == 0) {
 			return fmt.Errorf("%v comes first in %d partitions of %d, with %d replicas", n, first[n], all[n], ideal.replicas)
@@ -200,33 +200,33 @@ func (w *world) ordered(next *ring.Table, ideal *yardstick) error {
 	return nil
 }
 
-// fewest checks that the plan moves as few replicas as possible.
-func (w *world) fewest(next *ring.Table, ideal *yardstick) error {
-	if got, bound := moved(w.table, next), ideal.mustMove(w.table); got < bound {
+// checkMinimalMoves checks that the plan moves as few replicas as possible.
+func (c *randomCluster) checkMinimalMoves(next *ring.Table, ideal *oracle) error {
+	if got, bound := countMoves(c.table, next), ideal.minMoves(c.table); got < bound {
 		return fmt.Errorf("%d replicas are moved, fewer than the lower bound of %d, so the bound is wrong", got, bound)
 	}
-	if ideal.wasteful(w.table, next) {
-		return fmt.Errorf("%d replicas are moved, but fewer moves would be enough", moved(w.table, next))
+	if ideal.isWasteful(c.table, next) {
+		return fmt.Errorf("%d replicas are moved, but fewer moves would be enough", countMoves(c.table, next))
 	}
 	return nil
 }
 
-// repeatable checks three things. The order of members does not matter. A second plan changes nothing. The table can be
+// checkDeterministic checks three things. The order of members does not matter. A second plan changes nothing. The table can be
 // encoded.
-func (w *world) repeatable(next *ring.Table, _ *yardstick) error {
-	members := slices.Clone(w.members)
-	w.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
-	if twin, err := ring.Plan(w.table, members, w.replicas); err != nil || !reflect.DeepEqual(twin, next) {
+func (c *randomCluster) checkDeterministic(next *ring.Table, _ *oracle) error {
+	members := slices.Clone(c.members)
+	c.rng.Shuffle(len(members), func(i, j int) { members[i], members[j] = members[j], members[i] })
+	if shuffled, err := ring.Plan(c.table, members, c.replicas); err != nil || !reflect.DeepEqual(shuffled, next) {
 		return fmt.Errorf("shuffling the members changed the table (error: %v)", err)
 	}
-	if again, err := ring.Plan(next, members, w.replicas); err != nil || again != next {
-		return fmt.Errorf("a second plan moved %d replicas (error: %v); want no change", moved(next, again), err)
+	if again, err := ring.Plan(next, members, c.replicas); err != nil || again != next {
+		return fmt.Errorf("a second plan moved %d replicas (error: %v); want no change", countMoves(next, again), err)
 	}
 	b, err := next.Encode()
 	if err != nil {
 		return err
 	}
-	if read, err := ring.Decode(b); err != nil || !reflect.DeepEqual(read, next) {
+	if decoded, err := ring.Decode(b); err != nil || !reflect.DeepEqual(decoded, next) {
 		return fmt.Errorf("encoding and decoding changed the table (error: %v)", err)
 	}
 	return nil

@@ -42,8 +42,8 @@ func (s Set) Holds(node NodeID) bool {
 // Without returns s with node removed. Any quorum of the result and any quorum of s still have a member in common. If
 // node is the only member of Current or of Next, the result is empty.
 func (s Set) Without(node NodeID) Set {
-	others := func(of []NodeID) []NodeID {
-		return slices.DeleteFunc(slices.Clone(of), func(n NodeID) bool { return n == node })
+	others := func(nodes []NodeID) []NodeID {
+		return slices.DeleteFunc(slices.Clone(nodes), func(n NodeID) bool { return n == node })
 	}
 	o := Set{Epoch: s.Epoch, Current: others(s.Current), Next: others(s.Next)}
 	if len(o.Current) == 0 || len(s.Next) > 0 && len(o.Next) == 0 {
@@ -54,11 +54,11 @@ func (s Set) Without(node NodeID) Set {
 
 // Impaired counts the partitions with a member that cannot be reached. Degraded partitions still have a quorum;
 // unavailable ones have none.
-func (t *Table) Impaired(reached func(NodeID) bool) (degraded, unavailable int) {
+func (t *Table) Impaired(reachable func(NodeID) bool) (degraded, unavailable int) {
 	for _, s := range t.Sets {
 		votes := s.Votes()
 		for node := range s.Members() {
-			if !reached(node) {
+			if !reachable(node) {
 				votes.Refuse(node)
 			}
 		}
@@ -119,23 +119,23 @@ func (v *Votes) bits(node NodeID) uint16 {
 // Verdict returns the outcome of the vote so far. Won and Lost are final, whatever arrives later.
 func (v *Votes) Verdict() Verdict {
 	const current, next = 1<<ReplicasMax - 1, (1<<ReplicasMax - 1) << ReplicasMax
-	now := majority(len(v.set.Current), v.acks&current, v.refusals&current)
+	currentVerdict := majority(len(v.set.Current), v.acks&current, v.refusals&current)
 	if len(v.set.Next) == 0 {
-		return now
+		return currentVerdict
 	}
-	then := majority(len(v.set.Next), v.acks&next, v.refusals&next)
-	if now == Lost || then == Lost {
+	nextVerdict := majority(len(v.set.Next), v.acks&next, v.refusals&next)
+	if currentVerdict == Lost || nextVerdict == Lost {
 		return Lost
 	}
-	return min(now, then) // Open unless both are Won
+	return min(currentVerdict, nextVerdict) // Open unless both are Won
 }
 
 func majority(nodes int, acks, refusals uint16) Verdict {
-	enough := nodes/2 + 1
-	if bits.OnesCount16(acks) >= enough {
+	quorum := nodes/2 + 1
+	if bits.OnesCount16(acks) >= quorum {
 		return Won
 	}
-	if nodes-bits.OnesCount16(refusals) < enough {
+	if nodes-bits.OnesCount16(refusals) < quorum {
 		return Lost
 	}
 	return Open

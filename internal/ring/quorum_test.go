@@ -113,11 +113,11 @@ func TestVerdictIsAMajorityOfEachSetAndFinal(t *testing.T) {
 		for _, next := range append(lists, "") {
 			set := ring.Set{Current: nodes(current), Next: nodes(next)}
 			members := slices.Collect(set.Members())
-			every := 1
+			combinations := 1
 			for range members {
-				every *= 3
+				combinations *= 3
 			}
-			for answers := range every {
+			for answers := range combinations {
 				checkVerdict(t, set, members, answers)
 			}
 		}

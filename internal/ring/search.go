@@ -26,15 +26,15 @@ import "slices"
 // path.
 type search struct {
 	*assignment
-	free bool // take only steps that cost nothing
+	zeroCostOnly bool // take only steps that cost nothing
 
 	cost   []int // by vertex: cost of the cheapest known path to it, or unreachable
-	from   []int // by vertex: its predecessor on that path, or -1
+	prev   []int // by vertex: its predecessor on that path, or -1
 	queue  []int // vertices to which a cheaper path was found
 	queued []bool
 
-	worst   []int // by zone: upper bound on its nodes' costs
-	highest int   // upper bound on the costs of the nodes in all zones
+	zoneMaxCost []int // by zone: upper bound on its nodes' costs
+	maxCost     int   // upper bound on the costs of the nodes in all zones
 
 	taken []bool // by vertex: whether an applied path uses it; slots share their partition's entry
 }
@@ -42,28 +42,28 @@ type search struct {
 const unreachable = 1 << 30
 
 func newSearch(a *assignment) *search {
-	s := &search{assignment: a, worst: make([]int, len(a.zoneNodes))}
+	s := &search{assignment: a, zoneMaxCost: make([]int, len(a.zoneNodes))}
 	size := s.poolVertex() + 1
-	s.cost, s.from, s.queued, s.taken = make([]int, size), make([]int, size), make([]bool, size), make([]bool, size)
+	s.cost, s.prev, s.queued, s.taken = make([]int, size), make([]int, size), make([]bool, size), make([]bool, size)
 	return s
 }
 
 // Vertices are numbered in this order: partitions, nodes, slots (s.places per partition), and the pool.
-func (s *search) node(n int) int    { return len(s.nodes) + n }
-func (s *search) slot(i, k int) int { return len(s.nodes) + len(s.partitions) + i*s.places + k }
-func (s *search) poolVertex() int   { return s.slot(len(s.nodes), 0) }
+func (s *search) nodeVertex(n int) int    { return len(s.nodes) + n }
+func (s *search) slotVertex(i, k int) int { return len(s.nodes) + len(s.partitions) + i*s.places + k }
+func (s *search) poolVertex() int         { return s.slotVertex(len(s.nodes), 0) }
 
 // augment fills empty places along the cheapest paths, and reports whether it found any path. If zeroCost is set, the
 // paths must cost nothing.
 func (s *search) augment(zeroCost bool) bool {
-	s.free = zeroCost
+	s.zeroCostOnly = zeroCost
 	for v := range s.cost {
-		s.cost[v], s.from[v] = unreachable, -1
+		s.cost[v], s.prev[v] = unreachable, -1
 	}
-	for z := range s.worst {
-		s.worst[z] = unreachable
+	for z := range s.zoneMaxCost {
+		s.zoneMaxCost[z] = unreachable
 	}
-	s.highest = unreachable
+	s.maxCost = unreachable
 	for i, list := range s.nodes {
 		if len(list) < s.places {
 			s.relax(i, -1, 0)
@@ -73,12 +73,12 @@ func (s *search) augment(zeroCost bool) bool {
 		v := s.queue[0]
 		s.queue = s.queue[1:]
 		s.queued[v] = false
-		s.follow(v)
+		s.relaxEdges(v)
 	}
 	best := unreachable
 	for n := range s.partitions {
 		if s.canEndAt(n) {
-			best = min(best, s.cost[s.node(n)])
+			best = min(best, s.cost[s.nodeVertex(n)])
 		}
 	}
 	if best == unreachable {
@@ -86,8 +86,8 @@ func (s *search) augment(zeroCost bool) bool {
 	}
 	clear(s.taken)
 	for n := range s.partitions {
-		if s.canEndAt(n) && s.cost[s.node(n)] == best && s.claimIfDisjoint(s.node(n)) {
-			s.apply(s.node(n))
+		if s.canEndAt(n) && s.cost[s.nodeVertex(n)] == best && s.claimIfDisjoint(s.nodeVertex(n)) {
+			s.apply(s.nodeVertex(n))
 		}
 	}
 	return true
@@ -97,26 +97,26 @@ func (s *search) augment(zeroCost bool) bool {
 // rounded up.
 func (s *search) canEndAt(n int) bool {
 	held := len(s.partitions[n])
-	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.extra < s.pool
+	return held < s.share[n].low || held == s.share[n].low && s.share[n].fraction > 0 && s.numRoundedUp < s.maxRoundedUp
 }
 
 // claimIfDisjoint reports whether the path to v is disjoint from all taken paths. If so, it marks the path as taken.
 func (s *search) claimIfDisjoint(v int) bool {
-	for at := v; at >= 0; at = s.from[at] {
-		if s.taken[s.ownerVertex(at)] {
+	for u := v; u >= 0; u = s.prev[u] {
+		if s.taken[s.ownerVertex(u)] {
 			return false
 		}
 	}
-	for at := v; at >= 0; at = s.from[at] {
-		s.taken[s.ownerVertex(at)] = true
+	for u := v; u >= 0; u = s.prev[u] {
+		s.taken[s.ownerVertex(u)] = true
 	}
 	return true
 }
 
 // ownerVertex maps a slot to the vertex of its partition. It returns other vertices unchanged.
 func (s *search) ownerVertex(v int) int {
-	if slots := s.slot(0, 0); slots <= v && v < s.poolVertex() {
-		return (v - slots) / s.places
+	if firstSlot := s.slotVertex(0, 0); firstSlot <= v && v < s.poolVertex() {
+		return (v - firstSlot) / s.places
 	}
 	return v
 }
@@ -125,60 +125,60 @@ func (s *search) relax(v, from, cost int) {
 	if cost >= s.cost[v] {
 		return
 	}
-	s.cost[v], s.from[v] = cost, from
+	s.cost[v], s.prev[v] = cost, from
 	if !s.queued[v] {
 		s.queued[v] = true
 		s.queue = append(s.queue, v)
 	}
 }
 
-// follow relaxes every edge that leaves v.
-func (s *search) follow(v int) {
-	nodes, slots, pool := s.node(0), s.slot(0, 0), s.poolVertex()
-	if v < nodes {
-		s.followPartition(v)
+// relaxEdges relaxes every edge that leaves v.
+func (s *search) relaxEdges(v int) {
+	firstNode, firstSlot, pool := s.nodeVertex(0), s.slotVertex(0, 0), s.poolVertex()
+	if v < firstNode {
+		s.relaxPartitionEdges(v)
 		return
 	}
-	if v < slots {
-		s.followNode(v, v-nodes)
+	if v < firstSlot {
+		s.relaxNodeEdges(v, v-firstNode)
 		return
 	}
 	if v < pool {
-		s.followSlot(v, (v-slots)/s.places, (v-slots)%s.places)
+		s.relaxSlotEdges(v, (v-firstSlot)/s.places, (v-firstSlot)%s.places)
 		return
 	}
 	for n := range s.partitions {
 		if len(s.partitions[n]) > s.share[n].low {
-			s.relax(s.node(n), v, s.cost[v])
+			s.relax(s.nodeVertex(n), v, s.cost[v])
 		}
 	}
 }
 
-func (s *search) followPartition(i int) {
+func (s *search) relaxPartitionEdges(i int) {
 	for _, n := range s.old[i] {
-		if s.inZone(i, s.zone[n]) < s.maxPerZone && !slices.Contains(s.nodes[i], n) {
-			s.relax(s.node(n), i, s.cost[i])
+		if s.countInZone(i, s.zone[n]) < s.maxPerZone && !slices.Contains(s.nodes[i], n) {
+			s.relax(s.nodeVertex(n), i, s.cost[i])
 		}
 	}
-	if s.free || s.highest <= s.cost[i]+1 {
+	if s.zeroCostOnly || s.maxCost <= s.cost[i]+1 {
 		return
 	}
 	if s.allowed != nil {
 		for _, n := range s.allowed[i] {
-			s.reachZone(i, i, s.zone[n])
+			s.relaxZoneEdges(i, i, s.zone[n])
 		}
 		return
 	}
-	s.highest = 0
+	s.maxCost = 0
 	for z := range s.zoneNodes {
-		if s.inZone(i, z) < s.maxPerZone {
-			s.reachZone(i, i, z)
+		if s.countInZone(i, z) < s.maxPerZone {
+			s.relaxZoneEdges(i, i, z)
 		}
-		s.highest = max(s.highest, s.worst[z])
+		s.maxCost = max(s.maxCost, s.zoneMaxCost[z])
 	}
 }
 
-func (s *search) followNode(v, n int) {
+func (s *search) relaxNodeEdges(v, n int) {
 	if len(s.partitions[n]) < s.share[n].low {
 		return // a path may end here; going on cannot make it cheaper
 	}
@@ -186,37 +186,37 @@ func (s *search) followNode(v, n int) {
 		s.relax(s.poolVertex(), v, s.cost[v])
 	}
 	for _, i := range s.partitions[n] {
-		s.relax(s.slot(i, slices.Index(s.nodes[i], n)), v, s.cost[v]-s.unitCost(i, n))
+		s.relax(s.slotVertex(i, slices.Index(s.nodes[i], n)), v, s.cost[v]-s.unitCost(i, n))
 	}
 }
 
-func (s *search) followSlot(v, i, k int) {
+func (s *search) relaxSlotEdges(v, i, k int) {
 	s.relax(i, v, s.cost[v])
 	zone := s.zone[s.nodes[i][k]]
 	for _, n := range s.old[i] {
 		if s.zone[n] == zone && !slices.Contains(s.nodes[i], n) {
-			s.relax(s.node(n), v, s.cost[v])
+			s.relax(s.nodeVertex(n), v, s.cost[v])
 		}
 	}
-	if !s.free {
-		s.reachZone(v, i, zone)
+	if !s.zeroCostOnly {
+		s.relaxZoneEdges(v, i, zone)
 	}
 }
 
-// reachZone relaxes the edges from v to each node of the zone that may take partition i. Each edge costs 1. If all
-// nodes of the zone can already be reached for s.cost[v]+1 or less, reachZone returns early. Most calls do, so search
+// relaxZoneEdges relaxes the edges from v to each node of the zone that may take partition i. Each edge costs 1. If all
+// nodes of the zone can already be reached for s.cost[v]+1 or less, relaxZoneEdges returns early. Most calls do, so search
 // time grows with the number of slots, not with partitions times nodes.
-func (s *search) reachZone(v, i, zone int) {
+func (s *search) relaxZoneEdges(v, i, zone int) {
 	cost := s.cost[v] + 1
-	if s.worst[zone] <= cost {
+	if s.zoneMaxCost[zone] <= cost {
 		return
 	}
-	s.worst[zone] = 0
+	s.zoneMaxCost[zone] = 0
 	for _, n := range s.zoneNodes[zone] {
 		if s.allows(i, n) {
-			s.relax(s.node(n), v, cost)
+			s.relax(s.nodeVertex(n), v, cost)
 		}
-		s.worst[zone] = max(s.worst[zone], s.cost[s.node(n)])
+		s.zoneMaxCost[zone] = max(s.zoneMaxCost[zone], s.cost[s.nodeVertex(n)])
 	}
 }
 
@@ -231,26 +231,26 @@ func (s *search) unitCost(i, n int) int {
 // because a slot is an index into a partition's node list, and removing a node shifts the indexes.
 func (s *search) apply(end int) {
 	type place struct{ partition, node int }
-	var given, taken []place
-	nodes, slots, pool := s.node(0), s.slot(0, 0), s.poolVertex()
-	isNode := func(v int) bool { return nodes <= v && v < slots }
-	isSlot := func(v int) bool { return slots <= v && v < pool }
-	for v := end; s.from[v] >= 0; v = s.from[v] {
-		from := s.from[v]
-		if isNode(v) && from < nodes {
-			given = append(given, place{from, v - nodes})
+	var added, removed []place
+	firstNode, firstSlot, pool := s.nodeVertex(0), s.slotVertex(0, 0), s.poolVertex()
+	isNode := func(v int) bool { return firstNode <= v && v < firstSlot }
+	isSlot := func(v int) bool { return firstSlot <= v && v < pool }
+	for v := end; s.prev[v] >= 0; v = s.prev[v] {
+		from := s.prev[v]
+		if isNode(v) && from < firstNode {
+			added = append(added, place{from, v - firstNode})
 		}
 		if isNode(v) && isSlot(from) {
-			given = append(given, place{(from - slots) / s.places, v - nodes})
+			added = append(added, place{(from - firstSlot) / s.places, v - firstNode})
 		}
 		if isSlot(v) {
-			taken = append(taken, place{(v - slots) / s.places, from - nodes})
+			removed = append(removed, place{(v - firstSlot) / s.places, from - firstNode})
 		}
 	}
-	for _, p := range taken {
+	for _, p := range removed {
 		s.remove(p.partition, p.node)
 	}
-	for _, p := range given {
+	for _, p := range added {
 		s.add(p.partition, p.node)
 	}
 }

@@ -11,10 +11,10 @@ func newShare(n, d uint64) share {
 	return share{low: int(n / d), fraction: (n%d<<20 + d - 1) / d}
 }
 
-// Expected returns each member's ideal number of partitions, before Plan rounds it. Members that get nothing have no
+// ExpectedShares returns each member's ideal number of partitions, before Plan rounds it. Members that get nothing have no
 // entry. If Plan would reject the member list, the result is nil.
-func Expected(members []Member, replicas, partitions int) map[NodeID]float64 {
-	active, err := holders(members)
+func ExpectedShares(members []Member, replicas, partitions int) map[NodeID]float64 {
+	active, err := eligibleMembers(members)
 	if err != nil {
 		return nil
 	}
@@ -41,23 +41,23 @@ func idealShares(members []Member, zone []int, replicas, partitions int) (perZon
 	for n, m := range members {
 		zones[zone[n]] = append(zones[zone[n]], uint64(m.Weight))
 	}
-	w := capacityLimits{node: uint64(partitions), zone: uint64(partitions)}
+	limits := capacityLimits{node: uint64(partitions), zone: uint64(partitions)}
 	for perZone = 1; capacity(zones, perZone) < replicas; perZone++ {
-		w.zone += uint64(partitions)
+		limits.zone += uint64(partitions)
 	}
-	common := w.level(zones, uint64(replicas*partitions))
+	common := limits.level(zones, uint64(replicas*partitions))
 	levels := make([]level, len(zones))
 	for z, weights := range zones {
 		levels[z] = common
-		if w.full(weights, common) {
-			inside := capacityLimits{node: w.node, zone: w.zone + 1} // the + 1 disables the zone's limit
-			levels[z] = inside.level([][]uint64{weights}, w.zone)
+		if limits.zoneFull(weights, common) {
+			withinZone := capacityLimits{node: limits.node, zone: limits.zone + 1} // the + 1 disables the zone's limit
+			levels[z] = withinZone.level([][]uint64{weights}, limits.zone)
 		}
 	}
 	for n, m := range members {
 		l := levels[zone[n]]
-		held := min(l.water*uint64(m.Weight), w.node*l.width)
-		shares = append(shares, newShare(held, l.width))
+		held := min(l.replicas*uint64(m.Weight), limits.node*l.weight)
+		shares = append(shares, newShare(held, l.weight))
 	}
 	return perZone, shares
 }
@@ -78,42 +78,42 @@ type capacityLimits struct {
 
 // A level is the number of replicas per unit of weight, as the fraction water/width.
 type level struct {
-	water, width uint64 // water is at most 2^19, and width at most 2^32
+	replicas, weight uint64 // water is at most 2^19, and width at most 2^32
 }
 
 // level returns the water level after the given total has been poured in. A vessel that is full at one level is full at
 // every higher level. So each pass can only find more full vessels, and the loop ends.
-func (w capacityLimits) level(zones [][]uint64, total uint64) level {
+func (limits capacityLimits) level(zones [][]uint64, total uint64) level {
 	l := level{0, 1}
 	for {
 		next := level{total, 0}
 		for _, weights := range zones {
-			if w.full(weights, l) {
-				next.water -= w.zone
+			if limits.zoneFull(weights, l) {
+				next.replicas -= limits.zone
 				continue
 			}
 			for _, weight := range weights {
-				if l.water*weight >= w.node*l.width {
-					next.water -= w.node
+				if l.replicas*weight >= limits.node*l.weight {
+					next.replicas -= limits.node
 					continue
 				}
-				next.width += weight
+				next.weight += weight
 			}
 		}
-		if next.width == 0 || next.water*l.width == l.water*next.width { // all vessels are full, or l is final
+		if next.weight == 0 || next.replicas*l.weight == l.replicas*next.weight { // all vessels are full, or l is final
 			return l
 		}
 		l = next
 	}
 }
 
-// full reports whether a zone can take no more at level l.
-func (w capacityLimits) full(weights []uint64, l level) bool {
+// zoneFull reports whether a zone can take no more at level l.
+func (limits capacityLimits) zoneFull(weights []uint64, l level) bool {
 	sum := uint64(0)
 	for _, weight := range weights {
-		sum += min(l.water*weight, w.node*l.width)
+		sum += min(l.replicas*weight, limits.node*l.weight)
 	}
-	return sum >= w.zone*l.width
+	return sum >= limits.zone*l.weight
 }
 
 // evenShares computes how often each node should take the next unfilled position in a partition's preference order. For

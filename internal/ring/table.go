@@ -28,14 +28,14 @@ type Table struct {
 	Sets  []Set  // by partition; the length is a power of two
 }
 
-// StandsSince reports whether a partition's set is unchanged since the given epoch.
+// UnchangedSince reports whether a partition's set is unchanged since the given epoch.
 // It returns false if t.Epoch < epoch.
-func (t *Table) StandsSince(partition int, epoch uint64) bool {
+func (t *Table) UnchangedSince(partition int, epoch uint64) bool {
 	return t.Sets[partition].Epoch <= epoch && epoch <= t.Epoch
 }
 
-// Names reports whether the node is a current or future holder of any partition.
-func (t *Table) Names(node NodeID) bool {
+// HasNode reports whether the node is a current or future holder of any partition.
+func (t *Table) HasNode(node NodeID) bool {
 	return slices.ContainsFunc(t.Sets, func(s Set) bool { return s.Holds(node) })
 }
 

@@ -140,7 +140,7 @@ func TestFailureAnswersAllQueuedWrites(t *testing.T) {
 	for range 10 {
 		err := <-results
 		var u *register.UnknownError
-		var n *register.NothingError
+		var n *register.NotWrittenError
 		switch {
 		case errors.As(err, &u):
 			unknown++

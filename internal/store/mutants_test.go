@@ -77,8 +77,8 @@ var mutants = []mutant{
 	{"intact copy marked as damaged without a recheck", "damage.go", "		if isDamage(err) {\n			return seq, nil", "		if true {\n			return seq, nil", "TestCopyRewritten"},
 	{"replaced record not removed from the digest", "digest.go", "recordHash(hash, old.Ballot)^recordHash(hash, rec.Ballot)", "recordHash(hash, rec.Ballot)", ""},
 	{"dropped staged value still tracked", "stage.go", "	delete(s.staged, id)\n", "", ""},
-	{"staged value never expires", "stage.go", "now.Sub(st.stagedAt) >= register.StageLife", "now.Sub(st.stagedAt) < 0", ""},
-	{"staged value expires too early", "stage.go", "now.Sub(st.stagedAt) >= register.StageLife", "now.Sub(st.stagedAt) >= 0", "TestStagedValueExpiresWithoutAccept"},
+	{"staged value never expires", "stage.go", "now.Sub(st.stagedAt) >= register.StageTTL", "now.Sub(st.stagedAt) < 0", ""},
+	{"staged value expires too early", "stage.go", "now.Sub(st.stagedAt) >= register.StageTTL", "now.Sub(st.stagedAt) >= 0", "TestStagedValueExpiresWithoutAccept"},
 	{"file of a dropped staged value left behind", "stage.go", "		_ = s.fs.Remove(uploadPath(id)) // recovery", "		_ = 0 // recovery", ""},
 	{"records are readable before they are durable", "machine.go", "m.queuedBytes += it.Size()", "m.queuedBytes += it.Size()\n\tif it.Key != \"\" {\n\t\tm.slots[it.Key].durable, it.segment = it, m.currentSegment().id\n\t\tm.currentSegment().unwritten++\n\t}", ""},
 }

@@ -218,7 +218,7 @@ func (s *Store) installInline(job fileJob, target string) error {
 //
 // overwrite returns an error only if it fails to sync the file, or to close it after the sync.
 func (s *Store) overwrite(target string, b []byte) (overwritten bool, err error) {
-	if !key.Tells(target[len(parent(target))+1:]) {
+	if !key.IsDecodable(target[len(parent(target))+1:]) {
 		return false, nil
 	}
 	f, err := s.fs.OpenReadWrite(target)

@@ -293,10 +293,10 @@ func (s *Store) cacheWritten(job fileJob) {
 	}
 }
 
-// Glance looks k up in memory only. It returns the key's newest durable ballot, or zero if that is not in memory. The
+// Peek looks k up in memory only. It returns the key's newest durable ballot, or zero if that is not in memory. The
 // result noDisk predicts whether Head could answer now without reading the disk. If withValue is set, the prediction is
 // for Read instead.
-func (s *Store) Glance(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
+func (s *Store) Peek(k key.Key, withValue bool) (ballot register.Stamp, noDisk bool) {
 	v, _ := s.view(k)
 	if v.unwritten != nil {
 		return v.unwritten.Rec.Ballot, v.unwritten.Kind != journal.Staged || !withValue

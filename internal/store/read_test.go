@@ -223,8 +223,8 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 	s := startStore(t, Config{FS: d})
 	near := func(when string, k key.Key, ballot uint64, wantHead, wantValue bool) {
 		t.Helper()
-		b, gotHead := s.Glance(k, false)
-		if _, gotValue := s.Glance(k, true); gotHead != wantHead || gotValue != wantValue || b.Time != register.Time(ballot) {
+		b, gotHead := s.Peek(k, false)
+		if _, gotValue := s.Peek(k, true); gotHead != wantHead || gotValue != wantValue || b.Time != register.Time(ballot) {
 			t.Errorf("%s: Glance(%q) returned ballot %v, record in memory %v, value in memory %v; want ballot %d, %v, %v", when, k, b, gotHead, gotValue, ballot, wantHead, wantValue)
 		}
 	}
@@ -245,7 +245,7 @@ func TestGlanceReturnsOnlyWhatIsInMemory(t *testing.T) {
 	near("after a call of Head", "large", 1, true, false)
 	s.stop()
 	restarted := startStore(t, Config{FS: d})
-	if b, near := restarted.Glance("small", false); near || !b.IsZero() {
+	if b, near := restarted.Peek("small", false); near || !b.IsZero() {
 		t.Error("Glance found the key in memory after a restart; want a miss")
 	}
 }

@@ -238,7 +238,7 @@ func (w *simWorld) drainAndCheck() {
 		w.crash()
 		w.disk.Inject(nil)
 	}
-	w.now = w.now.Add(register.StageLife)
+	w.now = w.now.Add(register.StageTTL)
 	w.s.expireStaged()
 	w.scrubAll()
 	w.repairAll(w.tampers)

@@ -113,10 +113,10 @@ func (w *simWorld) upload() {
 		return
 	}
 	if w.rng.IntN(2) == 0 {
-		w.now = w.now.Add(register.StageLife)
+		w.now = w.now.Add(register.StageTTL)
 		w.s.expireStaged()
 	}
-	expired := w.now.Sub(staged.stagedAt) >= register.StageLife
+	expired := w.now.Sub(staged.stagedAt) >= register.StageTTL
 	if present := w.s.staged[staged.value.Stage] != nil; present == expired {
 		w.failf("value staged %v ago: present is %v, want the opposite", w.now.Sub(staged.stagedAt), present)
 	}

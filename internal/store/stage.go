@@ -163,7 +163,7 @@ func (s *Store) expireStaged() {
 	var expired []register.Stamp
 	s.mu.RLock()
 	for id, st := range s.staged {
-		if now.Sub(st.stagedAt) >= register.StageLife {
+		if now.Sub(st.stagedAt) >= register.StageTTL {
 			expired = append(expired, id)
 		}
 	}

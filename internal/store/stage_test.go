@@ -14,7 +14,7 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A value is staged, and then its coordinator dies. The store must remove the value after register.StageLife, which is
+// A value is staged, and then its coordinator dies. The store must remove the value after register.StageTTL, which is
 // longer than any write takes, and no earlier. An accept that arrives later is refused, and the older record stays.
 func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -33,7 +33,7 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 		}
 		s.mustPut("late", 1, []byte("before"))
 		late, prompt := stage(2, bytes.NewReader(value)), stage(3, bytes.NewReader(value))
-		time.Sleep(register.StageLife - 2*housekeepingInterval)
+		time.Sleep(register.StageTTL - 2*housekeepingInterval)
 		if err := s.Put(t.Context(), "prompt", 1, prompt); err != nil {
 			t.Errorf("a write before the expiry failed: %v", err)
 		}
@@ -47,14 +47,14 @@ func TestStagedValueExpiresWithoutAccept(t *testing.T) {
 		if files.Load() != 1 || size.Load() != int64(len(value)) {
 			t.Errorf("%d files of %d bytes were reported as removed, want 1 of %d", files.Load(), size.Load(), len(value))
 		}
-		var nothingErr *register.NothingError
+		var nothingErr *register.NotWrittenError
 		if err := s.Put(t.Context(), "late", 1, late); !errors.As(err, &nothingErr) || !errors.Is(err, register.ErrNoBytes) {
 			t.Errorf("an accept after the expiry: got %v, want a NothingError that wraps ErrNoBytes", err)
 		}
 		s.mustGet("late", []byte("before"))
 		s.mustGet("prompt", value)
 
-		slow := &slowReader{bytes.NewReader(value), 2 * register.StageLife}
+		slow := &slowReader{bytes.NewReader(value), 2 * register.StageTTL}
 		if err := s.Put(t.Context(), "slow", 1, stage(4, slow)); err != nil {
 			t.Errorf("a write whose upload took longer than StageLife failed: %v", err)
 		}
@@ -86,7 +86,7 @@ func TestRefusedLargeValueLeavesNoFile(t *testing.T) {
 	s.stallErr = register.ErrFull
 	s.mu.Unlock()
 	err = s.Put(t.Context(), "k", 1, register.Record{Ballot: b, Version: b, Operation: b, Kind: register.Data, Value: v})
-	var nothingErr *register.NothingError
+	var nothingErr *register.NotWrittenError
 	if !errors.As(err, &nothingErr) {
 		t.Errorf("got %v, want a NothingError", err)
 	}

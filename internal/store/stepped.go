@@ -70,7 +70,7 @@ func (sd *Stepped) Failed() error { return sd.s.m.failed }
 func (sd *Stepped) Put(k key.Key, epoch uint64, rec register.Record, done func(error)) {
 	it, err := sd.s.newPutItem(context.Background(), k, epoch, rec)
 	if err != nil {
-		done(&register.NothingError{Cause: err})
+		done(&register.NotWrittenError{Cause: err})
 		return
 	}
 	sd.write(pendingCall{it, done})

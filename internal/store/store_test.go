@@ -280,7 +280,7 @@ func TestDiscardedRecordsComeBackOnlyInLaterEpoch(t *testing.T) {
 	if rec, _, err := s.get("k"); err != nil || rec.Kind != register.None || !s.Empty(part) {
 		t.Errorf("after the discard: got kind %v, error %v; want an empty partition", rec.Kind, err)
 	}
-	nothingErr := (*register.NothingError)(nil)
+	nothingErr := (*register.NotWrittenError)(nil)
 	if err := put(11, 4); !errors.As(err, &nothingErr) {
 		t.Errorf("Put with an earlier epoch returned %v, want a NothingError", err)
 	}

@@ -21,13 +21,13 @@ import (
 // rec.Version. The epoch argument is the epoch of the replica set that accepted the record. Put refuses the record if
 // the partition was discarded in a later epoch.
 //
-// A *register.NothingError means that nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
+// A *register.NotWrittenError means that nothing was written, and nothing will be. It wraps the cause: register.ErrFull,
 // ErrFailed, ErrStopped, ErrOverload, ctx.Err(), or a problem with the value's bytes. A *register.UnknownError means
 // that the sync failed, so the record may or may not be on the disk.
 func (s *Store) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
 	it, err := s.newPutItem(ctx, k, epoch, rec)
 	if err != nil {
-		return &register.NothingError{Cause: err}
+		return &register.NotWrittenError{Cause: err}
 	}
 	return s.write(ctx, it)
 }
@@ -205,7 +205,7 @@ func (s *Store) abandonItem(it *item, cause error) error {
 	if it.Kind == journal.Staged {
 		_ = s.removeFile(stagePath(it.Rec.Value.Stage)) // if this fails, the next start removes the file
 	}
-	return &register.NothingError{Cause: cause}
+	return &register.NotWrittenError{Cause: cause}
 }
 
 // Writable returns an error if a value of the given size would be refused now. A size of -1 means unknown. For a small

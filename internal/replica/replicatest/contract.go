@@ -21,17 +21,17 @@ import (
 // return an empty store.
 func Run(t *testing.T, newStore func(t *testing.T) replica.Store) {
 	for name, check := range map[string]func(s *suite){
-		"a record reads back as it was put":        (*suite).shown,
-		"values of all lengths read back":          (*suite).lengths,
-		"a tombstone is not the same as no record": (*suite).tombstones,
-		"an unstaged value leaves no trace":        (*suite).unstaged,
-		"a record without its bytes is refused":    (*suite).noBytes,
-		"Stage returns the body's read error":      (*suite).brokenBody,
-		"the ceiling only rises":                   (*suite).ceiling,
-		"only the named tombstone is purged":       (*suite).purged,
-		"an undamaged copy is not cleared":         (*suite).cleared,
-		"readers see whole records only":           (*suite).concurrent,
-		"a cancelled put is all or nothing":        (*suite).cancelled,
+		"a record reads back as it was put":        (*suite).testReadBack,
+		"values of all lengths read back":          (*suite).testLengths,
+		"a tombstone is not the same as no record": (*suite).testTombstones,
+		"an unstaged value leaves no trace":        (*suite).testUnstage,
+		"a record without its bytes is refused":    (*suite).testNoBytes,
+		"Stage returns the body's read error":      (*suite).testBrokenBody,
+		"the ceiling only rises":                   (*suite).testCeiling,
+		"only the named tombstone is purged":       (*suite).testPurge,
+		"an undamaged copy is not cleared":         (*suite).testClear,
+		"readers see whole records only":           (*suite).testConcurrent,
+		"a cancelled put is all or nothing":        (*suite).testCancelledPut,
 	} {
 		t.Run(name, func(t *testing.T) { check(&suite{t, newStore(t), 0}) })
 	}
@@ -54,7 +54,7 @@ func (s *suite) record(kind register.Kind, value string) register.Record {
 	r := register.Record{
 		Operation: s.stamp(),
 		Version:   s.stamp(),
-		History:   []register.Past{{Version: s.stamp(), Operation: s.stamp()}, {Version: s.stamp()}},
+		History:   []register.HistoryEntry{{Version: s.stamp(), Operation: s.stamp()}, {Version: s.stamp()}},
 		Kind:      kind,
 	}
 	r.Ballot = s.stamp()
@@ -91,14 +91,14 @@ func (s *suite) expect(k key.Key, r register.Record, value string) {
 	if err != nil {
 		s.Fatalf("Head of %q: %v", k, err)
 	}
-	if !same(head, r) {
+	if !sameRecord(head, r) {
 		s.Fatalf("Head of %q is %+v, want %+v", k, head, r)
 	}
 	rec, body, err := s.store.Read(s.Context(), k)
 	if err != nil {
 		s.Fatalf("Read of %q: %v", k, err)
 	}
-	if !same(rec, r) || (body != nil) != r.Present() {
+	if !sameRecord(rec, r) || (body != nil) != r.Present() {
 		s.Fatalf("Read of %q is %+v with body %v, want %+v", k, rec, body != nil, r)
 	}
 	if body == nil {
@@ -110,20 +110,20 @@ func (s *suite) expect(k key.Key, r register.Record, value string) {
 		s.Fatalf("Read of %q gives %d bytes (%v), want %d", k, len(got), err, len(value))
 	}
 	half := int64(len(value) / 2)
-	if at, err := body.Seek(half, io.SeekStart); err != nil || at != half {
-		s.Fatalf("Seek to %d: %d, %v", half, at, err)
+	if pos, err := body.Seek(half, io.SeekStart); err != nil || pos != half {
+		s.Fatalf("Seek to %d: %d, %v", half, pos, err)
 	}
 	if got, err = io.ReadAll(body); err != nil || string(got) != value[half:] {
 		s.Fatalf("reading from offset %d of %q gives %d bytes (%v), want %d", half, k, len(got), err, len(value)-int(half))
 	}
 }
 
-// same reports whether two records are equal. It ignores where their values are stored.
-func same(a, b register.Record) bool {
+// sameRecord reports whether two records are equal. It ignores where their values are stored.
+func sameRecord(a, b register.Record) bool {
 	return bytes.Equal(a.AppendFields(nil), b.AppendFields(nil))
 }
 
-func (s *suite) shown() {
+func (s *suite) testReadBack() {
 	s.expect("k", register.Record{}, "")
 	first := s.record(register.Data, "one")
 	s.put("k", first)
@@ -138,7 +138,7 @@ func (s *suite) shown() {
 	s.expect("another", register.Record{}, "")
 }
 
-func (s *suite) lengths() {
+func (s *suite) testLengths() {
 	for i, n := range []int{0, 1, 4095, 4096, register.InlineMax - 1, register.InlineMax, register.InlineMax + 1, 3*register.InlineMax + 17, 1 << 20} {
 		k := key.Key(fmt.Sprint("of length ", n))
 		value := strings.Repeat(fmt.Sprint(i), n)
@@ -148,20 +148,20 @@ func (s *suite) lengths() {
 	}
 }
 
-func (s *suite) tombstones() {
-	grave := s.record(register.Tombstone, "")
-	s.put("never there", grave)
-	s.expect("never there", grave, "")
+func (s *suite) testTombstones() {
+	tombstone := s.record(register.Tombstone, "")
+	s.put("never there", tombstone)
+	s.expect("never there", tombstone, "")
 	s.put("k", s.record(register.Data, strings.Repeat("long", register.InlineMax)))
-	grave = s.record(register.Tombstone, "")
-	s.put("k", grave)
-	s.expect("k", grave, "")
-	again := s.record(register.Data, "again")
-	s.put("k", again)
-	s.expect("k", again, "again")
+	tombstone = s.record(register.Tombstone, "")
+	s.put("k", tombstone)
+	s.expect("k", tombstone, "")
+	recreated := s.record(register.Data, "again")
+	s.put("k", recreated)
+	s.expect("k", recreated, "again")
 }
 
-func (s *suite) unstaged() {
+func (s *suite) testUnstage() {
 	long := strings.Repeat("long", register.InlineMax)
 	s.store.Unstage(s.stage("short"))
 	s.store.Unstage(s.stage(long))
@@ -172,24 +172,24 @@ func (s *suite) unstaged() {
 	s.expect("k", r, long)
 }
 
-func (s *suite) noBytes() {
+func (s *suite) testNoBytes() {
 	for _, value := range []string{"short", strings.Repeat("long", register.InlineMax)} {
 		k := key.Key(value[:4])
 		r := s.record(register.Data, value)
 		s.store.Unstage(r.Value)
 		r.Value.Inline, r.Value.Stage = nil, register.Stamp{}
-		var nothing *register.NothingError
-		refused := func() {
-			if err := s.store.Put(s.Context(), k, 1, r); !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &nothing) {
+		var notWritten *register.NotWrittenError
+		expectRefused := func() {
+			if err := s.store.Put(s.Context(), k, 1, r); !errors.Is(err, register.ErrNoBytes) || !errors.As(err, &notWritten) {
 				s.Errorf("Put of a record whose %d bytes are missing: %v, want a NothingError that wraps ErrNoBytes", len(value), err)
 			}
 		}
-		refused()
+		expectRefused()
 		s.expect(k, register.Record{}, "")
 		old := s.record(register.Data, "another version")
 		r.Ballot = s.stamp()
 		s.put(k, old)
-		refused()
+		expectRefused()
 		s.expect(k, old, "another version")
 		r.Ballot, r.Value = s.stamp(), s.stage(value)
 		s.put(k, r)
@@ -199,18 +199,18 @@ func (s *suite) noBytes() {
 	}
 }
 
-func (s *suite) brokenBody() {
-	broken := errors.New("the client went away")
+func (s *suite) testBrokenBody() {
+	errBroken := errors.New("the client went away")
 	for _, n := range []int{0, 10, 2 * register.InlineMax} {
-		body := io.MultiReader(strings.NewReader(strings.Repeat("x", n)), iotest.ErrReader(broken))
-		if _, err := s.store.Stage(s.Context(), s.stamp(), body, -1); !errors.Is(err, broken) {
-			s.Errorf("Stage of a body that fails after %d bytes returned %v, want an error that wraps %v", n, err, broken)
+		body := io.MultiReader(strings.NewReader(strings.Repeat("x", n)), iotest.ErrReader(errBroken))
+		if _, err := s.store.Stage(s.Context(), s.stamp(), body, -1); !errors.Is(err, errBroken) {
+			s.Errorf("Stage of a body that fails after %d bytes returned %v, want an error that wraps %v", n, err, errBroken)
 		}
 	}
 }
 
-func (s *suite) purged() {
-	value, grave := s.record(register.Data, "value"), s.record(register.Tombstone, "")
+func (s *suite) testPurge() {
+	value, tombstone := s.record(register.Data, "value"), s.record(register.Tombstone, "")
 	later := s.record(register.Data, "later")
 	purge := func(ballot register.Stamp) {
 		s.Helper()
@@ -218,23 +218,23 @@ func (s *suite) purged() {
 			s.Fatalf("Purge of %v: %v", ballot, err)
 		}
 	}
-	purge(grave.Ballot) // there is no tombstone
+	purge(tombstone.Ballot) // there is no tombstone
 	s.expect("k", register.Record{}, "")
 	s.put("k", value)
 	purge(value.Ballot)
 	s.expect("k", value, "value")
-	s.put("k", grave)
+	s.put("k", tombstone)
 	purge(value.Ballot)
-	s.expect("k", grave, "")
-	purge(grave.Ballot)
+	s.expect("k", tombstone, "")
+	purge(tombstone.Ballot)
 	s.expect("k", register.Record{}, "")
-	purge(grave.Ballot)
+	purge(tombstone.Ballot)
 	s.put("k", later)
-	purge(grave.Ballot)
+	purge(tombstone.Ballot)
 	s.expect("k", later, "later")
 }
 
-func (s *suite) cleared() {
+func (s *suite) testClear() {
 	for _, r := range []register.Record{{}, s.record(register.Data, "value"), s.record(register.Tombstone, "")} {
 		value := ""
 		if r.Present() {
@@ -250,7 +250,7 @@ func (s *suite) cleared() {
 	}
 }
 
-func (s *suite) ceiling() {
+func (s *suite) testCeiling() {
 	for _, t := range []register.Time{10, 20, 15} {
 		if err := s.store.RaiseCeiling(s.Context(), t); err != nil {
 			s.Fatal(err)
@@ -261,7 +261,7 @@ func (s *suite) ceiling() {
 	}
 }
 
-func (s *suite) concurrent() {
+func (s *suite) testConcurrent() {
 	const writers, writes = 4, 25
 	var wg sync.WaitGroup
 	records := make([][]register.Record, writers)
@@ -289,8 +289,8 @@ func (s *suite) concurrent() {
 				}
 				b, err := io.ReadAll(body)
 				body.Close()
-				if at := slices.IndexFunc(records[i], func(r register.Record) bool { return same(r, rec) }); at < 0 || err != nil ||
-					string(b) != strings.Repeat(fmt.Sprint(at%10), 100+at) {
+				if j := slices.IndexFunc(records[i], func(r register.Record) bool { return sameRecord(r, rec) }); j < 0 || err != nil ||
+					string(b) != strings.Repeat(fmt.Sprint(j%10), 100+j) {
 					s.Errorf("record %v of %q does not match any write: read %d bytes (error: %v)", rec.Ballot, k, len(b), err)
 				}
 			}
@@ -302,7 +302,7 @@ func (s *suite) concurrent() {
 	}
 }
 
-func (s *suite) cancelled() {
+func (s *suite) testCancelledPut() {
 	ctx, cancel := context.WithCancel(s.Context())
 	cancel()
 	old, r := s.record(register.Data, "old"), s.record(register.Data, "new")

@@ -33,16 +33,16 @@ type Store struct {
 	// After is an optional hook that runs after a call has taken effect. The call returns the hook's error.
 	After func(c Call) error
 
-	mu      sync.Mutex // guards the fields below
-	copies  map[key.Key]stored
-	staged  map[register.Stamp][]byte
-	damaged map[key.Key]bool
-	ceiling register.Time
-	calls   map[string]int
-	wrong   []string
+	mu         sync.Mutex // guards the fields below
+	copies     map[key.Key]storedCopy
+	staged     map[register.Stamp][]byte
+	damaged    map[key.Key]bool
+	ceiling    register.Time
+	calls      map[string]int
+	violations []string
 }
 
-type stored struct {
+type storedCopy struct {
 	record register.Record
 	bytes  []byte
 }
@@ -54,11 +54,11 @@ func (s *Store) Calls(method string) int {
 	return s.calls[method]
 }
 
-// Wrong lists the callers' violations of the replica.Store contract.
-func (s *Store) Wrong() []string {
+// Violations lists the callers' violations of the replica.Store contract.
+func (s *Store) Violations() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.wrong
+	return s.violations
 }
 
 // Staged returns the number of staged values that were neither accepted nor unstaged.
@@ -119,9 +119,9 @@ func (s *Store) Head(ctx context.Context, k key.Key) (register.Record, error) {
 	return s.copies[k].record, nil
 }
 
-// Glance implements replica.Store. Its second result is false if the hook Before is set, because that hook may delay a
+// Peek implements replica.Store. Its second result is false if the hook Before is set, because that hook may delay a
 // read.
-func (s *Store) Glance(k key.Key, _ bool) (register.Stamp, bool) {
+func (s *Store) Peek(k key.Key, _ bool) (register.Stamp, bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.copies[k].record.Ballot, s.Before == nil
@@ -141,19 +141,19 @@ func (s *Store) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSe
 	if !c.record.Present() {
 		return c.record, nil, nil
 	}
-	return c.record, body{bytes.NewReader(c.bytes)}, nil
+	return c.record, nopCloser{bytes.NewReader(c.bytes)}, nil
 }
 
-type body struct{ *bytes.Reader }
+type nopCloser struct{ *bytes.Reader }
 
-func (body) Close() error { return nil }
+func (nopCloser) Close() error { return nil }
 
 // Stage implements replica.Store.
-func (s *Store) Stage(ctx context.Context, id register.Stamp, from io.Reader, size int64) (register.Value, error) {
+func (s *Store) Stage(ctx context.Context, id register.Stamp, r io.Reader, size int64) (register.Value, error) {
 	if err := s.before(ctx, Call{Method: "Stage"}); err != nil {
 		return register.Value{}, err
 	}
-	b, err := io.ReadAll(from)
+	b, err := io.ReadAll(r)
 	if err != nil {
 		return register.Value{}, fmt.Errorf("stage %v: %w", id, err)
 	}
@@ -190,7 +190,7 @@ func (s *Store) Put(ctx context.Context, k key.Key, _ uint64, rec register.Recor
 		return err
 	}
 	if err := s.put(k, rec); err != nil {
-		return &register.NothingError{Cause: err}
+		return &register.NotWrittenError{Cause: err}
 	}
 	return s.after(call)
 }
@@ -200,11 +200,11 @@ func (s *Store) put(k key.Key, rec register.Record) error {
 	defer s.mu.Unlock()
 	old := s.copies[k]
 	if !old.record.Ballot.Less(rec.Ballot) {
-		s.wrong = append(s.wrong, fmt.Sprintf("ballot %v of %q does not exceed the stored ballot %v", rec.Ballot, k, old.record.Ballot))
+		s.violations = append(s.violations, fmt.Sprintf("ballot %v of %q does not exceed the stored ballot %v", rec.Ballot, k, old.record.Ballot))
 		return nil
 	}
 	b := rec.Value.Inline
-	if staged, is := s.staged[rec.Value.Stage]; is {
+	if staged, ok := s.staged[rec.Value.Stage]; ok {
 		b = staged
 		delete(s.staged, rec.Value.Stage)
 	}
@@ -216,9 +216,9 @@ func (s *Store) put(k key.Key, rec register.Record) error {
 	}
 	rec.Value.Stage = register.Stamp{}
 	if s.copies == nil {
-		s.copies = map[key.Key]stored{}
+		s.copies = map[key.Key]storedCopy{}
 	}
-	s.copies[k] = stored{rec, b}
+	s.copies[k] = storedCopy{rec, b}
 	delete(s.damaged, k)
 	return nil
 }
@@ -249,7 +249,7 @@ func (s *Store) Clear(ctx context.Context, k key.Key) error {
 	}
 	s.mu.Unlock()
 	if !damaged {
-		return &register.NothingError{Cause: errors.New("the copy is not damaged")}
+		return &register.NotWrittenError{Cause: errors.New("the copy is not damaged")}
 	}
 	return s.after(Call{Method: "Clear", Key: k})
 }

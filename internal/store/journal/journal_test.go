@@ -14,7 +14,7 @@ import (
 func stampOf(n uint64) register.Stamp { return register.Stamp{Time: register.Time(n), Node: 3} }
 
 func sampleEntries() []Entry {
-	past := []register.Past{{Version: stampOf(1), Operation: stampOf(2)}}
+	past := []register.HistoryEntry{{Version: stampOf(1), Operation: stampOf(2)}}
 	meta := []register.Field{{Name: register.ContentType, Value: "text/plain"}}
 	return []Entry{
 		{Kind: Put, Part: 3, Gen: 2, Key: "a/b", Prior: Prior{stampOf(4), register.Tombstone, 0}, Rec: register.Record{

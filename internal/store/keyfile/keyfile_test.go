@@ -43,7 +43,7 @@ func TestUpperCaseChecksumIsRefused(t *testing.T) {
 }
 
 func FuzzKeyFile(f *testing.F) {
-	past := []register.Past{{Version: stampOf(1), Operation: stampOf(2)}}
+	past := []register.HistoryEntry{{Version: stampOf(1), Operation: stampOf(2)}}
 	meta := []register.Field{{Name: register.ContentType, Value: "text/plain"}}
 	for k, rec := range map[key.Key]register.Record{
 		"a/b":      {Ballot: stampOf(9), Version: stampOf(8), Operation: stampOf(7), History: past, Kind: register.Data, Metadata: meta, Value: register.Value{Length: 5, Sum: 77, Inline: []byte("hello")}},

@@ -120,7 +120,7 @@ func (e *entry) timeUp() {
 	if e.own != nil {
 		e.own.expire() // this reports the outcome to the delegation
 	} else if e.waiting {
-		e.delegation.Overdue()
+		e.delegation.MarkOverdue()
 		e.waiting = false
 	}
 	e.delegation.GiveUp(errTime)
@@ -142,7 +142,7 @@ func (e *entry) delegate() {
 		return
 	}
 	// The ballots of the next coordinator must lie above those of all earlier coordinators.
-	if err := e.n.clock.Merge(e.delegation.Passed(), e.wallClock(e.n)); err != nil {
+	if err := e.n.clock.Merge(e.delegation.MinClock(), e.wallClock(e.n)); err != nil {
 		e.delegation.GiveUp(err)
 		e.finish()
 		return
@@ -211,7 +211,7 @@ func (e *entry) handOverTo(to *node) {
 		if e.delegation.Assignments() == assignment && e.waiting && !e.delegation.Decided() {
 			e.waiting = false
 			e.counts.Overdue++
-			e.delegation.Overdue()
+			e.delegation.MarkOverdue()
 			e.delegate()
 		}
 	})
@@ -223,7 +223,7 @@ func (e *entry) reported(assignment int, r register.Report) {
 		return
 	}
 	e.logf("%v gets the report on %v, assignment %d: changed %v, sent %v, lost %v, version %v, %v", e.n.id, e.id, assignment, r.Changed, r.Sent, r.Lost, r.Outcome.Version, r.Err)
-	e.delegation.Answer(assignment, r)
+	e.delegation.HandleReport(assignment, r)
 	if e.delegation.Decided() {
 		e.finish()
 		return

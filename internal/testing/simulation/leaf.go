@@ -29,7 +29,7 @@ func (w *world) mendLeaves(n *node) {
 		w.mend(n, w.checkerOf(string(k)), func(bool) {})
 	}
 	for _, at := range n.store.Suspects() {
-		if !register.Alone(w.tableOf(n).Sets[at.Partition]) && !n.mending[at] {
+		if !register.HasSingleReplica(w.tableOf(n).Sets[at.Partition]) && !n.mending[at] {
 			w.mendLeaf(n, at)
 		}
 	}
@@ -133,7 +133,7 @@ func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
 // list makes a node list the keys in the requested leaves. The node does not answer while one of the leaves has a
 // tampered file that no scrub has checked yet.
 func (w *world) list(n *node, l inventory.Listing, then func(inventory.Entries)) {
-	if t := w.tableOf(n); !t.StandsSince(l.Partition, l.Epoch) {
+	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {
 			w.learn(n)
 		}
@@ -202,7 +202,7 @@ func (w *world) raiseFloor(n *node, floor register.Time, then func(error)) {
 	}
 	w.raise(n, floor, func(err error) {
 		if err == nil {
-			n.acceptor.Raise(floor)
+			n.acceptor.RaiseFloor(floor)
 		}
 		then(err)
 	})

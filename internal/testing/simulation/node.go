@@ -246,7 +246,7 @@ func (w *world) periodicWork(n *node) {
 	now := n.clock.Time(w.wallClock(n))
 	n.acceptor.Tick(now)
 	if w.profile.window > 0 {
-		n.acceptor.Raise(now.Add(-w.profile.window))
+		n.acceptor.RaiseFloor(now.Add(-w.profile.window))
 	}
 	w.purge(n)
 	w.retryPurges(n)
@@ -282,7 +282,7 @@ func (w *world) raise(n *node, t register.Time, then func(error)) {
 		waiting := n.raises
 		n.raises = nil
 		if err == nil {
-			n.acceptor.Raised(ceiling)
+			n.acceptor.CeilingRaised(ceiling)
 			w.counts.Raises++
 		}
 		for _, r := range waiting {

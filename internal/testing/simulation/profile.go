@@ -48,7 +48,7 @@ type profile struct {
 	purges, mends time.Duration
 	repairStall   int // rate of repairs and purges that stall before they act
 	// window is how far a node's floor lags behind its clock. A node refuses ballots at or below its floor.
-	// The lag is at most register.Window. If window is 0, the lag equals register.Window.
+	// The lag is at most register.PromiseWindow. If window is 0, the lag equals register.PromiseWindow.
 	window time.Duration
 	wipes  int           // rate of crashes after which the disk is wiped or rolled back
 	moves  time.Duration // average time between two steps of partition moves; 0 disables moves
@@ -74,13 +74,13 @@ func defaultProfile(r *rand.Rand) profile {
 		kinds:  kindMixes[r.IntN(len(kindMixes))],
 		gossip: r.IntN(2) == 0,
 		drop:   pick(r, 0, 10, 30, 100), duplicate: pick(r, 0, 20, 60), late: pick(r, 0, 10, 60),
-		lateMax: pick(r, 150*ms, 2*time.Second, 2*register.Window),
-		sync:    pick[time.Duration](r, 1, 4) * ms, slowSync: pick(r, 0, 10, 100), syncLate: pick(r, 100*ms, 3*time.Second, 2*register.Window),
+		lateMax: pick(r, 150*ms, 2*time.Second, 2*register.PromiseWindow),
+		sync:    pick[time.Duration](r, 1, 4) * ms, slowSync: pick(r, 0, 10, 100), syncLate: pick(r, 100*ms, 3*time.Second, 2*register.PromiseWindow),
 		roundLimit: pick[time.Duration](r, 100, 1000) * ms, ahead: pick[time.Duration](r, 300, 6000) * ms, segment: pick[int64](r, 8, 30, 200), staged: pick(r, 0, 0, 200),
 		assignments: pick(r, 1, 2, 4, 6), otherCoordinator: pick(r, 0, 30, 100), wait: pick[time.Duration](r, 50, 300, 2000) * ms,
 		interrupts: pick(r, 0, 0, 10, 50), crashSoon: pick(r, 0, 0, 2, 10),
 		faults: pick[time.Duration](r, 0, 60, 200, 600, 1500) * ms, list: everyFault,
-		stall: pick(r, 200*ms, 3*time.Second, 3*register.Window), jump: pick(r, time.Second, 30*time.Second, 20*time.Hour),
+		stall: pick(r, 200*ms, 3*time.Second, 3*register.PromiseWindow), jump: pick(r, time.Second, 30*time.Second, 20*time.Hour),
 		repairs: pick[time.Duration](r, 0, 0, 30, 200) * ms, repairStall: pick(r, 0, 150, 400), epochs: pick[time.Duration](r, 0, 0, 300, 3000) * ms,
 		damages: pick(r, 0, 0, 0, 10), majorityDamage: pick(r, 0, 0, 300), diskErrors: 0,
 		purges: pick[time.Duration](r, 0, 20, 100) * ms, mends: pick[time.Duration](r, 30, 300) * ms, wipes: pick(r, 0, 0, 30),
@@ -198,7 +198,7 @@ var profiles = []struct {
 		p.keys, p.cold, p.replicas, p.nodes, p.wipes = 1+r.IntN(6), r.IntN(3), pick(r, 3, 3, 5), 5+r.IntN(3), 0
 		p.think, p.operations, p.clients, p.segment = pick[time.Duration](r, 100, 500, 1200)*ms, 20+r.IntN(40), 2+r.IntN(3), pick[int64](r, 8, 30)
 		p.late, p.lateMax, p.drop = pick(r, 0, 0, 40, 150), pick(r, 150*ms, 2*time.Second, 8*time.Second), pick(r, 0, 0, 30, 150)
-		p.slowSync, p.syncLate, p.stall = pick(r, 0, 0, 100, 300), pick(r, 100*ms, time.Second, 8*time.Second), pick(r, 400*ms, 3*time.Second, register.Window)
+		p.slowSync, p.syncLate, p.stall = pick(r, 0, 0, 100, 300), pick(r, 100*ms, time.Second, 8*time.Second), pick(r, 400*ms, 3*time.Second, register.PromiseWindow)
 		p.purges, p.window, p.repairs = pick[time.Duration](r, 0, 50, 200)*ms, pick[time.Duration](r, 0, 60, 150)*ms, pick[time.Duration](r, 0, 200)*ms
 		p.kinds, p.faults = kindMixes[r.IntN(len(kindMixes))], pick[time.Duration](r, 0, 200, 600)*ms
 		p.list = []fault{stallOne, crashOne, crashOne, crashAtDisk, cutOne, slowNode, slowOne}
@@ -247,9 +247,9 @@ var profiles = []struct {
 		movesProfile(r, p)
 		p.sizes, p.nodes, p.replicas = []int{1, 2, 3}, 3+r.IntN(2), pick(r, 1, 3)
 	}},
-	{"window", func(r *rand.Rand, p *profile) { // delays may exceed register.Window, after which promises are forgotten
-		p.think, p.late, p.lateMax, p.slowSync, p.syncLate = 2*time.Second, 100, 2*register.Window, 100, 2*register.Window
-		p.stall, p.list, p.faults = 3*register.Window, []fault{stallOne, crashOne, cutOne}, 2*time.Second
+	{"window", func(r *rand.Rand, p *profile) { // delays may exceed register.PromiseWindow, after which promises are forgotten
+		p.think, p.late, p.lateMax, p.slowSync, p.syncLate = 2*time.Second, 100, 2*register.PromiseWindow, 100, 2*register.PromiseWindow
+		p.stall, p.list, p.faults = 3*register.PromiseWindow, []fault{stallOne, crashOne, cutOne}, 2*time.Second
 		p.repairs, p.repairStall, p.keys = pick(r, 0, 500*time.Millisecond), 300, 1
 		p.operations = 10 + r.IntN(20)
 	}},

@@ -53,7 +53,7 @@ func (p *proposer) step() {
 	}
 	if p.op.Idle() && !p.scheduled {
 		p.scheduled = true
-		p.scheduleOn(p.n, p.upTo(p.op.Pause()), p.begin)
+		p.scheduleOn(p.n, p.upTo(p.op.MaxPause()), p.begin)
 	}
 	if out := p.op.Outbox(); len(out) > 0 {
 		p.sendPhase(out)
@@ -75,7 +75,7 @@ func (p *proposer) begin() {
 		return
 	}
 	p.scheduled = true
-	p.stamp(p.n, p.op.Rests().Time, func(ballot register.Stamp, err error) {
+	p.stamp(p.n, p.op.HighestRefusal().Time, func(ballot register.Stamp, err error) {
 		p.scheduled = false
 		switch {
 		case p.over || p.op.Decided() || !p.op.Idle():
@@ -109,10 +109,10 @@ func (p *proposer) sendPhase(out []register.Message) {
 			p.step()
 		}
 	})
-	if p.op.Settles() {
+	if p.op.IsSettling() {
 		p.counts.Settles++
 	}
-	if p.op.Overwrites() {
+	if p.op.IsOverwriting() {
 		p.counts.Overwrites++
 		p.checker.blindWrites[out[0].Record.Version] = true
 	}

@@ -11,7 +11,7 @@ import (
 
 // purge removes node n's tombstones that are ready to be purged (see register.Acceptor.Due).
 func (w *world) purge(n *node) {
-	for _, q := range n.acceptor.Due(register.MaxProven) {
+	for _, q := range n.acceptor.DueUnlinks(register.MaxProven) {
 		c := w.checkerOf(q.Key)
 		if w.epochOf(n, c.part) != q.Message.Epoch {
 			w.failRequest(n, c, &q, errEpoch, ignore)
@@ -78,7 +78,7 @@ func (w *world) gatherForMend(n *node, c *checker, q *register.Request, reply fu
 			w.failRequest(n, c, q, err, reply)
 			return
 		}
-		found := register.Found{Epoch: p.round, Record: state, Sources: c.members, Floor: op.Floor()}
+		found := register.MendResult{Epoch: p.round, Record: state, Sources: c.members, Floor: op.Floor()}
 		w.logf("%v is about to store %v in place of its damaged copy of %s", n.id, state.Ballot, c.key)
 		d := w.upTo(0)
 		if w.chance(w.profile.repairStall) {

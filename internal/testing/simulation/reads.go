@@ -64,7 +64,7 @@ func (w *world) forward(n *node, c *checker, left int, then func(readResult)) {
 
 // readAt coordinates a read at a replica.
 func (w *world) readAt(n *node, c *checker, left int, then func(readResult)) {
-	if register.Alone(w.setOf(n, c)) && w.setOf(n, c).Current[0] == n.id { // with a single replica, every durable record is chosen
+	if register.HasSingleReplica(w.setOf(n, c)) && w.setOf(n, c).Current[0] == n.id { // with a single replica, every durable record is chosen
 		bytes, rec, err := w.readBytes(n, c)
 		if n.disk.Crashed() {
 			return

@@ -74,14 +74,14 @@ func (w *world) stepRequest(n *node, c *checker, q *register.Request, reply func
 		w.wake(n, c)
 	case register.AwaitTurn:
 		if len(n.awaiting[c]) >= waitingMax {
-			w.failRequest(n, c, q, &register.NothingError{Cause: register.ErrOverload}, reply)
+			w.failRequest(n, c, q, &register.NotWrittenError{Cause: register.ErrOverload}, reply)
 			return
 		}
 		n.awaiting[c] = append(n.awaiting[c], next)
 	case register.RaiseCeiling:
 		w.raise(n, q.Message.Time(), func(err error) {
 			if err != nil {
-				w.failRequest(n, c, q, &register.NothingError{Cause: err}, reply)
+				w.failRequest(n, c, q, &register.NotWrittenError{Cause: err}, reply)
 				return
 			}
 			next()
@@ -161,7 +161,7 @@ func (w *world) loadRecord(n *node, c *checker, q *register.Request, reply func(
 		w.stepRequest(n, c, q, reply)
 		return
 	}
-	w.failRequest(n, c, q, &register.NothingError{Cause: err}, reply)
+	w.failRequest(n, c, q, &register.NotWrittenError{Cause: err}, reply)
 }
 
 // storeRecord gives a record to the store. If the value's bytes are missing here, it fetches them and tries again.
@@ -187,11 +187,11 @@ func (w *world) storeRecord(n *node, c *checker, q *register.Request, rec regist
 			w.stepRequest(n, c, q, reply)
 			return
 		}
-		nothing, is := errors.AsType[*register.NothingError](err)
+		nothing, is := errors.AsType[*register.NotWrittenError](err)
 		if is && rec.Present() && rec.Value.Inline == nil && len(q.Message.Sources) > 0 {
 			w.fetch(n, c, q.Message.Sources, rec.Version, func(bytes []byte) {
 				if bytes == nil {
-					w.failRequest(n, c, q, &register.NothingError{Cause: register.ErrNoBytes}, reply)
+					w.failRequest(n, c, q, &register.NotWrittenError{Cause: register.ErrNoBytes}, reply)
 					return
 				}
 				rec.Value.Inline, rec.Value.Stage = bytes, register.Stamp{}

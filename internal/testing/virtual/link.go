@@ -125,14 +125,14 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 	case err == nil:
 		return got.is, toWireError(got.err)
 	case m.Phase == register.Accept && !sent:
-		err = &register.NothingError{Cause: err}
+		err = &register.NotWrittenError{Cause: err}
 	}
 	return register.Answer{}, err
 }
 
 // answer is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.Now).
 func (l *life) answer(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	if m.Phase <= register.Prepare && l.replica.Prompt(k, m, false) {
+	if m.Phase <= register.Prepare && l.replica.CanAnswerNow(k, m, false) {
 		now := m
 		now.Now = true
 		if a, err := l.replica.Ask(ctx, k, now); err != nil || a.Reply != 0 {
@@ -168,8 +168,8 @@ func toWireError(err error) error {
 	if _, is := errors.AsType[*register.UnknownError](err); is {
 		return &register.UnknownError{Cause: plain}
 	}
-	if _, is := errors.AsType[*register.NothingError](err); is {
-		return &register.NothingError{Cause: plain}
+	if _, is := errors.AsType[*register.NotWrittenError](err); is {
+		return &register.NotWrittenError{Cause: plain}
 	}
 	return plain
 }

@@ -31,14 +31,14 @@ const (
 )
 
 var mutants = []mutant{
-	{"the coordinator also attributes one replica's answer to a second replica", one(gathering, "	case f.replies <- answered:\n", `	case f.replies <- answered:
-		_, set := c.place(k)
+	{"the coordinator also attributes one replica's answer to a second replica", one(gathering, "	case f.replies <- resp:\n", `	case f.replies <- resp:
+		_, set := c.locate(k)
 		for node := range set.Members() {
-			if answered.body == nil && node != m.To {
-				answered.message.To = node
+			if resp.body == nil && node != m.To {
+				resp.message.To = node
 				select {
-				case f.replies <- answered:
-				case <-f.asking.Done():
+				case f.replies <- resp:
+				case <-f.requestCtx.Done():
 				}
 				break
 			}
@@ -51,22 +51,22 @@ var mutants = []mutant{
 	}
 	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
 `)},
-	{"a coordinator that stops answering is assumed not to have started the write", one(entering, "	if h.err != nil {\n		if current {\n", `	if h.err != nil {
-		p.Answer(h.assignment, register.Report{Err: register.ErrUnreachable})
+	{"a coordinator that stops answering is assumed not to have started the write", one(entering, "	if res.err != nil {\n		if current {\n", `	if res.err != nil {
+		d.HandleReport(res.assignment, register.Report{Err: register.ErrUnreachable})
 		if false {
 `)},
-	{"a client disconnect aborts a write even after its Accept messages were sent", one(carrying, "	if r.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
-	{"a read returns an already opened value without checking its version", one(reading, "own.body != nil && own.record.Version == state.Version", "own.body != nil")},
+	{"a client disconnect aborts a write even after its Accept messages were sent", one(carrying, "	if p.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
+	{"a read returns an already opened value without checking its version", one(reading, "localCopy.body != nil && localCopy.record.Version == state.Version", "localCopy.body != nil")},
 	{"an interrupted read resumes with the bytes of another version", one("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
 	{"a staged value is removed although a record refers to it", []mutation.Change{
 		{File: staging, Old: "	stagedAt  time.Time\n", New: "	stagedAt  time.Time\n	name   string\n"},
 		{File: staging, Old: "	delete(s.staged, it.Rec.Value.Stage)\n", New: ""},
 		{File: staging, Old: "	name := stagePath(it.Rec.Value.Stage)\n", New: "	name := stagePath(it.Rec.Value.Stage)\n	st.name = name\n"},
 		{File: staging, Old: "		st.file.Close()\n		_ = s.fs.Remove(uploadPath(id))", New: "		st.file.Close()\n		_ = s.fs.Remove(st.name)\n		_ = s.fs.Remove(uploadPath(id))"},
-		{File: "coordinator/stage.go", Old: "time.AfterFunc(2*c.patience, func() {", New: "time.AfterFunc(0, func() {"},
+		{File: "coordinator/stage.go", Old: "time.AfterFunc(2*c.timeout, func() {", New: "time.AfterFunc(0, func() {"},
 	}},
 	{"a staged value without a record is never removed", one("store/run.go", "		s.expireStaged()\n", "")},
-	{"a writer that gives up waiting never releases the key's lock", one("coordinator/turns.go", "	if i < 0 {\n		t.leave(k)\n	}\n", "	if i >= 0 {\n		return\n	}\n")},
+	{"a writer that gives up waiting never releases the key's lock", one("coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "	if i >= 0 {\n		return\n	}\n")},
 }
 
 // TestMutants checks that every mutant is caught.
