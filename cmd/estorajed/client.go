@@ -34,7 +34,7 @@ func (c Config) client() (client, error) {
 	}
 	// Subcommands dial a local address, which the node's certificate might not list. Use one of the certificate's own
 	// host names as the expected server name instead.
-	return client{certificates.Client(certificates.Name())}, nil
+	return client{certificates.ClientConfig(certificates.Name())}, nil
 }
 
 // forNode returns a client for the API of another node.

@@ -80,7 +80,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	}
 	c.warn(logger, getenv)
 	if certificates != nil && !c.usesPeerTLS() {
-		if err := certificates.Covers(c.Host); err != nil {
+		if err := certificates.VerifyHostname(c.Host); err != nil {
 			logger.Warn("the certificate is not valid for -host, so other machines may refuse this node", "host", c.Host, "error", err)
 		}
 	}

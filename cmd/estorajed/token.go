@@ -59,7 +59,7 @@ func parseGrant(args []string) ([]string, *tokenCommand, error) {
 		return nil, nil, errors.New("token needs a name for the client: estorajed token shop -read= -write=orders/")
 	}
 	g.token.Name = rest[at]
-	if err := g.token.Valid(); err != nil {
+	if err := g.token.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("%w; for example: estorajed token shop -read= -write=orders/", err)
 	}
 	return append([]string{"health"}, slices.Delete(rest, at, at+1)...), g, nil

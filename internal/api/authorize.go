@@ -70,7 +70,7 @@ func (x *exchange) checkGrants(t *security.Token) error {
 		}
 		return nil
 	case RouteMetrics:
-		if !t.Metrics && !t.Admin && !t.Read.Has("") {
+		if !t.Metrics && !t.Admin && !t.Read.Match("") {
 			return forbidden(t, "lacks the scope metrics")
 		}
 		return nil
@@ -92,7 +92,7 @@ func (x *exchange) checkGrants(t *security.Token) error {
 
 // checkPrefixes returns an error unless k starts with one of the prefixes that the token grants. scope is "read" or "write".
 func checkPrefixes(t *security.Token, scope string, prefixes security.Prefixes, k string) error {
-	if prefixes.Has(k) {
+	if prefixes.Match(k) {
 		return nil
 	}
 	if len(prefixes) == 0 {

@@ -42,8 +42,8 @@ type Inquiry struct {
 	Places []int
 }
 
-// Fan is the number of groups into which the leaves of a partition are divided.
-const Fan = 16
+// Fanout is the number of groups into which the leaves of a partition are divided.
+const Fanout = 16
 
 // Digests answer an Inquiry.
 type Digests struct {
@@ -104,12 +104,12 @@ func (l Listing) Halves() [2]Listing {
 	return [2]Listing{a, b}
 }
 
-// SliceBits is the position of the lowest hash bit that selects a key's slice. The position lies above the bits that
+// SliceShift is the position of the lowest hash bit that selects a key's slice. The position lies above the bits that
 // choose the leaf, and below those that choose the partition.
-const SliceBits = 16
+const SliceShift = 16
 
-// Asks reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's
+// InSlice reports whether a key with the given hash is in the listing's slice. The key must be in one of the listing's
 // leaves.
-func (l Listing) Asks(hash uint64) bool {
-	return l.Slices == 0 || uint32(hash>>SliceBits)%l.Slices == l.Slice
+func (l Listing) InSlice(hash uint64) bool {
+	return l.Slices == 0 || uint32(hash>>SliceShift)%l.Slices == l.Slice
 }

@@ -56,7 +56,7 @@ func (n *Node) newAPIServer() (*api.Server, error) {
 	o := n.observer
 	var tlsConfig *tls.Config
 	if c := n.config.Certificates; c != nil {
-		tlsConfig = c.Server(n.config.Mutual, "h2", "http/1.1")
+		tlsConfig = c.ServerConfig(n.config.Mutual, "h2", "http/1.1")
 	}
 	return api.New(api.Config{
 		TLS: tlsConfig, PlainText: n.config.PlainText,

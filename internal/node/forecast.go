@@ -113,7 +113,7 @@ func (f *forecast) text(name func(ring.NodeID) string) string {
 	var idleTime, busyTime time.Duration
 	for node, t := range f.incoming {
 		names, bytes = append(names, name(node)), bytes+t.Bytes
-		quick, slow := repair.Duration(t.Keys, t.Bytes)
+		quick, slow := repair.EstimateCopyTime(t.Keys, t.Bytes)
 		idleTime, busyTime = max(idleTime, quick), max(busyTime, slow)
 	}
 	for _, moves := range f.moves {

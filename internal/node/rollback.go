@@ -31,7 +31,7 @@ import (
 // example. The check at startup misses one case: the node was rolled back, and all peers that know its later progress
 // are down. Those peers refuse the node as soon as they reconnect, and the node then stops (see Node.onRollbackReported).
 //
-// A node reports its progress with each answer and each heartbeat (peer.BeatEvery). It may acknowledge a write that it
+// A node reports its progress with each answer and each heartbeat (peer.HeartbeatInterval). It may acknowledge a write that it
 // coordinated itself, and die before the next report. So a rollback that loses only such unreported writes goes
 // undetected.
 
@@ -284,7 +284,7 @@ func (n *Node) checkRollbackAnswer(a rollbackAnswer) error {
 			return n.rollbackError(a.member.Name, fmt.Sprintf("%s, at %s", reason, time.Unix(known.At, 0).UTC().Format(time.RFC3339)))
 		}
 	}
-	parts.peers.Learn(a.progress)
+	parts.peers.MergeProgress(a.progress)
 	return nil
 }
 

@@ -33,7 +33,7 @@ func (o *Observer) RepairEvents() repair.Events {
 				o.logger.Warn("a peer missed more writes than this node can track; comparing digests will find the rest", "peer", o.nameOf(node))
 			}
 		},
-		Drained: func(d repair.Drain) {
+		Drained: func(d repair.ReplayResult) {
 			level := hclog.Debug // if !d.Away, the peer was slow rather than down
 			if d.Away {
 				level = hclog.Info

@@ -18,12 +18,12 @@ import (
 func benchmark(b *testing.B, callers int, op func() error) {
 	b.ReportAllocs()
 	b.ResetTimer()
-	before := processor(b)
+	before := cpuTime(b)
 	var left atomic.Int64
 	left.Store(int64(b.N))
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for range callers {
-		all.Go(func() {
+		wg.Go(func() {
 			for left.Add(-1) >= 0 {
 				if err := op(); err != nil {
 					b.Error(err)
@@ -32,13 +32,13 @@ func benchmark(b *testing.B, callers int, op func() error) {
 			}
 		})
 	}
-	all.Wait()
+	wg.Wait()
 	b.StopTimer()
-	b.ReportMetric(float64((processor(b)-before).Nanoseconds())/float64(b.N)/1000, "cpu-µs/op")
+	b.ReportMetric(float64((cpuTime(b)-before).Nanoseconds())/float64(b.N)/1000, "cpu-µs/op")
 }
 
-// processor returns the CPU time that this process has used so far.
-func processor(b *testing.B) time.Duration {
+// cpuTime returns the CPU time that this process has used so far.
+func cpuTime(b *testing.B) time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
 		b.Fatal(err)
@@ -49,13 +49,13 @@ func processor(b *testing.B) time.Duration {
 func BenchmarkAsk(b *testing.B) {
 	for _, callers := range []int{1, 32, 128} {
 		b.Run(strconv.Itoa(callers), func(b *testing.B) {
-			server, to := pair(b, nil)
+			server, peer := startPair(b, nil)
 			rec := dataRecord(0)
 			server.local.ask = func(context.Context, key.Key, register.Message) (register.Answer, error) {
 				return register.Answer{Reply: register.Promised, Record: rec}, nil
 			}
 			benchmark(b, callers, func() error {
-				_, err := to.Ask(b.Context(), "some/key/of/usual/length", register.Message{Phase: register.Prepare, Epoch: 1, Round: 1, Ballot: rec.Ballot})
+				_, err := peer.Ask(b.Context(), "some/key/of/usual/length", register.Message{Phase: register.Prepare, Epoch: 1, Round: 1, Ballot: rec.Ballot})
 				return err
 			})
 		})
@@ -65,14 +65,14 @@ func BenchmarkAsk(b *testing.B) {
 func BenchmarkRead(b *testing.B) {
 	for _, size := range []int{1 << 10, register.InlineMax, 1 << 20} {
 		b.Run(strconv.Itoa(size), func(b *testing.B) {
-			server, to := pair(b, nil)
+			server, peer := startPair(b, nil)
 			content := make([]byte, size)
 			server.local.read = func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
-				return dataRecord(size), newValue(content), nil
+				return dataRecord(size), newFakeBody(content), nil
 			}
 			b.SetBytes(int64(size))
 			benchmark(b, 8, func() error {
-				_, body, err := to.Read(b.Context(), "k")
+				_, body, err := peer.Read(b.Context(), "k")
 				if err != nil {
 					return err
 				}

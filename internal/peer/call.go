@@ -10,11 +10,11 @@ import (
 
 // A call is an operation that waits for its answer.
 type call struct {
-	item
-	done chan result // capacity 1
+	outboxItem
+	done chan callResult // capacity 1
 }
 
-type result struct {
+type callResult struct {
 	answer *wire.Envelope
 	err    error
 }
@@ -29,22 +29,22 @@ func (s *session) deliver(e *wire.Envelope) {
 		return // the caller has given up
 	}
 	s.peer.peers.config.Events.reportEnvelope(c.envelope.GetKind(), false)
-	c.done <- result{answer: e}
+	c.done <- callResult{answer: e}
 }
 
 // do sends an operation and waits for its answer. The boolean result reports whether the other node may have started
 // the operation; it is always true on success.
 func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope, sent bool, err error) {
-	c := &call{item: item{envelope: e}, done: make(chan result, 1)}
+	c := &call{outboxItem: outboxItem{envelope: e}, done: make(chan callResult, 1)}
 	c.deadline, _ = ctx.Deadline()
 	if err = s.registerCall(c); err == nil {
-		if err = s.box.push(&c.item); err != nil && !s.leave(c) {
+		if err = s.outbox.push(&c.outboxItem); err != nil && !s.unregisterCall(c) {
 			err = (<-c.done).err // the session ended concurrently and failed the call
 		}
 	}
 	if err != nil {
 		if err == register.ErrOverload {
-			s.peer.peers.config.Events.overloaded(s.peer.node)
+			s.peer.peers.config.Events.reportOverload(s.peer.node)
 		}
 		return nil, false, err
 	}
@@ -53,12 +53,12 @@ func (s *session) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelo
 		return r.answer, !isUnsent(r.err), r.err
 	case <-ctx.Done():
 	}
-	if !s.leave(c) {
+	if !s.unregisterCall(c) {
 		r := <-c.done // the result arrived just as ctx ended
 		return r.answer, !isUnsent(r.err), r.err
 	}
-	if sent = !s.box.withdraw(&c.item); sent {
-		_ = s.box.push(&item{envelope: &wire.Envelope{Id: e.GetId(), Kind: wire.Kind_CANCEL}})
+	if sent = !s.outbox.withdraw(&c.outboxItem); sent {
+		_ = s.outbox.push(&outboxItem{envelope: &wire.Envelope{Id: e.GetId(), Kind: wire.Kind_CANCEL}})
 	}
 	return nil, sent, ctx.Err()
 }
@@ -69,15 +69,15 @@ func isUnsent(err error) bool { return errors.Is(err, register.ErrUnreachable) }
 func (s *session) registerCall(c *call) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if e := s.ending; e != nil {
+	if e := s.endState; e != nil {
 		return &DownError{Node: s.peer.node, Since: e.since, Cause: e.cause, Unsent: true}
 	}
 	if len(s.calls) >= pendingMax {
 		return register.ErrOverload
 	}
-	s.last++
-	c.envelope.Id = s.last
-	s.calls[s.last] = c
+	s.lastID++
+	c.envelope.Id = s.lastID
+	s.calls[s.lastID] = c
 	return nil
 }
 
@@ -85,13 +85,13 @@ func (s *session) registerCall(c *call) error {
 func (s *session) nextID() uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.last++
-	return s.last
+	s.lastID++
+	return s.lastID
 }
 
-// leave unregisters the call. It returns false if the call was already unregistered. In that case, c.done has a result
+// unregisterCall unregisters the call. It returns false if the call was already unregistered. In that case, c.done has a result
 // or will soon get one.
-func (s *session) leave(c *call) bool {
+func (s *session) unregisterCall(c *call) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.calls[c.envelope.GetId()] != c {

@@ -18,7 +18,7 @@ import (
 
 func TestWaitingRequestsShareFrames(t *testing.T) {
 	var frames, messages atomic.Int64
-	_, to := pair(t, func(c *Config) {
+	_, peer := startPair(t, func(c *Config) {
 		c.Events.Frame = func(out bool, _ int) {
 			if !out {
 				frames.Add(1)
@@ -30,30 +30,30 @@ func TestWaitingRequestsShareFrames(t *testing.T) {
 			}
 		}
 	})
-	const callers, each = 64, 200
-	var all sync.WaitGroup
+	const callers, callsPerCaller = 64, 200
+	var wg sync.WaitGroup
 	for range callers {
-		all.Go(func() {
-			for range each {
-				if _, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
+		wg.Go(func() {
+			for range callsPerCaller {
+				if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
 					t.Error(err)
 					return
 				}
 			}
 		})
 	}
-	all.Wait()
-	if n := messages.Load(); n != callers*each {
-		t.Errorf("the server received %d operations, want %d", n, callers*each)
+	wg.Wait()
+	if n := messages.Load(); n != callers*callsPerCaller {
+		t.Errorf("the server received %d operations, want %d", n, callers*callsPerCaller)
 	}
-	if n := frames.Load(); n > callers*each/4 {
-		t.Errorf("%d frames for %d operations, want at least 4 operations per frame", n, callers*each)
+	if n := frames.Load(); n > callers*callsPerCaller/4 {
+		t.Errorf("%d frames for %d operations, want at least 4 operations per frame", n, callers*callsPerCaller)
 	}
 }
 
-// blocked makes every Ask at the server block until its context ends, except for the key "free". Each request's context
+// blockAsks makes every Ask at the server block until its context ends, except for the key "free". Each request's context
 // is sent on the first channel when the request starts, and on the second when it ends.
-func blocked(server *node) (began, ended chan context.Context) {
+func blockAsks(server *node) (began, ended chan context.Context) {
 	began, ended = make(chan context.Context, 2*handlersMax), make(chan context.Context, 2*handlersMax)
 	server.local.ask = func(ctx context.Context, k key.Key, _ register.Message) (register.Answer, error) {
 		if k == "free" {
@@ -68,7 +68,7 @@ func blocked(server *node) (began, ended chan context.Context) {
 }
 
 func TestUnsuitableAnswerIsAnError(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	var reply register.Reply
 	server.local.ask = func(context.Context, key.Key, register.Message) (register.Answer, error) {
 		return register.Answer{Reply: reply}, nil
@@ -87,19 +87,19 @@ func TestUnsuitableAnswerIsAnError(t *testing.T) {
 		{register.Purge, register.Accepted, true},
 	} {
 		reply = tc.reply
-		if _, err := to.Ask(t.Context(), "k", register.Message{Phase: tc.phase}); errors.Is(err, errBroken) == tc.fits {
+		if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: tc.phase}); errors.Is(err, errMalformed) == tc.fits {
 			t.Errorf("reply %v to %v: got %v; want errBroken exactly if the reply does not fit the phase", tc.reply, tc.phase, err)
 		}
 	}
 }
 
 func TestCancelledRequestEndsWorkAtPeer(t *testing.T) {
-	server, to := pair(t, nil)
-	began, ended := blocked(server)
+	server, peer := startPair(t, nil)
+	began, ended := blockAsks(server)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)
 	go func() {
-		_, err := to.Ask(ctx, "k", register.Message{Phase: register.Prepare})
+		_, err := peer.Ask(ctx, "k", register.Message{Phase: register.Prepare})
 		done <- err
 	}()
 	<-began
@@ -110,45 +110,45 @@ func TestCancelledRequestEndsWorkAtPeer(t *testing.T) {
 	if cause := (<-ended).Err(); cause != context.Canceled {
 		t.Errorf("the handler's context ended with %v, want context.Canceled", cause)
 	}
-	if _, err := to.Ask(t.Context(), "free", register.Message{Phase: register.Look}); err != nil {
+	if _, err := peer.Ask(t.Context(), "free", register.Message{Phase: register.Look}); err != nil {
 		t.Errorf("Ask after the cancelled request failed: %v", err)
 	}
 }
 
 func TestDeadlinesArePassedToPeer(t *testing.T) {
-	server, to := pair(t, nil)
-	began, _ := blocked(server)
+	server, peer := startPair(t, nil)
+	began, _ := blockAsks(server)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second) // long enough for the request to be sent
 	defer cancel()
-	heard := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
-		_, err := to.Ask(ctx, "k", register.Message{Phase: register.Prepare})
-		heard <- err
+		_, err := peer.Ask(ctx, "k", register.Message{Phase: register.Prepare})
+		done <- err
 	}()
-	var there context.Context
+	var serverCtx context.Context
 	select {
-	case there = <-began:
-	case err := <-heard:
+	case serverCtx = <-began:
+	case err := <-done:
 		t.Fatalf("Ask returned before the handler started: %v", err)
 	}
-	if _, has := there.Deadline(); !has {
+	if _, ok := serverCtx.Deadline(); !ok {
 		t.Error("the handler's context has no deadline, want one")
 	}
-	if err := <-heard; !errors.Is(err, context.DeadlineExceeded) {
+	if err := <-done; !errors.Is(err, context.DeadlineExceeded) {
 		t.Errorf("Ask returned %v, want the context's error", err)
 	}
-	<-there.Done()
+	<-serverCtx.Done()
 }
 
 func TestRequestWithoutDeadlineHasNoneAtPeer(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	server.local.ask = func(ctx context.Context, _ key.Key, _ register.Message) (register.Answer, error) {
-		if _, has := ctx.Deadline(); has {
+		if _, ok := ctx.Deadline(); ok {
 			t.Error("the handler's context has a deadline, want none")
 		}
 		return register.Answer{Reply: register.Shown}, nil
 	}
-	if _, err := to.Ask(context.Background(), "k", register.Message{Phase: register.Look}); err != nil {
+	if _, err := peer.Ask(context.Background(), "k", register.Message{Phase: register.Look}); err != nil {
 		t.Error(err)
 	}
 }
@@ -164,37 +164,37 @@ func TestTracesArePassedToPeer(t *testing.T) {
 	server := network.start(c)
 	c = network.config(1, 1)
 	c.Inject = func(ctx context.Context) string {
-		kept, _ := ctx.Value(traceKey{}).(string)
-		return kept
+		parent, _ := ctx.Value(traceKey{}).(string)
+		return parent
 	}
-	to := up(t, network.start(c).To(2))
-	heard := func(ctx context.Context) any { return ctx.Value(traceKey{}) }
+	peer := waitUp(t, network.start(c).To(2))
+	traceOf := func(ctx context.Context) any { return ctx.Value(traceKey{}) }
 	var asked, staged, fetched any
 	server.local.ask = func(ctx context.Context, _ key.Key, _ register.Message) (register.Answer, error) {
-		asked = heard(ctx)
+		asked = traceOf(ctx)
 		return register.Answer{Reply: register.Shown}, nil
 	}
 	server.local.stage = func(ctx context.Context, _ register.Stamp, body io.Reader, _ int64) (register.Value, error) {
-		staged = heard(ctx)
+		staged = traceOf(ctx)
 		_, err := io.Copy(io.Discard, body)
 		return register.Value{}, err
 	}
 	server.local.get = func(ctx context.Context, _ key.Key) (register.Record, io.ReadSeekCloser, error) {
-		fetched = heard(ctx)
-		return dataRecord(1 << 20), newValue(make([]byte, 1<<20)), nil
+		fetched = traceOf(ctx)
+		return dataRecord(1 << 20), newFakeBody(make([]byte, 1<<20)), nil
 	}
 	for _, want := range []any{traceparent, nil} {
 		ctx := t.Context()
 		if want != nil {
 			ctx = context.WithValue(ctx, traceKey{}, want)
 		}
-		if _, err := to.Ask(ctx, "k", register.Message{Phase: register.Look}); err != nil {
+		if _, err := peer.Ask(ctx, "k", register.Message{Phase: register.Look}); err != nil {
 			t.Fatal(err)
 		}
-		if _, err := to.Stage(ctx, at(1, 1), strings.NewReader("x"), 1); err != nil {
+		if _, err := peer.Stage(ctx, stampAt(1, 1), strings.NewReader("x"), 1); err != nil {
 			t.Fatal(err)
 		}
-		_, body, err := to.Get(ctx, "k")
+		_, body, err := peer.Get(ctx, "k")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -207,19 +207,19 @@ func TestTracesArePassedToPeer(t *testing.T) {
 
 func TestExcessRequestsAreRefused(t *testing.T) {
 	var overloads atomic.Int64
-	server, to := pair(t, func(c *Config) { c.Events.Overloaded = func(ring.NodeID) { overloads.Add(1) } })
-	began, _ := blocked(server)
+	server, peer := startPair(t, func(c *Config) { c.Events.Overloaded = func(ring.NodeID) { overloads.Add(1) } })
+	began, _ := blockAsks(server)
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	var all sync.WaitGroup
-	soon, over := context.WithTimeout(ctx, patience)
-	defer over()
+	var wg sync.WaitGroup
+	timeoutCtx, cancelTimeout := context.WithTimeout(ctx, testTimeout)
+	defer cancelTimeout()
 	ask := func(ctx context.Context) error {
-		_, err := to.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
+		_, err := peer.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
 		return err
 	}
 	for range handlersMax {
-		all.Go(func() { _ = ask(ctx) })
+		wg.Go(func() { _ = ask(ctx) })
 	}
 	eventually(t, func() error {
 		if n := len(began); n < handlersMax {
@@ -228,7 +228,7 @@ func TestExcessRequestsAreRefused(t *testing.T) {
 		return nil
 	})
 	for range 10 {
-		err := ask(soon)
+		err := ask(timeoutCtx)
 		if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrOverload) {
 			t.Errorf("a request over the limit returned %v, want a NothingError with ErrOverload", err)
 		}
@@ -236,12 +236,12 @@ func TestExcessRequestsAreRefused(t *testing.T) {
 	if n := overloads.Load(); n != 10 {
 		t.Errorf("got %d Overloaded events, want 10", n)
 	}
-	if r, err := to.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrOverload) {
+	if r, err := peer.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrOverload) {
 		t.Errorf("Execute = %v, %v; want a report with ErrOverload and nothing sent", r, err)
 	}
-	if !to.Up() {
+	if !peer.Up() {
 		t.Error("a busy peer counts as down")
 	}
 	cancel()
-	all.Wait()
+	wg.Wait()
 }

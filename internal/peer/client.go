@@ -19,7 +19,7 @@ func (p *Peer) do(ctx context.Context, e *wire.Envelope) (answer *wire.Envelope,
 	}
 	st := p.link.Load()
 	if st.session == nil {
-		return nil, false, st.down(p.node)
+		return nil, false, st.downError(p.node)
 	}
 	e.Traceparent = p.peers.inject(ctx)
 	if answer, sent, err = st.session.do(ctx, e); err != nil {
@@ -41,7 +41,7 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 	}
 	a, err := decodeAnswer(answer.GetAnswer())
 	if err == nil && !a.Reply.Answers(m.Phase) {
-		err = broken(fmt.Sprintf("%v is not a valid reply to %v", a.Reply, m.Phase))
+		err = malformed(fmt.Sprintf("%v is not a valid reply to %v", a.Reply, m.Phase))
 	}
 	if err != nil {
 		return register.Answer{}, p.reportMalformed(err)
@@ -51,7 +51,7 @@ func (p *Peer) Ask(ctx context.Context, k key.Key, m register.Message) (register
 
 // reportMalformed reports an undecodable answer to Events.Refused, and returns err with the peer's ID added.
 func (p *Peer) reportMalformed(err error) error {
-	p.peers.refused(&refusal{ReasonMalformed, err.Error()}, p.node.String())
+	p.peers.reportRefusal(&refusal{ReasonMalformed, err.Error()}, p.node.String())
 	return fmt.Errorf("invalid answer from %v: %w", p.node, err)
 }
 
@@ -66,22 +66,22 @@ func (p *Peer) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeek
 	return p.readRecord(ctx, k, wire.Kind_GET)
 }
 
-func (p *Peer) readRecord(ctx context.Context, k key.Key, how wire.Kind) (register.Record, io.ReadSeekCloser, error) {
-	answer, _, err := p.do(ctx, &wire.Envelope{Kind: how, Key: []byte(k)})
+func (p *Peer) readRecord(ctx context.Context, k key.Key, kind wire.Kind) (register.Record, io.ReadSeekCloser, error) {
+	answer, _, err := p.do(ctx, &wire.Envelope{Kind: kind, Key: []byte(k)})
 	if err != nil {
 		return register.Record{}, nil, fmt.Errorf("read at %v: %w", p.node, err)
 	}
 	if answer.GetCopy().GetLong() {
-		return p.fetch(ctx, k, how == wire.Kind_GET)
+		return p.fetch(ctx, k, kind == wire.Kind_GET)
 	}
-	return p.whole(answer.GetCopy())
+	return p.decodeInlineCopy(answer.GetCopy())
 }
 
-// whole decodes the answer to a read that needs no separate fetch: the value, if any, arrived with the record.
-func (p *Peer) whole(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
+// decodeInlineCopy decodes the answer to a read that needs no separate fetch: the value, if any, arrived with the record.
+func (p *Peer) decodeInlineCopy(c *wire.Copy) (register.Record, io.ReadSeekCloser, error) {
 	rec, err := decodeRecord(c.GetRecord())
 	if err == nil && rec.Present() && rec.Value.Inline == nil {
-		err = broken("the record arrived without its value")
+		err = malformed("the record arrived without its value")
 	}
 	if err != nil {
 		return register.Record{}, nil, p.reportMalformed(err)
@@ -102,7 +102,7 @@ func (*inlineBody) Close() error { return nil }
 // Unstage asks the peer to drop a staged value. It does nothing if the peer is not connected.
 func (p *Peer) Unstage(v register.Value) {
 	if s := p.link.Load().session; s != nil && v.Inline == nil && !v.Stage.IsZero() {
-		_ = s.box.push(&item{envelope: &wire.Envelope{Id: s.nextID(), Kind: wire.Kind_UNSTAGE, Unstage: encodeValue(&v)}})
+		_ = s.outbox.push(&outboxItem{envelope: &wire.Envelope{Id: s.nextID(), Kind: wire.Kind_UNSTAGE, Unstage: encodeValue(&v)}})
 	}
 }
 
@@ -126,10 +126,10 @@ func (p *Peer) Execute(ctx context.Context, k key.Key, o register.Order) (regist
 func (p *Peer) execute(ctx context.Context, k key.Key, o *register.Order) (*wire.Envelope, bool, error) {
 	// The peer may restart before the envelope is sent. The request carries the peer's current start number, so a
 	// restarted peer refuses the write.
-	life := p.link.Load().start
-	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, life)})
+	wantStart := p.link.Load().start
+	answer, sent, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_CARRY, Key: []byte(k), Order: encodeOrder(o, wantStart)})
 	if err == nil && answer.GetReport() == nil {
-		err = p.reportMalformed(broken("the coordinator's report is missing"))
+		err = p.reportMalformed(malformed("the coordinator's report is missing"))
 	}
 	return answer, sent, err
 }

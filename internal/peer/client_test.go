@@ -18,9 +18,9 @@ import (
 )
 
 func TestOperationsRoundTrip(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	m := register.Message{To: 2, Epoch: 3, Round: 4, Phase: register.Accept, Record: fullRecord(register.Value{Length: 2, Inline: []byte("ab")})}
-	order := register.Order{Entry: register.Entry{Operation: at(1, 1)}, Change: register.Change{Kind: register.Data}, Value: m.Record.Value}
+	order := register.Order{Entry: register.Entry{Operation: stampAt(1, 1)}, Change: register.Change{Kind: register.Data}, Value: m.Record.Value}
 	const k = key.Key("any\xffkey/\x00")
 	check := func(got key.Key) {
 		if got != k {
@@ -28,57 +28,57 @@ func TestOperationsRoundTrip(t *testing.T) {
 		}
 	}
 	unstaged := make(chan register.Value, 1)
-	server.local.ask = func(_ context.Context, got key.Key, came register.Message) (register.Answer, error) {
+	server.local.ask = func(_ context.Context, got key.Key, received register.Message) (register.Answer, error) {
 		check(got)
-		if diff := cmp.Diff(m, came); diff != "" {
+		if diff := cmp.Diff(m, received); diff != "" {
 			t.Error(diff)
 		}
-		return register.Answer{Reply: register.Refused, Rests: at(8, 3)}, nil
+		return register.Answer{Reply: register.Refused, Rests: stampAt(8, 3)}, nil
 	}
-	server.local.carry = func(_ context.Context, got key.Key, came register.Order) register.Report {
+	server.local.execute = func(_ context.Context, got key.Key, received register.Order) register.Report {
 		check(got)
-		if diff := cmp.Diff(order, came); diff != "" {
+		if diff := cmp.Diff(order, received); diff != "" {
 			t.Error(diff)
 		}
-		return register.Report{Changed: true, Sent: true, Outcome: register.Outcome{Version: at(5, 2)}}
+		return register.Report{Changed: true, Sent: true, Outcome: register.Outcome{Version: stampAt(5, 2)}}
 	}
 	server.local.unstage = func(v register.Value) { unstaged <- v }
 	server.local.table = []byte("a table")
 
-	a, err := to.Ask(t.Context(), k, m)
-	if diff := cmp.Diff(register.Answer{Reply: register.Refused, Rests: at(8, 3)}, a); err != nil || diff != "" {
+	a, err := peer.Ask(t.Context(), k, m)
+	if diff := cmp.Diff(register.Answer{Reply: register.Refused, Rests: stampAt(8, 3)}, a); err != nil || diff != "" {
 		t.Error(err, diff)
 	}
-	r, err := to.Execute(t.Context(), k, order)
-	if diff := cmp.Diff(register.Report{Changed: true, Sent: true, Outcome: register.Outcome{Version: at(5, 2)}}, r); err != nil || diff != "" {
+	r, err := peer.Execute(t.Context(), k, order)
+	if diff := cmp.Diff(register.Report{Changed: true, Sent: true, Outcome: register.Outcome{Version: stampAt(5, 2)}}, r); err != nil || diff != "" {
 		t.Error(err, diff)
 	}
-	table, err := to.Table(t.Context())
+	table, err := peer.Table(t.Context())
 	if err != nil || string(table) != "a table" {
 		t.Error(table, err)
 	}
 	inquiry, listing := inventory.Inquiry{Epoch: 2, Places: []int{3}}, inventory.Listing{Epoch: 2, Partition: 3, Leaves: []int{4}}
-	digests, entries := inventory.Digests{Epoch: 2, Values: []uint64{77}, Owed: 5, Catching: time.Minute, Floor: 9}, inventory.Entries{Epoch: 2, List: []inventory.Entry{{Key: k, Ballot: at(5, 2), Kind: register.Tombstone}}}
-	server.local.digests = func(from ring.NodeID, came inventory.Inquiry) (inventory.Digests, error) {
-		if diff := cmp.Diff(inquiry, came); diff != "" || from != 1 {
+	digests, entries := inventory.Digests{Epoch: 2, Values: []uint64{77}, Owed: 5, Catching: time.Minute, Floor: 9}, inventory.Entries{Epoch: 2, List: []inventory.Entry{{Key: k, Ballot: stampAt(5, 2), Kind: register.Tombstone}}}
+	server.local.digests = func(from ring.NodeID, received inventory.Inquiry) (inventory.Digests, error) {
+		if diff := cmp.Diff(inquiry, received); diff != "" || from != 1 {
 			t.Error(from, diff)
 		}
 		return digests, nil
 	}
-	server.local.list = func(came inventory.Listing) (inventory.Entries, error) {
-		if diff := cmp.Diff(listing, came); diff != "" {
+	server.local.list = func(received inventory.Listing) (inventory.Entries, error) {
+		if diff := cmp.Diff(listing, received); diff != "" {
 			t.Error(diff)
 		}
 		return entries, nil
 	}
-	if got, err := to.Digests(t.Context(), inquiry); err != nil || !cmp.Equal(digests, got) {
+	if got, err := peer.Digests(t.Context(), inquiry); err != nil || !cmp.Equal(digests, got) {
 		t.Error(err, cmp.Diff(digests, got))
 	}
-	if got, err := to.List(t.Context(), listing); err != nil || !cmp.Equal(entries, got) {
+	if got, err := peer.List(t.Context(), listing); err != nil || !cmp.Equal(entries, got) {
 		t.Error(err, cmp.Diff(entries, got))
 	}
-	staged := register.Value{Length: 1 << 20, Sum: 9, Stage: at(6, 1)}
-	to.Unstage(staged)
+	staged := register.Value{Length: 1 << 20, Sum: 9, Stage: stampAt(6, 1)}
+	peer.Unstage(staged)
 	if got := <-unstaged; got.Stage != staged.Stage || got.Length != staged.Length {
 		t.Errorf("Unstage received %v, want %v", got, staged)
 	}
@@ -87,11 +87,11 @@ func TestOperationsRoundTrip(t *testing.T) {
 // The server answers a request inline if Prompt predicts that it will not block. A request that blocks must not delay
 // later requests.
 func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
-	server, to := pair(t, nil)
-	held := make(chan struct{})
+	server, peer := startPair(t, nil)
+	release := make(chan struct{})
 	server.local.ask = func(_ context.Context, k key.Key, m register.Message) (register.Answer, error) {
 		if k == "slow" || k == "busy" && !m.Now {
-			<-held
+			<-release
 		}
 		if k == "busy" && m.Now {
 			return register.Answer{}, nil
@@ -107,28 +107,28 @@ func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 	}
 	slow := make(chan error, 2)
 	go func() {
-		_, err := to.Ask(t.Context(), "slow", register.Message{To: 2, Phase: register.Look})
+		_, err := peer.Ask(t.Context(), "slow", register.Message{To: 2, Phase: register.Look})
 		slow <- err
 	}()
 	for _, prompt := range []bool{false, true} {
 		server.local.prompt.Store(prompt)
-		a, err := to.Ask(t.Context(), "k", register.Message{To: 2, Phase: register.Prepare, Ballot: at(5, 1)})
+		a, err := peer.Ask(t.Context(), "k", register.Message{To: 2, Phase: register.Prepare, Ballot: stampAt(5, 1)})
 		if err != nil || a.Reply != register.Promised || a.Record.Version.IsZero() {
 			t.Errorf("prompt %v: %+v, %v", prompt, a, err)
 		}
-		if _, err = to.Ask(t.Context(), "damaged", register.Message{To: 2, Phase: register.Look}); !isDamage(err) {
+		if _, err = peer.Ask(t.Context(), "damaged", register.Message{To: 2, Phase: register.Look}); !isDamage(err) {
 			t.Errorf("prompt %v: %v, want a DamageError", prompt, err)
 		}
 	}
 	// Even if Prompt is wrong and the request blocks, the next request is not delayed.
 	go func() {
-		_, err := to.Ask(t.Context(), "busy", register.Message{To: 2, Phase: register.Look})
+		_, err := peer.Ask(t.Context(), "busy", register.Message{To: 2, Phase: register.Look})
 		slow <- err
 	}()
-	if _, err := to.Ask(t.Context(), "k", register.Message{To: 2, Phase: register.Look}); err != nil {
+	if _, err := peer.Ask(t.Context(), "k", register.Message{To: 2, Phase: register.Look}); err != nil {
 		t.Error(err)
 	}
-	close(held)
+	close(release)
 	for range 2 {
 		if err := <-slow; err != nil {
 			t.Error(err)
@@ -137,50 +137,50 @@ func TestSlowRequestsDoNotDelayLaterOnes(t *testing.T) {
 }
 
 func isDamage(err error) bool {
-	_, is := errors.AsType[*register.DamageError](err)
-	return is
+	_, ok := errors.AsType[*register.DamageError](err)
+	return ok
 }
 
 // Unstage requests get no reply. The server must still be able to run two of them concurrently.
 func TestValuesAreUnstagedConcurrently(t *testing.T) {
-	server, to := pair(t, nil)
-	begun, end := make(chan bool, 2), make(chan bool)
-	defer close(end)
+	server, peer := startPair(t, nil)
+	begun, release := make(chan bool, 2), make(chan bool)
+	defer close(release)
 	server.local.unstage = func(register.Value) {
 		begun <- true
-		<-end
+		<-release
 	}
 	for range 2 {
-		to.Unstage(register.Value{Length: 1 << 20, Stage: at(6, 1)})
+		peer.Unstage(register.Value{Length: 1 << 20, Stage: stampAt(6, 1)})
 	}
 	for range 2 {
 		select {
 		case <-begun:
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("the two Unstage calls did not run concurrently")
 		}
 	}
-	if _, err := to.Table(t.Context()); err != nil {
+	if _, err := peer.Table(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
 func TestShortValuesComeWithTheirRecord(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	for _, length := range []int{0, 1, register.InlineMax} {
 		for _, inline := range []bool{false, true} {
 			content := bytes.Repeat([]byte{7}, length)
-			var given *value
-			give := func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
-				given = newValue(content)
+			var serverBody *fakeBody
+			serve := func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
+				serverBody = newFakeBody(content)
 				rec := dataRecord(length)
 				if inline {
 					rec.Value.Inline = content
 				}
-				return rec, given, nil
+				return rec, serverBody, nil
 			}
-			server.local.read, server.local.get = give, give
-			for name, read := range map[string]func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error){"read": to.Read, "get": to.Get} {
+			server.local.read, server.local.get = serve, serve
+			for name, read := range map[string]func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error){"read": peer.Read, "get": peer.Get} {
 				rec, body, err := read(t.Context(), "k")
 				if err != nil || rec.Version != dataRecord(0).Version || !rec.Present() {
 					t.Fatalf("%s of %d bytes: %v, %v", name, length, rec, err)
@@ -189,10 +189,10 @@ func TestShortValuesComeWithTheirRecord(t *testing.T) {
 				if err != nil || !bytes.Equal(got, content) || !bytes.Equal(rec.Value.Inline, content) {
 					t.Errorf("%s of %d bytes: got %d bytes in the body and %d inline, error %v", name, length, len(got), len(rec.Value.Inline), err)
 				}
-				if at, err := body.Seek(-1, io.SeekEnd); length > 0 && (err != nil || at != int64(length-1)) {
-					t.Errorf("%s: Seek = %d, %v; want the offset of the last byte", name, at, err)
+				if offset, err := body.Seek(-1, io.SeekEnd); length > 0 && (err != nil || offset != int64(length-1)) {
+					t.Errorf("%s: Seek = %d, %v; want the offset of the last byte", name, offset, err)
 				}
-				if !given.closed.Load() {
+				if !serverBody.closed.Load() {
 					t.Errorf("%s of %d bytes: the server did not close the replica's body", name, length)
 				}
 				body.Close()
@@ -202,10 +202,10 @@ func TestShortValuesComeWithTheirRecord(t *testing.T) {
 }
 
 func TestMissingRecordHasNoBody(t *testing.T) {
-	server, to := pair(t, nil)
-	for _, rec := range []register.Record{{}, {Kind: register.Tombstone, Ballot: at(4, 1), Version: at(3, 1)}} {
+	server, peer := startPair(t, nil)
+	for _, rec := range []register.Record{{}, {Kind: register.Tombstone, Ballot: stampAt(4, 1), Version: stampAt(3, 1)}} {
 		server.local.read = func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) { return rec, nil, nil }
-		got, body, err := to.Read(t.Context(), "k")
+		got, body, err := peer.Read(t.Context(), "k")
 		if diff := cmp.Diff(rec, got); err != nil || body != nil || diff != "" {
 			t.Errorf("%v, %v: %s", body, err, diff)
 		}
@@ -213,7 +213,7 @@ func TestMissingRecordHasNoBody(t *testing.T) {
 }
 
 func TestErrorsOfPeerAreReturned(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	damage := &register.DamageError{Where: "there", What: "rot"}
 	server.local.ask = func(context.Context, key.Key, register.Message) (register.Answer, error) {
 		return register.Answer{}, &register.NotWrittenError{Cause: register.ErrFull}
@@ -221,18 +221,18 @@ func TestErrorsOfPeerAreReturned(t *testing.T) {
 	server.local.read = func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
 		return register.Record{}, nil, fmt.Errorf("read: %w", damage)
 	}
-	server.local.carry = func(context.Context, key.Key, register.Order) register.Report {
+	server.local.execute = func(context.Context, key.Key, register.Order) register.Report {
 		return register.Report{Sent: true, Lost: true, Err: &register.UnknownError{Cause: register.ErrFailed}}
 	}
-	_, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look})
+	_, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look})
 	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrFull) || errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Ask returned %v, want a NothingError with ErrFull", err)
 	}
-	_, _, err = to.Read(t.Context(), "k")
-	if got, is := errors.AsType[*register.DamageError](err); !is || *got != *damage {
+	_, _, err = peer.Read(t.Context(), "k")
+	if got, ok := errors.AsType[*register.DamageError](err); !ok || *got != *damage {
 		t.Errorf("Read returned %v, want the server's DamageError", err)
 	}
-	r, err := to.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
+	r, err := peer.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
 	if _, unknown := errors.AsType[*register.UnknownError](r.Err); err != nil || !r.Sent || !r.Lost || !unknown {
 		t.Errorf("Execute = %v, %v; want a report with Sent, Lost and an UnknownError", r, err)
 	}

@@ -17,13 +17,13 @@ import (
 )
 
 // connect opens a session: it dials the peer and completes the handshake. It fails if that takes longer than limit.
-func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, err error) {
+func (p *Peer) connect(ctx context.Context, timeout time.Duration) (_ *session, err error) {
 	address, known := p.peers.config.Address(p.node)
 	if !known {
-		return nil, errNoMember
+		return nil, errNotMember
 	}
-	s := &session{peer: p, box: newOutbox(), over: make(chan struct{}), transfersDone: make(chan struct{}, 1), calls: map[uint64]*call{}}
-	for _, conn := range []**grpc.ClientConn{&s.conn, &s.bulk} {
+	s := &session{peer: p, outbox: newOutbox(), done: make(chan struct{}), transfersDone: make(chan struct{}, 1), calls: map[uint64]*call{}}
+	for _, conn := range []**grpc.ClientConn{&s.conn, &s.bulkConn} {
 		if *conn, err = grpc.NewClient("passthrough:///"+address, p.peers.dialOptions()...); err != nil {
 			if s.conn != nil {
 				s.conn.Close()
@@ -32,13 +32,13 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 		}
 	}
 	s.ctx, s.cancel = context.WithCancel(ctx)
-	slow := time.AfterFunc(limit, s.cancel)
+	timer := time.AfterFunc(timeout, s.cancel)
 	defer func() {
-		if err == nil && !slow.Stop() {
+		if err == nil && !timer.Stop() {
 			err = context.DeadlineExceeded
 		}
 		if err != nil {
-			slow.Stop()
+			timer.Stop()
 			s.close()
 		}
 	}()
@@ -57,10 +57,10 @@ func (p *Peer) connect(ctx context.Context, limit time.Duration) (_ *session, er
 	if s.handshake, err = p.checkServer(header); err != nil {
 		return nil, err
 	}
-	s.learn(s.handshake.GetState())
+	s.recordPeerState(s.handshake.GetState())
 	s.heartbeats, err = client.Pulse(s.withHandshake(s.ctx, s.handshake.GetStart()))
-	s.values = wire.NewPeerClient(s.bulk)
-	s.bulk.Connect()
+	s.bulkClient = wire.NewPeerClient(s.bulkConn)
+	s.bulkConn.Connect()
 	return s, err
 }
 
@@ -93,7 +93,7 @@ func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 		err = &refusal{ReasonAddressee, "the address of " + p.node.String() + " leads to " + node.String() + " instead"}
 	}
 	if err != nil {
-		p.peers.refused(err, p.node.String())
+		p.peers.reportRefusal(err, p.node.String())
 	}
 	return h, err
 }
@@ -101,62 +101,62 @@ func (p *Peer) checkServer(header metadata.MD) (*wire.Hello, error) {
 // run connects to the peer, and reconnects whenever the session ends. It returns when ctx ends or the peer leaves the
 // cluster.
 func (p *Peer) run(ctx context.Context) {
-	defer p.peers.ended(p)
-	pause, limit := retryFirst, connectTimeoutMin
+	defer p.peers.peerStopped(p)
+	backoff, timeout := connectBackoffMin, connectTimeoutMin
 	for ctx.Err() == nil {
 		if _, known := p.peers.config.Address(p.node); !known {
 			return
 		}
-		s, err := p.connect(ctx, limit)
+		s, err := p.connect(ctx, timeout)
 		if err == nil {
 			p.setSession(s)
-			if s.serve() > retryMost {
-				pause = retryFirst
+			if s.serve() > connectBackoffMax {
+				backoff = connectBackoffMin
 			}
-			limit = connectTimeoutMin
+			timeout = connectTimeoutMin
 		} else if ctx.Err() == nil {
-			p.fail(err)
-			limit = min(2*limit, connectTimeoutMax)
+			p.recordConnectError(err)
+			timeout = min(2*timeout, connectTimeoutMax)
 		}
 		select {
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		case <-ctx.Done():
 		}
-		pause = min(2*pause, retryMost)
+		backoff = min(2*backoff, connectBackoffMax)
 	}
 }
 
 // setSession makes s the peer's current session.
 func (p *Peer) setSession(s *session) {
-	was, now := p.link.Load(), time.Now()
+	prev, now := p.link.Load(), time.Now()
 	p.link.Store(&linkState{session: s, since: now, start: s.handshake.GetStart(), release: s.handshake.GetRelease()})
-	if up := p.peers.config.Events.Up; up != nil {
-		up(p.node, s.handshake.GetStart(), now.Sub(was.since))
+	if onUp := p.peers.config.Events.Up; onUp != nil {
+		onUp(p.node, s.handshake.GetStart(), now.Sub(prev.since))
 	}
 }
 
-// fail records why a connection attempt failed.
-func (p *Peer) fail(err error) {
-	was := *p.link.Load()
-	was.cause = stripGRPC(err)
-	p.link.Store(&was)
-	if failed := p.peers.config.Events.Failed; failed != nil {
-		failed(p.node, was.cause)
+// recordConnectError records why a connection attempt failed.
+func (p *Peer) recordConnectError(err error) {
+	st := *p.link.Load()
+	st.cause = stripGRPC(err)
+	p.link.Store(&st)
+	if onFailed := p.peers.config.Events.Failed; onFailed != nil {
+		onFailed(p.node, st.cause)
 	}
 }
 
 // stripGRPC strips gRPC's additions from an error's text.
 func stripGRPC(err error) error {
-	st, is := status.FromError(err)
+	st, ok := status.FromError(err)
 	switch {
-	case !is:
+	case !ok:
 		return err
 	case st.Code() == codes.Canceled || st.Code() == codes.DeadlineExceeded:
 		return errors.New("no answer in time")
 	}
 	text := st.Message()
-	if _, dialing, cut := strings.Cut(text, "Error while dialing: "); cut {
-		text = strings.TrimSuffix(dialing, `"`)
+	if _, dialMessage, found := strings.Cut(text, "Error while dialing: "); found {
+		text = strings.TrimSuffix(dialMessage, `"`)
 	}
 	return errors.New(text)
 }

@@ -30,9 +30,9 @@ func (k Kind) String() string {
 	return [...]string{"ask", "read", "carry", "get", "unstage", "table", "cancel", "digests", "list", "stage", "fetch"}[k]
 }
 
-// known reports whether this release can handle envelopes of kind k. A later release may send other kinds; this node
+// isKnownKind reports whether this release can handle envelopes of kind k. A later release may send other kinds; this node
 // answers them with an error.
-func known(k wire.Kind) bool { return k > wire.Kind_NONE && k <= wire.Kind_LIST }
+func isKnownKind(k wire.Kind) bool { return k > wire.Kind_NONE && k <= wire.Kind_LIST }
 
 // Reasons for which a peer went down.
 const (
@@ -66,18 +66,18 @@ type Events struct {
 
 // reportEnvelope calls Message for a sent or received envelope. It ignores envelopes of unknown kinds.
 func (e *Events) reportEnvelope(k wire.Kind, out bool) {
-	if known(k) {
-		e.message(Kind(k-wire.Kind_ASK), out)
+	if isKnownKind(k) {
+		e.reportMessage(Kind(k-wire.Kind_ASK), out)
 	}
 }
 
-func (e *Events) message(k Kind, out bool) {
+func (e *Events) reportMessage(k Kind, out bool) {
 	if e.Message != nil {
 		e.Message(k, out)
 	}
 }
 
-func (e *Events) overloaded(node ring.NodeID) {
+func (e *Events) reportOverload(node ring.NodeID) {
 	if e.Overloaded != nil {
 		e.Overloaded(node)
 	}

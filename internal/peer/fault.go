@@ -42,8 +42,8 @@ func encodeFault(err error) *wire.Fault {
 	if err == nil {
 		return nil
 	}
-	parts := faultParts
-	return encodePart(err, faultDepth, &parts)
+	parts := faultPartsMax
+	return encodePart(err, faultDepthMax, &parts)
 }
 
 // encodePart encodes err and the errors that it wraps, within two limits. The depth argument limits the nesting, and
@@ -104,9 +104,9 @@ func hasCode(causes []*wire.Fault) bool {
 	return false
 }
 
-// truncateText returns s truncated to faultText bytes. It replaces invalid UTF-8, which protobuf would reject.
+// truncateText returns s truncated to faultTextMax bytes. It replaces invalid UTF-8, which protobuf would reject.
 func truncateText(s string) string {
-	return strings.ToValidUTF8(s[:min(len(s), faultText)], "?")
+	return strings.ToValidUTF8(s[:min(len(s), faultTextMax)], "?")
 }
 
 // decodeFault reverses encodeFault. It must cope with any input, as another node may send anything.
@@ -114,7 +114,7 @@ func decodeFault(f *wire.Fault) error {
 	if f == nil {
 		return nil
 	}
-	return decodePart(f, faultDepth)
+	return decodePart(f, faultDepthMax)
 }
 
 var errNoCause = errors.New("the cause is not known")
@@ -127,7 +127,7 @@ func decodePart(f *wire.Fault, depth int) error {
 	}
 	var causes []error
 	if depth > 1 {
-		for _, c := range f.GetCauses()[:min(len(f.GetCauses()), faultParts)] {
+		for _, c := range f.GetCauses()[:min(len(f.GetCauses()), faultPartsMax)] {
 			causes = append(causes, decodePart(c, depth-1))
 		}
 	}

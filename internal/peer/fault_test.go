@@ -17,16 +17,16 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// acrossFault encodes and decodes err, as if it had been sent to another node.
-func acrossFault(t *testing.T, err error) error {
+// roundTripFault encodes and decodes err, as if it had been sent to another node.
+func roundTripFault(t *testing.T, err error) error {
 	t.Helper()
-	b, failed := proto.Marshal(&wire.Envelope{Fault: encodeFault(err)})
-	if failed != nil {
-		t.Fatal(failed)
+	b, protoErr := proto.Marshal(&wire.Envelope{Fault: encodeFault(err)})
+	if protoErr != nil {
+		t.Fatal(protoErr)
 	}
 	e := &wire.Envelope{}
-	if failed := proto.Unmarshal(b, e); failed != nil {
-		t.Fatal(failed)
+	if protoErr := proto.Unmarshal(b, e); protoErr != nil {
+		t.Fatal(protoErr)
 	}
 	return decodeFault(e.GetFault())
 }
@@ -63,7 +63,7 @@ func TestErrorsKeepTheirTypesAcrossNodes(t *testing.T) {
 		{"wrapped plain error", fmt.Errorf("read: %w", errOther), nil},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := acrossFault(t, tc.err)
+			got := roundTripFault(t, tc.err)
 			if got.Error() != tc.err.Error() {
 				t.Errorf("the decoded error is %q, want %q", got, tc.err)
 			}
@@ -77,18 +77,18 @@ func TestErrorsKeepTheirTypesAcrossNodes(t *testing.T) {
 					t.Errorf("the decoded error no longer matches %q", want)
 				}
 			}
-			same[*register.NotWrittenError](t, got, tc.err)
-			same[*register.UnknownError](t, got, tc.err)
-			same[*register.QuorumError](t, got, tc.err)
-			same[*register.DamageError](t, got, tc.err)
-			same[*register.SkewError](t, got, tc.err)
-			same[*register.NotReadyError](t, got, tc.err)
+			checkSameError[*register.NotWrittenError](t, got, tc.err)
+			checkSameError[*register.UnknownError](t, got, tc.err)
+			checkSameError[*register.QuorumError](t, got, tc.err)
+			checkSameError[*register.DamageError](t, got, tc.err)
+			checkSameError[*register.SkewError](t, got, tc.err)
+			checkSameError[*register.NotReadyError](t, got, tc.err)
 		})
 	}
 }
 
-// same compares the errors of type E that errors.AsType finds in got and want.
-func same[E error](t *testing.T, got, want error) {
+// checkSameError compares the errors of type E that errors.AsType finds in got and want.
+func checkSameError[E error](t *testing.T, got, want error) {
 	t.Helper()
 	a, isA := errors.AsType[E](got)
 	b, isB := errors.AsType[E](want)
@@ -112,11 +112,11 @@ func same[E error](t *testing.T, got, want error) {
 }
 
 func TestUnreachableThirdNodeIsNotUnreachablePeer(t *testing.T) {
-	there := &register.QuorumError{Replicas: 3, Cause: &DownError{Node: 3, Cause: io.EOF, Unsent: true}}
-	if got := acrossFault(t, there); errors.Is(got, register.ErrUnreachable) {
+	remoteErr := &register.QuorumError{Replicas: 3, Cause: &DownError{Node: 3, Cause: io.EOF, Unsent: true}}
+	if got := roundTripFault(t, remoteErr); errors.Is(got, register.ErrUnreachable) {
 		t.Errorf("%v counts as unreachable", got)
 	}
-	if got := acrossFault(t, errOtherLife); !errors.Is(got, register.ErrUnreachable) {
+	if got := roundTripFault(t, errOtherLife); !errors.Is(got, register.ErrUnreachable) {
 		t.Errorf("%v does not count as unreachable", got)
 	}
 }
@@ -130,24 +130,24 @@ func TestEncodedErrorsAreBounded(t *testing.T) {
 	for name, err := range map[string]error{
 		"deep": deep, "wide": errors.Join(wide...), "long": errors.New(strings.Repeat("é", 1<<20)), "not text": errors.New("\xff\xfe"),
 	} {
-		b, failed := proto.Marshal(encodeFault(err))
-		if failed != nil || len(b) > 64<<10 {
-			t.Errorf("%s: encoded as %d bytes, error %v; want at most 64 KiB", name, len(b), failed)
+		b, protoErr := proto.Marshal(encodeFault(err))
+		if protoErr != nil || len(b) > 64<<10 {
+			t.Errorf("%s: encoded as %d bytes, error %v; want at most 64 KiB", name, len(b), protoErr)
 		}
-		if text := acrossFault(t, err).Error(); !utf8.ValidString(text) || text == "" {
+		if text := roundTripFault(t, err).Error(); !utf8.ValidString(text) || text == "" {
 			t.Errorf("%s: the decoded text is %q, want non-empty valid UTF-8", name, text)
 		}
 	}
 }
 
 func TestMalformedErrorsAreDecoded(t *testing.T) {
-	endless := &wire.Fault{Code: wire.Fault_NOTHING}
+	nested := &wire.Fault{Code: wire.Fault_NOTHING}
 	for range 100 {
-		endless = &wire.Fault{Code: wire.Fault_UNKNOWN, Causes: []*wire.Fault{endless}}
+		nested = &wire.Fault{Code: wire.Fault_UNKNOWN, Causes: []*wire.Fault{nested}}
 	}
 	for name, f := range map[string]*wire.Fault{
 		"nothing without a cause": {Code: wire.Fault_NOTHING}, "unknown without a cause": {Code: wire.Fault_UNKNOWN},
-		"a future code": {Code: 99, Text: "x"}, "empty": {}, "nested too deeply": endless,
+		"a future code": {Code: 99, Text: "x"}, "empty": {}, "nested too deeply": nested,
 	} {
 		if err := decodeFault(f); err == nil {
 			t.Errorf("%s: decodeFault returned nil, want an error", name)

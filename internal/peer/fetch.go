@@ -26,9 +26,9 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 	var cancel context.CancelCauseFunc
 	f.ctx, cancel = context.WithCancelCause(context.WithoutCancel(ctx))
 	f.cancel = func() { cancel(nil); s.endTransfer() }
-	f.stallTimer = newWatchdog(p.peers.stall, func() { cancel(errStalled) })
+	f.stallTimer = newWatchdog(p.peers.stallTimeout, func() { cancel(errStalled) })
 	stop := context.AfterFunc(ctx, func() { cancel(ctx.Err()) })
-	p.peers.config.Events.message(KindFetch, true)
+	p.peers.config.Events.reportMessage(KindFetch, true)
 	rec, err := f.open(&wire.Wanted{Key: []byte(k), Coordinated: coordinated, Traceparent: p.peers.inject(ctx)})
 	if !stop() && err == nil {
 		err = ctx.Err()
@@ -37,7 +37,7 @@ func (p *Peer) fetch(ctx context.Context, k key.Key, coordinated bool) (register
 		f.cancel()
 		return register.Record{}, nil, fmt.Errorf("fetch from %v: %w", p.node, err)
 	}
-	p.peers.config.Events.message(KindFetch, false)
+	p.peers.config.Events.reportMessage(KindFetch, false)
 	if !rec.Present() {
 		f.cancel()
 		return *rec, nil, nil
@@ -55,33 +55,33 @@ type fetchReader struct {
 	stallTimer *watchdog
 	stream     grpc.BidiStreamingClient[wire.Wanted, wire.Given]
 	length     int64
-	at         int64  // offset of the next byte that Read returns
+	offset     int64  // offset of the next byte that Read returns
 	streaming  bool   // the peer was asked to stream from the current offset
-	number     uint32 // sequence number of the latest request; pieces for earlier requests are dropped
+	seq        uint32 // sequence number of the latest request; pieces for earlier requests are dropped
 	rest       []byte // unread part of the last piece
 	err        error  // first error from Read; later Reads return the same error
 	closed     bool
 }
 
-func (f *fetchReader) open(what *wire.Wanted) (rec *register.Record, err error) {
+func (f *fetchReader) open(req *wire.Wanted) (rec *register.Record, err error) {
 	s := f.session
-	if f.stream, err = s.values.Fetch(s.withHandshake(f.ctx, s.handshake.GetStart())); err != nil {
+	if f.stream, err = s.bulkClient.Fetch(s.withHandshake(f.ctx, s.handshake.GetStart())); err != nil {
 		return nil, s.transferError(f.ctx, err)
 	}
-	var given *wire.Given
+	var resp *wire.Given
 	err = f.stallTimer.guard(func() (err error) {
-		if err = f.stream.Send(what); err == nil || errors.Is(err, io.EOF) {
-			given, err = f.stream.Recv()
+		if err = f.stream.Send(req); err == nil || errors.Is(err, io.EOF) {
+			resp, err = f.stream.Recv()
 		}
 		return err
 	})
 	if err != nil {
 		return nil, s.transferError(f.ctx, err)
 	}
-	if given.GetFault() != nil {
-		return nil, decodeFault(given.GetFault())
+	if resp.GetFault() != nil {
+		return nil, decodeFault(resp.GetFault())
 	}
-	if rec, err = decodeRecord(given.GetCopy().GetRecord()); err != nil {
+	if rec, err = decodeRecord(resp.GetCopy().GetRecord()); err != nil {
 		return nil, s.peer.reportMalformed(err)
 	}
 	return rec, nil
@@ -90,53 +90,53 @@ func (f *fetchReader) open(what *wire.Wanted) (rec *register.Record, err error) 
 func (f *fetchReader) Read(b []byte) (int, error) {
 	switch {
 	case f.closed:
-		return 0, errShut
+		return 0, errReaderClosed
 	case f.err != nil:
 		return 0, f.err
-	case f.at >= f.length:
+	case f.offset >= f.length:
 		return 0, io.EOF
 	case len(b) == 0:
 		return 0, nil
 	}
 	for len(f.rest) == 0 {
-		if err := f.next(); err != nil {
-			f.err = fmt.Errorf("reading a value from %v, at byte %d of %d: %w", f.session.peer.node, f.at, f.length, err)
+		if err := f.receivePiece(); err != nil {
+			f.err = fmt.Errorf("reading a value from %v, at byte %d of %d: %w", f.session.peer.node, f.offset, f.length, err)
 			return 0, f.err
 		}
 	}
 	n := copy(b, f.rest)
 	f.rest = f.rest[n:]
-	f.at += int64(n)
+	f.offset += int64(n)
 	return n, nil
 }
 
-var errShut = errors.New("the value's reader is closed")
+var errReaderClosed = errors.New("the value's reader is closed")
 
-// next waits for the next piece. If necessary, it first asks the peer to stream from the current offset.
-func (f *fetchReader) next() error {
+// receivePiece waits for the next piece. If necessary, it first asks the peer to stream from the current offset.
+func (f *fetchReader) receivePiece() error {
 	return f.stallTimer.guard(func() error {
 		if !f.streaming {
-			f.number++
-			if err := f.stream.Send(&wire.Wanted{Number: f.number, Offset: f.at}); err != nil && !errors.Is(err, io.EOF) {
+			f.seq++
+			if err := f.stream.Send(&wire.Wanted{Number: f.seq, Offset: f.offset}); err != nil && !errors.Is(err, io.EOF) {
 				return f.session.transferError(f.ctx, err)
 			}
 			f.streaming = true
 		}
-		given, err := f.stream.Recv()
+		resp, err := f.stream.Recv()
 		if err != nil {
 			return f.session.transferError(f.ctx, err)
 		}
-		if given.GetNumber() != f.number {
+		if resp.GetNumber() != f.seq {
 			return nil // drop this piece: it was requested before the last Seek
 		}
-		f.rest = given.GetPiece()
+		f.rest = resp.GetPiece()
 		switch {
-		case given.GetFault() != nil:
-			return decodeFault(given.GetFault())
+		case resp.GetFault() != nil:
+			return decodeFault(resp.GetFault())
 		case len(f.rest) == 0:
 			return io.ErrUnexpectedEOF
-		case int64(len(f.rest)) > f.length-f.at:
-			return f.session.peer.reportMalformed(broken("the received data exceeds the value's length"))
+		case int64(len(f.rest)) > f.length-f.offset:
+			return f.session.peer.reportMalformed(malformed("the received data exceeds the value's length"))
 		}
 		return nil
 	})
@@ -145,12 +145,12 @@ func (f *fetchReader) next() error {
 // Seek moves to another offset. Bytes already in flight for the old offset are discarded; they amount to one
 // flow-control window at most.
 func (f *fetchReader) Seek(offset int64, whence int) (int64, error) {
-	offset, err := valueio.Position(f.at, f.length, offset, whence)
+	offset, err := valueio.Position(f.offset, f.length, offset, whence)
 	if err != nil {
 		return offset, err
 	}
-	if offset != f.at {
-		f.at, f.rest, f.streaming = offset, nil, false
+	if offset != f.offset {
+		f.offset, f.rest, f.streaming = offset, nil, false
 	}
 	return offset, nil
 }
@@ -166,9 +166,9 @@ func (f *fetchReader) Close() error {
 // Fetch streams a value to another node. By default it sends this node's own copy. If the request sets Coordinated, it
 // sends the result of a linearizable read instead.
 func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given]) error {
-	return s.runWithWatchdog(func(dog *watchdog) error {
+	return s.runWithWatchdog(func(stallTimer *watchdog) error {
 		var first *wire.Wanted
-		err := dog.guard(func() (err error) {
+		err := stallTimer.guard(func() (err error) {
 			first, err = stream.Recv()
 			return err
 		})
@@ -179,7 +179,7 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 		if err != nil {
 			return &refusal{ReasonMalformed, err.Error()}
 		}
-		s.peers.config.Events.message(KindFetch, false)
+		s.peers.config.Events.reportMessage(KindFetch, false)
 		ctx := stream.Context()
 		if first.GetTraceparent() != "" {
 			ctx = s.peers.extract(ctx, first.GetTraceparent())
@@ -192,7 +192,7 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 		if body != nil {
 			defer body.Close()
 		}
-		s.peers.config.Events.message(KindFetch, true)
+		s.peers.config.Events.reportMessage(KindFetch, true)
 		if err != nil {
 			return stream.Send(&wire.Given{Fault: encodeFault(err)})
 		}
@@ -200,9 +200,9 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 		if err := stream.Send(&wire.Given{Copy: &wire.Copy{Record: encodeRecord(&rec)}}); err != nil || body == nil {
 			return err
 		}
-		g := &valueSender{server: s, stream: stream, body: body, wanted: make(chan *wire.Wanted, 1)}
-		s.works.Go(g.listen)
-		return g.run()
+		vs := &valueSender{server: s, stream: stream, body: body, requests: make(chan *wire.Wanted, 1)}
+		s.wg.Go(vs.receiveRequests)
+		return vs.run()
 	})
 }
 
@@ -211,56 +211,56 @@ func (s *server) Fetch(stream grpc.BidiStreamingServer[wire.Wanted, wire.Given])
 // out, which also ends the stream.
 type valueSender struct {
 	*server
-	stream grpc.BidiStreamingServer[wire.Wanted, wire.Given]
-	body   io.ReadSeeker
-	wanted chan *wire.Wanted // holds only the latest request; closed when no more requests can arrive
+	stream   grpc.BidiStreamingServer[wire.Wanted, wire.Given]
+	body     io.ReadSeeker
+	requests chan *wire.Wanted // holds only the latest request; closed when no more requests can arrive
 }
 
-// listen keeps the latest request in g.wanted, and drops earlier ones.
-func (g *valueSender) listen() {
-	defer close(g.wanted)
+// receiveRequests keeps the latest request in g.requests, and drops earlier ones.
+func (vs *valueSender) receiveRequests() {
+	defer close(vs.requests)
 	for {
-		w, err := g.stream.Recv()
+		req, err := vs.stream.Recv()
 		if err != nil {
 			return
 		}
 		select {
-		case <-g.wanted:
+		case <-vs.requests:
 		default:
 		}
-		g.wanted <- w
+		vs.requests <- req
 	}
 }
 
-func (g *valueSender) run() error {
+func (vs *valueSender) run() error {
 	for {
-		w, open := <-g.wanted
+		req, open := <-vs.requests
 		if !open {
 			return nil
 		}
-		if err := g.sendFromOffset(w); err != nil {
+		if err := vs.sendFromOffset(req); err != nil {
 			return err
 		}
 	}
 }
 
 // sendFromOffset sends the value from the requested offset on, until the value ends or another request arrives.
-func (g *valueSender) sendFromOffset(w *wire.Wanted) error {
-	buffer := pieces.Get().(*[pieceBytes]byte)
-	defer pieces.Put(buffer)
-	_, err := g.body.Seek(w.GetOffset(), io.SeekStart)
-	for end := false; !end && len(g.wanted) == 0; {
-		given := &wire.Given{Number: w.GetNumber()}
+func (vs *valueSender) sendFromOffset(req *wire.Wanted) error {
+	buffer := piecePool.Get().(*[pieceBytes]byte)
+	defer piecePool.Put(buffer)
+	_, err := vs.body.Seek(req.GetOffset(), io.SeekStart)
+	for eof := false; !eof && len(vs.requests) == 0; {
+		resp := &wire.Given{Number: req.GetNumber()}
 		var n int
 		if err == nil {
-			n, end, err = valueio.Fill(g.body, buffer[:])
+			n, eof, err = valueio.Fill(vs.body, buffer[:])
 		}
-		given.Piece = buffer[:n]
+		resp.Piece = buffer[:n]
 		if err != nil && n == 0 {
-			given.Fault, end = encodeFault(err), true
+			resp.Fault, eof = encodeFault(err), true
 		}
-		if failed := g.stream.Send(given); failed != nil {
-			return failed
+		if sendErr := vs.stream.Send(resp); sendErr != nil {
+			return sendErr
 		}
 	}
 	return nil

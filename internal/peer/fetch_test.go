@@ -14,10 +14,10 @@ import (
 )
 
 func TestLongValuesAreFetched(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	for _, length := range []int64{register.InlineMax + 1, 3*mebibyte + 7} {
-		for name, read := range map[string]func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error){"read": to.Read, "get": to.Get} {
-			reads(server, &pattern{length: length})
+		for name, read := range map[string]func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error){"read": peer.Read, "get": peer.Get} {
+			serveBody(server, &patternReader{length: length})
 			ctx, cancel := context.WithCancel(t.Context())
 			rec, body, err := read(ctx, "k")
 			cancel() // the body must stay readable
@@ -25,7 +25,7 @@ func TestLongValuesAreFetched(t *testing.T) {
 				t.Fatalf("%s of %d bytes: %v, %v", name, length, rec, err)
 			}
 			got, err := io.ReadAll(body)
-			if err != nil || !bytes.Equal(got, bytesOf(0, length)) {
+			if err != nil || !bytes.Equal(got, patternBytes(0, length)) {
 				t.Errorf("%s of %d bytes: received %d bytes, error %v", name, length, len(got), err)
 			}
 			if n, err := body.Read(make([]byte, 1)); n != 0 || err != io.EOF {
@@ -35,35 +35,35 @@ func TestLongValuesAreFetched(t *testing.T) {
 			body.Close()
 		}
 	}
-	if n := to.status().Streams; n != 0 {
+	if n := peer.status().Streams; n != 0 {
 		t.Errorf("%d streams are still open, want 0", n)
 	}
 }
 
 func TestRangeReadTransfersLittleMore(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	const length = 64 * mebibyte
-	source := &pattern{length: length}
-	reads(server, source)
-	_, body, err := to.Read(t.Context(), "k")
+	source := &patternReader{length: length}
+	serveBody(server, source)
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.Close()
-	if source.at.Load() != 0 {
+	if source.offset.Load() != 0 {
 		t.Error("the server started reading the value before the client's first Read")
 	}
-	for _, from := range []int64{60 * mebibyte, 5, 30*mebibyte + 1, length - 10, 0, length} {
-		if got, err := body.Seek(from, io.SeekStart); err != nil || got != from {
+	for _, offset := range []int64{60 * mebibyte, 5, 30*mebibyte + 1, length - 10, 0, length} {
+		if got, err := body.Seek(offset, io.SeekStart); err != nil || got != offset {
 			t.Fatal(got, err)
 		}
-		want := bytesOf(from, min(from+1000, length))
+		want := patternBytes(offset, min(offset+1000, length))
 		got := make([]byte, len(want))
 		if _, err := io.ReadFull(body, got); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("from %d: %v", from, err)
+			t.Errorf("from %d: %v", offset, err)
 		}
-		if read := source.at.Load() - from; from < length && (read < 0 || read > 8*streamWindow) {
-			t.Errorf("offset %d: the server read %d bytes to serve 1000, want at most 8 stream windows", from, read)
+		if read := source.offset.Load() - offset; offset < length && (read < 0 || read > 8*streamWindow) {
+			t.Errorf("offset %d: the server read %d bytes to serve 1000, want at most 8 stream windows", offset, read)
 		}
 	}
 	if got, err := body.Seek(-3, io.SeekCurrent); err != nil || got != length-3 {
@@ -88,10 +88,10 @@ func TestRangeReadTransfersLittleMore(t *testing.T) {
 }
 
 func TestFetchWaitsForReader(t *testing.T) {
-	server, to := pair(t, nil)
-	source := &pattern{length: 64 * mebibyte}
-	reads(server, source)
-	_, body, err := to.Read(t.Context(), "k")
+	server, peer := startPair(t, nil)
+	source := &patternReader{length: 64 * mebibyte}
+	serveBody(server, source)
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -100,15 +100,15 @@ func TestFetchWaitsForReader(t *testing.T) {
 		t.Fatal(err)
 	}
 	eventually(t, func() error {
-		if source.at.Load() < streamWindow {
+		if source.offset.Load() < streamWindow {
 			return errors.New("the server has not read a full stream window ahead")
 		}
 		return nil
 	})
 	for range 100 {
 		runtime.Gosched()
-		if taken := source.at.Load(); taken > 4*streamWindow {
-			t.Fatalf("%d bytes were read ahead, want at most 4 stream windows", taken)
+		if bytesRead := source.offset.Load(); bytesRead > 4*streamWindow {
+			t.Fatalf("%d bytes were read ahead, want at most 4 stream windows", bytesRead)
 		}
 	}
 	if n, err := io.Copy(io.Discard, body); err != nil || n != source.length-100 {
@@ -117,29 +117,29 @@ func TestFetchWaitsForReader(t *testing.T) {
 }
 
 func TestDamageDuringFetchIsReported(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	damage := &register.DamageError{Where: "there", What: "rot"}
-	give := func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
-		return dataRecord(2 * mebibyte), &pattern{length: mebibyte, fail: damage}, nil
+	serve := func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
+		return dataRecord(2 * mebibyte), &patternReader{length: mebibyte, finalErr: damage}, nil
 	}
-	server.local.read = give
-	_, body, err := to.Read(t.Context(), "k")
+	server.local.read = serve
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.Close()
 	n, err := io.Copy(io.Discard, body)
-	if got, is := errors.AsType[*register.DamageError](err); n != mebibyte || !is || *got != *damage {
+	if got, ok := errors.AsType[*register.DamageError](err); n != mebibyte || !ok || *got != *damage {
 		t.Errorf("read %d bytes, then got %v; want 1 MiB, then an error that names the fault", n, err)
 	}
 }
 
 func TestTruncatedValueIsAnError(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	server.local.read = func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
-		return dataRecord(2 * mebibyte), &pattern{length: mebibyte}, nil
+		return dataRecord(2 * mebibyte), &patternReader{length: mebibyte}, nil
 	}
-	_, body, err := to.Read(t.Context(), "k")
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -150,23 +150,23 @@ func TestTruncatedValueIsAnError(t *testing.T) {
 }
 
 func TestFetchReturnsStateThatChangedMeanwhile(t *testing.T) {
-	server, to := pair(t, nil)
-	var asked atomic.Int64
+	server, peer := startPair(t, nil)
+	var calls atomic.Int64
 	server.local.read = func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
-		switch asked.Add(1) {
+		switch calls.Add(1) {
 		case 1, 3, 5:
-			return dataRecord(mebibyte), &pattern{length: mebibyte}, nil
+			return dataRecord(mebibyte), &patternReader{length: mebibyte}, nil
 		case 2:
 			return register.Record{}, nil, nil
 		case 4:
-			return dataRecord(3), newValue([]byte("abc")), nil
+			return dataRecord(3), newFakeBody([]byte("abc")), nil
 		}
 		return register.Record{}, nil, register.ErrFailed
 	}
-	if rec, body, err := to.Read(t.Context(), "k"); err != nil || body != nil || rec.Present() {
+	if rec, body, err := peer.Read(t.Context(), "k"); err != nil || body != nil || rec.Present() {
 		t.Errorf("key removed before the fetch: got %v, %v, %v; want no record", rec, body, err)
 	}
-	rec, body, err := to.Read(t.Context(), "k")
+	rec, body, err := peer.Read(t.Context(), "k")
 	if err != nil || rec.Value.Length != 3 {
 		t.Fatalf("value replaced before the fetch: got %v, %v; want length 3", rec, err)
 	}
@@ -174,10 +174,10 @@ func TestFetchReturnsStateThatChangedMeanwhile(t *testing.T) {
 		t.Errorf("value replaced before the fetch: got %q, %v; want abc", got, err)
 	}
 	body.Close()
-	if _, _, err := to.Read(t.Context(), "k"); !errors.Is(err, register.ErrFailed) {
+	if _, _, err := peer.Read(t.Context(), "k"); !errors.Is(err, register.ErrFailed) {
 		t.Errorf("store failed before the fetch: got %v, want ErrFailed", err)
 	}
-	if n := to.status().Streams; n != 0 {
+	if n := peer.status().Streams; n != 0 {
 		t.Errorf("%d streams are still open, want 0", n)
 	}
 }

@@ -88,8 +88,8 @@ func decodeHandshake(header metadata.MD) (*wire.Hello, error) {
 	return h, nil
 }
 
-// identify returns an error unless the Hello is from another member of this cluster that uses the same wire version.
-func (p *Peers) identify(h *wire.Hello) error {
+// checkSender returns an error unless the Hello is from another member of this cluster that uses the same wire version.
+func (p *Peers) checkSender(h *wire.Hello) error {
 	node := ring.NodeID(h.GetNode())
 	_, member := p.config.Address(node)
 	switch {
@@ -111,22 +111,22 @@ func (p *Peers) identify(h *wire.Hello) error {
 // admit checks a Hello received from a client or a server. It also records how up to date the sender's data directory
 // is.
 func (p *Peers) admit(h *wire.Hello) error {
-	if err := p.identify(h); err != nil {
+	if err := p.checkSender(h); err != nil {
 		return err
 	}
 	node := ring.NodeID(h.GetNode())
-	var known uint64
+	var knownStart uint64
 	if p.config.Started != nil {
-		known = p.config.Started(node)
+		knownStart = p.config.Started(node)
 	}
 	p.mu.Lock()
-	why, to := p.checkProgress(h, known), p.peers[node]
+	reason, peer := p.checkProgress(h, knownStart), p.peers[node]
 	p.mu.Unlock()
-	if why != "" {
-		return &refusal{ReasonStale, fmt.Sprintf("the data directory of %s is an older copy, or a second process is using a copy of that directory: %s", h.GetName(), why)}
+	if reason != "" {
+		return &refusal{ReasonStale, fmt.Sprintf("the data directory of %s is an older copy, or a second process is using a copy of that directory: %s", h.GetName(), reason)}
 	}
-	if to != nil {
-		to.endIfRestarted(h.GetStart())
+	if peer != nil {
+		peer.endIfRestarted(h.GetStart())
 	}
 	return nil
 }
@@ -137,17 +137,17 @@ func (p *Peers) checkRecipient(h *wire.Hello) error {
 	if to := ring.NodeID(h.GetTo()); to != p.config.Node {
 		return &refusal{ReasonAddressee, fmt.Sprintf("the caller has the wrong address for %v: it reached %v instead", to, p.config.Node)}
 	}
-	if life := h.GetToStart(); life != 0 && life != p.config.Start {
-		return &refusal{ReasonLife, fmt.Sprintf("the caller expects %v to have start number %d, but the actual start number is %d", p.config.Node, life, p.config.Start)}
+	if wantStart := h.GetToStart(); wantStart != 0 && wantStart != p.config.Start {
+		return &refusal{ReasonLife, fmt.Sprintf("the caller expects %v to have start number %d, but the actual start number is %d", p.config.Node, wantStart, p.config.Start)}
 	}
 	return nil
 }
 
 func truncateName(s string) string { return s[:min(len(s), nameMax)] }
 
-// refused calls Events.Refused if err is a refusal. It ignores other errors.
-func (p *Peers) refused(err error, from string) {
-	if r, is := errors.AsType[*refusal](err); is && p.config.Events.Refused != nil {
+// reportRefusal calls Events.Refused if err is a refusal. It ignores other errors.
+func (p *Peers) reportRefusal(err error, from string) {
+	if r, ok := errors.AsType[*refusal](err); ok && p.config.Events.Refused != nil {
 		reason := r.reason
 		if reason == reasonExpelled {
 			reason = ReasonNode

@@ -23,13 +23,13 @@ func TestForeignNodesAreRefused(t *testing.T) {
 		{ReasonStale, func(c *Config, _ *network) { c.Start = 4 }},
 	} {
 		t.Run(tc.reason, func(t *testing.T) {
-			seen, failed := &refusals{}, make(chan error, 100)
+			seen, failed := &refusalRecorder{}, make(chan error, 100)
 			network := newNetwork(t)
 			c := network.config(2, 1)
-			c.Events.Refused = seen.refused
+			c.Events.Refused = seen.record
 			server := network.start(c)
 			first := network.start(network.config(1, 5))
-			up(t, first.To(2))
+			waitUp(t, first.To(2))
 			first.kill(t)
 
 			c = network.config(1, 5)
@@ -43,9 +43,9 @@ func TestForeignNodesAreRefused(t *testing.T) {
 			}
 			stranger := New(c)
 			defer stranger.Close()
-			to := stranger.To(2)
+			peer := stranger.To(2)
 			if c.Node == 2 {
-				to = stranger.To(3)
+				peer = stranger.To(3)
 			}
 			eventually(t, func() error { // on a slow machine, the first attempt may time out before the refusal
 				if err := <-failed; !strings.Contains(err.Error(), "refused: ") {
@@ -53,8 +53,8 @@ func TestForeignNodesAreRefused(t *testing.T) {
 				}
 				return nil
 			})
-			checkUnreachable(t, to)
-			if seen.of(tc.reason) == 0 {
+			checkUnreachable(t, peer)
+			if seen.count(tc.reason) == 0 {
 				t.Errorf("wrong number of refusals with reason %q: got %v", tc.reason, seen)
 			}
 			_ = server
@@ -63,29 +63,29 @@ func TestForeignNodesAreRefused(t *testing.T) {
 }
 
 func TestNodeAtWrongAddressIsRefused(t *testing.T) {
-	seen := &refusals{}
+	seen := &refusalRecorder{}
 	network := newNetwork(t)
 	c := network.config(3, 1)
-	c.Events.Refused = seen.refused
+	c.Events.Refused = seen.record
 	network.start(c)
 	third, _ := network.address(3)
 	network.set(2, third)
 	client := New(network.config(1, 1))
 	network.set(1, "127.0.0.1:1")
 	defer client.Close()
-	to := client.To(2)
+	peer := client.To(2)
 	seen.await(t, ReasonAddressee)
-	checkUnreachable(t, to)
+	checkUnreachable(t, peer)
 }
 
 func TestAnswerOfEarlierLifeIsRefused(t *testing.T) {
-	seen := &refusals{}
+	seen := &refusalRecorder{}
 	network := newNetwork(t)
 	c := network.config(1, 1)
-	c.Events.Refused = seen.refused
+	c.Events.Refused = seen.record
 	client := network.start(c)
 	server := network.start(network.config(2, 7))
-	up(t, client.To(2))
+	waitUp(t, client.To(2))
 	server.kill(t)
 	network.start(network.config(2, 6)) // its directory was restored from an older copy
 	seen.await(t, ReasonStale)
@@ -96,10 +96,10 @@ func TestLaterLifeDisconnectsEarlierOne(t *testing.T) {
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
 	early := network.start(network.config(1, 1))
-	errs := pending(t, server, up(t, early.To(2)), 10)
+	errs := sendBlockedRequests(t, server, waitUp(t, early.To(2)), 10)
 	late := New(network.config(1, 2)) // a second instance of node 1, while the first is still running
 	defer late.Close()
-	up(t, late.To(2))
+	waitUp(t, late.To(2))
 	checkLost(t, errs)
 	eventually(t, func() error {
 		if cause := early.To(2).link.Load().cause; cause == nil || !strings.Contains(cause.Error(), "start number 1") {
@@ -121,8 +121,8 @@ func TestStreamsWithInvalidHelloAreRefused(t *testing.T) {
 		{"addressed to another start number", ReasonLife, func(h *wire.Hello) *wire.Hello { h.ToStart = 9; return h }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			network, seen, handshake := watched(t)
-			client, ctx := stranger(t, network, tc.change(handshake))
+			network, seen, handshake := startRecordingServer(t)
+			client, ctx := rawClient(t, network, tc.change(handshake))
 			for name, open := range map[string]func() error{
 				"talk": func() error {
 					s, err := client.Talk(ctx)
@@ -157,7 +157,7 @@ func TestStreamsWithInvalidHelloAreRefused(t *testing.T) {
 					t.Errorf("%s: got %v, want a refusal with code FailedPrecondition", name, err)
 				}
 			}
-			if seen.of(tc.reason) != 4 {
+			if seen.count(tc.reason) != 4 {
 				t.Errorf("wrong number of refusals with reason %q: got %v", tc.reason, seen)
 			}
 		})

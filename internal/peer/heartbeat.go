@@ -16,41 +16,41 @@ import (
 // heartbeat's number modulo the buffer's length.
 type sentTimes [32]atomic.Int64
 
-// watch sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too long.
+// heartbeatLoop sends heartbeats for as long as the session lasts. It ends the session if the peer is silent for too long.
 //
-// Each tick adds the elapsed time, capped at 1.5*watchTick, to the measured silence. Without this cap, a
+// Each tick adds the elapsed time, capped at 1.5*silenceCheckInterval, to the measured silence. Without this cap, a
 // suspended or starved process would declare the peer down while the peer's answers were still waiting to be read.
 //
 // Under load, scheduling delays heartbeats, so watch allows more silence. A heartbeat passes through several goroutines
 // on both nodes, and each may have to wait for a CPU. So the allowed silence grows with the scheduling delay that watch
 // measures on this node, and with the round-trip time of earlier heartbeats.
-func (s *session) watch() {
-	ticker := time.NewTicker(watchTick)
+func (s *session) heartbeatLoop() {
+	ticker := time.NewTicker(silenceCheckInterval)
 	defer ticker.Stop()
 	var silence, delay time.Duration
-	var number uint64
+	var seq uint64
 	last, latestBeat := time.Now(), time.Time{}
 	for {
 		now := time.Now()
 		runtime.Gosched() // the time that this call takes is the scheduling delay
 		delay = max(time.Since(now), delay*7/8)
-		silence += min(now.Sub(last), watchTick*3/2)
+		silence += min(now.Sub(last), silenceCheckInterval*3/2)
 		last = now
 		if s.received.Swap(false) {
 			silence = 0
 		}
-		if silence >= downAfter(delay, time.Duration(s.rtt.Load())) {
-			s.end(DownSilent, fmt.Errorf("nothing was received from the peer for %v", silence.Round(watchTick)))
+		if silence >= silenceTimeout(delay, time.Duration(s.rtt.Load())) {
+			s.end(DownSilent, fmt.Errorf("nothing was received from the peer for %v", silence.Round(silenceCheckInterval)))
 		}
-		if now.Sub(latestBeat) >= BeatEvery-watchTick/2 {
+		if now.Sub(latestBeat) >= HeartbeatInterval-silenceCheckInterval/2 {
 			latestBeat = now
-			number++
-			s.sentAt[number%uint64(len(s.sentAt))].Store(now.UnixNano())
-			_ = s.heartbeats.Send(&wire.Beat{Number: number}) // receiveHeartbeats handles a broken stream
+			seq++
+			s.sentAt[seq%uint64(len(s.sentAt))].Store(now.UnixNano())
+			_ = s.heartbeats.Send(&wire.Beat{Number: seq}) // receiveHeartbeats handles a broken stream
 		}
 		select {
 		case <-ticker.C:
-		case <-s.over:
+		case <-s.done:
 			return
 		case <-s.ctx.Done():
 			s.end(DownBroken, errClosed)
@@ -59,10 +59,10 @@ func (s *session) watch() {
 	}
 }
 
-// downAfter returns how long a node may be silent before it is declared down, given the scheduling delay and the
+// silenceTimeout returns how long a node may be silent before it is declared down, given the scheduling delay and the
 // round-trip time of heartbeats.
-func downAfter(delay, trip time.Duration) time.Duration {
-	return min(DownAfter+schedulerWaitsPerBeat*delay+trip, downAfterMax)
+func silenceTimeout(delay, rtt time.Duration) time.Duration {
+	return min(DownAfter+schedulerWaitsPerBeat*delay+rtt, downAfterMax)
 }
 
 // receiveHeartbeats receives the answers to this node's heartbeats.
@@ -74,34 +74,34 @@ func (s *session) receiveHeartbeats() {
 			return
 		}
 		s.received.Store(true)
-		s.learn(beat.GetState())
+		s.recordPeerState(beat.GetState())
 		sent := s.sentAt[beat.GetNumber()%uint64(len(s.sentAt))].Load()
-		trip := max(time.Now().UnixNano()-sent, 0)
+		rtt := max(time.Now().UnixNano()-sent, 0)
 		if smoothed := s.rtt.Load(); smoothed > 0 {
-			trip = smoothed + (trip-smoothed)/rttShare
+			rtt = smoothed + (rtt-smoothed)/rttSmoothing
 		}
-		s.rtt.Store(trip)
+		s.rtt.Store(rtt)
 	}
 }
 
-// rttShare smooths the round-trip time: each new sample has a weight of 1/rttShare in the moving average.
-const rttShare = 4
+// rttSmoothing smooths the round-trip time: each new sample has a weight of 1/rttSmoothing in the moving average.
+const rttSmoothing = 4
 
-// learn records the state that the other node reports.
-func (s *session) learn(state *wire.State) {
+// recordPeerState records the state that the other node reports.
+func (s *session) recordPeerState(state *wire.State) {
 	s.ready.Store(state.GetReady())
-	s.condition.Store(state.GetName())
+	s.stateName.Store(state.GetName())
 	s.epoch.Store(state.GetEpoch())
 	s.peer.peers.recordProgress(s.peer.node, state.GetMark(), state.GetEpoch())
-	if heard := s.peer.peers.config.OnPeerState; heard != nil && state != nil {
-		now := s.state()
-		now.Clock = register.Time(state.GetClock())
-		heard(now)
+	if onState := s.peer.peers.config.OnPeerState; onState != nil && state != nil {
+		peerState := s.state()
+		peerState.Clock = register.Time(state.GetClock())
+		onState(peerState)
 	}
 }
 
 func (s *session) state() State {
-	name, _ := s.condition.Load().(string)
+	name, _ := s.stateName.Load().(string)
 	return State{Ready: s.ready.Load(), Epoch: s.epoch.Load(), Name: name}
 }
 

@@ -18,8 +18,8 @@ import (
 // partition's replica set, the answer has neither digests nor entries.
 
 // Digests returns digests of the peer's copies.
-func (p *Peer) Digests(ctx context.Context, s inventory.Inquiry) (inventory.Digests, error) {
-	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeInquiry(&s)})
+func (p *Peer) Digests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error) {
+	answer, _, err := p.do(ctx, &wire.Envelope{Kind: wire.Kind_DIGESTS, Inquiry: encodeInquiry(&inquiry)})
 	if err != nil {
 		return inventory.Digests{}, fmt.Errorf("requesting digests from %v: %w", p.node, err)
 	}
@@ -43,24 +43,24 @@ func (p *Peer) List(ctx context.Context, l inventory.Listing) (inventory.Entries
 	return e, nil
 }
 
-func (w *inboundOperation) digests() (*wire.Envelope, error) {
-	s, err := decodeInquiry(w.envelope.GetInquiry())
+func (op *inboundOperation) digests() (*wire.Envelope, error) {
+	inquiry, err := decodeInquiry(op.envelope.GetInquiry())
 	if err != nil {
 		return nil, err
 	}
-	d, err := w.peers.config.Local.Digests(w.ctx, w.caller(), s)
+	d, err := op.peers.config.Local.Digests(op.ctx, op.caller(), inquiry)
 	if err != nil {
 		return nil, err
 	}
 	return &wire.Envelope{Digests: encodeDigests(&d)}, nil
 }
 
-func (w *inboundOperation) list() (*wire.Envelope, error) {
-	l, err := decodeListing(w.envelope.GetListing())
+func (op *inboundOperation) list() (*wire.Envelope, error) {
+	l, err := decodeListing(op.envelope.GetListing())
 	if err != nil {
 		return nil, err
 	}
-	e, err := w.peers.config.Local.List(w.ctx, l)
+	e, err := op.peers.config.Local.List(op.ctx, l)
 	if err != nil {
 		return nil, err
 	}
@@ -73,7 +73,7 @@ func encodeInquiry(i *inventory.Inquiry) *wire.Inquiry {
 
 func decodeInquiry(w *wire.Inquiry) (inventory.Inquiry, error) {
 	if len(w.GetPlaces()) > digestsMax {
-		return inventory.Inquiry{}, broken("the inquiry asks for more digests than fit in one answer")
+		return inventory.Inquiry{}, malformed("the inquiry asks for more digests than fit in one answer")
 	}
 	return inventory.Inquiry{Epoch: w.GetEpoch(), Depth: int(w.GetDepth()), Places: toInts(w.GetPlaces())}, nil
 }
@@ -91,14 +91,14 @@ func encodeDigests(d *inventory.Digests) *wire.Digests {
 
 func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 	if w == nil || len(w.GetValues()) > digestsMax {
-		return inventory.Digests{}, broken("the digests are missing or exceed the limit")
+		return inventory.Digests{}, malformed("the digests are missing or exceed the limit")
 	}
 	if len(w.GetMoves()) > ring.PartitionsMax {
-		return inventory.Digests{}, broken("the answer lists more moves than there are partitions")
+		return inventory.Digests{}, malformed("the answer lists more moves than there are partitions")
 	}
 	d := inventory.Digests{
-		Epoch: w.GetEpoch(), Values: w.GetValues(), Owed: int(min(w.GetOwed(), countMost)),
-		Catching: time.Duration(min(w.GetCatchingMillis(), countMost)) * time.Millisecond, Floor: register.Time(w.GetFloor()),
+		Epoch: w.GetEpoch(), Values: w.GetValues(), Owed: int(min(w.GetOwed(), countMax)),
+		Catching: time.Duration(min(w.GetCatchingMillis(), countMax)) * time.Millisecond, Floor: register.Time(w.GetFloor()),
 		Obstacle: w.GetObstacle(),
 	}
 	for _, m := range w.GetMoves() {
@@ -107,8 +107,8 @@ func decodeDigests(w *wire.Digests) (inventory.Digests, error) {
 	return d, nil
 }
 
-// countMost caps the numbers received from other nodes, so that type conversions do not overflow.
-const countMost = 1 << 31
+// countMax caps the numbers received from other nodes, so that type conversions do not overflow.
+const countMax = 1 << 31
 
 func encodeListing(l *inventory.Listing) *wire.Listing {
 	return &wire.Listing{Epoch: l.Epoch, Partition: uint32(l.Partition), Leaves: toUint32s(l.Leaves), Slice: l.Slice, Slices: l.Slices}
@@ -116,7 +116,7 @@ func encodeListing(l *inventory.Listing) *wire.Listing {
 
 func decodeListing(w *wire.Listing) (inventory.Listing, error) {
 	if len(w.GetLeaves()) > leavesMax {
-		return inventory.Listing{}, broken("the request lists more leaves than a partition has")
+		return inventory.Listing{}, malformed("the request lists more leaves than a partition has")
 	}
 	return inventory.Listing{
 		Epoch: w.GetEpoch(), Partition: int(w.GetPartition()), Leaves: toInts(w.GetLeaves()), Slice: w.GetSlice(), Slices: w.GetSlices(),
@@ -126,10 +126,10 @@ func decodeListing(w *wire.Listing) (inventory.Listing, error) {
 func encodeEntries(e *inventory.Entries) *wire.Entries {
 	w := &wire.Entries{Epoch: e.Epoch, Cut: e.Cut, Doubted: e.Doubted, Floor: uint64(e.Floor), Entries: make([]*wire.Entry, len(e.List))}
 	for i := range e.List {
-		x := &e.List[i]
+		entry := &e.List[i]
 		w.Entries[i] = &wire.Entry{
-			Key: []byte(x.Key), BallotTime: uint64(x.Ballot.Time), BallotNode: uint32(x.Ballot.Node), Kind: uint32(x.Kind),
-			Length: x.Length, Damaged: x.Damaged,
+			Key: []byte(entry.Key), BallotTime: uint64(entry.Ballot.Time), BallotNode: uint32(entry.Ballot.Node), Kind: uint32(entry.Kind),
+			Length: entry.Length, Damaged: entry.Damaged,
 		}
 	}
 	return w
@@ -137,35 +137,35 @@ func encodeEntries(e *inventory.Entries) *wire.Entries {
 
 func decodeEntries(w *wire.Entries) (inventory.Entries, error) {
 	if w == nil || len(w.GetEntries()) > entriesMax {
-		return inventory.Entries{}, broken("the entries are missing or exceed the limit")
+		return inventory.Entries{}, malformed("the entries are missing or exceed the limit")
 	}
 	e := inventory.Entries{
 		Epoch: w.GetEpoch(), Cut: w.GetCut(), Doubted: w.GetDoubted(), Floor: register.Time(w.GetFloor()), List: make([]inventory.Entry, len(w.GetEntries())),
 	}
-	for i, x := range w.GetEntries() {
-		k, err := decodeKey(x.GetKey())
+	for i, entry := range w.GetEntries() {
+		k, err := decodeKey(entry.GetKey())
 		if err != nil {
 			return inventory.Entries{}, err
 		}
-		if x.GetKind() > uint32(register.Tombstone) {
-			return inventory.Entries{}, broken("an entry has an unknown kind")
+		if entry.GetKind() > uint32(register.Tombstone) {
+			return inventory.Entries{}, malformed("an entry has an unknown kind")
 		}
-		e.List[i] = inventory.Entry{Key: k, Ballot: stamp(x.GetBallotTime(), x.GetBallotNode()), Kind: register.Kind(x.GetKind()), Length: x.GetLength(), Damaged: x.GetDamaged()}
+		e.List[i] = inventory.Entry{Key: k, Ballot: decodeStamp(entry.GetBallotTime(), entry.GetBallotNode()), Kind: register.Kind(entry.GetKind()), Length: entry.GetLength(), Damaged: entry.GetDamaged()}
 	}
 	return e, nil
 }
 
-func toUint32s(of []int) []uint32 {
-	list := make([]uint32, len(of))
-	for i, n := range of {
+func toUint32s(values []int) []uint32 {
+	list := make([]uint32, len(values))
+	for i, n := range values {
 		list[i] = uint32(n)
 	}
 	return list
 }
 
-func toInts(of []uint32) []int {
-	list := make([]int, len(of))
-	for i, n := range of {
+func toInts(values []uint32) []int {
+	list := make([]int, len(values))
+	for i, n := range values {
 		list[i] = int(n)
 	}
 	return list

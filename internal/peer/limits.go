@@ -7,9 +7,9 @@ const Version = 1
 
 // Heartbeats.
 const (
-	BeatEvery = 200 * time.Millisecond // interval between heartbeats
-	DownAfter = 700 * time.Millisecond // a peer is declared down after this much silence; load extends the limit
-	watchTick = 50 * time.Millisecond  // interval between checks for silence
+	HeartbeatInterval    = 200 * time.Millisecond // interval between heartbeats
+	DownAfter            = 700 * time.Millisecond // a peer is declared down after this much silence; load extends the limit
+	silenceCheckInterval = 50 * time.Millisecond  // interval between checks for silence
 
 	downAfterMax          = 3 * time.Second // a peer is declared down after this much silence, regardless of load
 	schedulerWaitsPerBeat = 10              // number of times that a heartbeat waits for the scheduler during one round trip
@@ -19,10 +19,10 @@ const (
 const (
 	connectTimeoutMin = 300 * time.Millisecond // timeout of the first connection attempt, including the handshake
 	connectTimeoutMax = 1200 * time.Millisecond
-	retryFirst        = 25 * time.Millisecond // pause after the first attempt
-	retryMost         = 200 * time.Millisecond
-	handshakeLimit    = 5 * time.Second // timeout for a new client's HTTP/2 handshake
-	drainLimit        = 5 * time.Second // how long a stopping server waits for running operations
+	connectBackoffMin = 25 * time.Millisecond // pause after the first attempt
+	connectBackoffMax = 200 * time.Millisecond
+	handshakeTimeout  = 5 * time.Second // timeout for a new client's HTTP/2 handshake
+	drainTimeout      = 5 * time.Second // how long a stopping server waits for running operations
 	// keepaliveInterval is both the interval and the timeout of the server's keep-alive pings. If a client's host dies, the
 	// server therefore notices within 2*keepaliveInterval.
 	keepaliveInterval = 5 * time.Second
@@ -30,39 +30,39 @@ const (
 
 // Queue and message limits, per peer. An envelope is one request or answer.
 const (
-	waitingMax   = 4096     // envelopes that wait to be sent
-	waitingBytes = 16 << 20 // total size of the envelopes that wait to be sent
-	pendingMax   = 8192     // operations that wait for their answer
-	handlersMax  = 4096     // operations that this node runs concurrently for one peer
-	answersMax   = 2 * handlersMax
-	// Once the queued answers exceed answersBytes, reads stop returning values inline. The peer must then fetch even
+	queuedMax      = 4096     // envelopes that wait to be sent
+	queuedBytesMax = 16 << 20 // total size of the envelopes that wait to be sent
+	pendingMax     = 8192     // operations that wait for their answer
+	handlersMax    = 4096     // operations that this node runs concurrently for one peer
+	answersMax     = 2 * handlersMax
+	// Once the queued answers exceed answerBytesMax, reads stop returning values inline. The peer must then fetch even
 	// short values on a separate stream.
-	answersBytes     = 8 << 20
-	batchEnvelopes   = 512 // envelopes in one batch
-	batchBytes       = 512 << 10
-	envelopeMax      = 2 << 20         // bytes in one envelope; must fit a ring table, or a value with its metadata
-	frameMax         = 4 << 20         // bytes of one message on the wire; larger ones are refused
-	timeoutMost      = 5 * time.Minute // upper bound for the timeout in an incoming request
-	handshakeMax     = 4 << 10
-	nameMax          = 256 // maximum length of another cluster's id when quoted in an error
-	streamWindow     = 256 << 10
-	digestsMax       = 16 << 10  // digests in one answer
-	entriesMax       = 8 << 10   // entries in one answer
-	leavesMax        = 4 << 10   // leaves in one Listing
-	unsentBytes      = 128 << 10 // bytes that may wait in the kernel to be sent
-	connectionWindow = 4 << 20   // flow-control window of a whole connection
+	answerBytesMax    = 8 << 20
+	batchEnvelopesMax = 512 // envelopes in one batch
+	batchBytesMax     = 512 << 10
+	envelopeMax       = 2 << 20         // bytes in one envelope; must fit a ring table, or a value with its metadata
+	frameMax          = 4 << 20         // bytes of one message on the wire; larger ones are refused
+	requestTimeoutMax = 5 * time.Minute // upper bound for the timeout in an incoming request
+	handshakeMax      = 4 << 10
+	nameMax           = 256 // maximum length of another cluster's id when quoted in an error
+	streamWindow      = 256 << 10
+	digestsMax        = 16 << 10  // digests in one answer
+	entriesMax        = 8 << 10   // entries in one answer
+	leavesMax         = 4 << 10   // leaves in one Listing
+	unsentBytesMax    = 128 << 10 // bytes that may wait in the kernel to be sent
+	connectionWindow  = 4 << 20   // flow-control window of a whole connection
 )
 
 // Limits for long values, each of which is transferred on its own stream.
 const (
-	streamsMax = 512 // concurrent transfers of long values per peer
-	pieceBytes = 64 << 10
-	stallLimit = 30 * time.Second // timeout for a Stage or Fetch that makes no progress
+	streamsMax   = 512 // concurrent transfers of long values per peer
+	pieceBytes   = 64 << 10
+	stallTimeout = 30 * time.Second // timeout for a Stage or Fetch that makes no progress
 )
 
 // Limits on faults, which are errors encoded for the wire.
 const (
-	faultDepth = 8    // levels of wrapped errors; deeper errors are sent as text only
-	faultParts = 32   // errors in one fault
-	faultText  = 1024 // bytes of each error text
+	faultDepthMax = 8    // levels of wrapped errors; deeper errors are sent as text only
+	faultPartsMax = 32   // errors in one fault
+	faultTextMax  = 1024 // bytes of each error text
 )

@@ -11,13 +11,13 @@ import (
 )
 
 // These functions convert the types of package register to messages and back. The decoders validate their input. They
-// return either errBroken or a value that package register can handle.
+// return either errMalformed or a value that package register can handle.
 
-var errBroken = errors.New("the envelope is broken")
+var errMalformed = errors.New("the envelope is broken")
 
-func broken(what string) error { return fmt.Errorf("%w: %s", errBroken, what) }
+func malformed(detail string) error { return fmt.Errorf("%w: %s", errMalformed, detail) }
 
-func stamp(time uint64, node uint32) register.Stamp {
+func decodeStamp(time uint64, node uint32) register.Stamp {
 	return register.Stamp{Time: register.Time(time), Node: ring.NodeID(node)}
 }
 
@@ -25,13 +25,13 @@ func stamp(time uint64, node uint32) register.Stamp {
 // includes their staging ID.
 func encodeRecord(r *register.Record) *wire.Record {
 	return &wire.Record{
-		Fields: r.AppendFields(make([]byte, 0, fieldsGuess)), Inline: r.Value.Inline,
+		Fields: r.AppendFields(make([]byte, 0, fieldsSizeHint)), Inline: r.Value.Inline,
 		StageTime: uint64(r.Value.Stage.Time), StageNode: uint32(r.Value.Stage.Node),
 	}
 }
 
-// fieldsGuess is a buffer size, in bytes, that fits the fields of most records.
-const fieldsGuess = 160
+// fieldsSizeHint is a buffer size, in bytes, that fits the fields of most records.
+const fieldsSizeHint = 160
 
 func decodeRecord(w *wire.Record) (*register.Record, error) {
 	r, err := decodeFields(w.GetFields())
@@ -40,21 +40,21 @@ func decodeRecord(w *wire.Record) (*register.Record, error) {
 	}
 	if w.Inline != nil {
 		if int64(len(w.Inline)) != r.Value.Length {
-			return nil, broken("a value's length differs from the length in its record")
+			return nil, malformed("a value's length differs from the length in its record")
 		}
 		r.Value.Inline = w.Inline
 	}
-	r.Value.Stage = stamp(w.GetStageTime(), w.GetStageNode())
+	r.Value.Stage = decodeStamp(w.GetStageTime(), w.GetStageNode())
 	return r, nil
 }
 
 func decodeFields(b []byte) (*register.Record, error) {
 	r, rest, err := register.DecodeFields(b)
 	if err != nil {
-		return nil, broken(err.Error())
+		return nil, malformed(err.Error())
 	}
 	if len(rest) > 0 {
-		return nil, broken("unexpected bytes after a record")
+		return nil, malformed("unexpected bytes after a record")
 	}
 	return &r, nil
 }
@@ -79,21 +79,21 @@ func encodeAsk(m *register.Message) *wire.Ask {
 func decodeAsk(a *wire.Ask, to ring.NodeID) (m register.Message, err error) {
 	m = register.Message{
 		To: to, Epoch: a.GetEpoch(), Round: a.GetRound(), Phase: register.Phase(a.GetPhase()), Unconditional: a.GetAnew(),
-		Ballot: stamp(a.GetBallotTime(), a.GetBallotNode()), Evidence: register.Time(a.GetEvidence()),
+		Ballot: decodeStamp(a.GetBallotTime(), a.GetBallotNode()), Evidence: register.Time(a.GetEvidence()),
 	}
 	if a.GetPhase() < uint32(register.Look) || a.GetPhase() > uint32(register.Purge) {
-		return m, broken("a message has an unknown phase")
+		return m, malformed("a message has an unknown phase")
 	}
 	if a.Record != nil {
 		if m.Record, err = decodeRecord(a.Record); err != nil {
 			return m, err
 		}
 	}
-	if carries := m.Phase == register.Accept || m.Phase == register.Learn; carries != (m.Record != nil) {
-		return m, broken("accept and learn messages must carry a record, and other messages must not")
+	if needsRecord := m.Phase == register.Accept || m.Phase == register.Learn; needsRecord != (m.Record != nil) {
+		return m, malformed("accept and learn messages must carry a record, and other messages must not")
 	}
 	if len(a.GetSources()) > ring.NodesMax {
-		return m, broken("a message lists more source nodes than a cluster can have")
+		return m, malformed("a message lists more source nodes than a cluster can have")
 	}
 	for _, node := range a.GetSources() {
 		m.Sources = append(m.Sources, ring.NodeID(node))
@@ -114,18 +114,18 @@ func encodeAnswer(a *register.Answer) *wire.Answer {
 		if a.Reply == register.Shown && a.Clock == 0 {
 			record.History, record.Metadata = nil, nil
 		}
-		w.Record = record.AppendFields(make([]byte, 0, fieldsGuess))
+		w.Record = record.AppendFields(make([]byte, 0, fieldsSizeHint))
 	}
 	return w
 }
 
 func decodeAnswer(w *wire.Answer) (a register.Answer, err error) {
 	a = register.Answer{
-		Reply: register.Reply(w.GetReply()), Rests: stamp(w.GetRestsTime(), w.GetRestsNode()), Epoch: w.GetEpoch(),
+		Reply: register.Reply(w.GetReply()), Rests: decodeStamp(w.GetRestsTime(), w.GetRestsNode()), Epoch: w.GetEpoch(),
 		Floor: register.Time(w.GetFloor()), Proven: w.GetProven(), Damaged: w.GetDamaged(), Clock: register.Time(w.GetClock()),
 	}
 	if w == nil || w.GetReply() < uint32(register.Refused) || w.GetReply() > uint32(register.Accepted) {
-		return a, broken("an answer has an unknown kind")
+		return a, malformed("an answer has an unknown kind")
 	}
 	if len(w.GetRecord()) > 0 {
 		r, err := decodeFields(w.GetRecord())
@@ -155,10 +155,10 @@ func decodeOrder(w *wire.Order) (o register.Order, err error) {
 		return o, err
 	}
 	if r.Kind == register.None {
-		return o, broken("a forwarded write is neither a put nor a delete")
+		return o, malformed("a forwarded write is neither a put nor a delete")
 	}
 	o = register.Order{
-		Entry:  register.Entry{Operation: r.Operation, Last: stamp(w.GetLastTime(), w.GetLastNode()), SentBefore: w.GetTaker()},
+		Entry:  register.Entry{Operation: r.Operation, Last: decodeStamp(w.GetLastTime(), w.GetLastNode()), SentBefore: w.GetTaker()},
 		Change: register.Change{Kind: r.Kind, Metadata: r.Metadata},
 		Value:  r.Value, Clock: register.Time(w.GetClock()),
 	}
@@ -185,11 +185,11 @@ func decodeTags(w *wire.Tags) (t register.Tags, err error) {
 		return t, nil
 	}
 	if len(w.GetTimes()) != len(w.GetNodes()) {
-		return t, broken("a precondition's Times and Nodes lists differ in length")
+		return t, malformed("a precondition's Times and Nodes lists differ in length")
 	}
 	t = register.Tags{Sent: true, Any: w.GetAny()}
 	for i, time := range w.GetTimes() {
-		t.Versions = append(t.Versions, stamp(time, w.GetNodes()[i]))
+		t.Versions = append(t.Versions, decodeStamp(time, w.GetNodes()[i]))
 	}
 	return t, nil
 }
@@ -203,7 +203,7 @@ func encodeReport(r *register.Report) *wire.Report {
 
 func decodeReport(w *wire.Report) register.Report {
 	return register.Report{
-		Outcome: register.Outcome{Version: stamp(w.GetVersionTime(), w.GetVersionNode()), Replaced: w.GetReplaced()},
+		Outcome: register.Outcome{Version: decodeStamp(w.GetVersionTime(), w.GetVersionNode()), Replaced: w.GetReplaced()},
 		Changed: w.GetChanged(), Sent: w.GetSent(), Lost: w.GetLost(), Err: decodeFault(w.GetFault()), Clock: register.Time(w.GetClock()),
 	}
 }
@@ -213,16 +213,16 @@ func encodeValue(v *register.Value) *wire.Value {
 }
 
 func decodeValue(w *wire.Value) (register.Value, error) {
-	v := register.Value{Length: w.GetLength(), Sum: w.GetSum(), Inline: w.GetInline(), Stage: stamp(w.GetStageTime(), w.GetStageNode())}
+	v := register.Value{Length: w.GetLength(), Sum: w.GetSum(), Inline: w.GetInline(), Stage: decodeStamp(w.GetStageTime(), w.GetStageNode())}
 	if v.Length < 0 || v.Inline != nil && int64(len(v.Inline)) != v.Length {
-		return v, broken("a value has an invalid length")
+		return v, malformed("a value has an invalid length")
 	}
 	return v, nil
 }
 
 func decodeKey(b []byte) (key.Key, error) {
 	if len(b) == 0 || len(b) > key.Max {
-		return "", broken("a key has an invalid length")
+		return "", malformed("a key has an invalid length")
 	}
 	return key.Key(b), nil
 }

@@ -12,14 +12,14 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// An item is one envelope (a request or an answer) that waits to be sent in a batch. After push, the outbox owns all of
+// An outboxItem is one envelope (a request or an answer) that waits to be sent in a batch. After push, the outbox owns all of
 // the item's fields except deadline.
-type item struct {
-	envelope *wire.Envelope
-	deadline time.Time // zero if there is no deadline
-	size     int       // encoded size in bytes
-	taken    bool      // the item was put in a batch, and can no longer be withdrawn
-	gone     bool      // withdrawn before it was taken
+type outboxItem struct {
+	envelope  *wire.Envelope
+	deadline  time.Time // zero if there is no deadline
+	size      int       // encoded size in bytes
+	taken     bool      // the item was put in a batch, and can no longer be withdrawn
+	withdrawn bool      // withdrawn before it was taken
 }
 
 // An outbox holds the envelopes that are waiting to be sent on one stream. push never blocks. One goroutine drains the
@@ -27,13 +27,13 @@ type item struct {
 type outbox struct {
 	wake chan struct{} // wakes pump when the outbox changes; capacity 1
 
-	mu           sync.Mutex // guards the fields below
-	queue        []*item    // includes withdrawn items; push limits its length to waitingMax
-	spare        []*item    // reusable buffer for the items left over after a batch; swapped with queue
-	bytes        int        // size of all items in queue; push keeps it within waitingBytes
-	sealed       bool       // new items are ignored; queued items are still sent
-	closed       bool       // new items are ignored; queued items were dropped
-	announceStop bool       // the next batch says that the server is stopping
+	mu       sync.Mutex    // guards the fields below
+	queue    []*outboxItem // includes withdrawn items; push limits its length to queuedMax
+	spare    []*outboxItem // reusable buffer for the items left over after a batch; swapped with queue
+	bytes    int           // size of all items in queue; push keeps it within queuedBytesMax
+	sealed   bool          // new items are ignored; queued items are still sent
+	closed   bool          // new items are ignored; queued items were dropped
+	stopping bool          // the next batch says that the server is stopping
 }
 
 func newOutbox() *outbox { return &outbox{wake: make(chan struct{}, 1)} }
@@ -42,7 +42,7 @@ var errTooLong = fmt.Errorf("an envelope of more than %d bytes cannot be sent", 
 
 // push queues an item. A sealed or closed outbox ignores it. push returns register.ErrOverload if the queue is full,
 // and errTooLong if the envelope exceeds envelopeMax.
-func (o *outbox) push(it *item) error {
+func (o *outbox) push(it *outboxItem) error {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {
 		return errTooLong
 	}
@@ -51,16 +51,16 @@ func (o *outbox) push(it *item) error {
 	if o.closed || o.sealed {
 		return nil
 	}
-	if len(o.queue) >= waitingMax || o.bytes+it.size > waitingBytes {
+	if len(o.queue) >= queuedMax || o.bytes+it.size > queuedBytesMax {
 		return register.ErrOverload
 	}
 	o.add(it)
 	return nil
 }
 
-// force is like push, but ignores the queue's limits. The caller must limit the number of forced items. An
+// forcePush is like push, but ignores the queue's limits. The caller must limit the number of forced items. An
 // envelope that is too long is replaced with an error answer.
-func (o *outbox) force(it *item) {
+func (o *outbox) forcePush(it *outboxItem) {
 	if it.size = proto.Size(it.envelope); it.size > envelopeMax {
 		it.envelope = &wire.Envelope{Id: it.envelope.GetId(), Kind: it.envelope.GetKind(), Fault: encodeFault(errTooLong)}
 		it.size = proto.Size(it.envelope)
@@ -72,7 +72,7 @@ func (o *outbox) force(it *item) {
 	}
 }
 
-func (o *outbox) add(it *item) {
+func (o *outbox) add(it *outboxItem) {
 	o.queue = append(o.queue, it)
 	o.bytes += it.size
 	o.signal()
@@ -86,18 +86,18 @@ func (o *outbox) signal() {
 }
 
 // withdraw cancels an item. It returns false if the item is already in a batch and can no longer be held back.
-func (o *outbox) withdraw(it *item) (withdrawn bool) {
+func (o *outbox) withdraw(it *outboxItem) (withdrawn bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	it.gone = !it.taken
-	return it.gone
+	it.withdrawn = !it.taken
+	return it.withdrawn
 }
 
-// announce makes the next batch say that the server is stopping.
-func (o *outbox) announce() {
+// announceStopping makes the next batch say that the server is stopping.
+func (o *outbox) announceStopping() {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.announceStop = true
+	o.stopping = true
 	o.signal()
 }
 
@@ -117,32 +117,32 @@ func (o *outbox) close() {
 	o.signal()
 }
 
-// waiting returns the number and total size of the queued envelopes.
-func (o *outbox) waiting() (envelopes, bytes int) {
+// queued returns the number and total size of the queued envelopes.
+func (o *outbox) queued() (envelopes, bytes int) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.queue), o.bytes
 }
 
-// take returns the next batch of queued items, or nil if there are none. The boolean result is false if no further
+// takeBatch returns the next batch of queued items, or nil if there are none. The boolean result is false if no further
 // batch will follow.
-func (o *outbox) take() (batch *wire.Batch, open bool) {
+func (o *outbox) takeBatch() (batch *wire.Batch, open bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if len(o.queue) == 0 && !o.announceStop || o.closed {
+	if len(o.queue) == 0 && !o.stopping || o.closed {
 		return nil, !o.closed && !o.sealed
 	}
-	batch = &wire.Batch{Closing: o.announceStop, Envelopes: make([]*wire.Envelope, 0, min(len(o.queue), batchEnvelopes))}
-	o.announceStop = false
+	batch = &wire.Batch{Closing: o.stopping, Envelopes: make([]*wire.Envelope, 0, min(len(o.queue), batchEnvelopesMax))}
+	o.stopping = false
 	now := time.Now()
 	n, bytes := 0, 0
 	for _, it := range o.queue {
-		if n > 0 && (len(batch.Envelopes) == batchEnvelopes || bytes+it.size > batchBytes) {
+		if n > 0 && (len(batch.Envelopes) == batchEnvelopesMax || bytes+it.size > batchBytesMax) {
 			break
 		}
 		n++
 		o.bytes -= it.size
-		if it.gone {
+		if it.withdrawn {
 			continue
 		}
 		it.taken = true
@@ -158,10 +158,10 @@ func (o *outbox) take() (batch *wire.Batch, open bool) {
 	return batch, true
 }
 
-// pump sends the queued items, batch after batch. It returns when sending fails, the done channel is closed, or the
+// sendLoop sends the queued items, batch after batch. It returns when sending fails, the done channel is closed, or the
 // outbox is closed. It also returns once a sealed outbox is empty. Before it takes a batch, it yields the processor to
 // other goroutines, so that they can add items to the batch. If no other goroutine can run, yielding costs nothing.
-func (o *outbox) pump(done <-chan struct{}, send func(*wire.Batch) error) error {
+func (o *outbox) sendLoop(done <-chan struct{}, send func(*wire.Batch) error) error {
 	for {
 		select {
 		case <-done:
@@ -170,7 +170,7 @@ func (o *outbox) pump(done <-chan struct{}, send func(*wire.Batch) error) error 
 		}
 		for {
 			runtime.Gosched()
-			batch, open := o.take()
+			batch, open := o.takeBatch()
 			if !open {
 				return nil
 			}

@@ -9,12 +9,12 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// posted returns an outbox that holds n envelopes, and their items. Each envelope has a key of keyLen bytes.
-func posted(t *testing.T, n, keyLen int) (*outbox, []*item) {
+// filledOutbox returns an outbox that holds n envelopes, and their items. Each envelope has a key of keyLen bytes.
+func filledOutbox(t *testing.T, n, keyLen int) (*outbox, []*outboxItem) {
 	t.Helper()
-	box, items := newOutbox(), make([]*item, n)
+	box, items := newOutbox(), make([]*outboxItem, n)
 	for i := range items {
-		items[i] = &item{envelope: &wire.Envelope{Id: uint64(i + 1), Key: make([]byte, keyLen)}}
+		items[i] = &outboxItem{envelope: &wire.Envelope{Id: uint64(i + 1), Key: make([]byte, keyLen)}}
 		if err := box.push(items[i]); err != nil {
 			t.Fatalf("%d of %d: %v", i, n, err)
 		}
@@ -23,38 +23,38 @@ func posted(t *testing.T, n, keyLen int) (*outbox, []*item) {
 }
 
 func TestFullOutboxRefusesMessages(t *testing.T) {
-	for name, n := range map[string][2]int{"envelope limit": {waitingMax, 0}, "byte limit": {waitingBytes / mebibyte, mebibyte - 100}} {
-		box, _ := posted(t, n[0], n[1])
-		if err := box.push(&item{envelope: &wire.Envelope{Key: make([]byte, n[1]+2000)}}); !errors.Is(err, register.ErrOverload) {
+	for name, n := range map[string][2]int{"envelope limit": {queuedMax, 0}, "byte limit": {queuedBytesMax / mebibyte, mebibyte - 100}} {
+		box, _ := filledOutbox(t, n[0], n[1])
+		if err := box.push(&outboxItem{envelope: &wire.Envelope{Key: make([]byte, n[1]+2000)}}); !errors.Is(err, register.ErrOverload) {
 			t.Errorf("%s: push to a full outbox returned %v, want ErrOverload", name, err)
 		}
 		for sent := 0; sent < n[0]; {
-			batch, open := box.take()
+			batch, open := box.takeBatch()
 			if batch == nil || !open {
 				t.Fatalf("%s: %d of %d were sent", name, sent, n[0])
 			}
 			sent += len(batch.GetEnvelopes())
 		}
-		if err := box.push(&item{envelope: &wire.Envelope{}}); err != nil {
+		if err := box.push(&outboxItem{envelope: &wire.Envelope{}}); err != nil {
 			t.Errorf("%s: push to the emptied outbox failed: %v", name, err)
 		}
 	}
-	if err := newOutbox().push(&item{envelope: &wire.Envelope{Key: make([]byte, envelopeMax)}}); !errors.Is(err, errTooLong) {
+	if err := newOutbox().push(&outboxItem{envelope: &wire.Envelope{Key: make([]byte, envelopeMax)}}); !errors.Is(err, errTooLong) {
 		t.Errorf("push of an oversized envelope returned %v, want errTooLong", err)
 	}
 }
 
 func TestBatchesAreBoundedAndInOrder(t *testing.T) {
-	for name, tc := range map[string]struct{ n, bytes, each int }{
-		"envelope limit":                      {3*batchEnvelopes + 7, 0, batchEnvelopes},
+	for name, tc := range map[string]struct{ n, bytes, perBatch int }{
+		"envelope limit":                      {3*batchEnvelopesMax + 7, 0, batchEnvelopesMax},
 		"byte limit":                          {50, 60 << 10, 8},
-		"one envelope exceeds the byte limit": {3, batchBytes + 1, 1},
+		"one envelope exceeds the byte limit": {3, batchBytesMax + 1, 1},
 	} {
-		box, _ := posted(t, tc.n, tc.bytes)
+		box, _ := filledOutbox(t, tc.n, tc.bytes)
 		for next := uint64(1); next <= uint64(tc.n); {
-			batch, _ := box.take()
-			if n := len(batch.GetEnvelopes()); n > tc.each || n == 0 {
-				t.Fatalf("%s: %d envelopes in a batch, want 1 to %d", name, n, tc.each)
+			batch, _ := box.takeBatch()
+			if n := len(batch.GetEnvelopes()); n > tc.perBatch || n == 0 {
+				t.Fatalf("%s: %d envelopes in a batch, want 1 to %d", name, n, tc.perBatch)
 			}
 			for _, e := range batch.GetEnvelopes() {
 				if e.GetId() != next {
@@ -63,18 +63,18 @@ func TestBatchesAreBoundedAndInOrder(t *testing.T) {
 				next++
 			}
 		}
-		if envelopes, bytes := box.waiting(); envelopes != 0 || bytes != 0 {
+		if envelopes, bytes := box.queued(); envelopes != 0 || bytes != 0 {
 			t.Errorf("%s: %d envelopes of %d bytes are left", name, envelopes, bytes)
 		}
 	}
 }
 
 func TestWithdrawnMessageIsNotSent(t *testing.T) {
-	box, items := posted(t, 3, 10)
+	box, items := filledOutbox(t, 3, 10)
 	if !box.withdraw(items[1]) {
 		t.Error("withdraw of a queued message returned false, want true")
 	}
-	batch, _ := box.take()
+	batch, _ := box.takeBatch()
 	if got := batch.GetEnvelopes(); len(got) != 2 || got[0].GetId() != 1 || got[1].GetId() != 3 {
 		t.Errorf("the batch holds %v, want envelopes 1 and 3", got)
 	}
@@ -86,14 +86,14 @@ func TestWithdrawnMessageIsNotSent(t *testing.T) {
 func TestTimeoutIncludesTimeInQueue(t *testing.T) {
 	box := newOutbox()
 	for _, left := range []time.Duration{time.Hour, -time.Hour} {
-		if err := box.push(&item{envelope: &wire.Envelope{}, deadline: time.Now().Add(left)}); err != nil {
+		if err := box.push(&outboxItem{envelope: &wire.Envelope{}, deadline: time.Now().Add(left)}); err != nil {
 			t.Fatal(err)
 		}
 	}
-	if err := box.push(&item{envelope: &wire.Envelope{}}); err != nil {
+	if err := box.push(&outboxItem{envelope: &wire.Envelope{}}); err != nil {
 		t.Fatal(err)
 	}
-	batch, _ := box.take()
+	batch, _ := box.takeBatch()
 	got := batch.GetEnvelopes()
 	if micros := got[0].GetTimeoutMicros(); micros == 0 || micros > uint64(time.Hour.Microseconds()) {
 		t.Errorf("a deadline in one hour was encoded as %d us, want a positive timeout of at most an hour", micros)
@@ -106,17 +106,17 @@ func TestTimeoutIncludesTimeInQueue(t *testing.T) {
 // A sealed outbox sends the messages that it holds. A closed one drops them.
 func TestSealedOutboxStillSendsItsMessages(t *testing.T) {
 	for _, sealed := range []bool{true, false} {
-		box, _ := posted(t, 3, 0)
+		box, _ := filledOutbox(t, 3, 0)
 		end := box.close
 		if sealed {
 			end = box.seal
 		}
 		end()
-		if err := box.push(&item{envelope: &wire.Envelope{}}); err != nil {
+		if err := box.push(&outboxItem{envelope: &wire.Envelope{}}); err != nil {
 			t.Error(err)
 		}
 		sent := 0
-		if err := box.pump(nil, func(b *wire.Batch) error { sent += len(b.GetEnvelopes()); return nil }); err != nil {
+		if err := box.sendLoop(nil, func(b *wire.Batch) error { sent += len(b.GetEnvelopes()); return nil }); err != nil {
 			t.Error(err)
 		}
 		if want := map[bool]int{true: 3, false: 0}[sealed]; sent != want {
@@ -127,26 +127,26 @@ func TestSealedOutboxStillSendsItsMessages(t *testing.T) {
 
 func TestValuesAreFetchedSeparatelyWhileAnswersQueue(t *testing.T) {
 	box := newOutbox()
-	w := &inboundOperation{requestStream: &requestStream{server: &server{peers: New(Config{})}, box: box}}
-	give := func() *wire.Copy {
-		e, err := w.buildReadAnswer(dataRecord(3), newValue([]byte("abc")), nil)
+	op := &inboundOperation{requestStream: &requestStream{server: &server{peers: New(Config{})}, outbox: box}}
+	readAnswer := func() *wire.Copy {
+		e, err := op.buildReadAnswer(dataRecord(3), newFakeBody([]byte("abc")), nil)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return e.GetCopy()
 	}
-	if give().GetLong() {
+	if readAnswer().GetLong() {
 		t.Error("a short value was marked for a separate fetch although the outbox is empty")
 	}
-	for range answersBytes/mebibyte + 1 {
-		box.force(&item{envelope: &wire.Envelope{Table: make([]byte, mebibyte)}})
+	for range answerBytesMax/mebibyte + 1 {
+		box.forcePush(&outboxItem{envelope: &wire.Envelope{Table: make([]byte, mebibyte)}})
 	}
-	if !give().GetLong() {
+	if !readAnswer().GetLong() {
 		t.Error("a value was sent inline although the outbox is backed up; want a separate fetch")
 	}
-	box.force(&item{envelope: &wire.Envelope{Id: 9, Table: make([]byte, envelopeMax)}})
+	box.forcePush(&outboxItem{envelope: &wire.Envelope{Id: 9, Table: make([]byte, envelopeMax)}})
 	var last *wire.Envelope
-	for batch, _ := box.take(); batch != nil; batch, _ = box.take() {
+	for batch, _ := box.takeBatch(); batch != nil; batch, _ = box.takeBatch() {
 		last = batch.GetEnvelopes()[len(batch.GetEnvelopes())-1]
 	}
 	if last.GetId() != 9 || last.GetFault() == nil || last.GetTable() != nil {

@@ -81,7 +81,7 @@ type Local interface {
 	// Table returns the node's ring table in its encoded form.
 	Table() []byte
 	// Digests and List describe this node's copies to another node. Each answer fits in an envelope.
-	Digests(ctx context.Context, from ring.NodeID, s inventory.Inquiry) (inventory.Digests, error)
+	Digests(ctx context.Context, from ring.NodeID, inquiry inventory.Inquiry) (inventory.Digests, error)
 	List(ctx context.Context, l inventory.Listing) (inventory.Entries, error)
 }
 
@@ -113,11 +113,11 @@ type Config struct {
 	OnPeerState func(State)
 	// Outdated is called when a peer reports that this node's data directory is stale, or that this node was removed
 	// (ErrExpelled). It receives that peer's ID and the reason that the peer gave. May be nil.
-	Outdated func(by ring.NodeID, why error)
+	Outdated func(sender ring.NodeID, reason error)
 	Events   Events
 	// OnWrongCluster is called when a node of another cluster mistakes this node for a member of that cluster. It receives
 	// the other node's name. May be nil.
-	OnWrongCluster func(by string)
+	OnWrongCluster func(sender string)
 	// Inject encodes the trace context of ctx; it returns "" if the trace is not being recorded. Extract continues the
 	// trace at the other end. Both may be nil.
 	Inject  func(ctx context.Context) string
@@ -126,12 +126,12 @@ type Config struct {
 
 // Peers holds a client for each other node, and the server that answers those nodes.
 type Peers struct {
-	config Config
-	stall  time.Duration // stallLimit; shorter in tests
-	drain  time.Duration // drainLimit; shorter in tests
+	config       Config
+	stallTimeout time.Duration // stallTimeout; shorter in tests
+	drainTimeout time.Duration // drainTimeout; shorter in tests
 
-	running  context.Context // parent context of all sessions
-	stop     context.CancelFunc
+	ctx      context.Context // parent context of all sessions
+	cancel   context.CancelFunc
 	sessions sync.WaitGroup
 	draining chan struct{} // closed when the server is told to stop
 	begun    chan struct{} // closed by Begin
@@ -146,14 +146,14 @@ type Peers struct {
 // New returns the Peers for this node. It opens no connections: Peers.To connects to each node on first use.
 func New(c Config) *Peers {
 	p := &Peers{
-		config: c, stall: stallLimit, drain: drainLimit, draining: make(chan struct{}), begun: make(chan struct{}),
+		config: c, stallTimeout: stallTimeout, drainTimeout: drainTimeout, draining: make(chan struct{}), begun: make(chan struct{}),
 		peers: map[ring.NodeID]*Peer{}, progress: map[ring.NodeID]KnownProgress{}, requestStreams: map[*requestStream]bool{},
 	}
-	p.Learn(c.Known)
+	p.MergeProgress(c.Known)
 	if !c.WaitForBegin {
 		p.Begin()
 	}
-	p.running, p.stop = context.WithCancel(context.Background())
+	p.ctx, p.cancel = context.WithCancel(context.Background())
 	return p
 }
 
@@ -176,35 +176,35 @@ func (p *Peers) To(node ring.NodeID) *Peer {
 	if _, known := p.config.Address(node); !known || node == p.config.Node {
 		return nil
 	}
-	if to := p.peers[node]; to != nil {
-		return to
+	if peer := p.peers[node]; peer != nil {
+		return peer
 	}
-	to := &Peer{peers: p, node: node}
-	to.link.Store(&linkState{since: time.Now(), cause: errNotYet})
-	p.peers[node] = to
+	peer := &Peer{peers: p, node: node}
+	peer.link.Store(&linkState{since: time.Now(), cause: errNotConnected})
+	p.peers[node] = peer
 	if !p.closed {
-		p.sessions.Go(func() { to.run(p.running) })
+		p.sessions.Go(func() { peer.run(p.ctx) })
 	}
-	return to
+	return peer
 }
 
-// ended records that a peer's reconnect loop has stopped. It forgets a peer that has left the cluster.
-func (p *Peers) ended(of *Peer) {
+// peerStopped records that a peer's reconnect loop has stopped. It forgets a peer that has left the cluster.
+func (p *Peers) peerStopped(peer *Peer) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	last := *of.link.Load()
+	last := *peer.link.Load()
 	last.session, last.cause = nil, errClosed
 	if !p.closed {
-		last.cause = errNoMember
-		delete(p.peers, of.node)
+		last.cause = errNotMember
+		delete(p.peers, peer.node)
 	}
-	of.link.Store(&last)
+	peer.link.Store(&last)
 }
 
 var (
-	errNotYet   = errors.New("not connected yet")
-	errClosed   = errors.New("this node is stopping")
-	errNoMember = errors.New("the peer is not a member any more")
+	errNotConnected = errors.New("not connected yet")
+	errClosed       = errors.New("this node is stopping")
+	errNotMember    = errors.New("the peer is not a member any more")
 )
 
 // Close ends all connections that this node has made. Pending operations fail.
@@ -212,7 +212,7 @@ func (p *Peers) Close() {
 	p.mu.Lock()
 	p.closed = true
 	p.mu.Unlock()
-	p.stop()
+	p.cancel()
 	p.sessions.Wait()
 }
 
@@ -237,8 +237,8 @@ type Status struct {
 func (p *Peers) Status() []Status {
 	p.mu.Lock()
 	list := make([]Status, 0, len(p.peers))
-	for _, to := range p.peers {
-		list = append(list, to.status())
+	for _, peer := range p.peers {
+		list = append(list, peer.status())
 	}
 	p.mu.Unlock()
 	slices.SortFunc(list, func(a, b Status) int { return cmp.Compare(a.Node, b.Node) })
@@ -297,8 +297,8 @@ func (p *Peer) KeepsLineage() bool {
 	return s != nil && s.handshake.GetLineage()
 }
 
-// down returns the error for an operation that was not sent because there is no session.
-func (st *linkState) down(node ring.NodeID) *DownError {
+// downError returns the error for an operation that was not sent because there is no session.
+func (st *linkState) downError(node ring.NodeID) *DownError {
 	return &DownError{Node: node, Since: st.since, Cause: st.cause, Unsent: true}
 }
 
@@ -307,11 +307,11 @@ func (p *Peer) status() Status {
 	s := Status{
 		Node: p.node, Since: st.since, Cause: st.cause, Start: st.start, Release: st.release, Epoch: st.epoch,
 	}
-	if on := st.session; on != nil {
-		state := on.state()
-		s.Up, s.Ready, s.State, s.Epoch, s.RTT = true, state.Ready, state.Name, state.Epoch, time.Duration(on.rtt.Load())
-		s.Queue, _ = on.box.waiting()
-		s.Pending, s.Streams = on.countInFlight()
+	if sess := st.session; sess != nil {
+		state := sess.state()
+		s.Up, s.Ready, s.State, s.Epoch, s.RTT = true, state.Ready, state.Name, state.Epoch, time.Duration(sess.rtt.Load())
+		s.Queue, _ = sess.outbox.queued()
+		s.Pending, s.Streams = sess.countInFlight()
 	}
 	return s
 }

@@ -23,100 +23,100 @@ import (
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
 const (
-	cluster  = "0123456789abcdef0123456789abcdef"
-	patience = 20 * time.Second
+	testClusterID = "0123456789abcdef0123456789abcdef"
+	testTimeout   = 20 * time.Second
 )
 
-// A double is a fake Local whose methods call its func fields. If a field is nil, the method succeeds with a default
+// A fakeLocal is a fake Local whose methods call its func fields. If a field is nil, the method succeeds with a default
 // result.
-type double struct {
+type fakeLocal struct {
 	ask     func(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	read    func(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	stage   func(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error)
 	unstage func(v register.Value)
-	carry   func(ctx context.Context, k key.Key, o register.Order) register.Report
+	execute func(ctx context.Context, k key.Key, o register.Order) register.Report
 	get     func(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error)
 	prompt  atomic.Bool
-	digests func(from ring.NodeID, s inventory.Inquiry) (inventory.Digests, error)
+	digests func(from ring.NodeID, inquiry inventory.Inquiry) (inventory.Digests, error)
 	list    func(l inventory.Listing) (inventory.Entries, error)
 	ready   atomic.Bool
 	epoch   atomic.Uint64
 	table   []byte
 }
 
-func (d *double) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	if d.ask == nil {
+func (f *fakeLocal) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
+	if f.ask == nil {
 		return register.Answer{Reply: register.Shown}, nil
 	}
-	return d.ask(ctx, k, m)
+	return f.ask(ctx, k, m)
 }
 
-func (d *double) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	if d.read == nil {
+func (f *fakeLocal) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	if f.read == nil {
 		return register.Record{}, nil, nil
 	}
-	return d.read(ctx, k)
+	return f.read(ctx, k)
 }
 
-func (d *double) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	if d.stage == nil {
+func (f *fakeLocal) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	if f.stage == nil {
 		n, err := io.Copy(io.Discard, body)
 		return register.Value{Length: n, Stage: id}, err
 	}
-	return d.stage(ctx, id, body, size)
+	return f.stage(ctx, id, body, size)
 }
 
-func (d *double) Unstage(v register.Value) {
-	if d.unstage != nil {
-		d.unstage(v)
+func (f *fakeLocal) Unstage(v register.Value) {
+	if f.unstage != nil {
+		f.unstage(v)
 	}
 }
 
-func (d *double) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {
-	if d.carry == nil {
+func (f *fakeLocal) Execute(ctx context.Context, k key.Key, o register.Order) register.Report {
+	if f.execute == nil {
 		return register.Report{}
 	}
-	return d.carry(ctx, k, o)
+	return f.execute(ctx, k, o)
 }
 
-func (d *double) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
-	if d.get == nil {
+func (f *fakeLocal) Get(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
+	if f.get == nil {
 		return register.Record{}, nil, nil
 	}
-	return d.get(ctx, k)
+	return f.get(ctx, k)
 }
 
-func (d *double) CanAnswerNow(key.Key, register.Message, bool) bool { return d.prompt.Load() }
+func (f *fakeLocal) CanAnswerNow(key.Key, register.Message, bool) bool { return f.prompt.Load() }
 
-func (d *double) Digests(_ context.Context, from ring.NodeID, s inventory.Inquiry) (inventory.Digests, error) {
-	if d.digests == nil {
+func (f *fakeLocal) Digests(_ context.Context, from ring.NodeID, inquiry inventory.Inquiry) (inventory.Digests, error) {
+	if f.digests == nil {
 		return inventory.Digests{}, nil
 	}
-	return d.digests(from, s)
+	return f.digests(from, inquiry)
 }
 
-func (d *double) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
-	if d.list == nil {
+func (f *fakeLocal) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
+	if f.list == nil {
 		return inventory.Entries{}, nil
 	}
-	return d.list(l)
+	return f.list(l)
 }
 
-func (d *double) State() State {
-	return State{Ready: d.ready.Load(), Epoch: d.epoch.Load(), Clock: clockShown}
+func (f *fakeLocal) State() State {
+	return State{Ready: f.ready.Load(), Epoch: f.epoch.Load(), Clock: fakeClockTime}
 }
 
-// clockShown is the clock reading that every double reports.
-const clockShown = 4711
+// fakeClockTime is the clock reading that every double reports.
+const fakeClockTime = 4711
 
-func (d *double) Table() []byte { return d.table }
+func (f *fakeLocal) Table() []byte { return f.table }
 
 // A node is one running instance of a node, listening on a loopback port.
 type node struct {
 	*Peers
-	local *double
-	end   func() // ends the server
-	done  chan error
+	local        *fakeLocal
+	cancelServer func() // ends the server
+	done         chan error
 }
 
 // A network maps the IDs of a test's nodes to their addresses.
@@ -146,29 +146,29 @@ func (n *network) set(id ring.NodeID, address string) {
 
 // config returns the default configuration of a node.
 func (n *network) config(id ring.NodeID, start uint64) Config {
-	d := &double{}
-	d.ready.Store(true)
-	d.epoch.Store(1)
-	return Config{Cluster: cluster, Node: id, Name: id.String(), Version: "test", Start: start, Past: Progress{Start: start - 1, Epoch: 1}, Address: n.address, Local: d}
+	f := &fakeLocal{}
+	f.ready.Store(true)
+	f.epoch.Store(1)
+	return Config{Cluster: testClusterID, Node: id, Name: id.String(), Version: "test", Start: start, Past: Progress{Start: start - 1, Epoch: 1}, Address: n.address, Local: f}
 }
 
 // start runs a node until the test ends. A restarted node listens at its previous address.
 func (n *network) start(c Config) *node {
 	n.t.Helper()
-	at := "127.0.0.1:0"
-	if known, is := n.address(c.Node); is {
-		at = known
+	address := "127.0.0.1:0"
+	if known, ok := n.address(c.Node); ok {
+		address = known
 	}
 	var l net.Listener
 	eventually(n.t, func() (err error) {
-		l, err = net.Listen("tcp", at)
+		l, err = net.Listen("tcp", address)
 		return err
 	})
 	n.set(c.Node, l.Addr().String())
 	started := &node{Peers: New(c), done: make(chan error, 1)}
-	started.local, _ = c.Local.(*double)
+	started.local, _ = c.Local.(*fakeLocal)
 	ctx, cancel := context.WithCancel(context.Background())
-	started.end = cancel
+	started.cancelServer = cancel
 	go func() { started.done <- started.Serve(ctx, l) }()
 	n.t.Cleanup(func() {
 		started.Close()
@@ -180,14 +180,14 @@ func (n *network) start(c Config) *node {
 // stop ends the node's server.
 func (n *node) stop(t testing.TB) {
 	t.Helper()
-	n.end()
+	n.cancelServer()
 	select {
 	case err := <-n.done:
 		if err != nil {
 			t.Errorf("the server ended with %v", err)
 		}
 		n.done <- nil
-	case <-time.After(patience):
+	case <-time.After(testTimeout):
 		t.Error("timed out waiting for the server to stop")
 	}
 }
@@ -195,13 +195,13 @@ func (n *node) stop(t testing.TB) {
 // kill ends the node at once, as a crash of its process would.
 func (n *node) kill(t testing.TB) {
 	t.Helper()
-	n.Peers.drain = 0
+	n.Peers.drainTimeout = 0
 	n.Close()
 	n.stop(t)
 }
 
-// pair starts nodes 1 and 2. It returns node 2 and the Peer through which node 1 calls node 2.
-func pair(t testing.TB, change func(c *Config)) (*node, *Peer) {
+// startPair starts nodes 1 and 2. It returns node 2 and the Peer through which node 1 calls node 2.
+func startPair(t testing.TB, change func(c *Config)) (*node, *Peer) {
 	t.Helper()
 	network := newNetwork(t)
 	c := network.config(2, 1)
@@ -210,11 +210,11 @@ func pair(t testing.TB, change func(c *Config)) (*node, *Peer) {
 	}
 	server := network.start(c)
 	client := network.start(network.config(1, 1))
-	return server, up(t, client.To(2))
+	return server, waitUp(t, client.To(2))
 }
 
-// up waits until a peer is up.
-func up(t testing.TB, p *Peer) *Peer {
+// waitUp waits until a peer is up.
+func waitUp(t testing.TB, p *Peer) *Peer {
 	t.Helper()
 	eventually(t, func() error {
 		if !p.Up() {
@@ -228,7 +228,7 @@ func up(t testing.TB, p *Peer) *Peer {
 // eventually polls until check returns nil.
 func eventually(t testing.TB, check func() error) {
 	t.Helper()
-	deadline := time.Now().Add(patience)
+	deadline := time.Now().Add(testTimeout)
 	for tick := time.NewTicker(time.Millisecond); ; <-tick.C {
 		err := check()
 		if err == nil {
@@ -241,19 +241,19 @@ func eventually(t testing.TB, check func() error) {
 	}
 }
 
-// A value is an in-memory body that records whether it was closed.
-type value struct {
+// A fakeBody is an in-memory body that records whether it was closed.
+type fakeBody struct {
 	bytes.Reader
 	closed atomic.Bool
 }
 
-func newValue(b []byte) *value {
-	v := &value{}
+func newFakeBody(b []byte) *fakeBody {
+	v := &fakeBody{}
 	v.Reset(b)
 	return v
 }
 
-func (v *value) Close() error {
+func (v *fakeBody) Close() error {
 	v.closed.Store(true)
 	return nil
 }

@@ -37,16 +37,16 @@ type KnownProgress struct {
 
 // DescribeLead describes how h is ahead of a data directory with progress p. It returns "" if h is not ahead. A directory
 // that is behind is an old copy, and lacks writes that the node has acknowledged.
-func (h KnownProgress) DescribeLead(p Progress) string {
+func (k KnownProgress) DescribeLead(p Progress) string {
 	switch {
-	case h.Start > p.Start:
-		return fmt.Sprintf("the directory was last used with start number %d, but start %d was already seen", p.Start, h.Start)
-	case h.Start == p.Start && h.Life != p.Life && h.Life != "" && p.Life != "":
-		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", h.Start)
-	case h.LSN > p.LSN:
-		return fmt.Sprintf("its journal ends at %#x, but the later position %#x was already seen", p.LSN, h.LSN)
-	case h.Epoch > p.Epoch:
-		return fmt.Sprintf("its ring table has epoch %d, but the node previously reported epoch %d", p.Epoch, h.Epoch)
+	case k.Start > p.Start:
+		return fmt.Sprintf("the directory was last used with start number %d, but start %d was already seen", p.Start, k.Start)
+	case k.Start == p.Start && k.Life != p.Life && k.Life != "" && p.Life != "":
+		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", k.Start)
+	case k.LSN > p.LSN:
+		return fmt.Sprintf("its journal ends at %#x, but the later position %#x was already seen", p.LSN, k.LSN)
+	case k.Epoch > p.Epoch:
+		return fmt.Sprintf("its ring table has epoch %d, but the node previously reported epoch %d", p.Epoch, k.Epoch)
 	}
 	return ""
 }
@@ -54,19 +54,19 @@ func (h KnownProgress) DescribeLead(p Progress) string {
 // The method "and" merges two progress reports about the same node. Normally the later life wins. But if the LSN went
 // backwards between the two lives, the later life must have run from an old copy of the directory. In that case the
 // earlier life's progress is kept.
-func (h KnownProgress) and(o KnownProgress) KnownProgress {
-	first, then := h, o
-	if o.Start < h.Start {
-		first, then = o, h
+func (k KnownProgress) merge(other KnownProgress) KnownProgress {
+	earlier, later := k, other
+	if other.Start < k.Start {
+		earlier, later = other, k
 	}
-	if first.Start < then.Start && then.Began < first.LSN {
-		return first
+	if earlier.Start < later.Start && later.Began < earlier.LSN {
+		return earlier
 	}
-	if first.Start == then.Start && then.Life == "" {
-		then.Life = first.Life
+	if earlier.Start == later.Start && later.Life == "" {
+		later.Life = earlier.Life
 	}
-	then.LSN, then.Epoch, then.At = max(h.LSN, o.LSN), max(h.Epoch, o.Epoch), max(h.At, o.At)
-	return then
+	later.LSN, later.Epoch, later.At = max(k.LSN, other.LSN), max(k.Epoch, other.Epoch), max(k.At, other.At)
+	return later
 }
 
 // Known returns the known progress of all other nodes, sorted by node number. Pass the result as Config.Known after a
@@ -77,16 +77,16 @@ func (p *Peers) Known() []KnownProgress {
 	return slices.SortedFunc(maps.Values(p.progress), func(a, b KnownProgress) int { return cmp.Compare(a.Node, b.Node) })
 }
 
-// Learn merges progress reports from other nodes. It ignores reports about this node.
-func (p *Peers) Learn(progress []KnownProgress) {
+// MergeProgress merges progress reports from other nodes. It ignores reports about this node.
+func (p *Peers) MergeProgress(progress []KnownProgress) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, h := range progress {
-		if was, known := p.progress[h.Node]; known {
-			h = was.and(h)
+	for _, k := range progress {
+		if prev, known := p.progress[k.Node]; known {
+			k = prev.merge(k)
 		}
-		if h.Node != p.config.Node {
-			p.progress[h.Node] = h
+		if k.Node != p.config.Node {
+			p.progress[k.Node] = k
 		}
 	}
 }
@@ -95,33 +95,33 @@ func (p *Peers) Learn(progress []KnownProgress) {
 func (p *Peers) recordProgress(node ring.NodeID, lsn, epoch uint64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if was := p.progress[node]; lsn > was.LSN || epoch > was.Epoch {
-		was.LSN, was.Epoch, was.At = max(lsn, was.LSN), max(epoch, was.Epoch), time.Now().Unix()
-		p.progress[node] = was
+	if prev := p.progress[node]; lsn > prev.LSN || epoch > prev.Epoch {
+		prev.LSN, prev.Epoch, prev.At = max(lsn, prev.LSN), max(epoch, prev.Epoch), time.Now().Unix()
+		p.progress[node] = prev
 	}
 }
 
 // checkProgress checks that the handshake h comes from the sender's newest life, and not from an old copy of its
 // directory. If so, checkProgress records that life and returns "". Otherwise it returns the reason for refusal.
 // knownStart is the sender's highest known start number, from Config.Started. The caller holds mu.
-func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (why string) {
+func (p *Peers) checkProgress(h *wire.Hello, knownStart uint64) (reason string) {
 	past := h.GetPast()
-	was := p.progress[ring.NodeID(h.GetNode())]
+	prev := p.progress[ring.NodeID(h.GetNode())]
 	switch {
-	case h.GetStart() < max(was.Start, knownStart):
-		return fmt.Sprintf("the process has start number %d, but start %d was already seen", h.GetStart(), max(was.Start, knownStart))
-	case h.GetStart() == was.Start && h.GetLife() != was.Life && h.GetLife() != "" && was.Life != "":
-		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", was.Start)
-	case h.GetStart() == was.Start:
+	case h.GetStart() < max(prev.Start, knownStart):
+		return fmt.Sprintf("the process has start number %d, but start %d was already seen", h.GetStart(), max(prev.Start, knownStart))
+	case h.GetStart() == prev.Start && h.GetLife() != prev.Life && h.GetLife() != "" && prev.Life != "":
+		return fmt.Sprintf("a process with the same start number (%d) was already seen using another copy of the directory", prev.Start)
+	case h.GetStart() == prev.Start:
 		return ""
 	case past != nil:
-		if why := was.DescribeLead(Progress{past.GetStart(), past.GetLife(), past.GetMark(), past.GetEpoch()}); why != "" {
-			return why
+		if reason := prev.DescribeLead(Progress{past.GetStart(), past.GetLife(), past.GetMark(), past.GetEpoch()}); reason != "" {
+			return reason
 		}
 	}
-	now := KnownProgress{Node: ring.NodeID(h.GetNode()), Began: max(was.LSN, past.GetMark()), At: time.Now().Unix()}
-	now.Progress = Progress{h.GetStart(), h.GetLife(), now.Began, max(was.Epoch, past.GetEpoch())}
-	p.progress[now.Node] = now
+	current := KnownProgress{Node: ring.NodeID(h.GetNode()), Began: max(prev.LSN, past.GetMark()), At: time.Now().Unix()}
+	current.Progress = Progress{h.GetStart(), h.GetLife(), current.Began, max(prev.Epoch, past.GetEpoch())}
+	p.progress[current.Node] = current
 	return ""
 }
 
@@ -164,13 +164,13 @@ func (s *server) Recall(ctx context.Context, _ *wire.Question) (*wire.Memory, er
 	header, _ := metadata.FromIncomingContext(ctx)
 	h, err := decodeHandshake(header)
 	if err == nil {
-		err = s.peers.identify(h)
+		err = s.peers.checkSender(h)
 	}
 	if err == nil {
 		err = s.peers.checkRecipient(h)
 	}
 	if err != nil {
-		s.peers.refused(err, remote(ctx))
+		s.peers.reportRefusal(err, remoteAddr(ctx))
 		return nil, err
 	}
 	m := &wire.Memory{}

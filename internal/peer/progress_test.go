@@ -15,7 +15,7 @@ import (
 )
 
 func TestOutdatedDirectoryIsDetected(t *testing.T) {
-	heard := KnownProgress{Node: 2, Progress: Progress{Start: 5, Life: "e", LSN: 100, Epoch: 7}}
+	progress := KnownProgress{Node: 2, Progress: Progress{Start: 5, Life: "e", LSN: 100, Epoch: 7}}
 	for _, tc := range []struct {
 		name string
 		past Progress
@@ -31,7 +31,7 @@ func TestOutdatedDirectoryIsDetected(t *testing.T) {
 		{"the ring table is older", Progress{5, "e", 100, 6}, "epoch 6"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			if got := heard.DescribeLead(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
+			if got := progress.DescribeLead(tc.past); (got == "") != (tc.want == "") || !strings.Contains(got, tc.want) {
 				t.Errorf("Beyond says %q, want %q", got, tc.want)
 			}
 		})
@@ -51,7 +51,7 @@ func TestKnownProgressIsMerged(t *testing.T) {
 		{"the node restarted from an older copy of its directory", life(5, 10, 50), life(6, 49, 90), life(5, 10, 50)},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			for _, got := range []KnownProgress{tc.a.and(tc.b), tc.b.and(tc.a)} {
+			for _, got := range []KnownProgress{tc.a.merge(tc.b), tc.b.merge(tc.a)} {
 				if got != tc.want {
 					t.Errorf("merged progress is %+v, want %+v", got, tc.want)
 				}
@@ -60,9 +60,9 @@ func TestKnownProgressIsMerged(t *testing.T) {
 	}
 }
 
-// remembering returns the configuration of a node whose data directory records start number prevStart and journal
+// configWithProgress returns the configuration of a node whose data directory records start number prevStart and journal
 // position lsn.
-func (n *network) remembering(id ring.NodeID, start, prevStart, lsn uint64) Config {
+func (n *network) configWithProgress(id ring.NodeID, start, prevStart, lsn uint64) Config {
 	c := n.config(id, start)
 	c.Life, c.Past = "life", Progress{Start: prevStart, Life: "life", LSN: lsn, Epoch: 1}
 	c.LSN = func() uint64 { return lsn }
@@ -71,11 +71,11 @@ func (n *network) remembering(id ring.NodeID, start, prevStart, lsn uint64) Conf
 
 func TestAnswersCarryProgress(t *testing.T) {
 	network := newNetwork(t)
-	c := network.remembering(2, 1, 0, 10)
+	c := network.configWithProgress(2, 1, 0, 10)
 	network.start(c)
-	client := network.start(network.remembering(1, 1, 0, 20))
-	to := up(t, client.To(2))
-	if _, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
+	client := network.start(network.configWithProgress(1, 1, 0, 20))
+	peer := waitUp(t, client.To(2))
+	if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
 		t.Fatal(err)
 	}
 	want := []KnownProgress{{Node: 2, Progress: Progress{Start: 1, Life: "life", LSN: 10, Epoch: 1}, Began: 10}}
@@ -90,29 +90,29 @@ func TestAnswersCarryProgress(t *testing.T) {
 
 func TestWaitingNodeAnswersOnlyRecall(t *testing.T) {
 	network := newNetwork(t)
-	c := network.remembering(2, 3, 2, 10)
+	c := network.configWithProgress(2, 3, 2, 10)
 	c.WaitForBegin = true
 	c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 8, Life: "life", LSN: 70, Epoch: 1}, Began: 60, At: 1000}}
-	waits := network.start(c)
-	c = network.remembering(1, 9, 8, 80)
+	waitingNode := network.start(c)
+	c = network.configWithProgress(1, 9, 8, 80)
 	client := network.start(c)
 	address, _ := network.address(2)
 	got, err := client.Recall(t.Context(), 2, address)
-	if err != nil || !reflect.DeepEqual(got, waits.config.Known) {
+	if err != nil || !reflect.DeepEqual(got, waitingNode.config.Known) {
 		t.Errorf("Recall = %+v, %v; want the waiting node's Config.Known", got, err)
 	}
-	to := client.To(2)
+	peer := client.To(2)
 	eventually(t, func() error {
-		if cause := to.link.Load().cause; !strings.Contains(cause.Error(), "it is starting") {
+		if cause := peer.link.Load().cause; !strings.Contains(cause.Error(), "it is starting") {
 			return cause
 		}
 		return nil
 	})
-	if got := waits.Known(); !reflect.DeepEqual(got, waits.config.Known) {
+	if got := waitingNode.Known(); !reflect.DeepEqual(got, waitingNode.config.Known) {
 		t.Errorf("the waiting node's Known() changed to %+v; want it to ignore its callers' progress", got)
 	}
-	waits.Begin()
-	up(t, to)
+	waitingNode.Begin()
+	waitUp(t, peer)
 
 	stranger := network.config(1, 1)
 	stranger.Cluster = strings.Repeat("f", 32)
@@ -137,28 +137,28 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 		{"another copy", Progress{Start: 7, Life: "other", LSN: 90, Epoch: 1}, "another copy"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			seen := &refusals{}
+			seen := &refusalRecorder{}
 			network := newNetwork(t)
-			c := network.remembering(2, 1, 0, 0)
-			c.Events.Refused = seen.refused
+			c := network.configWithProgress(2, 1, 0, 0)
+			c.Events.Refused = seen.record
 			c.Known = []KnownProgress{{Node: 1, Progress: Progress{Start: 7, Life: "seven", LSN: 70, Epoch: 1}}}
 			network.start(c)
-			c = network.remembering(1, 8, 0, 0)
+			c = network.configWithProgress(1, 8, 0, 0)
 			c.Past = tc.past
-			told := make(chan error, 100)
-			c.Outdated = func(by ring.NodeID, why error) {
-				if by != 2 {
-					t.Errorf("%v reported the outdated directory, want n2", by)
+			outdated := make(chan error, 100)
+			c.Outdated = func(sender ring.NodeID, reason error) {
+				if sender != 2 {
+					t.Errorf("%v reported the outdated directory, want n2", sender)
 				}
 				select {
-				case told <- why:
+				case outdated <- reason:
 				default:
 				}
 			}
 			client := network.start(c)
 			checkUnreachable(t, client.To(2))
-			if why := <-told; !strings.Contains(why.Error(), tc.want) {
-				t.Errorf("Outdated was called with %v, want an error containing %q", why, tc.want)
+			if reason := <-outdated; !strings.Contains(reason.Error(), tc.want) {
+				t.Errorf("Outdated was called with %v, want an error containing %q", reason, tc.want)
 			}
 			seen.await(t, ReasonStale)
 		})
@@ -169,13 +169,13 @@ func TestPeersReportOutdatedDirectory(t *testing.T) {
 // instance's answers must not count.
 func TestLaterLifeEndsSessionWithEarlierOne(t *testing.T) {
 	network := newNetwork(t)
-	client := network.start(network.remembering(1, 1, 0, 0))
-	network.start(network.remembering(2, 1, 0, 10))
-	to := up(t, client.To(2))
-	first := to.link.Load().session
-	later := New(network.remembering(2, 2, 1, 10)) // the new instance does not listen at the known address
+	client := network.start(network.configWithProgress(1, 1, 0, 0))
+	network.start(network.configWithProgress(2, 1, 0, 10))
+	peer := waitUp(t, client.To(2))
+	first := peer.link.Load().session
+	later := New(network.configWithProgress(2, 2, 1, 10)) // the new instance does not listen at the known address
 	defer later.Close()
-	up(t, later.To(1))
+	waitUp(t, later.To(1))
 	eventually(t, func() error {
 		if !first.ended() {
 			return errors.New("the session with the old instance is still open")
@@ -200,7 +200,7 @@ func TestPeerWithoutRecallCountsAsAnswered(t *testing.T) {
 	network.set(2, l.Addr().String())
 	client := New(network.config(1, 1))
 	defer client.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	defer cancel()
 	if got, err := client.Recall(ctx, 2, l.Addr().String()); err != nil || got != nil {
 		t.Errorf("Recall = %v, %v; want nil, nil", got, err)

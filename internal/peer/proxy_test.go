@@ -12,11 +12,11 @@ type proxy struct {
 	listener net.Listener
 	target   string
 
-	mu     sync.Mutex
-	flow   *sync.Cond // uses mu
-	silent bool
-	conns  map[net.Conn]bool
-	all    sync.WaitGroup
+	mu      sync.Mutex
+	resumed *sync.Cond // uses mu
+	silent  bool
+	conns   map[net.Conn]bool
+	wg      sync.WaitGroup
 }
 
 func newProxy(t testing.TB, target string) *proxy {
@@ -26,13 +26,13 @@ func newProxy(t testing.TB, target string) *proxy {
 		t.Fatal(err)
 	}
 	p := &proxy{listener: l, target: target, conns: map[net.Conn]bool{}}
-	p.flow = sync.NewCond(&p.mu)
-	p.all.Go(p.accept)
+	p.resumed = sync.NewCond(&p.mu)
+	p.wg.Go(p.accept)
 	t.Cleanup(func() {
 		l.Close()
 		p.setSilent(false)
 		p.cut()
-		p.all.Wait()
+		p.wg.Wait()
 	})
 	return p
 }
@@ -53,8 +53,8 @@ func (p *proxy) accept() {
 		p.mu.Lock()
 		p.conns[from], p.conns[to] = true, true
 		p.mu.Unlock()
-		p.all.Go(func() { p.copy(from, to) })
-		p.all.Go(func() { p.copy(to, from) })
+		p.wg.Go(func() { p.copy(from, to) })
+		p.wg.Go(func() { p.copy(to, from) })
 	}
 }
 
@@ -69,7 +69,7 @@ func (p *proxy) copy(from, to net.Conn) {
 		}
 		p.mu.Lock()
 		for p.silent {
-			p.flow.Wait()
+			p.resumed.Wait()
 		}
 		p.mu.Unlock()
 		if _, err := to.Write(b[:n]); err != nil {
@@ -83,7 +83,7 @@ func (p *proxy) setSilent(silent bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.silent = silent
-	p.flow.Broadcast()
+	p.resumed.Broadcast()
 }
 
 // cut breaks all connections.

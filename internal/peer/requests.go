@@ -17,42 +17,42 @@ import (
 // A requestStream serves the stream on which another node sends its requests in batches. Long values use other streams.
 type requestStream struct {
 	*server
-	from   *wire.Hello
-	stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]
-	ctx    context.Context // parent context of the operations; ends with the stream
-	box    *outbox         // queues the answers
-	works  sync.WaitGroup  // counts running operations
+	hello      *wire.Hello
+	stream     grpc.BidiStreamingServer[wire.Batch, wire.Batch]
+	ctx        context.Context // parent context of the operations; ends with the stream
+	outbox     *outbox         // queues the answers
+	operations sync.WaitGroup  // counts running operations
 
-	mu      sync.Mutex // guards the fields below
-	running map[uint64]context.CancelFunc
-	stops   bool          // new operations are refused
-	broken  chan struct{} // closed once cause is set
-	cause   error         // why the server ends the stream
+	mu       sync.Mutex // guards the fields below
+	running  map[uint64]context.CancelFunc
+	stopping bool          // new operations are refused
+	aborted  chan struct{} // closed once cause is set
+	cause    error         // why the server ends the stream
 }
 
 // Talk serves the operations of a remote node (the caller) until that node closes the stream. When this node begins to
 // shut down, Talk refuses new operations and notifies the caller. The caller then closes the stream.
 func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) error {
-	t := &requestStream{
-		server: s, from: caller(stream.Context()), stream: stream, box: newOutbox(),
-		running: map[uint64]context.CancelFunc{}, broken: make(chan struct{}),
+	rs := &requestStream{
+		server: s, hello: callerHello(stream.Context()), stream: stream, outbox: newOutbox(),
+		running: map[uint64]context.CancelFunc{}, aborted: make(chan struct{}),
 	}
 	var cancel context.CancelFunc
-	t.ctx, cancel = context.WithCancel(stream.Context())
-	s.registerStream(t)
-	defer s.leave(t)
-	said := make(chan error, 1)
-	t.server.works.Go(func() { said <- t.box.pump(t.ctx.Done(), t.send) })
-	err := t.serve()
-	t.stop()
+	rs.ctx, cancel = context.WithCancel(stream.Context())
+	s.registerStream(rs)
+	defer s.unregisterStream(rs)
+	sendDone := make(chan error, 1)
+	rs.server.wg.Go(func() { sendDone <- rs.outbox.sendLoop(rs.ctx.Done(), rs.send) })
+	err := rs.serve()
+	rs.stop()
 	if err != nil {
 		cancel() // the stream has failed, so abort the running operations
-		t.box.close()
+		rs.outbox.close()
 	}
-	t.works.Wait()
-	t.box.seal()
-	if failed := <-said; err == nil {
-		err = failed
+	rs.operations.Wait()
+	rs.outbox.seal()
+	if sendErr := <-sendDone; err == nil {
+		err = sendErr
 	}
 	cancel()
 	return err
@@ -60,89 +60,89 @@ func (s *server) Talk(stream grpc.BidiStreamingServer[wire.Batch, wire.Batch]) e
 
 // registerStream registers the stream. It also ends any streams that the same node opened before it restarted, since
 // the old process should no longer be running.
-func (s *server) registerStream(t *requestStream) {
+func (s *server) registerStream(rs *requestStream) {
 	p := s.peers
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for other := range p.requestStreams {
-		if other.from.GetNode() == t.from.GetNode() && other.from.GetStart() < t.from.GetStart() {
-			other.giveUp(&refusal{ReasonStale, ring.NodeID(t.from.GetNode()).String() + " has restarted"})
+		if other.hello.GetNode() == rs.hello.GetNode() && other.hello.GetStart() < rs.hello.GetStart() {
+			other.abort(&refusal{ReasonStale, ring.NodeID(rs.hello.GetNode()).String() + " has restarted"})
 		}
 	}
-	p.requestStreams[t] = true
+	p.requestStreams[rs] = true
 }
 
-func (s *server) leave(t *requestStream) {
+func (s *server) unregisterStream(rs *requestStream) {
 	s.peers.mu.Lock()
 	defer s.peers.mu.Unlock()
-	delete(s.peers.requestStreams, t)
+	delete(s.peers.requestStreams, rs)
 }
 
-// giveUp ends the stream with an error.
-func (t *requestStream) giveUp(cause error) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.cause == nil {
-		t.cause = cause
-		close(t.broken)
+// abort ends the stream with an error.
+func (rs *requestStream) abort(cause error) {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.cause == nil {
+		rs.cause = cause
+		close(rs.aborted)
 	}
 }
 
-func (t *requestStream) send(b *wire.Batch) error {
+func (rs *requestStream) send(b *wire.Batch) error {
 	for _, e := range b.GetEnvelopes() {
-		t.peers.config.Events.reportEnvelope(e.GetKind(), true)
+		rs.peers.config.Events.reportEnvelope(e.GetKind(), true)
 	}
-	b.Mark = t.peers.lsn()
-	return t.stream.Send(b)
+	b.Mark = rs.peers.lsn()
+	return rs.stream.Send(b)
 }
 
 // serve starts the operations that arrive. It returns nil once the caller has closed its side of the stream.
-func (t *requestStream) serve() error {
-	received := make(chan error, 1)
-	t.server.works.Go(func() { received <- t.receive() })
-	draining := t.peers.draining
+func (rs *requestStream) serve() error {
+	receiveDone := make(chan error, 1)
+	rs.server.wg.Go(func() { receiveDone <- rs.receive() })
+	draining := rs.peers.draining
 	for {
 		select {
-		case err := <-received:
+		case err := <-receiveDone:
 			return err
-		case <-t.broken:
-			return t.cause
+		case <-rs.aborted:
+			return rs.cause
 		case <-draining:
 			draining = nil
-			t.stop()
-			t.box.announce()
+			rs.stop()
+			rs.outbox.announceStopping()
 		}
 	}
 }
 
 // stop makes the stream refuse new operations.
-func (t *requestStream) stop() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.stops = true
+func (rs *requestStream) stop() {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	rs.stopping = true
 }
 
-func (t *requestStream) receive() error {
-	var last uint64 // highest journal position (LSN) that the caller has reported
+func (rs *requestStream) receive() error {
+	var lastLSN uint64 // highest journal position (LSN) that the caller has reported
 	for {
-		batch, err := t.stream.Recv()
+		batch, err := rs.stream.Recv()
 		if err == io.EOF {
 			return nil
 		}
 		if err != nil {
 			return err
 		}
-		if lsn := batch.GetMark(); lsn > last {
-			last = lsn
-			t.peers.recordProgress(ring.NodeID(t.from.GetNode()), lsn, 0)
+		if lsn := batch.GetMark(); lsn > lastLSN {
+			lastLSN = lsn
+			rs.peers.recordProgress(ring.NodeID(rs.hello.GetNode()), lsn, 0)
 		}
-		if n := len(batch.GetEnvelopes()); n > batchEnvelopes {
-			return &refusal{ReasonMalformed, fmt.Sprintf("the batch has %d envelopes; at most %d are allowed", n, batchEnvelopes)}
+		if n := len(batch.GetEnvelopes()); n > batchEnvelopesMax {
+			return &refusal{ReasonMalformed, fmt.Sprintf("the batch has %d envelopes; at most %d are allowed", n, batchEnvelopesMax)}
 		}
 		for _, e := range batch.GetEnvelopes() {
-			t.begin(e)
+			rs.dispatch(e)
 		}
-		if err := t.applyBackpressure(); err != nil {
+		if err := rs.applyBackpressure(); err != nil {
 			return err
 		}
 	}
@@ -151,66 +151,66 @@ func (t *requestStream) receive() error {
 // applyBackpressure applies backpressure: it blocks while too many answers are queued for the caller. Refusing
 // operations would not bound the queue, because refusals are answers too. So the server stops reading new operations
 // instead.
-func (t *requestStream) applyBackpressure() error {
+func (rs *requestStream) applyBackpressure() error {
 	for {
-		if n, _ := t.box.waiting(); n < answersMax {
+		if n, _ := rs.outbox.queued(); n < answersMax {
 			return nil
 		}
 		select {
-		case <-time.After(watchTick):
-		case <-t.ctx.Done():
-			return t.ctx.Err()
+		case <-time.After(silenceCheckInterval):
+		case <-rs.ctx.Done():
+			return rs.ctx.Err()
 		}
 	}
 }
 
-// begin starts one operation, or cancels one.
-func (t *requestStream) begin(e *wire.Envelope) {
-	t.peers.config.Events.reportEnvelope(e.GetKind(), false)
+// dispatch starts one operation, or cancels one.
+func (rs *requestStream) dispatch(e *wire.Envelope) {
+	rs.peers.config.Events.reportEnvelope(e.GetKind(), false)
 	if e.GetKind() == wire.Kind_CANCEL {
-		t.mu.Lock()
-		cancel := t.running[e.GetId()]
-		t.mu.Unlock()
+		rs.mu.Lock()
+		cancel := rs.running[e.GetId()]
+		rs.mu.Unlock()
 		if cancel != nil {
 			cancel()
 		}
 		return
 	}
-	w := &inboundOperation{requestStream: t, envelope: e}
-	if w.tryInline() {
+	op := &inboundOperation{requestStream: rs, envelope: e}
+	if op.tryInline() {
 		return
 	}
-	w.ctx, w.cancel = t.context(e)
-	if err := t.trackOperation(w); err != nil {
-		w.cancel()
-		w.refuse(err)
+	op.ctx, op.cancel = rs.operationContext(e)
+	if err := rs.trackOperation(op); err != nil {
+		op.cancel()
+		op.refuse(err)
 		return
 	}
-	go w.run()
+	go op.run()
 }
 
-// context returns the context of an operation, with its trace and its timeout.
-func (t *requestStream) context(e *wire.Envelope) (context.Context, context.CancelFunc) {
-	ctx := t.traced(e)
+// operationContext returns the context of an operation, with its trace and its timeout.
+func (rs *requestStream) operationContext(e *wire.Envelope) (context.Context, context.CancelFunc) {
+	ctx := rs.traceContext(e)
 	if e.GetTimeoutMicros() == 0 {
 		return context.WithCancel(ctx)
 	}
-	return context.WithTimeout(ctx, time.Duration(min(e.GetTimeoutMicros(), uint64(timeoutMost.Microseconds())))*time.Microsecond)
+	return context.WithTimeout(ctx, time.Duration(min(e.GetTimeoutMicros(), uint64(requestTimeoutMax.Microseconds())))*time.Microsecond)
 }
 
-// traced returns the stream's context with the operation's trace attached.
-func (t *requestStream) traced(e *wire.Envelope) context.Context {
+// traceContext returns the stream's context with the operation's trace attached.
+func (rs *requestStream) traceContext(e *wire.Envelope) context.Context {
 	if e.GetTraceparent() == "" {
-		return t.ctx
+		return rs.ctx
 	}
-	return t.peers.extract(t.ctx, e.GetTraceparent())
+	return rs.peers.extract(rs.ctx, e.GetTraceparent())
 }
 
 // admit returns register.ErrStopped if the stream refuses new operations.
-func (t *requestStream) admit() error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.stops {
+func (rs *requestStream) admit() error {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	if rs.stopping {
 		return register.ErrStopped
 	}
 	return nil
@@ -218,19 +218,19 @@ func (t *requestStream) admit() error {
 
 // trackOperation adds w to t.running. It fails if the stream is stopping, too many operations are running, or w's ID is
 // in use.
-func (t *requestStream) trackOperation(w *inboundOperation) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	id := w.envelope.GetId()
+func (rs *requestStream) trackOperation(op *inboundOperation) error {
+	rs.mu.Lock()
+	defer rs.mu.Unlock()
+	id := op.envelope.GetId()
 	switch {
-	case t.stops:
+	case rs.stopping:
 		return register.ErrStopped
-	case len(t.running) >= handlersMax:
+	case len(rs.running) >= handlersMax:
 		return register.ErrOverload
-	case t.running[id] != nil:
-		return broken("two operations have the same id")
+	case rs.running[id] != nil:
+		return malformed("two operations have the same id")
 	}
-	t.running[id] = w.cancel
-	t.works.Add(1)
+	rs.running[id] = op.cancel
+	rs.operations.Add(1)
 	return nil
 }

@@ -23,11 +23,11 @@ import (
 type server struct {
 	wire.UnsafePeerServer
 	peers *Peers
-	works sync.WaitGroup // goroutines that serve streams; gRPC does not wait for them
+	wg    sync.WaitGroup // goroutines that serve streams; gRPC does not wait for them
 }
 
 // Serve answers other nodes until ctx ends. It then refuses new operations and tells the peers that it is stopping. It
-// returns once running operations are answered, or after drainLimit. Call it only once. It closes l.
+// returns once running operations are answered, or after drainTimeout. Call it only once. It closes l.
 func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	s := &server{peers: p}
 	options := append(p.serverOptions(), grpc.StreamInterceptor(s.admit))
@@ -37,18 +37,18 @@ func (p *Peers) Serve(ctx context.Context, l net.Listener) error {
 	cancel := context.AfterFunc(ctx, func() {
 		defer close(stopped)
 		close(p.draining)
-		late := time.AfterFunc(p.drain, g.Stop)
-		defer late.Stop()
+		drainTimer := time.AfterFunc(p.drainTimeout, g.Stop)
+		defer drainTimer.Stop()
 		g.GracefulStop()
 	})
-	err := g.Serve(&listener{l, p})
+	err := g.Serve(&prefaceListener{l, p})
 	if cancel() {
 		g.Stop()
 	} else {
 		<-stopped
 		err = nil
 	}
-	s.works.Wait()
+	s.wg.Wait()
 	return err
 }
 
@@ -57,7 +57,7 @@ func (p *Peers) serverOptions() []grpc.ServerOption {
 		grpc.Creds(noCredentials()),
 		grpc.MaxRecvMsgSize(frameMax), grpc.MaxSendMsgSize(frameMax), grpc.MaxHeaderListSize(2 * handshakeMax),
 		grpc.StaticStreamWindowSize(streamWindow), grpc.StaticConnWindowSize(connectionWindow),
-		grpc.MaxConcurrentStreams(2 * streamsMax), grpc.ConnectionTimeout(handshakeLimit),
+		grpc.MaxConcurrentStreams(2 * streamsMax), grpc.ConnectionTimeout(handshakeTimeout),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveInterval, Timeout: keepaliveInterval}),
 		grpc.WaitForHandlers(true), grpc.ForceServerCodecV2(newCodec(p.config.Events.Frame)),
 	}
@@ -68,7 +68,7 @@ func (p *Peers) dialOptions() []grpc.DialOption {
 		grpc.WithTransportCredentials(noCredentials()), grpc.WithContextDialer(p.dial), grpc.WithNoProxy(),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithDisableHealthCheck(), grpc.WithIdleTimeout(0),
 		grpc.WithConnectParams(grpc.ConnectParams{
-			Backoff: backoff.Config{BaseDelay: retryFirst, Multiplier: 2, MaxDelay: retryMost}, MinConnectTimeout: connectTimeoutMax,
+			Backoff: backoff.Config{BaseDelay: connectBackoffMin, Multiplier: 2, MaxDelay: connectBackoffMax}, MinConnectTimeout: connectTimeoutMax,
 		}),
 		grpc.WithStaticStreamWindowSize(streamWindow), grpc.WithStaticConnWindowSize(connectionWindow), grpc.WithMaxHeaderListSize(2 * handshakeMax),
 		grpc.WithDefaultCallOptions(
@@ -82,7 +82,7 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 	select {
 	case <-s.peers.begun:
 	default:
-		return status.Error(codes.Unavailable, errStarts.Error())
+		return status.Error(codes.Unavailable, errStarting.Error())
 	}
 	header, _ := metadata.FromIncomingContext(stream.Context())
 	h, err := decodeHandshake(header)
@@ -93,12 +93,12 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 		err = s.peers.checkRecipient(h)
 	}
 	if err != nil {
-		s.peers.refused(err, remote(stream.Context()))
+		s.peers.reportRefusal(err, remoteAddr(stream.Context()))
 		return err
 	}
 	select {
 	case <-s.peers.draining:
-		return status.Error(codes.Unavailable, errStops.Error())
+		return status.Error(codes.Unavailable, errStopping.Error())
 	default:
 	}
 	if info.FullMethod == wire.Peer_Talk_FullMethodName {
@@ -108,35 +108,35 @@ func (s *server) admit(srv any, stream grpc.ServerStream, info *grpc.StreamServe
 			return err
 		}
 	}
-	err = handler(srv, &admitted{stream, context.WithValue(stream.Context(), callerKey{}, h)})
-	if st := status.Code(err); st == codes.ResourceExhausted {
-		s.peers.refused(&refusal{ReasonOversized, stripGRPC(err).Error()}, remote(stream.Context()))
-	} else if st == codes.Internal {
-		s.peers.refused(&refusal{ReasonMalformed, stripGRPC(err).Error()}, remote(stream.Context()))
-	} else if r, is := errors.AsType[*refusal](err); is {
-		s.peers.refused(r, ring.NodeID(h.GetNode()).String())
+	err = handler(srv, &admittedStream{stream, context.WithValue(stream.Context(), callerKey{}, h)})
+	if code := status.Code(err); code == codes.ResourceExhausted {
+		s.peers.reportRefusal(&refusal{ReasonOversized, stripGRPC(err).Error()}, remoteAddr(stream.Context()))
+	} else if code == codes.Internal {
+		s.peers.reportRefusal(&refusal{ReasonMalformed, stripGRPC(err).Error()}, remoteAddr(stream.Context()))
+	} else if r, ok := errors.AsType[*refusal](err); ok {
+		s.peers.reportRefusal(r, ring.NodeID(h.GetNode()).String())
 	}
 	return err
 }
 
-// admitted wraps a stream that passed the handshake. Its context carries the caller's Hello.
-type admitted struct {
+// admittedStream wraps a stream that passed the handshake. Its context carries the caller's Hello.
+type admittedStream struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (a *admitted) Context() context.Context { return a.ctx }
+func (a *admittedStream) Context() context.Context { return a.ctx }
 
 type callerKey struct{}
 
-// caller returns the Hello with which the stream began.
-func caller(ctx context.Context) *wire.Hello {
+// callerHello returns the Hello with which the stream began.
+func callerHello(ctx context.Context) *wire.Hello {
 	h, _ := ctx.Value(callerKey{}).(*wire.Hello)
 	return h
 }
 
-// remote returns the client's network address, for use in log messages.
-func remote(ctx context.Context) string {
+// remoteAddr returns the client's network address, for use in log messages.
+func remoteAddr(ctx context.Context) string {
 	if p, known := peer.FromContext(ctx); known {
 		return p.Addr.String()
 	}

@@ -24,14 +24,14 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// refusals counts what a node refused, by reason.
-type refusals struct {
+// refusalRecorder counts what a node refused, by reason.
+type refusalRecorder struct {
 	mu      sync.Mutex
 	reasons map[string]int
 	texts   []string
 }
 
-func (r *refusals) refused(reason, from, text string) {
+func (r *refusalRecorder) record(reason, from, text string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.reasons == nil {
@@ -41,31 +41,31 @@ func (r *refusals) refused(reason, from, text string) {
 	r.texts = append(r.texts, from+": "+text)
 }
 
-func (r *refusals) of(reason string) int {
+func (r *refusalRecorder) count(reason string) int {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.reasons[reason]
 }
 
-func (r *refusals) String() string {
+func (r *refusalRecorder) String() string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return fmt.Sprintf("%v %q", r.reasons, r.texts)
 }
 
-func (r *refusals) await(t *testing.T, reason string) {
+func (r *refusalRecorder) await(t *testing.T, reason string) {
 	t.Helper()
 	eventually(t, func() error {
-		if r.of(reason) == 0 {
+		if r.count(reason) == 0 {
 			return fmt.Errorf("no refusal with reason %q; got %v", reason, r)
 		}
 		return nil
 	})
 }
 
-// stranger returns a raw gRPC client for node 2, which lets a test violate the protocol. The returned context carries
+// rawClient returns a raw gRPC client for node 2, which lets a test violate the protocol. The returned context carries
 // the handshake, if there is one.
-func stranger(t *testing.T, network *network, handshake *wire.Hello) (wire.PeerClient, context.Context) {
+func rawClient(t *testing.T, network *network, handshake *wire.Hello) (wire.PeerClient, context.Context) {
 	t.Helper()
 	address, _ := network.address(2)
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(noCredentials()),
@@ -74,7 +74,7 @@ func stranger(t *testing.T, network *network, handshake *wire.Hello) (wire.PeerC
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), testTimeout)
 	t.Cleanup(cancel)
 	if handshake != nil {
 		ctx = metadata.NewOutgoingContext(ctx, encodeHandshake(handshake))
@@ -82,22 +82,22 @@ func stranger(t *testing.T, network *network, handshake *wire.Hello) (wire.PeerC
 	return wire.NewPeerClient(conn), ctx
 }
 
-// watched starts node 2 and records its refusals. It also returns a valid Hello from node 1.
-func watched(t *testing.T) (*network, *refusals, *wire.Hello) {
+// startRecordingServer starts node 2 and records its refusals. It also returns a valid Hello from node 1.
+func startRecordingServer(t *testing.T) (*network, *refusalRecorder, *wire.Hello) {
 	t.Helper()
-	seen := &refusals{}
+	seen := &refusalRecorder{}
 	network := newNetwork(t)
 	c := network.config(2, 1)
-	c.Events.Refused = seen.refused
+	c.Events.Refused = seen.record
 	var counts [KindFetch + 1]atomic.Int64
 	c.Events.Message = func(k Kind, _ bool) { counts[k].Add(1) } // like the metrics, this panics for unknown kinds
 	network.start(c)
 	network.set(1, "127.0.0.1:1")
-	return network, seen, &wire.Hello{Version: Version, Cluster: cluster, Node: 1, Start: 1, To: 2}
+	return network, seen, &wire.Hello{Version: Version, Cluster: testClusterID, Node: 1, Start: 1, To: 2}
 }
 
 func TestGarbageOnPortIsRefused(t *testing.T) {
-	network, seen, _ := watched(t)
+	network, seen, _ := startRecordingServer(t)
 	address, _ := network.address(2)
 	random := make([]byte, 4096)
 	for i := range random {
@@ -111,13 +111,13 @@ func TestGarbageOnPortIsRefused(t *testing.T) {
 		if _, err := io.WriteString(c, garbage); err != nil {
 			t.Fatal(err)
 		}
-		_ = c.SetReadDeadline(time.Now().Add(patience))
+		_ = c.SetReadDeadline(time.Now().Add(testTimeout))
 		if _, err := io.Copy(io.Discard, c); errors.Is(err, os.ErrDeadlineExceeded) {
 			t.Errorf("%q: %v", garbage, err)
 		}
 		c.Close()
 		eventually(t, func() error {
-			if n := seen.of(ReasonGarbage); n != i+1 {
+			if n := seen.count(ReasonGarbage); n != i+1 {
 				return fmt.Errorf("%d connections were refused, want %d", n, i+1)
 			}
 			return nil
@@ -135,17 +135,17 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 		{"no key", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_READ})},
 		{"no order", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_CARRY, Key: []byte("k")})},
 		{"a negative value length", ReasonMalformed, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_UNSTAGE, Unstage: &wire.Value{Length: -1}})},
-		{"too many envelopes", ReasonMalformed, &wire.Batch{Envelopes: make([]*wire.Envelope, batchEnvelopes+1)}},
+		{"too many envelopes", ReasonMalformed, &wire.Batch{Envelopes: make([]*wire.Envelope, batchEnvelopesMax+1)}},
 		{"an oversized frame", ReasonOversized, envelope(&wire.Envelope{Id: 1, Kind: wire.Kind_READ, Key: make([]byte, frameMax+1)})},
 		{"a duplicate request ID", ReasonMalformed, &wire.Batch{Envelopes: []*wire.Envelope{
 			{Id: 1, Kind: wire.Kind_READ, Key: []byte("block")}, {Id: 1, Kind: wire.Kind_READ, Key: []byte("k")},
 		}}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			seen := &refusals{}
+			seen := &refusalRecorder{}
 			network := newNetwork(t)
 			c := network.config(2, 1)
-			c.Events.Refused = seen.refused
+			c.Events.Refused = seen.record
 			server := network.start(c)
 			server.local.read = func(ctx context.Context, k key.Key) (register.Record, io.ReadSeekCloser, error) {
 				if k == "block" {
@@ -154,8 +154,8 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 				return register.Record{}, nil, nil
 			}
 			network.set(1, "127.0.0.1:1")
-			to := up(t, network.start(network.config(3, 1)).To(2))
-			client, ctx := stranger(t, network, &wire.Hello{Version: Version, Cluster: cluster, Node: 1, Start: 1, To: 2})
+			peer := waitUp(t, network.start(network.config(3, 1)).To(2))
+			client, ctx := rawClient(t, network, &wire.Hello{Version: Version, Cluster: testClusterID, Node: 1, Start: 1, To: 2})
 			requests, err := client.Talk(ctx)
 			if err != nil {
 				t.Fatal(err)
@@ -167,7 +167,7 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 				t.Errorf("Recv = %v, %v; want the server to end the stream", got, err)
 			}
 			seen.await(t, tc.reason)
-			if _, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil || !to.Up() {
+			if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil || !peer.Up() {
 				t.Errorf("the malformed frame affected another peer's session: %v", err)
 			}
 		})
@@ -175,8 +175,8 @@ func TestMalformedFramesEndOnlyTheirStream(t *testing.T) {
 }
 
 func TestUnknownKindsAreAnsweredWithError(t *testing.T) {
-	network, seen, handshake := watched(t)
-	client, ctx := stranger(t, network, handshake)
+	network, seen, handshake := startRecordingServer(t)
+	client, ctx := rawClient(t, network, handshake)
 	requests, err := client.Talk(ctx)
 	if err != nil {
 		t.Fatal(err)
@@ -200,24 +200,24 @@ func TestUnknownKindsAreAnsweredWithError(t *testing.T) {
 }
 
 func TestOrderForAnotherLifeIsNotExecuted(t *testing.T) {
-	server, to := pair(t, nil)
-	server.local.carry = func(context.Context, key.Key, register.Order) register.Report {
+	server, peer := startPair(t, nil)
+	server.local.execute = func(context.Context, key.Key, register.Order) register.Report {
 		t.Error("the server executed an order addressed to another start number")
 		return register.Report{}
 	}
-	was := *to.link.Load()
-	was.start++ // as if the node had restarted after Execute read its start number
-	to.link.Store(&was)
-	r, err := to.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
+	st := *peer.link.Load()
+	st.start++ // as if the node had restarted after Execute read its start number
+	peer.link.Store(&st)
+	r, err := peer.Execute(t.Context(), "k", register.Order{Change: register.Change{Kind: register.Tombstone}})
 	if err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) {
 		t.Errorf("Execute = %v, %v; want a report with ErrUnreachable and nothing sent", r, err)
 	}
 }
 
 func TestShutdownWaitsForOperations(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	began, release := make(chan struct{}, 100), make(chan struct{})
-	server.local.carry = func(context.Context, key.Key, register.Order) register.Report {
+	server.local.execute = func(context.Context, key.Key, register.Order) register.Report {
 		began <- struct{}{}
 		<-release
 		return register.Report{Changed: true, Sent: true}
@@ -226,7 +226,7 @@ func TestShutdownWaitsForOperations(t *testing.T) {
 	reports := make(chan error, 50)
 	for range cap(reports) {
 		go func() {
-			r, err := to.Execute(t.Context(), "k", order)
+			r, err := peer.Execute(t.Context(), "k", order)
 			if err == nil && !r.Changed {
 				err = fmt.Errorf("the report is %v, want Changed set", r)
 			}
@@ -236,14 +236,14 @@ func TestShutdownWaitsForOperations(t *testing.T) {
 	for range cap(reports) {
 		<-began
 	}
-	server.end()
+	server.cancelServer()
 	eventually(t, func() error {
-		if to.Up() {
+		if peer.Up() {
 			return errors.New("the stopping peer still counts as up")
 		}
 		return nil
 	})
-	checkUnreachable(t, to)
+	checkUnreachable(t, peer)
 	close(release)
 	for range cap(reports) {
 		if err := <-reports; err != nil {
@@ -254,31 +254,31 @@ func TestShutdownWaitsForOperations(t *testing.T) {
 }
 
 func TestShutdownWaitsForTransfers(t *testing.T) {
-	server, to := pair(t, nil)
-	reads(server, &pattern{length: 8 * mebibyte})
-	_, body, err := to.Read(t.Context(), "k")
+	server, peer := startPair(t, nil)
+	serveBody(server, &patternReader{length: 8 * mebibyte})
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer body.Close()
 	release, staged := make(chan struct{}), make(chan error, 1)
-	source := &pattern{length: 8 * mebibyte, stop: mebibyte, wait: release}
+	source := &patternReader{length: 8 * mebibyte, blockAt: mebibyte, release: release}
 	go func() {
-		v, err := to.Stage(t.Context(), at(1, 1), source, -1)
+		v, err := peer.Stage(t.Context(), stampAt(1, 1), source, -1)
 		if err == nil && v.Length != source.length {
 			err = fmt.Errorf("%d bytes were staged", v.Length)
 		}
 		staged <- err
 	}()
 	eventually(t, func() error {
-		if source.at.Load() < mebibyte {
+		if source.offset.Load() < mebibyte {
 			return errors.New("the upload has not reached 1 MiB")
 		}
 		return nil
 	})
-	server.end()
+	server.cancelServer()
 	eventually(t, func() error {
-		if to.Up() {
+		if peer.Up() {
 			return errors.New("the stopping peer still counts as up")
 		}
 		return nil
@@ -297,9 +297,9 @@ func TestShutdownWaitsForTransfers(t *testing.T) {
 func TestShutdownIsBounded(t *testing.T) {
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
-	server.Peers.drain = 50 * time.Millisecond
-	to := up(t, network.start(network.config(1, 1)).To(2))
-	errs := pending(t, server, to, 10) // these requests block until their stream is closed
+	server.Peers.drainTimeout = 50 * time.Millisecond
+	peer := waitUp(t, network.start(network.config(1, 1)).To(2))
+	errs := sendBlockedRequests(t, server, peer, 10) // these requests block until their stream is closed
 	server.stop(t)
 	checkLost(t, errs)
 }

@@ -21,33 +21,33 @@ type session struct {
 	peer       *Peer
 	handshake  *wire.Hello      // the peer's handshake
 	conn       *grpc.ClientConn // carries requests and heartbeats
-	bulk       *grpc.ClientConn // carries long values; gRPC reconnects it automatically
-	values     wire.PeerClient  // client on the bulk connection
+	bulkConn   *grpc.ClientConn // carries long values; gRPC reconnects it automatically
+	bulkClient wire.PeerClient  // client on the bulk connection
 	requests   wire.Peer_TalkClient
 	heartbeats wire.Peer_PulseClient
-	box        *outbox
+	outbox     *outbox
 	ctx        context.Context // parent context of the session's streams
 	cancel     context.CancelFunc
-	over       chan struct{} // closed when the session has ended
+	done       chan struct{} // closed when the session has ended
 
 	rtt       atomic.Int64 // nanoseconds, smoothed
 	ready     atomic.Bool
-	condition atomic.Value // string: the peer's State.Name
+	stateName atomic.Value // string: the peer's State.Name
 	epoch     atomic.Uint64
 	received  atomic.Bool // a message has arrived since the last check for silence
 	sentAt    sentTimes
 
 	transfersDone chan struct{} // signaled when the last transfer of a long value ends; capacity 1
 
-	mu      sync.Mutex // guards the fields below
-	calls   map[uint64]*call
-	last    uint64 // highest envelope id assigned so far
-	streams int    // long values in transfer
-	ending  *ending
+	mu       sync.Mutex // guards the fields below
+	calls    map[uint64]*call
+	lastID   uint64 // highest envelope id assigned so far
+	streams  int    // long values in transfer
+	endState *endState
 }
 
-// An ending records why a session no longer accepts calls.
-type ending struct {
+// An endState records why a session no longer accepts calls.
+type endState struct {
 	reason string
 	cause  error
 	since  time.Time
@@ -56,13 +56,13 @@ type ending struct {
 // serve runs the session until it has ended, and returns its duration. All its goroutines have ended by then.
 func (s *session) serve() time.Duration {
 	began := time.Now()
-	var all sync.WaitGroup
-	all.Go(s.sendRequests)
-	all.Go(s.receiveAnswers)
-	all.Go(s.receiveHeartbeats)
-	s.watch()
+	var wg sync.WaitGroup
+	wg.Go(s.sendRequests)
+	wg.Go(s.receiveAnswers)
+	wg.Go(s.receiveHeartbeats)
+	s.heartbeatLoop()
 	s.close()
-	all.Wait()
+	wg.Wait()
 	return time.Since(began)
 }
 
@@ -70,12 +70,12 @@ func (s *session) serve() time.Duration {
 func (s *session) close() {
 	s.cancel()
 	s.conn.Close()
-	s.bulk.Close()
+	s.bulkConn.Close()
 }
 
 // sendRequests sends the envelopes in the outbox.
 func (s *session) sendRequests() {
-	err := s.box.pump(s.over, func(b *wire.Batch) error {
+	err := s.outbox.sendLoop(s.done, func(b *wire.Batch) error {
 		for _, e := range b.GetEnvelopes() {
 			s.peer.peers.config.Events.reportEnvelope(e.GetKind(), true)
 		}
@@ -89,7 +89,7 @@ func (s *session) sendRequests() {
 
 // receiveAnswers delivers the answers to their callers.
 func (s *session) receiveAnswers() {
-	var last uint64 // highest journal position (LSN) that the peer has reported
+	var lastLSN uint64 // highest journal position (LSN) that the peer has reported
 	for {
 		batch, err := s.requests.Recv()
 		if err != nil {
@@ -100,8 +100,8 @@ func (s *session) receiveAnswers() {
 			return
 		}
 		s.received.Store(true)
-		if lsn := batch.GetMark(); lsn > last {
-			last = lsn
+		if lsn := batch.GetMark(); lsn > lastLSN {
+			lastLSN = lsn
 			s.peer.peers.recordProgress(s.peer.node, lsn, 0) // must happen before the answers are delivered
 		}
 		for _, e := range batch.GetEnvelopes() {
@@ -122,7 +122,7 @@ func (s *session) awaitTransfers() {
 		}
 		select {
 		case <-s.transfersDone:
-		case <-s.over:
+		case <-s.done:
 			return
 		case <-s.ctx.Done():
 			return
@@ -135,11 +135,11 @@ func (s *session) awaitTransfers() {
 func (p *Peer) beginTransfer() (*session, error) {
 	st := p.link.Load()
 	if st.session == nil {
-		return nil, st.down(p.node)
+		return nil, st.downError(p.node)
 	}
 	s := st.session
 	s.mu.Lock()
-	e, full := s.ending, s.streams >= streamsMax
+	e, full := s.endState, s.streams >= streamsMax
 	if e == nil && !full {
 		s.streams++
 	}
@@ -148,7 +148,7 @@ func (p *Peer) beginTransfer() (*session, error) {
 	case e != nil:
 		return nil, &DownError{Node: p.node, Since: e.since, Cause: e.cause, Unsent: true}
 	case full:
-		p.peers.config.Events.overloaded(p.node)
+		p.peers.config.Events.reportOverload(p.node)
 		return nil, register.ErrOverload
 	}
 	return s, nil
@@ -167,31 +167,31 @@ func (s *session) endTransfer() {
 }
 
 var (
-	errStarts    = errors.New("it is starting")
+	errStarting  = errors.New("it is starting")
 	errRestarted = errors.New("it has restarted")
-	errStops     = errors.New("it is stopping")
+	errStopping  = errors.New("it is stopping")
 )
 
 // retire closes the session to new calls, because the other node is stopping. That node still answers the operations
 // that it has started.
 func (s *session) retire() {
-	if s.refuseCalls(DownStopped, errStops) {
-		s.box.close()
-		s.drop(false)
+	if s.refuseCalls(DownStopped, errStopping) {
+		s.outbox.close()
+		s.failCalls(false)
 	}
 }
 
 // end ends the session. All pending calls fail.
 func (s *session) end(reason string, cause error) {
 	s.refuseCalls(reason, cause)
-	s.box.close()
-	s.drop(true)
+	s.outbox.close()
+	s.failCalls(true)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	select {
-	case <-s.over:
+	case <-s.done:
 	default:
-		close(s.over)
+		close(s.done)
 	}
 }
 
@@ -200,21 +200,21 @@ func (s *session) end(reason string, cause error) {
 func (s *session) refuseCalls(reason string, cause error) bool {
 	p := s.peer
 	s.mu.Lock()
-	first := s.ending == nil
+	first := s.endState == nil
 	if first {
-		s.ending = &ending{reason, cause, time.Now()}
+		s.endState = &endState{reason, cause, time.Now()}
 		// Store the link state while holding the lock. After the unlock, another goroutine may see that this session
 		// has ended and open a new session. A Store call after the unlock could overwrite the new session's link state.
 		p.link.Store(&linkState{
-			since: s.ending.since, cause: cause, start: s.handshake.GetStart(), release: s.handshake.GetRelease(), epoch: s.epoch.Load(),
+			since: s.endState.since, cause: cause, start: s.handshake.GetStart(), release: s.handshake.GetRelease(), epoch: s.epoch.Load(),
 		})
 	}
 	s.mu.Unlock()
 	if !first {
 		return false
 	}
-	if down := p.peers.config.Events.Down; down != nil && p.peers.running.Err() == nil {
-		down(p.node, reason, cause)
+	if onDown := p.peers.config.Events.Down; onDown != nil && p.peers.ctx.Err() == nil {
+		onDown(p.node, reason, cause)
 	}
 	return true
 }
@@ -227,35 +227,35 @@ func (p *Peer) endIfRestarted(start uint64) {
 	}
 }
 
-// drop fails the calls that were not sent. If includeSent is set, it fails every call. The outbox must be closed
+// failCalls fails the calls that were not sent. If includeSent is set, it fails every call. The outbox must be closed
 // already.
-func (s *session) drop(includeSent bool) {
+func (s *session) failCalls(includeSent bool) {
 	s.mu.Lock()
 	var dropped []*call
 	for id, c := range s.calls {
-		if withdrawn := s.box.withdraw(&c.item); withdrawn || includeSent {
+		if withdrawn := s.outbox.withdraw(&c.outboxItem); withdrawn || includeSent {
 			dropped = append(dropped, c)
 			delete(s.calls, id)
 		}
 	}
 	s.mu.Unlock()
 	for _, c := range dropped {
-		c.done <- result{err: s.failure(!c.taken)}
+		c.done <- callResult{err: s.downError(!c.taken)}
 	}
 }
 
-// failure returns the error for a call or stream that was interrupted when the session ended.
-func (s *session) failure(unsent bool) error {
+// downError returns the error for a call or stream that was interrupted when the session ended.
+func (s *session) downError(unsent bool) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return &DownError{Node: s.peer.node, Since: s.ending.since, Cause: s.ending.cause, Unsent: unsent}
+	return &DownError{Node: s.peer.node, Since: s.endState.since, Cause: s.endState.cause, Unsent: unsent}
 }
 
 // ended reports whether the session takes no more calls.
 func (s *session) ended() bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.ending != nil
+	return s.endState != nil
 }
 
 // countInFlight returns how many calls wait for their answers, and how many long values are in transfer.

@@ -14,51 +14,51 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// proxied is like pair, with a proxy between node 1 and node 2. It also records why node 1's sessions end.
-func proxied(t *testing.T) (*node, *Peer, *proxy, *downs) {
+// startProxiedPair is like pair, with a proxy between node 1 and node 2. It also records why node 1's sessions end.
+func startProxiedPair(t *testing.T) (*node, *Peer, *proxy, *downRecorder) {
 	t.Helper()
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
 	direct, _ := network.address(2)
-	between := newProxy(t, direct)
-	seen := &downs{}
+	px := newProxy(t, direct)
+	seen := &downRecorder{}
 	c := network.config(1, 1)
 	c.Address = func(id ring.NodeID) (string, bool) {
 		if id == 2 {
-			return between.address(), true
+			return px.address(), true
 		}
 		return network.address(id)
 	}
-	c.Events.Down = seen.down
-	return server, up(t, network.start(c).To(2)), between, seen
+	c.Events.Down = seen.record
+	return server, waitUp(t, network.start(c).To(2)), px, seen
 }
 
-// downs records the reasons for which sessions ended.
-type downs struct {
+// downRecorder records the reasons for which sessions ended.
+type downRecorder struct {
 	mu      sync.Mutex
 	reasons []string
 }
 
-func (d *downs) down(_ ring.NodeID, reason string, _ error) {
+func (d *downRecorder) record(_ ring.NodeID, reason string, _ error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.reasons = append(d.reasons, reason)
 }
 
-func (d *downs) String() string {
+func (d *downRecorder) String() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return fmt.Sprint(d.reasons)
 }
 
-// pending sends n requests that stay unanswered, and returns the channel of their errors.
-func pending(t *testing.T, server *node, to *Peer, n int) <-chan error {
+// sendBlockedRequests sends n requests that stay unanswered, and returns the channel of their errors.
+func sendBlockedRequests(t *testing.T, server *node, peer *Peer, n int) <-chan error {
 	t.Helper()
-	began, _ := blocked(server)
+	began, _ := blockAsks(server)
 	errs := make(chan error, n)
 	for range n {
 		go func() {
-			_, err := to.Ask(context.Background(), "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
+			_, err := peer.Ask(context.Background(), "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
 			errs <- err
 		}()
 	}
@@ -74,85 +74,85 @@ func checkLost(t *testing.T, errs <-chan error) {
 	for range cap(errs) {
 		select {
 		case err := <-errs:
-			down, is := errors.AsType[*DownError](err)
-			if !is || down.Node != 2 || down.Cause == nil || down.Since.IsZero() {
+			down, ok := errors.AsType[*DownError](err)
+			if !ok || down.Node != 2 || down.Cause == nil || down.Since.IsZero() {
 				t.Errorf("got error %v, want a DownError for node 2 with a cause and a time", err)
 			}
 			if _, nothing := errors.AsType[*register.NotWrittenError](err); nothing || errors.Is(err, register.ErrUnreachable) {
 				t.Errorf("a request was sent, but its error says that it was not: %v", err)
 			}
-		case <-time.After(patience):
+		case <-time.After(testTimeout):
 			t.Fatal("a request is still waiting for a peer that is down")
 		}
 	}
 }
 
 // checkUnreachable checks that requests to a peer that is down fail at once.
-func checkUnreachable(t *testing.T, to *Peer) {
+func checkUnreachable(t *testing.T, peer *Peer) {
 	t.Helper()
-	_, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
+	_, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
 	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Ask returned %v, want a DownError for an unsent request", err)
 	}
-	if down, is := errors.AsType[*DownError](err); !is || down.Node != to.Node() || down.Cause == nil {
+	if down, ok := errors.AsType[*DownError](err); !ok || down.Node != peer.Node() || down.Cause == nil {
 		t.Errorf("Ask returned %v, want a DownError for an unsent request", err)
 	}
-	if _, _, err := to.Read(t.Context(), "k"); !errors.Is(err, register.ErrUnreachable) {
+	if _, _, err := peer.Read(t.Context(), "k"); !errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Read returned %v, want ErrUnreachable", err)
 	}
-	if _, err := to.Stage(t.Context(), at(1, 1), nil, 0); !errors.Is(err, register.ErrUnreachable) {
+	if _, err := peer.Stage(t.Context(), stampAt(1, 1), nil, 0); !errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Stage returned %v, want ErrUnreachable", err)
 	}
-	if r, err := to.Execute(t.Context(), "k", register.Order{}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) {
+	if r, err := peer.Execute(t.Context(), "k", register.Order{}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) {
 		t.Errorf("Execute = %v, %v; want a report with ErrUnreachable and nothing sent", r, err)
 	}
-	if _, err := to.Table(t.Context()); !errors.Is(err, register.ErrUnreachable) {
+	if _, err := peer.Table(t.Context()); !errors.Is(err, register.ErrUnreachable) {
 		t.Errorf("Table returned %v, want ErrUnreachable", err)
 	}
-	to.Unstage(register.Value{Stage: at(1, 1)})
-	if to.Up() || to.Ready() {
+	peer.Unstage(register.Value{Stage: stampAt(1, 1)})
+	if peer.Up() || peer.Ready() {
 		t.Error("the peer counts as up or ready, want down")
 	}
 }
 
 func TestSilentPeerGoesDownWithinASecond(t *testing.T) {
-	server, to, between, seen := proxied(t)
-	errs := pending(t, server, to, 100)
-	between.setSilent(true)
+	server, peer, px, seen := startProxiedPair(t)
+	errs := sendBlockedRequests(t, server, peer, 100)
+	px.setSilent(true)
 	began := time.Now()
 	checkLost(t, errs)
 	if took := time.Since(began); took < DownAfter/2 || took > 2*DownAfter {
 		t.Errorf("detecting the failure took %v, which is outside the expected range", took)
 	}
-	checkUnreachable(t, to)
+	checkUnreachable(t, peer)
 	if got := seen.String(); got != "[silent]" {
 		t.Errorf("sessions ended for unexpected reasons: %v", got)
 	}
-	between.setSilent(false)
-	up(t, to)
+	px.setSilent(false)
+	waitUp(t, peer)
 }
 
 func TestBrokenConnectionIsNoticedAtOnce(t *testing.T) {
-	server, to, between, seen := proxied(t)
-	errs := pending(t, server, to, 100)
+	server, peer, px, seen := startProxiedPair(t)
+	errs := sendBlockedRequests(t, server, peer, 100)
 	began := time.Now()
-	between.cut()
+	px.cut()
 	checkLost(t, errs)
 	if took := time.Since(began); took > DownAfter/2 {
 		t.Errorf("detecting the failure took %v, which is outside the expected range", took)
 	}
-	up(t, to)
+	waitUp(t, peer)
 	if got := seen.String(); got != "[broken]" {
 		t.Errorf("sessions ended for unexpected reasons: %v", got)
 	}
 }
 
 func TestBrokenConnectionCancelsPendingWork(t *testing.T) {
-	server, to, between, _ := proxied(t)
-	began, ended := blocked(server)
-	go func() { _, _ = to.Ask(context.Background(), "k", register.Message{Phase: register.Look}) }()
+	server, peer, px, _ := startProxiedPair(t)
+	began, ended := blockAsks(server)
+	go func() { _, _ = peer.Ask(context.Background(), "k", register.Message{Phase: register.Look}) }()
 	<-began
-	between.cut()
+	px.cut()
 	<-ended
 }
 
@@ -160,23 +160,23 @@ func TestRestartedPeerIsUsedAgainSoon(t *testing.T) {
 	network := newNetwork(t)
 	client := network.start(network.config(1, 1))
 	server := network.start(network.config(2, 1))
-	to := up(t, client.To(2))
+	peer := waitUp(t, client.To(2))
 	for start := range uint64(5) {
 		server.kill(t)
 		eventually(t, func() error {
-			if to.Up() {
+			if peer.Up() {
 				return errors.New("the peer still counts as up")
 			}
 			return nil
 		})
-		checkUnreachable(t, to)
+		checkUnreachable(t, peer)
 		server = network.start(network.config(2, start+2))
 		began := time.Now()
-		up(t, to)
+		waitUp(t, peer)
 		if took := time.Since(began); took > 2*time.Second {
 			t.Errorf("reconnecting took %v, want at most 2s", took)
 		}
-		if got := to.status().Start; got != start+2 {
+		if got := peer.status().Start; got != start+2 {
 			t.Errorf("the connected peer has start number %d, want %d", got, start+2)
 		}
 	}
@@ -186,38 +186,38 @@ func TestHeartbeatsCarryStateOfNode(t *testing.T) {
 	var clock atomic.Uint64
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
-	merging := network.config(1, 1)
-	merging.OnPeerState = func(s State) { clock.Store(uint64(s.Clock)) }
-	to := up(t, network.start(merging).To(2))
+	clientConfig := network.config(1, 1)
+	clientConfig.OnPeerState = func(s State) { clock.Store(uint64(s.Clock)) }
+	peer := waitUp(t, network.start(clientConfig).To(2))
 	server.local.epoch.Store(7)
 	server.local.ready.Store(false)
 	eventually(t, func() error {
-		if s := to.status(); !s.Up || s.Ready || s.Epoch != 7 || s.RTT == 0 || !to.Up() || to.Ready() {
+		if s := peer.status(); !s.Up || s.Ready || s.Epoch != 7 || s.RTT == 0 || !peer.Up() || peer.Ready() {
 			return fmt.Errorf("unexpected peer status %+v", s)
 		}
 		return nil
 	})
 	server.local.ready.Store(true)
 	eventually(t, func() error {
-		if !to.Ready() {
+		if !peer.Ready() {
 			return errors.New("the peer still counts as not ready")
 		}
 		return nil
 	})
-	if s := to.status(); s.Node != 2 || s.Start != 1 || s.Release != "test" || s.Cause != nil || time.Since(s.Since) > patience {
+	if s := peer.status(); s.Node != 2 || s.Start != 1 || s.Release != "test" || s.Cause != nil || time.Since(s.Since) > testTimeout {
 		t.Errorf("unexpected peer status %+v", s)
 	}
 }
 
 func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {
-	server, to, _, seen := proxied(t)
-	blocked(server)
+	server, peer, _, seen := startProxiedPair(t)
+	blockAsks(server)
 	ctx, cancel := context.WithCancel(t.Context())
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	long := fullRecord(register.Value{Length: register.InlineMax, Inline: make([]byte, register.InlineMax)})
 	for range 2000 { // more bytes than fit into all flow-control windows and queues
-		all.Go(func() {
-			_, _ = to.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: long})
+		wg.Go(func() {
+			_, _ = peer.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: long})
 		})
 	}
 	end := time.Now().Add(3 * DownAfter)
@@ -231,15 +231,15 @@ func TestHeartbeatsOvertakeQueuedMessages(t *testing.T) {
 		t.Errorf("the peer went down (%v), want it to stay up", got)
 	}
 	cancel()
-	all.Wait()
+	wg.Wait()
 }
 
 func TestSlowPeerDoesNotDelayOthers(t *testing.T) {
 	network := newNetwork(t)
 	client := network.start(network.config(1, 1))
 	slow, quick := network.start(network.config(2, 1)), network.start(network.config(3, 1))
-	toSlow, toQuick := up(t, client.To(2)), up(t, client.To(3))
-	errs := pending(t, slow, toSlow, 500)
+	toSlow, toQuick := waitUp(t, client.To(2)), waitUp(t, client.To(3))
+	errs := sendBlockedRequests(t, slow, toSlow, 500)
 	quick.local.ask = nil
 	for range 100 {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -257,12 +257,12 @@ func TestSlowPeerDoesNotDelayOthers(t *testing.T) {
 }
 
 func TestClosedPeersAreUnreachable(t *testing.T) {
-	server, to := pair(t, nil)
-	errs := pending(t, server, to, 10)
-	to.peers.Close()
+	server, peer := startPair(t, nil)
+	errs := sendBlockedRequests(t, server, peer, 10)
+	peer.peers.Close()
 	checkLost(t, errs)
-	checkUnreachable(t, to)
-	if late := to.peers.To(2); late.Up() {
+	checkUnreachable(t, peer)
+	if late := peer.peers.To(2); late.Up() {
 		t.Error("the peer is up again after Close")
 	}
 }
@@ -274,7 +274,7 @@ func TestOnlyOtherKnownNodesArePeers(t *testing.T) {
 		t.Error("To returned a peer for the local node or an unknown node, want nil")
 	}
 	network.set(9, "127.0.0.1:1")
-	if to := n.To(9); to == nil || n.To(9) != to {
+	if peer := n.To(9); peer == nil || n.To(9) != peer {
 		t.Error("To did not return the same non-nil peer on each call for a known node")
 	}
 	checkUnreachable(t, n.To(9))
@@ -284,18 +284,18 @@ func TestOnlyOtherKnownNodesArePeers(t *testing.T) {
 }
 
 func TestCancelledContextSendsNoRequest(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	server.local.ask = func(context.Context, key.Key, register.Message) (register.Answer, error) {
 		t.Error("the server received a request whose context was already cancelled")
 		return register.Answer{}, nil
 	}
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err := to.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
+	_, err := peer.Ask(ctx, "k", register.Message{Phase: register.Accept, Record: fullRecord(register.Value{})})
 	if _, nothing := errors.AsType[*register.NotWrittenError](err); !nothing || !errors.Is(err, context.Canceled) {
 		t.Error(err)
 	}
-	if r, err := to.Execute(ctx, "k", register.Order{}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) || !errors.Is(r.Err, context.Canceled) {
+	if r, err := peer.Execute(ctx, "k", register.Order{}); err != nil || r.Sent || !errors.Is(r.Err, register.ErrUnreachable) || !errors.Is(r.Err, context.Canceled) {
 		t.Error(r, err)
 	}
 }
@@ -303,14 +303,14 @@ func TestCancelledContextSendsNoRequest(t *testing.T) {
 func TestBusyNodeAllowsLongerSilence(t *testing.T) {
 	for _, tc := range []struct {
 		name             string
-		line, trip, want time.Duration
+		delay, rtt, want time.Duration
 	}{
 		{"idle", 0, 0, DownAfter},
 		{"under load, within a second", 10 * time.Millisecond, 50 * time.Millisecond, 850 * time.Millisecond},
 		{"thousands of clients at once", 100 * time.Millisecond, 300 * time.Millisecond, 2 * time.Second},
 		{"capped at the maximum", time.Minute, time.Minute, downAfterMax},
 	} {
-		if got := downAfter(tc.line, tc.trip); got != tc.want {
+		if got := silenceTimeout(tc.delay, tc.rtt); got != tc.want {
 			t.Errorf("%s: %v, want %v", tc.name, got, tc.want)
 		}
 	}

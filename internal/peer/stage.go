@@ -27,13 +27,13 @@ func (p *Peer) Stage(ctx context.Context, id register.Stamp, body io.Reader, siz
 	defer s.endTransfer()
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	u := &upload{session: s, ctx: ctx, stallTimer: newWatchdog(p.peers.stall, func() { cancel(errStalled) })}
-	p.peers.config.Events.message(KindStage, true)
+	u := &upload{session: s, ctx: ctx, stallTimer: newWatchdog(p.peers.stallTimeout, func() { cancel(errStalled) })}
+	p.peers.config.Events.reportMessage(KindStage, true)
 	v, err := u.run(id, body, size)
 	if err != nil {
 		return register.Value{}, fmt.Errorf("stage the value on %v: %w", p.node, err)
 	}
-	p.peers.config.Events.message(KindStage, false)
+	p.peers.config.Events.reportMessage(KindStage, false)
 	return v, nil
 }
 
@@ -50,24 +50,24 @@ type upload struct {
 }
 
 func (u *upload) run(id register.Stamp, body io.Reader, size int64) (v register.Value, err error) {
-	u.stream, err = u.session.values.Stage(u.session.withHandshake(u.ctx, u.session.handshake.GetStart()))
+	u.stream, err = u.session.bulkClient.Stage(u.session.withHandshake(u.ctx, u.session.handshake.GetStart()))
 	if err != nil {
 		return v, u.session.transferError(u.ctx, err)
 	}
-	buffer := pieces.Get().(*[pieceBytes]byte)
-	defer pieces.Put(buffer)
+	buffer := piecePool.Get().(*[pieceBytes]byte)
+	defer piecePool.Put(buffer)
 	u.next = &wire.Upload{Staging: &wire.Staging{
 		Time: uint64(id.Time), Node: uint32(id.Node), Size: size, Traceparent: u.session.peer.peers.inject(u.ctx),
 	}}
-	over := make(chan struct{})
-	defer close(over)
-	go u.keepAlive(over)
+	done := make(chan struct{})
+	defer close(done)
+	go u.keepAlive(done)
 	for {
-		n, end, err := valueio.Fill(body, buffer[:])
+		n, eof, err := valueio.Fill(body, buffer[:])
 		if err != nil {
 			return v, err // Stage cancels the stream, so the peer does not treat the partial value as complete
 		}
-		if err := u.send(buffer[:n], end); err != nil || end {
+		if err := u.send(buffer[:n], eof); err != nil || eof {
 			return u.close(err)
 		}
 	}
@@ -90,8 +90,8 @@ func (u *upload) send(piece []byte, last bool) error {
 
 // keepAlive sends empty pieces at regular intervals, in case reading the body blocks. The client that supplies the body
 // may pause for minutes, but the peer aborts an upload that is silent for too long.
-func (u *upload) keepAlive(over <-chan struct{}) {
-	ticker := time.NewTicker(u.session.peer.peers.stall / 3)
+func (u *upload) keepAlive(done <-chan struct{}) {
+	ticker := time.NewTicker(u.session.peer.peers.stallTimeout / 3)
 	defer ticker.Stop()
 	for {
 		select {
@@ -99,7 +99,7 @@ func (u *upload) keepAlive(over <-chan struct{}) {
 			if u.send(nil, false) != nil {
 				return // run gets the same error when it sends the next piece
 			}
-		case <-over:
+		case <-done:
 			return
 		}
 	}
@@ -127,25 +127,25 @@ func (u *upload) close(sendErr error) (v register.Value, err error) {
 
 // Stage stores a value at this node's replica.
 func (s *server) Stage(stream grpc.ClientStreamingServer[wire.Upload, wire.Staged]) error {
-	return s.runWithWatchdog(func(dog *watchdog) error {
-		body := &uploadReader{stream: stream, stallTimer: dog}
+	return s.runWithWatchdog(func(stallTimer *watchdog) error {
+		body := &uploadReader{stream: stream, stallTimer: stallTimer}
 		if err := body.receivePiece(); err != nil {
 			return err
 		}
-		first := body.piece.GetStaging()
-		if first == nil {
+		staging := body.piece.GetStaging()
+		if staging == nil {
 			return &refusal{ReasonMalformed, "the upload does not start with a staging ID"}
 		}
-		s.peers.config.Events.message(KindStage, false)
+		s.peers.config.Events.reportMessage(KindStage, false)
 		ctx := stream.Context()
-		if first.GetTraceparent() != "" {
-			ctx = s.peers.extract(ctx, first.GetTraceparent())
+		if staging.GetTraceparent() != "" {
+			ctx = s.peers.extract(ctx, staging.GetTraceparent())
 		}
-		v, err := s.peers.config.Local.Stage(ctx, stamp(first.GetTime(), first.GetNode()), body, first.GetSize())
+		v, err := s.peers.config.Local.Stage(ctx, decodeStamp(staging.GetTime(), staging.GetNode()), body, staging.GetSize())
 		if body.streamErr != nil {
 			return body.streamErr // the caller is gone
 		}
-		s.peers.config.Events.message(KindStage, true)
+		s.peers.config.Events.reportMessage(KindStage, true)
 		if err != nil {
 			return stream.SendAndClose(&wire.Staged{Fault: encodeFault(err)})
 		}
@@ -162,27 +162,27 @@ type uploadReader struct {
 	streamErr  error  // error that interrupted the stream
 }
 
-func (b *uploadReader) receivePiece() (err error) {
-	err = b.stallTimer.guard(func() error {
-		b.piece, err = b.stream.Recv()
+func (r *uploadReader) receivePiece() (err error) {
+	err = r.stallTimer.guard(func() error {
+		r.piece, err = r.stream.Recv()
 		return err
 	})
-	b.rest = b.piece.GetPiece()
+	r.rest = r.piece.GetPiece()
 	return err
 }
 
-func (b *uploadReader) Read(to []byte) (int, error) {
-	for len(b.rest) == 0 {
-		if b.streamErr != nil {
-			return 0, b.streamErr
+func (r *uploadReader) Read(p []byte) (int, error) {
+	for len(r.rest) == 0 {
+		if r.streamErr != nil {
+			return 0, r.streamErr
 		}
-		if err := b.receivePiece(); err == io.EOF {
+		if err := r.receivePiece(); err == io.EOF {
 			return 0, io.EOF
 		} else if err != nil {
-			b.streamErr = err
+			r.streamErr = err
 		}
 	}
-	n := copy(to, b.rest)
-	b.rest = b.rest[n:]
+	n := copy(p, r.rest)
+	r.rest = r.rest[n:]
 	return n, nil
 }

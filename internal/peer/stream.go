@@ -16,21 +16,21 @@ var errStalled = errors.New("the transfer made no progress for too long")
 
 // A watchdog runs a callback if a step of a transfer exceeds the time limit. The callback runs at most once.
 type watchdog struct {
-	timer *time.Timer
-	limit time.Duration
+	timer   *time.Timer
+	timeout time.Duration
 }
 
-func newWatchdog(limit time.Duration, onStall func()) *watchdog {
-	w := &watchdog{timer: time.AfterFunc(limit, sync.OnceFunc(onStall)), limit: limit}
+func newWatchdog(timeout time.Duration, onStall func()) *watchdog {
+	w := &watchdog{timer: time.AfterFunc(timeout, sync.OnceFunc(onStall)), timeout: timeout}
 	w.timer.Stop()
 	return w
 }
 
 // guard runs one step with the watchdog's timer armed.
-func (w *watchdog) guard(do func() error) error {
-	w.timer.Reset(w.limit)
+func (w *watchdog) guard(fn func() error) error {
+	w.timer.Reset(w.timeout)
 	defer w.timer.Stop()
-	return do()
+	return fn()
 }
 
 // transferError returns the reason why a transfer ended early. ctx and err come from the transfer's stream.
@@ -39,7 +39,7 @@ func (s *session) transferError(ctx context.Context, err error) error {
 		return context.Cause(ctx)
 	}
 	if s.ended() {
-		return s.failure(false)
+		return s.downError(false)
 	}
 	if status.Code(err) == codes.Unavailable { // the session will see the same failure soon
 		return &DownError{Node: s.peer.node, Since: time.Now(), Cause: stripGRPC(err)}
@@ -51,9 +51,9 @@ func (s *session) transferError(ctx context.Context, err error) error {
 // gRPC handler ends the stream, which is the only way to unblock a pending Send or Recv.
 func (s *server) runWithWatchdog(work func(*watchdog) error) error {
 	stalled := make(chan struct{})
-	dog := newWatchdog(s.peers.stall, func() { close(stalled) })
+	stallTimer := newWatchdog(s.peers.stallTimeout, func() { close(stalled) })
 	done := make(chan error, 1)
-	s.works.Go(func() { done <- work(dog) })
+	s.wg.Go(func() { done <- work(stallTimer) })
 	select {
 	case err := <-done:
 		return err
@@ -62,5 +62,5 @@ func (s *server) runWithWatchdog(work func(*watchdog) error) error {
 	}
 }
 
-// pieces is a pool of buffers, each pieceBytes long.
-var pieces = sync.Pool{New: func() any { return new([pieceBytes]byte) }}
+// piecePool is a pool of buffers, each pieceBytes long.
+var piecePool = sync.Pool{New: func() any { return new([pieceBytes]byte) }}

@@ -17,65 +17,65 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// A pattern is a generated body in which each byte is computed from its offset. It records how far it has been read.
-type pattern struct {
-	length int64
-	at     atomic.Int64
-	closed atomic.Bool
-	fail   error // returned at the end instead of io.EOF
-	wait   chan struct{}
-	stop   int64 // from this offset on, Read blocks until the wait channel (if any) is closed
+// A patternReader is a generated body in which each byte is computed from its offset. It records how far it has been read.
+type patternReader struct {
+	length   int64
+	offset   atomic.Int64
+	closed   atomic.Bool
+	finalErr error // returned at the end instead of io.EOF
+	release  chan struct{}
+	blockAt  int64 // from this offset on, Read blocks until the wait channel (if any) is closed
 }
 
-func (p *pattern) Read(b []byte) (int, error) {
-	at := p.at.Load()
-	if p.wait != nil && at >= p.stop {
-		<-p.wait
+func (p *patternReader) Read(b []byte) (int, error) {
+	offset := p.offset.Load()
+	if p.release != nil && offset >= p.blockAt {
+		<-p.release
 	}
-	n := min(int64(len(b)), p.length-at)
+	n := min(int64(len(b)), p.length-offset)
 	for i := range n {
-		b[i] = byte((at + i) * 31 >> 3)
+		b[i] = byte((offset + i) * 31 >> 3)
 	}
-	p.at.Add(n)
+	p.offset.Add(n)
 	if n == 0 && len(b) > 0 {
-		if p.fail != nil {
-			return 0, p.fail
+		if p.finalErr != nil {
+			return 0, p.finalErr
 		}
 		return 0, io.EOF
 	}
 	return int(n), nil
 }
 
-func (p *pattern) Seek(offset int64, _ int) (int64, error) {
-	p.at.Store(offset)
+func (p *patternReader) Seek(offset int64, _ int) (int64, error) {
+	p.offset.Store(offset)
 	return offset, nil
 }
 
-func (p *pattern) Close() error {
+func (p *patternReader) Close() error {
 	p.closed.Store(true)
 	return nil
 }
 
-// bytesOf returns the bytes of a pattern between two offsets.
-func bytesOf(from, to int64) []byte {
-	p := &pattern{length: to}
-	p.at.Store(from)
+// patternBytes returns the bytes of a pattern between two offsets.
+func patternBytes(from, to int64) []byte {
+	p := &patternReader{length: to}
+	p.offset.Store(from)
 	b, _ := io.ReadAll(p)
 	return b
 }
 
 const mebibyte = 1 << 20
 
-// reads makes a node's replica and coordinator return body for every key.
-func reads(server *node, body *pattern) {
-	give := func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
+// serveBody makes a node's replica and coordinator return body for every key.
+func serveBody(server *node, body *patternReader) {
+	serve := func(context.Context, key.Key) (register.Record, io.ReadSeekCloser, error) {
 		return dataRecord(int(body.length)), body, nil
 	}
-	server.local.read, server.local.get = give, give
+	server.local.read, server.local.get = serve, serve
 }
 
 func TestValuesAreStagedCompletely(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	server.local.stage = func(_ context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 		b, err := io.ReadAll(body)
 		if size >= 0 && size != int64(len(b)) {
@@ -89,11 +89,11 @@ func TestValuesAreStagedCompletely(t *testing.T) {
 	}
 	for _, length := range []int64{0, 1, register.InlineMax, register.InlineMax + 1, 3 * mebibyte} {
 		for _, size := range []int64{length, -1} {
-			v, err := to.Stage(t.Context(), at(5, 1), &pattern{length: length}, size)
-			if err != nil || v.Length != length || v.Sum != xxhash.Sum64(bytesOf(0, length)) {
+			v, err := peer.Stage(t.Context(), stampAt(5, 1), &patternReader{length: length}, size)
+			if err != nil || v.Length != length || v.Sum != xxhash.Sum64(patternBytes(0, length)) {
 				t.Fatalf("%d bytes: %v, %v", length, v, err)
 			}
-			if long := length > register.InlineMax; long != (v.Stage == at(5, 1)) || long == (v.Inline != nil) {
+			if long := length > register.InlineMax; long != (v.Stage == stampAt(5, 1)) || long == (v.Inline != nil) {
 				t.Errorf("%d bytes: got %v; want long values staged and short values inline", length, v)
 			}
 		}
@@ -101,35 +101,35 @@ func TestValuesAreStagedCompletely(t *testing.T) {
 }
 
 func TestStagingWaitsForDisk(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	release := make(chan struct{})
 	server.local.stage = func(_ context.Context, _ register.Stamp, body io.Reader, _ int64) (register.Value, error) {
 		<-release
 		n, err := io.Copy(io.Discard, body)
 		return register.Value{Length: n}, err
 	}
-	body := &pattern{length: 64 * mebibyte}
+	body := &patternReader{length: 64 * mebibyte}
 	done := make(chan error, 1)
 	go func() {
-		v, err := to.Stage(t.Context(), at(1, 1), body, body.length)
+		v, err := peer.Stage(t.Context(), stampAt(1, 1), body, body.length)
 		if err == nil && v.Length != body.length {
 			err = fmt.Errorf("the server received %d bytes, want the whole body", v.Length)
 		}
 		done <- err
 	}()
 	eventually(t, func() error {
-		if body.at.Load() < streamWindow {
+		if body.offset.Load() < streamWindow {
 			return errors.New("the client has not read a full stream window of the body")
 		}
 		return nil
 	})
 	for range 100 {
 		runtime.Gosched()
-		if taken := body.at.Load(); taken > 4*streamWindow {
-			t.Fatalf("%d bytes of the body were read while the disk was blocked, want at most 4 stream windows", taken)
+		if bytesRead := body.offset.Load(); bytesRead > 4*streamWindow {
+			t.Fatalf("%d bytes of the body were read while the disk was blocked, want at most 4 stream windows", bytesRead)
 		}
 	}
-	if n := to.status().Streams; n != 1 {
+	if n := peer.status().Streams; n != 1 {
 		t.Errorf("%d streams are open, want 1", n)
 	}
 	close(release)
@@ -139,7 +139,7 @@ func TestStagingWaitsForDisk(t *testing.T) {
 }
 
 func TestManyLongValuesUseLittleMemory(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	server.local.stage = func(_ context.Context, _ register.Stamp, body io.Reader, _ int64) (register.Value, error) {
 		n, err := io.Copy(io.Discard, body)
 		return register.Value{Length: n}, err
@@ -147,11 +147,11 @@ func TestManyLongValuesUseLittleMemory(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.GC()
 	runtime.ReadMemStats(&before)
-	const streams, each = 16, 24 * mebibyte
+	const streams, valueSize = 16, 24 * mebibyte
 	errs := make(chan error, streams)
 	for range streams {
 		go func() {
-			_, err := to.Stage(t.Context(), at(1, 1), &pattern{length: each}, each)
+			_, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: valueSize}, valueSize)
 			errs <- err
 		}()
 	}
@@ -162,48 +162,48 @@ func TestManyLongValuesUseLittleMemory(t *testing.T) {
 	}
 	runtime.ReadMemStats(&after)
 	if grown := int64(after.HeapSys) - int64(before.HeapSys); grown > 128*mebibyte {
-		t.Errorf("the heap grew by %d MiB for %d concurrent values (%d MiB in total), want at most 128 MiB", grown/mebibyte, streams, streams*each/mebibyte)
+		t.Errorf("the heap grew by %d MiB for %d concurrent values (%d MiB in total), want at most 128 MiB", grown/mebibyte, streams, streams*valueSize/mebibyte)
 	}
 }
 
 func TestFailedBodyEndsStaging(t *testing.T) {
-	server, to := pair(t, nil)
-	heard := make(chan error, 1)
+	server, peer := startPair(t, nil)
+	serverErr := make(chan error, 1)
 	server.local.stage = func(_ context.Context, _ register.Stamp, body io.Reader, _ int64) (register.Value, error) {
 		_, err := io.Copy(io.Discard, body)
-		heard <- err
+		serverErr <- err
 		return register.Value{}, err
 	}
 	for _, fault := range []error{errOther, io.ErrUnexpectedEOF} {
 		// The body exceeds what can be in flight, so the server starts reading before the body fails.
-		_, err := to.Stage(t.Context(), at(1, 1), &pattern{length: 4 * mebibyte, fail: fault}, -1)
+		_, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: 4 * mebibyte, finalErr: fault}, -1)
 		if !errors.Is(err, fault) {
 			t.Errorf("Stage returned %v, want the injected error", err)
 		}
-		if err := <-heard; err == nil {
+		if err := <-serverErr; err == nil {
 			t.Error("the server read a truncated value without an error")
 		}
 	}
 }
 
 func TestRefusedStagingStopsReadingBody(t *testing.T) {
-	server, to := pair(t, nil)
+	server, peer := startPair(t, nil)
 	server.local.stage = func(_ context.Context, _ register.Stamp, body io.Reader, _ int64) (register.Value, error) {
 		_, _ = io.CopyN(io.Discard, body, 1000)
 		return register.Value{}, register.ErrFull
 	}
-	body := &pattern{length: 64 * mebibyte}
-	if _, err := to.Stage(t.Context(), at(1, 1), body, body.length); !errors.Is(err, register.ErrFull) {
+	body := &patternReader{length: 64 * mebibyte}
+	if _, err := peer.Stage(t.Context(), stampAt(1, 1), body, body.length); !errors.Is(err, register.ErrFull) {
 		t.Errorf("Stage returned %v, want the injected error", err)
 	}
-	if taken := body.at.Load(); taken > 8*mebibyte {
-		t.Errorf("%d bytes of a refused value were read, want at most 8 MiB", taken)
+	if bytesRead := body.offset.Load(); bytesRead > 8*mebibyte {
+		t.Errorf("%d bytes of a refused value were read, want at most 8 MiB", bytesRead)
 	}
 }
 
 func TestStalledStreamIsCutOff(t *testing.T) {
-	server, to := pair(t, nil)
-	to.peers.stall = time.Second
+	server, peer := startPair(t, nil)
+	peer.peers.stallTimeout = time.Second
 	release := make(chan struct{})
 	defer close(release)
 	server.local.stage = func(ctx context.Context, _ register.Stamp, _ io.Reader, _ int64) (register.Value, error) {
@@ -213,11 +213,11 @@ func TestStalledStreamIsCutOff(t *testing.T) {
 		}
 		return register.Value{}, ctx.Err()
 	}
-	if _, err := to.Stage(t.Context(), at(1, 1), &pattern{length: 64 * mebibyte}, -1); !errors.Is(err, errStalled) {
+	if _, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: 64 * mebibyte}, -1); !errors.Is(err, errStalled) {
 		t.Errorf("stage: %v", err)
 	}
-	reads(server, &pattern{length: 64 * mebibyte, stop: mebibyte, wait: release})
-	_, body, err := to.Read(t.Context(), "k")
+	serveBody(server, &patternReader{length: 64 * mebibyte, blockAt: mebibyte, release: release})
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -231,10 +231,10 @@ func TestStalledStreamIsCutOff(t *testing.T) {
 func TestPausingClientKeepsItsStream(t *testing.T) {
 	network := newNetwork(t)
 	server, client := network.start(network.config(2, 1)), network.start(network.config(1, 1))
-	server.Peers.stall, client.Peers.stall = time.Second, time.Second
-	to := up(t, client.To(2))
-	reads(server, &pattern{length: 4 * mebibyte})
-	_, body, err := to.Read(t.Context(), "k")
+	server.Peers.stallTimeout, client.Peers.stallTimeout = time.Second, time.Second
+	peer := waitUp(t, client.To(2))
+	serveBody(server, &patternReader{length: 4 * mebibyte})
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -246,11 +246,11 @@ func TestPausingClientKeepsItsStream(t *testing.T) {
 		n, err := io.Copy(io.Discard, body)
 		return register.Value{Length: n}, err
 	}
-	for name, stop := range map[string]int64{"before the first byte": 0, "in the middle": mebibyte} {
+	for name, blockAt := range map[string]int64{"before the first byte": 0, "in the middle": mebibyte} {
 		release := make(chan struct{})
 		pause := time.AfterFunc(3*time.Second, func() { close(release) })
 		defer pause.Stop()
-		v, err := to.Stage(t.Context(), at(1, 1), &pattern{length: 2 * mebibyte, stop: stop, wait: release}, -1)
+		v, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: 2 * mebibyte, blockAt: blockAt, release: release}, -1)
 		if err != nil || v.Length != 2*mebibyte {
 			t.Errorf("an upload that pauses %s: %d bytes, %v", name, v.Length, err)
 		}
@@ -263,18 +263,18 @@ func TestPausingClientKeepsItsStream(t *testing.T) {
 // The peer refuses a value while the client has paused its upload. So the first send that fails is a keep-alive, not
 // data.
 func TestUploadThatFailedDuringAPauseStopsReading(t *testing.T) {
-	server, to := pair(t, nil)
-	to.peers.stall = time.Second
+	server, peer := startPair(t, nil)
+	peer.peers.stallTimeout = time.Second
 	release := make(chan struct{})
 	server.local.stage = func(context.Context, register.Stamp, io.Reader, int64) (register.Value, error) {
 		time.AfterFunc(time.Second, func() { close(release) }) // the length of the client's pause
 		return register.Value{}, register.ErrFull
 	}
-	body := &pattern{length: 64 * mebibyte, wait: release}
-	if _, err := to.Stage(t.Context(), at(1, 1), body, -1); !errors.Is(err, register.ErrFull) {
+	body := &patternReader{length: 64 * mebibyte, release: release}
+	if _, err := peer.Stage(t.Context(), stampAt(1, 1), body, -1); !errors.Is(err, register.ErrFull) {
 		t.Errorf("the error is %v, want %v", err, register.ErrFull)
 	}
-	if body.at.Load() == body.length {
+	if body.offset.Load() == body.length {
 		t.Error("the whole body was read, although the peer had refused it")
 	}
 }
@@ -283,9 +283,9 @@ func TestUploadThatFailedDuringAPauseStopsReading(t *testing.T) {
 func TestWatchdogFiresOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var calls atomic.Int64
-		dog := newWatchdog(time.Second, func() { calls.Add(1) })
+		w := newWatchdog(time.Second, func() { calls.Add(1) })
 		for range 2 {
-			_ = dog.guard(func() error {
+			_ = w.guard(func() error {
 				<-time.After(time.Minute)
 				return nil
 			})
@@ -297,10 +297,10 @@ func TestWatchdogFiresOnce(t *testing.T) {
 }
 
 func TestAbandonedValueIsClosed(t *testing.T) {
-	server, to := pair(t, nil)
-	source := &pattern{length: 64 * mebibyte}
-	reads(server, source)
-	_, body, err := to.Read(t.Context(), "k")
+	server, peer := startPair(t, nil)
+	source := &patternReader{length: 64 * mebibyte}
+	serveBody(server, source)
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -319,8 +319,8 @@ func TestAbandonedValueIsClosed(t *testing.T) {
 func TestSilentUploadIsCutOff(t *testing.T) {
 	network := newNetwork(t)
 	server := network.start(network.config(2, 1))
-	server.Peers.stall = time.Second // the client's keepAlive sends only every 10 s
-	to := up(t, network.start(network.config(1, 1)).To(2))
+	server.Peers.stallTimeout = time.Second // the client's keepAlive sends only every 10 s
+	peer := waitUp(t, network.start(network.config(1, 1)).To(2))
 	ended := make(chan error, 1)
 	server.local.stage = func(_ context.Context, _ register.Stamp, body io.Reader, _ int64) (register.Value, error) {
 		_, err := io.Copy(io.Discard, body)
@@ -330,7 +330,7 @@ func TestSilentUploadIsCutOff(t *testing.T) {
 	release := make(chan struct{})
 	staged := make(chan error, 1)
 	go func() {
-		_, err := to.Stage(t.Context(), at(1, 1), &pattern{length: 64 * mebibyte, stop: mebibyte, wait: release}, -1)
+		_, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: 64 * mebibyte, blockAt: mebibyte, release: release}, -1)
 		staged <- err
 	}()
 	if err := <-ended; err == nil {
@@ -343,10 +343,10 @@ func TestSilentUploadIsCutOff(t *testing.T) {
 }
 
 func TestStreamsEndWithTheirSession(t *testing.T) {
-	server, to, between, _ := proxied(t)
-	source := &pattern{length: 64 * mebibyte}
-	reads(server, source)
-	_, body, err := to.Read(t.Context(), "k")
+	server, peer, px, _ := startProxiedPair(t)
+	source := &patternReader{length: 64 * mebibyte}
+	serveBody(server, source)
+	_, body, err := peer.Read(t.Context(), "k")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -359,11 +359,11 @@ func TestStreamsEndWithTheirSession(t *testing.T) {
 	}
 	staged := make(chan error, 1)
 	go func() {
-		_, err := to.Stage(t.Context(), at(1, 1), &pattern{length: 64 * mebibyte}, -1)
+		_, err := peer.Stage(t.Context(), stampAt(1, 1), &patternReader{length: 64 * mebibyte}, -1)
 		staged <- err
 	}()
 	<-began
-	between.setSilent(true)
+	px.setSilent(true)
 	if err := <-staged; !isDown(err) {
 		t.Errorf("stage: %v", err)
 	}
@@ -373,17 +373,17 @@ func TestStreamsEndWithTheirSession(t *testing.T) {
 }
 
 func isDown(err error) bool {
-	_, is := errors.AsType[*DownError](err)
-	return is
+	_, ok := errors.AsType[*DownError](err)
+	return ok
 }
 
 func TestHeartbeatsContinueDuringLongTransfers(t *testing.T) {
-	server, to, _, seen := proxied(t)
-	reads(server, &pattern{length: 1 << 40})
+	server, peer, _, seen := startProxiedPair(t)
+	serveBody(server, &patternReader{length: 1 << 40})
 	stop := make(chan struct{})
 	errs := make(chan error, 4)
 	for range cap(errs) {
-		_, body, err := to.Read(t.Context(), "k")
+		_, body, err := peer.Read(t.Context(), "k")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -406,7 +406,7 @@ func TestHeartbeatsContinueDuringLongTransfers(t *testing.T) {
 	}
 	end := time.Now().Add(3 * DownAfter)
 	for time.Now().Before(end) {
-		if _, err := to.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
+		if _, err := peer.Ask(t.Context(), "k", register.Message{Phase: register.Look}); err != nil {
 			t.Error(err)
 		}
 	}

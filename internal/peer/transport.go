@@ -34,59 +34,59 @@ func (p *Peers) dial(ctx context.Context, address string) (net.Conn, error) {
 // limitUnsentBytes limits how many unsent bytes wait in the kernel. On a slow network, a heartbeat would otherwise wait
 // there behind megabytes of data. If the limit cannot be set, the connection is used without it.
 func limitUnsentBytes(c net.Conn) {
-	for below, is := c.(interface{ NetConn() net.Conn }); is; below, is = c.(interface{ NetConn() net.Conn }) {
-		c = below.NetConn()
+	for wrapper, ok := c.(interface{ NetConn() net.Conn }); ok; wrapper, ok = c.(interface{ NetConn() net.Conn }) {
+		c = wrapper.NetConn()
 	}
-	tcp, is := c.(*net.TCPConn)
-	if !is {
+	tcp, ok := c.(*net.TCPConn)
+	if !ok {
 		return
 	}
 	if raw, err := tcp.SyscallConn(); err == nil {
 		_ = raw.Control(func(fd uintptr) {
-			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytes)
+			_ = unix.SetsockoptInt(int(fd), unix.IPPROTO_TCP, unix.TCP_NOTSENT_LOWAT, unsentBytesMax)
 		})
 	}
 }
 
-// A listener checks that each connection begins with the HTTP/2 preface.
-type listener struct {
+// A prefaceListener checks that each connection begins with the HTTP/2 preface.
+type prefaceListener struct {
 	net.Listener
 	peers *Peers
 }
 
-func (l *listener) Accept() (net.Conn, error) {
+func (l *prefaceListener) Accept() (net.Conn, error) {
 	c, err := l.Listener.Accept()
 	if err != nil {
 		return nil, err
 	}
 	limitUnsentBytes(c)
-	return &conn{Conn: c, peers: l.peers, expected: []byte(preface)}, nil
+	return &prefaceConn{Conn: c, peers: l.peers, expected: []byte(preface)}, nil
 }
 
 // preface is what every HTTP/2 client sends first (RFC 9113, section 3.4).
 const preface = "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 
-// A conn checks that the client starts with the HTTP/2 preface. If the client sends anything else, conn calls
+// A prefaceConn checks that the client starts with the HTTP/2 preface. If the client sends anything else, conn calls
 // Events.Refused, and gRPC then closes the connection.
-type conn struct {
+type prefaceConn struct {
 	net.Conn
 	peers    *Peers
 	expected []byte // the part of the preface that has not arrived yet
 }
 
-func (c *conn) Read(b []byte) (int, error) {
+func (c *prefaceConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if len(c.expected) == 0 || n == 0 {
 		return n, err
 	}
-	came := b[:min(n, len(c.expected))]
-	if !bytes.HasPrefix(c.expected, came) {
+	received := b[:min(n, len(c.expected))]
+	if !bytes.HasPrefix(c.expected, received) {
 		c.expected = nil
-		refusal := &refusal{ReasonGarbage, fmt.Sprintf("it sent %q instead of the HTTP/2 preface, so it is not a node", came)}
-		c.peers.refused(refusal, c.RemoteAddr().String())
+		refusal := &refusal{ReasonGarbage, fmt.Sprintf("it sent %q instead of the HTTP/2 preface, so it is not a node", received)}
+		c.peers.reportRefusal(refusal, c.RemoteAddr().String())
 		return n, refusal
 	}
-	c.expected = c.expected[len(came):]
+	c.expected = c.expected[len(received):]
 	return n, err
 }
 
@@ -94,29 +94,29 @@ func (c *conn) Read(b []byte) (int, error) {
 // allocations per message.
 type countingCodec struct {
 	encoding.CodecV2
-	frame func(out bool, bytes int)
+	onFrame func(out bool, bytes int)
 }
 
-// frameHeader is how many bytes gRPC sends before each message.
-const frameHeader = 5
+// frameHeaderBytes is how many bytes gRPC sends before each message.
+const frameHeaderBytes = 5
 
-func newCodec(frame func(out bool, bytes int)) encoding.CodecV2 {
+func newCodec(onFrame func(out bool, bytes int)) encoding.CodecV2 {
 	codec := encoding.GetCodecV2(proto.Name)
-	if frame == nil {
+	if onFrame == nil {
 		return codec
 	}
-	return countingCodec{codec, frame}
+	return countingCodec{codec, onFrame}
 }
 
 func (c countingCodec) Marshal(v any) (mem.BufferSlice, error) {
 	data, err := c.CodecV2.Marshal(v)
 	if err == nil {
-		c.frame(true, frameHeader+data.Len())
+		c.onFrame(true, frameHeaderBytes+data.Len())
 	}
 	return data, err
 }
 
 func (c countingCodec) Unmarshal(data mem.BufferSlice, v any) error {
-	c.frame(false, frameHeader+data.Len())
+	c.onFrame(false, frameHeaderBytes+data.Len())
 	return c.CodecV2.Unmarshal(data, v)
 }

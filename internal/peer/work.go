@@ -22,9 +22,9 @@ type inboundOperation struct {
 
 // tryInline tries to run the operation directly on the goroutine that reads the stream. It does so only for operations
 // that do not block, and so need neither cancellation nor a timeout. If the operation may have to wait, tryInline returns
-// false, and requestStream.begin runs the operation in a new goroutine.
-func (w *inboundOperation) tryInline() bool {
-	e, local := w.envelope, w.peers.config.Local
+// false, and requestStream.dispatch runs the operation in a new goroutine.
+func (op *inboundOperation) tryInline() bool {
+	e, local := op.envelope, op.peers.config.Local
 	if e.GetKind() != wire.Kind_ASK || e.GetAsk().GetPhase() > uint32(register.Prepare) {
 		return false
 	}
@@ -32,84 +32,84 @@ func (w *inboundOperation) tryInline() bool {
 	if err != nil {
 		return false
 	}
-	m, err := decodeAsk(e.GetAsk(), w.peers.config.Node)
+	m, err := decodeAsk(e.GetAsk(), op.peers.config.Node)
 	if err != nil || !local.CanAnswerNow(k, m, false) {
 		return false
 	}
-	if err := w.admit(); err != nil {
-		w.refuse(err)
+	if err := op.admit(); err != nil {
+		op.refuse(err)
 		return true
 	}
 	// Setting m.Now makes Ask return an empty answer instead of blocking. Blocking here would delay all later
 	// operations.
 	m.Now = true
-	a, err := local.Ask(w.traced(e), k, m)
+	a, err := local.Ask(op.traceContext(e), k, m)
 	switch {
 	case err != nil:
-		w.answer(&wire.Envelope{Fault: encodeFault(err)})
+		op.answer(&wire.Envelope{Fault: encodeFault(err)})
 	case a.Reply == 0:
 		return false
 	default:
-		w.answer(&wire.Envelope{Answer: encodeAnswer(&a)})
+		op.answer(&wire.Envelope{Answer: encodeAnswer(&a)})
 	}
 	return true
 }
 
 // run carries out the operation and puts the answer into the outbox.
-func (w *inboundOperation) run() {
+func (op *inboundOperation) run() {
 	stack.Grow()
-	defer w.works.Done()
-	answer, err := w.do()
-	cancelled := errors.Is(w.ctx.Err(), context.Canceled)
-	w.cancel()
-	w.mu.Lock()
-	delete(w.running, w.envelope.GetId())
-	w.mu.Unlock()
-	if errors.Is(err, errBroken) {
-		w.giveUp(&refusal{ReasonMalformed, err.Error()})
+	defer op.operations.Done()
+	answer, err := op.do()
+	cancelled := errors.Is(op.ctx.Err(), context.Canceled)
+	op.cancel()
+	op.mu.Lock()
+	delete(op.running, op.envelope.GetId())
+	op.mu.Unlock()
+	if errors.Is(err, errMalformed) {
+		op.abort(&refusal{ReasonMalformed, err.Error()})
 		return
 	}
-	if cancelled || w.envelope.GetKind() == wire.Kind_UNSTAGE {
+	if cancelled || op.envelope.GetKind() == wire.Kind_UNSTAGE {
 		return // no caller waits for an answer
 	}
 	if err != nil {
 		answer = &wire.Envelope{Fault: encodeFault(err)}
 	}
-	w.answer(answer)
+	op.answer(answer)
 }
 
 // caller returns the node that asked for the operation.
-func (w *inboundOperation) caller() ring.NodeID { return ring.NodeID(w.from.GetNode()) }
+func (op *inboundOperation) caller() ring.NodeID { return ring.NodeID(op.hello.GetNode()) }
 
-func (w *inboundOperation) answer(a *wire.Envelope) {
-	a.Id, a.Kind = w.envelope.GetId(), w.envelope.GetKind()
-	w.box.force(&item{envelope: a})
+func (op *inboundOperation) answer(a *wire.Envelope) {
+	a.Id, a.Kind = op.envelope.GetId(), op.envelope.GetKind()
+	op.outbox.forcePush(&outboxItem{envelope: a})
 }
 
 // refuse rejects an operation with err, without starting it.
-func (w *inboundOperation) refuse(err error) {
+func (op *inboundOperation) refuse(err error) {
 	if err == register.ErrOverload {
-		w.peers.config.Events.overloaded(w.caller())
+		op.peers.config.Events.reportOverload(op.caller())
 	}
-	e := w.envelope
+	e := op.envelope
 	switch {
-	case errors.Is(err, errBroken):
-		w.giveUp(&refusal{ReasonMalformed, err.Error()})
+	case errors.Is(err, errMalformed):
+		op.abort(&refusal{ReasonMalformed, err.Error()})
 		return
 	case e.GetKind() == wire.Kind_UNSTAGE:
 		return
 	case e.GetKind() == wire.Kind_CARRY:
-		w.answer(&wire.Envelope{Report: encodeReport(&register.Report{Err: err})})
+		op.answer(&wire.Envelope{Report: encodeReport(&register.Report{Err: err})})
 		return
 	case e.GetKind() == wire.Kind_ASK && e.GetAsk().GetPhase() == uint32(register.Accept):
 		err = &register.NotWrittenError{Cause: err}
 	}
-	w.answer(&wire.Envelope{Fault: encodeFault(err)})
+	op.answer(&wire.Envelope{Fault: encodeFault(err)})
 }
 
 // do carries out the operation and returns its answer.
-func (w *inboundOperation) do() (*wire.Envelope, error) {
-	e, local := w.envelope, w.peers.config.Local
+func (op *inboundOperation) do() (*wire.Envelope, error) {
+	e, local := op.envelope, op.peers.config.Local
 	switch e.GetKind() {
 	case wire.Kind_UNSTAGE:
 		v, err := decodeValue(e.GetUnstage())
@@ -120,12 +120,12 @@ func (w *inboundOperation) do() (*wire.Envelope, error) {
 	case wire.Kind_TABLE:
 		return &wire.Envelope{Table: local.Table()}, nil
 	case wire.Kind_DIGESTS:
-		return w.digests()
+		return op.digests()
 	case wire.Kind_LIST:
-		return w.list()
+		return op.list()
 	case wire.Kind_ASK, wire.Kind_READ, wire.Kind_CARRY, wire.Kind_GET:
 	default:
-		return nil, fmt.Errorf("operation kind %d is not supported by %v", e.GetKind(), w.peers.config.Node)
+		return nil, fmt.Errorf("operation kind %d is not supported by %v", e.GetKind(), op.peers.config.Node)
 	}
 	k, err := decodeKey(e.GetKey())
 	if err != nil {
@@ -133,11 +133,11 @@ func (w *inboundOperation) do() (*wire.Envelope, error) {
 	}
 	switch e.GetKind() {
 	case wire.Kind_ASK:
-		m, err := decodeAsk(e.GetAsk(), w.peers.config.Node)
+		m, err := decodeAsk(e.GetAsk(), op.peers.config.Node)
 		if err != nil {
 			return nil, err
 		}
-		a, err := local.Ask(w.ctx, k, m)
+		a, err := local.Ask(op.ctx, k, m)
 		if err != nil {
 			return nil, err
 		}
@@ -148,19 +148,19 @@ func (w *inboundOperation) do() (*wire.Envelope, error) {
 			return nil, err
 		}
 		r := register.Report{Err: errOtherLife}
-		if e.GetOrder().GetStart() == w.peers.config.Start {
-			r = local.Execute(w.ctx, k, o)
+		if e.GetOrder().GetStart() == op.peers.config.Start {
+			r = local.Execute(op.ctx, k, o)
 		}
 		return &wire.Envelope{Report: encodeReport(&r)}, nil
 	case wire.Kind_GET:
-		return w.buildReadAnswer(local.Get(w.ctx, k))
+		return op.buildReadAnswer(local.Get(op.ctx, k))
 	}
-	return w.buildReadAnswer(local.Read(w.ctx, k))
+	return op.buildReadAnswer(local.Read(op.ctx, k))
 }
 
 // buildReadAnswer builds the answer to a read: a record and its value. If the value is long, or the outbox already
-// holds more than answersBytes, the answer only says that the caller must fetch the value.
-func (w *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
+// holds more than answerBytesMax, the answer only says that the caller must fetch the value.
+func (op *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeekCloser, err error) (*wire.Envelope, error) {
 	if err != nil {
 		return nil, err
 	}
@@ -171,16 +171,16 @@ func (w *inboundOperation) buildReadAnswer(rec register.Record, body io.ReadSeek
 		return &wire.Envelope{Copy: &wire.Copy{Record: encodeRecord(&rec)}}, nil
 	}
 	if body == nil {
-		return nil, fmt.Errorf("%v returned a record without its value", w.peers.config.Node)
+		return nil, fmt.Errorf("%v returned a record without its value", op.peers.config.Node)
 	}
-	_, waiting := w.box.waiting()
-	if rec.Value.Length > register.InlineMax || waiting > answersBytes {
+	_, queuedBytes := op.outbox.queued()
+	if rec.Value.Length > register.InlineMax || queuedBytes > answerBytesMax {
 		return &wire.Envelope{Copy: &wire.Copy{Long: true}}, nil
 	}
 	if rec.Value.Inline == nil {
 		rec.Value.Inline = make([]byte, rec.Value.Length)
 		if _, err := io.ReadFull(body, rec.Value.Inline); err != nil {
-			return nil, fmt.Errorf("read the value on %v: %w", w.peers.config.Node, err)
+			return nil, fmt.Errorf("read the value on %v: %w", op.peers.config.Node, err)
 		}
 	}
 	rec.Value.Stage = register.Stamp{}

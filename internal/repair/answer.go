@@ -11,8 +11,8 @@ import (
 
 // Digests answers another node's Inquiry about this node's copies.
 func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Digests {
-	d := r.answer(i)
-	d.Floor = max(r.c.Clock.Floor(), 1) // never send 0, which identifies old releases that lack this field
+	d := r.localDigests(i)
+	d.Floor = max(r.config.Clock.Floor(), 1) // never send 0, which identifies old releases that lack this field
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	d.Owed, d.Catching = r.hints.countPending(from), r.schedule.catchUpDuration(time.Now())
@@ -22,18 +22,18 @@ func (r *Repairer) Digests(from ring.NodeID, i inventory.Inquiry) inventory.Dige
 	return d
 }
 
-func (r *Repairer) answer(i inventory.Inquiry) inventory.Digests {
-	return AnswerInquiry(r.c.Table(), r.c.Store.Digest, i)
+func (r *Repairer) localDigests(i inventory.Inquiry) inventory.Digests {
+	return AnswerInquiry(r.config.Table(), r.config.Store.Digest, i)
 }
 
 // AnswerInquiry computes the digests that an Inquiry asks for. The digest callback returns the leaf hashes of a
 // partition.
 func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.Inquiry) inventory.Digests {
 	d := inventory.Digests{Epoch: i.Epoch}
-	for _, at := range i.Places {
-		part, group := at, 0
+	for _, place := range i.Places {
+		part, group := place, 0
 		if i.Depth == 2 {
-			part, group = at/inventory.Fan, at%inventory.Fan
+			part, group = place/inventory.Fanout, place%inventory.Fanout
 		}
 		if part < 0 || part >= len(t.Sets) {
 			continue
@@ -42,16 +42,16 @@ func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.In
 			return inventory.Digests{Epoch: t.Epoch}
 		}
 		leaves := digest(part)
-		each := len(leaves) / inventory.Fan
+		leavesPerGroup := len(leaves) / inventory.Fanout
 		switch i.Depth {
 		case 0:
-			d.Values = append(d.Values, fold(leaves))
+			d.Values = append(d.Values, combineDigests(leaves))
 		case 1:
-			for g := range inventory.Fan {
-				d.Values = append(d.Values, fold(leaves[g*each:(g+1)*each]))
+			for g := range inventory.Fanout {
+				d.Values = append(d.Values, combineDigests(leaves[g*leavesPerGroup:(g+1)*leavesPerGroup]))
 			}
 		case 2:
-			d.Values = append(d.Values, leaves[group*each:(group+1)*each]...)
+			d.Values = append(d.Values, leaves[group*leavesPerGroup:(group+1)*leavesPerGroup]...)
 		}
 	}
 	return d
@@ -60,20 +60,20 @@ func AnswerInquiry(t *ring.Table, digest func(part int) []uint64, i inventory.In
 // List serves another node's request to list this node's copies.
 func (r *Repairer) List(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
 	select {
-	case r.lists <- struct{}{}:
-		defer func() { <-r.lists }()
+	case r.listSemaphore <- struct{}{}:
+		defer func() { <-r.listSemaphore }()
 	case <-ctx.Done():
 		return inventory.Entries{}, ctx.Err()
 	}
-	return r.collect(ctx, l)
+	return r.localEntries(ctx, l)
 }
 
 // errTruncated ends a listing that has become too long.
 var errTruncated = errors.New("there are more entries than fit in one answer")
 
-// collect returns the entries that a Listing asks for.
-func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
-	t := r.c.Table()
+// localEntries returns the entries that a Listing asks for.
+func (r *Repairer) localEntries(ctx context.Context, l inventory.Listing) (inventory.Entries, error) {
+	t := r.config.Table()
 	if l.Partition < 0 || l.Partition >= len(t.Sets) || !t.UnchangedSince(l.Partition, l.Epoch) {
 		return inventory.Entries{Epoch: t.Epoch}, nil
 	}
@@ -83,20 +83,20 @@ func (r *Repairer) collect(ctx context.Context, l inventory.Listing) (inventory.
 		wanted[leaf] = true
 	}
 	bytes := 0
-	err := r.c.Store.List(ctx, l.Partition, func(leaf int) bool { return wanted[leaf] }, func(x inventory.Entry) error {
-		if !l.Asks(r.c.Hash(x.Key)) {
+	err := r.config.Store.List(ctx, l.Partition, func(leaf int) bool { return wanted[leaf] }, func(entry inventory.Entry) error {
+		if !l.InSlice(r.config.Hash(entry.Key)) {
 			return nil
 		}
-		if bytes += len(x.Key); len(e.List) >= entriesMax || bytes > entriesBytes {
+		if bytes += len(entry.Key); len(e.List) >= entriesMax || bytes > entryBytesMax {
 			return errTruncated
 		}
-		e.List = append(e.List, x)
+		e.List = append(e.List, entry)
 		return nil
 	})
 	for leaf := range wanted { // check only now, because Store.List may have detected missing files
-		e.Doubted = e.Doubted || r.c.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
+		e.Doubted = e.Doubted || r.config.Store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 	}
-	e.Floor = r.c.Clock.Floor()
+	e.Floor = r.config.Clock.Floor()
 	if errors.Is(err, errTruncated) {
 		return inventory.Entries{Epoch: e.Epoch, Cut: true, Doubted: e.Doubted, Floor: e.Floor}, nil
 	}

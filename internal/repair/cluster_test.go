@@ -37,7 +37,7 @@ type cluster struct {
 	*testing.T
 	table *ring.Table
 	nodes []*node
-	end   func() // stops all repairers
+	stop  func() // stops all repairers
 }
 
 // A node is a replica, a coordinator and a repairer.
@@ -46,20 +46,20 @@ type node struct {
 	*coordinator.Coordinator
 	*repair.Repairer
 	*disk
-	id       ring.NodeID
-	cluster  *cluster
-	down     atomic.Bool
-	busy     atomic.Bool
-	noHints  atomic.Bool  // this node's repairer gets no hints (notices of missed writes)
-	noPurges atomic.Bool  // purges do not reach this node
-	hangs    atomic.Int32 // a register.Phase whose messages this node never answers
-	refuses  atomic.Int32 // number of upcoming Learn messages that this node will refuse
-	events   repair.Events
+	id             ring.NodeID
+	cluster        *cluster
+	down           atomic.Bool
+	busy           atomic.Bool
+	noHints        atomic.Bool  // this node's repairer gets no hints (notices of missed writes)
+	noPurges       atomic.Bool  // purges do not reach this node
+	hangPhase      atomic.Int32 // a register.Phase whose messages this node never answers
+	learnsToRefuse atomic.Int32 // number of upcoming Learn messages that this node will refuse
+	events         repair.Events
 
-	mu     sync.Mutex // guards the fields below
-	seen   map[string]int
-	drains []repair.Drain
-	mended func(k key.Key) error
+	mu      sync.Mutex // guards the fields below
+	counts  map[string]int
+	replays []repair.ReplayResult
+	onMend  func(k key.Key) error
 }
 
 func hash(k key.Key) uint64 { return xxhash.Sum64String(string(k)) }
@@ -68,23 +68,23 @@ func partition(k key.Key) int { return ring.Partition(hash(k), partitions) }
 
 func newCluster(t *testing.T, n int) *cluster {
 	c := &cluster{T: t, table: &ring.Table{Epoch: 3, Sets: make([]ring.Set, partitions)}}
-	var all []ring.NodeID
+	var ids []ring.NodeID
 	for i := range n {
-		all = append(all, ring.NodeID(i+1))
+		ids = append(ids, ring.NodeID(i+1))
 	}
 	for p := range c.table.Sets {
-		c.table.Sets[p] = ring.Set{Epoch: 2, Current: all}
+		c.table.Sets[p] = ring.Set{Epoch: 2, Current: ids}
 	}
-	for _, id := range all {
+	for _, id := range ids {
 		c.nodes = append(c.nodes, c.newNode(id))
 	}
 	return c
 }
 
 func (c *cluster) newNode(id ring.NodeID) *node {
-	n := &node{id: id, cluster: c, seen: map[string]int{}}
+	n := &node{id: id, cluster: c, counts: map[string]int{}}
 	n.disk = &disk{keys: map[key.Key]bool{}, damaged: map[key.Key]bool{}, suspects: map[inventory.Suspect]bool{}}
-	n.disk.Store = &replicatest.Store{After: n.disk.after}
+	n.disk.Store = &replicatest.Store{After: n.disk.recordPut}
 	n.Replica = replica.New(replica.Config{
 		Node: id, Store: n.disk.Store, Epoch: func(key.Key) uint64 { return 2 },
 		Fetch: func(ctx context.Context, from ring.NodeID, k key.Key, _ register.Stamp) (register.Record, io.ReadCloser, error) {
@@ -95,60 +95,60 @@ func (c *cluster) newNode(id ring.NodeID) *node {
 	n.Coordinator = coordinator.New(coordinator.Config{
 		Node: id, Local: n.Replica, Clock: n.Replica, Table: table, Hash: hash,
 		Peer: func(to ring.NodeID) coordinator.Peer { return link{c.nodes[to-1], n} },
-		Missed: func(who ring.NodeID, k key.Key) {
+		Missed: func(target ring.NodeID, k key.Key) {
 			if !n.noHints.Load() {
-				n.Repairer.Missed(who, k)
+				n.Repairer.Missed(target, k)
 			}
 		},
 	})
 	n.events.Key = func(_ context.Context, _ key.Key, cause repair.Cause, result repair.Result, bytes int64, err error) {
-		n.count(fmt.Sprint(cause, " ", result), 1)
-		n.count("bytes", int(bytes))
+		n.addCount(fmt.Sprint(cause, " ", result), 1)
+		n.addCount("bytes", int(bytes))
 		if err != nil {
 			c.Logf("%v: %v: %v", n.id, cause, err)
 		}
 	}
-	n.events.Drained = n.drained
+	n.events.Drained = n.recordReplay
 	n.Repairer = repair.New(repair.Config{
 		Node: id, Store: n.disk, Replica: n.Replica, Coordinator: n, Clock: n.Replica, Table: table, Hash: hash, Busy: n.busy.Load,
 		Peer:   func(to ring.NodeID) repair.Peer { return link{c.nodes[to-1], n} },
-		Events: n.events, Jitter: func(most time.Duration) time.Duration { return most / 2 },
+		Events: n.events, Jitter: func(limit time.Duration) time.Duration { return limit / 2 },
 	})
 	return n
 }
 
-func (n *node) count(what string, by int) {
+func (n *node) addCount(event string, delta int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.seen[what] += by
+	n.counts[event] += delta
 }
 
-func (n *node) counted(what string) int {
+func (n *node) eventCount(event string) int {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	return n.seen[what]
+	return n.counts[event]
 }
 
-// Mend is a stub for the coordinator's Mend. It calls n.mended, or fails if the test has not set that function.
+// Mend is a stub for the coordinator's Mend. It calls n.onMend, or fails if the test has not set that function.
 func (n *node) Mend(_ context.Context, k key.Key) error {
-	n.count("mend", 1)
-	if n.mended == nil {
+	n.addCount("mend", 1)
+	if n.onMend == nil {
 		return errors.New("the other replicas are unreachable")
 	}
-	return n.mended(k)
+	return n.onMend(k)
 }
 
-// run starts all repairers. They run until c.end is called.
+// run starts all repairers. They run until c.stop is called.
 func (c *cluster) run() {
 	ctx, cancel := context.WithCancel(c.Context())
-	var all sync.WaitGroup
+	var wg sync.WaitGroup
 	for _, n := range c.nodes {
-		all.Go(func() { _ = n.Repairer.Run(ctx) })
-		all.Go(func() { _ = n.Replica.Run(ctx) })
+		wg.Go(func() { _ = n.Repairer.Run(ctx) })
+		wg.Go(func() { _ = n.Replica.Run(ctx) })
 	}
-	c.end = sync.OnceFunc(func() {
+	c.stop = sync.OnceFunc(func() {
 		cancel()
-		all.Wait()
+		wg.Wait()
 		for _, n := range c.nodes {
 			n.Coordinator.Wait()
 			for _, w := range n.disk.Violations() {
@@ -158,8 +158,8 @@ func (c *cluster) run() {
 	})
 }
 
-// equal reports whether all nodes return the same digest.
-func (c *cluster) equal() bool {
+// converged reports whether all nodes return the same digest.
+func (c *cluster) converged() bool {
 	for _, n := range c.nodes {
 		if n.Repairer.Digest() != c.nodes[0].Repairer.Digest() {
 			return false
@@ -168,11 +168,11 @@ func (c *cluster) equal() bool {
 	return true
 }
 
-// pass sleeps for d of virtual time.
-func (c *cluster) pass(d time.Duration) { time.Sleep(d) }
+// sleep sleeps for d of virtual time.
+func (c *cluster) sleep(d time.Duration) { time.Sleep(d) }
 
-// within polls ok until it returns true, and returns how long that took. It fails the test after d of virtual time.
-func (c *cluster) within(d time.Duration, what string, ok func() bool) time.Duration {
+// waitUntil polls ok until it returns true, and returns how long that took. It fails the test after d of virtual time.
+func (c *cluster) waitUntil(d time.Duration, what string, ok func() bool) time.Duration {
 	c.Helper()
 	for began := time.Now(); ; time.Sleep(100 * time.Millisecond) {
 		if ok() {
@@ -198,8 +198,8 @@ func (n *node) remove(t testing.TB, k key.Key) {
 	}
 }
 
-// holds returns the value of a node's own copy, or nil if there is none.
-func (n *node) holds(t testing.TB, k key.Key) []byte {
+// localValue returns the value of a node's own copy, or nil if there is none.
+func (n *node) localValue(t testing.TB, k key.Key) []byte {
 	t.Helper()
 	_, body, err := n.disk.Read(t.Context(), k)
 	if err != nil {
@@ -229,8 +229,8 @@ func (c *cluster) tombstones() (n int) {
 	return n
 }
 
-// force writes a record directly to a node's disk, bypassing Paxos.
-func (n *node) force(t testing.TB, k key.Key, rec register.Record) {
+// putRecord writes a record directly to a node's disk, bypassing Paxos.
+func (n *node) putRecord(t testing.TB, k key.Key, rec register.Record) {
 	t.Helper()
 	if err := n.disk.Put(t.Context(), k, 1, rec); err != nil {
 		t.Fatal(err)
@@ -257,12 +257,12 @@ func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.
 	if m.Phase == register.Purge && l.noPurges.Load() {
 		return register.Answer{}, errDown
 	}
-	l.count(m.Phase.String(), 1)
-	if l.hangs.Load() == int32(m.Phase) {
+	l.addCount(m.Phase.String(), 1)
+	if l.hangPhase.Load() == int32(m.Phase) {
 		<-ctx.Done()
 		return register.Answer{}, ctx.Err()
 	}
-	if m.Phase == register.Learn && l.refuses.Add(-1) >= 0 {
+	if m.Phase == register.Learn && l.learnsToRefuse.Add(-1) >= 0 {
 		return register.Answer{Reply: register.Refused}, nil
 	}
 	if m.Phase == register.Learn && !l.cluster.chosen(k, m.Record.Ballot) {
@@ -281,7 +281,7 @@ func (l link) Read(ctx context.Context, k key.Key) (register.Record, io.ReadSeek
 	if !l.Up() {
 		return register.Record{}, nil, errDown
 	}
-	l.count("read", 1)
+	l.addCount("read", 1)
 	rec, body, err := l.Replica.Read(ctx, k)
 	rec.Value.Inline = nil
 	return rec, body, err
@@ -314,7 +314,7 @@ func (l link) Digests(_ context.Context, i inventory.Inquiry) (inventory.Digests
 	if !l.Up() {
 		return inventory.Digests{}, errDown
 	}
-	l.count("digests", 1)
+	l.addCount("digests", 1)
 	return l.Repairer.Digests(l.from.id, i), nil
 }
 
@@ -322,7 +322,7 @@ func (l link) List(ctx context.Context, listing inventory.Listing) (inventory.En
 	if !l.Up() {
 		return inventory.Entries{}, errDown
 	}
-	l.count("list", 1)
+	l.addCount("list", 1)
 	return l.Repairer.List(ctx, listing)
 }
 
@@ -338,18 +338,18 @@ func (c *cluster) chosen(k key.Key, ballot register.Stamp) bool {
 	return n > len(c.nodes)/2
 }
 
-// inBubble runs a test in a synctest bubble, on a cluster of n nodes whose repairers are already running.
-func inBubble(t *testing.T, n int, test func(t *testing.T, c *cluster)) {
-	inBubbleOf(t, n, func(*cluster) {}, test)
+// withCluster runs a test in a synctest bubble, on a cluster of n nodes whose repairers are already running.
+func withCluster(t *testing.T, n int, test func(t *testing.T, c *cluster)) {
+	withClusterSetup(t, n, func(*cluster) {}, test)
 }
 
-// inBubbleOf is like inBubble, but calls setup on the cluster before starting it.
-func inBubbleOf(t *testing.T, n int, setup func(c *cluster), test func(t *testing.T, c *cluster)) {
+// withClusterSetup is like withCluster, but calls setup on the cluster before starting it.
+func withClusterSetup(t *testing.T, n int, setup func(c *cluster), test func(t *testing.T, c *cluster)) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, n)
 		setup(c)
 		c.run()
-		defer c.end()
+		defer c.stop()
 		test(t, c)
 	})
 }

@@ -14,74 +14,74 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// compare compares this node's copies with those of the other nodes, one node after the other, and pulls
+// compareLoop compares this node's copies with those of the other nodes, one node after the other, and pulls
 // what this node lacks.
-func (r *Repairer) compare(ctx context.Context) {
+func (r *Repairer) compareLoop(ctx context.Context) {
 	for sleep(ctx, pollInterval) {
 		up := map[ring.NodeID]bool{}
-		for _, node := range r.others() {
-			up[node] = r.up(node)
+		for _, node := range r.peerIDs() {
+			up[node] = r.isUp(node)
 		}
 		r.mu.Lock()
 		r.schedule.updatePeers(time.Now(), up)
 		node := r.schedule.next(time.Now())
 		r.mu.Unlock()
 		if node != 0 {
-			r.turn(ctx, node, up)
+			r.compareWith(ctx, node, up)
 		}
 	}
 }
 
-// turn runs one round of comparison with a node, unless the schedule postpones the round.
-func (r *Repairer) turn(ctx context.Context, node ring.NodeID, up map[ring.NodeID]bool) {
-	hints, catching := r.askForHints(ctx, node, up)
+// compareWith runs one round of comparison with a node, unless the schedule postpones the round.
+func (r *Repairer) compareWith(ctx context.Context, node ring.NodeID, up map[ring.NodeID]bool) {
+	hasHints, peerBehind := r.askForHints(ctx, node, up)
 	r.mu.Lock()
 	now := time.Now()
-	off := r.schedule.postpone(now, node, hints || r.hints.countPending(node) > 0, catching)
-	bothWays := r.schedule.turns[node].nothingToPull
+	postponed := r.schedule.postpone(now, node, hasHints || r.hints.countPending(node) > 0, peerBehind)
+	bothWays := r.schedule.peers[node].nothingToPull
 	r.mu.Unlock()
-	if off || ctx.Err() != nil {
+	if postponed || ctx.Err() != nil {
 		return
 	}
-	rd := NewComparison(r.sharedPartitions(r.c.Table(), node), bothWays)
-	err := r.runRound(ctx, node, rd)
-	rd.result.Node, rd.result.Took, rd.result.Err = node, time.Since(now), err
+	c := NewComparison(r.sharedPartitions(r.config.Table(), node), bothWays)
+	err := r.runRound(ctx, node, c)
+	c.result.Node, c.result.Took, c.result.Err = node, time.Since(now), err
 	r.mu.Lock()
 	now = time.Now()
 	behind := r.schedule.catchUpDuration(now)
-	r.schedule.ended(now, node, &rd.result, rd.nothingToPull())
-	level := behind > 0 && r.schedule.catchUpDuration(now) == 0
+	r.schedule.recordRound(now, node, &c.result, c.nothingToPull())
+	caughtUp := behind > 0 && r.schedule.catchUpDuration(now) == 0
 	r.mu.Unlock()
-	if level && r.c.Events.CaughtUp != nil {
-		r.c.Events.CaughtUp(behind)
+	if caughtUp && r.config.Events.CaughtUp != nil {
+		r.config.Events.CaughtUp(behind)
 	}
-	if r.c.Events.Round != nil && ctx.Err() == nil {
-		r.c.Events.Round(ctx, rd.result)
+	if r.config.Events.Round != nil && ctx.Err() == nil {
+		r.config.Events.Round(ctx, c.result)
 	}
 }
 
 // askForHints reports whether any reachable peer has hints for this node. Such a peer will replay writes that this node
 // missed. askForHints also returns how long roundPeer has been catching up after a restart or disconnection.
-func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up map[ring.NodeID]bool) (hints bool, catching time.Duration) {
-	for node, is := range up {
-		if !is {
+func (r *Repairer) askForHints(ctx context.Context, roundPeer ring.NodeID, up map[ring.NodeID]bool) (hasHints bool, peerBehind time.Duration) {
+	for node, isUp := range up {
+		if !isUp {
 			continue
 		}
-		d, err := r.digests(ctx, node, inventory.Inquiry{})
+		d, err := r.peerDigests(ctx, node, inventory.Inquiry{})
 		if err == nil {
-			hints = hints || d.Owed > 0
+			hasHints = hasHints || d.Owed > 0
 			if node == roundPeer {
-				catching = d.Catching
+				peerBehind = d.Catching
 			}
 		}
 	}
-	return hints, catching
+	return hasHints, peerBehind
 }
 
 // sharedPartitions returns the partitions that both this node and the other one hold.
 func (r *Repairer) sharedPartitions(t *ring.Table, node ring.NodeID) (parts []int) {
 	for p, set := range t.Sets {
-		if set.Holds(r.c.Node) && set.Holds(node) {
+		if set.Holds(r.config.Node) && set.Holds(node) {
 			parts = append(parts, p)
 		}
 	}
@@ -94,10 +94,10 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 		var err error
 		switch c.Step() {
 		case AskDigests:
-			err = r.exchange(ctx, node, c)
-			if older, is := errors.AsType[staleTableError](err); is && !c.begun {
-				if c.parts = r.unchanged(c.parts, uint64(older)); len(c.parts) > 0 {
-					err = r.exchange(ctx, node, c)
+			err = r.exchangeDigests(ctx, node, c)
+			if peerEpoch, ok := errors.AsType[staleTableError](err); ok && !c.begun {
+				if c.parts = r.unchangedSince(c.parts, uint64(peerEpoch)); len(c.parts) > 0 {
+					err = r.exchangeDigests(ctx, node, c)
 				}
 			}
 		case AwaitWrites:
@@ -106,9 +106,9 @@ func (r *Repairer) runRound(ctx context.Context, node ring.NodeID, c *Comparison
 		case AskEntries:
 			err = r.exchangeLists(ctx, node, c)
 		case ExamineKeys:
-			results, failure := r.pull(ctx, c.Keys())
+			results, firstErr := r.pull(ctx, c.Keys())
 			c.Examined(results)
-			c.failure = cmp.Or(c.failure, failure)
+			c.firstErr = cmp.Or(c.firstErr, firstErr)
 		case ComparisonDone:
 			return nil
 		}
@@ -127,9 +127,9 @@ func (staleTableError) Error() string {
 	return "the other node has not received the latest ring table yet"
 }
 
-// unchanged returns the partitions whose replica sets have not changed since the given epoch.
-func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {
-	t := r.c.Table()
+// unchangedSince returns the partitions whose replica sets have not changed since the given epoch.
+func (r *Repairer) unchangedSince(parts []int, epoch uint64) (list []int) {
+	t := r.config.Table()
 	for _, p := range parts {
 		if t.UnchangedSince(p, epoch) {
 			list = append(list, p)
@@ -140,49 +140,49 @@ func (r *Repairer) unchanged(parts []int, epoch uint64) (list []int) {
 
 var errDigestCount = errors.New("the other node returned an unexpected number of digests")
 
-// exchange gets the next digests from both nodes and passes them to c.
-func (r *Repairer) exchange(ctx context.Context, node ring.NodeID, c *Comparison) error {
+// exchangeDigests gets the next digests from both nodes and passes them to c.
+func (r *Repairer) exchangeDigests(ctx context.Context, node ring.NodeID, c *Comparison) error {
 	i := c.Inquiry()
 	if len(i.Places) == 0 {
 		c.Compare(nil, nil, 0)
 		return nil
 	}
-	i.Epoch = NewestSet(r.c.Table(), i)
-	theirs, err := r.digests(ctx, node, i)
+	i.Epoch = MaxSetEpoch(r.config.Table(), i)
+	remote, err := r.peerDigests(ctx, node, i)
 	if err != nil {
 		return err
 	}
-	own := r.answer(i)
+	local := r.localDigests(i)
 	switch {
-	case theirs.Epoch < i.Epoch:
-		return staleTableError(theirs.Epoch)
-	case theirs.Epoch != i.Epoch || own.Epoch != i.Epoch:
-		return errStale
-	case len(own.Values) != len(theirs.Values):
+	case remote.Epoch < i.Epoch:
+		return staleTableError(remote.Epoch)
+	case remote.Epoch != i.Epoch || local.Epoch != i.Epoch:
+		return errStaleEpoch
+	case len(local.Values) != len(remote.Values):
 		return errDigestCount
 	}
-	c.Compare(own.Values, theirs.Values, theirs.Floor)
+	c.Compare(local.Values, remote.Values, remote.Floor)
 	return nil
 }
 
-// NewestSet returns the highest epoch among the replica sets of the partitions in i. The ring may change during a
+// MaxSetEpoch returns the highest epoch among the replica sets of the partitions in i. The ring may change during a
 // round, and digests are comparable only if both nodes use the same replica sets.
-func NewestSet(t *ring.Table, i inventory.Inquiry) (epoch uint64) {
+func MaxSetEpoch(t *ring.Table, i inventory.Inquiry) (epoch uint64) {
 	for _, part := range i.Places {
 		if i.Depth == 2 {
-			part /= inventory.Fan
+			part /= inventory.Fanout
 		}
 		epoch = max(epoch, t.Sets[part].Epoch)
 	}
 	return epoch
 }
 
-func (r *Repairer) digests(ctx context.Context, node ring.NodeID, i inventory.Inquiry) (inventory.Digests, error) {
-	peer := r.c.Peer(node)
+func (r *Repairer) peerDigests(ctx context.Context, node ring.NodeID, i inventory.Inquiry) (inventory.Digests, error) {
+	peer := r.config.Peer(node)
 	if peer == nil {
 		return inventory.Digests{}, register.ErrUnreachable
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	return peer.Digests(ctx, i)
 }
@@ -190,56 +190,56 @@ func (r *Repairer) digests(ctx context.Context, node ring.NodeID, i inventory.In
 // exchangeLists gets the next entries from both nodes and passes them to c.
 func (r *Repairer) exchangeLists(ctx context.Context, node ring.NodeID, c *Comparison) error {
 	l := c.Listing()
-	l.Epoch = r.c.Table().Sets[l.Partition].Epoch
-	theirs, err := r.list(ctx, node, l)
+	l.Epoch = r.config.Table().Sets[l.Partition].Epoch
+	remote, err := r.peerEntries(ctx, node, l)
 	if err != nil {
 		return err
 	}
-	own, err := r.collect(ctx, l)
+	local, err := r.localEntries(ctx, l)
 	if err != nil {
 		return err
 	}
-	if theirs.Epoch != l.Epoch || own.Epoch != l.Epoch {
-		return errStale
+	if remote.Epoch != l.Epoch || local.Epoch != l.Epoch {
+		return errStaleEpoch
 	}
-	c.Listed(own, theirs)
-	if !r.acquireTokens(ctx, float64(len(own.List)+len(theirs.List))/listedPerKey, 0) {
+	c.Listed(local, remote)
+	if !r.acquireTokens(ctx, float64(len(local.List)+len(remote.List))/entriesPerKeyToken, 0) {
 		return ctx.Err()
 	}
 	return nil
 }
 
-func (r *Repairer) list(ctx context.Context, node ring.NodeID, l inventory.Listing) (inventory.Entries, error) {
-	peer := r.c.Peer(node)
+func (r *Repairer) peerEntries(ctx context.Context, node ring.NodeID, l inventory.Listing) (inventory.Entries, error) {
+	peer := r.config.Peer(node)
 	if peer == nil {
 		return inventory.Entries{}, register.ErrUnreachable
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	e, err := peer.List(ctx, l)
-	if err == nil && r.c.Events.Listed != nil {
-		r.c.Events.Listed(node, len(e.List))
+	if err == nil && r.config.Events.Listed != nil {
+		r.config.Events.Listed(node, len(e.List))
 	}
 	return e, err
 }
 
 // pull checks and repairs this node's copies of the keys. A copy may lag behind, or may hold a newer state that Paxos
 // never chose.
-func (r *Repairer) pull(ctx context.Context, keys []key.Key) (results []Result, failure error) {
-	results, failures := make([]Result, len(keys)), make([]error, len(keys))
-	var all errgroup.Group
-	all.SetLimit(keysAtOnce)
+func (r *Repairer) pull(ctx context.Context, keys []key.Key) (results []Result, firstErr error) {
+	results, errs := make([]Result, len(keys)), make([]error, len(keys))
+	var g errgroup.Group
+	g.SetLimit(keyConcurrency)
 	for i, k := range keys {
-		all.Go(func() error {
+		g.Go(func() error {
 			results[i] = Failed
-			failures[i] = r.work(ctx, k, CauseRound, func(ctx context.Context) (Result, int64, error) {
-				result, bytes, err := r.repairCopy(ctx, k, r.c.Node, 0)
+			errs[i] = r.runKeyRepair(ctx, k, CauseRound, func(ctx context.Context) (Result, int64, error) {
+				result, bytes, err := r.repairCopy(ctx, k, r.config.Node, 0)
 				results[i] = result
 				return result, bytes, err
 			})
 			return nil
 		})
 	}
-	_ = all.Wait()
-	return results, cmp.Or(failures...)
+	_ = g.Wait()
+	return results, cmp.Or(errs...)
 }

@@ -10,10 +10,10 @@ import (
 )
 
 var (
-	errStale         = errors.New("the ring is changing")
-	errTooFew        = errors.New("too few replicas answered")
-	errRefused       = errors.New("the replica refused the update")
-	errSurveyExpired = errors.New("on every attempt, the replicas' answers expired before the update could be sent")
+	errStaleEpoch     = errors.New("the ring is changing")
+	errTooFewReplicas = errors.New("too few replicas answered")
+	errRefused        = errors.New("the replica refused the update")
+	errSurveyExpired  = errors.New("on every attempt, the replicas' answers expired before the update could be sent")
 )
 
 // A CopyRepair brings one replica's copy of a key up to date. It reads no clock and sends nothing: the caller asks Step
@@ -28,24 +28,24 @@ var (
 // the repair waits until the rate limit grants that many bytes. If the survey expires during the wait, the survey is
 // repeated, and the state is then sent immediately.
 type CopyRepair struct {
-	node ring.NodeID // holder of the copy
-	last ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
+	node    ring.NodeID // holder of the copy
+	askLast ring.NodeID // replica to ask only if the others' answers are inconclusive; 0 if none
 
 	survey    *register.Survey // nil if a new survey must be started
 	surveys   int
 	began     time.Time          // when the survey began
-	questions []register.Message // messages to send now
-	later     []register.Message // messages to send if the first answers are inconclusive
+	requests  []register.Message // messages to send now
+	deferred  []register.Message // messages to send if the first answers are inconclusive
 	epoch     uint64             // epoch of the replica set
 	stale     bool               // the replica set has changed
 	unsettled bool               // the newest state is not known to be chosen
 
-	update       register.Message // brings the copy up to date
-	lacks        bool             // the replica lacks the value's bytes
-	reserved     int64            // bytes that the rate limit has granted
-	used         bool             // the reserved bytes were transferred, or may have been
-	value        []byte           // bytes of a short value, which travel with the record
-	valueVersion register.Stamp   // version to which CopyRepair.value belongs
+	update          register.Message // brings the copy up to date
+	needsValue      bool             // the replica lacks the value's bytes
+	reserved        int64            // bytes that the rate limit has granted
+	reservationUsed bool             // the reserved bytes were transferred, or may have been
+	value           []byte           // bytes of a short value, which travel with the record
+	valueVersion    register.Stamp   // version to which CopyRepair.value belongs
 
 	result Result // empty until the repair has ended
 	err    error
@@ -67,7 +67,7 @@ const (
 // NewCopyRepair starts the repair of a node's copy. The replica askLast is asked only if the others' answers are
 // inconclusive. If askLast is 0, all replicas are asked at once.
 func NewCopyRepair(node, askLast ring.NodeID) *CopyRepair {
-	return &CopyRepair{node: node, last: askLast}
+	return &CopyRepair{node: node, askLast: askLast}
 }
 
 // Step returns what to do next.
@@ -77,19 +77,19 @@ func (c *CopyRepair) Step(now time.Time) CopyStep {
 		return CopyDone
 	case c.survey == nil:
 		return BeginSurvey
-	case len(c.questions) > 0:
+	case len(c.requests) > 0:
 		return AskReplicas
 	case c.unsettled:
 		return SettleKey
-	case c.Lacking() > 0:
+	case c.BytesToReserve() > 0:
 		return ReserveBytes
-	case now.Sub(c.began) > evidenceMax && c.surveys == surveysMax:
+	case now.Sub(c.began) > surveyAgeMax && c.surveys == surveysMax:
 		c.Fail(errSurveyExpired)
 		return CopyDone
-	case now.Sub(c.began) > evidenceMax:
+	case now.Sub(c.began) > surveyAgeMax:
 		c.survey = nil
 		return BeginSurvey
-	case c.lacks && c.update.Record.Value.Length <= register.InlineMax && c.valueVersion != c.update.Record.Version:
+	case c.needsValue && c.update.Record.Value.Length <= register.InlineMax && c.valueVersion != c.update.Record.Version:
 		return ReadValue
 	}
 	return SendUpdate
@@ -105,23 +105,23 @@ func (c *CopyRepair) Begin(now time.Time, set ring.Set, stamp register.Stamp) {
 	c.survey, c.began, c.epoch, c.stale = register.NewSurvey(set, stamp.Time), now, set.Epoch, false
 	c.surveys++
 	for _, m := range c.survey.Outbox() {
-		if m.To == c.last {
-			c.later = append(c.later, m)
+		if m.To == c.askLast {
+			c.deferred = append(c.deferred, m)
 			continue
 		}
-		c.questions = append(c.questions, m)
+		c.requests = append(c.requests, m)
 	}
-	if len(c.questions) == 0 {
-		c.questions, c.later = c.later, nil
+	if len(c.requests) == 0 {
+		c.requests, c.deferred = c.deferred, nil
 	}
 }
 
-// Questions returns the messages to send now.
-func (c *CopyRepair) Questions() []register.Message { return c.questions }
+// Requests returns the messages to send now.
+func (c *CopyRepair) Requests() []register.Message { return c.requests }
 
 // Deliver records an answer. It reports whether a state is now known to be chosen, so that further answers are not
 // needed.
-func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (proven bool) {
+func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (chosen bool) {
 	c.stale = c.stale || a.Reply == register.Stale && a.Epoch > c.epoch // c.stale is set only if the replica's epoch is newer than this node's
 	c.survey.Deliver(from, a)
 	verdict, _ := c.survey.Verdict()
@@ -132,16 +132,16 @@ func (c *CopyRepair) Deliver(from ring.NodeID, a register.Answer) (proven bool) 
 func (c *CopyRepair) Asked() {
 	verdict, _ := c.survey.Verdict()
 	if verdict == ring.Won {
-		c.later = nil
+		c.deferred = nil
 	}
-	if c.questions, c.later = c.later, nil; len(c.questions) > 0 {
+	if c.requests, c.deferred = c.deferred, nil; len(c.requests) > 0 {
 		return
 	}
 	switch {
 	case c.stale:
-		c.Fail(errStale)
+		c.Fail(errStaleEpoch)
 	case verdict == ring.Open:
-		c.Fail(errTooFew)
+		c.Fail(errTooFewReplicas)
 	case verdict == ring.Lost:
 		c.unsettled = true
 	default:
@@ -157,7 +157,7 @@ func (c *CopyRepair) compare() {
 		c.result = Sound
 		return
 	}
-	c.update, c.lacks = m, m.Record.Present() && !slices.Contains(m.Sources, c.node)
+	c.update, c.needsValue = m, m.Record.Present() && !slices.Contains(m.Sources, c.node)
 }
 
 // Settled records the outcome of the Paxos round.
@@ -168,23 +168,23 @@ func (c *CopyRepair) Settled(err error) {
 	}
 }
 
-// Lacking returns how many more bytes the caller must reserve from the rate limiter.
-func (c *CopyRepair) Lacking() int64 {
-	if !c.lacks {
+// BytesToReserve returns how many more bytes the caller must reserve from the rate limiter.
+func (c *CopyRepair) BytesToReserve() int64 {
+	if !c.needsValue {
 		return 0
 	}
 	return max(c.update.Record.Value.Length-c.reserved, 0)
 }
 
 // Reserved notes that the rate limit has granted the bytes that Lacking asked for.
-func (c *CopyRepair) Reserved() { c.reserved += c.Lacking() }
+func (c *CopyRepair) Reserved() { c.reserved += c.BytesToReserve() }
 
-// Provide supplies the bytes of a short value. The receiving replica fetches longer values itself.
-func (c *CopyRepair) Provide(value []byte) { c.value, c.valueVersion = value, c.update.Record.Version }
+// SetValue supplies the bytes of a short value. The receiving replica fetches longer values itself.
+func (c *CopyRepair) SetValue(value []byte) { c.value, c.valueVersion = value, c.update.Record.Version }
 
 // Update returns the message that brings the copy up to date. Its Sources field lists the replicas that have the value.
 func (c *CopyRepair) Update() register.Message {
-	if c.lacks && c.valueVersion == c.update.Record.Version {
+	if c.needsValue && c.valueVersion == c.update.Record.Version {
 		c.update.Record.Value.Inline = c.value
 	}
 	return c.update
@@ -194,14 +194,14 @@ func (c *CopyRepair) Update() register.Message {
 func (c *CopyRepair) Answered(a register.Answer, err error) {
 	switch {
 	case err != nil:
-		c.used = !errors.Is(err, register.ErrUnreachable)
+		c.reservationUsed = !errors.Is(err, register.ErrUnreachable)
 		c.Fail(err)
 	case a.Reply == register.Stale:
-		c.Fail(errStale)
+		c.Fail(errStaleEpoch)
 	case a.Reply != register.Accepted:
 		c.Fail(errRefused)
 	default:
-		c.result, c.used = Taught, c.lacks
+		c.result, c.reservationUsed = Taught, c.needsValue
 	}
 }
 
@@ -214,15 +214,15 @@ func (c *CopyRepair) Fail(err error) {
 
 // Result returns the outcome, and how many bytes were transferred.
 func (c *CopyRepair) Result() (result Result, bytes int64, err error) {
-	if c.result == Taught && c.lacks {
+	if c.result == Taught && c.needsValue {
 		bytes = c.update.Record.Value.Length
 	}
 	return c.result, bytes, c.err
 }
 
-// Unused returns how many of the reserved bytes were not used.
-func (c *CopyRepair) Unused() int64 {
-	if c.used {
+// UnusedBytes returns how many of the reserved bytes were not used.
+func (c *CopyRepair) UnusedBytes() int64 {
+	if c.reservationUsed {
 		return 0
 	}
 	return c.reserved

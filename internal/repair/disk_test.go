@@ -25,8 +25,8 @@ type disk struct {
 	lists    int
 }
 
-// after records the key of each Put. It is installed as the store's After hook.
-func (d *disk) after(c replicatest.Call) error {
+// recordPut records the key of each Put. It is installed as the store's After hook.
+func (d *disk) recordPut(c replicatest.Call) error {
 	if c.Method == "Put" {
 		d.mu.Lock()
 		defer d.mu.Unlock()

@@ -44,9 +44,9 @@ const (
 
 // ObstacleOf returns the obstacle behind an error of Coordinator.Mend, or "" if the error may be transient.
 func ObstacleOf(err error) Obstacle {
-	quorum, is := errors.AsType[*register.QuorumError](err)
+	quorum, ok := errors.AsType[*register.QuorumError](err)
 	switch {
-	case !is || quorum.Answered >= quorum.Replicas:
+	case !ok || quorum.Answered >= quorum.Replicas:
 		return ""
 	case quorum.Damaged > 0:
 		return ObstacleDamaged
@@ -61,7 +61,7 @@ type Events struct {
 	// argument kept is false if the hint was dropped because the queue is full.
 	Hinted func(node ring.NodeID, kept bool)
 	// Drained is called when no hints are left for a replica.
-	Drained func(d Drain)
+	Drained func(d ReplayResult)
 	// Key is called when the repair of a key ends, with the number of value bytes transferred.
 	Key func(ctx context.Context, k key.Key, cause Cause, result Result, bytes int64, err error)
 	// Round is called when this node has compared its copies with those of another node.
@@ -81,8 +81,8 @@ type Events struct {
 	Begin func(ctx context.Context, cause Cause) (_ context.Context, end func(err error))
 }
 
-// A Drain is the result of replaying all hints for one replica.
-type Drain struct {
+// A ReplayResult is the result of replaying all hints for one replica.
+type ReplayResult struct {
 	Node  ring.NodeID
 	Keys  int   // keys that are now up to date at the replica
 	Left  int   // keys whose replay failed; a later round finds them

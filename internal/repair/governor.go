@@ -11,8 +11,8 @@ const (
 	// stay under a factor of 2; the threshold is lower because the governor reacts with a delay.
 	maxSlowdown    = 1.5
 	adjustInterval = 2 * time.Second
-	pauseEvery     = 30 * time.Second // from the beginning of one pause to the next
-	pauseFor       = 2 * time.Second  // long enough for a few hundred client operations
+	pauseInterval  = 30 * time.Second // from the beginning of one pause to the next
+	pauseDuration  = 2 * time.Second  // long enough for a few hundred client operations
 	// pauseGrace is the first part of a pause. It lets running repairs finish before latency is measured.
 	pauseGrace = 500 * time.Millisecond
 )
@@ -32,34 +32,34 @@ type governor struct {
 	baseline   p99s                                 // baseline: the lower of the p99s measured in the last two pauses
 	latest     p99s                                 // latency measured in the latest pause
 	adjustedAt time.Time                            // when speed was last set
-	paused     time.Time                            // when the baseline measurement began; zero outside a pause
+	pausedAt   time.Time                            // when the baseline measurement began; zero outside a pause
 }
 
 // limits returns the current rate limits. During a pause, it instead returns how long to wait before calling again. The
 // caller sets throttled if the limits have recently delayed any repair.
-func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Duration) {
+func (g *governor) limits(now time.Time, throttled bool) (_ rateLimits, wait time.Duration) {
 	if g.idle(now) { // the earlier measurements are out of date
 		*g = governor{p99: g.p99, adjustedAt: now}
 		g.p99()
 	}
-	switch since := now.Sub(now.Truncate(pauseEvery)); {
+	switch since := now.Sub(now.Truncate(pauseInterval)); {
 	case since < pauseGrace:
-		return limits{}, pauseGrace - since
-	case since < pauseFor:
-		if g.paused.IsZero() {
-			g.paused = now
+		return rateLimits{}, pauseGrace - since
+	case since < pauseDuration:
+		if g.pausedAt.IsZero() {
+			g.pausedAt = now
 			g.p99()
 		}
-		return limits{}, pauseFor - since
+		return rateLimits{}, pauseDuration - since
 	}
 	switch {
-	case !g.paused.IsZero():
+	case !g.pausedAt.IsZero():
 		reads, writes := g.p99()
-		if now.Sub(g.paused) > 2*pauseFor { // the measurement ran far beyond the pause
+		if now.Sub(g.pausedAt) > 2*pauseDuration { // the measurement ran far beyond the pause
 			reads, writes = 0, 0
 		}
-		g.learn(p99s{reads, writes})
-		g.paused, g.adjustedAt = time.Time{}, now
+		g.updateBaseline(p99s{reads, writes})
+		g.pausedAt, g.adjustedAt = time.Time{}, now
 	case now.Sub(g.adjustedAt) >= adjustInterval:
 		switch slowdown := g.slowdown(); {
 		case slowdown == 0 || slowdown > maxSlowdown:
@@ -70,35 +70,37 @@ func (g *governor) limits(now time.Time, throttled bool) (_ limits, wait time.Du
 		g.adjustedAt = now
 	}
 	g.speed = min(max(g.speed, 1), speedMax)
-	return limits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
+	return rateLimits{keys: g.speed * keysPerSecondBusy, bytes: g.speed * bytesPerSecondBusy}, 0
 }
 
-// learn records the p99 latencies measured during a pause. The lower of the last two measurements becomes the baseline,
+// updateBaseline records the p99 latencies measured during a pause. The lower of the last two measurements becomes the baseline,
 // so a single latency spike cannot raise it.
-func (g *governor) learn(now p99s) {
-	for i := range now {
-		g.baseline[i] = now[i]
-		if before := g.latest[i]; before > 0 && now[i] > 0 {
-			g.baseline[i] = min(before, now[i])
+func (g *governor) updateBaseline(measured p99s) {
+	for i := range measured {
+		g.baseline[i] = measured[i]
+		if prev := g.latest[i]; prev > 0 && measured[i] > 0 {
+			g.baseline[i] = min(prev, measured[i])
 		}
 	}
-	g.latest = now
+	g.latest = measured
 }
 
 // slowdown compares the p99 of reads and of writes with the baseline, and returns the worse ratio. It returns 0 if too
 // few reads or too few writes finished, perhaps because they hang.
 func (g *governor) slowdown() (worst float64) {
 	reads, writes := g.p99()
-	for i, now := range (p99s{reads, writes}) {
-		if g.baseline[i] > 0 && now == 0 {
+	for i, measured := range (p99s{reads, writes}) {
+		if g.baseline[i] > 0 && measured == 0 {
 			return 0
 		}
 		if g.baseline[i] > 0 {
-			worst = max(worst, float64(now)/float64(g.baseline[i]))
+			worst = max(worst, float64(measured)/float64(g.baseline[i]))
 		}
 	}
 	return worst
 }
 
-// idle reports whether more than pauseEvery+pauseFor has passed since the governor last evaluated latency.
-func (g *governor) idle(now time.Time) bool { return now.Sub(g.adjustedAt) > pauseEvery+pauseFor }
+// idle reports whether more than pauseInterval+pauseDuration has passed since the governor last evaluated latency.
+func (g *governor) idle(now time.Time) bool {
+	return now.Sub(g.adjustedAt) > pauseInterval+pauseDuration
+}

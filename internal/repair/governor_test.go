@@ -9,9 +9,9 @@ import (
 // rate limits for a busy node.
 type busyNode struct {
 	governor
-	now     time.Time
-	allows  float64       // highest speed that does not affect client latency
-	noticed time.Duration // p99 latency of writes at higher speeds; 0 means that writes hang
+	now       time.Time
+	safeSpeed float64       // highest speed that does not affect client latency
+	slowP99   time.Duration // p99 latency of writes at higher speeds; 0 means that writes hang
 }
 
 const (
@@ -19,16 +19,16 @@ const (
 	writeP99 = 30 * time.Millisecond
 )
 
-func newBusyNode(allows float64, noticed time.Duration) *busyNode {
-	n := &busyNode{now: time.Unix(1_000_000_000, 0).Truncate(pauseEvery).Add(pauseFor), allows: allows, noticed: noticed}
+func newBusyNode(safeSpeed float64, slowP99 time.Duration) *busyNode {
+	n := &busyNode{now: time.Unix(1_000_000_000, 0).Truncate(pauseInterval).Add(pauseDuration), safeSpeed: safeSpeed, slowP99: slowP99}
 	n.p99 = func() (reads, writes time.Duration) {
-		switch paused := n.now.Sub(n.now.Truncate(pauseEvery)) <= pauseFor; {
-		case paused || n.speed <= n.allows:
+		switch paused := n.now.Sub(n.now.Truncate(pauseInterval)) <= pauseDuration; {
+		case paused || n.speed <= n.safeSpeed:
 			return readP99, writeP99
-		case n.noticed == 0:
+		case n.slowP99 == 0:
 			return readP99, 0
 		}
-		return readP99, n.noticed
+		return readP99, n.slowP99
 	}
 	return n
 }
@@ -47,13 +47,13 @@ func (n *busyNode) run(length time.Duration, throttled bool) (speed float64, lon
 }
 
 func TestBusyNodeRepairsFasterUntilClientsNotice(t *testing.T) {
-	const working = 1 - float64(pauseFor)/float64(pauseEvery)
+	const dutyCycle = 1 - float64(pauseDuration)/float64(pauseInterval)
 	for _, tc := range []struct {
-		name        string
-		allows      float64
-		noticed     time.Duration
-		tight       bool
-		least, most float64 // expected range of the long-run mean speed
+		name               string
+		safeSpeed          float64
+		slowP99            time.Duration
+		throttled          bool
+		minSpeed, maxSpeed float64 // expected range of the long-run mean speed
 	}{
 		{"latency is unaffected", speedMax, 0, true, 0.98 * speedMax, speedMax},
 		{"latency doubles above speed 4", 4, 2 * writeP99, true, 2.5, 4},
@@ -63,16 +63,16 @@ func TestBusyNodeRepairsFasterUntilClientsNotice(t *testing.T) {
 		{"the limits delay no repair", speedMax, 0, false, 1, 1},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			n := newBusyNode(tc.allows, tc.noticed)
-			if first, _ := n.run(pauseEvery-pauseFor, tc.tight); first > 1.01 {
+			n := newBusyNode(tc.safeSpeed, tc.slowP99)
+			if first, _ := n.run(pauseInterval-pauseDuration, tc.throttled); first > 1.01 {
 				t.Errorf("the speed is %.2f before the baseline latency is measured, want at most 1", first)
 			}
-			n.run(pauseEvery, tc.tight)
-			speed, longest := n.run(10*pauseEvery, tc.tight)
-			if speed /= working; speed < tc.least*0.99 || speed > tc.most*1.01 {
-				t.Errorf("the mean speed is %.2f, want %v to %v", speed, tc.least, tc.most)
+			n.run(pauseInterval, tc.throttled)
+			speed, longest := n.run(10*pauseInterval, tc.throttled)
+			if speed /= dutyCycle; speed < tc.minSpeed*0.99 || speed > tc.maxSpeed*1.01 {
+				t.Errorf("the mean speed is %.2f, want %v to %v", speed, tc.minSpeed, tc.maxSpeed)
 			}
-			if longest > pauseFor {
+			if longest > pauseDuration {
 				t.Errorf("repair paused for %v, want at most pauseFor", longest)
 			}
 		})
@@ -81,7 +81,7 @@ func TestBusyNodeRepairsFasterUntilClientsNotice(t *testing.T) {
 
 func TestGovernorForgetsWhatItKnewBeforeALongRest(t *testing.T) {
 	n := newBusyNode(speedMax, 0)
-	n.run(4*pauseEvery, true)
+	n.run(4*pauseInterval, true)
 	n.now = n.now.Add(time.Hour)
 	if l, _ := n.limits(n.now, true); l.keys != keysPerSecondBusy || n.baseline != (p99s{}) {
 		t.Errorf("after an idle hour: %v keys a second, baseline p99 %v; want the base rate and no baseline", l.keys, n.baseline)
@@ -93,7 +93,7 @@ func TestLatencySpikeDoesNotRaiseBaseline(t *testing.T) {
 	for _, tc := range []struct{ measured, want time.Duration }{
 		{10, 10}, {200, 10}, {12, 12}, {0, 0}, {200, 200}, {15, 15}, {20, 15}, {30, 20},
 	} {
-		if g.learn(p99s{0, tc.measured}); g.baseline != (p99s{0, tc.want}) {
+		if g.updateBaseline(p99s{0, tc.measured}); g.baseline != (p99s{0, tc.want}) {
 			t.Errorf("after a pause with a p99 of %v, the baseline is %v, want %v", tc.measured, g.baseline, tc.want)
 		}
 	}

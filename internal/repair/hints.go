@@ -13,36 +13,36 @@ import (
 // hints records, for each other replica, the keys for which that replica missed a write. Each such key is one hint. The
 // type is not safe for concurrent use.
 type hints struct {
-	queues map[ring.NodeID]*queue
+	queues map[ring.NodeID]*hintQueue
 }
 
-// A queue holds the hints for one replica, oldest first and without duplicates.
-type queue struct {
-	keys  []key.Key // keys that are still to be replayed
-	known map[key.Key]bool
-	bytes int
-	taken int             // keys that are being replayed
-	tries map[key.Key]int // refused or late updates so far, for each key that is queued or being replayed
-	began time.Time       // when the replay began
-	drain Drain           // the result so far
+// A hintQueue holds the hints for one replica, oldest first and without duplicates.
+type hintQueue struct {
+	keys     []key.Key // keys that are still to be replayed
+	queued   map[key.Key]bool
+	bytes    int
+	inFlight int             // keys that are being replayed
+	tries    map[key.Key]int // refused or late updates so far, for each key that is queued or being replayed
+	began    time.Time       // when the replay began
+	result   ReplayResult    // the result so far
 }
 
-// note stores a hint, or returns false if there is no space for it. Dropping a hint is safe: the replica finds the key
+// add stores a hint, or returns false if there is no space for it. Dropping a hint is safe: the replica finds the key
 // in its next repair round.
-func (h *hints) note(node ring.NodeID, k key.Key) bool {
+func (h *hints) add(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
 	if q == nil {
-		q = &queue{known: map[key.Key]bool{}, tries: map[key.Key]int{}}
+		q = &hintQueue{queued: map[key.Key]bool{}, tries: map[key.Key]int{}}
 		h.queues[node] = q
 	}
-	if q.known[k] {
+	if q.queued[k] {
 		return true
 	}
-	if len(q.keys) >= hintsMax || q.bytes+len(k) > hintsBytes {
+	if len(q.keys) >= hintsMax || q.bytes+len(k) > hintBytesMax {
 		return false
 	}
 	q.keys = append(q.keys, k)
-	q.known[k] = true
+	q.queued[k] = true
 	q.bytes += len(k)
 	return true
 }
@@ -58,10 +58,10 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 	taken := q.keys[:n:n]
 	q.keys = q.keys[n:]
 	for _, k := range taken {
-		delete(q.known, k)
+		delete(q.queued, k)
 		q.bytes -= len(k)
 	}
-	q.taken += n
+	q.inFlight += n
 	return taken
 }
 
@@ -69,66 +69,66 @@ func (h *hints) take(node ring.NodeID, n int) []key.Key {
 // because the key was requeued. What happens after a failure depends on its cause:
 //
 //   - The replica cannot be reached: the hint stays.
-//   - The replica refused the update, or the update came too late: the hint stays, for up to hintTries attempts.
+//   - The replica refused the update, or the update came too late: the hint stays, for up to hintTriesMax attempts.
 //   - Anything else: the hint is dropped, and a repair round will find the key. If the key's Paxos round found no
 //     quorum, the caller must pause too. A failed Paxos round creates new hints, so the replay would otherwise spin.
 func (h *hints) recordAttempt(node ring.NodeID, k key.Key, bytes int64, err error) (pause bool) {
 	switch {
 	case err == nil:
-		h.done(node, k, bytes)
+		h.markDelivered(node, k, bytes)
 		return false
 	case errors.Is(err, register.ErrUnreachable):
 		return h.requeue(node, k)
 	case errors.Is(err, errRefused), errors.Is(err, errSurveyExpired), errors.Is(err, errOverwritten), errors.Is(err, context.DeadlineExceeded):
 		return h.retryOrDrop(node, k)
 	}
-	h.giveUp(node, k)
-	_, unsettled := errors.AsType[*register.QuorumError](err)
-	return unsettled
+	h.drop(node, k)
+	_, noQuorum := errors.AsType[*register.QuorumError](err)
+	return noQuorum
 }
 
-// done notes that the replica has the key now, and counts the bytes transferred.
-func (h *hints) done(node ring.NodeID, k key.Key, bytes int64) {
+// markDelivered notes that the replica has the key now, and counts the bytes transferred.
+func (h *hints) markDelivered(node ring.NodeID, k key.Key, bytes int64) {
 	q := h.queues[node]
 	delete(q.tries, k)
-	q.taken--
-	q.drain.Keys++
-	q.drain.Bytes += bytes
+	q.inFlight--
+	q.result.Keys++
+	q.result.Bytes += bytes
 }
 
-// giveUp drops the hint. A later repair round will find the key.
-func (h *hints) giveUp(node ring.NodeID, k key.Key) {
+// drop drops the hint. A later repair round will find the key.
+func (h *hints) drop(node ring.NodeID, k key.Key) {
 	q := h.queues[node]
 	delete(q.tries, k)
-	q.taken--
-	q.drain.Left++
+	q.inFlight--
+	q.result.Left++
 }
 
 // requeue requeues the hint when the replica could not be reached. It returns false if there is no space for the hint.
 func (h *hints) requeue(node ring.NodeID, k key.Key) bool {
-	if !h.note(node, k) {
-		h.giveUp(node, k)
+	if !h.add(node, k) {
+		h.drop(node, k)
 		return false
 	}
-	h.queues[node].taken--
+	h.queues[node].inFlight--
 	return true
 }
 
-// retryOrDrop requeues the hint when the replica did not accept the update. After hintTries attempts, it drops the hint and
+// retryOrDrop requeues the hint when the replica did not accept the update. After hintTriesMax attempts, it drops the hint and
 // returns false.
 func (h *hints) retryOrDrop(node ring.NodeID, k key.Key) bool {
 	q := h.queues[node]
-	if q.tries[k]++; q.tries[k] < hintTries {
+	if q.tries[k]++; q.tries[k] < hintTriesMax {
 		return h.requeue(node, k)
 	}
-	h.giveUp(node, k)
+	h.drop(node, k)
 	return false
 }
 
-// drained removes and returns the replica's queue, provided that no hints are left. Otherwise it returns nil.
-func (h *hints) drained(node ring.NodeID) *queue {
+// removeIfEmpty removes and returns the replica's queue, provided that no hints are left. Otherwise it returns nil.
+func (h *hints) removeIfEmpty(node ring.NodeID) *hintQueue {
 	q := h.queues[node]
-	if q == nil || q.taken > 0 || len(q.keys) > 0 {
+	if q == nil || q.inFlight > 0 || len(q.keys) > 0 {
 		return nil
 	}
 	delete(h.queues, node)
@@ -138,7 +138,7 @@ func (h *hints) drained(node ring.NodeID) *queue {
 // countPending returns the number of hints for the replica that are queued or being replayed.
 func (h *hints) countPending(node ring.NodeID) int {
 	if q := h.queues[node]; q != nil {
-		return len(q.keys) + q.taken
+		return len(q.keys) + q.inFlight
 	}
 	return 0
 }

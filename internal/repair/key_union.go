@@ -20,43 +20,43 @@ import (
 type KeyUnion struct {
 	self         ring.NodeID
 	epoch        uint64               // epoch of the replica set
-	own          bool                 // this node has listed its keys
+	selfListed   bool                 // this node has listed its keys
 	alone        bool                 // there are no other replicas
 	votes        ring.Votes           // one vote per listing from another node whose leaf is not suspect
 	pendingNodes map[ring.NodeID]bool // other nodes that have not listed their keys yet
-	known        map[key.Key]bool
-	cut          bool
+	keys         map[key.Key]bool
+	truncated    bool
 	floor        register.Time // see Floor
 }
 
 // NewKeyUnion returns an empty union. The self argument is this node, whose leaf is suspect.
 func NewKeyUnion(set ring.Set, self ring.NodeID) *KeyUnion {
 	others := set.Without(self)
-	c := &KeyUnion{self: self, epoch: set.Epoch, votes: others.Votes(), pendingNodes: map[ring.NodeID]bool{}, known: map[key.Key]bool{}}
+	u := &KeyUnion{self: self, epoch: set.Epoch, votes: others.Votes(), pendingNodes: map[ring.NodeID]bool{}, keys: map[key.Key]bool{}}
 	for node := range others.Members() {
-		c.pendingNodes[node] = true
+		u.pendingNodes[node] = true
 	}
-	c.alone = len(c.pendingNodes) == 0
-	return c
+	u.alone = len(u.pendingNodes) == 0
+	return u
 }
 
-// Take adds a node's listing. A listing from another epoch is rejected, because such a listing is empty even if the
+// AddListing adds a node's listing. A listing from another epoch is rejected, because such a listing is empty even if the
 // node has keys.
-func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
-	if e.Epoch != c.epoch {
-		return errStale
+func (u *KeyUnion) AddListing(from ring.NodeID, e inventory.Entries) error {
+	if e.Epoch != u.epoch {
+		return errStaleEpoch
 	}
-	delete(c.pendingNodes, from)
+	delete(u.pendingNodes, from)
 	switch {
-	case from == c.self:
-		c.own = true
+	case from == u.self:
+		u.selfListed = true
 	case !e.Doubted:
-		c.votes.Ack(from)
+		u.votes.Ack(from)
 	}
-	c.cut = c.cut || e.Cut
-	c.floor = max(c.floor, e.Floor)
-	for _, x := range e.List {
-		c.known[x.Key] = true
+	u.truncated = u.truncated || e.Cut
+	u.floor = max(u.floor, e.Floor)
+	for _, entry := range e.List {
+		u.keys[entry.Key] = true
 	}
 	return nil
 }
@@ -64,17 +64,17 @@ func (c *KeyUnion) Take(from ring.NodeID, e inventory.Entries) error {
 // Floor returns the highest floor among the listings. A node refuses ballots at or below its floor, and may have purged
 // tombstones up to that time. This node must raise its own floor to the returned time before it answers 'no record' for
 // a key.
-func (c *KeyUnion) Floor() register.Time { return c.floor }
+func (u *KeyUnion) Floor() register.Time { return u.floor }
 
 // Keys returns the keys, sorted, once enough nodes have listed theirs. If truncated is true, a listing did not fit in
 // one answer, so keys are missing.
-func (c *KeyUnion) Keys() (keys []key.Key, truncated, enough bool) {
-	if sound := c.votes.Verdict() == ring.Won; c.alone || !c.own || !sound && len(c.pendingNodes) > 0 {
+func (u *KeyUnion) Keys() (keys []key.Key, truncated, enough bool) {
+	if hasQuorum := u.votes.Verdict() == ring.Won; u.alone || !u.selfListed || !hasQuorum && len(u.pendingNodes) > 0 {
 		return nil, false, false
 	}
-	for k := range c.known {
+	for k := range u.keys {
 		keys = append(keys, k)
 	}
 	slices.Sort(keys)
-	return keys, c.cut, true
+	return keys, u.truncated, true
 }

@@ -18,18 +18,18 @@ import (
 // A LeafRepair reads no clock and sends nothing. The caller asks Step what to do next, does it, and reports the result
 // through the method listed for that LeafStep.
 type LeafRepair struct {
-	self     ring.NodeID
-	set      ring.Set
-	began    time.Time
-	listings []inventory.Listing // pieces that are still to be repaired
-	union    *KeyUnion           // collects the listings of the current piece
-	keys     []key.Key           // keys to repair in the current piece
-	listed   bool                // all keys of the current piece are known
-	mended   int
-	floor    register.Time // highest floor of the nodes that listed their keys; see Floor
-	raised   bool          // this node's floor has been raised to LeafRepair.floor
-	over     bool
-	err      error
+	self        ring.NodeID
+	set         ring.Set
+	began       time.Time
+	listings    []inventory.Listing // pieces that are still to be repaired
+	union       *KeyUnion           // collects the listings of the current piece
+	keys        []key.Key           // keys to repair in the current piece
+	listed      bool                // all keys of the current piece are known
+	repaired    int
+	floor       register.Time // highest floor of the nodes that listed their keys; see Floor
+	floorRaised bool          // this node's floor has been raised to LeafRepair.floor
+	done        bool
+	err         error
 }
 
 // LeafStep is what a LeafRepair has to do next.
@@ -37,7 +37,7 @@ type LeafStep uint8
 
 const (
 	ListKeys   LeafStep = iota // run Listing() on every replica, call Take for each answer, then call Listed
-	MendKeys                   // repair Keys(), and call Mended
+	RepairKeys                 // repair Keys(), and call Mended
 	RaiseFloor                 // durably raise this node's floor to Floor(), and call Raised
 	ClearLeaf                  // pass Began() to Store.ClearSuspect, and call Cleared
 	LeafDone
@@ -47,12 +47,12 @@ const (
 // before it asks any node for keys.
 func NewLeafRepair(s inventory.Suspect, self ring.NodeID, set ring.Set, now time.Time) *LeafRepair {
 	l := &LeafRepair{self: self, set: set, began: now}
-	l.begin(inventory.Listing{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
+	l.pushPieces(inventory.Listing{Epoch: set.Epoch, Partition: s.Partition, Leaves: []int{s.Leaf}})
 	return l
 }
 
-// begin puts pieces at the front of the queue.
-func (l *LeafRepair) begin(pieces ...inventory.Listing) {
+// pushPieces puts pieces at the front of the queue.
+func (l *LeafRepair) pushPieces(pieces ...inventory.Listing) {
 	l.listings = append(pieces, l.listings...)
 	l.listed = false
 	if len(l.listings) > 0 {
@@ -63,13 +63,13 @@ func (l *LeafRepair) begin(pieces ...inventory.Listing) {
 // Step returns what to do next.
 func (l *LeafRepair) Step() LeafStep {
 	switch {
-	case l.over:
+	case l.done:
 		return LeafDone
 	case l.listed:
-		return MendKeys
+		return RepairKeys
 	case len(l.listings) > 0:
 		return ListKeys
-	case !l.raised:
+	case !l.floorRaised:
 		return RaiseFloor
 	}
 	return ClearLeaf
@@ -78,8 +78,10 @@ func (l *LeafRepair) Step() LeafStep {
 // Listing returns the request for the keys of the current piece.
 func (l *LeafRepair) Listing() inventory.Listing { return l.listings[0] }
 
-// Take records one node's listing.
-func (l *LeafRepair) Take(from ring.NodeID, e inventory.Entries) error { return l.union.Take(from, e) }
+// AddListing records one node's listing.
+func (l *LeafRepair) AddListing(from ring.NodeID, e inventory.Entries) error {
+	return l.union.AddListing(from, e)
+}
 
 // Enough reports whether enough nodes have listed their keys. More listings do no harm.
 func (l *LeafRepair) Enough() bool {
@@ -89,17 +91,17 @@ func (l *LeafRepair) Enough() bool {
 
 // Listed evaluates the listings. Call it when no more are expected. If any listings are missing, err gives the reason.
 func (l *LeafRepair) Listed(err error) {
-	keys, cut, enough := l.union.Keys()
-	at := l.listings[0]
+	keys, truncated, enough := l.union.Keys()
+	piece := l.listings[0]
 	switch {
 	case !enough:
-		l.end(errors.Join(errTooFew, err))
-	case cut && at.Slices >= slicesMax:
+		l.end(errors.Join(errTooFewReplicas, err))
+	case truncated && piece.Slices >= slicesMax:
 		l.end(errTruncated)
-	case cut:
-		halves := at.Halves()
+	case truncated:
+		halves := piece.Halves()
 		l.listings = l.listings[1:]
-		l.begin(halves[:]...)
+		l.pushPieces(halves[:]...)
 	default:
 		l.keys, l.listed = keys, true
 	}
@@ -108,16 +110,16 @@ func (l *LeafRepair) Listed(err error) {
 // Keys returns the keys to repair.
 func (l *LeafRepair) Keys() []key.Key { return l.keys }
 
-// Mended records how many keys could not be repaired.
-func (l *LeafRepair) Mended(failed int) {
-	l.mended += len(l.keys) - failed
+// Repaired records how many keys could not be repaired.
+func (l *LeafRepair) Repaired(failed int) {
+	l.repaired += len(l.keys) - failed
 	if failed > 0 {
 		l.end(fmt.Errorf("%d of %d keys could not be repaired", failed, len(l.keys)))
 		return
 	}
 	l.floor = max(l.floor, l.union.Floor())
 	l.listings = l.listings[1:]
-	l.begin()
+	l.pushPieces()
 }
 
 // Floor returns the highest floor among the listings. The other nodes may have purged tombstones up to that time. So
@@ -127,7 +129,7 @@ func (l *LeafRepair) Floor() register.Time { return l.floor }
 
 // Raised records the result of raising this node's floor.
 func (l *LeafRepair) Raised(err error) {
-	l.raised = true
+	l.floorRaised = true
 	if err != nil {
 		l.end(err)
 	}
@@ -139,7 +141,7 @@ func (l *LeafRepair) Began() time.Time { return l.began }
 // Cleared records the result of Store.ClearSuspect.
 func (l *LeafRepair) Cleared(err error) { l.end(err) }
 
-func (l *LeafRepair) end(err error) { l.over, l.err = true, err }
+func (l *LeafRepair) end(err error) { l.done, l.err = true, err }
 
 // Result returns how many keys were repaired, and an error if the leaf is still suspect.
-func (l *LeafRepair) Result() (mended int, err error) { return l.mended, l.err }
+func (l *LeafRepair) Result() (repaired int, err error) { return l.repaired, l.err }

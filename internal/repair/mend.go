@@ -16,71 +16,71 @@ import (
 // A sweep is one attempt to repair everything that is damaged on this node.
 type sweep struct {
 	tried, failed int              // repairs attempted and failed; one per damaged key or suspect leaf
-	damaged       map[key.Key]bool // the damaged keys; at most mendMax
+	damaged       map[key.Key]bool // the damaged keys; at most sweepKeysMax
 	blocked       map[Obstacle]int // keys that cannot be repaired for now, counted by cause
 }
 
-// mend is the background loop that repairs this node's damaged copies. It backs off while all repairs fail, for example
+// sweepLoop is the background loop that repairs this node's damaged copies. It backs off while all repairs fail, for example
 // because other nodes are down.
-func (r *Repairer) mend(ctx context.Context) {
-	wait := mendFirst
+func (r *Repairer) sweepLoop(ctx context.Context) {
+	wait := sweepIntervalMin
 	for sleep(ctx, wait) {
-		w := &sweep{damaged: map[key.Key]bool{}, blocked: map[Obstacle]int{}}
-		keys := r.damaged()
+		sw := &sweep{damaged: map[key.Key]bool{}, blocked: map[Obstacle]int{}}
+		keys := r.damagedKeys()
 		for _, k := range keys {
-			w.damaged[k] = true
+			sw.damaged[k] = true
 		}
-		w.tried, w.failed = r.mendKeys(ctx, w, keys, CauseDamage)
-		for _, s := range r.c.Store.Suspects() {
+		sw.tried, sw.failed = r.repairKeys(ctx, sw, keys, CauseDamage)
+		for _, s := range r.config.Store.Suspects() {
 			if ctx.Err() != nil {
 				return
 			}
-			if !r.mendable(r.c.Table().Sets[s.Partition]) {
+			if !r.canRepair(r.config.Table().Sets[s.Partition]) {
 				continue
 			}
-			w.tried++
-			if err := r.mendLeaf(ctx, w, s); err != nil {
-				w.failed++
+			sw.tried++
+			if err := r.repairLeaf(ctx, sw, s); err != nil {
+				sw.failed++
 			}
 		}
 		r.mu.Lock()
-		r.blocked = w.blocked
+		r.blocked = sw.blocked
 		r.mu.Unlock()
-		if w.tried == 0 || w.failed < w.tried {
-			wait = mendFirst
+		if sw.tried == 0 || sw.failed < sw.tried {
+			wait = sweepIntervalMin
 			continue
 		}
-		wait = min(2*wait, mendLast)
+		wait = min(2*wait, sweepIntervalMax)
 	}
 }
 
-// mendable reports whether a damaged copy on this node can be repaired. There must be another replica, and this node
+// canRepair reports whether a damaged copy on this node can be repaired. There must be another replica, and this node
 // must still hold the partition.
-func (r *Repairer) mendable(set ring.Set) bool {
-	return set.Holds(r.c.Node) && !register.HasSingleReplica(set)
+func (r *Repairer) canRepair(set ring.Set) bool {
+	return set.Holds(r.config.Node) && !register.HasSingleReplica(set)
 }
 
-// damaged returns up to mendMax damaged keys that can be repaired.
-func (r *Repairer) damaged() (keys []key.Key) {
-	r.c.Store.Damaged(func(k key.Key) bool {
-		if _, set := r.place(k); r.mendable(set) {
+// damagedKeys returns up to sweepKeysMax damaged keys that can be repaired.
+func (r *Repairer) damagedKeys() (keys []key.Key) {
+	r.config.Store.Damaged(func(k key.Key) bool {
+		if _, set := r.locate(k); r.canRepair(set) {
 			keys = append(keys, k)
 		}
-		return len(keys) < mendMax
+		return len(keys) < sweepKeysMax
 	})
 	return keys
 }
 
-func (r *Repairer) mendKeys(ctx context.Context, w *sweep, keys []key.Key, cause Cause) (tried, failed int) {
+func (r *Repairer) repairKeys(ctx context.Context, sw *sweep, keys []key.Key, cause Cause) (tried, failed int) {
 	errs := make([]error, len(keys))
-	var all errgroup.Group
-	all.SetLimit(mendsAtOnce)
+	var g errgroup.Group
+	g.SetLimit(sweepConcurrency)
 	for i, k := range keys {
-		all.Go(func() error {
-			errs[i] = r.work(ctx, k, cause, func(ctx context.Context) (Result, int64, error) {
-				ctx, cancel := context.WithTimeout(ctx, keyLimit)
+		g.Go(func() error {
+			errs[i] = r.runKeyRepair(ctx, k, cause, func(ctx context.Context) (Result, int64, error) {
+				ctx, cancel := context.WithTimeout(ctx, stepTimeout)
 				defer cancel()
-				err := r.c.Coordinator.Mend(ctx, k)
+				err := r.config.Coordinator.Mend(ctx, k)
 				switch {
 				case err == nil:
 					return Mended, 0, nil
@@ -92,60 +92,60 @@ func (r *Repairer) mendKeys(ctx context.Context, w *sweep, keys []key.Key, cause
 			return nil
 		})
 	}
-	_ = all.Wait()
+	_ = g.Wait()
 	for i, err := range errs {
 		if err != nil {
 			failed++
 		}
-		if by := ObstacleOf(err); by != "" && (cause == CauseDamage || !w.damaged[keys[i]]) {
-			w.blocked[by]++
+		if obstacle := ObstacleOf(err); obstacle != "" && (cause == CauseDamage || !sw.damaged[keys[i]]) {
+			sw.blocked[obstacle]++
 		}
 	}
 	return len(keys), failed
 }
 
-// mendLeaf repairs the keys covered by a suspect leaf. A leaf is suspect if its hash does not match those keys' files.
+// repairLeaf repairs the keys covered by a suspect leaf. A leaf is suspect if its hash does not match those keys' files.
 // It then marks the leaf as healthy.
-func (r *Repairer) mendLeaf(ctx context.Context, w *sweep, s inventory.Suspect) error {
-	t := r.c.Table()
-	l := NewLeafRepair(s, r.c.Node, t.Sets[s.Partition], time.Now())
+func (r *Repairer) repairLeaf(ctx context.Context, sw *sweep, s inventory.Suspect) error {
+	t := r.config.Table()
+	l := NewLeafRepair(s, r.config.Node, t.Sets[s.Partition], time.Now())
 	for step := l.Step(); step != LeafDone && ctx.Err() == nil; step = l.Step() {
 		switch step {
 		case ListKeys:
 			l.Listed(r.listKeys(ctx, t.Sets[s.Partition], l))
-		case MendKeys:
-			_, failed := r.mendKeys(ctx, w, l.Keys(), CauseSuspect)
-			l.Mended(failed)
+		case RepairKeys:
+			_, failed := r.repairKeys(ctx, sw, l.Keys(), CauseSuspect)
+			l.Repaired(failed)
 		case RaiseFloor:
-			l.Raised(r.c.Clock.RaiseFloor(ctx, l.Floor()))
+			l.Raised(r.config.Clock.RaiseFloor(ctx, l.Floor()))
 		case ClearLeaf:
-			l.Cleared(r.c.Store.ClearSuspect(ctx, s, l.Began()))
+			l.Cleared(r.config.Store.ClearSuspect(ctx, s, l.Began()))
 		}
 	}
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	keys, err := l.Result()
-	if r.c.Events.SuspectCleared != nil {
-		r.c.Events.SuspectCleared(s, keys, err)
+	if r.config.Events.SuspectCleared != nil {
+		r.config.Events.SuspectCleared(s, keys, err)
 	}
 	return err
 }
 
 // listKeys collects the keys of a suspect leaf from this node and from the other replicas that are up.
 func (r *Repairer) listKeys(ctx context.Context, set ring.Set, l *LeafRepair) error {
-	own, err := r.collect(ctx, l.Listing())
+	local, err := r.localEntries(ctx, l.Listing())
 	if err != nil {
 		return err
 	}
-	errs := []error{l.Take(r.c.Node, own)}
+	errs := []error{l.AddListing(r.config.Node, local)}
 	for node := range set.Members() {
-		if node == r.c.Node || !r.up(node) {
+		if node == r.config.Node || !r.isUp(node) {
 			continue
 		}
-		e, err := r.list(ctx, node, l.Listing())
+		e, err := r.peerEntries(ctx, node, l.Listing())
 		if err == nil {
-			err = l.Take(node, e)
+			err = l.AddListing(node, e)
 		}
 		errs = append(errs, err)
 	}

@@ -12,24 +12,24 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A lister is a node that returns the same key for every listing.
-type lister struct {
+// An oneKeyPeer is a node that returns the same key for every listing.
+type oneKeyPeer struct {
 	Peer
 	Store
 }
 
-func (lister) Up() bool { return true }
+func (oneKeyPeer) Up() bool { return true }
 
-func (lister) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (oneKeyPeer) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
 	return inventory.Entries{Epoch: l.Epoch, List: []inventory.Entry{{Key: "k"}}}, nil
 }
 
-// own is a store that lists one key.
-type own struct{ Store }
+// oneKeyStore is a store that lists one key.
+type oneKeyStore struct{ Store }
 
-func (own) Doubted(inventory.Suspect) bool { return true }
+func (oneKeyStore) Doubted(inventory.Suspect) bool { return true }
 
-func (own) List(_ context.Context, _ int, _ func(int) bool, yield func(inventory.Entry) error) error {
+func (oneKeyStore) List(_ context.Context, _ int, _ func(int) bool, yield func(inventory.Entry) error) error {
 	return yield(inventory.Entry{Key: "own"})
 }
 
@@ -39,41 +39,41 @@ func TestLeafRepairIgnoresListingOfOtherEpoch(t *testing.T) {
 	set := ring.Set{Epoch: 3, Current: []ring.NodeID{1, 2, 3}}
 	table := &ring.Table{Epoch: 4, Sets: []ring.Set{set}}
 	r := New(Config{
-		Node: 1, Store: own{}, Table: func() *ring.Table { return table }, Peer: func(ring.NodeID) Peer { return lister{} },
-		Hash: func(key.Key) uint64 { return 0 }, Clock: &floors{},
+		Node: 1, Store: oneKeyStore{}, Table: func() *ring.Table { return table }, Peer: func(ring.NodeID) Peer { return oneKeyPeer{} },
+		Hash: func(key.Key) uint64 { return 0 }, Clock: &fakeClock{},
 	})
-	for epoch, want := range map[uint64]error{2: errStale, 3: nil} {
+	for epoch, want := range map[uint64]error{2: errStaleEpoch, 3: nil} {
 		set.Epoch = epoch
 		l := NewLeafRepair(inventory.Suspect{}, 1, set, time.Time{})
-		if err := r.listKeys(t.Context(), set, l); !errors.Is(err, want) || l.Enough() != (want == nil) || want == nil && len(l.union.known) != 2 {
+		if err := r.listKeys(t.Context(), set, l); !errors.Is(err, want) || l.Enough() != (want == nil) || want == nil && len(l.union.keys) != 2 {
 			t.Errorf("epoch %d: got keys %+v, error %v; want errStale in epoch 2, and both keys in epoch 3", epoch, l.union, err)
 		}
 	}
 }
 
-// floors is a fake Clock that stores only a floor: the time at or below which a node refuses ballots and may have
+// fakeClock is a fake Clock that stores only a floor: the time at or below which a node refuses ballots and may have
 // purged tombstones.
-type floors struct {
+type fakeClock struct {
 	Clock
-	stands register.Time
+	floor register.Time
 }
 
-func (f *floors) Floor() register.Time { return f.stands }
+func (f *fakeClock) Floor() register.Time { return f.floor }
 
-func (f *floors) RaiseFloor(_ context.Context, floor register.Time) error {
-	f.stands = max(f.stands, floor)
+func (f *fakeClock) RaiseFloor(_ context.Context, floor register.Time) error {
+	f.floor = max(f.floor, floor)
 	return nil
 }
 
-// emptied is a peer with an empty leaf. It acts as if all keys of the leaf were deleted and purged below its floor.
-type emptied struct {
+// purgedPeer is a peer with an empty leaf. It acts as if all keys of the leaf were deleted and purged below its floor.
+type purgedPeer struct {
 	Peer
 	floor register.Time
 }
 
-func (emptied) Up() bool { return true }
+func (purgedPeer) Up() bool { return true }
 
-func (e emptied) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
+func (e purgedPeer) List(_ context.Context, l inventory.Listing) (inventory.Entries, error) {
 	return inventory.Entries{Epoch: l.Epoch, Floor: e.floor}, nil
 }
 
@@ -81,28 +81,28 @@ func (e emptied) List(_ context.Context, l inventory.Listing) (inventory.Entries
 func TestListingCarriesTheFloor(t *testing.T) {
 	table := &ring.Table{Epoch: 4, Sets: []ring.Set{{Epoch: 3, Current: []ring.NodeID{1, 2, 3}}}}
 	r := New(Config{
-		Node: 1, Store: own{}, Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 }, Clock: &floors{stands: 7},
+		Node: 1, Store: oneKeyStore{}, Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 }, Clock: &fakeClock{floor: 7},
 	})
 	if e, err := r.List(t.Context(), inventory.Listing{Epoch: 4, Leaves: []int{0}}); err != nil || e.Floor != 7 || len(e.List) != 1 {
 		t.Errorf("List = %+v, %v; want one entry and floor 7", e, err)
 	}
 }
 
-// cleared is a store with an empty, suspect leaf. It records how high the floor was when the leaf was cleared.
-type cleared struct {
+// suspectStore is a store with an empty, suspect leaf. It records how high the floor was when the leaf was cleared.
+type suspectStore struct {
 	Store
-	floors *floors
-	at     register.Time
+	clock        *fakeClock
+	floorAtClear register.Time
 }
 
-func (*cleared) Doubted(inventory.Suspect) bool { return true }
+func (*suspectStore) Doubted(inventory.Suspect) bool { return true }
 
-func (*cleared) List(context.Context, int, func(int) bool, func(inventory.Entry) error) error {
+func (*suspectStore) List(context.Context, int, func(int) bool, func(inventory.Entry) error) error {
 	return nil
 }
 
-func (a *cleared) ClearSuspect(context.Context, inventory.Suspect, time.Time) error {
-	a.at = a.floors.stands
+func (s *suspectStore) ClearSuspect(context.Context, inventory.Suspect, time.Time) error {
+	s.floorAtClear = s.clock.floor
 	return nil
 }
 
@@ -111,14 +111,14 @@ func (a *cleared) ClearSuspect(context.Context, inventory.Suspect, time.Time) er
 func TestLeafRepairRaisesFloorToThatOfOtherReplicas(t *testing.T) {
 	set := ring.Set{Epoch: 3, Current: []ring.NodeID{1, 2, 3}}
 	table := &ring.Table{Epoch: 4, Sets: []ring.Set{set}}
-	clock := &floors{stands: 5}
-	disk := &cleared{floors: clock}
+	clock := &fakeClock{floor: 5}
+	disk := &suspectStore{clock: clock}
 	r := New(Config{
 		Node: 1, Store: disk, Table: func() *ring.Table { return table }, Hash: func(key.Key) uint64 { return 0 }, Clock: clock,
-		Peer: func(id ring.NodeID) Peer { return emptied{floor: register.Time(10 * id)} },
+		Peer: func(id ring.NodeID) Peer { return purgedPeer{floor: register.Time(10 * id)} },
 	})
-	if err := r.mendLeaf(t.Context(), &sweep{}, inventory.Suspect{}); err != nil || disk.at != 30 {
-		t.Errorf("the leaf was cleared at floor %v, error %v; want floor 30", disk.at, err)
+	if err := r.repairLeaf(t.Context(), &sweep{}, inventory.Suspect{}); err != nil || disk.floorAtClear != 30 {
+		t.Errorf("the leaf was cleared at floor %v, error %v; want floor 30", disk.floorAtClear, err)
 	}
 }
 
@@ -129,8 +129,8 @@ func TestKeyUnionIgnoresReplicasThatDoubtTheLeafToo(t *testing.T) {
 	set := ring.Set{Epoch: 1, Current: []ring.NodeID{1, 2, 3, 4, 5}}
 	for _, tc := range []struct {
 		name    string
-		sound   []ring.NodeID
-		doubted []ring.NodeID
+		trusted []ring.NodeID
+		suspect []ring.NodeID
 		enough  bool
 	}{
 		{"three trusted listings", []ring.NodeID{3, 4, 5}, nil, true},
@@ -139,23 +139,23 @@ func TestKeyUnionIgnoresReplicasThatDoubtTheLeafToo(t *testing.T) {
 		{"three trusted listings and a suspect one", []ring.NodeID{3, 4, 5}, []ring.NodeID{2}, true},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			c := NewKeyUnion(set, 1)
-			list := func(doubted bool, nodes ...ring.NodeID) {
+			u := NewKeyUnion(set, 1)
+			list := func(suspect bool, nodes ...ring.NodeID) {
 				for _, n := range nodes {
-					e := inventory.Entries{Epoch: 1, Doubted: doubted}
-					if doubted && n != 1 {
+					e := inventory.Entries{Epoch: 1, Doubted: suspect}
+					if suspect && n != 1 {
 						e.List = []inventory.Entry{{Key: "what is left"}}
 					}
-					if err := c.Take(n, e); err != nil {
+					if err := u.AddListing(n, e); err != nil {
 						t.Error(err)
 					}
 				}
 			}
-			list(true, tc.doubted...)
+			list(true, tc.suspect...)
 			list(true, 1)
-			list(false, tc.sound...)
-			keys, _, enough := c.Keys()
-			if enough != tc.enough || enough && (len(keys) > 0) != (len(tc.doubted) > 0) {
+			list(false, tc.trusted...)
+			keys, _, enough := u.Keys()
+			if enough != tc.enough || enough && (len(keys) > 0) != (len(tc.suspect) > 0) {
 				t.Errorf("enough: %v, want %v; keys %q", enough, tc.enough, keys)
 			}
 		})

@@ -12,40 +12,40 @@ const (
 	keysPerSecondBusy  = 90
 	bytesPerSecond     = 32 << 20
 	bytesPerSecondBusy = 4 << 20
-	burst              = 50 * time.Millisecond // a token bucket's capacity is its rate times this duration
+	burstWindow        = 50 * time.Millisecond // a token bucket's capacity is its rate times this duration
 	groupInterval      = 50 * time.Millisecond // time between two groups of keys while the node is busy
 )
 
-// limits holds two rate limits: keys per second and bytes per second.
-type limits struct{ keys, bytes float64 }
+// rateLimits holds two rate limits: keys per second and bytes per second.
+type rateLimits struct{ keys, bytes float64 }
 
-// A pace is a rate limiter for both keys and bytes. It is not safe for concurrent use.
-type pace struct {
+// A rateLimiter is a rate limiter for both keys and bytes. It is not safe for concurrent use.
+type rateLimiter struct {
 	keys, bytes bucket
 }
 
 // take reserves keys and bytes, and returns how long to wait for them.
-func (p *pace) take(now time.Time, keys, bytes float64, l limits) time.Duration {
-	return max(p.keys.take(now, keys, l.keys), p.bytes.take(now, bytes, l.bytes))
+func (rl *rateLimiter) take(now time.Time, keys, bytes float64, l rateLimits) time.Duration {
+	return max(rl.keys.take(now, keys, l.keys), rl.bytes.take(now, bytes, l.bytes))
 }
 
 // isThrottled reports whether either bucket has run out of tokens, which makes callers wait.
-func (p *pace) isThrottled() bool { return p.keys.level < 0 || p.bytes.level < 0 }
+func (rl *rateLimiter) isThrottled() bool { return rl.keys.level < 0 || rl.bytes.level < 0 }
 
-// Duration estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the upper
+// EstimateCopyTime estimates the time to copy keys and bytes to one node. It returns the time for an idle node, and the upper
 // bound for a node under load.
-func Duration(keys, bytes int64) (rest, busy time.Duration) {
-	at := func(keysPerSecond, bytesPerSecond float64) time.Duration {
+func EstimateCopyTime(keys, bytes int64) (idle, busy time.Duration) {
+	estimate := func(keysPerSecond, bytesPerSecond float64) time.Duration {
 		return time.Duration(max(float64(keys)/keysPerSecond, float64(bytes)/bytesPerSecond) * float64(time.Second))
 	}
-	return at(keysPerSecond, bytesPerSecond), at(keysPerSecondBusy, bytesPerSecondBusy)
+	return estimate(keysPerSecond, bytesPerSecond), estimate(keysPerSecondBusy, bytesPerSecondBusy)
 }
 
 // A bucket is a token bucket. Its level is the number of available tokens. A negative level is a debt, and callers wait
 // until it is repaid.
 type bucket struct {
-	level float64
-	at    time.Time
+	level     float64
+	updatedAt time.Time
 }
 
 // take removes n tokens and returns how long to wait for them. If n is 0 there is no wait, so a debt delays only
@@ -54,20 +54,20 @@ func (b *bucket) take(now time.Time, n, rate float64) time.Duration {
 	if n == 0 {
 		return 0
 	}
-	if !b.at.IsZero() {
-		b.level += now.Sub(b.at).Seconds() * rate
+	if !b.updatedAt.IsZero() {
+		b.level += now.Sub(b.updatedAt).Seconds() * rate
 	}
-	b.level, b.at = min(b.level, burst.Seconds()*rate)-n, now
+	b.level, b.updatedAt = min(b.level, burstWindow.Seconds()*rate)-n, now
 	if b.level >= 0 {
 		return 0
 	}
 	return time.Duration(-b.level / rate * float64(time.Second))
 }
 
-// give puts unused tokens back into the buckets.
-func (p *pace) give(keys, bytes float64) {
-	p.keys.level += keys
-	p.bytes.level += bytes
+// refund puts unused tokens back into the buckets.
+func (rl *rateLimiter) refund(keys, bytes float64) {
+	rl.keys.level += keys
+	rl.bytes.level += bytes
 }
 
 // acquireTokens waits until the rate limit grants the given number of keys and bytes. It returns false if ctx ends
@@ -99,16 +99,16 @@ func (r *Repairer) acquireTokens(ctx context.Context, keys float64, bytes int64)
 // reserve takes keys and bytes from the rate limit, and returns how long to wait for them. While the governor has
 // paused repair, it reserves nothing and returns how long the pause lasts.
 func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, paused bool) {
-	busy, now := r.c.Busy(), time.Now()
+	busy, now := r.config.Busy(), time.Now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	l := limits{keys: keysPerSecond, bytes: bytesPerSecond}
+	l := rateLimits{keys: keysPerSecond, bytes: bytesPerSecond}
 	if busy {
-		if l, wait = r.governor.limits(now, r.pace.isThrottled()); wait > 0 {
+		if l, wait = r.governor.limits(now, r.limiter.isThrottled()); wait > 0 {
 			return wait, true
 		}
 	}
-	return r.pace.take(now, keys, float64(bytes), l), false
+	return r.limiter.take(now, keys, float64(bytes), l), false
 }
 
 // waitForGroup batches repairs on a busy node: it waits until the next group of keys starts. Repairing a key on its own
@@ -116,7 +116,7 @@ func (r *Repairer) reserve(keys float64, bytes int64) (wait time.Duration, pause
 // journal syncs, here and at the other nodes. Groups are small, so they delay client requests only briefly. If ctx ends
 // first, waitForGroup returns false and gives back what r.acquireTokens reserved for the key.
 func (r *Repairer) waitForGroup(ctx context.Context) bool {
-	if !r.c.Busy() {
+	if !r.config.Busy() {
 		return true
 	}
 	now := time.Now()
@@ -131,8 +131,8 @@ func (r *Repairer) waitForGroup(ctx context.Context) bool {
 // so repairs get most of the budget. While there is nothing to repair, purges get all of it.
 func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 	select {
-	case r.purging <- struct{}{}:
-		defer func() { <-r.purging }()
+	case r.purgeSemaphore <- struct{}{}:
+		defer func() { <-r.purgeSemaphore }()
 	case <-ctx.Done():
 		return false
 	}
@@ -143,5 +143,5 @@ func (r *Repairer) acquirePurgeToken(ctx context.Context) bool {
 func (r *Repairer) refund(keys float64, bytes int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.pace.give(keys, float64(bytes))
+	r.limiter.refund(keys, float64(bytes))
 }

@@ -33,17 +33,17 @@ type Store interface {
 	ClearSuspect(ctx context.Context, s inventory.Suspect, listedAt time.Time) error
 }
 
-// Copies gives access to the records that one node stores. The methods match those of coordinator.Replica.
-type Copies interface {
+// Replica gives access to the records that one node stores. The methods match those of coordinator.Replica.
+type Replica interface {
 	Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error)
 	Read(ctx context.Context, k key.Key) (rec register.Record, body io.ReadSeekCloser, err error)
 }
 
 // Peer is another node.
 type Peer interface {
-	Copies
+	Replica
 	Up() bool
-	Digests(ctx context.Context, s inventory.Inquiry) (inventory.Digests, error)
+	Digests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error)
 	List(ctx context.Context, l inventory.Listing) (inventory.Entries, error)
 }
 
@@ -59,7 +59,7 @@ type Coordinator interface {
 // keeps this node's floor: the time at or below which the node refuses ballots (see register.Acceptor).
 type Clock interface {
 	Stamp(ctx context.Context, above register.Time) (register.Stamp, error)
-	Merge(heard register.Time) error
+	Merge(remote register.Time) error
 	Floor() register.Time
 	// RaiseFloor durably raises this node's floor to the floor that another node reported.
 	RaiseFloor(ctx context.Context, floor register.Time) error

@@ -26,34 +26,34 @@ type purgeTarget struct {
 	node ring.NodeID
 }
 
-func (t *PurgeRetry) to() purgeTarget { return purgeTarget{t.Key, t.Message.To} }
+func (r *PurgeRetry) target() purgeTarget { return purgeTarget{r.Key, r.Message.To} }
 
 // PurgeRetries holds at most purgeMax undelivered purges, and allows maxPurgeRetries attempts for each. Dropping a purge is
 // safe: a later repair round notices that the copies differ. The type reads no clock, and is not safe for concurrent
 // use.
 type PurgeRetries map[purgeTarget]*PurgeRetry
 
-// Keep queues an undelivered purge. Queuing the same purge again does not reset its backoff.
-func (u PurgeRetries) Keep(now time.Time, k key.Key, m register.Message) {
-	t := &PurgeRetry{Key: k, Message: m, due: now.Add(purgeBackoffMin)}
-	switch old := u[t.to()]; {
+// Add queues an undelivered purge. Queuing the same purge again does not reset its backoff.
+func (rs PurgeRetries) Add(now time.Time, k key.Key, m register.Message) {
+	r := &PurgeRetry{Key: k, Message: m, due: now.Add(purgeBackoffMin)}
+	switch old := rs[r.target()]; {
 	case old != nil && old.Message.Ballot == m.Ballot && old.Message.Epoch == m.Epoch:
 		old.Message = m
-	case old != nil || len(u) < purgeMax:
-		u[t.to()] = t
+	case old != nil || len(rs) < purgeMax:
+		rs[r.target()] = r
 	}
 }
 
 // Due returns the purges that are due, sorted by key and replica. It drops a purge if the key's replica set has a new
 // epoch, because the new replicas are not known to hold the tombstone.
-func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []PurgeRetry) {
-	for at, t := range u {
+func (rs PurgeRetries) Due(now time.Time, epochOf func(k key.Key) uint64) (list []PurgeRetry) {
+	for target, r := range rs {
 		switch {
-		case t.due.After(now):
-		case t.Message.Epoch != epoch(t.Key):
-			delete(u, at)
+		case r.due.After(now):
+		case r.Message.Epoch != epochOf(r.Key):
+			delete(rs, target)
 		default:
-			list = append(list, *t)
+			list = append(list, *r)
 		}
 	}
 	slices.SortFunc(list, func(a, b PurgeRetry) int {
@@ -62,16 +62,16 @@ func (u PurgeRetries) Due(now time.Time, epoch func(k key.Key) uint64) (list []P
 	return list
 }
 
-// Tried records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is dropped,
+// RecordAttempt records whether an attempt delivered the purge. After maxPurgeRetries failed attempts, the purge is dropped,
 // because the replica's copy is probably damaged. Purging starts over once that copy is repaired.
-func (u PurgeRetries) Tried(now time.Time, tried PurgeRetry, delivered bool) {
-	t := u[tried.to()]
-	if t == nil {
+func (rs PurgeRetries) RecordAttempt(now time.Time, tried PurgeRetry, delivered bool) {
+	r := rs[tried.target()]
+	if r == nil {
 		return
 	}
-	if t.tries++; delivered || t.tries >= maxPurgeRetries {
-		delete(u, t.to())
+	if r.tries++; delivered || r.tries >= maxPurgeRetries {
+		delete(rs, r.target())
 		return
 	}
-	t.due = now.Add(min(purgeBackoffMin<<t.tries, purgeBackoffMax))
+	r.due = now.Add(min(purgeBackoffMin<<r.tries, purgeBackoffMax))
 }

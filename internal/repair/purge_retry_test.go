@@ -9,49 +9,49 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-func epoch(key.Key) uint64 { return 3 }
+func fixedEpoch(key.Key) uint64 { return 3 }
 
 func TestPurgeRetriesBackOffAndEnd(t *testing.T) {
-	u, now := PurgeRetries{}, time.Unix(1, 0)
+	retries, now := PurgeRetries{}, time.Unix(1, 0)
 	purge := register.Message{To: 2, Epoch: 3, Phase: register.Purge, Ballot: register.Stamp{Time: 7, Node: 1}}
-	u.Keep(now, "k", purge)
+	retries.Add(now, "k", purge)
 	var pauses []time.Duration
-	for last := now; len(u) > 0; now = now.Add(pollInterval) {
-		for _, told := range u.Due(now, epoch) {
+	for last := now; len(retries) > 0; now = now.Add(pollInterval) {
+		for _, retry := range retries.Due(now, fixedEpoch) {
 			pauses = append(pauses, now.Sub(last))
 			last = now
-			u.Tried(now, told, false)
-			u.Keep(now, "k", purge) // queuing the same purge again must not reset the backoff
+			retries.RecordAttempt(now, retry, false)
+			retries.Add(now, "k", purge) // queuing the same purge again must not reset the backoff
 			if len(pauses) >= maxPurgeRetries {
-				u.Tried(now, told, true)
+				retries.RecordAttempt(now, retry, true)
 			}
 		}
 	}
 	if len(pauses) != maxPurgeRetries || pauses[0] != purgeBackoffMin || pauses[1] != 2*purgeBackoffMin || pauses[maxPurgeRetries-1] != purgeBackoffMax {
 		t.Errorf("the pauses are %v; want tellTries pauses that double from tellFirst up to tellLast", pauses)
 	}
-	u.Keep(now, "k", purge)
+	retries.Add(now, "k", purge)
 	for range maxPurgeRetries {
-		u.Tried(now, PurgeRetry{Key: "k", Message: purge}, false)
+		retries.RecordAttempt(now, PurgeRetry{Key: "k", Message: purge}, false)
 	}
-	if u.Tried(now, PurgeRetry{Key: "k", Message: purge}, false); len(u) > 0 {
-		t.Errorf("after %d tries %+v is still queued; want nothing", maxPurgeRetries, u)
+	if retries.RecordAttempt(now, PurgeRetry{Key: "k", Message: purge}, false); len(retries) > 0 {
+		t.Errorf("after %d tries %+v is still queued; want nothing", maxPurgeRetries, retries)
 	}
 }
 
 func TestPurgeRetriesAreBoundedAndKeepTheNewestProof(t *testing.T) {
-	u, now := PurgeRetries{}, time.Unix(1, 0)
+	retries, now := PurgeRetries{}, time.Unix(1, 0)
 	purge := register.Message{To: 2, Epoch: 3, Phase: register.Purge}
 	for i := range 2 * purgeMax {
-		u.Keep(now, key.Key(fmt.Sprint(i)), purge)
+		retries.Add(now, key.Key(fmt.Sprint(i)), purge)
 	}
-	if len(u) != purgeMax {
-		t.Errorf("%d retries are queued, want purgeMax", len(u))
+	if len(retries) != purgeMax {
+		t.Errorf("%d retries are queued, want purgeMax", len(retries))
 	}
-	u.Tried(now, PurgeRetry{Key: "7", Message: purge}, false)
+	retries.RecordAttempt(now, PurgeRetry{Key: "7", Message: purge}, false)
 	purge.Ballot = register.Stamp{Time: 9, Node: 1}
-	u.Keep(now, "7", purge)
-	if got := u[purgeTarget{"7", 2}]; got.Message.Ballot != purge.Ballot || got.tries != 0 {
+	retries.Add(now, "7", purge)
+	if got := retries[purgeTarget{"7", 2}]; got.Message.Ballot != purge.Ballot || got.tries != 0 {
 		t.Errorf("the purge of a newer tombstone is queued as %+v; want the new ballot and 0 tries", got)
 	}
 }

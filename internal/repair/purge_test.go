@@ -9,33 +9,33 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// purgedWithin bounds how long it takes to purge a tombstone that all nodes hold. It covers the minimum tombstone age,
+// purgeTimeout bounds how long it takes to purge a tombstone that all nodes hold. It covers the minimum tombstone age,
 // the pause between scans for tombstones, and the wait until the replicas refuse all older ballots.
-const purgedWithin = 4 * time.Minute
+const purgeTimeout = 4 * time.Minute
 
 func TestTombstoneIsPurgedOnceAllReplicasHoldIt(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		for i := range 20 {
-			c.nodes[0].put(t, name(i), []byte("value"))
+			c.nodes[0].put(t, testKey(i), []byte("value"))
 		}
 		last := c.nodes[2]
 		last.down.Store(true)
 		for i := range 10 {
-			c.nodes[0].remove(t, name(i))
+			c.nodes[0].remove(t, testKey(i))
 		}
-		c.pass(30 * time.Minute)
+		c.sleep(30 * time.Minute)
 		if n := c.tombstones(); n != 2*10 {
 			t.Fatalf("%d tombstones at two nodes, want 10 each: the third still holds the values", n)
 		}
 		last.down.Store(false)
-		c.within(5*time.Second, "the copies are equal", c.equal)
+		c.waitUntil(5*time.Second, "the copies are equal", c.converged)
 		if n := c.tombstones(); n != 3*10 {
 			t.Errorf("%d tombstones at three nodes, want 10 each", n)
 		}
-		took := c.within(purgedWithin, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		took := c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		t.Logf("tombstones were purged %v after the last replica had them", took)
 		for i := range 20 {
-			k := name(i)
+			k := testKey(i)
 			rec, body, err := c.nodes[i%3].Coordinator.Read(t.Context(), k, false)
 			if err != nil || rec.Present() != (i >= 10) {
 				t.Errorf("%q is read as %+v, %v; want only the first 10 keys to be absent", k, rec, err)
@@ -45,8 +45,8 @@ func TestTombstoneIsPurgedOnceAllReplicasHoldIt(t *testing.T) {
 			}
 		}
 		before := c.traffic()
-		c.pass(time.Hour)
-		if !c.equal() || c.traffic() != before {
+		c.sleep(time.Hour)
+		if !c.converged() || c.traffic() != before {
 			t.Errorf("the request count went from %d to %d after the purge; want equal copies and no further requests", before, c.traffic())
 		}
 	})
@@ -55,41 +55,41 @@ func TestTombstoneIsPurgedOnceAllReplicasHoldIt(t *testing.T) {
 // traffic counts all requests between nodes, except those for digests.
 func (c *cluster) traffic() (n int) {
 	for _, m := range c.nodes {
-		for _, what := range []string{"look", "prepare", "accept", "learn", "purge", "read", "list"} {
-			n += m.counted(what)
+		for _, kind := range []string{"look", "prepare", "accept", "learn", "purge", "read", "list"} {
+			n += m.eventCount(kind)
 		}
 	}
 	return n
 }
 
 func TestYoungTombstonesAreKept(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
-		c.pass(5 * time.Minute)
+		c.sleep(5 * time.Minute)
 		c.nodes[0].remove(t, "k")
-		c.pass(repair.TombstoneAge)
+		c.sleep(repair.TombstoneAge)
 		if n := c.tombstones(); n != 3 {
 			t.Errorf("%d tombstones after %v, want 3", n, repair.TombstoneAge)
 		}
-		c.within(purgedWithin, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 	})
 }
 
 // A purge message that does not reach a replica is sent again. Without the retry, a repair round would find the
 // leftover tombstone and have to run Paxos on its key.
 func TestUnansweredPurgeIsRetried(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		for i := range 10 {
-			c.nodes[0].put(t, name(i), []byte("value"))
-			c.nodes[0].remove(t, name(i))
+			c.nodes[0].put(t, testKey(i), []byte("value"))
+			c.nodes[0].remove(t, testKey(i))
 		}
 		last := c.nodes[2]
 		last.noPurges.Store(true)
-		c.within(purgedWithin, "two nodes have purged", func() bool { return c.tombstones() <= 10 })
+		c.waitUntil(purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 10 })
 		last.noPurges.Store(false)
-		c.within(time.Minute, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		c.waitUntil(time.Minute, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 		for _, m := range c.nodes {
-			if n := m.counted("round settled"); n > 0 {
+			if n := m.eventCount("round settled"); n > 0 {
 				t.Errorf("%v ran Paxos on %d keys, want none", m.id, n)
 			}
 		}
@@ -99,16 +99,16 @@ func TestUnansweredPurgeIsRetried(t *testing.T) {
 // After all replicas have confirmed a tombstone, one replica's copy is damaged, so that replica cannot purge it. The
 // purge message is retried with growing pauses, and finally dropped.
 func TestPurgeRetriesEndForDamagedReplica(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
 		c.nodes[0].remove(t, "k")
 		last := c.nodes[2]
 		last.noPurges.Store(true)
-		c.within(purgedWithin, "two nodes have purged", func() bool { return c.tombstones() <= 1 })
+		c.waitUntil(purgeTimeout, "two nodes have purged", func() bool { return c.tombstones() <= 1 })
 		last.disk.Damage("k")
 		last.noPurges.Store(false)
-		c.pass(time.Hour)
-		if n := last.counted("purge"); n < 2 || n > 10 {
+		c.sleep(time.Hour)
+		if n := last.eventCount("purge"); n < 2 || n > 10 {
 			t.Errorf("the damaged replica got %d purge messages, want 2 to 10", n)
 		}
 	})
@@ -116,21 +116,21 @@ func TestPurgeRetriesEndForDamagedReplica(t *testing.T) {
 
 // Retries to an unresponsive replica must not delay the purging of other tombstones.
 func TestPurgeRetriesDelayNoOtherPurges(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		last := c.nodes[2]
 		for i := range 200 {
-			c.nodes[0].put(t, name(i), []byte("value"))
-			c.nodes[0].remove(t, name(i))
+			c.nodes[0].put(t, testKey(i), []byte("value"))
+			c.nodes[0].remove(t, testKey(i))
 		}
 		last.noPurges.Store(true)
-		c.within(purgedWithin, "two nodes have purged all tombstones", func() bool { return c.tombstones() <= 200 })
-		last.hangs.Store(int32(register.Purge))
+		c.waitUntil(purgeTimeout, "two nodes have purged all tombstones", func() bool { return c.tombstones() <= 200 })
+		last.hangPhase.Store(int32(register.Purge))
 		last.noPurges.Store(false)
-		c.pass(30 * time.Second)
+		c.sleep(30 * time.Second)
 		c.nodes[0].put(t, "k", []byte("value"))
 		c.nodes[0].remove(t, "k")
-		c.pass(time.Second) // until all nodes have the tombstone
-		took := c.within(5*time.Minute, "a responsive node has purged the new tombstone", func() bool {
+		c.sleep(time.Second) // until all nodes have the tombstone
+		took := c.waitUntil(5*time.Minute, "a responsive node has purged the new tombstone", func() bool {
 			rec, err := c.nodes[1].disk.Head(t.Context(), "k")
 			return err == nil && rec.Kind == register.None
 		})
@@ -141,32 +141,32 @@ func TestPurgeRetriesDelayNoOtherPurges(t *testing.T) {
 // Dropping a purge retry is safe. A repair round finds the leftover tombstone and makes the replicas agree on the key,
 // after which the tombstone is purged again.
 func TestRemainingTombstoneIsPurgedByARound(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
 		c.nodes[0].remove(t, "k")
-		var grave register.Record
-		c.within(5*time.Second, "the last replica has the tombstone, too", func() bool {
-			grave, _ = c.nodes[2].disk.Head(t.Context(), "k")
-			return grave.Kind == register.Tombstone
+		var tombstone register.Record
+		c.waitUntil(5*time.Second, "the last replica has the tombstone, too", func() bool {
+			tombstone, _ = c.nodes[2].disk.Head(t.Context(), "k")
+			return tombstone.Kind == register.Tombstone
 		})
-		c.within(purgedWithin, "no tombstone is left", func() bool { return c.tombstones() == 0 })
-		c.nodes[2].force(t, "k", grave)
-		c.within(10*time.Minute, "the copies are equal", c.equal)
-		c.within(purgedWithin, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		c.nodes[2].putRecord(t, "k", tombstone)
+		c.waitUntil(10*time.Minute, "the copies are equal", c.converged)
+		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
 	})
 }
 
 func TestMovingPartitionPurgesNothing(t *testing.T) {
-	inBubbleOf(t, 4, func(c *cluster) {
+	withClusterSetup(t, 4, func(c *cluster) {
 		for p := range c.table.Sets {
 			c.table.Sets[p].Current, c.table.Sets[p].Next = []ring.NodeID{1, 2, 3}, []ring.NodeID{1, 2, 4}
 		}
 	}, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
 		c.nodes[0].remove(t, "k")
-		c.pass(time.Hour)
+		c.sleep(time.Hour)
 		for _, m := range c.nodes {
-			if n := m.counted("purge"); n > 0 {
+			if n := m.eventCount("purge"); n > 0 {
 				t.Errorf("%v was told to purge while the partition is moving", m.id)
 			}
 		}
@@ -178,9 +178,9 @@ func TestMovingPartitionPurgesNothing(t *testing.T) {
 func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 	const missed, tombstones = 1200, 2400
 	for _, tc := range []struct {
-		name    string
-		away    int  // index of the node that misses the writes; the first node purges
-		noHints bool // there are no hints for the missed writes
+		name     string
+		downNode int  // index of the node that misses the writes; the first node purges
+		noHints  bool // there are no hints for the missed writes
 	}{
 		{"the purging node replays hints", 2, false},
 		{"the purging node catches up by rounds", 0, true},
@@ -188,28 +188,28 @@ func TestBacklogOfTombstonesDelaysNoRepair(t *testing.T) {
 		t.Run(tc.name, func(t *testing.T) {
 			took := map[bool]time.Duration{}
 			for _, due := range []bool{false, true} {
-				inBubble(t, 3, func(t *testing.T, c *cluster) {
+				withCluster(t, 3, func(t *testing.T, c *cluster) {
 					for i := range tombstones {
-						c.nodes[1].put(t, name(missed+i), []byte("value"))
+						c.nodes[1].put(t, testKey(missed+i), []byte("value"))
 						if due {
-							c.nodes[1].remove(t, name(missed+i))
+							c.nodes[1].remove(t, testKey(missed+i))
 						}
 					}
-					c.nodes[tc.away].down.Store(true) // so that no tombstone can be purged
-					c.pass(2 * repair.TombstoneAge)
+					c.nodes[tc.downNode].down.Store(true) // so that no tombstone can be purged
+					c.sleep(2 * repair.TombstoneAge)
 					for _, m := range c.nodes {
 						m.noHints.Store(tc.noHints)
 					}
 					for i := range missed {
-						c.nodes[1].put(t, name(i), []byte("value"))
+						c.nodes[1].put(t, testKey(i), []byte("value"))
 					}
 					for _, m := range c.nodes {
 						m.busy.Store(true)
 					}
-					c.nodes[tc.away].down.Store(false)
-					took[due] = c.within(2*time.Minute, "all keys are repaired", func() bool {
+					c.nodes[tc.downNode].down.Store(false)
+					took[due] = c.waitUntil(2*time.Minute, "all keys are repaired", func() bool {
 						for i := range missed {
-							if c.nodes[tc.away].holds(t, name(i)) == nil {
+							if c.nodes[tc.downNode].localValue(t, testKey(i)) == nil {
 								return false
 							}
 						}

@@ -49,50 +49,50 @@ import (
 
 // Limits of a repairer.
 const (
-	hintsMax     = 64 << 10 // hints for one peer
-	hintsBytes   = 4 << 20  // total size of the keys in one peer's hints
-	keysAtOnce   = 16       // keys processed concurrently in each hint replay, round or purge pass
-	entriesMax   = 4 << 10  // entries in one listing
-	entriesBytes = 1 << 20  // total size of the keys in one listing
-	placesAtOnce = 256      // parts of a digest that are compared at once
-	enoughKeys   = 64       // keys that a round collects before it examines them
-	listsAtOnce  = 2        // concurrent listings served to other nodes
-	slicesMax    = 1 << 16  // pieces into which the listing of one leaf may be split
+	hintsMax        = 64 << 10 // hints for one peer
+	hintBytesMax    = 4 << 20  // total size of the keys in one peer's hints
+	keyConcurrency  = 16       // keys processed concurrently in each hint replay, round or purge pass
+	entriesMax      = 4 << 10  // entries in one listing
+	entryBytesMax   = 1 << 20  // total size of the keys in one listing
+	digestBatchSize = 256      // parts of a digest that are compared at once
+	keyBatchSize    = 64       // keys that a round collects before it examines them
+	listConcurrency = 2        // concurrent listings served to other nodes
+	slicesMax       = 1 << 16  // pieces into which the listing of one leaf may be split
 
-	askLimit     = 10 * time.Second       // timeout of one request to another node
-	keyLimit     = 30 * time.Second       // timeout of one step in a key's repair
-	recheckDelay = 1 * time.Second        // wait before rechecking a difference, so that writes in flight can finish
-	pollInterval = 250 * time.Millisecond // polling interval of the background loops
+	requestTimeout = 10 * time.Second       // timeout of one request to another node
+	stepTimeout    = 30 * time.Second       // timeout of one step in a key's repair
+	recheckDelay   = 1 * time.Second        // wait before rechecking a difference, so that writes in flight can finish
+	pollInterval   = 250 * time.Millisecond // polling interval of the background loops
 
 	lookGrace  = 1 * time.Second // wait for the remaining replicas once enough have answered
 	surveysMax = 4               // maximum surveys of one key; a survey is repeated if it gets too old
-	// evidenceMax is the maximum age of a survey whose result may still be sent. Receivers refuse results that are
+	// surveyAgeMax is the maximum age of a survey whose result may still be sent. Receivers refuse results that are
 	// older than register.PromiseWindow.
-	evidenceMax = 2 * time.Second
-	hintTries   = 4 // attempts to deliver a hint that the replica keeps refusing
+	surveyAgeMax = 2 * time.Second
+	hintTriesMax = 4 // attempts to deliver a hint that the replica keeps refusing
 
-	roundPeriod     = 1 * time.Minute  // interval between rounds while the copies agree
-	roundSoon       = 3 * time.Second  // delay after a round that repaired something
-	roundLater      = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundPeriod
-	roundFirst      = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
-	roundUp         = 15 * time.Second // delay before the first round with a peer, if this node has caught up
-	roundRetry      = 1 * time.Second  // delay before a postponed round is considered again
-	maxPostponement = 2 * time.Minute  // longest time for which a round is postponed
+	roundInterval         = 1 * time.Minute  // interval between rounds while the copies agree
+	roundDelayAfterRepair = 3 * time.Second  // delay after a round that repaired something
+	roundBackoffMin       = 5 * time.Second  // delay after a round that could repair nothing; doubles up to roundInterval
+	firstRoundJitter      = 1 * time.Second  // longest delay before the first round with a peer, while this node catches up
+	firstRoundDelay       = 15 * time.Second // delay before the first round with a peer, if this node has caught up
+	postponeDelay         = 1 * time.Second  // delay before a postponed round is considered again
+	maxPostponement       = 2 * time.Minute  // longest time for which a round is postponed
 
-	mendFirst   = 1 * time.Second // interval between sweeps for damaged copies; doubles while all repairs fail
-	mendLast    = 1 * time.Minute
-	mendMax     = 4 << 10 // keys in one sweep
-	mendsAtOnce = 4       // copies that are repaired concurrently
+	sweepIntervalMin = 1 * time.Second // interval between sweeps for damaged copies; doubles while all repairs fail
+	sweepIntervalMax = 1 * time.Minute
+	sweepKeysMax     = 4 << 10 // keys in one sweep
+	sweepConcurrency = 4       // copies that are repaired concurrently
 
-	purgeEvery = 30 * time.Second // interval between purge passes over a partition
-	purgeMax   = 1 << 10          // limits the tombstones in one pass, and the queued purge retries
+	purgeInterval = 30 * time.Second // interval between purge passes over a partition
+	purgeMax      = 1 << 10          // limits the tombstones in one pass, and the queued purge retries
 
-	purgeBackoffMin = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
-	purgeBackoffMax = 30 * time.Second       // longest delay between purge retries
-	maxPurgeRetries = 10                     // retries before a purge is dropped
-	purgeSweep      = 2 * time.Second        // time limit for one pass over the purge retries
+	purgeBackoffMin   = 500 * time.Millisecond // delay before an undelivered purge is retried; doubles each time
+	purgeBackoffMax   = 30 * time.Second       // longest delay between purge retries
+	maxPurgeRetries   = 10                     // retries before a purge is dropped
+	purgeRetryTimeout = 2 * time.Second        // time limit for one pass over the purge retries
 
-	listedPerKey = 16 // the rate limit charges one key for every listedPerKey entries in a listing
+	entriesPerKeyToken = 16 // the rate limit charges one key for every entriesPerKeyToken entries in a listing
 )
 
 // TombstoneAge is the default minimum age for purging a tombstone. Until then, a retried delete still finds its
@@ -103,7 +103,7 @@ const TombstoneAge = 1 * time.Minute
 type Config struct {
 	Node        ring.NodeID // this node
 	Store       Store
-	Replica     Copies                      // this node's copies
+	Replica     Replica                     // this node's copies
 	Peer        func(node ring.NodeID) Peer // returns another node, or nil if unknown
 	Coordinator Coordinator
 	Clock       Clock
@@ -113,24 +113,24 @@ type Config struct {
 	// P99 returns the client latencies since its last call, or 0 if they are unknown. It may be nil.
 	P99 func() (reads, writes time.Duration)
 	// Jitter returns a random duration between 0 and its argument. The default is uniformly distributed.
-	Jitter     func(most time.Duration) time.Duration
+	Jitter     func(limit time.Duration) time.Duration
 	Tombstones time.Duration // minimum age for purging a tombstone; defaults to TombstoneAge
 	Events     Events
 }
 
 // A Repairer repairs this node's copies. It is safe for concurrent use.
 type Repairer struct {
-	c     Config
-	lists chan struct{} // limits the concurrent listings served to other nodes
+	config        Config
+	listSemaphore chan struct{} // limits the concurrent listings served to other nodes
 
 	bytesSemaphore chan struct{} // semaphore of 1, held while a caller waits for the byte rate limit
-	purging        chan struct{} // semaphore of 1, held while a purge waits for the rate limit
+	purgeSemaphore chan struct{} // semaphore of 1, held while a purge waits for the rate limit
 
 	mu           sync.Mutex // guards the fields below
 	hints        hints
 	replaying    map[ring.NodeID]bool // nodes to which hints are being replayed
 	schedule     schedule
-	pace         pace
+	limiter      rateLimiter
 	governor     governor
 	moves        Verification
 	obstacle     string // error of the latest comparison of moving partitions; empty if there was none
@@ -141,7 +141,7 @@ type Repairer struct {
 // New makes a repairer; it starts nothing.
 func New(c Config) *Repairer {
 	if c.Jitter == nil {
-		c.Jitter = func(most time.Duration) time.Duration { return rand.N(most + 1) }
+		c.Jitter = func(limit time.Duration) time.Duration { return rand.N(limit + 1) }
 	}
 	if c.Tombstones == 0 {
 		c.Tombstones = TombstoneAge
@@ -151,34 +151,34 @@ func New(c Config) *Repairer {
 	}
 	return &Repairer{
 		governor: governor{p99: c.P99},
-		c:        c, lists: make(chan struct{}, listsAtOnce), bytesSemaphore: make(chan struct{}, 1), purging: make(chan struct{}, 1),
-		hints: hints{queues: map[ring.NodeID]*queue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter), moves: NewVerification(c.Node), purgeRetries: PurgeRetries{},
+		config:   c, listSemaphore: make(chan struct{}, listConcurrency), bytesSemaphore: make(chan struct{}, 1), purgeSemaphore: make(chan struct{}, 1),
+		hints: hints{queues: map[ring.NodeID]*hintQueue{}}, replaying: map[ring.NodeID]bool{}, schedule: newSchedule(c.Jitter), moves: NewVerification(c.Node), purgeRetries: PurgeRetries{},
 	}
 }
 
 // Run repairs until ctx ends. It returns when all its work has ended.
 func (r *Repairer) Run(ctx context.Context) error {
-	var all errgroup.Group
-	for _, duty := range []func(context.Context){r.replay, r.compare, r.verify, r.mend, r.purge} {
-		all.Go(func() error {
-			duty(ctx)
+	var g errgroup.Group
+	for _, loop := range []func(context.Context){r.replayLoop, r.compareLoop, r.verifyLoop, r.sweepLoop, r.purgeLoop} {
+		g.Go(func() error {
+			loop(ctx)
 			return nil
 		})
 	}
-	return all.Wait()
+	return g.Wait()
 }
 
 // Missed records a hint: the given node missed a write to k that other replicas may have accepted. Missed returns
 // quickly.
 func (r *Repairer) Missed(node ring.NodeID, k key.Key) {
-	if node == r.c.Node {
+	if node == r.config.Node {
 		return // the local store failed; that is reported elsewhere, and a round finds the key
 	}
 	r.mu.Lock()
-	kept := r.hints.note(node, k)
+	kept := r.hints.add(node, k)
 	r.mu.Unlock()
-	if r.c.Events.Hinted != nil {
-		r.c.Events.Hinted(node, kept)
+	if r.config.Events.Hinted != nil {
+		r.config.Events.Hinted(node, kept)
 	}
 }
 
@@ -190,8 +190,8 @@ func (r *Repairer) Status() Status {
 	if !r.governor.idle(time.Now()) {
 		s.Speed = max(1, r.governor.speed)
 	}
-	for node, t := range r.schedule.turns {
-		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: t.differing, Agreed: t.agreed})
+	for node, ps := range r.schedule.peers {
+		s.Peers = append(s.Peers, PeerStatus{Node: node, Owed: r.hints.countPending(node), Differing: ps.differing, Agreed: ps.agreedAt})
 	}
 	slices.SortFunc(s.Peers, func(a, b PeerStatus) int { return int(a.Node) - int(b.Node) })
 	return s
@@ -201,56 +201,56 @@ func (r *Repairer) Status() Status {
 // if their copies are the same.
 func (r *Repairer) Digest() uint64 {
 	sum := uint64(0)
-	for p, set := range r.c.Table().Sets {
-		if set.Holds(r.c.Node) {
-			sum = sum*31 + fold(r.c.Store.Digest(p))
+	for p, set := range r.config.Table().Sets {
+		if set.Holds(r.config.Node) {
+			sum = sum*31 + combineDigests(r.config.Store.Digest(p))
 		}
 	}
 	return sum
 }
 
-// others returns the nodes that share at least one partition with this node.
-func (r *Repairer) others() []ring.NodeID {
-	known := map[ring.NodeID]bool{}
-	for _, set := range r.c.Table().Sets {
-		if set.Holds(r.c.Node) {
+// peerIDs returns the nodes that share at least one partition with this node.
+func (r *Repairer) peerIDs() []ring.NodeID {
+	seen := map[ring.NodeID]bool{}
+	for _, set := range r.config.Table().Sets {
+		if set.Holds(r.config.Node) {
 			for node := range set.Members() {
-				known[node] = true
+				seen[node] = true
 			}
 		}
 	}
-	delete(known, r.c.Node)
+	delete(seen, r.config.Node)
 	var list []ring.NodeID
-	for node := range known {
+	for node := range seen {
 		list = append(list, node)
 	}
 	slices.Sort(list)
 	return list
 }
 
-// place returns the key's partition and its replica set.
-func (r *Repairer) place(k key.Key) (int, ring.Set) {
-	t := r.c.Table()
-	p := ring.Partition(r.c.Hash(k), len(t.Sets))
+// locate returns the key's partition and its replica set.
+func (r *Repairer) locate(k key.Key) (int, ring.Set) {
+	t := r.config.Table()
+	p := ring.Partition(r.config.Hash(k), len(t.Sets))
 	return p, t.Sets[p]
 }
 
-// at returns the interface for accessing a node's copies, or nil if the node is unknown.
-func (r *Repairer) at(node ring.NodeID) Copies {
-	if node == r.c.Node {
-		return r.c.Replica
+// replica returns the interface for accessing a node's copies, or nil if the node is unknown.
+func (r *Repairer) replica(node ring.NodeID) Replica {
+	if node == r.config.Node {
+		return r.config.Replica
 	}
-	if p := r.c.Peer(node); p != nil {
+	if p := r.config.Peer(node); p != nil {
 		return p
 	}
 	return nil
 }
 
-func (r *Repairer) up(node ring.NodeID) bool {
-	if node == r.c.Node {
+func (r *Repairer) isUp(node ring.NodeID) bool {
+	if node == r.config.Node {
 		return true
 	}
-	p := r.c.Peer(node)
+	p := r.config.Peer(node)
 	return p != nil && p.Up()
 }
 

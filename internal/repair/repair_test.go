@@ -17,43 +17,43 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-func name(i int) key.Key { return key.Key(fmt.Sprint("key/", i)) }
+func testKey(i int) key.Key { return key.Key(fmt.Sprint("key/", i)) }
 
 // outage takes the last node down and makes it miss writes: new keys, overwrites, deletes and long values. It returns
 // the number of missed writes.
 func (c *cluster) outage(writes int) int {
 	first, last := c.nodes[0], c.nodes[len(c.nodes)-1]
 	for i := range writes {
-		first.put(c, name(i), []byte("before"))
+		first.put(c, testKey(i), []byte("before"))
 	}
-	c.within(time.Minute, "the copies are equal at first", c.equal)
-	c.pass(3 * time.Minute) // so that all nodes have compared their copies
+	c.waitUntil(time.Minute, "the copies are equal at first", c.converged)
+	c.sleep(3 * time.Minute) // so that all nodes have compared their copies
 	last.down.Store(true)
 	long := bytes.Repeat([]byte("long"), register.InlineMax)
 	for i := range writes {
 		switch i % 4 {
 		case 0:
-			first.remove(c, name(i))
+			first.remove(c, testKey(i))
 		case 1:
-			first.put(c, name(i), []byte("after"))
+			first.put(c, testKey(i), []byte("after"))
 		case 2:
-			first.put(c, name(i), long)
+			first.put(c, testKey(i), long)
 		default:
-			first.put(c, name(1000+i), []byte("new"))
+			first.put(c, testKey(1000+i), []byte("new"))
 		}
 	}
 	return writes
 }
 
-// caughtUp checks that the last node holds what it missed.
-func (c *cluster) caughtUp(writes int) {
+// checkCaughtUp checks that the last node holds what it missed.
+func (c *cluster) checkCaughtUp(writes int) {
 	c.Helper()
 	for _, i := range []int{0, 1, 2, 3, writes - 4, writes - 3, writes - 2, writes - 1} {
-		k := name(i)
+		k := testKey(i)
 		if i%4 == 3 {
-			k = name(1000 + i)
+			k = testKey(1000 + i)
 		}
-		want, got := c.nodes[0].holds(c, k), c.nodes[len(c.nodes)-1].holds(c, k)
+		want, got := c.nodes[0].localValue(c, k), c.nodes[len(c.nodes)-1].localValue(c, k)
 		if !bytes.Equal(want, got) {
 			c.Errorf("%q is %.10q at the first node, %.10q at the last", k, want, got)
 		}
@@ -63,26 +63,26 @@ func (c *cluster) caughtUp(writes int) {
 // A hint records that a replica missed a write of a key. Replaying the hints must be enough for the replica to catch
 // up.
 func TestReplicaCatchesUpByHints(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		n := c.outage(40)
 		first, last := c.nodes[0], c.nodes[2]
 		if s := first.Repairer.Status(); s.Peers[1].Owed != n {
 			t.Errorf("%d hints are kept, want %d: %+v", s.Peers[1].Owed, n, s)
 		}
-		looks := last.counted("look")
+		looks := last.eventCount("look")
 		last.down.Store(false)
-		took := c.within(5*time.Second, "the copies are equal", c.equal)
+		took := c.waitUntil(5*time.Second, "the copies are equal", c.converged)
 		t.Logf("%d keys took %v", n, took)
-		c.caughtUp(n)
-		if got := first.counted("hint taught"); got != n {
+		c.checkCaughtUp(n)
+		if got := first.eventCount("hint taught"); got != n {
 			t.Errorf("%d keys were replayed, want %d", got, n)
 		}
-		if got := last.counted("look") - looks; got > 0 {
+		if got := last.eventCount("look") - looks; got > 0 {
 			t.Errorf("the returned replica was asked for %d copies although the hints already name its missing keys", got)
 		}
-		c.pass(5 * time.Minute)
+		c.sleep(5 * time.Minute)
 		for _, m := range c.nodes {
-			if m.counted("list") > 0 {
+			if m.eventCount("list") > 0 {
 				t.Errorf("%v was asked to list entries; want the hints to suffice", m.id)
 			}
 		}
@@ -90,51 +90,51 @@ func TestReplicaCatchesUpByHints(t *testing.T) {
 }
 
 func TestReplicaCatchesUpByDigestsWithoutHints(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		for _, m := range c.nodes {
 			m.noHints.Store(true)
 		}
 		n := c.outage(40)
 		first, last := c.nodes[0], c.nodes[2]
 		last.down.Store(false)
-		took := c.within(10*time.Second, "the copies are equal", c.equal)
+		took := c.waitUntil(10*time.Second, "the copies are equal", c.converged)
 		t.Logf("%d keys took %v", n, took)
-		c.caughtUp(n)
-		if got := last.counted("round taught"); got != n {
+		c.checkCaughtUp(n)
+		if got := last.eventCount("round taught"); got != n {
 			t.Errorf("%d keys were pulled, want %d", got, n)
 		}
-		if first.counted("round taught")+first.counted("hint taught") > 0 {
+		if first.eventCount("round taught")+first.eventCount("hint taught") > 0 {
 			t.Error("the first node repaired keys; want only the returning node to do so")
 		}
 	})
 }
 
 func TestEqualCopiesCauseNoTransfer(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		for i := range 100 {
-			c.nodes[0].put(t, name(i), []byte("value"))
+			c.nodes[0].put(t, testKey(i), []byte("value"))
 		}
-		c.pass(time.Minute)
+		c.sleep(time.Minute)
 		before := map[string]int{}
 		traffic := []string{"look", "prepare", "accept", "learn", "read", "list"}
 		for _, m := range c.nodes {
-			for _, what := range append(traffic, "digests") {
-				before[what] += m.counted(what)
+			for _, kind := range append(traffic, "digests") {
+				before[kind] += m.eventCount(kind)
 			}
 		}
-		c.pass(time.Hour)
+		c.sleep(time.Hour)
 		after := map[string]int{}
 		for _, m := range c.nodes {
-			for _, what := range append(traffic, "digests") {
-				after[what] += m.counted(what)
+			for _, kind := range append(traffic, "digests") {
+				after[kind] += m.eventCount(kind)
 			}
 			if s := m.Repairer.Status(); s.Catching || s.Peers[0].Agreed.IsZero() || time.Since(s.Peers[0].Agreed) > 2*time.Minute {
 				t.Errorf("%v has status %+v; want it caught up, with a recent round that found no difference", m.id, s)
 			}
 		}
-		for _, what := range traffic {
-			if after[what] != before[what] {
-				t.Errorf("%d %s requests were sent although the copies are equal; want none", after[what]-before[what], what)
+		for _, kind := range traffic {
+			if after[kind] != before[kind] {
+				t.Errorf("%d %s requests were sent although the copies are equal; want none", after[kind]-before[kind], kind)
 			}
 		}
 		if n := after["digests"] - before["digests"]; n < 100 || n > 3*2*3*60 {
@@ -146,12 +146,12 @@ func TestEqualCopiesCauseNoTransfer(t *testing.T) {
 // An interrupted write may have reached only one replica. The others may hold an older record, no record, or different
 // records. Repair must settle the key: run Paxos so that all replicas agree on one state.
 func TestInterruptedWriteIsSettled(t *testing.T) {
-	bubble := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // the start of synctest's virtual time
-	at := func(n int) register.Stamp {
-		return register.Stamp{Time: register.TimeOf(bubble.Add(-time.Hour)) + register.Time(n), Node: 9}
+	start := time.Date(2000, 1, 1, 0, 0, 0, 0, time.UTC) // the start of synctest's virtual time
+	stampAt := func(n int) register.Stamp {
+		return register.Stamp{Time: register.TimeOf(start.Add(-time.Hour)) + register.Time(n), Node: 9}
 	}
 	rec := func(n int, kind register.Kind) register.Record {
-		r := register.Record{Ballot: at(n), Version: at(n), Operation: at(n), Kind: kind}
+		r := register.Record{Ballot: stampAt(n), Version: stampAt(n), Operation: stampAt(n), Kind: kind}
 		if kind == register.Data {
 			value := fmt.Appendf(nil, "value %d", n)
 			r.Value = register.Value{Length: int64(len(value)), Sum: xxhash.Sum64(value), Inline: value}
@@ -169,30 +169,30 @@ func TestInterruptedWriteIsSettled(t *testing.T) {
 		{"two records differ, the third is missing", [3]register.Record{rec(1, register.Data), {}, rec(3, register.Data)}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			inBubble(t, 3, func(t *testing.T, c *cluster) {
+			withCluster(t, 3, func(t *testing.T, c *cluster) {
 				for i, r := range tc.copies {
 					if r.Kind != register.None {
-						c.nodes[i].force(t, "k", r)
+						c.nodes[i].putRecord(t, "k", r)
 					}
 				}
-				c.within(5*time.Minute, "the copies are equal", c.equal)
+				c.waitUntil(5*time.Minute, "the copies are equal", c.converged)
 				settled := 0
 				for _, m := range c.nodes {
-					settled += m.counted("round settled") + m.counted("hint settled")
+					settled += m.eventCount("round settled") + m.eventCount("hint settled")
 				}
 				if settled == 0 {
 					t.Error("no node ran Paxos to settle the key")
 				}
-				held := c.nodes[0].holds(t, "k")
+				held := c.nodes[0].localValue(t, "k")
 				for _, m := range c.nodes {
-					if got := m.holds(t, "k"); !bytes.Equal(got, held) {
+					if got := m.localValue(t, "k"); !bytes.Equal(got, held) {
 						t.Errorf("%v holds %q, the first node %q", m.id, got, held)
 					}
 				}
-				lists := c.nodes[0].counted("list")
-				c.pass(time.Hour)
-				if now := c.nodes[0].counted("list"); now != lists {
-					t.Errorf("the nodes keep listing entries although the copies are equal: the count rose from %d to %d", lists, now)
+				lists := c.nodes[0].eventCount("list")
+				c.sleep(time.Hour)
+				if got := c.nodes[0].eventCount("list"); got != lists {
+					t.Errorf("the nodes keep listing entries although the copies are equal: the count rose from %d to %d", lists, got)
 				}
 			})
 		})
@@ -200,29 +200,29 @@ func TestInterruptedWriteIsSettled(t *testing.T) {
 }
 
 func TestDamagedCopiesAreMendedWithBackoff(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		m.disk.mu.Lock()
 		for i := range 3 {
-			m.damaged[name(i)] = true
+			m.damaged[testKey(i)] = true
 		}
 		m.disk.mu.Unlock()
-		c.pass(10 * time.Minute)
-		if n := m.counted("mend"); n < 3*8 || n > 3*20 {
+		c.sleep(10 * time.Minute)
+		if n := m.eventCount("mend"); n < 3*8 || n > 3*20 {
 			t.Errorf("%d repair attempts in ten minutes, want 8 to 20 for each of the 3 keys", n)
 		}
 		m.mu.Lock()
-		m.mended = func(k key.Key) error {
+		m.onMend = func(k key.Key) error {
 			m.disk.mu.Lock()
 			defer m.disk.mu.Unlock()
 			delete(m.damaged, k)
 			return nil
 		}
 		m.mu.Unlock()
-		c.within(2*time.Minute, "all copies are repaired", func() bool { return m.counted("damage mended") == 3 })
-		before := m.counted("mend")
-		c.pass(time.Hour)
-		if n := m.counted("mend"); n != before {
+		c.waitUntil(2*time.Minute, "all copies are repaired", func() bool { return m.eventCount("damage mended") == 3 })
+		before := m.eventCount("mend")
+		c.sleep(time.Hour)
+		if n := m.eventCount("mend"); n != before {
 			t.Errorf("%d attempts to repair intact copies, want none", n-before)
 		}
 	})
@@ -231,14 +231,14 @@ func TestDamagedCopiesAreMendedWithBackoff(t *testing.T) {
 // A repair can be blocked because another copy is damaged too, which needs an operator. It can also be blocked until an
 // unreachable node returns. The status counts the two cases separately.
 func TestUnmendableKeysAreCounted(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		m.mu.Lock()
-		m.mended = func(k key.Key) error {
+		m.onMend = func(k key.Key) error {
 			switch k {
-			case name(0):
+			case testKey(0):
 				return fmt.Errorf("mend: %w", &register.QuorumError{Answered: 1, Replicas: 2, Damaged: 1, Cause: &register.DamageError{}})
-			case name(1):
+			case testKey(1):
 				return &register.QuorumError{Answered: 1, Replicas: 2, Cause: register.ErrUnreachable}
 			}
 			return &register.QuorumError{Answered: 2, Replicas: 2} // lost to competing Paxos rounds
@@ -246,25 +246,25 @@ func TestUnmendableKeysAreCounted(t *testing.T) {
 		m.mu.Unlock()
 		m.disk.mu.Lock()
 		for i := range 3 {
-			m.damaged[name(i)] = true
+			m.damaged[testKey(i)] = true
 		}
-		m.suspects[inventory.Suspect{Partition: partition(name(0)), Leaf: int(hash(name(0)) % leaves)}] = true
-		m.disk.keys[name(0)] = true
+		m.suspects[inventory.Suspect{Partition: partition(testKey(0)), Leaf: int(hash(testKey(0)) % leaves)}] = true
+		m.disk.keys[testKey(0)] = true
 		m.disk.mu.Unlock()
-		m.disk.Damage(name(0))
-		c.pass(3 * time.Second)
+		m.disk.Damage(testKey(0))
+		c.sleep(3 * time.Second)
 		got := m.Repairer.Status().Blocked
 		if got[repair.ObstacleDamaged] != 1 || got[repair.ObstacleSilent] != 1 {
 			t.Errorf("the blocked repairs are %v, want one of each kind", got)
 		}
-		if m.counted("damage blocked") < 2 || m.counted("suspect blocked") < 1 || m.counted("damage error") < 1 {
-			t.Errorf("got events %v; want at least 2 'damage blocked', 1 'suspect blocked' and 1 'damage error'", m.seen)
+		if m.eventCount("damage blocked") < 2 || m.eventCount("suspect blocked") < 1 || m.eventCount("damage error") < 1 {
+			t.Errorf("got events %v; want at least 2 'damage blocked', 1 'suspect blocked' and 1 'damage error'", m.counts)
 		}
 		m.disk.mu.Lock()
 		clear(m.damaged)
 		clear(m.suspects)
 		m.disk.mu.Unlock()
-		c.within(2*time.Minute, "no repair counts as blocked", func() bool {
+		c.waitUntil(2*time.Minute, "no repair counts as blocked", func() bool {
 			s := m.Repairer.Status()
 			return s.Blocked[repair.ObstacleDamaged]+s.Blocked[repair.ObstacleSilent] == 0
 		})
@@ -272,26 +272,26 @@ func TestUnmendableKeysAreCounted(t *testing.T) {
 }
 
 func TestSuspectLeafIsMendedFromAMajority(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		var leaf []key.Key // keys of one leaf, each held by one node
-		at := inventory.Suspect{Partition: partition("k"), Leaf: int(hash("k") % leaves)}
+		suspect := inventory.Suspect{Partition: partition("k"), Leaf: int(hash("k") % leaves)}
 		for i := 0; len(leaf) < 3; i++ {
-			if k := name(i); partition(k) == at.Partition && int(hash(k)%leaves) == at.Leaf {
+			if k := testKey(i); partition(k) == suspect.Partition && int(hash(k)%leaves) == suspect.Leaf {
 				leaf = append(leaf, k)
 			}
 		}
 		stamp := register.Stamp{Time: register.TimeOf(time.Now().Add(-time.Hour)), Node: 9}
 		for i, k := range leaf {
-			c.nodes[i].force(t, k, register.Record{Ballot: stamp, Version: stamp, Kind: register.Data})
+			c.nodes[i].putRecord(t, k, register.Record{Ballot: stamp, Version: stamp, Kind: register.Data})
 		}
-		var mended []key.Key
+		var repaired []key.Key
 		m.mu.Lock()
-		m.mended = func(k key.Key) error {
+		m.onMend = func(k key.Key) error {
 			m.mu.Lock()
 			defer m.mu.Unlock()
-			mended = append(mended, k)
-			if len(mended) < 3 {
+			repaired = append(repaired, k)
+			if len(repaired) < 3 {
 				return errors.New("not yet")
 			}
 			return nil
@@ -299,30 +299,30 @@ func TestSuspectLeafIsMendedFromAMajority(t *testing.T) {
 		m.mu.Unlock()
 		c.nodes[2].down.Store(true)
 		m.disk.mu.Lock()
-		m.suspects[at] = true
+		m.suspects[suspect] = true
 		m.disk.mu.Unlock()
-		c.pass(10 * time.Minute)
+		c.sleep(10 * time.Minute)
 		m.mu.Lock()
-		if len(mended) > 0 {
-			t.Errorf("%q were repaired although only one other node could list the leaf's keys", mended)
+		if len(repaired) > 0 {
+			t.Errorf("%q were repaired although only one other node could list the leaf's keys", repaired)
 		}
 		m.mu.Unlock()
 		c.nodes[2].down.Store(false)
-		c.within(5*time.Minute, "the leaf is cleared", func() bool { return len(m.Suspects()) == 0 })
+		c.waitUntil(5*time.Minute, "the leaf is cleared", func() bool { return len(m.Suspects()) == 0 })
 		for _, k := range leaf {
-			if !slices.Contains(mended, k) {
-				t.Errorf("%q was not repaired; the repaired keys are %q", k, mended)
+			if !slices.Contains(repaired, k) {
+				t.Errorf("%q was not repaired; the repaired keys are %q", k, repaired)
 			}
 		}
-		if len(mended) < 2*len(leaf) {
-			t.Errorf("the leaf was cleared without retrying after a failed repair; attempts: %q", mended)
+		if len(repaired) < 2*len(leaf) {
+			t.Errorf("the leaf was cleared without retrying after a failed repair; attempts: %q", repaired)
 		}
 	})
 }
 
 // A key's only copy cannot be repaired, so the repairer must not try.
 func TestOnlyCopyIsNotMended(t *testing.T) {
-	inBubble(t, 1, func(t *testing.T, c *cluster) {
+	withCluster(t, 1, func(t *testing.T, c *cluster) {
 		m := c.nodes[0]
 		m.disk.mu.Lock()
 		m.damaged["k"] = true
@@ -330,9 +330,9 @@ func TestOnlyCopyIsNotMended(t *testing.T) {
 		m.disk.mu.Unlock()
 		m.put(t, "deleted", []byte("value"))
 		m.remove(t, "deleted")
-		c.within(purgedWithin, "no tombstone is left", func() bool { return c.tombstones() == 0 })
-		c.pass(time.Hour)
-		if n := m.counted("mend") + m.counted("damage error") + m.counted("suspect error"); n > 0 {
+		c.waitUntil(purgeTimeout, "no tombstone is left", func() bool { return c.tombstones() == 0 })
+		c.sleep(time.Hour)
+		if n := m.eventCount("mend") + m.eventCount("damage error") + m.eventCount("suspect error"); n > 0 {
 			t.Errorf("%d attempts to repair the only copy, want none", n)
 		}
 	})
@@ -343,16 +343,16 @@ func TestRepairYieldsToRequests(t *testing.T) {
 	const n = 600
 	times := map[bool]time.Duration{}
 	for _, busy := range []bool{false, true} {
-		inBubble(t, 3, func(t *testing.T, c *cluster) {
+		withCluster(t, 3, func(t *testing.T, c *cluster) {
 			c.nodes[2].down.Store(true)
 			for i := range n {
-				c.nodes[0].put(t, name(i), []byte("value"))
+				c.nodes[0].put(t, testKey(i), []byte("value"))
 			}
 			for _, m := range c.nodes {
 				m.busy.Store(busy)
 			}
 			c.nodes[2].down.Store(false)
-			times[busy] = c.within(time.Minute, "the copies are equal", c.equal)
+			times[busy] = c.waitUntil(time.Minute, "the copies are equal", c.converged)
 		})
 	}
 	if times[false] > 2*time.Second || times[true] < 5*times[false] {
@@ -362,7 +362,7 @@ func TestRepairYieldsToRequests(t *testing.T) {
 
 // A key that a replica refuses does not delay others, and its hint is not kept for ever.
 func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		last := c.nodes[2]
 		last.down.Store(true)
 		c.nodes[0].put(t, "damaged", []byte("value"))
@@ -372,8 +372,8 @@ func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
 		last.keys["damaged"] = true
 		last.disk.mu.Unlock()
 		last.down.Store(false)
-		c.within(5*time.Second, "the undamaged key is replayed", func() bool { return string(last.holds(t, "sound")) == "value" })
-		c.within(5*time.Second, "no hint is left", func() bool { return c.nodes[0].Repairer.Status().Peers[1].Owed == 0 })
+		c.waitUntil(5*time.Second, "the undamaged key is replayed", func() bool { return string(last.localValue(t, "sound")) == "value" })
+		c.waitUntil(5*time.Second, "no hint is left", func() bool { return c.nodes[0].Repairer.Status().Peers[1].Owed == 0 })
 	})
 }
 
@@ -381,9 +381,9 @@ func TestHintsForRefusingReplicaAreDropped(t *testing.T) {
 // epoch 3 and the holders last changed in epoch 2, so the node answers for both. Epoch 1 had different holders, and the
 // node does not know epoch 4 yet.
 func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		c.nodes[0].put(t, "k", []byte("value"))
-		c.within(5*time.Second, "the first node has stored its own copy", func() bool { return string(c.nodes[0].holds(t, "k")) == "value" })
+		c.waitUntil(5*time.Second, "the first node has stored its own copy", func() bool { return string(c.nodes[0].localValue(t, "k")) == "value" })
 		p := partition("k")
 		for _, tc := range []struct {
 			epoch  uint64
@@ -417,13 +417,13 @@ func TestAnswersAreOnlyForTheSameSets(t *testing.T) {
 // A node compares only the partitions that both nodes hold. It does not compare with nodes that hold none
 // of its partitions.
 func TestOnlyCommonPartitionsAreCompared(t *testing.T) {
-	inBubbleOf(t, 3, func(c *cluster) {
+	withClusterSetup(t, 3, func(c *cluster) {
 		for p := range c.table.Sets {
 			c.table.Sets[p].Current = []ring.NodeID{2, 3}
 		}
 		c.table.Sets[0].Current = []ring.NodeID{1, 2}
 	}, func(t *testing.T, c *cluster) {
-		c.pass(5 * time.Minute)
+		c.sleep(5 * time.Minute)
 		if s := c.nodes[0].Repairer.Status(); len(s.Peers) != 1 || s.Peers[0].Node != 2 || s.Peers[0].Agreed.IsZero() {
 			t.Errorf("unexpected status %+v; want finished rounds with exactly the peers that share a partition", s)
 		}

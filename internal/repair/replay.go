@@ -13,13 +13,13 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// replay sends missed writes to each replica as soon as that replica is reachable. Each replica has a goroutine of
+// replayLoop sends missed writes to each replica as soon as that replica is reachable. Each replica has a goroutine of
 // its own, so that a slow replica does not delay the others.
-func (r *Repairer) replay(ctx context.Context) {
-	var all sync.WaitGroup
+func (r *Repairer) replayLoop(ctx context.Context) {
+	var wg sync.WaitGroup
 	for sleep(ctx, pollInterval) {
 		for _, node := range r.nodesBehind() {
-			all.Go(func() {
+			wg.Go(func() {
 				r.replayTo(ctx, node)
 				r.mu.Lock()
 				defer r.mu.Unlock()
@@ -27,7 +27,7 @@ func (r *Repairer) replay(ctx context.Context) {
 			})
 		}
 	}
-	all.Wait()
+	wg.Wait()
 }
 
 // nodesBehind returns the nodes that are up, have missed writes, and have no replay under way. It marks these nodes as
@@ -38,16 +38,16 @@ func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 	for node, q := range r.hints.queues {
 		switch {
 		case r.replaying[node]:
-		case r.c.Peer(node) == nil:
+		case r.config.Peer(node) == nil:
 			delete(r.hints.queues, node) // the node is no longer a member
-		case r.up(node):
+		case r.isUp(node):
 			r.replaying[node] = true
 			list = append(list, node)
 			if q.began.IsZero() {
 				q.began = time.Now()
 			}
 		default:
-			q.drain.Away = true
+			q.result.Away = true
 		}
 	}
 	return list
@@ -56,39 +56,39 @@ func (r *Repairer) nodesBehind() (list []ring.NodeID) {
 // replayTo replays one replica's hints. Each hint is a key for which the replica missed a write. replayTo stops when no
 // hints are left, the replica goes down, or replayKey asks for a pause.
 func (r *Repairer) replayTo(ctx context.Context, node ring.NodeID) {
-	for off := false; !off && r.up(node) && ctx.Err() == nil; {
+	for pause := false; !pause && r.isUp(node) && ctx.Err() == nil; {
 		r.mu.Lock()
-		keys := r.hints.take(node, keysAtOnce)
+		keys := r.hints.take(node, keyConcurrency)
 		r.mu.Unlock()
 		if len(keys) == 0 {
 			break
 		}
-		offs := make([]bool, len(keys))
-		var all errgroup.Group
+		pauses := make([]bool, len(keys))
+		var g errgroup.Group
 		for i, k := range keys {
-			all.Go(func() error {
-				offs[i] = r.replayKey(ctx, node, k)
+			g.Go(func() error {
+				pauses[i] = r.replayKey(ctx, node, k)
 				return nil
 			})
 		}
-		_ = all.Wait()
-		off = slices.Contains(offs, true)
+		_ = g.Wait()
+		pause = slices.Contains(pauses, true)
 	}
 	r.mu.Lock()
-	q := r.hints.drained(node)
+	q := r.hints.removeIfEmpty(node)
 	r.mu.Unlock()
-	if q != nil && r.c.Events.Drained != nil {
-		q.drain.Node, q.drain.Took = node, time.Since(q.began)
-		r.c.Events.Drained(q.drain)
+	if q != nil && r.config.Events.Drained != nil {
+		q.result.Node, q.result.Took = node, time.Since(q.began)
+		r.config.Events.Drained(q.result)
 	}
 }
 
 // replayKey brings one key up to date. It returns true if the caller must pause.
 func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (pause bool) {
-	var moved int64
-	err := r.work(ctx, k, CauseHint, func(ctx context.Context) (Result, int64, error) {
+	var transferred int64
+	err := r.runKeyRepair(ctx, k, CauseHint, func(ctx context.Context) (Result, int64, error) {
 		result, bytes, err := r.repairCopy(ctx, k, node, node)
-		moved = bytes
+		transferred = bytes
 		return result, bytes, err
 	})
 	if ctx.Err() != nil {
@@ -96,26 +96,26 @@ func (r *Repairer) replayKey(ctx context.Context, node ring.NodeID, k key.Key) (
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.hints.recordAttempt(node, k, moved, err)
+	return r.hints.recordAttempt(node, k, transferred, err)
 }
 
-// work waits for the rate limit, calls fn to repair one key, and reports the result to Events.
-func (r *Repairer) work(ctx context.Context, k key.Key, cause Cause, fn func(context.Context) (Result, int64, error)) error {
+// runKeyRepair waits for the rate limit, calls fn to repair one key, and reports the result to Events.
+func (r *Repairer) runKeyRepair(ctx context.Context, k key.Key, cause Cause, fn func(context.Context) (Result, int64, error)) error {
 	if !r.acquireTokens(ctx, 1, 0) || !r.waitForGroup(ctx) {
 		return ctx.Err()
 	}
-	within, end := r.begin(ctx, cause)
-	result, bytes, err := fn(within)
+	keyCtx, end := r.reportBegin(ctx, cause)
+	result, bytes, err := fn(keyCtx)
 	end(err)
-	if ctx.Err() == nil && r.c.Events.Key != nil {
-		r.c.Events.Key(within, k, cause, result, bytes, err)
+	if ctx.Err() == nil && r.config.Events.Key != nil {
+		r.config.Events.Key(keyCtx, k, cause, result, bytes, err)
 	}
 	return err
 }
 
-func (r *Repairer) begin(ctx context.Context, cause Cause) (_ context.Context, end func(error)) {
-	if r.c.Events.Begin == nil {
+func (r *Repairer) reportBegin(ctx context.Context, cause Cause) (_ context.Context, end func(error)) {
+	if r.config.Events.Begin == nil {
 		return ctx, func(error) {}
 	}
-	return r.c.Events.Begin(ctx, cause)
+	return r.config.Events.Begin(ctx, cause)
 }

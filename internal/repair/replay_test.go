@@ -13,58 +13,58 @@ import (
 	"github.com/estorajed/estorajed/internal/replica/replicatest"
 )
 
-// drained records a Drained event. The repairer sends it when no hints (notices of missed writes) are left for a
+// recordReplay records a Drained event. The repairer sends it when no hints (notices of missed writes) are left for a
 // replica.
-func (n *node) drained(d repair.Drain) {
+func (n *node) recordReplay(d repair.ReplayResult) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.drains = append(n.drains, d)
+	n.replays = append(n.replays, d)
 }
 
 // When no hints are left for a replica, the repairer sends exactly one event with the totals. This holds even if the
 // replica went down during the replay, or refused a key. The event reports whether the replica was down or only slow.
 func TestEndOfHintsIsReportedOnce(t *testing.T) {
-	inBubble(t, 3, func(t *testing.T, c *cluster) {
+	withCluster(t, 3, func(t *testing.T, c *cluster) {
 		first, last := c.nodes[0], c.nodes[2]
-		told := func(least time.Duration, want repair.Drain) {
+		expectReplay := func(minTook time.Duration, want repair.ReplayResult) {
 			t.Helper()
-			c.within(time.Minute, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
-			c.pass(time.Second)
+			c.waitUntil(time.Minute, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
+			c.sleep(time.Second)
 			first.mu.Lock()
 			defer first.mu.Unlock()
-			if len(first.drains) == 1 && first.drains[0].Took >= least {
-				want.Took = first.drains[0].Took
+			if len(first.replays) == 1 && first.replays[0].Took >= minTook {
+				want.Took = first.replays[0].Took
 			}
-			if !slices.Equal(first.drains, []repair.Drain{want}) {
-				t.Errorf("got events %+v, want %+v", first.drains, want)
+			if !slices.Equal(first.replays, []repair.ReplayResult{want}) {
+				t.Errorf("got events %+v, want %+v", first.replays, want)
 			}
-			first.drains = nil
+			first.replays = nil
 		}
-		first.put(t, name(0), []byte("value"))
-		c.pass(5 * time.Second)
-		first.Repairer.Missed(last.id, name(0))
-		told(0, repair.Drain{Node: last.id, Keys: 1, Bytes: int64(len("value"))})
+		first.put(t, testKey(0), []byte("value"))
+		c.sleep(5 * time.Second)
+		first.Repairer.Missed(last.id, testKey(0))
+		expectReplay(0, repair.ReplayResult{Node: last.id, Keys: 1, Bytes: int64(len("value"))})
 
 		last.down.Store(true)
 		for i := range 300 {
-			first.put(t, name(i), []byte("value"))
+			first.put(t, testKey(i), []byte("value"))
 		}
 		first.busy.Store(true)
-		c.pass(time.Second)
+		c.sleep(time.Second)
 		last.down.Store(false)
-		c.pass(time.Second)
+		c.sleep(time.Second)
 		last.down.Store(true)
-		c.pass(time.Minute)
+		c.sleep(time.Minute)
 		last.down.Store(false)
-		c.within(5*time.Second, "the copies are equal", c.equal)
-		told(time.Minute, repair.Drain{Node: last.id, Keys: 300, Bytes: 300 * int64(len("value")), Away: true})
+		c.waitUntil(5*time.Second, "the copies are equal", c.converged)
+		expectReplay(time.Minute, repair.ReplayResult{Node: last.id, Keys: 300, Bytes: 300 * int64(len("value")), Away: true})
 
 		last.down.Store(true)
-		first.put(t, name(0), []byte("another"))
-		c.pass(time.Second)
-		last.refuses.Store(100)
+		first.put(t, testKey(0), []byte("another"))
+		c.sleep(time.Second)
+		last.learnsToRefuse.Store(100)
 		last.down.Store(false)
-		told(0, repair.Drain{Node: last.id, Left: 1, Away: true})
+		expectReplay(0, repair.ReplayResult{Node: last.id, Left: 1, Away: true})
 	})
 }
 
@@ -72,7 +72,7 @@ func TestEndOfHintsIsReportedOnce(t *testing.T) {
 // costs the working replicas a sync. So attempts must be rare.
 func TestFailedSettlingIsRetriedRarely(t *testing.T) {
 	var full atomic.Bool
-	inBubbleOf(t, 3, func(c *cluster) {
+	withClusterSetup(t, 3, func(c *cluster) {
 		for _, m := range c.nodes[1:] {
 			m.disk.Before = func(_ context.Context, call replicatest.Call) error {
 				if full.Load() && call.Method == "Put" {
@@ -83,18 +83,18 @@ func TestFailedSettlingIsRetriedRarely(t *testing.T) {
 		}
 	}, func(t *testing.T, c *cluster) {
 		first := c.nodes[0]
-		first.put(t, name(1), []byte("before"))
-		c.within(time.Minute, "the copies are equal at first", c.equal)
+		first.put(t, testKey(1), []byte("before"))
+		c.waitUntil(time.Minute, "the copies are equal at first", c.converged)
 		full.Store(true)
-		if _, err := first.Write(t.Context(), name(1), register.Change{Kind: register.Data}, bytes.NewReader([]byte("after")), -1); err == nil {
+		if _, err := first.Write(t.Context(), testKey(1), register.Change{Kind: register.Data}, bytes.NewReader([]byte("after")), -1); err == nil {
 			t.Fatal("a write succeeded although only one of three replicas could store it; want an error")
 		}
 		before := first.Calls("Put")
-		c.pass(10 * time.Second)
+		c.sleep(10 * time.Second)
 		if tries := first.Calls("Put") - before; tries > 150 {
 			t.Errorf("within ten seconds the first node rewrote the record %d times, want at most 150", tries)
 		}
 		full.Store(false)
-		c.within(time.Minute, "the copies are equal once there is room", c.equal)
+		c.waitUntil(time.Minute, "the copies are equal once there is room", c.converged)
 	})
 }

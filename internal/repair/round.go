@@ -12,22 +12,22 @@ import (
 // and sends nothing: the caller asks Step what to do next, does it, and reports the result through the method listed
 // for that ComparisonStep.
 type Comparison struct {
-	parts    []int        // partitions that both nodes hold
-	bothWays map[int]bool // partitions where keys are examined even if this node's copy is the newer one
-	begun    bool         // the partitions' digests have been compared
-	awaited  bool         // the wait for writes in flight is over
-	waiting  []int        // partitions that differ and are still to be examined
-	places   []int        // groups of leaves that differ and are still to be examined
-	listings []inventory.Listing
-	keys     []key.Key // keys that are still to be examined
-	partOf   []int     // partOf[i] is the partition of keys[i]
+	parts         []int        // partitions that both nodes hold
+	bothWays      map[int]bool // partitions where keys are examined even if this node's copy is the newer one
+	begun         bool         // the partitions' digests have been compared
+	awaited       bool         // the wait for writes in flight is over
+	pendingParts  []int        // partitions that differ and are still to be examined
+	pendingGroups []int        // groups of leaves that differ and are still to be examined
+	listings      []inventory.Listing
+	keys          []key.Key // keys that are still to be examined
+	partOf        []int     // partOf[i] is the partition of keys[i]
 
-	divergent map[int]bool  // partitions with leaves that differ
-	lacking   map[int]int   // number of keys listed as newer at the other node, by partition
-	unsure    map[int]bool  // partitions where this node may still lack something that the other one has
-	floor     register.Time // highest floor that the other node reported; see Compare
-	result    Round
-	failure   error // first error from repairing a key
+	divergent  map[int]bool  // partitions with leaves that differ
+	lacking    map[int]int   // number of keys listed as newer at the other node, by partition
+	incomplete map[int]bool  // partitions where this node may still lack something that the other one has
+	floor      register.Time // highest floor that the other node reported; see Compare
+	result     Round
+	firstErr   error // first error from repairing a key
 }
 
 // A ComparisonStep is what a Comparison has to do next.
@@ -45,7 +45,7 @@ const (
 // newer at the other node. For the partitions in bothWays, it also examines keys whose local copy is newer.
 func NewComparison(parts []int, bothWays map[int]bool) *Comparison {
 	return &Comparison{
-		parts: parts, bothWays: bothWays, divergent: map[int]bool{}, lacking: map[int]int{}, unsure: map[int]bool{}, result: Round{Partitions: len(parts)},
+		parts: parts, bothWays: bothWays, divergent: map[int]bool{}, lacking: map[int]int{}, incomplete: map[int]bool{}, result: Round{Partitions: len(parts)},
 	}
 }
 
@@ -54,13 +54,13 @@ func (c *Comparison) Step() ComparisonStep {
 	switch {
 	case !c.begun:
 		return AskDigests
-	case len(c.waiting) > 0 && !c.awaited:
+	case len(c.pendingParts) > 0 && !c.awaited:
 		return AwaitWrites
-	case len(c.keys) >= enoughKeys:
+	case len(c.keys) >= keyBatchSize:
 		return ExamineKeys
 	case len(c.listings) > 0:
 		return AskEntries
-	case len(c.places) > 0 || len(c.waiting) > 0:
+	case len(c.pendingGroups) > 0 || len(c.pendingParts) > 0:
 		return AskDigests
 	case len(c.keys) > 0:
 		return ExamineKeys
@@ -74,40 +74,40 @@ func (c *Comparison) Inquiry() inventory.Inquiry {
 	switch {
 	case !c.begun:
 		return inventory.Inquiry{Places: c.parts}
-	case len(c.places) > 0:
-		return inventory.Inquiry{Depth: 2, Places: chunk(c.places)}
+	case len(c.pendingGroups) > 0:
+		return inventory.Inquiry{Depth: 2, Places: nextBatch(c.pendingGroups)}
 	}
-	return inventory.Inquiry{Depth: 1, Places: chunk(c.waiting)}
+	return inventory.Inquiry{Depth: 1, Places: nextBatch(c.pendingParts)}
 }
 
-// chunk returns the next batch to compare: at most the first placesAtOnce elements.
-func chunk(places []int) []int { return places[:min(len(places), placesAtOnce)] }
+// nextBatch returns the next batch to compare: at most the first digestBatchSize elements.
+func nextBatch(places []int) []int { return places[:min(len(places), digestBatchSize)] }
 
 // Compare compares both nodes' answers to Inquiry. It also takes the other node's floor: the time below which that node
 // may have purged tombstones. A floor of 0 identifies a node that runs the first release of estorajed. Such a node may
 // still acknowledge writes from an earlier epoch after it has sent its digests. So a comparison with such a node never
 // proves that this node's copies are complete.
-func (c *Comparison) Compare(own, theirs []uint64, floor register.Time) {
+func (c *Comparison) Compare(local, remote []uint64, floor register.Time) {
 	c.floor = max(c.floor, floor)
 	if floor == 0 {
 		for _, p := range c.parts {
-			c.unsure[p] = true
+			c.incomplete[p] = true
 		}
 	}
 	switch {
 	case !c.begun:
-		c.partitions(own, theirs)
-	case len(c.places) > 0:
-		c.leaves(own, theirs)
+		c.comparePartitions(local, remote)
+	case len(c.pendingGroups) > 0:
+		c.compareLeaves(local, remote)
 	default:
-		c.groups(own, theirs)
+		c.compareGroups(local, remote)
 	}
 }
 
-func (c *Comparison) partitions(own, theirs []uint64) {
+func (c *Comparison) comparePartitions(local, remote []uint64) {
 	for i, p := range c.parts {
-		if own[i] != theirs[i] {
-			c.waiting = append(c.waiting, p)
+		if local[i] != remote[i] {
+			c.pendingParts = append(c.pendingParts, p)
 		}
 	}
 	c.begun = true
@@ -116,34 +116,34 @@ func (c *Comparison) partitions(own, theirs []uint64) {
 // Awaited ends the wait for writes that were under way.
 func (c *Comparison) Awaited() { c.awaited = true }
 
-func (c *Comparison) groups(own, theirs []uint64) {
-	now := chunk(c.waiting)
-	c.waiting = c.waiting[len(now):]
-	for i, p := range now {
-		for group := range inventory.Fan {
-			if own[i*inventory.Fan+group] != theirs[i*inventory.Fan+group] {
-				c.places = append(c.places, p*inventory.Fan+group)
+func (c *Comparison) compareGroups(local, remote []uint64) {
+	batch := nextBatch(c.pendingParts)
+	c.pendingParts = c.pendingParts[len(batch):]
+	for i, p := range batch {
+		for group := range inventory.Fanout {
+			if local[i*inventory.Fanout+group] != remote[i*inventory.Fanout+group] {
+				c.pendingGroups = append(c.pendingGroups, p*inventory.Fanout+group)
 			}
 		}
 	}
 }
 
-func (c *Comparison) leaves(own, theirs []uint64) {
-	now := chunk(c.places)
-	c.places = c.places[len(now):]
-	each := len(own) / len(now)
-	for i, at := range now {
-		part, group := at/inventory.Fan, at%inventory.Fan
-		for leaf := range each {
-			if own[i*each+leaf] != theirs[i*each+leaf] {
-				c.differ(part, group*each+leaf)
+func (c *Comparison) compareLeaves(local, remote []uint64) {
+	batch := nextBatch(c.pendingGroups)
+	c.pendingGroups = c.pendingGroups[len(batch):]
+	leavesPerGroup := len(local) / len(batch)
+	for i, place := range batch {
+		part, group := place/inventory.Fanout, place%inventory.Fanout
+		for leaf := range leavesPerGroup {
+			if local[i*leavesPerGroup+leaf] != remote[i*leavesPerGroup+leaf] {
+				c.queueLeaf(part, group*leavesPerGroup+leaf)
 			}
 		}
 	}
 }
 
-// differ queues a differing leaf for listing, batched with other leaves of its partition.
-func (c *Comparison) differ(part, leaf int) {
+// queueLeaf queues a differing leaf for listing, batched with other leaves of its partition.
+func (c *Comparison) queueLeaf(part, leaf int) {
 	if !c.divergent[part] {
 		c.divergent[part] = true
 		c.result.Divergent++
@@ -159,14 +159,14 @@ func (c *Comparison) differ(part, leaf int) {
 func (c *Comparison) Listing() inventory.Listing { return c.listings[0] }
 
 // Listed compares both nodes' answers to Listing.
-func (c *Comparison) Listed(own, theirs inventory.Entries) {
+func (c *Comparison) Listed(local, remote inventory.Entries) {
 	l := c.listings[0]
 	c.listings = c.listings[1:]
-	c.floor = max(c.floor, theirs.Floor)
-	c.unsure[l.Partition] = c.unsure[l.Partition] || theirs.Doubted
-	if own.Cut || theirs.Cut {
+	c.floor = max(c.floor, remote.Floor)
+	c.incomplete[l.Partition] = c.incomplete[l.Partition] || remote.Doubted
+	if local.Cut || remote.Cut {
 		if l.Slices >= slicesMax {
-			c.unsure[l.Partition] = true
+			c.incomplete[l.Partition] = true
 			c.result.Failed++ // a listing split this finely cannot overflow, so one node answered wrongly
 			return
 		}
@@ -174,17 +174,17 @@ func (c *Comparison) Listed(own, theirs inventory.Entries) {
 		c.listings = append(halves[:], c.listings...)
 		return
 	}
-	lacking, newerHere, damaged := differences(own.List, theirs.List)
-	c.unsure[l.Partition] = c.unsure[l.Partition] || damaged
-	c.examine(l.Partition, lacking)
+	lacking, newerHere, damaged := differences(local.List, remote.List)
+	c.incomplete[l.Partition] = c.incomplete[l.Partition] || damaged
+	c.queueKeys(l.Partition, lacking)
 	c.lacking[l.Partition] += len(lacking)
 	c.result.Lacking += len(lacking)
 	if c.bothWays[l.Partition] {
-		c.examine(l.Partition, newerHere)
+		c.queueKeys(l.Partition, newerHere)
 	}
 }
 
-func (c *Comparison) examine(part int, keys []key.Key) {
+func (c *Comparison) queueKeys(part int, keys []key.Key) {
 	for _, k := range keys {
 		c.keys, c.partOf = append(c.keys, k), append(c.partOf, part)
 	}
@@ -193,24 +193,24 @@ func (c *Comparison) examine(part int, keys []key.Key) {
 // differences returns the keys whose copy is newer at the other node (lacking), and those whose copy is newer at this
 // node (newerHere). It skips this node's damaged copies, which are repaired in mend.go. The boolean result reports
 // whether either node has a damaged copy, which may hide a difference.
-func differences(own, theirs []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
+func differences(local, remote []inventory.Entry) (lacking, newerHere []key.Key, damaged bool) {
 	type ballots struct {
-		own, theirs register.Stamp
-		damaged     bool
+		local, remote register.Stamp
+		damaged       bool
 	}
-	seen := make(map[key.Key]ballots, len(own))
-	for _, e := range own {
+	seen := make(map[key.Key]ballots, len(local))
+	for _, e := range local {
 		b := seen[e.Key]
 		b.damaged = b.damaged || e.Damaged
-		if b.own.Less(e.Ballot) {
-			b.own = e.Ballot
+		if b.local.Less(e.Ballot) {
+			b.local = e.Ballot
 		}
 		seen[e.Key] = b
 	}
-	for _, e := range theirs {
+	for _, e := range remote {
 		b := seen[e.Key]
-		if b.theirs.Less(e.Ballot) {
-			b.theirs = e.Ballot
+		if b.remote.Less(e.Ballot) {
+			b.remote = e.Ballot
 		}
 		damaged = damaged || e.Damaged
 		seen[e.Key] = b
@@ -219,9 +219,9 @@ func differences(own, theirs []inventory.Entry) (lacking, newerHere []key.Key, d
 		switch {
 		case b.damaged:
 			damaged = true
-		case b.own.Less(b.theirs):
+		case b.local.Less(b.remote):
 			lacking = append(lacking, k)
-		case b.theirs.Less(b.own):
+		case b.remote.Less(b.local):
 			newerHere = append(newerHere, k)
 		}
 	}
@@ -242,7 +242,7 @@ func (c *Comparison) Examined(results []Result) {
 		case Settled:
 			c.result.Settled++
 		case Failed:
-			c.unsure[c.partOf[i]] = true
+			c.incomplete[c.partOf[i]] = true
 			c.result.Failed++
 		}
 	}
@@ -254,7 +254,7 @@ func (c *Comparison) Examined(results []Result) {
 // to match.
 func (c *Comparison) Complete() (parts []int, floor register.Time) {
 	for _, p := range c.parts {
-		if !c.unsure[p] {
+		if !c.incomplete[p] {
 			parts = append(parts, p)
 		}
 	}
@@ -263,17 +263,17 @@ func (c *Comparison) Complete() (parts []int, floor register.Time) {
 
 // nothingToPull returns the differing partitions in which the other node has no record that this node needs.
 func (c *Comparison) nothingToPull() map[int]bool {
-	list := map[int]bool{}
+	parts := map[int]bool{}
 	for p := range c.divergent {
 		if c.lacking[p] == 0 {
-			list[p] = true
+			parts[p] = true
 		}
 	}
-	return list
+	return parts
 }
 
-// fold combines the digests of several leaves into one.
-func fold(leaves []uint64) (sum uint64) {
+// combineDigests combines the digests of several leaves into one.
+func combineDigests(leaves []uint64) (sum uint64) {
 	for _, l := range leaves {
 		sum ^= l
 	}

@@ -9,7 +9,7 @@ import (
 // A schedule decides which peer to compare copies with next. One such comparison is called a round. A schedule reads no
 // clock, and is not safe for concurrent use.
 type schedule struct {
-	turns  map[ring.NodeID]*turn
+	peers  map[ring.NodeID]*peerSchedule
 	jitter func(time.Duration) time.Duration
 	// catchUpStart is the time when this node began to catch up with the others, or zero if it has caught up.
 	// Catching up begins when the node starts, and restarts whenever the node cannot reach a majority. It ends when the
@@ -20,13 +20,13 @@ type schedule struct {
 	begun        bool // schedule.updatePeers has been called
 }
 
-// A turn holds the scheduling state for one peer that shares partitions with this node.
-type turn struct {
+// A peerSchedule holds the scheduling state for one peer that shares partitions with this node.
+type peerSchedule struct {
 	up          bool
 	due         time.Time     // time of the next round; meaningless while the peer is down
-	wait        time.Duration // current backoff; grows while rounds fail or repair nothing
+	backoff     time.Duration // current backoff; grows while rounds fail or repair nothing
 	postponedAt time.Time     // when the round was first postponed; zero if it is not postponed
-	agreed      time.Time     // when a round last found no difference; reset to zero when the peer reconnects
+	agreedAt    time.Time     // when a round last found no difference; reset to zero when the peer reconnects
 	differing   int           // partitions that differed in the latest round
 	settled     bool          // the latest round ran Paxos for some keys, but copied none
 	// nothingToPull holds the partitions that differed in the latest round although this node lacked nothing. Either
@@ -36,63 +36,63 @@ type turn struct {
 }
 
 func newSchedule(jitter func(time.Duration) time.Duration) schedule {
-	return schedule{turns: map[ring.NodeID]*turn{}, jitter: jitter}
+	return schedule{peers: map[ring.NodeID]*peerSchedule{}, jitter: jitter}
 }
 
 // updatePeers updates the schedule's list of peers. The map has an entry for each peer, which is true if the peer is
 // reachable.
-func (o *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
-	if !o.begun {
-		o.begun, o.catchUpStart = true, now
+func (s *schedule) updatePeers(now time.Time, up map[ring.NodeID]bool) {
+	if !s.begun {
+		s.begun, s.catchUpStart = true, now
 	}
-	for node, is := range up {
-		t := o.turns[node]
-		if t == nil {
-			t = &turn{nothingToPull: map[int]bool{}}
-			o.turns[node] = t
+	for node, isUp := range up {
+		ps := s.peers[node]
+		if ps == nil {
+			ps = &peerSchedule{nothingToPull: map[int]bool{}}
+			s.peers[node] = ps
 		}
-		if is && !t.up {
-			*t = turn{up: true, due: now.Add(o.jitter(roundFirst)), nothingToPull: map[int]bool{}}
-			if o.catchUpStart.IsZero() {
-				t.due = now.Add(roundUp)
+		if isUp && !ps.up {
+			*ps = peerSchedule{up: true, due: now.Add(s.jitter(firstRoundJitter)), nothingToPull: map[int]bool{}}
+			if s.catchUpStart.IsZero() {
+				ps.due = now.Add(firstRoundDelay)
 			}
 		}
-		t.up = is
+		ps.up = isUp
 	}
-	reached := 1
-	for node, t := range o.turns {
+	reachable := 1
+	for node, ps := range s.peers {
 		if _, known := up[node]; !known {
-			delete(o.turns, node)
+			delete(s.peers, node)
 			continue
 		}
-		if t.up {
-			reached++
+		if ps.up {
+			reachable++
 		}
 	}
 	switch {
-	case len(o.turns) == 0:
-		o.catchUpStart = time.Time{} // there is no other holder, so this node lacks nothing
-	case 2*reached <= len(o.turns)+1:
-		o.catchUpStart = now
+	case len(s.peers) == 0:
+		s.catchUpStart = time.Time{} // there is no other holder, so this node lacks nothing
+	case 2*reachable <= len(s.peers)+1:
+		s.catchUpStart = now
 	}
 }
 
 // catchUpDuration returns how long this node has been catching up, or 0 if it has caught up.
-func (o *schedule) catchUpDuration(now time.Time) time.Duration {
+func (s *schedule) catchUpDuration(now time.Time) time.Duration {
 	switch {
-	case !o.begun:
+	case !s.begun:
 		return time.Millisecond // assume that the node is behind until o.updatePeers has run
-	case o.catchUpStart.IsZero():
+	case s.catchUpStart.IsZero():
 		return 0
 	}
-	return max(now.Sub(o.catchUpStart), time.Millisecond)
+	return max(now.Sub(s.catchUpStart), time.Millisecond)
 }
 
 // next returns the peer whose round is most overdue, or 0 if no round is due.
-func (o *schedule) next(now time.Time) ring.NodeID {
+func (s *schedule) next(now time.Time) ring.NodeID {
 	first := ring.NodeID(0)
-	for node, t := range o.turns {
-		if t.up && !t.due.After(now) && (first == 0 || t.due.Before(o.turns[first].due)) {
+	for node, ps := range s.peers {
+		if ps.up && !ps.due.After(now) && (first == 0 || ps.due.Before(s.peers[first].due)) {
 			first = node
 		}
 	}
@@ -103,61 +103,61 @@ func (o *schedule) next(now time.Time) ring.NodeID {
 // if hints (missed writes) are waiting to be replayed to either node. It is also the case if the other node is catching
 // up, because that node should run its round first. If both are catching up, the node that returned later goes first.
 // peerBehind is how long the other node has been catching up. No round is put off for longer than maxPostponement.
-func (o *schedule) postpone(now time.Time, node ring.NodeID, hints bool, peerBehind time.Duration) bool {
-	t, own := o.turns[node], o.catchUpDuration(now)
-	if !hints && (peerBehind == 0 || own > 0 && own <= peerBehind) {
-		t.postponedAt = time.Time{}
+func (s *schedule) postpone(now time.Time, node ring.NodeID, hasHints bool, peerBehind time.Duration) bool {
+	ps, selfBehind := s.peers[node], s.catchUpDuration(now)
+	if !hasHints && (peerBehind == 0 || selfBehind > 0 && selfBehind <= peerBehind) {
+		ps.postponedAt = time.Time{}
 		return false
 	}
-	if t.postponedAt.IsZero() {
-		t.postponedAt = now
+	if ps.postponedAt.IsZero() {
+		ps.postponedAt = now
 	}
-	if now.Sub(t.postponedAt) >= maxPostponement {
+	if now.Sub(ps.postponedAt) >= maxPostponement {
 		return false
 	}
-	t.due = now.Add(roundRetry)
+	ps.due = now.Add(postponeDelay)
 	return true
 }
 
-// ended records the result of a round, and schedules the next one.
-func (o *schedule) ended(now time.Time, node ring.NodeID, r *Round, nothingToPull map[int]bool) {
-	t := o.turns[node]
-	if t == nil {
+// recordRound records the result of a round, and schedules the next one.
+func (s *schedule) recordRound(now time.Time, node ring.NodeID, r *Round, nothingToPull map[int]bool) {
+	ps := s.peers[node]
+	if ps == nil {
 		return
 	}
-	t.postponedAt = time.Time{}
-	defer func() { t.settled = r.Settled > 0 && r.Taught == 0 }()
+	ps.postponedAt = time.Time{}
+	defer func() { ps.settled = r.Settled > 0 && r.Taught == 0 }()
 	if r.Err == nil {
-		t.differing, t.nothingToPull = r.Divergent, nothingToPull
+		ps.differing, ps.nothingToPull = r.Divergent, nothingToPull
 	}
 	switch {
 	case r.Err == nil && r.Divergent == 0:
-		t.agreed, t.wait = now, 0
-		t.due = now.Add(roundPeriod/2 + o.jitter(roundPeriod))
-		o.caughtUp()
+		ps.agreedAt, ps.backoff = now, 0
+		ps.due = now.Add(roundInterval/2 + s.jitter(roundInterval))
+		s.checkCaughtUp()
 	// Retry soon after progress. A round that ran Paxos but copied nothing counts as progress, but not twice in a row.
-	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !t.settled):
-		t.wait = 0
-		t.due = now.Add(roundSoon)
+	case r.Err == nil && (r.Taught > 0 || r.Settled > 0 && !ps.settled):
+		ps.backoff = 0
+		ps.due = now.Add(roundDelayAfterRepair)
 	default:
-		t.wait = min(max(2*t.wait, roundLater), roundPeriod)
-		t.due = now.Add(t.wait/2 + o.jitter(t.wait))
+		ps.backoff = min(max(2*ps.backoff, roundBackoffMin), roundInterval)
+		ps.due = now.Add(ps.backoff/2 + s.jitter(ps.backoff))
 	}
 }
 
-// caughtUp marks this node as caught up once its copies agree with those of all reachable peers. Those peers and this
+// checkCaughtUp marks this node as caught up once its copies agree with those of all reachable peers. Those peers and this
 // node together must form a majority.
-func (o *schedule) caughtUp() {
-	reached := 1
-	for _, t := range o.turns {
-		if t.up && t.agreed.IsZero() {
+func (s *schedule) checkCaughtUp() {
+	reachable := 1
+	for _, ps := range s.peers {
+		if ps.up && ps.agreedAt.IsZero() {
 			return
 		}
-		if t.up {
-			reached++
+		if ps.up {
+			reachable++
 		}
 	}
-	if 2*reached > len(o.turns)+1 {
-		o.catchUpStart = time.Time{}
+	if 2*reachable > len(s.peers)+1 {
+		s.catchUpStart = time.Time{}
 	}
 }

@@ -7,159 +7,159 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A plan wraps a schedule with a fake clock and the set of reachable peers.
-type plan struct {
+// A testSchedule wraps a schedule with a fake clock and the set of reachable peers.
+type testSchedule struct {
 	*testing.T
 	schedule
 	now time.Time
 	up  map[ring.NodeID]bool
 }
 
-func newPlan(t *testing.T, up ...ring.NodeID) *plan {
-	p := &plan{T: t, schedule: newSchedule(func(d time.Duration) time.Duration { return d / 2 }), now: time.Unix(1000, 0), up: map[ring.NodeID]bool{}}
+func newTestSchedule(t *testing.T, up ...ring.NodeID) *testSchedule {
+	s := &testSchedule{T: t, schedule: newSchedule(func(d time.Duration) time.Duration { return d / 2 }), now: time.Unix(1000, 0), up: map[ring.NodeID]bool{}}
 	for _, node := range up {
-		p.up[node] = true
+		s.up[node] = true
 	}
-	p.updatePeers(p.now, p.up)
-	return p
+	s.updatePeers(s.now, s.up)
+	return s
 }
 
-// pass advances the clock second by second until a round is due or maxWait has elapsed. It returns the round's peer, or
+// advance advances the clock second by second until a round is due or maxWait has elapsed. It returns the round's peer, or
 // 0 if no round became due, and the elapsed time.
-func (p *plan) pass(maxWait time.Duration) (ring.NodeID, time.Duration) {
-	for began := p.now; p.now.Sub(began) <= maxWait; p.now = p.now.Add(time.Second) {
-		p.updatePeers(p.now, p.up)
-		if node := p.next(p.now); node != 0 {
-			return node, p.now.Sub(began)
+func (s *testSchedule) advance(maxWait time.Duration) (ring.NodeID, time.Duration) {
+	for began := s.now; s.now.Sub(began) <= maxWait; s.now = s.now.Add(time.Second) {
+		s.updatePeers(s.now, s.up)
+		if node := s.next(s.now); node != 0 {
+			return node, s.now.Sub(began)
 		}
 	}
 	return 0, maxWait
 }
 
 // expect checks that the next round is with the given node, and becomes due after minWait to maxWait.
-func (p *plan) expect(node ring.NodeID, minWait, maxWait time.Duration) {
-	p.Helper()
-	got, after := p.pass(maxWait)
-	if got != node || after < minWait {
-		p.Fatalf("the next round is with %v after %v, want %v after %v to %v", got, after, node, minWait, maxWait)
+func (s *testSchedule) expect(node ring.NodeID, minWait, maxWait time.Duration) {
+	s.Helper()
+	got, elapsed := s.advance(maxWait)
+	if got != node || elapsed < minWait {
+		s.Fatalf("the next round is with %v after %v, want %v after %v to %v", got, elapsed, node, minWait, maxWait)
 	}
 }
 
-func (p *plan) end(node ring.NodeID, r Round) { p.ended(p.now, node, &r, nil) }
+func (s *testSchedule) endRound(node ring.NodeID, r Round) { s.recordRound(s.now, node, &r, nil) }
 
 func TestNewScheduleIsCatchingUp(t *testing.T) {
-	o := newSchedule(nil)
-	if o.catchUpDuration(time.Now()) == 0 {
+	s := newSchedule(nil)
+	if s.catchUpDuration(time.Now()) == 0 {
 		t.Error("a new schedule reports that it has caught up; want catching up until it has seen its peers")
 	}
-	o.updatePeers(time.Now(), nil)
-	if o.catchUpDuration(time.Now()) != 0 {
+	s.updatePeers(time.Now(), nil)
+	if s.catchUpDuration(time.Now()) != 0 {
 		t.Error("a node without peers is catching up; want caught up")
 	}
 }
 
 func TestRoundsAreFrequentAfterStartThenRare(t *testing.T) {
-	p := newPlan(t, 2)
-	if p.catchUpDuration(p.now) == 0 {
+	s := newTestSchedule(t, 2)
+	if s.catchUpDuration(s.now) == 0 {
 		t.Error("the node counts as caught up before its first round; want catching up")
 	}
-	p.expect(2, 0, 2*roundFirst)
-	p.end(2, Round{Divergent: 3, Taught: 5})
-	p.expect(2, roundSoon, roundSoon+time.Second)
-	p.end(2, Round{})
-	if p.catchUpDuration(p.now) != 0 {
+	s.expect(2, 0, 2*firstRoundJitter)
+	s.endRound(2, Round{Divergent: 3, Taught: 5})
+	s.expect(2, roundDelayAfterRepair, roundDelayAfterRepair+time.Second)
+	s.endRound(2, Round{})
+	if s.catchUpDuration(s.now) != 0 {
 		t.Error("the node is still catching up after a round without differences")
 	}
-	p.expect(2, roundPeriod/2, 2*roundPeriod)
-	p.end(2, Round{Divergent: 1, Settled: 1})
-	p.expect(2, roundSoon, roundSoon+time.Second)
-	p.end(2, Round{Divergent: 1, Settled: 1})
-	p.expect(2, roundSoon+time.Second, 2*roundLater)
+	s.expect(2, roundInterval/2, 2*roundInterval)
+	s.endRound(2, Round{Divergent: 1, Settled: 1})
+	s.expect(2, roundDelayAfterRepair, roundDelayAfterRepair+time.Second)
+	s.endRound(2, Round{Divergent: 1, Settled: 1})
+	s.expect(2, roundDelayAfterRepair+time.Second, 2*roundBackoffMin)
 	for range 5 { // these differences cannot be repaired
-		p.end(2, Round{Divergent: 1})
-		_, after := p.pass(time.Hour)
-		if after < roundLater/2 || after > 2*roundPeriod {
-			t.Errorf("a round that repaired nothing is retried after %v; want roundLater/2 to 2*roundPeriod", after)
+		s.endRound(2, Round{Divergent: 1})
+		_, elapsed := s.advance(time.Hour)
+		if elapsed < roundBackoffMin/2 || elapsed > 2*roundInterval {
+			t.Errorf("a round that repaired nothing is retried after %v; want roundLater/2 to 2*roundPeriod", elapsed)
 		}
 	}
-	if _, after := p.pass(0); after != 0 {
+	if _, elapsed := s.advance(0); elapsed != 0 {
 		t.Error("the round is not due yet; want it due now")
 	}
 }
 
 func TestReturnedNodePullsFirst(t *testing.T) {
-	p := newPlan(t, 2, 3)
+	s := newTestSchedule(t, 2, 3)
 	for _, node := range []ring.NodeID{2, 3} {
-		p.end(node, Round{})
+		s.endRound(node, Round{})
 	}
-	p.up[3] = false
-	p.pass(time.Second)
-	if p.catchUpDuration(p.now) != 0 {
+	s.up[3] = false
+	s.advance(time.Second)
+	if s.catchUpDuration(s.now) != 0 {
 		t.Error("the node is catching up although it still reaches a majority")
 	}
-	p.up[3] = true
-	p.turns[2].due = p.now.Add(time.Hour)
-	p.expect(3, roundUp, roundUp+2*time.Second)
-	if !p.postpone(p.now, 3, false, time.Second) {
+	s.up[3] = true
+	s.peers[2].due = s.now.Add(time.Hour)
+	s.expect(3, firstRoundDelay, firstRoundDelay+2*time.Second)
+	if !s.postpone(s.now, 3, false, time.Second) {
 		t.Error("the round was not postponed although the peer is still catching up")
 	}
-	p.expect(3, 0, 2*roundRetry)
-	if p.postpone(p.now, 3, false, 0) {
+	s.expect(3, 0, 2*postponeDelay)
+	if s.postpone(s.now, 3, false, 0) {
 		t.Error("the round was postponed although the peer has caught up")
 	}
 }
 
 func TestSingleNodeIsNeverCatchingUp(t *testing.T) {
-	p := newPlan(t)
-	if node, _ := p.pass(time.Minute); node != 0 || p.catchUpDuration(p.now) != 0 {
-		t.Errorf("a single node has a round with %v and has been catching up for %v; want neither", node, p.catchUpDuration(p.now))
+	s := newTestSchedule(t)
+	if node, _ := s.advance(time.Minute); node != 0 || s.catchUpDuration(s.now) != 0 {
+		t.Errorf("a single node has a round with %v and has been catching up for %v; want neither", node, s.catchUpDuration(s.now))
 	}
 }
 
 func TestLaterOfTwoReturnedNodesPullsFirst(t *testing.T) {
-	p := newPlan(t, 2)
-	p.now = p.now.Add(10 * time.Second)
-	if !p.postpone(p.now, 2, false, time.Second) {
+	s := newTestSchedule(t, 2)
+	s.now = s.now.Add(10 * time.Second)
+	if !s.postpone(s.now, 2, false, time.Second) {
 		t.Error("the round was not postponed although the peer returned later and should go first")
 	}
-	if p.postpone(p.now, 2, false, time.Minute) {
+	if s.postpone(s.now, 2, false, time.Minute) {
 		t.Error("the round was postponed although this node returned later and should go first")
 	}
 }
 
 func TestPostponementOfRoundsIsBounded(t *testing.T) {
-	p := newPlan(t, 2)
-	began := p.now
-	for p.postpone(p.now, 2, true, 0) {
-		p.now = p.turns[2].due
-		if p.now.Sub(began) > 2*maxPostponement {
+	s := newTestSchedule(t, 2)
+	began := s.now
+	for s.postpone(s.now, 2, true, 0) {
+		s.now = s.peers[2].due
+		if s.now.Sub(began) > 2*maxPostponement {
 			t.Fatal("the round is still postponed after twice putOffMax")
 		}
 	}
-	if waited := p.now.Sub(began); waited < maxPostponement {
+	if waited := s.now.Sub(began); waited < maxPostponement {
 		t.Errorf("the round was postponed for only %v, want at least putOffMax", waited)
 	}
 }
 
 func TestNodeCatchesUpAfterLosingTheMajority(t *testing.T) {
-	p := newPlan(t, 2, 3)
+	s := newTestSchedule(t, 2, 3)
 	for _, node := range []ring.NodeID{2, 3} {
-		p.end(node, Round{})
+		s.endRound(node, Round{})
 	}
-	p.up[2], p.up[3] = false, false
-	p.updatePeers(p.now, p.up)
-	if p.catchUpDuration(p.now) == 0 {
+	s.up[2], s.up[3] = false, false
+	s.updatePeers(s.now, s.up)
+	if s.catchUpDuration(s.now) == 0 {
 		t.Error("the node counts as caught up although the two unreachable peers may have written without it")
 	}
-	p.up[2] = true
-	p.expect(2, 0, 2*roundFirst)
-	p.end(2, Round{})
-	if p.catchUpDuration(p.now) != 0 {
+	s.up[2] = true
+	s.expect(2, 0, 2*firstRoundJitter)
+	s.endRound(2, Round{})
+	if s.catchUpDuration(s.now) != 0 {
 		t.Error("the node is still catching up although all reachable nodes agree and form a majority")
 	}
-	delete(p.up, 3)
-	p.updatePeers(p.now, p.up)
-	if len(p.turns) != 1 {
+	delete(s.up, 3)
+	s.updatePeers(s.now, s.up)
+	if len(s.peers) != 1 {
 		t.Error("a peer that no longer shares a partition is still scheduled; want it removed")
 	}
 }

@@ -24,70 +24,70 @@ func (r *Repairer) repairCopy(ctx context.Context, k key.Key, node, askLast ring
 			c.Fail(ctx.Err())
 		}
 	}
-	r.refund(0, c.Unused())
+	r.refund(0, c.UnusedBytes())
 	return c.Result()
 }
 
 // stepCopy carries out one step of a CopyRepair.
 func (r *Repairer) stepCopy(ctx context.Context, k key.Key, c *CopyRepair, step CopyStep) {
-	limited, cancel := context.WithTimeout(ctx, keyLimit)
+	stepCtx, cancel := context.WithTimeout(ctx, stepTimeout)
 	defer cancel()
 	switch step {
 	case BeginSurvey:
 		now := time.Now()
-		_, set := r.place(k)
-		stamp, err := r.c.Clock.Stamp(limited, 0)
+		_, set := r.locate(k)
+		stamp, err := r.config.Clock.Stamp(stepCtx, 0)
 		if err != nil {
 			c.Fail(err)
 			return
 		}
 		c.Begin(now, set, stamp)
 	case AskReplicas:
-		r.ask(limited, k, c.Questions(), c.Deliver)
+		r.askReplicas(stepCtx, k, c.Requests(), c.Deliver)
 		c.Asked()
 	case SettleKey:
-		c.Settled(r.c.Coordinator.Settle(limited, k))
+		c.Settled(r.config.Coordinator.Settle(stepCtx, k))
 	case ReserveBytes:
-		if r.acquireTokens(ctx, 0, c.Lacking()) {
+		if r.acquireTokens(ctx, 0, c.BytesToReserve()) {
 			c.Reserved()
 		}
 	case ReadValue:
 		m := c.Update()
-		value, err := r.bytesOf(limited, k, m.Record, m.Sources)
+		value, err := r.fetchValue(stepCtx, k, m.Record, m.Sources)
 		if err != nil {
 			c.Fail(err)
 			return
 		}
-		c.Provide(value)
+		c.SetValue(value)
 	case SendUpdate:
 		m := c.Update()
-		replica := r.at(m.To)
+		replica := r.replica(m.To)
 		if replica == nil {
 			c.Fail(register.ErrUnreachable)
 			return
 		}
-		c.Answered(replica.Ask(limited, k, m))
+		c.Answered(replica.Ask(stepCtx, k, m))
 	}
 }
 
-// ask sends questions to several replicas at once. onAnswer receives each answer, and reports whether the answers so
+// askReplicas sends questions to several replicas at once. onAnswer receives each answer, and reports whether the answers so
 // far are enough. After it returns true, the remaining replicas get at most lookGrace to answer.
-func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Message, onAnswer func(from ring.NodeID, a register.Answer) (enough bool)) {
+func (r *Repairer) askReplicas(ctx context.Context, k key.Key, requests []register.Message, onAnswer func(from ring.NodeID, a register.Answer) (enough bool)) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	type reply struct {
 		from ring.NodeID
 		register.Answer
 	}
-	replies := make(chan reply, len(questions))
-	for _, m := range questions {
+	replies := make(chan reply, len(requests))
+	for _, m := range requests {
 		go func() {
 			a, _ := r.askReplica(ctx, k, m)
 			replies <- reply{m.To, a}
 		}()
 	}
 	var grace *time.Timer
-	for range questions {
+	for range requests {
 		a := <-replies
 		if onAnswer(a.from, a.Answer) && grace == nil {
 			grace = time.AfterFunc(lookGrace, cancel)
@@ -99,15 +99,15 @@ func (r *Repairer) ask(ctx context.Context, k key.Key, questions []register.Mess
 // askReplica asks one replica, and merges the answer's timestamps into this node's clock. It returns an error if a
 // timestamp is too far in the future.
 func (r *Repairer) askReplica(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
-	to := r.at(m.To)
-	if to == nil {
+	replica := r.replica(m.To)
+	if replica == nil {
 		return register.Answer{}, register.ErrUnreachable
 	}
-	ctx, cancel := context.WithTimeout(ctx, askLimit)
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	a, err := to.Ask(ctx, k, m)
-	if err == nil && m.To != r.c.Node {
-		err = r.c.Clock.Merge(max(a.Clock, a.Record.Ballot.Time, a.Rests.Time))
+	a, err := replica.Ask(ctx, k, m)
+	if err == nil && m.To != r.config.Node {
+		err = r.config.Clock.Merge(max(a.Clock, a.Record.Ballot.Time, a.Rests.Time))
 	}
 	if err != nil {
 		return register.Answer{}, err
@@ -115,17 +115,17 @@ func (r *Repairer) askReplica(ctx context.Context, k key.Key, m register.Message
 	return a, nil
 }
 
-// bytesOf reads the value of rec from one of the sources, which are the replicas that reported rec's version. It
+// fetchValue reads the value of rec from one of the sources, which are the replicas that reported rec's version. It
 // prefers this node's own copy.
-func (r *Repairer) bytesOf(ctx context.Context, k key.Key, rec *register.Record, sources []ring.NodeID) ([]byte, error) {
+func (r *Repairer) fetchValue(ctx context.Context, k key.Key, rec *register.Record, sources []ring.NodeID) ([]byte, error) {
 	cause := errOverwritten
-	for _, own := range [...]bool{true, false} {
+	for _, local := range [...]bool{true, false} {
 		for _, node := range sources {
-			from := r.at(node)
-			if from == nil || (node == r.c.Node) != own {
+			replica := r.replica(node)
+			if replica == nil || (node == r.config.Node) != local {
 				continue
 			}
-			b, err := read(ctx, k, rec, from)
+			b, err := readVersion(ctx, k, rec, replica)
 			if err == nil {
 				return b, nil
 			}
@@ -135,9 +135,9 @@ func (r *Repairer) bytesOf(ctx context.Context, k key.Key, rec *register.Record,
 	return nil, cause
 }
 
-// read returns the value of a copy, provided that the copy has the same version as rec.
-func read(ctx context.Context, k key.Key, rec *register.Record, from Copies) ([]byte, error) {
-	got, body, err := from.Read(ctx, k)
+// readVersion returns the value of a copy, provided that the copy has the same version as rec.
+func readVersion(ctx context.Context, k key.Key, rec *register.Record, replica Replica) ([]byte, error) {
+	got, body, err := replica.Read(ctx, k)
 	if body != nil {
 		defer body.Close()
 	}

@@ -9,11 +9,11 @@ import (
 	"github.com/estorajed/estorajed/internal/register"
 )
 
-// behind writes the given values while the last node is down. It then makes all nodes busy, brings the last node back
+// makeLastNodeLag writes the given values while the last node is down. It then makes all nodes busy, brings the last node back
 // up, and returns it.
-func (c *cluster) behind(values map[key.Key][]byte) *node {
+func (c *cluster) makeLastNodeLag(values map[key.Key][]byte) *node {
 	last := c.nodes[len(c.nodes)-1]
-	c.pass(time.Minute)
+	c.sleep(time.Minute)
 	last.down.Store(true)
 	for k, v := range values {
 		c.nodes[0].put(c, k, v)
@@ -39,16 +39,16 @@ func TestBusyNodeStillSendsLongValues(t *testing.T) {
 		{"several values that together exceed the timeout for one key", 9, 16 << 20, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			inBubble(t, 3, func(t *testing.T, c *cluster) {
+			withCluster(t, 3, func(t *testing.T, c *cluster) {
 				for _, m := range c.nodes {
 					m.noHints.Store(tc.noHints)
 				}
 				values := map[key.Key][]byte{}
 				for i := range tc.keys {
-					values[name(i)] = bytes.Repeat([]byte{byte(i)}, tc.size)
+					values[testKey(i)] = bytes.Repeat([]byte{byte(i)}, tc.size)
 				}
-				last := c.behind(values)
-				c.within(2*time.Minute, "the last node has all values", func() bool {
+				last := c.makeLastNodeLag(values)
+				c.waitUntil(2*time.Minute, "the last node has all values", func() bool {
 					// Keep writing, so that surveys expire. A replica's floor (the time up to which it refuses
 					// ballots) rises only while there are requests.
 					c.nodes[0].put(t, "other", nil)
@@ -60,16 +60,16 @@ func TestBusyNodeStillSendsLongValues(t *testing.T) {
 					return true
 				})
 				for k, v := range values {
-					if !bytes.Equal(last.holds(t, k), v) {
+					if !bytes.Equal(last.localValue(t, k), v) {
 						t.Errorf("the last node holds the wrong value for %q", k)
 					}
 				}
 				for _, m := range c.nodes {
-					if n := m.counted("hint error") + m.counted("round error"); n > 0 {
+					if n := m.eventCount("hint error") + m.eventCount("round error"); n > 0 {
 						t.Errorf("%v failed to repair %d keys, want no failures", m.id, n)
 					}
 				}
-				if n := last.counted("learn"); n != tc.keys && !tc.noHints {
+				if n := last.eventCount("learn"); n != tc.keys && !tc.noHints {
 					t.Errorf("%d updates for %d keys, want one per key", n, tc.keys)
 				}
 			})
@@ -81,12 +81,12 @@ func TestRefusedUpdateIsRetriedAFewTimes(t *testing.T) {
 	for _, tc := range []struct {
 		refusals, errors, taught int
 	}{{2, 2, 1}, {100, 4, 0}} {
-		inBubble(t, 3, func(t *testing.T, c *cluster) {
-			c.nodes[2].refuses.Store(int32(tc.refusals))
-			c.behind(map[key.Key][]byte{"k": []byte("value")})
+		withCluster(t, 3, func(t *testing.T, c *cluster) {
+			c.nodes[2].learnsToRefuse.Store(int32(tc.refusals))
+			c.makeLastNodeLag(map[key.Key][]byte{"k": []byte("value")})
 			first := c.nodes[0]
-			c.within(5*time.Second, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
-			if e, n := first.counted("hint error"), first.counted("hint taught"); e != tc.errors || n != tc.taught {
+			c.waitUntil(5*time.Second, "no hint is left", func() bool { return first.Repairer.Status().Peers[1].Owed == 0 })
+			if e, n := first.eventCount("hint error"), first.eventCount("hint taught"); e != tc.errors || n != tc.taught {
 				t.Errorf("%d refusals: %d errors, %d successful updates; want %d and %d", tc.refusals, e, n, tc.errors, tc.taught)
 			}
 		})
@@ -95,14 +95,14 @@ func TestRefusedUpdateIsRetriedAFewTimes(t *testing.T) {
 
 // One replica never answers Look messages. Repair must not wait for it so long that the other replicas' answers expire.
 func TestHangingReplicaDelaysNoOtherRepair(t *testing.T) {
-	inBubble(t, 5, func(t *testing.T, c *cluster) {
+	withCluster(t, 5, func(t *testing.T, c *cluster) {
 		for _, m := range c.nodes {
 			m.noHints.Store(true)
 		}
-		last := c.behind(map[key.Key][]byte{"k": make([]byte, 8<<20)})
-		c.nodes[1].hangs.Store(int32(register.Look))
-		c.within(time.Minute, "the last node has the value", func() bool { return len(last.holds(t, "k")) > 0 })
-		if n := last.counted("round error"); n > 0 {
+		last := c.makeLastNodeLag(map[key.Key][]byte{"k": make([]byte, 8<<20)})
+		c.nodes[1].hangPhase.Store(int32(register.Look))
+		c.waitUntil(time.Minute, "the last node has the value", func() bool { return len(last.localValue(t, "k")) > 0 })
+		if n := last.eventCount("round error"); n > 0 {
 			t.Errorf("the repair failed %d times, want no failures", n)
 		}
 	})

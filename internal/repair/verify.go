@@ -21,10 +21,10 @@ import (
 //
 // A Verification reads no clock and is not safe for concurrent use.
 type Verification struct {
-	node  ring.NodeID
-	moves map[int]*move       // by partition
-	asked map[ring.NodeID]int // for each node, the value of count when Next last picked it
-	count int                 // number of times that Next has picked a node
+	node       ring.NodeID
+	moves      map[int]*move       // by partition
+	lastPicked map[ring.NodeID]int // for each node, the value of count when Next last picked it
+	picks      int                 // number of times that Next has picked a node
 }
 
 // A move tracks one moving partition whose next replica set includes this node.
@@ -40,7 +40,7 @@ func (m *move) complete() bool { return len(m.compared) > len(m.current)/2 }
 
 // NewVerification returns a Verification for the given node, with no comparisons recorded.
 func NewVerification(node ring.NodeID) Verification {
-	return Verification{node: node, moves: map[int]*move{}, asked: map[ring.NodeID]int{}}
+	return Verification{node: node, moves: map[int]*move{}, lastPicked: map[ring.NodeID]int{}}
 }
 
 // UpdateMoves updates the moves from the ring table. If a partition's epoch has changed, its earlier comparisons are
@@ -64,25 +64,25 @@ func (v *Verification) UpdateMoves(t *ring.Table) {
 // Next returns the node to compare with next, and the partitions to compare. Nodes take turns, so that a node whose
 // comparisons keep failing cannot block the move. Next returns node 0 if nothing is left to do, or if no suitable node
 // is up.
-func (v *Verification) Next(up func(ring.NodeID) bool) (node ring.NodeID, parts []int) {
-	with := map[ring.NodeID][]int{}
+func (v *Verification) Next(isUp func(ring.NodeID) bool) (node ring.NodeID, parts []int) {
+	partsByNode := map[ring.NodeID][]int{}
 	for part, m := range v.moves {
 		for _, n := range m.current {
-			if !m.complete() && !slices.Contains(m.compared, n) && up(n) {
-				with[n] = append(with[n], part)
+			if !m.complete() && !slices.Contains(m.compared, n) && isUp(n) {
+				partsByNode[n] = append(partsByNode[n], part)
 			}
 		}
 	}
-	for n := range with {
-		if node == 0 || v.asked[n] < v.asked[node] || v.asked[n] == v.asked[node] && n < node {
+	for n := range partsByNode {
+		if node == 0 || v.lastPicked[n] < v.lastPicked[node] || v.lastPicked[n] == v.lastPicked[node] && n < node {
 			node = n
 		}
 	}
 	if node != 0 {
-		v.count++
-		v.asked[node] = v.count
+		v.picks++
+		v.lastPicked[node] = v.picks
 	}
-	parts = with[node]
+	parts = partsByNode[node]
 	slices.Sort(parts)
 	return node, parts
 }
@@ -112,16 +112,16 @@ func (v *Verification) list() (moves []inventory.Move) {
 	return moves
 }
 
-// verify completes this node's copies of moving partitions by comparing them with those of the current holders.
-func (r *Repairer) verify(ctx context.Context) {
+// verifyLoop completes this node's copies of moving partitions by comparing them with those of the current holders.
+func (r *Repairer) verifyLoop(ctx context.Context) {
 	for sleep(ctx, pollInterval) {
-		t := r.c.Table()
+		t := r.config.Table()
 		r.mu.Lock()
 		r.moves.UpdateMoves(t)
 		r.mu.Unlock()
 		up := map[ring.NodeID]bool{}
-		for _, node := range r.others() {
-			up[node] = r.up(node)
+		for _, node := range r.peerIDs() {
+			up[node] = r.isUp(node)
 		}
 		r.mu.Lock()
 		node, parts := r.moves.Next(func(n ring.NodeID) bool { return up[n] })
@@ -135,8 +135,8 @@ func (r *Repairer) verify(ctx context.Context) {
 		c := NewComparison(parts, nil)
 		err := r.runRound(ctx, node, c)
 		if err == nil {
-			err = c.failure
-			r.compared(ctx, node, t, c)
+			err = c.firstErr
+			r.recordComparison(ctx, node, t, c)
 		}
 		r.mu.Lock()
 		r.obstacle = ""
@@ -147,10 +147,10 @@ func (r *Repairer) verify(ctx context.Context) {
 	}
 }
 
-// compared records the result of a comparison that began when t was the ring table.
-func (r *Repairer) compared(ctx context.Context, node ring.NodeID, t *ring.Table, c *Comparison) {
+// recordComparison records the result of a comparison that began when t was the ring table.
+func (r *Repairer) recordComparison(ctx context.Context, node ring.NodeID, t *ring.Table, c *Comparison) {
 	parts, floor := c.Complete()
-	if len(parts) == 0 || r.c.Clock.RaiseFloor(ctx, floor) != nil {
+	if len(parts) == 0 || r.config.Clock.RaiseFloor(ctx, floor) != nil {
 		return
 	}
 	r.mu.Lock()

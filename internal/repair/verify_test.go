@@ -12,8 +12,8 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// moving returns a ring table in which partition 1 is moving between the given holders, and partition 0 is not moving.
-func moving(epoch uint64, current, next []ring.NodeID) *ring.Table {
+// movingTable returns a ring table in which partition 1 is moving between the given holders, and partition 0 is not moving.
+func movingTable(epoch uint64, current, next []ring.NodeID) *ring.Table {
 	return &ring.Table{Epoch: epoch, Sets: []ring.Set{{Epoch: 1, Current: current}, {Epoch: epoch, Current: current, Next: next}}}
 }
 
@@ -24,7 +24,7 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 		with int // number of other nodes that the node must compare its copies with
 	}{{4, 2}, {2, 1}} {
 		v := NewVerification(tc.node)
-		v.UpdateMoves(moving(7, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
+		v.UpdateMoves(movingTable(7, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
 		for range tc.with {
 			if epoch, complete := v.Complete(1); epoch != 7 || complete {
 				t.Errorf("%v: complete is %v in epoch %d; want false in epoch 7 until it has compared with %d nodes", tc.node, complete, epoch, tc.with)
@@ -43,7 +43,7 @@ func TestCopiesAreCompleteAfterComparisonWithMajority(t *testing.T) {
 		if with, _ := v.Next(up); with != 0 {
 			t.Errorf("%v compares with %v although it is complete", tc.node, with)
 		}
-		v.UpdateMoves(moving(9, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
+		v.UpdateMoves(movingTable(9, []ring.NodeID{1, 2, 3}, []ring.NodeID{4, 2, 3}))
 		if epoch, complete := v.Complete(1); epoch != 9 || complete {
 			t.Errorf("%v: complete is %v in epoch %d; want false in epoch 9, where earlier comparisons do not count", tc.node, complete, epoch)
 		}
@@ -72,7 +72,7 @@ func (c *floorClock) RaiseFloor(_ context.Context, floor register.Time) error {
 // The other nodes may have purged tombstones below their floors. A joining node must adopt their floor, so that it also
 // refuses late writes of the deleted values.
 func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
-	table := moving(7, []ring.NodeID{1}, []ring.NodeID{2})
+	table := movingTable(7, []ring.NodeID{1}, []ring.NodeID{2})
 	for _, tc := range []struct {
 		floor    register.Time
 		err      error
@@ -83,7 +83,7 @@ func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 		r.moves.UpdateMoves(table)
 		c := NewComparison([]int{1}, nil)
 		c.Compare([]uint64{3}, []uint64{3}, tc.floor)
-		r.compared(t.Context(), 1, table, c)
+		r.recordComparison(t.Context(), 1, table, c)
 		if _, complete := r.Complete(1); complete != tc.complete || complete && clock.floor != tc.floor {
 			t.Errorf("peer's floor %d, Rise error %v: got complete %v and floor %d; want complete exactly if the floor was adopted", tc.floor, tc.err, complete, clock.floor)
 		}
@@ -93,9 +93,9 @@ func TestCompleteNodeTakesOverTheFloor(t *testing.T) {
 // A partition must not count as complete while the node may still lack some of its keys.
 func TestPartitionWithMissingKeysIsNotComplete(t *testing.T) {
 	for name, lose := range map[string]func(c *Comparison){
-		"a repair failed":     func(c *Comparison) { c.examine(0, []key.Key{"k"}); c.Examined([]Result{Failed}) },
-		"the leaf is suspect": func(c *Comparison) { c.differ(0, 1); c.Listed(entriesOf(1), doubted(entriesOf(1))) },
-		"a copy is damaged":   func(c *Comparison) { c.differ(0, 1); c.Listed(entriesOf(1), damaged(entriesOf(2))) },
+		"a repair failed":     func(c *Comparison) { c.queueKeys(0, []key.Key{"k"}); c.Examined([]Result{Failed}) },
+		"the leaf is suspect": func(c *Comparison) { c.queueLeaf(0, 1); c.Listed(entriesOf(1), markSuspect(entriesOf(1))) },
+		"a copy is damaged":   func(c *Comparison) { c.queueLeaf(0, 1); c.Listed(entriesOf(1), markDamaged(entriesOf(2))) },
 	} {
 		c := NewComparison([]int{0, 1}, nil)
 		c.Compare([]uint64{1, 1}, []uint64{2, 1}, 3)
@@ -111,12 +111,12 @@ func entriesOf(ballot uint64) inventory.Entries {
 	return inventory.Entries{List: []inventory.Entry{{Key: "k", Ballot: register.Stamp{Time: register.Time(ballot)}}}}
 }
 
-func doubted(e inventory.Entries) inventory.Entries {
+func markSuspect(e inventory.Entries) inventory.Entries {
 	e.Doubted = true
 	return e
 }
 
-func damaged(e inventory.Entries) inventory.Entries {
+func markDamaged(e inventory.Entries) inventory.Entries {
 	e.List[0].Damaged = true
 	return e
 }

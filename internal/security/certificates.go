@@ -30,16 +30,16 @@ const (
 	keyFile         = "tls.key"
 )
 
-// watchPeriod is how often Watch reads the files. A change is applied only after two consecutive reads return the same
+// certPollInterval is how often Watch reads the files. A change is applied only after two consecutive reads return the same
 // contents, so that half-replaced files are not used.
-const watchPeriod = 2 * time.Second
+const certPollInterval = 2 * time.Second
 
 // Certificates are a node's own certificate and the CAs that it trusts.
 type Certificates struct {
-	folder string
-	now    atomic.Pointer[credentials] // the certificate and CAs in use; never nil
-	hosts  []string                    // hosts that the certificate must cover; nil until CheckNode is called
-	copies atomic.Pointer[etcdCopy]
+	folder   string
+	current  atomic.Pointer[credentials] // the certificate and CAs in use; never nil
+	hosts    []string                    // hosts that the certificate must cover; nil until CheckNode is called
+	etcdCopy atomic.Pointer[etcdCopy]
 }
 
 // An etcdCopy describes etcd's copy of the certificate files. etcd needs this copy because it reads certificates
@@ -52,7 +52,7 @@ type etcdCopy struct {
 // A credentials value holds a certificate and its private key, along with the trusted CAs.
 type credentials struct {
 	files [3][]byte
-	own   tls.Certificate // its Leaf field is always set
+	cert  tls.Certificate // its Leaf field is always set
 	cas   *x509.CertPool
 }
 
@@ -62,18 +62,18 @@ func OpenCertificates(folder string) (*Certificates, error) {
 		if err == nil || errors.Is(err, fs.ErrNotExist) {
 			err = errors.New("there is no such folder")
 		}
-		return nil, fmt.Errorf("%w; 'estorajed certs' makes certificates", cause(err))
+		return nil, fmt.Errorf("%w; 'estorajed certs' makes certificates", stripPath(err))
 	}
 	files, err := readFolder(folder)
 	if err != nil {
 		return nil, err
 	}
-	p, err := parse(files, time.Now())
+	creds, err := parseCredentials(files, time.Now())
 	if err != nil {
 		return nil, err
 	}
 	c := &Certificates{folder: folder}
-	c.now.Store(p)
+	c.current.Store(creds)
 	return c, nil
 }
 
@@ -93,131 +93,133 @@ func readFolder(folder string) (files [3][]byte, err error) {
 		case errors.Is(err, fs.ErrPermission):
 			return files, fmt.Errorf("%s cannot be read by the user that runs this process: change the file's owner with chown", name)
 		case err != nil:
-			return files, fmt.Errorf("%s: %w", name, cause(err))
+			return files, fmt.Errorf("%s: %w", name, stripPath(err))
 		}
 	}
 	return files, nil
 }
 
-// cause removes the path from an error of package os.
-func cause(err error) error {
-	if at, is := errors.AsType[*fs.PathError](err); is {
-		return at.Err
+// stripPath removes the path from an error of package os.
+func stripPath(err error) error {
+	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {
+		return pathErr.Err
 	}
 	return err
 }
 
-// parse checks that the files match each other and are valid at the given time.
-func parse(files [3][]byte, now time.Time) (*credentials, error) {
-	p := &credentials{files: files, cas: x509.NewCertPool()}
-	if !p.cas.AppendCertsFromPEM(files[0]) {
+// parseCredentials checks that the files match each other and are valid at the given time.
+func parseCredentials(files [3][]byte, now time.Time) (*credentials, error) {
+	creds := &credentials{files: files, cas: x509.NewCertPool()}
+	if !creds.cas.AppendCertsFromPEM(files[0]) {
 		return nil, fmt.Errorf("%s has no certificate in PEM format", caFile)
 	}
 	var err error
-	if p.own, err = tls.X509KeyPair(files[1], files[2]); err != nil {
+	if creds.cert, err = tls.X509KeyPair(files[1], files[2]); err != nil {
 		return nil, fmt.Errorf("%s and %s do not match: %w", certificateFile, keyFile, err)
 	}
-	leaf := p.own.Leaf
+	leaf := creds.cert.Leaf
 	switch {
 	case now.After(leaf.NotAfter):
 		return nil, fmt.Errorf("%s expired on %s: make a new one", certificateFile, formatTime(leaf.NotAfter))
 	case now.Before(leaf.NotBefore):
 		return nil, fmt.Errorf("%s is not valid before %s, but this machine's clock says %s", certificateFile, formatTime(leaf.NotBefore), formatTime(now))
 	}
-	if err := p.verify(leaf, p.own.Certificate[1:], x509.ExtKeyUsageAny, now); err != nil {
+	if err := creds.verify(leaf, creds.cert.Certificate[1:], x509.ExtKeyUsageAny, now); err != nil {
 		return nil, fmt.Errorf("%s is not signed by the CA in %s: %w", certificateFile, caFile, err)
 	}
-	return p, nil
+	return creds, nil
 }
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02 15:04 UTC") }
 
 // verify checks that a certificate was signed by a trusted CA. chainDER holds the intermediate certificates.
-func (p *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
-	between := x509.NewCertPool()
+func (creds *credentials) verify(leaf *x509.Certificate, chainDER [][]byte, usage x509.ExtKeyUsage, now time.Time) error {
+	intermediates := x509.NewCertPool()
 	for _, der := range chainDER {
 		if c, err := x509.ParseCertificate(der); err == nil {
-			between.AddCert(c)
+			intermediates.AddCert(c)
 		}
 	}
-	_, err := leaf.Verify(x509.VerifyOptions{Roots: p.cas, Intermediates: between, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}})
+	_, err := leaf.Verify(x509.VerifyOptions{Roots: creds.cas, Intermediates: intermediates, CurrentTime: now, KeyUsages: []x509.ExtKeyUsage{usage}})
 	return err
 }
 
 // Watch reloads the files when they change, until ctx ends. It calls onChange after each change. If the new files are
 // rejected, err says why, and the old files stay in use.
 func (c *Certificates) Watch(ctx context.Context, onChange func(expires time.Time, err error)) {
-	tick := time.NewTicker(watchPeriod)
+	tick := time.NewTicker(certPollInterval)
 	defer tick.Stop()
-	var seen look
-	for told := (look{files: c.now.Load().files}); ; {
+	var latest snapshot
+	for reported := (snapshot{files: c.current.Load().files}); ; {
 		select {
 		case <-ctx.Done():
 			return
 		case <-tick.C:
 		}
-		before := seen
-		if seen = c.look(); !seen.same(before) || seen.same(told) {
+		prev := latest
+		if latest = c.snapshot(); !latest.equal(prev) || latest.equal(reported) {
 			continue
 		}
-		told = seen
-		p, err := (*credentials)(nil), seen.err
+		reported = latest
+		creds, err := (*credentials)(nil), latest.err
 		if err == nil {
-			p, err = parse(seen.files, time.Now())
+			creds, err = parseCredentials(latest.files, time.Now())
 		}
 		if err == nil && c.hosts != nil {
-			err = p.checkNode(c.hosts)
+			err = creds.checkNode(c.hosts)
 		}
 		if err == nil {
-			c.now.Store(p)
+			c.current.Store(creds)
 			err = c.copyFiles()
 		}
 		onChange(c.Expires(), err)
 	}
 }
 
-// A look is a snapshot of the folder's files.
-type look struct {
+// A snapshot is a snapshot of the folder's files.
+type snapshot struct {
 	files [3][]byte
 	err   error
 }
 
-func (c *Certificates) look() (l look) {
-	l.files, l.err = readFolder(c.folder)
-	return l
+func (c *Certificates) snapshot() (s snapshot) {
+	s.files, s.err = readFolder(c.folder)
+	return s
 }
 
-func (l look) same(other look) bool {
-	for i := range l.files {
-		if !bytes.Equal(l.files[i], other.files[i]) {
+func (s snapshot) equal(other snapshot) bool {
+	for i := range s.files {
+		if !bytes.Equal(s.files[i], other.files[i]) {
 			return false
 		}
 	}
-	return (l.err == nil) == (other.err == nil)
+	return (s.err == nil) == (other.err == nil)
 }
 
 // Expires returns the time at which the certificate in use expires.
-func (c *Certificates) Expires() time.Time { return c.now.Load().own.Leaf.NotAfter }
+func (c *Certificates) Expires() time.Time { return c.current.Load().cert.Leaf.NotAfter }
 
-// Covers returns nil if the certificate is valid for host.
-func (c *Certificates) Covers(host string) error { return c.now.Load().own.Leaf.VerifyHostname(host) }
+// VerifyHostname returns nil if the certificate is valid for host.
+func (c *Certificates) VerifyHostname(host string) error {
+	return c.current.Load().cert.Leaf.VerifyHostname(host)
+}
 
 // CheckNode checks that other nodes would accept the certificate. The certificate must cover the given hosts, and allow
 // both server and client authentication. Call CheckNode before Watch, which then applies the same check to reloaded
 // certificates.
 func (c *Certificates) CheckNode(hosts ...string) error {
 	c.hosts = hosts
-	return c.now.Load().checkNode(hosts)
+	return c.current.Load().checkNode(hosts)
 }
 
-func (p *credentials) checkNode(hosts []string) error {
+func (creds *credentials) checkNode(hosts []string) error {
 	for _, usage := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {
-		if err := p.verify(p.own.Leaf, p.own.Certificate[1:], usage, time.Now()); err != nil {
+		if err := creds.verify(creds.cert.Leaf, creds.cert.Certificate[1:], usage, time.Now()); err != nil {
 			return fmt.Errorf("%s must be valid for servers and for clients, as a node acts as both: %w", certificateFile, err)
 		}
 	}
 	for _, host := range hosts {
-		if err := p.own.Leaf.VerifyHostname(host); err != nil {
+		if err := creds.cert.Leaf.VerifyHostname(host); err != nil {
 			return fmt.Errorf("%s is not valid for %s, the host that other nodes use to reach this node: %w", certificateFile, host, err)
 		}
 	}
@@ -227,7 +229,7 @@ func (p *credentials) checkNode(hosts []string) error {
 // Name returns one of the hosts that the certificate is valid for. It returns "" if the certificate lists no host, as
 // is the case for client certificates.
 func (c *Certificates) Name() string {
-	switch leaf := c.now.Load().own.Leaf; {
+	switch leaf := c.current.Load().cert.Leaf; {
 	case len(leaf.DNSNames) > 0:
 		return leaf.DNSNames[0]
 	case len(leaf.IPAddresses) > 0:
@@ -236,12 +238,12 @@ func (c *Certificates) Name() string {
 	return ""
 }
 
-// Server returns the TLS configuration for a server. If requireClientCert is true, clients must present a certificate
+// ServerConfig returns the TLS configuration for a server. If requireClientCert is true, clients must present a certificate
 // signed by a trusted CA.
-func (c *Certificates) Server(requireClientCert bool, protocols ...string) *tls.Config {
+func (c *Certificates) ServerConfig(requireClientCert bool, protocols ...string) *tls.Config {
 	config := &tls.Config{
 		MinVersion: tls.VersionTLS12, NextProtos: protocols,
-		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.now.Load().own, nil },
+		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return &c.current.Load().cert, nil },
 	}
 	if requireClientCert {
 		// Unlike ClientCAs, VerifyConnection sees reloaded CAs. It also runs when a session is resumed.
@@ -254,36 +256,36 @@ func (c *Certificates) Server(requireClientCert bool, protocols ...string) *tls.
 
 // verifyPeer checks the certificate of the other end.
 func (c *Certificates) verifyPeer(s tls.ConnectionState, usage x509.ExtKeyUsage) error {
-	var rest [][]byte
-	for _, sent := range s.PeerCertificates[1:] {
-		rest = append(rest, sent.Raw)
+	var chainDER [][]byte
+	for _, cert := range s.PeerCertificates[1:] {
+		chainDER = append(chainDER, cert.Raw)
 	}
-	if err := c.now.Load().verify(s.PeerCertificates[0], rest, usage, time.Now()); err != nil {
+	if err := c.current.Load().verify(s.PeerCertificates[0], chainDER, usage, time.Now()); err != nil {
 		return fmt.Errorf("the certificate of %q: %w", s.PeerCertificates[0].Subject.CommonName, err)
 	}
 	return nil
 }
 
-// Client returns the TLS configuration for a client. The server's certificate must be valid for host.
-func (c *Certificates) Client(host string) *tls.Config {
-	now := c.now.Load()
-	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: now.cas, Certificates: []tls.Certificate{now.own}}
+// ClientConfig returns the TLS configuration for a client. The server's certificate must be valid for host.
+func (c *Certificates) ClientConfig(host string) *tls.Config {
+	creds := c.current.Load()
+	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, RootCAs: creds.cas, Certificates: []tls.Certificate{creds.cert}}
 }
 
 // Copy writes the current certificate files to the given folder, and returns the paths of the copies. Watch keeps them
 // up to date.
 func (c *Certificates) Copy(folder string) (cas, certificate, key string, err error) {
-	c.copies.Store(&etcdCopy{folder, c.now.Load().files[0]})
+	c.etcdCopy.Store(&etcdCopy{folder, c.current.Load().files[0]})
 	return filepath.Join(folder, caFile), filepath.Join(folder, certificateFile), filepath.Join(folder, keyFile), c.copyFiles()
 }
 
 func (c *Certificates) copyFiles() error {
-	to := c.copies.Load()
-	if to == nil {
+	dst := c.etcdCopy.Load()
+	if dst == nil {
 		return nil
 	}
 	for i, name := range []string{caFile, certificateFile, keyFile} {
-		if err := replace(filepath.Join(to.folder, name), c.now.Load().files[i], 0o600); err != nil {
+		if err := writeFileAtomic(filepath.Join(dst.folder, name), c.current.Load().files[i], 0o600); err != nil {
 			return fmt.Errorf("copy %s for etcd: %w", name, err)
 		}
 	}
@@ -292,6 +294,6 @@ func (c *Certificates) copyFiles() error {
 
 // CAsChanged reports whether the CAs have changed since the last call of Copy.
 func (c *Certificates) CAsChanged() bool {
-	to := c.copies.Load()
-	return to != nil && !bytes.Equal(to.cas, c.now.Load().files[0])
+	dst := c.etcdCopy.Load()
+	return dst != nil && !bytes.Equal(dst.cas, c.current.Load().files[0])
 }

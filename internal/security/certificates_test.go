@@ -15,14 +15,14 @@ import (
 	"time"
 )
 
-func issued(t *testing.T, folder string, holders ...Holder) {
+func mustIssue(t *testing.T, folder string, holders ...Holder) {
 	t.Helper()
 	if _, err := Issue(folder, holders); err != nil {
 		t.Fatal(err)
 	}
 }
 
-func opened(t *testing.T, folder string) *Certificates {
+func mustOpen(t *testing.T, folder string) *Certificates {
 	t.Helper()
 	c, err := OpenCertificates(folder)
 	if err != nil {
@@ -40,23 +40,23 @@ func TestIssueKeepsTheCA(t *testing.T) {
 		t.Fatalf("first Issue = %v, %v; want a new CA", isNew, err)
 	}
 	ca, _ := os.ReadFile(filepath.Join(folder, "ca.crt"))
-	before := opened(t, filepath.Join(folder, "node_1"))
+	before := mustOpen(t, filepath.Join(folder, "node_1"))
 	if isNew, err := Issue(folder, []Holder{node1, {"node_2", []string{"h2"}}, {"alice", nil}}); err != nil || isNew {
 		t.Fatalf("second Issue = %v, %v; want the existing CA reused", isNew, err)
 	}
 	if again, _ := os.ReadFile(filepath.Join(folder, "ca.crt")); string(again) != string(ca) {
 		t.Error("the CA was replaced")
 	}
-	after := opened(t, filepath.Join(folder, "node_1"))
-	if after.now.Load().own.Leaf.Equal(before.now.Load().own.Leaf) {
+	after := mustOpen(t, filepath.Join(folder, "node_1"))
+	if after.current.Load().cert.Leaf.Equal(before.current.Load().cert.Leaf) {
 		t.Error("the node's certificate was not renewed")
 	}
 	for _, host := range node1.Hosts {
-		if err := after.Covers(host); err != nil {
+		if err := after.VerifyHostname(host); err != nil {
 			t.Error(err)
 		}
 	}
-	if left := time.Until(after.Expires()); left < validFor-time.Minute || left > 825*24*time.Hour {
+	if left := time.Until(after.Expires()); left < certLifetime-time.Minute || left > 825*24*time.Hour {
 		t.Errorf("the certificate expires in %v, want about validFor and at most 825 days", left)
 	}
 	for name, want := range map[string]os.FileMode{"ca.key": 0o600, "ca.crt": 0o644, "node_1": 0o700, "node_1/tls.key": 0o600, "node_1/tls.crt": 0o644, "node_1/ca.crt": 0o644} {
@@ -73,30 +73,30 @@ func TestIssueKeepsTheCA(t *testing.T) {
 
 func TestUnusableCertificatesAreExplained(t *testing.T) {
 	other := t.TempDir()
-	issued(t, other, node1)
-	from := func(name string) func(string) error {
+	mustIssue(t, other, node1)
+	copyFromOther := func(name string) func(string) error {
 		return func(folder string) error {
 			b, err := os.ReadFile(filepath.Join(other, "node_1", name))
 			return errors.Join(err, os.WriteFile(filepath.Join(folder, name), b, 0o600))
 		}
 	}
 	for _, tc := range []struct {
-		name  string
-		spoil func(folder string) error
-		want  string
+		name    string
+		corrupt func(folder string) error
+		want    string
 	}{
 		{"no folder", os.RemoveAll, "there is no such folder; 'estorajed certs' makes"},
 		{"a file is missing", func(f string) error { return os.Remove(filepath.Join(f, "tls.crt")) }, "tls.crt is missing"},
-		{"another key", from("tls.key"), "tls.crt and tls.key do not match"},
-		{"another CA", from("ca.crt"), "tls.crt is not signed by the CA in ca.crt"},
+		{"another key", copyFromOther("tls.key"), "tls.crt and tls.key do not match"},
+		{"another CA", copyFromOther("ca.crt"), "tls.crt is not signed by the CA in ca.crt"},
 		{"no PEM", func(f string) error { return os.WriteFile(filepath.Join(f, "ca.crt"), []byte("x"), 0o600) }, "ca.crt has no certificate"},
 		{"world-readable key", func(f string) error { return os.Chmod(filepath.Join(f, "tls.key"), 0o644) }, "every user of this machine has access to tls.key"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			folder := t.TempDir()
-			issued(t, folder, node1)
+			mustIssue(t, folder, node1)
 			folder = filepath.Join(folder, "node_1")
-			if err := tc.spoil(folder); err != nil {
+			if err := tc.corrupt(folder); err != nil {
 				t.Fatal(err)
 			}
 			if _, err := OpenCertificates(folder); err == nil || !strings.Contains(err.Error(), tc.want) || strings.Contains(err.Error(), "\n") {
@@ -106,8 +106,8 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 	}
 	synctest.Test(t, func(t *testing.T) {
 		folder := t.TempDir()
-		issued(t, folder, node1)
-		<-time.After(validFor + time.Hour)
+		mustIssue(t, folder, node1)
+		<-time.After(certLifetime + time.Hour)
 		if _, err := OpenCertificates(filepath.Join(folder, "node_1")); err == nil || !strings.Contains(err.Error(), "tls.crt expired on 2001-") {
 			t.Errorf("after two years: got %v, want an error about the expired certificate", err)
 		}
@@ -117,13 +117,13 @@ func TestUnusableCertificatesAreExplained(t *testing.T) {
 func TestCertificateRenewedBeforeWatchIsLoaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		folder := t.TempDir()
-		issued(t, folder, node1)
-		c := opened(t, filepath.Join(folder, "node_1"))
+		mustIssue(t, folder, node1)
+		c := mustOpen(t, filepath.Join(folder, "node_1"))
 		first := c.Expires()
 		<-time.After(time.Minute)
-		issued(t, folder, node1)
+		mustIssue(t, folder, node1)
 		go c.Watch(t.Context(), func(time.Time, error) {})
-		<-time.After(5 * watchPeriod)
+		<-time.After(5 * certPollInterval)
 		if !c.Expires().After(first) {
 			t.Error("the old certificate is still in use")
 		}
@@ -133,20 +133,20 @@ func TestCertificateRenewedBeforeWatchIsLoaded(t *testing.T) {
 func TestWatchTakesOnlyWhatFits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		folder, other := t.TempDir(), t.TempDir()
-		issued(t, folder, node1)
-		issued(t, other, node1)
-		own := filepath.Join(folder, "node_1")
-		c := opened(t, own)
-		news := make(chan error, 10)
-		go c.Watch(t.Context(), func(_ time.Time, err error) { news <- err })
+		mustIssue(t, folder, node1)
+		mustIssue(t, other, node1)
+		nodeFolder := filepath.Join(folder, "node_1")
+		c := mustOpen(t, nodeFolder)
+		changes := make(chan error, 10)
+		go c.Watch(t.Context(), func(_ time.Time, err error) { changes <- err })
 		// expectReports waits for several polls and checks what Watch reported. "" stands for a successful reload.
 		expectReports := func(want ...string) {
 			t.Helper()
-			<-time.After(5 * watchPeriod)
+			<-time.After(5 * certPollInterval)
 			synctest.Wait()
 			var reports []error
-			for len(news) > 0 {
-				reports = append(reports, <-news)
+			for len(changes) > 0 {
+				reports = append(reports, <-changes)
 			}
 			if len(reports) != len(want) {
 				t.Fatalf("Watch reported %v, want %q", reports, want)
@@ -159,23 +159,23 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 		}
 		expectReports()
 		first := c.Expires()
-		issued(t, folder, node1)
+		mustIssue(t, folder, node1)
 		expectReports("")
 		if !c.Expires().After(first) {
 			t.Error("the old certificate is still in use")
 		}
 		second := c.Expires()
 		key, _ := os.ReadFile(filepath.Join(other, "node_1", "tls.key"))
-		if err := os.WriteFile(filepath.Join(own, "tls.key"), key, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(nodeFolder, "tls.key"), key, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		expectReports("do not match") // reported only once, although Watch polls several times
-		os.Remove(filepath.Join(own, "tls.key"))
+		os.Remove(filepath.Join(nodeFolder, "tls.key"))
 		expectReports("tls.key is missing")
 		if !c.Expires().Equal(second) {
 			t.Error("the certificate in use has changed")
 		}
-		issued(t, folder, node1)
+		mustIssue(t, folder, node1)
 		expectReports("")
 
 		copied := t.TempDir()
@@ -184,22 +184,22 @@ func TestWatchTakesOnlyWhatFits(t *testing.T) {
 			t.Fatal(err)
 		}
 		before, _ := os.ReadFile(certificate)
-		issued(t, folder, Holder{"node_1", []string{"h2"}})
+		mustIssue(t, folder, Holder{"node_1", []string{"h2"}})
 		expectReports("tls.crt is not valid for h1")
 		if after, _ := os.ReadFile(certificate); !bytes.Equal(after, before) {
 			t.Error("the copy was overwritten with a certificate for another host")
 		}
-		issued(t, folder, node1)
+		mustIssue(t, folder, node1)
 		expectReports("")
 		after, _ := os.ReadFile(certificate)
-		if now, _ := os.ReadFile(filepath.Join(own, "tls.crt")); !bytes.Equal(after, now) || c.CAsChanged() {
+		if current, _ := os.ReadFile(filepath.Join(nodeFolder, "tls.crt")); !bytes.Equal(after, current) || c.CAsChanged() {
 			t.Errorf("the copy is not the certificate in use, or the CAs have changed: %v", c.CAsChanged())
 		}
 	})
 }
 
-// greeted performs a TLS handshake, and returns the error that each side saw.
-func greeted(t *testing.T, server, client *tls.Config) (atServer, atClient error) {
+// runHandshake performs a TLS handshake, and returns the error that each side saw.
+func runHandshake(t *testing.T, server, client *tls.Config) (serverErr, clientErr error) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -224,31 +224,31 @@ func greeted(t *testing.T, server, client *tls.Config) (atServer, atClient error
 
 func TestServerAsksClientsForCertificates(t *testing.T) {
 	folder, other := t.TempDir(), t.TempDir()
-	issued(t, folder, node1, Holder{"alice", nil})
-	issued(t, other, Holder{"eve", nil})
-	server := opened(t, filepath.Join(folder, "node_1"))
-	alice, eve := opened(t, filepath.Join(folder, "alice")), opened(t, filepath.Join(other, "eve"))
-	nobody := alice.Client("h1")
-	nobody.Certificates = nil
-	stranger := eve.Client("h1")
-	stranger.RootCAs = alice.now.Load().cas
+	mustIssue(t, folder, node1, Holder{"alice", nil})
+	mustIssue(t, other, Holder{"eve", nil})
+	server := mustOpen(t, filepath.Join(folder, "node_1"))
+	alice, eve := mustOpen(t, filepath.Join(folder, "alice")), mustOpen(t, filepath.Join(other, "eve"))
+	noCert := alice.ClientConfig("h1")
+	noCert.Certificates = nil
+	foreignCert := eve.ClientConfig("h1")
+	foreignCert.RootCAs = alice.current.Load().cas
 	for _, tc := range []struct {
 		name   string
 		mutual bool
 		client *tls.Config
 		want   string
 	}{
-		{"certificate from the server's CA", true, alice.Client("h1"), ""},
-		{"no certificate", true, nobody, "didn't provide a certificate"},
-		{"certificate from another CA", true, stranger, `the certificate of "eve"`},
-		{"no certificate, and none is needed", false, nobody, ""},
+		{"certificate from the server's CA", true, alice.ClientConfig("h1"), ""},
+		{"no certificate", true, noCert, "didn't provide a certificate"},
+		{"certificate from another CA", true, foreignCert, `the certificate of "eve"`},
+		{"no certificate, and none is needed", false, noCert, ""},
 	} {
-		atServer, atClient := greeted(t, server.Server(tc.mutual, "http/1.1"), tc.client)
-		if tc.want == "" && (atServer != nil || atClient != nil) || tc.want != "" && (atServer == nil || atClient == nil || !strings.Contains(atServer.Error(), tc.want)) {
-			t.Errorf("%s: server error %v, client error %v; want server error %q", tc.name, atServer, atClient, tc.want)
+		serverErr, clientErr := runHandshake(t, server.ServerConfig(tc.mutual, "http/1.1"), tc.client)
+		if tc.want == "" && (serverErr != nil || clientErr != nil) || tc.want != "" && (serverErr == nil || clientErr == nil || !strings.Contains(serverErr.Error(), tc.want)) {
+			t.Errorf("%s: server error %v, client error %v; want server error %q", tc.name, serverErr, clientErr, tc.want)
 		}
 	}
-	if _, err := greeted(t, server.Server(false), alice.Client("h2")); !errors.As(err, new(x509.HostnameError)) {
+	if _, err := runHandshake(t, server.ServerConfig(false), alice.ClientConfig("h2")); !errors.As(err, new(x509.HostnameError)) {
 		t.Errorf("connecting with the wrong server name: got %v, want a HostnameError", err)
 	}
 }

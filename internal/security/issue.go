@@ -21,10 +21,10 @@ import (
 const caKeyFile = "ca.key"
 
 const (
-	year       = 365 * 24 * time.Hour
-	caValid    = 10 * year
-	validFor   = 2 * year // Apple's clients reject certificates that are valid for more than 825 days
-	clockSlack = time.Hour
+	year         = 365 * 24 * time.Hour
+	caLifetime   = 10 * year
+	certLifetime = 2 * year // Apple's clients reject certificates that are valid for more than 825 days
+	clockSlack   = time.Hour
 )
 
 // A Holder is a node or a client that gets a certificate.
@@ -56,17 +56,17 @@ type authority struct {
 }
 
 func openCA(folder string) (a *authority, isNew bool, err error) {
-	certificate, err1 := os.ReadFile(filepath.Join(folder, caFile))
-	key, err2 := os.ReadFile(filepath.Join(folder, caKeyFile))
-	missing1, missing2 := errors.Is(err1, fs.ErrNotExist), errors.Is(err2, fs.ErrNotExist)
+	certificate, certErr := os.ReadFile(filepath.Join(folder, caFile))
+	key, keyErr := os.ReadFile(filepath.Join(folder, caKeyFile))
+	certMissing, keyMissing := errors.Is(certErr, fs.ErrNotExist), errors.Is(keyErr, fs.ErrNotExist)
 	switch {
-	case missing1 && missing2:
+	case certMissing && keyMissing:
 		a, err = newCA(folder)
 		return a, true, err
-	case missing1 || missing2:
+	case certMissing || keyMissing:
 		return nil, false, fmt.Errorf("%s has only one of %s and %s, and both are needed to sign: nothing was changed; use the folder in which the CA was made, or use an empty folder to create a new CA", folder, caFile, caKeyFile)
-	case err1 != nil || err2 != nil:
-		return nil, false, errors.Join(err1, err2)
+	case certErr != nil || keyErr != nil:
+		return nil, false, errors.Join(certErr, keyErr)
 	}
 	pair, err := tls.X509KeyPair(certificate, key)
 	if err != nil {
@@ -80,7 +80,7 @@ func openCA(folder string) (a *authority, isNew bool, err error) {
 
 func newCA(folder string) (*authority, error) {
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: "estorajed CA"}, NotAfter: time.Now().Add(caValid),
+		Subject: pkix.Name{CommonName: "estorajed CA"}, NotAfter: time.Now().Add(caLifetime),
 		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true, KeyUsage: x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 	}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
@@ -99,7 +99,7 @@ func newCA(folder string) (*authority, error) {
 
 func (a *authority) issue(folder string, h Holder) error {
 	template := &x509.Certificate{
-		Subject: pkix.Name{CommonName: h.Name}, NotAfter: time.Now().Add(validFor), KeyUsage: x509.KeyUsageDigitalSignature,
+		Subject: pkix.Name{CommonName: h.Name}, NotAfter: time.Now().Add(certLifetime), KeyUsage: x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	if template.NotAfter.After(a.certificate.NotAfter) {
@@ -126,7 +126,7 @@ func (a *authority) issue(folder string, h Holder) error {
 	if err := a.write(folder, keyFile, key, certificateFile, certificate); err != nil {
 		return err
 	}
-	return replace(filepath.Join(folder, caFile), a.bundle, 0o644)
+	return writeFileAtomic(filepath.Join(folder, caFile), a.bundle, 0o644)
 }
 
 // sign returns the certificate as PEM.
@@ -142,7 +142,7 @@ func decodePEM(text []byte) []byte {
 }
 
 // write stores a certificate and its private key. The key file is readable only by its owner.
-func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, name string, certificate []byte) error {
+func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, certName string, certificate []byte) error {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return err
@@ -150,14 +150,14 @@ func (a *authority) write(folder, keyName string, key *ecdsa.PrivateKey, name st
 	if err := os.MkdirAll(folder, 0o700); err != nil {
 		return err
 	}
-	if err := replace(filepath.Join(folder, keyName), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
+	if err := writeFileAtomic(filepath.Join(folder, keyName), pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), 0o600); err != nil {
 		return err
 	}
-	return replace(filepath.Join(folder, name), certificate, 0o644)
+	return writeFileAtomic(filepath.Join(folder, certName), certificate, 0o644)
 }
 
-// replace writes a file atomically: readers see either the old or the new contents.
-func replace(path string, contents []byte, mode fs.FileMode) error {
+// writeFileAtomic writes a file atomically: readers see either the old or the new contents.
+func writeFileAtomic(path string, contents []byte, mode fs.FileMode) error {
 	f, err := os.CreateTemp(filepath.Dir(path), filepath.Base(path)+".*")
 	if err != nil {
 		return err

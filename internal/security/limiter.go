@@ -17,12 +17,12 @@ const (
 // oldest unauthenticated connection. Eviction prevents an unauthenticated client from locking out others just by
 // holding connections open. The methods may run concurrently.
 type ConnLimiter struct {
-	taken chan struct{} // semaphore with one slot per connection
+	slots chan struct{} // semaphore with one slot per connection
 	evict func(net.Conn)
 
 	mu        sync.Mutex // guards the fields below
 	evictable list.List  // elements have type evictableConn; oldest first
-	at        map[net.Conn]*list.Element
+	elements  map[net.Conn]*list.Element
 }
 
 type evictableConn struct {
@@ -32,62 +32,62 @@ type evictableConn struct {
 
 // NewConnLimiter returns a ConnLimiter with the given capacity. The evict callback must close the given connection
 // immediately. The connection's handler then calls Release.
-func NewConnLimiter(most int, evict func(net.Conn)) *ConnLimiter {
-	return &ConnLimiter{taken: make(chan struct{}, most), evict: evict, at: map[net.Conn]*list.Element{}}
+func NewConnLimiter(limit int, evict func(net.Conn)) *ConnLimiter {
+	return &ConnLimiter{slots: make(chan struct{}, limit), evict: evict, elements: map[net.Conn]*list.Element{}}
 }
 
 // Acquire waits for a free slot. It returns false if the done channel is closed first.
-func (p *ConnLimiter) Acquire(done <-chan struct{}) bool {
+func (l *ConnLimiter) Acquire(done <-chan struct{}) bool {
 	select {
-	case p.taken <- struct{}{}:
+	case l.slots <- struct{}{}:
 		return true
 	default:
 	}
-	look := time.NewTicker(evictionInterval)
-	defer look.Stop()
+	ticker := time.NewTicker(evictionInterval)
+	defer ticker.Stop()
 	for {
-		p.evictOldest()
+		l.evictOldest()
 		select {
-		case p.taken <- struct{}{}:
+		case l.slots <- struct{}{}:
 			return true
 		case <-done:
 			return false
-		case <-look.C:
+		case <-ticker.C:
 		}
 	}
 }
 
 // Release frees a slot.
-func (p *ConnLimiter) Release() { <-p.taken }
+func (l *ConnLimiter) Release() { <-l.slots }
 
 // MarkEvictable marks a connection as unauthenticated, so that it can be evicted.
-func (p *ConnLimiter) MarkEvictable(c net.Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.at[c] == nil {
-		p.at[c] = p.evictable.PushBack(evictableConn{c, time.Now()})
+func (l *ConnLimiter) MarkEvictable(c net.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.elements[c] == nil {
+		l.elements[c] = l.evictable.PushBack(evictableConn{c, time.Now()})
 	}
 }
 
 // UnmarkEvictable protects a connection from eviction. Call it when the client has authenticated, when a request begins,
 // and before closing the connection.
-func (p *ConnLimiter) UnmarkEvictable(c net.Conn) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if at := p.at[c]; at != nil {
-		p.evictable.Remove(at)
-		delete(p.at, c)
+func (l *ConnLimiter) UnmarkEvictable(c net.Conn) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if elem := l.elements[c]; elem != nil {
+		l.evictable.Remove(elem)
+		delete(l.elements, c)
 	}
 }
 
-func (p *ConnLimiter) evictOldest() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	first := p.evictable.Front()
+func (l *ConnLimiter) evictOldest() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	first := l.evictable.Front()
 	if first == nil || time.Since(first.Value.(evictableConn).since) < authGracePeriod {
 		return
 	}
-	c := p.evictable.Remove(first).(evictableConn).conn
-	delete(p.at, c)
-	p.evict(c)
+	c := l.evictable.Remove(first).(evictableConn).conn
+	delete(l.elements, c)
+	l.evict(c)
 }

@@ -16,23 +16,23 @@ import (
 // closes it and returns nil. handshakeFunc must return promptly when its context ends or its connection is closed.
 func NewHandshakeListener(l net.Listener, maxConcurrent int, handshakeFunc func(context.Context, net.Conn) net.Conn) net.Listener {
 	h := &handshakeListener{
-		Listener: l, handshake: handshakeFunc, ready: make(chan net.Conn), failed: make(chan error),
+		Listener: l, handshake: handshakeFunc, ready: make(chan net.Conn), acceptErrs: make(chan error),
 		limiter: NewConnLimiter(maxConcurrent, func(c net.Conn) { c.Close() }),
 	}
 	h.ctx, h.cancel = context.WithCancel(context.Background())
-	h.running.Go(h.run)
+	h.wg.Go(h.run)
 	return h
 }
 
 type handshakeListener struct {
 	net.Listener
-	handshake func(context.Context, net.Conn) net.Conn
-	ready     chan net.Conn
-	failed    chan error   // errors from the underlying Accept
-	limiter   *ConnLimiter // limits how many connections are in a handshake or waiting for Accept
-	ctx       context.Context
-	cancel    context.CancelFunc
-	running   sync.WaitGroup
+	handshake  func(context.Context, net.Conn) net.Conn
+	ready      chan net.Conn
+	acceptErrs chan error   // errors from the underlying Accept
+	limiter    *ConnLimiter // limits how many connections are in a handshake or waiting for Accept
+	ctx        context.Context
+	cancel     context.CancelFunc
+	wg         sync.WaitGroup
 }
 
 // run accepts connections. If the underlying listener fails, run does not retry until a call of h.Accept has received
@@ -41,7 +41,7 @@ func (h *handshakeListener) run() {
 	for h.ctx.Err() == nil && h.limiter.Acquire(h.ctx.Done()) {
 		c, err := h.Listener.Accept()
 		if err == nil {
-			h.running.Go(func() {
+			h.wg.Go(func() {
 				defer h.limiter.Release()
 				h.handleConn(c)
 			})
@@ -49,7 +49,7 @@ func (h *handshakeListener) run() {
 		}
 		h.limiter.Release()
 		select {
-		case h.failed <- err:
+		case h.acceptErrs <- err:
 		case <-h.ctx.Done():
 		}
 	}
@@ -73,7 +73,7 @@ func (h *handshakeListener) Accept() (net.Conn, error) {
 	select {
 	case c := <-h.ready:
 		return c, nil
-	case err := <-h.failed:
+	case err := <-h.acceptErrs:
 		return nil, err
 	case <-h.ctx.Done():
 		return nil, net.ErrClosed
@@ -84,7 +84,7 @@ func (h *handshakeListener) Accept() (net.Conn, error) {
 func (h *handshakeListener) Close() error {
 	h.cancel()
 	err := h.Listener.Close()
-	h.running.Wait()
+	h.wg.Wait()
 	return err
 }
 
@@ -97,8 +97,8 @@ func IsProbeError(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, syscall.ECONNRESET)
 }
 
-// spokePlain reports whether a handshake failed because the server does not speak TLS.
-func spokePlain(err error) bool {
-	_, garbage := errors.AsType[tls.RecordHeaderError](err)
-	return garbage || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
+// isPlainTextServer reports whether a handshake failed because the server does not speak TLS.
+func isPlainTextServer(err error) bool {
+	_, notTLS := errors.AsType[tls.RecordHeaderError](err)
+	return notTLS || errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET)
 }

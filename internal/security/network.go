@@ -15,25 +15,25 @@ import (
 // A Network connects nodes by mutual TLS. Both ends must present a node certificate, meaning one that is signed by a
 // trusted CA and valid for server authentication. A nil Network uses plain text.
 type Network struct {
-	certificates *Certificates
-	plainText    bool // also accept plain text, and use it with nodes that have no TLS
-	refused      func(address string, err error)
-	next         atomic.Int64 // when the refused callback may next be called, in Unix nanoseconds
+	certificates   *Certificates
+	allowPlainText bool // also accept plain text, and use it with nodes that have no TLS
+	onRefused      func(address string, err error)
+	nextReport     atomic.Int64 // when the refused callback may next be called, in Unix nanoseconds
 }
 
 const (
-	handshakeLimit = 5 * time.Second
-	handshakesMax  = 1024        // concurrent handshakes per port
-	refusalPause   = time.Second // minimum time between reports of refused connections; prevents log flooding
+	handshakeTimeout      = 5 * time.Second
+	handshakesMax         = 1024        // concurrent handshakes per port
+	refusalReportInterval = time.Second // minimum time between reports of refused connections; prevents log flooding
 )
 
 // NewNetwork returns a network that uses these certificates. The onRefused callback receives the address and the error
 // of rejected connections.
-func NewNetwork(c *Certificates, plainText bool, onRefused func(address string, err error)) *Network {
-	return &Network{certificates: c, plainText: plainText, refused: onRefused}
+func NewNetwork(c *Certificates, allowPlainText bool, onRefused func(address string, err error)) *Network {
+	return &Network{certificates: c, allowPlainText: allowPlainText, onRefused: onRefused}
 }
 
-// Dial connects to another node. If that node has no TLS and n.plainText is set, Dial falls back to plain text.
+// Dial connects to another node. If that node has no TLS and n.allowPlainText is set, Dial falls back to plain text.
 func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 	c, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil || n == nil {
@@ -44,12 +44,12 @@ func (n *Network) Dial(ctx context.Context, address string) (net.Conn, error) {
 		c.Close()
 		return nil, err
 	}
-	secured := tls.Client(c, n.certificates.Client(host))
+	secured := tls.Client(c, n.certificates.ClientConfig(host))
 	if err = secured.HandshakeContext(ctx); err == nil {
 		return secured, nil
 	}
 	c.Close()
-	if n.plainText && spokePlain(err) {
+	if n.allowPlainText && isPlainTextServer(err) {
 		return (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	}
 	return nil, err
@@ -61,7 +61,7 @@ func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 	if n == nil {
 		return l
 	}
-	config := n.certificates.Server(false, protocols...)
+	config := n.certificates.ServerConfig(false, protocols...)
 	config.SessionTicketsDisabled = true // connections are long-lived, so resumption gains little
 	config.ClientAuth, config.VerifyConnection = tls.RequireAnyClientCert, func(s tls.ConnectionState) error {
 		return n.certificates.verifyPeer(s, x509.ExtKeyUsageServerAuth)
@@ -73,11 +73,11 @@ func (n *Network) Listen(l net.Listener, protocols ...string) net.Listener {
 		}
 		c.Close()
 		if now := time.Now().UnixNano(); ctx.Err() == nil && !IsProbeError(err) {
-			if next := n.next.Load(); now >= next && n.next.CompareAndSwap(next, now+int64(refusalPause)) {
-				if by, is := errors.AsType[*net.OpError](err); is && by.Op == "remote error" {
+			if next := n.nextReport.Load(); now >= next && n.nextReport.CompareAndSwap(next, now+int64(refusalReportInterval)) {
+				if opErr, ok := errors.AsType[*net.OpError](err); ok && opErr.Op == "remote error" {
 					err = fmt.Errorf("the other side does not accept this node's certificate: %w", err)
 				}
-				n.refused(c.RemoteAddr().String(), err)
+				n.onRefused(c.RemoteAddr().String(), err)
 			}
 		}
 		return nil
@@ -88,13 +88,13 @@ var errPlainText = errors.New("the other side speaks plain text: it may have no 
 
 func (n *Network) serverHandshake(ctx context.Context, c net.Conn, config *tls.Config) (net.Conn, error) {
 	defer context.AfterFunc(ctx, func() { c.Close() })()
-	_ = c.SetDeadline(time.Now().Add(handshakeLimit))
+	_ = c.SetDeadline(time.Now().Add(handshakeTimeout))
 	p := &peekedConn{Conn: c}
 	if _, err := io.ReadFull(c, p.first[:]); err != nil {
 		return nil, err
 	}
 	if !IsTLS(p.first[0]) {
-		if !n.plainText {
+		if !n.allowPlainText {
 			return nil, errPlainText
 		}
 		return p, c.SetDeadline(time.Time{})
@@ -130,4 +130,4 @@ func (n *Network) Copy(folder string) (cas, certificate, key string, err error) 
 }
 
 // Strict reports whether plain text is refused.
-func (n *Network) Strict() bool { return n != nil && !n.plainText }
+func (n *Network) Strict() bool { return n != nil && !n.allowPlainText }

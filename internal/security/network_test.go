@@ -13,10 +13,10 @@ import (
 // text at first, then both plain text and TLS, and finally only TLS.
 func TestNodesChangeToTLSOneByOne(t *testing.T) {
 	folder := t.TempDir()
-	issued(t, folder, node1)
+	mustIssue(t, folder, node1)
 	refused := make(chan error, 10)
 	network := func(plainText bool) *Network {
-		return NewNetwork(opened(t, filepath.Join(folder, "node_1")), plainText, func(_ string, err error) { refused <- err })
+		return NewNetwork(mustOpen(t, filepath.Join(folder, "node_1")), plainText, func(_ string, err error) { refused <- err })
 	}
 	stages := map[string]*Network{"plain text": nil, "both": network(true), "TLS": network(false)}
 	for _, tc := range []struct {
@@ -82,9 +82,9 @@ func echo(l net.Listener) {
 
 func TestNodesNeedTheCertificateOfANode(t *testing.T) {
 	folder := t.TempDir()
-	issued(t, folder, node1, Holder{"alice", nil})
+	mustIssue(t, folder, node1, Holder{"alice", nil})
 	refused := make(chan error, 10)
-	node := NewNetwork(opened(t, filepath.Join(folder, "node_1")), false, func(_ string, err error) { refused <- err })
+	node := NewNetwork(mustOpen(t, filepath.Join(folder, "node_1")), false, func(_ string, err error) { refused <- err })
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
@@ -92,7 +92,7 @@ func TestNodesNeedTheCertificateOfANode(t *testing.T) {
 	server := node.Listen(l)
 	defer server.Close()
 	go echo(server)
-	c, err := NewNetwork(opened(t, filepath.Join(folder, "alice")), false, nil).Dial(t.Context(), l.Addr().String())
+	c, err := NewNetwork(mustOpen(t, filepath.Join(folder, "alice")), false, nil).Dial(t.Context(), l.Addr().String())
 	if err == nil { // in TLS 1.3, the client sees a refusal only when it reads
 		_, err = c.Read(make([]byte, 1))
 		c.Close()

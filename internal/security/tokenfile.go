@@ -32,8 +32,8 @@ type Token struct {
 // Prefixes are prefixes of keys; "" matches all keys.
 type Prefixes []string
 
-// Has reports whether k begins with one of the prefixes.
-func (p Prefixes) Has(k string) bool {
+// Match reports whether k begins with one of the prefixes.
+func (p Prefixes) Match(k string) bool {
 	return slices.ContainsFunc(p, func(prefix string) bool { return strings.HasPrefix(k, prefix) })
 }
 
@@ -71,8 +71,8 @@ func (d *digest) UnmarshalYAML(n *yaml.Node) error {
 	return nil
 }
 
-// Valid returns an error if the token's name or permissions are invalid.
-func (t *Token) Valid() error {
+// Validate returns an error if the token's name or permissions are invalid.
+func (t *Token) Validate() error {
 	switch {
 	case !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(t.Name):
 		return fmt.Errorf("the name %.70q is invalid: a token name is 1 to 63 characters from A-Z a-z 0-9 . _ -", t.Name)
@@ -85,86 +85,86 @@ func (t *Token) Valid() error {
 }
 
 // A tokenFile is a snapshot of the token file. If the file could not be read, the fault field holds the reason.
-type tokenFile struct{ path, text, fault string }
+type tokenFile struct{ path, text, problem string }
 
 const secretDigits = 64 // length of a secret, in hexadecimal digits
 
-const fileBytes = 16 << 20 // maximum size of a token file
+const tokenFileBytesMax = 16 << 20 // maximum size of a token file
 
 func readTokenFile(path string) tokenFile {
-	v := tokenFile{path: path}
+	tf := tokenFile{path: path}
 	f, err := os.OpenFile(path, os.O_RDONLY|unix.O_NONBLOCK, 0) // without O_NONBLOCK, opening a named pipe would hang
 	if err == nil {
 		defer f.Close()
 		if info, err := f.Stat(); err == nil && !info.Mode().IsRegular() && !info.IsDir() {
-			v.fault = "it is not a regular file"
-			return v
+			tf.problem = "it is not a regular file"
+			return tf
 		}
 		var b []byte
-		b, err = io.ReadAll(io.LimitReader(f, fileBytes+1))
-		v.text = string(b)
+		b, err = io.ReadAll(io.LimitReader(f, tokenFileBytesMax+1))
+		tf.text = string(b)
 	}
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		v.fault = "there is no such file; 'estorajed token' makes it"
+		tf.problem = "there is no such file; 'estorajed token' makes it"
 	case errors.Is(err, fs.ErrPermission):
-		v.fault = "the user that runs this process may not read it"
+		tf.problem = "the user that runs this process may not read it"
 	case err != nil:
-		v.fault = errors.Unwrap(err).Error()
-	case len(v.text) > fileBytes:
-		v.fault = fmt.Sprintf("it is longer than %d bytes", fileBytes)
+		tf.problem = errors.Unwrap(err).Error()
+	case len(tf.text) > tokenFileBytesMax:
+		tf.problem = fmt.Sprintf("it is longer than %d bytes", tokenFileBytesMax)
 	}
-	return v
+	return tf
 }
 
 // parse returns the tokens by name.
-func (v tokenFile) parse() (map[string]*Token, error) {
-	if v.fault != "" {
-		return nil, v.errorf("%s", v.fault)
+func (tf tokenFile) parse() (map[string]*Token, error) {
+	if tf.problem != "" {
+		return nil, tf.errorf("%s", tf.problem)
 	}
 	tokens := map[string]*Token{}
-	decoder := yaml.NewDecoder(strings.NewReader(v.text))
+	decoder := yaml.NewDecoder(strings.NewReader(tf.text))
 	decoder.KnownFields(true)
 	if err := decoder.Decode(&tokens); err != nil && err != io.EOF {
-		return nil, v.errorf("%s", plainYAML(err))
+		return nil, tf.errorf("%s", formatYAMLError(err))
 	}
 	if err := decoder.Decode(new(yaml.Node)); err != io.EOF {
-		return nil, v.errorf("it has a second document, or invalid YAML after the first document")
+		return nil, tf.errorf("it has a second document, or invalid YAML after the first document")
 	}
 	for name, t := range tokens {
 		if t == nil || t.SHA256 == (digest{}) {
-			return nil, v.errorf("the token %.70q has no sha256", name)
+			return nil, tf.errorf("the token %.70q has no sha256", name)
 		}
 		t.Name = name
-		if err := t.Valid(); err != nil {
-			return nil, v.errorf("%w", err)
+		if err := t.Validate(); err != nil {
+			return nil, tf.errorf("%w", err)
 		}
 	}
 	return tokens, nil
 }
 
-func (v tokenFile) errorf(format string, args ...any) error {
-	return fmt.Errorf("the token file %s: "+format, append([]any{v.path}, args...)...)
+func (tf tokenFile) errorf(format string, args ...any) error {
+	return fmt.Errorf("the token file %s: "+format, append([]any{tf.path}, args...)...)
 }
 
-// plainYAML formats a YAML error as one line, and rewords unknown-field errors so that they name no Go types.
-func plainYAML(err error) string {
+// formatYAMLError formats a YAML error as one line, and rewords unknown-field errors so that they name no Go types.
+func formatYAMLError(err error) string {
 	text := strings.TrimPrefix(strings.TrimPrefix(err.Error(), "yaml: "), "unmarshal errors:")
 	text = regexp.MustCompile(`field (.*) not found in type \S+`).ReplaceAllString(text, "$1 is unknown: use sha256, read, write, metrics or admin")
 	return strings.Join(strings.Fields(text), " ")
 }
 
-const fileHead = `# The tokens of estorajed's clients. To revoke a token, remove its entry: the nodes notice it within seconds.
+const tokenFileHeader = `# The tokens of estorajed's clients. To revoke a token, remove its entry: the nodes notice it within seconds.
 `
 
 // AddToken makes a token, appends its entry to the file, and returns the token. The rest of the file stays as it is.
 // Several processes may call AddToken concurrently.
 func AddToken(path string, t Token) (token string, err error) {
-	if err := t.Valid(); err != nil {
+	if err := t.Validate(); err != nil {
 		return "", err
 	}
-	if real, err := filepath.EvalSymlinks(path); err == nil {
-		path = real // replace the symlink's target, not the symlink
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		path = target // replace the symlink's target, not the symlink
 	}
 	folder, err := os.Open(filepath.Dir(path))
 	if err != nil {
@@ -175,14 +175,14 @@ func AddToken(path string, t Token) (token string, err error) {
 		return "", fmt.Errorf("lock %s: %w", folder.Name(), err)
 	}
 	old := readTokenFile(path)
-	if _, err := os.Stat(path); old.text == "" && (old.fault == "" || errors.Is(err, fs.ErrNotExist)) {
-		old = tokenFile{path: path, text: fileHead}
+	if _, err := os.Stat(path); old.text == "" && (old.problem == "" || errors.Is(err, fs.ErrNotExist)) {
+		old = tokenFile{path: path, text: tokenFileHeader}
 	}
-	known, err := old.parse()
+	existing, err := old.parse()
 	if err != nil {
 		return "", err
 	}
-	if known[t.Name] != nil {
+	if existing[t.Name] != nil {
 		return "", old.errorf("it already has a token named %s: choose another name, or remove that entry", t.Name)
 	}
 	random := make([]byte, secretDigits/2)
@@ -195,39 +195,39 @@ func AddToken(path string, t Token) (token string, err error) {
 	if err := encoder.Encode(map[string]Token{t.Name: t}); err != nil {
 		return "", err
 	}
-	now := old
-	if now.text != "" && !strings.HasSuffix(now.text, "\n") {
-		now.text += "\n"
+	updated := old
+	if updated.text != "" && !strings.HasSuffix(updated.text, "\n") {
+		updated.text += "\n"
 	}
-	now.text += entry.String()
-	if all, err := now.parse(); err != nil || len(all) != len(known)+1 {
+	updated.text += entry.String()
+	if all, err := updated.parse(); err != nil || len(all) != len(existing)+1 {
 		return "", old.errorf("no entry can be appended: begin each entry with 'NAME:' at the start of a line")
 	}
-	if err := now.write(); err != nil {
-		return "", now.errorf("it cannot be written: %w; nothing was changed", err)
+	if err := updated.write(); err != nil {
+		return "", updated.errorf("it cannot be written: %w; nothing was changed", err)
 	}
-	return Prefix + t.Name + "_" + secret, nil
+	return TokenPrefix + t.Name + "_" + secret, nil
 }
 
 // write replaces the file atomically, and keeps its owner and mode.
-func (v tokenFile) write() error {
-	f, err := os.CreateTemp(filepath.Dir(v.path), ".tokens-*") // with mode 0600
+func (tf tokenFile) write() error {
+	f, err := os.CreateTemp(filepath.Dir(tf.path), ".tokens-*") // with mode 0600
 	if err != nil {
 		return err
 	}
 	defer os.Remove(f.Name()) // does nothing after the rename
 	defer f.Close()
 	var old unix.Stat_t
-	if unix.Stat(v.path, &old) == nil {
+	if unix.Stat(tf.path, &old) == nil {
 		if err := errors.Join(f.Chown(int(old.Uid), int(old.Gid)), f.Chmod(fs.FileMode(old.Mode&0o777))); err != nil {
 			return err
 		}
 	}
-	if _, err := f.WriteString(v.text); err != nil {
+	if _, err := f.WriteString(tf.text); err != nil {
 		return err
 	}
 	if err := f.Sync(); err != nil {
 		return err
 	}
-	return os.Rename(f.Name(), v.path)
+	return os.Rename(f.Name(), tf.path)
 }

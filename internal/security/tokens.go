@@ -10,43 +10,43 @@ import (
 	"time"
 )
 
-// Prefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find tokens
+// TokenPrefix is the start of every token; the full form is esto_NAME_SECRET. The prefix lets secret scanners find tokens
 // that were published by mistake.
-const Prefix = "esto_"
+const TokenPrefix = "esto_"
 
 // tokenPollInterval is the interval at which Watch polls the token file.
 const tokenPollInterval = time.Second
 
 // Tokens holds the entries from the latest valid version of a token file. Its methods may run concurrently.
 type Tokens struct {
-	path    string
-	seen    tokenFile // the last version parsed, valid or not; only OpenTokens and Watch use it
-	known   atomic.Pointer[known]
-	refused atomic.Bool
+	path       string
+	lastParsed tokenFile // the last version parsed, valid or not; only OpenTokens and Watch use it
+	current    atomic.Pointer[tokenSet]
+	refused    atomic.Bool
 }
 
-// The known type holds one parsed version of the token file.
-type known struct {
+// The tokenSet type holds one parsed version of the token file.
+type tokenSet struct {
 	tokens map[string]*Token
 	digest string // hash of the file's contents; equal on nodes that have the same file
 }
 
 // OpenTokens reads the token file. Errors are one-line messages for the user.
 func OpenTokens(path string) (*Tokens, error) {
-	t := &Tokens{path: path, seen: readTokenFile(path)}
+	t := &Tokens{path: path, lastParsed: readTokenFile(path)}
 	return t, t.reload()
 }
 
-// reload parses t.seen and, if it is valid, makes it the current version.
+// reload parses t.lastParsed and, if it is valid, makes it the current version.
 func (t *Tokens) reload() error {
-	tokens, err := t.seen.parse()
-	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(t.seen.text) == "" {
-		err = t.seen.errorf("it is empty; to revoke all tokens, write {} into it")
+	tokens, err := t.lastParsed.parse()
+	if err == nil && len(tokens) == 0 && t.Count() > 0 && strings.TrimSpace(t.lastParsed.text) == "" {
+		err = t.lastParsed.errorf("it is empty; to revoke all tokens, write {} into it")
 	}
 	t.refused.Store(err != nil)
 	if err == nil {
-		sum := sha256.Sum256([]byte(t.seen.text))
-		t.known.Store(&known{tokens, hex.EncodeToString(sum[:8])})
+		sum := sha256.Sum256([]byte(t.lastParsed.text))
+		t.current.Store(&tokenSet{tokens, hex.EncodeToString(sum[:8])})
 	}
 	return err
 }
@@ -54,28 +54,28 @@ func (t *Tokens) reload() error {
 // Watch reloads the file when it changes, until ctx ends. After each change it reports the number of valid tokens. If
 // the new file is rejected, err says why, and the previous version stays in use.
 func (t *Tokens) Watch(ctx context.Context, report func(tokens int, err error)) {
-	look := time.NewTicker(tokenPollInterval)
-	defer look.Stop()
-	for last := t.seen; ; {
+	ticker := time.NewTicker(tokenPollInterval)
+	defer ticker.Stop()
+	for last := t.lastParsed; ; {
 		select {
 		case <-ctx.Done():
 			return
-		case <-look.C:
+		case <-ticker.C:
 		}
-		now := readTokenFile(t.path)
-		if now == last && now != t.seen { // require two identical reads, because a changing file may be half written
-			t.seen = now
+		file := readTokenFile(t.path)
+		if file == last && file != t.lastParsed { // require two identical reads, because a changing file may be half written
+			t.lastParsed = file
 			err := t.reload()
 			report(t.Count(), err)
 		}
-		last = now
+		last = file
 	}
 }
 
 // Count returns how many tokens are valid.
 func (t *Tokens) Count() int {
-	if now := t.known.Load(); now != nil {
-		return len(now.tokens)
+	if set := t.current.Load(); set != nil {
+		return len(set.tokens)
 	}
 	return 0
 }
@@ -86,7 +86,7 @@ func (t *Tokens) Digest() string {
 	if t == nil {
 		return ""
 	}
-	return t.known.Load().digest
+	return t.current.Load().digest
 }
 
 // Refused reports whether the newest version of the file was rejected.
@@ -95,13 +95,13 @@ func (t *Tokens) Refused() bool { return t != nil && t.refused.Load() }
 // Find returns the token file's entry for a client's token, or nil if the token is not valid. It compares the secret in
 // constant time.
 func (t *Tokens) Find(token string) *Token {
-	rest, prefixed := strings.CutPrefix(token, Prefix)
-	at := max(0, strings.LastIndexByte(rest, '_'))
-	entry, known := t.known.Load().tokens[rest[:at]]
+	rest, prefixed := strings.CutPrefix(token, TokenPrefix)
+	sep := max(0, strings.LastIndexByte(rest, '_'))
+	entry, known := t.current.Load().tokens[rest[:sep]]
 	if !known {
 		entry = &Token{}
 	}
-	secret := rest[min(at+1, len(rest)):]
+	secret := rest[min(sep+1, len(rest)):]
 	sum := sha256.Sum256([]byte(secret))
 	same := subtle.ConstantTimeCompare(sum[:], entry.SHA256[:]) == 1
 	// The length check rejects short, hand-made secrets, which could be guessed.
@@ -113,7 +113,7 @@ func (t *Tokens) Find(token string) *Token {
 
 // Bearer returns the bearer token in a request's Authorization header (RFC 6750). There must be exactly one such
 // header.
-func Bearer(authorization []string) (token string, given bool) {
+func Bearer(authorization []string) (token string, ok bool) {
 	if len(authorization) != 1 {
 		return "", false
 	}

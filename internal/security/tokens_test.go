@@ -18,17 +18,17 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// secretOfAll is the secret shared by all tokens that the entry helper creates.
-const secretOfAll = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
+// testSecret is the secret shared by all tokens that the entry helper creates.
+const testSecret = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 
-// entry returns the first lines of a token's entry in a token file: its name and the hash of its secret. Callers append
+// tokenEntry returns the first lines of a token's entry in a token file: its name and the hash of its secret. Callers append
 // the permissions.
-func entry(name string) string {
-	sum := sha256.Sum256([]byte(secretOfAll))
+func tokenEntry(name string) string {
+	sum := sha256.Sum256([]byte(testSecret))
 	return name + ":\n  sha256: " + hex.EncodeToString(sum[:]) + "\n"
 }
 
-func write(t testing.TB, text string) (path string) {
+func writeTokenFile(t testing.TB, text string) (path string) {
 	t.Helper()
 	path = filepath.Join(t.TempDir(), "tokens.yaml")
 	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
@@ -51,10 +51,10 @@ func TestAddedTokenIsFound(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := tokens.Find(shop); got == nil || got.Name != "my_shop" || !got.Read.Has("x") || got.Write.Has("x") || !got.Write.Has("carts/1") || got.Admin {
+	if got := tokens.Find(shop); got == nil || got.Name != "my_shop" || !got.Read.Match("x") || got.Write.Match("x") || !got.Write.Match("carts/1") || got.Admin {
 		t.Errorf("%s: %+v", shop, got)
 	}
-	if got := tokens.Find(ops); got == nil || got.Read.Has("x") || got.Write.Has("x") || !got.Admin || got.Metrics {
+	if got := tokens.Find(ops); got == nil || got.Read.Match("x") || got.Write.Match("x") || !got.Admin || got.Metrics {
 		t.Errorf("%s: %+v", ops, got)
 	}
 	secret := strings.TrimPrefix(shop, "esto_my_shop_")
@@ -76,12 +76,12 @@ func TestAddedTokenIsFound(t *testing.T) {
 }
 
 func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
-	two := entry("a") + "  read: [x/]\n" + entry("b") + "  write: x/\n  metrics: true\n"
+	two := tokenEntry("a") + "  read: [x/]\n" + tokenEntry("b") + "  write: x/\n  metrics: true\n"
 	for name, text := range map[string]string{
 		"plain": two, "byte-order mark": "\ufeff" + two, "CRLF": strings.ReplaceAll(two, "\n", "\r\n"),
 		"no last newline": strings.TrimSuffix(two, "\n"), "comments": "# a\n\n" + two + "# b",
 	} {
-		path := write(t, text)
+		path := writeTokenFile(t, text)
 		if _, err := AddToken(path, Token{Name: "c", Admin: true}); err != nil {
 			t.Errorf("%s: %v", name, err)
 			continue
@@ -91,7 +91,7 @@ func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
 			t.Errorf("%s: %v", name, err)
 			continue
 		}
-		if a, b := tokens.Find("esto_a_"+secretOfAll), tokens.Find("esto_b_"+secretOfAll); a == nil || !a.Read.Has("x/1") || b == nil || !b.Write.Has("x/1") || !b.Metrics {
+		if a, b := tokens.Find("esto_a_"+testSecret), tokens.Find("esto_b_"+testSecret); a == nil || !a.Read.Match("x/1") || b == nil || !b.Write.Match("x/1") || !b.Metrics {
 			t.Errorf("%s: %+v, %+v", name, a, b)
 		}
 		if after, _ := os.ReadFile(path); !strings.HasPrefix(string(after), text) {
@@ -99,7 +99,7 @@ func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
 		}
 	}
 	for _, empty := range []string{"", "# nothing\n", "\n"} {
-		if tokens, err := OpenTokens(write(t, empty)); err != nil || tokens.Find("esto_a_"+secretOfAll) != nil {
+		if tokens, err := OpenTokens(writeTokenFile(t, empty)); err != nil || tokens.Find("esto_a_"+testSecret) != nil {
 			t.Errorf("%q: %v", empty, err)
 		}
 	}
@@ -107,22 +107,22 @@ func TestTokenFileIsReadHoweverItWasSaved(t *testing.T) {
 
 func TestBrokenTokenFileIsRefused(t *testing.T) {
 	for _, tc := range []struct{ text, want string }{
-		{entry("a") + "  reed: x\n", "line 3: reed is unknown: use sha256, read, write, metrics or admin"},
-		{entry("a") + "  read:\n    -\n", `line 4: a prefix is missing: write "" for all keys`},
-		{entry("a") + "  read: [~]\n", "a prefix is missing"},
-		{entry("a") + "  read: {x: y}\n", "cannot unmarshal"},
-		{entry("a") + "  read:\n", "the token a has no permissions"},
-		{entry("a"), "the token a has no permissions"},
-		{entry("a") + "  admin: true\n" + entry("a") + "  admin: true\n", `"a" already defined at line 1`},
-		{entry("a b") + "  admin: true\n", `the name "a b"`},
+		{tokenEntry("a") + "  reed: x\n", "line 3: reed is unknown: use sha256, read, write, metrics or admin"},
+		{tokenEntry("a") + "  read:\n    -\n", `line 4: a prefix is missing: write "" for all keys`},
+		{tokenEntry("a") + "  read: [~]\n", "a prefix is missing"},
+		{tokenEntry("a") + "  read: {x: y}\n", "cannot unmarshal"},
+		{tokenEntry("a") + "  read:\n", "the token a has no permissions"},
+		{tokenEntry("a"), "the token a has no permissions"},
+		{tokenEntry("a") + "  admin: true\n" + tokenEntry("a") + "  admin: true\n", `"a" already defined at line 1`},
+		{tokenEntry("a b") + "  admin: true\n", `the name "a b"`},
 		{"a:\n  admin: true\n", "has no sha256"},
 		{"a:\n", "has no sha256"},
 		{"a:\n  sha256: 12ab\n  admin: true\n", "line 2: sha256 is not 64 hexadecimal digits"},
 		{"- a\n", "cannot unmarshal"},
 		{"a: [\n", "line"},
-		{entry("a") + "  admin: true\n---\n" + entry("b") + "  admin: true\n", "second document"},
+		{tokenEntry("a") + "  admin: true\n---\n" + tokenEntry("b") + "  admin: true\n", "second document"},
 	} {
-		path := write(t, tc.text)
+		path := writeTokenFile(t, tc.text)
 		_, err := OpenTokens(path)
 		if err == nil || !strings.Contains(err.Error(), tc.want) || !strings.Contains(err.Error(), path) || strings.Contains(err.Error(), "\n") {
 			t.Errorf("%s%v\nwant %s", tc.text, err, tc.want)
@@ -140,11 +140,11 @@ func TestBrokenTokenFileIsRefused(t *testing.T) {
 }
 
 func TestAddRefusesWhatItCannotAppendTo(t *testing.T) {
-	path := write(t, "{}\n")
+	path := writeTokenFile(t, "{}\n")
 	if _, err := AddToken(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "no entry can be appended") {
 		t.Error(err)
 	}
-	path = write(t, entry("a")+"  admin: true\n")
+	path = writeTokenFile(t, tokenEntry("a")+"  admin: true\n")
 	if _, err := AddToken(path, Token{Name: "a", Admin: true}); err == nil || !strings.Contains(err.Error(), "it already has a token named a:") {
 		t.Error(err)
 	}
@@ -163,31 +163,31 @@ func TestTokensAddedAtOnceAreAllKept(t *testing.T) {
 		}
 	}
 	const count = 20
-	made := make([]string, count)
-	var adding sync.WaitGroup
+	added := make([]string, count)
+	var wg sync.WaitGroup
 	for i := range count {
-		adding.Go(func() {
+		wg.Go(func() {
 			var err error
-			if made[i], err = AddToken(link, Token{Name: fmt.Sprint(i), Admin: true}); err != nil {
+			if added[i], err = AddToken(link, Token{Name: fmt.Sprint(i), Admin: true}); err != nil {
 				t.Error(err)
 			}
 		})
 	}
-	adding.Wait()
+	wg.Wait()
 	tokens, err := OpenTokens(path)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, token := range made {
+	for _, token := range added {
 		if tokens.Find(token) == nil {
 			t.Errorf("token %s is missing from the file", token)
 		}
 	}
 	info, err := os.Lstat(link)
-	if kept, _ := os.Stat(path); err != nil || info.Mode()&os.ModeSymlink == 0 || kept.Mode() != 0o640 {
-		t.Errorf("the link has mode %v and the file %v; want a symlink and 0640", info.Mode(), kept.Mode())
-	} else if now := kept.Sys().(*syscall.Stat_t).Uid; int(now) != owner {
-		t.Errorf("the file belongs to user %d, not to %d", now, owner)
+	if fileInfo, _ := os.Stat(path); err != nil || info.Mode()&os.ModeSymlink == 0 || fileInfo.Mode() != 0o640 {
+		t.Errorf("the link has mode %v and the file %v; want a symlink and 0640", info.Mode(), fileInfo.Mode())
+	} else if uid := fileInfo.Sys().(*syscall.Stat_t).Uid; int(uid) != owner {
+		t.Errorf("the file belongs to user %d, not to %d", uid, owner)
 	}
 	if left, _ := os.ReadDir(filepath.Dir(path)); len(left) != 1 {
 		t.Errorf("the folder contains %v, want only the token file", left)
@@ -196,32 +196,32 @@ func TestTokensAddedAtOnceAreAllKept(t *testing.T) {
 
 func TestNewVersionsAreTakenOverAndBrokenOnesRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		a, b := entry("a")+"  admin: true\n", entry("b")+"  admin: true\n"
-		path := write(t, a)
+		a, b := tokenEntry("a")+"  admin: true\n", tokenEntry("b")+"  admin: true\n"
+		path := writeTokenFile(t, a)
 		tokens, err := OpenTokens(path)
 		if err != nil {
 			t.Fatal(err)
 		}
-		type news struct {
+		type report struct {
 			count  int
 			broken bool
 		}
-		reports := make(chan news)
+		reports := make(chan report)
 		ctx, cancel := context.WithCancel(t.Context())
 		defer cancel()
-		go tokens.Watch(ctx, func(count int, err error) { reports <- news{count, err != nil} })
+		go tokens.Watch(ctx, func(count int, err error) { reports <- report{count, err != nil} })
 		for _, tc := range []struct {
 			name, text string
-			want       news
+			want       report
 			a, b       bool
 		}{
-			{"token added", a + b, news{2, false}, true, true},
-			{"broken", b + "c: [", news{2, true}, true, true},
-			{"restored", a + b, news{2, false}, true, true},
-			{"revoked", b, news{1, false}, false, true},
-			{"emptied", "\n", news{1, true}, false, true},
-			{"all revoked", "# none\n", news{0, false}, false, false},
-			{"gone", "", news{0, true}, false, false},
+			{"token added", a + b, report{2, false}, true, true},
+			{"broken", b + "c: [", report{2, true}, true, true},
+			{"restored", a + b, report{2, false}, true, true},
+			{"revoked", b, report{1, false}, false, true},
+			{"emptied", "\n", report{1, true}, false, true},
+			{"all revoked", "# none\n", report{0, false}, false, false},
+			{"gone", "", report{0, true}, false, false},
 		} {
 			if tc.text == "" {
 				err = os.Remove(path)
@@ -234,7 +234,7 @@ func TestNewVersionsAreTakenOverAndBrokenOnesRefused(t *testing.T) {
 			if got := <-reports; got != tc.want || tokens.Refused() != tc.want.broken {
 				t.Errorf("%s: %+v, refused: %v; want %+v", tc.name, got, tokens.Refused(), tc.want)
 			}
-			if a, b := tokens.Find("esto_a_"+secretOfAll), tokens.Find("esto_b_"+secretOfAll); (a != nil) != tc.a || (b != nil) != tc.b {
+			if a, b := tokens.Find("esto_a_"+testSecret), tokens.Find("esto_b_"+testSecret); (a != nil) != tc.a || (b != nil) != tc.b {
 				t.Errorf("%s: token a is %v, token b is %v; want found: %v, %v", tc.name, a, b, tc.a, tc.b)
 			}
 		}
@@ -247,7 +247,7 @@ var awkwardKeys = []string{"", "~", "null", "true", "0x1f", "1e3", "a: b", "#", 
 func TestAnyGrantSurvivesTheFile(t *testing.T) {
 	for seed := range uint64(200) {
 		random := rand.New(rand.NewPCG(seed, 0))
-		some := func() (list Prefixes) {
+		randomPrefixes := func() (list Prefixes) {
 			for range random.IntN(4) {
 				list = append(list, awkwardKeys[random.IntN(len(awkwardKeys))]+awkwardKeys[random.IntN(len(awkwardKeys))])
 			}
@@ -256,21 +256,21 @@ func TestAnyGrantSurvivesTheFile(t *testing.T) {
 		path := filepath.Join(t.TempDir(), "tokens.yaml")
 		want := map[string]Token{}
 		for _, name := range []string{"null", "1e3", "-", "true", "a.b_c"} {
-			given := Token{Name: name, Read: some(), Write: some(), Metrics: random.IntN(2) == 0, Admin: true}
-			token, err := AddToken(path, given)
+			grant := Token{Name: name, Read: randomPrefixes(), Write: randomPrefixes(), Metrics: random.IntN(2) == 0, Admin: true}
+			token, err := AddToken(path, grant)
 			if err != nil {
-				t.Fatalf("seed %d: %+v: %v", seed, given, err)
+				t.Fatalf("seed %d: %+v: %v", seed, grant, err)
 			}
-			want[token] = given
+			want[token] = grant
 		}
 		tokens, err := OpenTokens(path)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
-		for token, given := range want {
+		for token, grant := range want {
 			got := *tokens.Find(token)
 			got.SHA256 = digest{}
-			if diff := cmp.Diff(given, got); diff != "" {
+			if diff := cmp.Diff(grant, got); diff != "" {
 				t.Errorf("seed %d: %s", seed, diff)
 			}
 		}
@@ -291,14 +291,14 @@ func TestBearerTakesOneHeader(t *testing.T) {
 		{[]string{"Basic eDp5"}, ""},
 		{[]string{"Bearer x", "Bearer x"}, ""},
 	} {
-		if got, given := Bearer(tc.headers); given != (tc.want != "") || given && got != tc.want {
-			t.Errorf("Bearer(%q) = %q, %v; want %q", tc.headers, got, given, tc.want)
+		if got, ok := Bearer(tc.headers); ok != (tc.want != "") || ok && got != tc.want {
+			t.Errorf("Bearer(%q) = %q, %v; want %q", tc.headers, got, ok, tc.want)
 		}
 	}
 }
 
 func FuzzTokenFile(f *testing.F) {
-	for _, seed := range []string{"", entry("a") + "  read: [x]\n", entry("a") + "  write: ''\n  admin: yes\n", "a: &a\n  <<: *a\n", "{}", "- a", "\ufeff#"} {
+	for _, seed := range []string{"", tokenEntry("a") + "  read: [x]\n", tokenEntry("a") + "  write: ''\n  admin: yes\n", "a: &a\n  <<: *a\n", "{}", "- a", "\ufeff#"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, text string) {
@@ -307,7 +307,7 @@ func FuzzTokenFile(f *testing.F) {
 			t.Fatalf("%q: %v, %q", text, tokens, err)
 		}
 		for name, token := range tokens {
-			if name != token.Name || token.Valid() != nil || token.SHA256 == (digest{}) {
+			if name != token.Name || token.Validate() != nil || token.SHA256 == (digest{}) {
 				t.Fatalf("%q: %+v", text, token)
 			}
 		}
@@ -315,16 +315,16 @@ func FuzzTokenFile(f *testing.F) {
 }
 
 func FuzzBearer(f *testing.F) {
-	for _, seed := range []string{"", "Bearer esto_a_" + secretOfAll, "bearer  esto_b_" + secretOfAll, "Bearer esto_a_", "Basic x", "Bearer _", "Bearer esto__"} {
+	for _, seed := range []string{"", "Bearer esto_a_" + testSecret, "bearer  esto_b_" + testSecret, "Bearer esto_a_", "Basic x", "Bearer _", "Bearer esto__"} {
 		f.Add(seed)
 	}
-	tokens, err := OpenTokens(write(f, entry("a")+"  admin: true\n"))
+	tokens, err := OpenTokens(writeTokenFile(f, tokenEntry("a")+"  admin: true\n"))
 	if err != nil {
 		f.Fatal(err)
 	}
 	f.Fuzz(func(t *testing.T, header string) {
-		token, given := Bearer([]string{header})
-		if found := tokens.Find(token); found != nil && (!given || token != "esto_a_"+secretOfAll) {
+		token, ok := Bearer([]string{header})
+		if found := tokens.Find(token); found != nil && (!ok || token != "esto_a_"+testSecret) {
 			t.Fatalf("%q was wrongly accepted as token %s", header, found.Name)
 		}
 	})

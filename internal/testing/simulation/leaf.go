@@ -51,10 +51,10 @@ func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
 			l.Listed(nil)
 			next()
 		})
-	case repair.MendKeys:
+	case repair.RepairKeys:
 		w.logf("%v is about to repair the keys %v of its leaf %v", n.id, l.Keys(), at)
 		w.mendKeys(n, l.Keys(), func(failed int) {
-			l.Mended(failed)
+			l.Repaired(failed)
 			next()
 		})
 	case repair.RaiseFloor:
@@ -85,7 +85,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 	w.scheduleOn(n, listLimit, end)
 	listing := l.Listing()
 	w.list(n, listing, func(e inventory.Entries) {
-		if over || l.Take(n.id, e) != nil {
+		if over || l.AddListing(n.id, e) != nil {
 			return
 		}
 		back := w.replyTo(n)
@@ -101,7 +101,7 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 							if over {
 								return
 							}
-							if l.Take(id, e) != nil {
+							if l.AddListing(id, e) != nil {
 								w.learn(n)
 							}
 							if l.Enough() && w.percent(50) { // sometimes do not wait for the rest
@@ -157,7 +157,7 @@ func (w *world) list(n *node, l inventory.Listing, then func(inventory.Entries))
 			e.Doubted = e.Doubted || n.store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 		}
 		for _, x := range list {
-			if l.Asks(w.checkerOf(string(x.Key)).hash) {
+			if l.InSlice(w.checkerOf(string(x.Key)).hash) {
 				e.List = append(e.List, x)
 			}
 		}

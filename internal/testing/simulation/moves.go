@@ -212,7 +212,7 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func()
 	switch c.Step() {
 	case repair.AskDigests:
 		i := c.Inquiry()
-		i.Epoch = repair.NewestSet(w.tableOf(n), i)
+		i.Epoch = repair.MaxSetEpoch(w.tableOf(n), i)
 		w.send(n, other, func() {
 			theirs := repair.AnswerInquiry(w.tableOf(other), other.store.Digest, i)
 			theirs.Floor = max(other.acceptor.Floor(), 1)

@@ -121,7 +121,7 @@ func (w *world) stepCopy(n *node, c *checker, r *repair.CopyRepair, then func(re
 			}
 		})
 	case repair.AskReplicas:
-		w.askAll(n, c, r.Questions(), func(from ring.NodeID, a register.Answer) { r.Deliver(from, a) }, func() {
+		w.askAll(n, c, r.Requests(), func(from ring.NodeID, a register.Answer) { r.Deliver(from, a) }, func() {
 			r.Asked()
 			next()
 		})
@@ -139,7 +139,7 @@ func (w *world) stepCopy(n *node, c *checker, r *repair.CopyRepair, then func(re
 		m := r.Update()
 		w.fetch(n, c, m.Sources, m.Record.Version, func(bytes []byte) {
 			if bytes != nil {
-				r.Provide(bytes)
+				r.SetValue(bytes)
 				next()
 			}
 		})
@@ -165,7 +165,7 @@ func (w *world) purgeOne(n *node, c *checker) {
 		proof := s.Proof()
 		w.scheduleOn(n, w.repairDelay(), func() {
 			for _, m := range proof {
-				n.purgeRetries.Keep(w.elapsed(), c.key, m)
+				n.purgeRetries.Add(w.elapsed(), c.key, m)
 				w.sendPurge(n, c, repair.PurgeRetry{Key: c.key, Message: m})
 			}
 		})
@@ -175,13 +175,13 @@ func (w *world) purgeOne(n *node, c *checker) {
 // retryPurges resends the purge messages that replicas have not answered.
 func (w *world) retryPurges(n *node) {
 	for _, t := range n.purgeRetries.Due(w.elapsed(), func(k key.Key) uint64 { return w.setOf(n, w.checkerOf(string(k))).Epoch }) {
-		n.purgeRetries.Tried(w.elapsed(), t, false)
+		n.purgeRetries.RecordAttempt(w.elapsed(), t, false)
 		w.sendPurge(n, w.checkerOf(string(t.Key)), t)
 	}
 }
 
 func (w *world) sendPurge(n *node, c *checker, t repair.PurgeRetry) {
-	w.askReplica(n, c, t.Message, func(register.Answer, error) { n.purgeRetries.Tried(w.elapsed(), t, true) })
+	w.askReplica(n, c, t.Message, func(register.Answer, error) { n.purgeRetries.RecordAttempt(w.elapsed(), t, true) })
 }
 
 // repairDelay returns a random pause for a repair, between gathering information and acting on it.
