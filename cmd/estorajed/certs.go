@@ -13,60 +13,60 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// certsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.
-const certsFolder = "certs"
+// defaultCertsFolder is the default output folder of 'estorajed certs'. The -certs flag overrides it.
+const defaultCertsFolder = "certs"
 
-// certs is the command 'estorajed certs'. It issues a certificate for each node or client named in its arguments.
+// certsCommand is the command 'estorajed certs'. It issues a certificate for each node or client named in its arguments.
 // Without arguments, it issues one for each node of -initialCluster.
-type certs struct {
-	words   []string // positional arguments: NAME=HOST,HOST... for nodes, NAME for clients
-	clients bool
+type certsCommand struct {
+	args       []string // positional arguments: NAME=HOST,HOST... for nodes, NAME for clients
+	forClients bool
 }
 
 // parseCerts separates the arguments of 'estorajed certs' from the flags. For any other command it returns args
 // unchanged and a nil *certs.
-func parseCerts(args []string) ([]string, *certs, error) {
+func parseCerts(args []string) ([]string, *certsCommand, error) {
 	if len(args) == 0 || args[0] != "certs" {
 		return args, nil, nil
 	}
-	c, rest := &certs{}, slices.Clone(args[1:])
-	c.clients = takeSwitch(&rest, "client")
-	for at := positionalIndex(rest); at >= 0; at = positionalIndex(rest) {
-		c.words = append(c.words, rest[at])
-		rest = slices.Delete(rest, at, at+1)
+	c, rest := &certsCommand{}, slices.Clone(args[1:])
+	c.forClients = takeSwitch(&rest, "client")
+	for i := positionalIndex(rest); i >= 0; i = positionalIndex(rest) {
+		c.args = append(c.args, rest[i])
+		rest = slices.Delete(rest, i, i+1)
 	}
-	if c.clients && len(c.words) == 0 {
+	if c.forClients && len(c.args) == 0 {
 		return nil, nil, errors.New("-client needs the names of the clients: estorajed certs -client NAME")
 	}
 	return rest, c, nil
 }
 
-func (m *certs) run(c Config, stdout, stderr io.Writer) int {
-	holders, err := m.holders(c)
+func (cmd *certsCommand) run(c Config, stdout, stderr io.Writer) int {
+	holders, err := cmd.holders(c)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
-	folder := certsFolder
+	folder := defaultCertsFolder
 	// Only the command line can change the output folder. A "certs" setting from the environment or the configuration
 	// file is ignored here, because there it names the folder from which a node loads its certificates.
-	if s := c.setting("certs"); s.rank == byFlag && c.Certificates != "" {
+	if s := c.setting("certs"); s.rank == rankFlag && c.Certificates != "" {
 		folder = c.Certificates
 	}
 	newCA, err := security.Issue(folder, holders)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	if newCA {
 		fmt.Fprintf(stdout, "%s: a new CA. Anyone with ca.key can issue certificates. Store it safely, away from the nodes: you need it to renew or add certificates.\n", folder)
 	}
 	for _, h := range holders {
-		of := "client " + h.Name
+		description := "client " + h.Name
 		if len(h.Hosts) > 0 {
-			of = "node " + h.Name + ", for " + strings.Join(h.Hosts, ", ")
+			description = "node " + h.Name + ", for " + strings.Join(h.Hosts, ", ")
 		}
-		fmt.Fprintf(stdout, "%s: %s\n", filepath.Join(folder, h.Name), of)
+		fmt.Fprintf(stdout, "%s: %s\n", filepath.Join(folder, h.Name), description)
 	}
-	if m.clients {
+	if cmd.forClients {
 		fmt.Fprintf(stdout, "\nGive each client its folder: curl --cacert ca.crt --cert tls.crt --key tls.key https://...\n")
 		return exitSuccess
 	}
@@ -75,28 +75,28 @@ func (m *certs) run(c Config, stdout, stderr io.Writer) int {
 }
 
 // holders lists the nodes or clients that get a certificate.
-func (m *certs) holders(c Config) (list []security.Holder, err error) {
+func (cmd *certsCommand) holders(c Config) (list []security.Holder, err error) {
 	add := func(name string, hosts ...string) error {
-		if _, err := nodeName(name); err != nil || strings.Trim(name, ".") == "" {
+		if _, err := parseNodeName(name); err != nil || strings.Trim(name, ".") == "" {
 			return fmt.Errorf("%s: %w", quoteValue(name), cmp.Or(err, errors.New("not a name")))
 		}
 		for _, h := range hosts {
-			if _, err := reachableHost(h); err != nil {
+			if _, err := parseReachableHost(h); err != nil {
 				return fmt.Errorf("%s: %s: %w", name, quoteValue(h), err)
 			}
 		}
 		list = append(list, security.Holder{Name: name, Hosts: hosts})
 		return nil
 	}
-	for _, word := range m.words {
-		name, hosts, found := strings.Cut(word, "=")
+	for _, arg := range cmd.args {
+		name, hosts, found := strings.Cut(arg, "=")
 		switch {
-		case m.clients && found:
-			err = fmt.Errorf("%s: a client has no host: write its name alone", quoteValue(word))
-		case m.clients:
+		case cmd.forClients && found:
+			err = fmt.Errorf("%s: a client has no host: write its name alone", quoteValue(arg))
+		case cmd.forClients:
 			err = add(name)
 		case !found || hosts == "":
-			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", quoteValue(word))
+			err = fmt.Errorf("%s: write NAME=HOST, with the node's name and its reachable address or host name; for a client, write -client NAME", quoteValue(arg))
 		default:
 			err = add(name, nodeHosts(name, strings.Split(hosts, ",")...)...)
 		}
@@ -118,7 +118,7 @@ func (m *certs) holders(c Config) (list []security.Holder, err error) {
 	}
 	if len(list) == 0 {
 		hostname, _ := os.Hostname()
-		if c, err = c.Named("", hostname); err == nil {
+		if c, err = c.WithName("", hostname); err == nil {
 			err = add(c.Name, nodeHosts(c.Name, c.Host)...)
 		}
 	}
@@ -128,9 +128,9 @@ func (m *certs) holders(c Config) (list []security.Holder, err error) {
 // nodeHosts returns the hosts that a node's certificate must cover. It adds the node's name and the loopback addresses
 // to hosts, so that subcommands can connect from the node's own machine.
 func nodeHosts(name string, hosts ...string) []string {
-	for _, more := range []string{name, "localhost", "127.0.0.1", "::1"} {
-		if _, err := host(more); err == nil && !slices.Contains(hosts, more) {
-			hosts = append(hosts, more)
+	for _, extra := range []string{name, "localhost", "127.0.0.1", "::1"} {
+		if _, err := parseHost(extra); err == nil && !slices.Contains(hosts, extra) {
+			hosts = append(hosts, extra)
 		}
 	}
 	return hosts
@@ -144,9 +144,9 @@ func (c Config) certificates() (*security.Certificates, error) {
 	if c.Certificates == "" {
 		return nil, nil
 	}
-	found, err := security.OpenCertificates(c.Certificates)
+	loaded, err := security.OpenCertificates(c.Certificates)
 	if err != nil {
 		return nil, c.setting("certs").wrapError(err)
 	}
-	return found, nil
+	return loaded, nil
 }

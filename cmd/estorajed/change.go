@@ -15,12 +15,12 @@ import (
 	"github.com/estorajed/estorajed/internal/admin"
 )
 
-// A change is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the admin port
+// A changeCommand is a command that asks the cluster to move partitions, or to stop moving them. It is sent to the admin port
 // of a node on this machine. The user selects that node by passing the flags that the node runs with.
-type change struct{ path string }
+type changeCommand struct{ path string }
 
-// changes lists the arguments of each command.
-var changes = map[string][]string{
+// changeArgs lists the arguments of each command.
+var changeArgs = map[string][]string{
 	"drain": {"NODE"}, "remove": {"NODE"}, "forget": {"NODE"}, "undrain": {"NODE"}, "weight": {"NODE", "NUMBER"}, "pause": nil, "resume": nil, "cancel": nil,
 }
 
@@ -32,7 +32,7 @@ const changeTimeout = 25 * time.Second // longer than the timeout that the node 
 // parseChange separates a change and its arguments from the flags that select the node. It returns those flags with
 // "health" prepended, so that Parse treats them as flags of the health command. For any other command it returns args
 // unchanged and a nil change.
-func parseChange(args []string) ([]string, *change, error) {
+func parseChange(args []string) ([]string, *changeCommand, error) {
 	prefix := "/_cluster/"
 	if len(args) > 0 && args[0] == "plan" {
 		prefix += "plan/"
@@ -43,77 +43,77 @@ func parseChange(args []string) ([]string, *change, error) {
 	if len(args) == 0 {
 		return args, nil, nil
 	}
-	wanted, is := changes[args[0]]
-	if !is {
+	argNames, ok := changeArgs[args[0]]
+	if !ok {
 		return args, nil, nil
 	}
 	rest := slices.Clone(args[1:])
 	if slices.ContainsFunc(rest, isHelp) {
 		return []string{"-help"}, nil, nil
 	}
-	sure := args[0] == "forget" && takeSwitch(&rest, "yes")
-	var words []string
-	for range wanted {
-		at := positionalIndex(rest)
-		if at < 0 || rest[at] == "" {
-			return nil, nil, fmt.Errorf("%s needs more arguments: estorajed %s %s", args[0], args[0], strings.Join(wanted, " "))
+	confirmed := args[0] == "forget" && takeSwitch(&rest, "yes")
+	var positional []string
+	for range argNames {
+		i := positionalIndex(rest)
+		if i < 0 || rest[i] == "" {
+			return nil, nil, fmt.Errorf("%s needs more arguments: estorajed %s %s", args[0], args[0], strings.Join(argNames, " "))
 		}
-		words = append(words, rest[at])
-		rest = slices.Delete(rest, at, at+1)
+		positional = append(positional, rest[i])
+		rest = slices.Delete(rest, i, i+1)
 	}
-	c := &change{path: prefix + args[0]}
-	if len(words) > 0 {
-		c.path += "/" + url.PathEscape(words[0])
+	c := &changeCommand{path: prefix + args[0]}
+	if len(positional) > 0 {
+		c.path += "/" + url.PathEscape(positional[0])
 	}
-	if len(words) > 1 {
-		c.path += "?weight=" + url.QueryEscape(words[1])
+	if len(positional) > 1 {
+		c.path += "?weight=" + url.QueryEscape(positional[1])
 	}
-	if sure {
+	if confirmed {
 		c.path += "?yes=true"
 	}
 	return append([]string{"health"}, rest...), c, nil
 }
 
-// send sends the change to the node on this machine, prints its answer, and returns the exit code.
-func (ch *change) send(ctx context.Context, c Config, stdout, stderr io.Writer) int {
-	said, err := ch.ask(ctx, c)
+// run sends the change to the node on this machine, prints its answer, and returns the exit code.
+func (ch *changeCommand) run(ctx context.Context, c Config, stdout, stderr io.Writer) int {
+	message, err := ch.post(ctx, c)
 	if err != nil {
 		fmt.Fprintf(stderr, "estorajed: %s\n", printable(err.Error()))
-		return failed
+		return exitFailure
 	}
-	fmt.Fprintln(stdout, printable(said))
+	fmt.Fprintln(stdout, printable(message))
 	return exitSuccess
 }
 
-func (ch *change) ask(ctx context.Context, c Config) (string, error) {
+func (ch *changeCommand) post(ctx context.Context, c Config) (string, error) {
 	c, err := c.targetConfig()
 	if err != nil {
 		return "", err
 	}
-	node, err := c.client()
+	apiClient, err := c.client()
 	if err != nil {
 		return "", err
 	}
 	address, path := admin.Address(c.Host, c.AdminPort), ch.path
-	var meant struct{ Cluster string }
-	code, told, _ := node.ask(ctx, http.MethodGet, c.localAddress(), "/_cluster_status", viewTimeout)
+	var target struct{ Cluster string }
+	code, statusBody, _ := apiClient.request(ctx, http.MethodGet, c.localAddress(), "/_cluster_status", viewTimeout)
 	if code == http.StatusUnauthorized {
-		return "", responseError(c.localAddress(), code, told)
+		return "", responseError(c.localAddress(), code, statusBody)
 	}
 	// Name the intended cluster in the request, because nodes of several clusters may share this machine.
-	if code == http.StatusOK && json.Unmarshal(told, &meant) == nil && meant.Cluster != "" {
-		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(meant.Cluster)
+	if code == http.StatusOK && json.Unmarshal(statusBody, &target) == nil && target.Cluster != "" {
+		path += map[bool]string{false: "?", true: "&"}[strings.Contains(path, "?")] + "cluster=" + url.QueryEscape(target.Cluster)
 	}
-	status, body, err := client{}.ask(ctx, http.MethodPost, address, path, changeTimeout)
+	status, body, err := client{}.request(ctx, http.MethodPost, address, path, changeTimeout)
 	if err != nil {
 		return "", fmt.Errorf("%w; run this command with the flags of a node on this machine", err)
 	}
-	var answer struct{ Status, Error string }
-	switch err := json.Unmarshal(body, &answer); {
-	case err != nil || answer.Status == "" && answer.Error == "":
+	var resp struct{ Status, Error string }
+	switch err := json.Unmarshal(body, &resp); {
+	case err != nil || resp.Status == "" && resp.Error == "":
 		return "", fmt.Errorf("the server on %s does not accept admin commands (%d %s)", address, status, http.StatusText(status))
-	case answer.Error != "":
-		return "", errors.New(answer.Error)
+	case resp.Error != "":
+		return "", errors.New(resp.Error)
 	}
-	return answer.Status, nil
+	return resp.Status, nil
 }

@@ -10,10 +10,10 @@ import (
 )
 
 func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
-	asked := ""
+	request := ""
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked = r.Method + " " + r.URL.RequestURI()
-		if strings.Contains(asked, "nobody") {
+		request = r.Method + " " + r.URL.RequestURI()
+		if strings.Contains(request, "nobody") {
 			w.WriteHeader(http.StatusConflict)
 			fmt.Fprint(w, `{"error":"there is no such node"}`)
 			return
@@ -23,8 +23,8 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 	t.Cleanup(s.Close)
 	port := fmt.Sprint(s.Listener.Addr().(*net.TCPAddr).Port)
 	for _, tc := range []struct {
-		args, asked, said string
-		code              int
+		args, request, output string
+		code                  int
 	}{
 		{"drain node_1 -admin-port " + port, "POST /_cluster/drain/node_1", "so be it [2J", exitSuccess},
 		{"drain -admin-port " + port + " node_1", "POST /_cluster/drain/node_1", "so be it", exitSuccess},
@@ -38,16 +38,16 @@ func TestChangesAskTheNodeOnThisMachine(t *testing.T) {
 		{"plan weight node_1 2 -admin-port " + port, "POST /_cluster/plan/weight/node_1?weight=2", "so be it", exitSuccess},
 		{"plan pause -admin-port " + port, "", "plan needs a command: estorajed plan drain|undrain|remove|weight", exitUsage},
 		{"pause -admin-port " + port, "POST /_cluster/pause", "so be it", exitSuccess},
-		{"drain nobody -admin-port " + port, "POST /_cluster/drain/nobody", "estorajed: there is no such node", failed},
+		{"drain nobody -admin-port " + port, "POST /_cluster/drain/nobody", "estorajed: there is no such node", exitFailure},
 		{"drain -admin-port " + port, "", "drain needs more arguments: estorajed drain NODE", exitUsage},
 		{"weight node_1 -admin-port " + port, "", "weight needs more arguments: estorajed weight NODE NUMBER", exitUsage},
 		{"pause node_1 -admin-port " + port, "", "unexpected node_1", exitUsage},
 		{"drain -help", "", "usage: estorajed", exitSuccess},
 	} {
-		asked = ""
+		request = ""
 		var out strings.Builder
-		if code := run(t.Context(), strings.Fields(tc.args), nil, &out, &out); code != tc.code || asked != tc.asked || !strings.Contains(out.String(), tc.said) {
-			t.Errorf("%s: exit code %d, request %q, output %q; want %d, %q, %q", tc.args, code, asked, out.String(), tc.code, tc.asked, tc.said)
+		if code := run(t.Context(), strings.Fields(tc.args), nil, &out, &out); code != tc.code || request != tc.request || !strings.Contains(out.String(), tc.output) {
+			t.Errorf("%s: exit code %d, request %q, output %q; want %d, %q, %q", tc.args, code, request, out.String(), tc.code, tc.request, tc.output)
 		}
 	}
 }

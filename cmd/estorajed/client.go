@@ -21,7 +21,7 @@ import (
 	"github.com/estorajed/estorajed/internal/api"
 )
 
-const answerMax = 16 << 20 // maximum size of a node's response, in bytes
+const maxResponseSize = 16 << 20 // maximum size of a node's response, in bytes
 
 // A client sends the requests of subcommands to nodes.
 type client struct{ tls *tls.Config } // tls is nil for plain HTTP
@@ -42,9 +42,9 @@ func (c client) forNode(n api.Node) client {
 	if n.Scheme != "https" || c.tls == nil {
 		return client{}
 	}
-	other := c.tls.Clone()
-	other.ServerName = ""
-	return client{other}
+	config := c.tls.Clone()
+	config.ServerName = ""
+	return client{config}
 }
 
 func (c client) scheme() string {
@@ -54,42 +54,42 @@ func (c client) scheme() string {
 	return "https://"
 }
 
-// ask sends a bodyless request to a node and returns the response. Errors are one-line messages for the user.
-func (c client) ask(ctx context.Context, method, address, path string, timeout time.Duration) (status int, body []byte, err error) {
+// request sends a bodyless request to a node and returns the response. Errors are one-line messages for the user.
+func (c client) request(ctx context.Context, method, address, path string, timeout time.Duration) (status int, body []byte, err error) {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, method, c.scheme()+address+path, http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, method, c.scheme()+address+path, http.NoBody)
 	if err != nil {
 		return 0, nil, err
 	}
 	// The transport ignores proxy settings. Containers often have a proxy that is meant only for external addresses.
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: c.tls}, CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
-	authorize(request)
-	response, err := client.Do(request)
+	authorize(req)
+	resp, err := client.Do(req)
 	if errors.Is(err, context.DeadlineExceeded) {
 		return 0, nil, fmt.Errorf("no answer from %s within %v", address, timeout)
 	}
 	if err != nil {
 		return 0, nil, fmt.Errorf("no node answers on %s: %w", address, errors.Unwrap(err))
 	}
-	defer response.Body.Close()
-	body, err = io.ReadAll(io.LimitReader(response.Body, answerMax))
+	defer resp.Body.Close()
+	body, err = io.ReadAll(io.LimitReader(resp.Body, maxResponseSize))
 	if err != nil {
 		return 0, nil, fmt.Errorf("the response from %s was cut short: %w", address, err)
 	}
-	return response.StatusCode, body, nil
+	return resp.StatusCode, body, nil
 }
 
 // get requests path from a node and decodes the JSON response.
-func (c client) get(ctx context.Context, address, path string, into any) error {
-	status, body, err := c.ask(ctx, http.MethodGet, address, path, viewTimeout)
+func (c client) get(ctx context.Context, address, path string, out any) error {
+	status, body, err := c.request(ctx, http.MethodGet, address, path, viewTimeout)
 	if err != nil {
 		return err
 	}
 	if status != 200 {
 		return responseError(address, status, body)
 	}
-	if err := json.Unmarshal(body, into); err != nil {
+	if err := json.Unmarshal(body, out); err != nil {
 		return fmt.Errorf("the server on %s is not estorajed: %w", address, err)
 	}
 	return nil
@@ -104,14 +104,14 @@ func responseError(address string, status int, body []byte) error {
 	if status == http.StatusUnauthorized {
 		return fmt.Errorf("%s requires a valid token: set %s; 'estorajed token' creates tokens", address, tokenVariable)
 	}
-	var refusal struct{ Error string }
-	if json.Unmarshal(body, &refusal) != nil || refusal.Error == "" {
-		refusal.Error = fmt.Sprintf("%s answers %d %s", address, status, http.StatusText(status))
+	var resp struct{ Error string }
+	if json.Unmarshal(body, &resp) != nil || resp.Error == "" {
+		resp.Error = fmt.Sprintf("%s answers %d %s", address, status, http.StatusText(status))
 	}
 	if status == http.StatusForbidden {
-		refusal.Error += "; put another token into " + tokenVariable
+		resp.Error += "; put another token into " + tokenVariable
 	}
-	return errors.New(refusal.Error)
+	return errors.New(resp.Error)
 }
 
 // targetAddress returns the API address of the node that a subcommand contacts.
@@ -125,7 +125,7 @@ func (c Config) targetAddress() (string, error) {
 func (c Config) targetConfig() (Config, error) {
 	if c.Name == "" && len(c.InitialCluster) > 0 { // the node's host may come from its entry in -initialCluster
 		host, _ := os.Hostname()
-		return c.Named("", host)
+		return c.WithName("", host)
 	}
 	return c, nil
 }

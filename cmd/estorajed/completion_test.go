@@ -16,11 +16,11 @@ func (f flag) choices() []string {
 	if err == nil {
 		return nil
 	}
-	list := regexp.MustCompile(`^must be ((?:\w+, )*\w+) or (\w+)$`).FindStringSubmatch(err.Error())
-	if list == nil {
+	match := regexp.MustCompile(`^must be ((?:\w+, )*\w+) or (\w+)$`).FindStringSubmatch(err.Error())
+	if match == nil {
 		return nil
 	}
-	return append(strings.Split(list[1], ", "), list[2])
+	return append(strings.Split(match[1], ", "), match[2])
 }
 
 // switches returns the command's own flags, as listed in its usage line. Completion treats them as taking no value.
@@ -30,34 +30,34 @@ func (c command) switches() []string {
 
 // bashCompletion returns the completion script for bash. The bash-completion package loads the script, but the script
 // calls none of that package's functions.
-func bashCompletion(groups []group) string {
-	var names, free []string
+func bashCompletion(groups []flagGroup) string {
+	var names, freeForm []string
 	flags := []string{"-help", "-version"}
-	var own, values strings.Builder
+	var commandCases, valueCases strings.Builder
 	for _, c := range commands() {
 		names = append(names, c.name)
 		if s := c.switches(); len(s) > 0 {
-			fmt.Fprintf(&own, "\t%s) flags+=' %s' ;;\n", c.name, strings.Join(s, " "))
+			fmt.Fprintf(&commandCases, "\t%s) flags+=' %s' ;;\n", c.name, strings.Join(s, " "))
 		}
 	}
 	for _, g := range groups {
 		for _, f := range g.flags {
 			flags = append(flags, "-"+f.name)
-			then := ""
+			action := ""
 			switch choices := strings.Join(f.choices(), " "); {
-			case f.hint == "":
-				then = "[[ $joined ]] && words='" + choices + "'"
-			case f.hint == "FILE":
-				then = "compopt -o default; return"
-			case f.hint == "FOLDER":
-				then = "compopt -o dirnames; return"
+			case f.placeholder == "":
+				action = "[[ $joined ]] && words='" + choices + "'"
+			case f.placeholder == "FILE":
+				action = "compopt -o default; return"
+			case f.placeholder == "FOLDER":
+				action = "compopt -o dirnames; return"
 			case choices != "":
-				then = "words='" + choices + "'"
+				action = "words='" + choices + "'"
 			default: // the value is free-form, so there is nothing to suggest
-				free = append(free, "-"+f.name)
+				freeForm = append(freeForm, "-"+f.name)
 				continue
 			}
-			fmt.Fprintf(&values, "\t-%s) %s ;;\n", f.name, then)
+			fmt.Fprintf(&valueCases, "\t-%s) %s ;;\n", f.name, action)
 		}
 	}
 	return fmt.Sprintf(`# Completion of estorajed for bash. Written by 'make rewrite'.
@@ -88,14 +88,14 @@ _estorajed() {
 	mapfile -t COMPREPLY < <(compgen -P "$dash" -W "$words" -- "${word#"$dash"}")
 } &&
 	complete -F _estorajed estorajed
-`, strings.Join(flags, " "), values.String(), strings.Join(free, " | "), own.String(), strings.Join(names, " "))
+`, strings.Join(flags, " "), valueCases.String(), strings.Join(freeForm, " | "), commandCases.String(), strings.Join(names, " "))
 }
 
 // zshCompletion returns the completion script for zsh, which zsh loads as the body of the function _estorajed.
-func zshCompletion(groups []group) string {
-	var names, own, flags strings.Builder
+func zshCompletion(groups []flagGroup) string {
+	var names, commandCases, flags strings.Builder
 	for _, c := range commands() {
-		fmt.Fprintf(&names, "\t%s\n", quoted(c.name+":"+c.meaning))
+		fmt.Fprintf(&names, "\t%s\n", shellQuote(c.name+":"+c.description))
 		var specs []string
 		for _, s := range c.switches() {
 			specs = append(specs, "{-,}"+s)
@@ -104,7 +104,7 @@ func zshCompletion(groups []group) string {
 			specs = append(specs, "'1:KEY: '")
 		}
 		if len(specs) > 0 {
-			fmt.Fprintf(&own, "%s) flags+=(%s) ;;\n", c.name, strings.Join(specs, " "))
+			fmt.Fprintf(&commandCases, "%s) flags+=(%s) ;;\n", c.name, strings.Join(specs, " "))
 		}
 	}
 	for _, g := range groups {
@@ -132,35 +132,35 @@ fi
 case $words[1] in
 %sesac
 _arguments $flags
-`, names.String(), flags.String(), own.String())
+`, names.String(), flags.String(), commandCases.String())
 }
 
 // zshSpec describes the flag in the syntax of zsh's _arguments function.
 func (f flag) zshSpec() string {
-	joint, hint, action := "=", ":"+f.hint, " " // the value follows after a space or '='
+	separator, placeholder, action := "=", ":"+f.placeholder, " " // the value follows after a space or '='
 	switch choices := strings.Join(f.choices(), " "); {
-	case f.hint == "":
-		joint, hint, action = "=-", "::VALUE", "("+choices+")" // the value is optional and must follow '='
-	case f.hint == "FILE":
+	case f.placeholder == "":
+		separator, placeholder, action = "=-", "::VALUE", "("+choices+")" // the value is optional and must follow '='
+	case f.placeholder == "FILE":
 		action = "_files"
-	case f.hint == "FOLDER":
+	case f.placeholder == "FOLDER":
 		action = "_files -/"
 	case choices != "":
 		action = "(" + choices + ")"
 	}
-	spec := joint + "[" + strings.NewReplacer(`\`, `\\`, `]`, `\]`, `:`, `\:`).Replace(f.described()) + "]" + hint + ":" + action
-	return fmt.Sprintf("'(-%[1]s --%[1]s)'{-,--}%[1]s%[2]s", f.name, quoted(spec))
+	spec := separator + "[" + strings.NewReplacer(`\`, `\\`, `]`, `\]`, `:`, `\:`).Replace(f.helpLine()) + "]" + placeholder + ":" + action
+	return fmt.Sprintf("'(-%[1]s --%[1]s)'{-,--}%[1]s%[2]s", f.name, shellQuote(spec))
 }
 
-// quoted quotes its argument so that a shell reads it as a single word.
-func quoted(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
+// shellQuote quotes its argument so that a shell reads it as a single word.
+func shellQuote(text string) string { return "'" + strings.ReplaceAll(text, "'", `'\''`) + "'" }
 
 func TestFlagsListTheirChoices(t *testing.T) {
 	for name, want := range map[string]string{
 		"log-level": "trace debug info warn error off", "log-format": "text json", "add": "true false",
 		"port": "", "partitions": "", "weight": "", "name": "", "config": "",
 	} {
-		f, err := flagNamed(name)
+		f, err := lookupFlag(name)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -211,8 +211,8 @@ func TestCompletionInBash(t *testing.T) {
 func TestShellQuotingRoundTrip(t *testing.T) {
 	var command, want strings.Builder
 	command.WriteString(`printf '%s\n'`)
-	for _, f := range awkward()[0].flags {
-		command.WriteString(" " + quoted(f.description))
+	for _, f := range specialCharFlags()[0].flags {
+		command.WriteString(" " + shellQuote(f.description))
 		want.WriteString(f.description + "\n")
 	}
 	out, err := exec.Command("bash", "-c", command.String()).Output()

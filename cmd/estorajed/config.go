@@ -16,7 +16,7 @@ type Config struct {
 	Command  Command
 	Settings []Setting // every flag as text, with its origin, in the order of the table
 
-	Name         string // if no name is configured, Name is empty until Config.Named sets it
+	Name         string // if no name is configured, Name is empty until Config.WithName sets it
 	DataPath     string
 	Host         string // IP address or host name by which peers reach this node
 	Port         int
@@ -49,8 +49,8 @@ type Config struct {
 	DrainOnStop    bool
 	ScrubPeriod    time.Duration
 
-	debug   bool
-	literal bool // ~ and $NAME in DataPath were not expanded, because the unexpanded path holds a node's data
+	debug           bool
+	literalDataPath bool // ~ and $NAME in DataPath were not expanded, because the unexpanded path holds a node's data
 }
 
 // A Command is what the daemon is asked to do.
@@ -87,30 +87,30 @@ const installedConfig = "/etc/estorajed/estorajed.yaml"
 // With -help or -version the result holds only the Command. Errors are one-line messages for the user, and lead to exit
 // code 2.
 func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (Config, error) {
-	command, flags, err := fromArgs(args)
+	command, flagSettings, err := fromArgs(args)
 	if err != nil || command == Help || command == Version {
 		return Config{Command: command}, err
 	}
-	variables, err := fromEnvironment(environ)
+	envSettings, err := fromEnvironment(environ)
 	if err != nil {
 		return Config{}, err
 	}
-	var lines settings
-	path := firstGiven(configFlag, "", flags, variables)
-	if path.Text == "" && command == Health && !anyOf([]string{"host", "port", "bind", "initialCluster"}, flags, variables) {
+	var fileSettings settings
+	path := resolveSetting(configFlag, "", flagSettings, envSettings)
+	if path.Text == "" && command == Health && !anySet([]string{"host", "port", "bind", "initialCluster"}, flagSettings, envSettings) {
 		if _, err := readFile(installedConfig); !errors.Is(err, fs.ErrNotExist) {
 			path.Text = installedConfig
 		}
 	}
 	if path.Text != "" {
-		if lines, err = fromFile(path, lookup(environ), readFile); err != nil {
+		if fileSettings, err = fromFile(path, envLookup(environ), readFile); err != nil {
 			return Config{}, err
 		}
 	}
 
 	c := Config{Command: command}
 	for _, f := range allFlags() {
-		s := firstGiven(f.name, f.fallback, flags, variables, lines)
+		s := resolveSetting(f.name, f.defaultValue, flagSettings, envSettings, fileSettings)
 		if f.name != "dataPath" { // a folder name may start or end with spaces or quotes; see withDataPath
 			s.Text = trimValue(s.Text)
 		}
@@ -131,15 +131,15 @@ func Parse(args, environ []string, readFile func(path string) ([]byte, error)) (
 	return c, nil
 }
 
-// Named returns c with the node's name filled in. It prefers the configured name, then the name stored in the data
+// WithName returns c with the node's name filled in. It prefers the configured name, then the name stored in the data
 // directory, then the host name. Errors are one-line messages for the user, and lead to exit code 2.
-func (c Config) Named(stored, hostname string) (Config, error) {
+func (c Config) WithName(stored, hostname string) (Config, error) {
 	switch {
 	case c.Name != "":
 	case stored != "":
 		c.Name = stored
 	default:
-		if _, err := nodeName(hostname); err != nil {
+		if _, err := parseNodeName(hostname); err != nil {
 			return Config{}, fmt.Errorf("the host name %s is not a valid node name (%w): choose a name with -name", quoteValue(hostname), err)
 		}
 		c.Name = hostname
@@ -158,13 +158,13 @@ func (c *Config) derive() {
 		c.LogLevel = "debug"
 		level.Text, level.From, level.rank = c.LogLevel, debug.From, debug.rank
 	}
-	if c.setting("admin-port").rank == byDefault && slices.Contains([]int{c.Port, c.PeerPort, c.EtcdClientPort, c.EtcdPeerPort}, c.AdminPort) {
+	if c.setting("admin-port").rank == rankDefault && slices.Contains([]int{c.Port, c.PeerPort, c.EtcdClientPort, c.EtcdPeerPort}, c.AdminPort) {
 		c.AdminPort = 0 // another listener uses the default admin port, so admin commands are disabled
 	}
 	if bind.Text == "" {
-		bind.rank = byDefault
+		bind.rank = rankDefault
 	}
-	if bind.rank == byDefault {
+	if bind.rank == rankDefault {
 		c.Bind = ""
 		if _, err := netip.ParseAddr(c.Host); err == nil {
 			c.Bind = c.Host
@@ -207,9 +207,9 @@ func (c *Config) setting(name string) *Setting {
 
 // wrapError wraps err with the setting's name, value and origin.
 func (s Setting) wrapError(err error) error {
-	odd := confusableHint(s.Text)
-	if s.rank == byFlag || s.rank == byDefault {
-		return fmt.Errorf("-%s %s: %w%s", s.Name, quoteValue(s.Text), err, odd)
+	hint := confusableHint(s.Text)
+	if s.rank == rankFlag || s.rank == rankDefault {
+		return fmt.Errorf("-%s %s: %w%s", s.Name, quoteValue(s.Text), err, hint)
 	}
-	return fmt.Errorf("-%s %s (from %s): %w%s", s.Name, quoteValue(s.Text), s.From, err, odd)
+	return fmt.Errorf("-%s %s (from %s): %w%s", s.Name, quoteValue(s.Text), s.From, err, hint)
 }

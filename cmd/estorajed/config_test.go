@@ -15,10 +15,10 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// files is a fake file system for Parse. It maps the paths of configuration files to their contents.
-type files map[string]string
+// fakeFiles is a fake file system for Parse. It maps the paths of configuration files to their contents.
+type fakeFiles map[string]string
 
-func (f files) read(path string) ([]byte, error) {
+func (f fakeFiles) read(path string) ([]byte, error) {
 	text, found := f[path]
 	if !found {
 		return nil, fs.ErrNotExist
@@ -26,11 +26,11 @@ func (f files) read(path string) ([]byte, error) {
 	return []byte(text), nil
 }
 
-// words splits a command line at its spaces.
-func words(line string) []string { return strings.Fields(line) }
+// splitArgs splits a command line at its spaces.
+func splitArgs(line string) []string { return strings.Fields(line) }
 
 func TestDefaultsAreAValidConfiguration(t *testing.T) {
-	got, err := Parse(nil, nil, files{}.read)
+	got, err := Parse(nil, nil, fakeFiles{}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -49,7 +49,7 @@ func TestDefaultsAreAValidConfiguration(t *testing.T) {
 func TestFlagsOverrideEnvironmentAndFile(t *testing.T) {
 	const file = "port: 1001\nhost: f\nzone: file\n"
 	environ := []string{"ESTORAJED_PORT=1002", "ESTORAJED_HOST=e", "ESTORAJED_CONFIG=c.yml", "ESTORAJED_LOG_FORMAT=", "HOME=/root"}
-	c, err := Parse(words("-port 1003"), environ, files{"c.yml": file}.read)
+	c, err := Parse(splitArgs("-port 1003"), environ, fakeFiles{"c.yml": file}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -99,7 +99,7 @@ func TestFlagSyntaxVariants(t *testing.T) {
 		{"-log-format JSON", func(c Config) bool { return c.LogFormat == "json" }},
 		{"--version", func(c Config) bool { return c.Command == Version }},
 	} {
-		c, err := Parse(words(tc.line), nil, files{}.read)
+		c, err := Parse(splitArgs(tc.line), nil, fakeFiles{}.read)
 		if err != nil || !tc.want(c) {
 			t.Errorf("Parse(%s) = %+v, %v", tc.line, c, err)
 		}
@@ -107,7 +107,7 @@ func TestFlagSyntaxVariants(t *testing.T) {
 }
 
 func TestDebugYieldsToLogLevelOfHigherPrecedence(t *testing.T) {
-	c, err := Parse(words("-log-level warn"), []string{"ESTORAJED_DEBUG=true"}, files{}.read)
+	c, err := Parse(splitArgs("-log-level warn"), []string{"ESTORAJED_DEBUG=true"}, fakeFiles{}.read)
 	if err != nil || c.LogLevel != "warn" {
 		t.Errorf("log level %s, %v; want warn", c.LogLevel, err)
 	}
@@ -129,7 +129,7 @@ func TestBindFollowsHost(t *testing.T) {
 		"-name a -initialCluster a=http://node1:2380 -bind ::1": "::1",
 		"-name a -initialCluster a=http://node1:2380 -host ::1": "::1",
 	} {
-		c, err := Parse(words(line), nil, files{}.read)
+		c, err := Parse(splitArgs(line), nil, fakeFiles{}.read)
 		if err != nil || c.Bind != want {
 			t.Errorf("Parse(%s): listens on %q, %v; want %q", line, c.Bind, err, want)
 		}
@@ -181,11 +181,11 @@ func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 		{"", "ESTORAJED_CONFIG=d.yml", "", "-config d.yml (from ESTORAJED_CONFIG): file does not exist"},
 		{"-add", "", "", "-add true: -initialCluster must list this node and at least one node of the cluster to join"},
 	} {
-		args, environ := words(tc.line), []string{tc.variable}
+		args, environ := splitArgs(tc.line), []string{tc.variable}
 		if tc.file != "" {
 			args = append(args, "-config", "c.yml")
 		}
-		_, err := Parse(args, environ, files{"c.yml": tc.file}.read)
+		_, err := Parse(args, environ, fakeFiles{"c.yml": tc.file}.read)
 		if err == nil || err.Error() != tc.want {
 			t.Errorf("Parse(%s; %s; %q)\n got   %v\n want  %s", tc.line, tc.variable, tc.file, err, tc.want)
 		}
@@ -194,7 +194,7 @@ func TestConfigErrorsAreOneLineAndNameTheirSource(t *testing.T) {
 
 func TestEmptyConfigFileIsValid(t *testing.T) {
 	for _, text := range []string{"", "\n", "# port: 1\n", "---\n# nothing\n", "{}"} {
-		if _, err := Parse(words("-config c.yml"), nil, files{"c.yml": text}.read); err != nil {
+		if _, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": text}.read); err != nil {
 			t.Errorf("file %q: %v", text, err)
 		}
 	}
@@ -206,7 +206,7 @@ func TestKubernetesServiceLinksAreIgnored(t *testing.T) {
 		"ESTORAJED_SERVICE_PORT_API=8000", "ESTORAJED_PORT_8000_TCP=tcp://10.0.0.7:8000", "ESTORAJED_PORT_8000_TCP_PROTO=tcp",
 		"ESTORAJED_PORT_8000_TCP_PORT=8000", "ESTORAJED_PORT_8000_TCP_ADDR=10.0.0.7", "ESTORAJED_PEER_PORT=udp://10.0.0.8:9000",
 	}
-	if c, err := Parse(nil, environ, files{}.read); err != nil || c.Port != 8000 || c.PeerPort != 9000 {
+	if c, err := Parse(nil, environ, fakeFiles{}.read); err != nil || c.Port != 8000 || c.PeerPort != 9000 {
 		t.Errorf("port %d, peer port %d, %v; want the defaults", c.Port, c.PeerPort, err)
 	}
 }
@@ -223,11 +223,11 @@ func TestNodeNamePrecedence(t *testing.T) {
 		{"-initialCluster n1=http://h:2380", "", "n1", "n1", ""},
 		{"-initialCluster n1=http://h:2380", "", "box", "", `-initialCluster n1=http://h:2380: does not name this node, "box": add it to the list, or set -name to this node's name in the list`},
 	} {
-		c, err := Parse(words(tc.line), nil, files{}.read)
+		c, err := Parse(splitArgs(tc.line), nil, fakeFiles{}.read)
 		if err != nil {
 			t.Fatal(err)
 		}
-		c, err = c.Named(tc.stored, tc.hostname)
+		c, err = c.WithName(tc.stored, tc.hostname)
 		if c.Name != tc.want || (err == nil) != (tc.err == "") || err != nil && err.Error() != tc.err {
 			t.Errorf("%s, stored %q, host %q: named %q, %v; want %q, %s", tc.line, tc.stored, tc.hostname, c.Name, err, tc.want, tc.err)
 		}
@@ -236,13 +236,13 @@ func TestNodeNamePrecedence(t *testing.T) {
 
 func TestCheckConfigOutputIsAnEquivalentConfigFile(t *testing.T) {
 	line := "-name n1 -host db.example -port 9 -debug -max-value-size 1M -scrub-period 1d12h -initialCluster n1=http://h:2380 -dataPath /a#b:\tc"
-	want, err := Parse(strings.Split(line, " "), nil, files{}.read)
+	want, err := Parse(strings.Split(line, " "), nil, fakeFiles{}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
 	var printed bytes.Buffer
 	writeConfig(&printed, want)
-	got, err := Parse(words("-config c.yml"), nil, files{"c.yml": printed.String()}.read)
+	got, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": printed.String()}.read)
 	if err != nil {
 		t.Fatalf("%v in\n%s", err, printed.String())
 	}
@@ -279,7 +279,7 @@ func FuzzParse(f *testing.F) {
 	f.Add("-port 9 --debug true", "ESTORAJED_ZONE=z", "port: 9\nname: 'x'")
 	f.Add("check-config -h=", "ESTORAJED_=", "a: &a [*a]")
 	f.Fuzz(func(t *testing.T, line, variable, file string) {
-		_, err := Parse(append(words(line), "-config", "c.yml"), []string{variable}, files{"c.yml": file}.read)
+		_, err := Parse(append(splitArgs(line), "-config", "c.yml"), []string{variable}, fakeFiles{"c.yml": file}.read)
 		if err != nil && strings.ContainsAny(err.Error(), "\n\r") {
 			t.Errorf("error %q has several lines, want one", err)
 		}

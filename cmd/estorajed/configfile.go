@@ -22,13 +22,13 @@ import (
 func fromFile(path Setting, getenv func(string) string, readFile func(string) ([]byte, error)) (settings, error) {
 	b, err := readFile(path.Text)
 	if errors.Is(err, fs.ErrNotExist) { // expand ~ and $NAME only if the literal path does not exist
-		whole, wrong := expandPath(path.Text, getenv)
-		if wrong != nil {
-			return nil, path.wrapError(wrong)
+		expanded, expandErr := expandPath(path.Text, getenv)
+		if expandErr != nil {
+			return nil, path.wrapError(expandErr)
 		}
-		if whole != path.Text {
-			path.Text = whole
-			b, err = readFile(whole)
+		if expanded != path.Text {
+			path.Text = expanded
+			b, err = readFile(expanded)
 		}
 	}
 	if err != nil {
@@ -36,51 +36,51 @@ func fromFile(path Setting, getenv func(string) string, readFile func(string) ([
 	}
 	text := decodeText(b)
 	decoder := yaml.NewDecoder(strings.NewReader(text))
-	var document, more yaml.Node
-	notYAML := func(err error) error { // replaces err with findMistake's clearer message, if there is one
-		if line, what := findMistake(text); what != "" {
-			return fmt.Errorf("%s, line %d: %s", quoteValue(path.Text), line, what)
+	var document, extra yaml.Node
+	syntaxError := func(err error) error { // replaces err with findMistake's clearer message, if there is one
+		if line, problem := findMistake(text); problem != "" {
+			return fmt.Errorf("%s, line %d: %s", quoteValue(path.Text), line, problem)
 		}
 		return path.wrapError(err)
 	}
 	if err := decoder.Decode(&document); err == io.EOF {
 		return nil, nil // the file is empty or has only comments
 	} else if err != nil {
-		return nil, notYAML(oneLine(err))
+		return nil, syntaxError(oneLine(err))
 	}
-	if err := decoder.Decode(&more); err != io.EOF {
+	if err := decoder.Decode(&extra); err != io.EOF {
 		return nil, path.wrapError(errors.New("holds more than one document"))
 	}
-	lines := document.Content[0]
-	if lines.Tag == "!!null" {
+	mapping := document.Content[0]
+	if mapping.Tag == "!!null" {
 		return nil, nil
 	}
-	if lines.Kind != yaml.MappingNode {
-		return nil, notYAML(fmt.Errorf("line %d: write one setting per line, as in 'port: 8000'", lines.Line))
+	if mapping.Kind != yaml.MappingNode {
+		return nil, syntaxError(fmt.Errorf("line %d: write one setting per line, as in 'port: 8000'", mapping.Line))
 	}
-	return settingsIn(lines, quoteValue(path.Text))
+	return settingsFromMapping(mapping, quoteValue(path.Text))
 }
 
-// settingsIn converts the key-value pairs of a configuration file's YAML mapping to settings.
-func settingsIn(lines *yaml.Node, file string) (settings, error) {
-	found, first := settings{}, map[string]int{}
-	for pair := range slices.Chunk(lines.Content, 2) {
+// settingsFromMapping converts the key-value pairs of a configuration file's YAML mapping to settings.
+func settingsFromMapping(mapping *yaml.Node, file string) (settings, error) {
+	found, firstLine := settings{}, map[string]int{}
+	for pair := range slices.Chunk(mapping.Content, 2) {
 		name, line := pair[0].Value, pair[0].Line
-		where := fmt.Sprintf("%s, line %d", file, line)
-		switch _, err := flagNamed(name); {
+		location := fmt.Sprintf("%s, line %d", file, line)
+		switch _, err := lookupFlag(name); {
 		case err != nil:
-			return nil, fmt.Errorf("%s: %s is not a setting%s%s", where, quoteValue(name), suggestion(name, func(f flag) string { return f.name }), confusableHint(name))
+			return nil, fmt.Errorf("%s: %s is not a setting%s%s", location, quoteValue(name), suggestion(name, func(f flag) string { return f.name }), confusableHint(name))
 		case name == configFlag:
-			return nil, fmt.Errorf("%s: a configuration file cannot include another file", where)
-		case first[name] != 0:
-			return nil, fmt.Errorf("%s: %s is set twice, first on line %d", where, name, first[name])
+			return nil, fmt.Errorf("%s: a configuration file cannot include another file", location)
+		case firstLine[name] != 0:
+			return nil, fmt.Errorf("%s: %s is set twice, first on line %d", location, name, firstLine[name])
 		case pair[1].Kind != yaml.ScalarNode || pair[1].Tag == "!!null":
-			return nil, fmt.Errorf("%s: %s needs one value, as in '%s: VALUE'", where, name, name)
+			return nil, fmt.Errorf("%s: %s needs one value, as in '%s: VALUE'", location, name, name)
 		case strings.ContainsRune(pair[1].Value, utf8.RuneError):
-			return nil, fmt.Errorf("%s: %s has a character that is not UTF-8: save the file as UTF-8", where, name)
+			return nil, fmt.Errorf("%s: %s has a character that is not UTF-8: save the file as UTF-8", location, name)
 		}
-		first[name] = line
-		found[name] = Setting{Name: name, Text: pair[1].Value, From: where, rank: byFile}
+		firstLine[name] = line
+		found[name] = Setting{Name: name, Text: pair[1].Value, From: location, rank: rankFile}
 	}
 	return found, nil
 }
@@ -88,16 +88,16 @@ func settingsIn(lines *yaml.Node, file string) (settings, error) {
 // decodeText converts a file's contents to text. It accepts UTF-8 and UTF-16, with or without a byte-order mark, and any
 // line endings. Invalid bytes become utf8.RuneError, which is harmless inside a YAML comment.
 func decodeText(b []byte) string {
-	low, high := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
+	littleEndian, bigEndian := bytes.HasPrefix(b, []byte{0xff, 0xfe}), bytes.HasPrefix(b, []byte{0xfe, 0xff})
 	// Detect UTF-16 without a byte-order mark. Settings are ASCII text, so in UTF-16 every second byte is zero.
-	if len(b) >= 2 && !low && !high {
-		low, high = b[0] != 0 && b[1] == 0, b[0] == 0 && b[1] != 0
+	if len(b) >= 2 && !littleEndian && !bigEndian {
+		littleEndian, bigEndian = b[0] != 0 && b[1] == 0, b[0] == 0 && b[1] != 0
 	}
 	text := string(b)
-	if low || high {
+	if littleEndian || bigEndian {
 		var units []uint16
 		for pair := range slices.Chunk(b[:len(b)/2*2], 2) {
-			if low {
+			if littleEndian {
 				units = append(units, binary.LittleEndian.Uint16(pair))
 			} else {
 				units = append(units, binary.BigEndian.Uint16(pair))
@@ -111,33 +111,33 @@ func decodeText(b []byte) string {
 
 // findMistake finds the first line of a file that is not a valid setting, and says what is wrong with it. It recognizes
 // common typing and copy-paste mistakes. It runs only on an invalid file, to replace the YAML parser's cryptic message.
-func findMistake(text string) (line int, what string) {
+func findMistake(text string) (line int, problem string) {
 	setting := regexp.MustCompile(`^([A-Za-z-]+)\s*([=:])(\S?)`)
 	reserved := regexp.MustCompile(`^([A-Za-z-]+): +([*&!%@{[][^ ]*)`) // characters that have a meaning in YAML
-	for part := range strings.Lines(text) {
+	for raw := range strings.Lines(text) {
 		line++
-		part = strings.TrimRight(part, "\n")
-		begins := strings.TrimLeftFunc(part, unicode.IsSpace)
-		indent := part[:len(part)-len(begins)]
-		found := setting.FindStringSubmatch(begins)
+		raw = strings.TrimRight(raw, "\n")
+		trimmed := strings.TrimLeftFunc(raw, unicode.IsSpace)
+		indent := raw[:len(raw)-len(trimmed)]
+		match := setting.FindStringSubmatch(trimmed)
 		switch {
-		case begins == "" || begins[0] == '#':
-		case strings.HasPrefix(begins, "```") || strings.HasPrefix(begins, "~~~"):
+		case trimmed == "" || trimmed[0] == '#':
+		case strings.HasPrefix(trimmed, "```") || strings.HasPrefix(trimmed, "~~~"):
 			return line, "this is a Markdown code fence: remove the line"
 		case strings.Contains(indent, "\t"):
 			return line, "the line begins with a tab: remove the indentation"
 		case confusableHint(indent) != "":
 			return line, "the line begins with an unusual whitespace character" + confusableHint(indent)
-		case found != nil && found[2] == "=":
-			return line, fmt.Sprintf("write '%s: VALUE', with a colon", found[1])
-		case found != nil && found[3] != "":
-			return line, fmt.Sprintf("write '%s: VALUE', with a space after the colon%s", found[1], confusableHint(found[3]))
-		case indent != "" && found != nil:
+		case match != nil && match[2] == "=":
+			return line, fmt.Sprintf("write '%s: VALUE', with a colon", match[1])
+		case match != nil && match[3] != "":
+			return line, fmt.Sprintf("write '%s: VALUE', with a space after the colon%s", match[1], confusableHint(match[3]))
+		case indent != "" && match != nil:
 			return line, "begin settings at the start of the line"
-		case reserved.MatchString(begins):
-			return line, "put the value in quotes: " + reserved.ReplaceAllString(reserved.FindString(begins), `$1: "$2"`)
-		case found == nil && confusableHint(part) != "":
-			return line, "this is not a setting" + confusableHint(part)
+		case reserved.MatchString(trimmed):
+			return line, "put the value in quotes: " + reserved.ReplaceAllString(reserved.FindString(trimmed), `$1: "$2"`)
+		case match == nil && confusableHint(raw) != "":
+			return line, "this is not a setting" + confusableHint(raw)
 		}
 	}
 	return 0, ""
@@ -156,7 +156,7 @@ func readConfigFile(path string) ([]byte, error) {
 		return nil, errors.Unwrap(err)
 	}
 	if len(text) > limit {
-		return nil, fmt.Errorf("longer than %s", sizeText(limit))
+		return nil, fmt.Errorf("longer than %s", formatExactSize(limit))
 	}
 	return text, nil
 }

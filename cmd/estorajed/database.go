@@ -12,39 +12,39 @@ import (
 	"github.com/estorajed/estorajed/internal/cluster"
 )
 
-// readDatabase is the command that reads etcd's database. The daemon runs it in a child process, because a single
+// readDatabaseCommand is the command that reads etcd's database. The daemon runs it in a child process, because a single
 // corrupt page may crash the process that reads it.
-const readDatabase = "read-etcd-database"
+const readDatabaseCommand = "read-etcd-database"
 
-const readLimit = time.Minute // timeout for reading the database, which is at most 512 MiB
+const readDatabaseTimeout = time.Minute // timeout for reading the database, which is at most 512 MiB
 
-// thisProgram refers to the running executable, even after an upgrade has replaced the file on disk.
-const thisProgram = "/proc/self/exe"
+// selfExecutable refers to the running executable, even after an upgrade has replaced the file on disk.
+const selfExecutable = "/proc/self/exe"
 
 // checkDatabase returns an error if it finds damage in the named etcd database file.
 func checkDatabase(name string) error {
-	ctx, cancel := context.WithTimeout(context.Background(), readLimit)
+	ctx, cancel := context.WithTimeout(context.Background(), readDatabaseTimeout)
 	defer cancel()
-	return findDamage(name, exec.CommandContext(ctx, thisProgram, readDatabase, name))
+	return findDamage(name, exec.CommandContext(ctx, selfExecutable, readDatabaseCommand, name))
 }
 
 // findDamage runs the child process that reads the database. It reports damage only if the child exits on its own with
 // a non-zero status. The child may also fail to start, time out, or be killed for lack of memory. Such failures say
 // nothing about the database, so findDamage returns nil for them.
-func findDamage(name string, reader *exec.Cmd) error {
-	said, err := reader.CombinedOutput()
-	if ended, is := errors.AsType[*exec.ExitError](err); !is || !ended.Exited() {
+func findDamage(name string, cmd *exec.Cmd) error {
+	out, err := cmd.CombinedOutput()
+	if exitErr, ok := errors.AsType[*exec.ExitError](err); !ok || !exitErr.Exited() {
 		return nil
 	}
-	first, _, _ := strings.Cut(strings.TrimSpace(string(said)), "\n")
-	return fmt.Errorf("%s: %s", name, first)
+	firstLine, _, _ := strings.Cut(strings.TrimSpace(string(out)), "\n")
+	return fmt.Errorf("%s: %s", name, firstLine)
 }
 
 // runReadDatabase is the main function of the child process.
 func runReadDatabase(name string, stderr io.Writer) int {
 	if err := cluster.ReadDatabase(name); err != nil {
 		fmt.Fprintln(stderr, err)
-		return failed
+		return exitFailure
 	}
 	return exitSuccess
 }

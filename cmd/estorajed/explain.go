@@ -14,18 +14,18 @@ import (
 )
 
 // explain prints the nodes that are replicas of a key, and the state of each node's copy.
-func (v *view) explain(ctx context.Context, c client, address string, stdout io.Writer) error {
-	var at api.Placement
-	if err := c.get(ctx, address, "/_nodes/"+url.PathEscape(v.key)+"?copies=true", &at); err != nil {
+func (v *viewCommand) explain(ctx context.Context, c client, address string, stdout io.Writer) error {
+	var placement api.Placement
+	if err := c.get(ctx, address, "/_nodes/"+url.PathEscape(v.key)+"?copies=true", &placement); err != nil {
 		return err
 	}
 	if v.json {
-		return writeJSON(stdout, at)
+		return writeJSON(stdout, placement)
 	}
-	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring at epoch %d.\n\n", printable(v.key), at.Partition, at.Epoch)
+	fmt.Fprintf(stdout, "%s belongs to partition %d, according to the ring at epoch %d.\n\n", printable(v.key), placement.Partition, placement.Epoch)
 	table := tabwriter.NewWriter(stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tCOPY\tBYTES\tTYPE\tWRITTEN\tETAG")
-	for _, c := range at.Copies {
+	for _, c := range placement.Copies {
 		size := "-"
 		if c.State == "value" {
 			size = fmt.Sprint(c.Bytes)
@@ -36,13 +36,13 @@ func (v *view) explain(ctx context.Context, c client, address string, stdout io.
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	fmt.Fprintf(stdout, "\n%s%s\n", verdict(at.Copies), v.hint(at.Copies))
+	fmt.Fprintf(stdout, "\n%s%s\n", summarizeCopies(placement.Copies), v.keyHint(placement.Copies))
 	return nil
 }
 
-// hint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It returns ""
+// keyHint suggests the right key if the user seems to have typed a URL or a URL path instead of a key. It returns ""
 // unless every replica reports that it does not have the key.
-func (v *view) hint(copies []api.Copy) string {
+func (v *viewCommand) keyHint(copies []api.Copy) string {
 	if slices.ContainsFunc(copies, func(c api.Copy) bool { return c.State != "none" }) {
 		return ""
 	}
@@ -56,8 +56,8 @@ func (v *view) hint(copies []api.Copy) string {
 	return fmt.Sprintf(" Give the key without the server address or a leading slash: try estorajed explain %s", printable(k))
 }
 
-// verdict summarizes the state of a key's copies: whether they agree, and whether clients can read the key.
-func verdict(copies []api.Copy) string {
+// summarizeCopies summarizes the state of a key's copies: whether they agree, and whether clients can read the key.
+func summarizeCopies(copies []api.Copy) string {
 	states := map[[2]string]int{}
 	known := 0
 	for _, c := range copies {

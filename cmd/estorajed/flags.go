@@ -11,16 +11,16 @@ import (
 // packaging/README.md is generated from the table. So are the configuration file, manual page and completions in
 // packaging/deb.
 type flag struct {
-	name        string
-	hint        string // placeholder for the value in -help; "" marks a boolean flag
-	fallback    string // the default value, as text
-	unset       string // describes the default in -help if fallback is empty
-	description string
-	set         func(c *Config, text string) error
+	name         string
+	placeholder  string // placeholder for the value in -help; "" marks a boolean flag
+	defaultValue string // the default value, as text
+	defaultHelp  string // describes the default in -help if fallback is empty
+	description  string
+	set          func(c *Config, text string) error
 }
 
-// A group is a set of flags that -help shows together.
-type group struct {
+// A flagGroup is a set of flags that -help shows together.
+type flagGroup struct {
 	title string
 	flags []flag
 }
@@ -47,19 +47,19 @@ const (
 	maxPeriod     = 365 * day
 )
 
-// table returns all flags, in groups.
-func table() []group {
-	return []group{
+// flagGroups returns all flags, in groups.
+func flagGroups() []flagGroup {
+	return []flagGroup{
 		{"This node", []flag{
 			{
 				"name", "NAME", "", "the name stored in the data directory, else the host name",
 				"node name, unique in the cluster",
-				fieldSetter(optional(nodeName), func(c *Config) *string { return &c.Name }),
+				fieldSetter(optional(parseNodeName), func(c *Config) *string { return &c.Name }),
 			},
 			{
 				"dataPath", "FOLDER", "data", "",
 				"data directory: everything this node keeps",
-				fieldSetter(folder, func(c *Config) *string { return &c.DataPath }),
+				fieldSetter(parseFolder, func(c *Config) *string { return &c.DataPath }),
 			},
 			{
 				configFlag, "FILE", "", "none",
@@ -71,22 +71,22 @@ func table() []group {
 			{
 				"host", "HOST", "127.0.0.1", "",
 				"address or name that peers use to reach this node",
-				fieldSetter(reachableHost, func(c *Config) *string { return &c.Host }),
+				fieldSetter(parseReachableHost, func(c *Config) *string { return &c.Host }),
 			},
 			{
 				"port", "PORT", "8000", "",
 				"API port",
-				fieldSetter(port, func(c *Config) *int { return &c.Port }),
+				fieldSetter(parsePort, func(c *Config) *int { return &c.Port }),
 			},
 			{
 				"bind", "HOST", "", "-host if it is an IP address, else all interfaces",
 				"address to listen on, for all listeners; * is all interfaces",
-				fieldSetter(bindHost, func(c *Config) *string { return &c.Bind }),
+				fieldSetter(parseBindHost, func(c *Config) *string { return &c.Bind }),
 			},
 			{
 				"certs", "FOLDER", "", "none: plain text",
 				"folder with ca.crt, tls.crt and tls.key for TLS, from 'estorajed certs'; changed files are reloaded",
-				fieldSetter(optional(folder), func(c *Config) *string { return &c.Certificates }),
+				fieldSetter(optional(parseFolder), func(c *Config) *string { return &c.Certificates }),
 			},
 			{
 				"tls", "MODE", tlsRequired, "",
@@ -96,31 +96,31 @@ func table() []group {
 			{
 				"drain-delay", "TIME", "3s", "",
 				"on shutdown, how long /_ready returns 503 before the listener closes",
-				fieldSetter(inRange(duration, 0, maxDrainDelay), func(c *Config) *time.Duration { return &c.DrainDelay }),
+				fieldSetter(inRange(parseDuration, 0, maxDrainDelay), func(c *Config) *time.Duration { return &c.DrainDelay }),
 			},
 			{
 				"stall-timeout", "TIME", "10m", "",
 				"disconnect a client that transfers no data for this long; there is no minimum speed",
-				fieldSetter(inRange(duration, time.Second, day), func(c *Config) *time.Duration { return &c.StallTimeout }),
+				fieldSetter(inRange(parseDuration, time.Second, day), func(c *Config) *time.Duration { return &c.StallTimeout }),
 			},
 		}},
 		{"Access", []flag{
 			{
 				"token-file", "FILE", "", "none, so clients need no token",
 				"file of hashed client tokens, written by 'estorajed token'; reloaded when it changes",
-				fieldSetter(optional(file), func(c *Config) *string { return &c.TokenFile }),
+				fieldSetter(optional(parseFileName), func(c *Config) *string { return &c.TokenFile }),
 			},
 			{
 				"open-metrics", "", "false", "",
 				"/metrics needs no token",
-				fieldSetter(boolean, func(c *Config) *bool { return &c.OpenMetrics }),
+				fieldSetter(parseBool, func(c *Config) *bool { return &c.OpenMetrics }),
 			},
 		}},
 		{"Store", []flag{
 			{
 				"max-value-size", "SIZE", "64MiB", "",
 				"maximum size of a value, up to 1GiB; larger request bodies get 413",
-				fieldSetter(inRange(size, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
+				fieldSetter(inRange(parseSize, minValueSize, maxValueSize), func(c *Config) *int64 { return &c.MaxValueSize }),
 			},
 			{
 				"partitions", "N", "1024", "",
@@ -130,7 +130,7 @@ func table() []group {
 			{
 				"scrub-period", "TIME", "7d", "",
 				"every file is read and verified once per period",
-				fieldSetter(inRange(duration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
+				fieldSetter(inRange(parseDuration, time.Minute, maxPeriod), func(c *Config) *time.Duration { return &c.ScrubPeriod }),
 			},
 		}},
 		{"Logs and traces", []flag{
@@ -149,79 +149,79 @@ func table() []group {
 			{
 				"debug", "", "false", "",
 				"the same as -log-level debug",
-				fieldSetter(boolean, func(c *Config) *bool { return &c.debug }),
+				fieldSetter(parseBool, func(c *Config) *bool { return &c.debug }),
 			},
 			{
 				"trace-sample", "SHARE", "0.01", "",
 				"fraction of requests traced if the caller made no sampling decision, 0 to 1",
-				fieldSetter(inRange(decimal, 0, 1), func(c *Config) *float64 { return &c.TraceSample }),
+				fieldSetter(inRange(parseFloat, 0, 1), func(c *Config) *float64 { return &c.TraceSample }),
 			},
 			{
 				"otlp-endpoint", "URL", "", "none",
 				"where traces go: OTLP over gRPC if the port is 4317, else over HTTP; standard OTEL_* variables work too",
-				fieldSetter(optional(endpoint), func(c *Config) *string { return &c.OTLPEndpoint }),
+				fieldSetter(optional(parseEndpoint), func(c *Config) *string { return &c.OTLPEndpoint }),
 			},
 		}},
 		{"Cluster", []flag{
 			{
 				"initialCluster", "LIST", "", "this node alone",
 				"name=http://host:2380,... as in etcd; https:// enables TLS between nodes and needs -certs",
-				fieldSetter(members, func(c *Config) *[]Member { return &c.InitialCluster }),
+				fieldSetter(parseMembers, func(c *Config) *[]Member { return &c.InitialCluster }),
 			},
 			{
 				"add", "", "false", "",
 				"join the running cluster in -initialCluster and adopt its fixed settings; safe to leave set afterwards",
-				fieldSetter(boolean, func(c *Config) *bool { return &c.Add }),
+				fieldSetter(parseBool, func(c *Config) *bool { return &c.Add }),
 			},
 			{
 				"peer-port", "PORT", "9000", "",
 				"port that other nodes connect to",
-				fieldSetter(port, func(c *Config) *int { return &c.PeerPort }),
+				fieldSetter(parsePort, func(c *Config) *int { return &c.PeerPort }),
 			},
 			{
 				"admin-port", "PORT", "8999", "",
 				"port for commands like drain, on 127.0.0.1 (or on -host if it is loopback); the node can serve without it",
-				fieldSetter(port, func(c *Config) *int { return &c.AdminPort }),
+				fieldSetter(parsePort, func(c *Config) *int { return &c.AdminPort }),
 			},
 			{
 				"etcd-client-port", "PORT", "2379", "",
 				"port of the embedded etcd for its clients",
-				fieldSetter(port, func(c *Config) *int { return &c.EtcdClientPort }),
+				fieldSetter(parsePort, func(c *Config) *int { return &c.EtcdClientPort }),
 			},
 			{
 				"etcd-peer-port", "PORT", "2380", "",
 				"port of the embedded etcd for its peers",
-				fieldSetter(port, func(c *Config) *int { return &c.EtcdPeerPort }),
+				fieldSetter(parsePort, func(c *Config) *int { return &c.EtcdPeerPort }),
 			},
 			{
 				"replicas", "N", "3", "",
 				"copies of each key; fewer while there are fewer nodes; fixed when the cluster is created",
-				fieldSetter(inRange(integer, 1, ring.ReplicasMax), func(c *Config) *int { return &c.Replicas }),
+				fieldSetter(inRange(parseInt, 1, ring.ReplicasMax), func(c *Config) *int { return &c.Replicas }),
 			},
 			{
 				"max-voters", "N", "5", "",
 				"maximum number of nodes that run etcd; fixed when the cluster is created",
-				fieldSetter(inRange(integer, 1, maxVoters), func(c *Config) *int { return &c.MaxVoters }),
+				fieldSetter(inRange(parseInt, 1, maxVoters), func(c *Config) *int { return &c.MaxVoters }),
 			},
 			{
 				"zone", "NAME", "", "none",
 				"the node's failure domain: copies of a key go to different zones",
-				fieldSetter(optional(nodeName), func(c *Config) *string { return &c.Zone }),
+				fieldSetter(optional(parseNodeName), func(c *Config) *string { return &c.Zone }),
 			},
 			{
 				"weight", "NUMBER", "1", "",
 				"the node's share of the keys, relative to the other nodes' weights",
-				fieldSetter(weight, func(c *Config) *float64 { return &c.Weight }),
+				fieldSetter(parseWeight, func(c *Config) *float64 { return &c.Weight }),
 			},
 			{
 				"replace-after", "TIME", "15m", "",
 				"how long a node may be down before its partitions are copied elsewhere, if enough nodes remain; 0 means never",
-				fieldSetter(inRange(duration, 0, maxPeriod), func(c *Config) *time.Duration { return &c.ReplaceAfter }),
+				fieldSetter(inRange(parseDuration, 0, maxPeriod), func(c *Config) *time.Duration { return &c.ReplaceAfter }),
 			},
 			{
 				"drain-on-stop", "", "false", "",
 				"move the node's partitions to other nodes before it stops; it gets its share back when it restarts",
-				fieldSetter(boolean, func(c *Config) *bool { return &c.DrainOnStop }),
+				fieldSetter(parseBool, func(c *Config) *bool { return &c.DrainOnStop }),
 			},
 		}},
 	}
@@ -230,7 +230,7 @@ func table() []group {
 // allFlags returns the table without its groups.
 func allFlags() []flag {
 	var all []flag
-	for _, g := range table() {
+	for _, g := range flagGroups() {
 		all = append(all, g.flags...)
 	}
 	return all

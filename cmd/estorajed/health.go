@@ -17,17 +17,17 @@ const healthTimeout = 2 * time.Second
 
 // health checks whether the node that c describes is ready. It prints the answer in one line and returns the exit code.
 func health(ctx context.Context, c Config, stdout, stderr io.Writer) int {
-	said, err := askReady(ctx, c)
+	message, err := fetchReadiness(ctx, c)
 	if err != nil {
 		fmt.Fprintf(stderr, "estorajed: %v\n", err)
-		return failed
+		return exitFailure
 	}
-	fmt.Fprintln(stdout, said)
+	fmt.Fprintln(stdout, message)
 	return exitSuccess
 }
 
-// askReady returns the answer of /_ready: "ready", followed by any problems that the node reports.
-func askReady(ctx context.Context, c Config) (string, error) {
+// fetchReadiness returns the answer of /_ready: "ready", followed by any problems that the node reports.
+func fetchReadiness(ctx context.Context, c Config) (string, error) {
 	address, err := c.targetAddress()
 	if err != nil {
 		return "", err
@@ -36,19 +36,19 @@ func askReady(ctx context.Context, c Config) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	status, body, err := client.ask(ctx, http.MethodGet, address, "/_ready", healthTimeout)
+	status, body, err := client.request(ctx, http.MethodGet, address, "/_ready", healthTimeout)
 	if err != nil {
 		return "", err
 	}
-	var answer struct{ Status, Trouble, Error string }
-	err = json.Unmarshal(body, &answer)
+	var resp struct{ Status, Trouble, Error string }
+	err = json.Unmarshal(body, &resp)
 	switch {
-	case err != nil || answer.Status == "" && answer.Error == "":
+	case err != nil || resp.Status == "" && resp.Error == "":
 		return "", fmt.Errorf("the server on %s is not estorajed (%d %s)", address, status, http.StatusText(status))
 	case status != http.StatusOK:
-		return "", errors.New(printable(cmp.Or(answer.Error, answer.Status)))
-	case answer.Trouble != "":
-		return printable(answer.Status + "; " + answer.Trouble), nil
+		return "", errors.New(printable(cmp.Or(resp.Error, resp.Status)))
+	case resp.Trouble != "":
+		return printable(resp.Status + "; " + resp.Trouble), nil
 	}
-	return printable(answer.Status), nil
+	return printable(resp.Status), nil
 }

@@ -21,10 +21,10 @@ func TestHealthReportsWhetherTheNodeServes(t *testing.T) {
 	}{
 		{"ready", 200, `{"status":"ready"}`, exitSuccess, "ready\n", ""},
 		{"ready with a warning", 200, `{"status":"ready","trouble":"etcd has no quorum"}`, exitSuccess, "ready; etcd has no quorum\n", ""},
-		{"not ready", 503, `{"error":"not ready: waiting for node_2","trace_id":"1"}`, failed, "", "estorajed: not ready: waiting for node_2\n"},
-		{"control characters are replaced", 503, `{"error":"a\n\u001b[2Jb"}`, failed, "", "estorajed: a  [2Jb\n"},
-		{"another service answers", 200, `<html>`, failed, "", "is not estorajed (200 OK)\n"},
-		{"another service redirects", 302, ``, failed, "", "is not estorajed (302 Found)\n"},
+		{"not ready", 503, `{"error":"not ready: waiting for node_2","trace_id":"1"}`, exitFailure, "", "estorajed: not ready: waiting for node_2\n"},
+		{"control characters are replaced", 503, `{"error":"a\n\u001b[2Jb"}`, exitFailure, "", "estorajed: a  [2Jb\n"},
+		{"another service answers", 200, `<html>`, exitFailure, "", "is not estorajed (200 OK)\n"},
+		{"another service redirects", 302, ``, exitFailure, "", "is not estorajed (302 Found)\n"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -56,8 +56,8 @@ func TestHealthReportsThatNoNodeRuns(t *testing.T) {
 	_, port, _ := net.SplitHostPort(address)
 	var stdout, stderr strings.Builder
 	code := run(t.Context(), []string{"health", "-port", port}, nil, &stdout, &stderr)
-	if want := "estorajed: no node answers on " + address + ": "; code != failed || stdout.Len() > 0 || !strings.HasPrefix(stderr.String(), want) {
-		t.Errorf("exit code %d, stdout %q, stderr %q; want %d and %q", code, stdout.String(), stderr.String(), failed, want)
+	if want := "estorajed: no node answers on " + address + ": "; code != exitFailure || stdout.Len() > 0 || !strings.HasPrefix(stderr.String(), want) {
+		t.Errorf("exit code %d, stdout %q, stderr %q; want %d and %q", code, stdout.String(), stderr.String(), exitFailure, want)
 	}
 }
 
@@ -72,7 +72,7 @@ func TestHealthUsesTheAddressOfTheNode(t *testing.T) {
 		{"-bind ::", "[::1]:8000"},
 		{"-name a -initialCluster a=http://10.0.0.1:2380", "10.0.0.1:8000"},
 	} {
-		c, err := Parse(append([]string{"health"}, words(tc.line)...), nil, files{}.read)
+		c, err := Parse(append([]string{"health"}, splitArgs(tc.line)...), nil, fakeFiles{}.read)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -83,7 +83,7 @@ func TestHealthUsesTheAddressOfTheNode(t *testing.T) {
 }
 
 func TestClientCommandsReadTheInstalledConfiguration(t *testing.T) {
-	installed := files{installedConfig: "host: 10.0.0.7\nport: 8001\n", "other": "host: 10.0.0.8\n"}
+	installed := fakeFiles{installedConfig: "host: 10.0.0.7\nport: 8001\n", "other": "host: 10.0.0.8\n"}
 	for _, tc := range []struct{ line, want string }{
 		{"health", "10.0.0.7:8001"},
 		{"health -port 9", "127.0.0.1:9"}, // -port selects another node, so the installed file is ignored
@@ -91,7 +91,7 @@ func TestClientCommandsReadTheInstalledConfiguration(t *testing.T) {
 		{"check-config", "127.0.0.1:8000"},
 		{"", "127.0.0.1:8000"}, // a node that is started by hand does not use the package's file
 	} {
-		c, err := Parse(words(tc.line), nil, installed.read)
+		c, err := Parse(splitArgs(tc.line), nil, installed.read)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -102,7 +102,7 @@ func TestClientCommandsReadTheInstalledConfiguration(t *testing.T) {
 }
 
 func TestUnreadableInstalledConfigurationIsAnError(t *testing.T) {
-	_, err := Parse(words("health"), nil, func(string) ([]byte, error) { return nil, fs.ErrPermission })
+	_, err := Parse(splitArgs("health"), nil, func(string) ([]byte, error) { return nil, fs.ErrPermission })
 	if err == nil || err.Error() != "-config "+installedConfig+": permission denied" {
 		t.Error(err)
 	}

@@ -20,25 +20,25 @@ type Member struct {
 	TLS  bool
 }
 
-// members parses a list in etcd's format: name=http://host:port,... The scheme https:// selects TLS between nodes.
+// parseMembers parses a list in etcd's format: name=http://host:port,... The scheme https:// selects TLS between nodes.
 // Names and addresses must be unique. Spaces, line breaks and superfluous commas are ignored.
-func members(text string) ([]Member, error) {
+func parseMembers(text string) ([]Member, error) {
 	var list []Member
 	text = regexp.MustCompile(`\s*=\s*`).ReplaceAllString(text, "=")
 	for _, part := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || r == ';' || unicode.IsSpace(r) }) {
-		m, err := member(part)
+		m, err := parseMember(part)
 		if err != nil {
 			return nil, err
 		}
-		for _, o := range list {
-			if o.Name == m.Name {
+		for _, other := range list {
+			if other.Name == m.Name {
 				return nil, fmt.Errorf("node %q is listed twice", m.Name)
 			}
-			if o.TLS != m.TLS {
-				return nil, fmt.Errorf("nodes %q and %q mix http:// and https://: give all nodes the same scheme", o.Name, m.Name)
+			if other.TLS != m.TLS {
+				return nil, fmt.Errorf("nodes %q and %q mix http:// and https://: give all nodes the same scheme", other.Name, m.Name)
 			}
-			if o.Host == m.Host && o.Port == m.Port {
-				return nil, fmt.Errorf("nodes %q and %q have the same address, %s: give each its own", o.Name, m.Name, net.JoinHostPort(m.Host, strconv.Itoa(m.Port)))
+			if other.Host == m.Host && other.Port == m.Port {
+				return nil, fmt.Errorf("nodes %q and %q have the same address, %s: give each its own", other.Name, m.Name, net.JoinHostPort(m.Host, strconv.Itoa(m.Port)))
 			}
 		}
 		list = append(list, m)
@@ -49,15 +49,15 @@ func members(text string) ([]Member, error) {
 	return list, nil
 }
 
-// etcdPort is etcd's default peer port.
-const etcdPort = "2380"
+// defaultEtcdPeerPort is etcd's default peer port.
+const defaultEtcdPeerPort = "2380"
 
-func member(part string) (Member, error) {
+func parseMember(part string) (Member, error) {
 	name, url, found := strings.Cut(part, "=")
 	if !found {
 		return Member{}, fmt.Errorf("%s: write name=http://host:2380, with commas between nodes", quoteValue(part))
 	}
-	if _, err := nodeName(name); err != nil {
+	if _, err := parseNodeName(name); err != nil {
 		return Member{}, fmt.Errorf("%s: %w", quoteValue(part), err)
 	}
 	scheme, rest, found := strings.Cut(url, "://")
@@ -65,19 +65,19 @@ func member(part string) (Member, error) {
 		scheme, rest = "", url
 	}
 	rest = strings.TrimSuffix(rest, "/")
-	h, p, err := hostPort(rest)
-	if _, bare := host(strings.Trim(rest, "[]")); err != nil && bare == nil && !strings.HasSuffix(rest, ":") {
-		rest = net.JoinHostPort(strings.Trim(rest, "[]"), etcdPort) // only the port is missing
+	h, p, err := parseHostPort(rest)
+	if _, hostErr := parseHost(strings.Trim(rest, "[]")); err != nil && hostErr == nil && !strings.HasSuffix(rest, ":") {
+		rest = net.JoinHostPort(strings.Trim(rest, "[]"), defaultEtcdPeerPort) // only the port is missing
 		err = fmt.Errorf("write %s=http://%s", name, rest)
 	}
-	secured := strings.EqualFold(scheme, "https")
+	useTLS := strings.EqualFold(scheme, "https")
 	switch {
-	case !secured && !strings.EqualFold(scheme, "http"):
+	case !useTLS && !strings.EqualFold(scheme, "http"):
 		return Member{}, fmt.Errorf("%s: the address must begin with http://: write %s=http://%s", quoteValue(part), name, rest)
 	case err != nil:
 		return Member{}, fmt.Errorf("%s: %w", quoteValue(part), err)
 	}
-	return Member{Name: name, Host: h, Port: p, TLS: secured}, nil
+	return Member{Name: name, Host: h, Port: p, TLS: useTLS}, nil
 }
 
 // applyInitialCluster takes etcd's peer port from this node's entry in -initialCluster. If -host is not set, the host
@@ -90,12 +90,12 @@ func (c *Config) applyInitialCluster() error {
 	if self.Name == "" {
 		return c.setting("initialCluster").wrapError(fmt.Errorf("does not name this node, %q: add it to the list, or set -name to this node's name in the list", c.Name))
 	}
-	if host := c.setting("host"); host.rank == byDefault {
+	if host := c.setting("host"); host.rank == rankDefault {
 		c.Host, host.Text, host.From = self.Host, self.Host, "-initialCluster"
 		c.derive()
 	}
 	switch etcd := c.setting("etcd-peer-port"); {
-	case etcd.rank == byDefault:
+	case etcd.rank == rankDefault:
 		c.EtcdPeerPort, etcd.Text, etcd.From = self.Port, strconv.Itoa(self.Port), "-initialCluster"
 	case c.EtcdPeerPort != self.Port:
 		return etcd.wrapError(fmt.Errorf("-initialCluster sets this node's etcd peer port to %d: use the same port in both flags", self.Port))
@@ -127,7 +127,7 @@ func (c Config) checkAdd() error {
 // clusterSetting resolves the named cluster-wide setting. If -add is set and the user has not configured the setting, it
 // returns 0, which makes the node adopt the cluster's setting. Otherwise it returns value unchanged.
 func (c Config) clusterSetting(name string, value int) int {
-	if c.Add && c.setting(name).rank == byDefault {
+	if c.Add && c.setting(name).rank == rankDefault {
 		return 0
 	}
 	return value

@@ -30,7 +30,7 @@ func TestMembers(t *testing.T) {
 		{"n1=http://0.0.0.0:2380", "! n1=http://0.0.0.0:2380: nobody can connect to this address; to listen on all interfaces use -bind"},
 		{"n1=http://a:2380/path", "! n1=http://a:2380/path: a port is a number from 1 to 65535"},
 	} {
-		list, err := members(tc.text)
+		list, err := parseMembers(tc.text)
 		got := fmt.Sprint(list)
 		if err != nil {
 			got = "! " + err.Error()
@@ -50,7 +50,7 @@ func TestBindFollowsInitialCluster(t *testing.T) {
 		"-name n1 -initialCluster n1=http://10.1.2.3:2380 -bind=127.0.0.1":   "127.0.0.1",
 		"-name n1 -initialCluster n1=http://10.1.2.3:2380 -bind= -port 8001": "10.1.2.3",
 	} {
-		c, err := Parse(words(line), nil, files{}.read)
+		c, err := Parse(splitArgs(line), nil, fakeFiles{}.read)
 		if err != nil || c.Bind != want {
 			t.Errorf("Parse(%s): listens on %q, %v; want %q", line, c.Bind, err, want)
 		}
@@ -68,7 +68,7 @@ func TestHostAndPeerPortFollowInitialCluster(t *testing.T) {
 		"-name n4 -initialCluster n1=http://a:1":                 `-initialCluster n1=http://a:1: does not name this node, "n4": add it to the list, or set -name to this node's name in the list`,
 		"-add -initialCluster n1=http://a:1":                     "-add true: -initialCluster must list this node and at least one node of the cluster to join",
 	} {
-		c, err := Parse(words(line), nil, files{}.read)
+		c, err := Parse(splitArgs(line), nil, fakeFiles{}.read)
 		got := fmt.Sprint(c.Host, " ", c.EtcdPeerPort)
 		if err != nil {
 			got = err.Error()
@@ -84,23 +84,23 @@ func FuzzMembers(f *testing.F) {
 	f.Add("n1=https://a:2380")
 	f.Add("n1 = a,;\n=")
 	f.Fuzz(func(t *testing.T, text string) {
-		list, err := members(text)
+		list, err := parseMembers(text)
 		if err != nil {
 			if strings.Contains(err.Error(), "\n") {
 				t.Errorf("error %q has several lines, want one", err)
 			}
 			return
 		}
-		var again []string
+		var formatted []string
 		for _, m := range list {
 			scheme := "http"
 			if m.TLS {
 				scheme = "https"
 			}
-			again = append(again, fmt.Sprintf("%s=%s://%s", m.Name, scheme, net.JoinHostPort(m.Host, strconv.Itoa(m.Port))))
+			formatted = append(formatted, fmt.Sprintf("%s=%s://%s", m.Name, scheme, net.JoinHostPort(m.Host, strconv.Itoa(m.Port))))
 		}
-		if same, err := members(strings.Join(again, ",")); err != nil || !slices.Equal(same, list) {
-			t.Errorf("members(%q) = %v, but formatting and parsing that list gives %v, %v", text, list, same, err)
+		if reparsed, err := parseMembers(strings.Join(formatted, ",")); err != nil || !slices.Equal(reparsed, list) {
+			t.Errorf("members(%q) = %v, but formatting and parsing that list gives %v, %v", text, list, reparsed, err)
 		}
 	})
 }

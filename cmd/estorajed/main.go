@@ -34,97 +34,97 @@ func main() {
 // Exit codes.
 const (
 	exitSuccess = 0
-	failed      = 1 // an error occurred at run time
+	exitFailure = 1 // an error occurred at run time
 	exitUsage   = 2 // the command or configuration is invalid; nothing was started
 	exitRemoved = 3 // the node is no longer a member of its cluster, so restarting it will not help
 )
 
 // run is the whole program. It returns the exit code.
 func run(ctx context.Context, args, environ []string, stdout, stderr io.Writer) int {
-	if len(args) == 2 && args[0] == readDatabase {
+	if len(args) == 2 && args[0] == readDatabaseCommand {
 		return runReadDatabase(args[1], stderr)
 	}
-	args, show, err := parseView(args)
+	args, viewCmd, err := parseView(args)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
-	args, change, err := parseChange(args)
+	args, changeCmd, err := parseChange(args)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
-	args, grant, err := parseGrant(args)
+	args, tokenCmd, err := parseToken(args)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
-	args, rescue, err := parseRescue(args)
+	args, rescueCmd, err := parseRescue(args)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
-	args, certs, err := parseCerts(args)
+	args, certsCmd, err := parseCerts(args)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	config, err := Parse(args, environ, readConfigFile)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	switch config.Command {
 	case Help:
 		writeHelp(stdout)
 		return exitSuccess
 	case Version:
-		fmt.Fprintln(stdout, thisBuild())
+		fmt.Fprintln(stdout, currentBuild())
 		return exitSuccess
 	}
-	if config, err = config.withPaths(lookup(environ)); err != nil {
-		return refuse(stderr, err)
+	if config, err = config.withPaths(envLookup(environ)); err != nil {
+		return failUsage(stderr, err)
 	}
-	if certs != nil {
-		return certs.run(config, stdout, stderr)
+	if certsCmd != nil {
+		return certsCmd.run(config, stdout, stderr)
 	}
-	if rescue != nil {
-		return rescue.run(ctx, config, stdout, stderr)
+	if rescueCmd != nil {
+		return rescueCmd.run(ctx, config, stdout, stderr)
 	}
 	switch config.Command {
 	case CheckConfig:
 		if err := config.checkSecrets(stdout); err != nil {
-			return refuse(stderr, err)
+			return failUsage(stderr, err)
 		}
 		writeConfig(stdout, config)
-		for _, n := range config.notes(lookup(environ)) {
+		for _, n := range config.notes(envLookup(environ)) {
 			fmt.Fprintf(stdout, "# %s: %s\n", n.Setting, n.Why)
 		}
 		return exitSuccess
 	case Health:
-		if show != nil {
-			return show.print(ctx, config, stdout, stderr)
+		if viewCmd != nil {
+			return viewCmd.run(ctx, config, stdout, stderr)
 		}
-		if grant != nil {
-			return grant.add(config, stdout, stderr)
+		if tokenCmd != nil {
+			return tokenCmd.run(config, stdout, stderr)
 		}
-		if change != nil {
-			return change.send(ctx, config, stdout, stderr)
+		if changeCmd != nil {
+			return changeCmd.run(ctx, config, stdout, stderr)
 		}
 		return health(ctx, config, stdout, stderr)
 	case Load:
 		return load(ctx, config, stdout, stderr)
 	}
-	read := func() (Config, error) {
-		again, err := Parse(args, environ, readConfigFile)
+	readConfig := func() (Config, error) {
+		reloaded, err := Parse(args, environ, readConfigFile)
 		if err != nil {
 			return Config{}, err
 		}
-		return again.withPaths(lookup(environ))
+		return reloaded.withPaths(envLookup(environ))
 	}
-	return serve(ctx, config, read, environ, stdout, stderr)
+	return serve(ctx, config, readConfig, environ, stdout, stderr)
 }
 
 // checkSecrets reads the tokens and the certificates as the node would. If the user running the command has no
 // permission to read a file, checkSecrets prints a note and skips that file.
 func (c Config) checkSecrets(stdout io.Writer) error {
-	_, tokens := c.tokens()
-	_, certificates := c.certificates()
-	for path, err := range map[string]error{c.TokenFile: tokens, filepath.Join(c.Certificates, "tls.key"): certificates} {
+	_, tokensErr := c.tokens()
+	_, certsErr := c.certificates()
+	for path, err := range map[string]error{c.TokenFile: tokensErr, filepath.Join(c.Certificates, "tls.key"): certsErr} {
 		switch {
 		case err == nil:
 		case unix.Access(path, unix.R_OK) == unix.EACCES:

@@ -7,37 +7,37 @@ import (
 )
 
 // manPage returns the manual page estorajed(8), written with the man(7) macros.
-func manPage(groups []group) string {
-	var synopsis, meanings, options strings.Builder
+func manPage(groups []flagGroup) string {
+	var synopsis, descriptions, options strings.Builder
 	for _, c := range commands() {
-		fmt.Fprintf(&synopsis, ".br\n.B estorajed %s\n%s\n", roff(c.name), roff(c.usage))
-		fmt.Fprintf(&meanings, ".TP\n.B %s\n%s\n", roff(c.name), roff(c.meaning))
+		fmt.Fprintf(&synopsis, ".br\n.B estorajed %s\n%s\n", roffText(c.name), roffText(c.usage))
+		fmt.Fprintf(&descriptions, ".TP\n.B %s\n%s\n", roffText(c.name), roffText(c.description))
 	}
 	for _, g := range groups {
-		fmt.Fprintf(&options, ".SS %s\n", roff(g.title))
+		fmt.Fprintf(&options, ".SS %s\n", roffText(g.title))
 		for _, f := range g.flags {
 			value := ""
-			if f.hint != "" {
-				value = ` \fI` + roff(f.hint) + `\fP`
+			if f.placeholder != "" {
+				value = ` \fI` + roffText(f.placeholder) + `\fP`
 			}
-			fmt.Fprintf(&options, ".TP\n\\fB%s\\fP%s\n%s\n", roff("-"+f.name), value, roff(f.described()))
+			fmt.Fprintf(&options, ".TP\n\\fB%s\\fP%s\n%s\n", roffText("-"+f.name), value, roffText(f.helpLine()))
 		}
 	}
-	return fmt.Sprintf(manText, synopsis.String(), meanings.String(), options.String())
+	return fmt.Sprintf(manPageFormat, synopsis.String(), descriptions.String(), options.String())
 }
 
-// described returns the flag's help text and default, on one line.
-func (f flag) described() string {
-	return fmt.Sprintf("%s (default: %s)", f.description, cmp.Or(f.unset, f.fallback))
+// helpLine returns the flag's help text and default, on one line.
+func (f flag) helpLine() string {
+	return fmt.Sprintf("%s (default: %s)", f.description, cmp.Or(f.defaultHelp, f.defaultValue))
 }
 
-// roff escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc recommends.
-func roff(text string) string {
+// roffText escapes text so that the manual page shows it literally. It wraps lines at the length that mandoc recommends.
+func roffText(text string) string {
 	const width = 80
 	var b strings.Builder
 	length := 0
 	for word := range strings.FieldsSeq(text) {
-		word = escaped(word)
+		word = roffEscape(word)
 		if length > 0 && length+1+len(word) > width {
 			b.WriteByte('\n')
 			length = 0
@@ -51,7 +51,7 @@ func roff(text string) string {
 	return b.String()
 }
 
-func escaped(word string) string {
+func roffEscape(word string) string {
 	var b strings.Builder
 	if strings.HasPrefix(word, ".") {
 		b.WriteString(`\&`) // an unescaped dot at the start of a line would invoke a macro
@@ -69,9 +69,9 @@ func escaped(word string) string {
 	return b.String()
 }
 
-// manText is the format string of the manual page. Its three verbs take the synopsis of the commands, their
+// manPageFormat is the format string of the manual page. Its three verbs take the synopsis of the commands, their
 // descriptions, and the options. The date in the .TH line is the date of the page's last change.
-const manText = `.\" Written by 'make rewrite'.
+const manPageFormat = `.\" Written by 'make rewrite'.
 .TH ESTORAJED 8 2026-12-18 estorajed "System Manager's Manual"
 .SH NAME
 estorajed \- key\-value store over HTTP, on one machine or several

@@ -11,15 +11,15 @@ type Note struct{ Setting, Why string }
 
 // notes lists settings that have no effect or may surprise the user. They are not errors.
 func (c Config) notes(getenv func(string) string) (list []Note) {
-	note := func(name, why string) { list = append(list, Note{"-" + name, why}) }
+	note := func(name, reason string) { list = append(list, Note{"-" + name, reason}) }
 	changed := func(name string) bool {
-		f, _ := flagNamed(name)
+		f, _ := lookupFlag(name)
 		s := c.setting(name)
-		return s.rank != byDefault && s.Text != f.fallback
+		return s.rank != rankDefault && s.Text != f.defaultValue
 	}
-	if c.literal {
-		where, _ := filepath.Abs(c.DataPath)
-		note("dataPath", "the path is not expanded, because a folder with this literal name holds a node's data: "+where)
+	if c.literalDataPath {
+		absPath, _ := filepath.Abs(c.DataPath)
+		note("dataPath", "the path is not expanded, because a folder with this literal name holds a node's data: "+absPath)
 	}
 	for _, s := range c.Settings {
 		if s.overridden != "" {
@@ -46,13 +46,13 @@ func (c Config) notes(getenv func(string) string) (list []Note) {
 // unreachableMembers warns if -initialCluster mixes loopback addresses with other addresses. Nodes on other machines
 // cannot reach a loopback address.
 func (c Config) unreachableMembers() []Note {
-	inside, example := 0, ""
+	loopbacks, example := 0, ""
 	for _, m := range c.InitialCluster {
 		if a, err := netip.ParseAddr(m.Host); err == nil && a.IsLoopback() || m.Host == "localhost" {
-			inside, example = inside+1, m.Name+" on "+m.Host
+			loopbacks, example = loopbacks+1, m.Name+" on "+m.Host
 		}
 	}
-	if inside == 0 || inside == len(c.InitialCluster) {
+	if loopbacks == 0 || loopbacks == len(c.InitialCluster) {
 		return nil
 	}
 	return []Note{{"-initialCluster", "no other machine can reach " + example + ": give the address that other nodes use to reach it"}}

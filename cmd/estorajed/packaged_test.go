@@ -16,10 +16,10 @@ const packagedPath = "../../packaging/deb/"
 
 func TestPackagedFilesMatchTheCode(t *testing.T) {
 	for name, want := range map[string]string{
-		"estorajed.yaml":  exampleConfig(table()),
-		"estorajed.8":     manPage(table()),
-		"completion.bash": bashCompletion(table()),
-		"completion.zsh":  zshCompletion(table()),
+		"estorajed.yaml":  exampleConfig(flagGroups()),
+		"estorajed.8":     manPage(flagGroups()),
+		"completion.bash": bashCompletion(flagGroups()),
+		"completion.zsh":  zshCompletion(flagGroups()),
 	} {
 		if *rewrite {
 			if err := os.WriteFile(packagedPath+name, []byte(want), 0o644); err != nil {
@@ -35,9 +35,9 @@ func TestPackagedFilesMatchTheCode(t *testing.T) {
 
 // A command is a subcommand of estorajed, such as status.
 type command struct {
-	name    string
-	usage   string // synopsis of the command's arguments
-	meaning string
+	name        string
+	usage       string // synopsis of the command's arguments
+	description string
 }
 
 // commands extracts the subcommands from the help text, the only place that lists them all.
@@ -52,7 +52,7 @@ func commands() (list []command) {
 
 // exampleConfig returns the file that the Debian package installs as /etc/estorajed/estorajed.yaml. Explanations start
 // with "# ". Commented-out settings start with "#" and no space.
-func exampleConfig(groups []group) string {
+func exampleConfig(groups []flagGroup) string {
 	var b strings.Builder
 	b.WriteString(`# Configuration of estorajed, see estorajed(8). Commented-out settings show their defaults; remove the '#' to set one.
 #
@@ -75,77 +75,77 @@ func exampleConfig(groups []group) string {
 #     [Service]
 #     ReadWritePaths=/srv/estorajed
 dataPath: /var/lib/estorajed
-`, f.described())
+`, f.helpLine())
 			default:
-				fmt.Fprintf(&b, "\n# %s\n#%s: %s\n", f.described(), f.name, yamlText(f.fallback))
+				fmt.Fprintf(&b, "\n# %s\n#%s: %s\n", f.helpLine(), f.name, yamlScalar(f.defaultValue))
 			}
 		}
 	}
 	return b.String()
 }
 
-// allOn returns the example configuration with every setting uncommented.
-func allOn(example string) string {
+// uncommentAll returns the example configuration with every setting uncommented.
+func uncommentAll(example string) string {
 	return regexp.MustCompile(`(?m)^#([A-Za-z])`).ReplaceAllString(example, "$1")
 }
 
 func TestTheExampleConfigurationShowsTheDefaults(t *testing.T) {
-	want, err := Parse(words("-dataPath /var/lib/estorajed"), nil, files{}.read)
+	want, err := Parse(splitArgs("-dataPath /var/lib/estorajed"), nil, fakeFiles{}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
-	example := exampleConfig(table())
-	for what, text := range map[string]string{"unchanged": example, "all settings uncommented": allOn(example)} {
-		got, err := Parse(words("-config c.yml"), nil, files{"c.yml": text}.read)
+	example := exampleConfig(flagGroups())
+	for name, text := range map[string]string{"unchanged": example, "all settings uncommented": uncommentAll(example)} {
+		got, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": text}.read)
 		if err != nil {
-			t.Errorf("%s: %v", what, err)
+			t.Errorf("%s: %v", name, err)
 			continue
 		}
 		if diff := cmp.Diff(want, got, ignoreSettings()...); diff != "" {
-			t.Errorf("%s (-want +got):\n%s", what, diff)
+			t.Errorf("%s (-want +got):\n%s", name, diff)
 		}
-		if notes := got.notes(lookup(nil)); len(notes) > 0 {
-			t.Errorf("%s: got warnings %v, want none", what, notes)
+		if notes := got.notes(envLookup(nil)); len(notes) > 0 {
+			t.Errorf("%s: got warnings %v, want none", name, notes)
 		}
 	}
 	for _, f := range allFlags() {
-		if f.name != configFlag && !strings.Contains("\n"+allOn(example), "\n"+f.name+": ") {
+		if f.name != configFlag && !strings.Contains("\n"+uncommentAll(example), "\n"+f.name+": ") {
 			t.Errorf("setting %s is missing from the example", f.name)
 		}
 	}
 }
 
-// awkward returns a flag table whose defaults and help texts are full of characters that are special in roff, YAML and
+// specialCharFlags returns a flag table whose defaults and help texts are full of characters that are special in roff, YAML and
 // shells.
-func awkward() []group {
-	random := rand.New(rand.NewPCG(1, 2))
+func specialCharFlags() []flagGroup {
+	rng := rand.New(rand.NewPCG(1, 2))
 	text := func() string {
 		special := []rune(`'"\.-#:%$!*~^` + "`" + `()[]{}<>|;,=&@?/+ né–`)
-		word := make([]rune, 1+random.IntN(12))
+		word := make([]rune, 1+rng.IntN(12))
 		for i := range word {
-			word[i] = special[random.IntN(len(special))]
+			word[i] = special[rng.IntN(len(special))]
 		}
 		return string(word)
 	}
-	g := group{title: "Awkward"}
-	anything := func(*Config, string) error { return nil }
+	g := flagGroup{title: "Awkward"}
+	acceptAny := func(*Config, string) error { return nil }
 	for i := range 300 {
-		g.flags = append(g.flags, flag{name: fmt.Sprintf("f%d", i), hint: "X", fallback: text(), description: text(), set: anything})
+		g.flags = append(g.flags, flag{name: fmt.Sprintf("f%d", i), placeholder: "X", defaultValue: text(), description: text(), set: acceptAny})
 	}
-	return []group{g}
+	return []flagGroup{g}
 }
 
 func TestExampleConfigEscapesYAML(t *testing.T) {
-	example := exampleConfig(awkward())
+	example := exampleConfig(specialCharFlags())
 	var got map[string]string
-	if err := yaml.Unmarshal([]byte(allOn(example)), &got); err != nil {
+	if err := yaml.Unmarshal([]byte(uncommentAll(example)), &got); err != nil {
 		t.Fatal(err)
 	}
-	for _, f := range awkward()[0].flags {
-		if got[f.name] != f.fallback {
-			t.Errorf("default %q became %q", f.fallback, got[f.name])
+	for _, f := range specialCharFlags()[0].flags {
+		if got[f.name] != f.defaultValue {
+			t.Errorf("default %q became %q", f.defaultValue, got[f.name])
 		}
-		if !strings.Contains(example, "\n# "+f.described()+"\n") {
+		if !strings.Contains(example, "\n# "+f.helpLine()+"\n") {
 			t.Errorf("help text %q is missing from the example", f.description)
 		}
 	}

@@ -34,16 +34,16 @@ func (c Config) withPaths(getenv func(string) string) (Config, error) {
 // -dataPath=~/x alone. If the unexpanded path already holds a node's data, it is used as it is.
 func (c Config) withDataPath(getenv func(string) string) (Config, error) {
 	c.Settings = slices.Clone(c.Settings)
-	data := c.setting("dataPath")
+	setting := c.setting("dataPath")
 	path, err := expandPath(c.DataPath, getenv)
-	if _, missing := os.Stat(filepath.Join(c.DataPath, "lock")); missing == nil { // nodes create this file at startup
-		c.literal = path != c.DataPath
+	if _, statErr := os.Stat(filepath.Join(c.DataPath, "lock")); statErr == nil { // nodes create this file at startup
+		c.literalDataPath = path != c.DataPath
 		return c, nil
 	}
 	if err != nil {
-		return Config{}, data.wrapError(err)
+		return Config{}, setting.wrapError(err)
 	}
-	c.DataPath, data.Text = path, path
+	c.DataPath, setting.Text = path, path
 	return c, nil
 }
 
@@ -53,20 +53,20 @@ func expandPath(path string, getenv func(string) string) (string, error) {
 	if path == "" {
 		return "", fmt.Errorf("not a path")
 	}
-	if rest, home := strings.CutPrefix(path, "~"); home {
-		name, below, _ := strings.Cut(rest, "/")
+	if rest, hasTilde := strings.CutPrefix(path, "~"); hasTilde {
+		name, subpath, _ := strings.Cut(rest, "/")
 		folder := getenv("HOME")
 		if name != "" {
-			who, err := user.Lookup(name)
+			u, err := user.Lookup(name)
 			if err != nil {
 				return "", fmt.Errorf("there is no user %s here; write the whole path, or ./%s for a folder of that name", quoteValue(name), path)
 			}
-			folder = who.HomeDir
+			folder = u.HomeDir
 		}
 		if folder == "" {
 			return "", fmt.Errorf("~ stands for HOME, which is not set: write the whole path")
 		}
-		path = filepath.Join(folder, below)
+		path = filepath.Join(folder, subpath)
 	}
 	unset := ""
 	path = regexp.MustCompile(`\$(\w+|\{\w+\})`).ReplaceAllStringFunc(path, func(variable string) string {

@@ -14,15 +14,15 @@ import (
 
 // The pages that the tests compare with the code.
 const (
-	root       = "../../"
-	firstPage  = root + "README.md"
-	manualPage = root + "packaging/README.md"
-	codePage   = root + "internal/README.md"
+	root            = "../../"
+	rootReadme      = root + "README.md"
+	packagingReadme = root + "packaging/README.md"
+	internalReadme  = root + "internal/README.md"
 )
 
-const firstPageMax = 12_000 // in bytes; the top-level README only says what the project is and how to use it
+const maxRootReadmeSize = 12_000 // in bytes; the top-level README only says what the project is and how to use it
 
-func page(t *testing.T, path string) string {
+func readPage(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	if err != nil {
@@ -32,31 +32,31 @@ func page(t *testing.T, path string) string {
 }
 
 func TestReadmeIsShort(t *testing.T) {
-	if length := len(page(t, firstPage)); length > firstPageMax {
-		t.Errorf("README.md has %d bytes, want at most %d: move reference material to the README of the folder that it describes", length, firstPageMax)
+	if length := len(readPage(t, rootReadme)); length > maxRootReadmeSize {
+		t.Errorf("README.md has %d bytes, want at most %d: move reference material to the README of the folder that it describes", length, maxRootReadmeSize)
 	}
 }
 
 func TestFlagTableMatchesTheCode(t *testing.T) {
 	const begin, end = "<!-- flags: written by 'make rewrite' -->\n", "<!-- end of flags -->\n"
-	before, rest, found := strings.Cut(page(t, manualPage), begin)
+	before, rest, found := strings.Cut(readPage(t, packagingReadme), begin)
 	got, after, closed := strings.Cut(rest, end)
 	if !found || !closed {
-		t.Fatalf("%s lacks the markers %s%s", manualPage, begin, end)
+		t.Fatalf("%s lacks the markers %s%s", packagingReadme, begin, end)
 	}
-	if got == markdown() {
+	if got == flagsMarkdown() {
 		return
 	}
 	if !*rewrite {
-		t.Fatalf("the table of flags in %s is out of date; run 'make rewrite'", manualPage)
+		t.Fatalf("the table of flags in %s is out of date; run 'make rewrite'", packagingReadme)
 	}
-	if err := os.WriteFile(manualPage, []byte(before+begin+markdown()+end+after), 0o644); err != nil {
+	if err := os.WriteFile(packagingReadme, []byte(before+begin+flagsMarkdown()+end+after), 0o644); err != nil {
 		t.Fatal(err)
 	}
 }
 
 func TestPackageMapIsComplete(t *testing.T) {
-	rows := firstColumn(page(t, codePage), "| package under")
+	rows := firstColumn(readPage(t, internalReadme), "| package under")
 	var packages []string
 	err := filepath.WalkDir(root+"internal", func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.IsDir() || entry.Name() == "internal" {
@@ -76,38 +76,38 @@ func TestPackageMapIsComplete(t *testing.T) {
 	}
 	for _, name := range packages {
 		if !slices.Contains(rows, name) {
-			t.Errorf("%s does not say what internal/%s is for", codePage, name)
+			t.Errorf("%s does not say what internal/%s is for", internalReadme, name)
 		}
 	}
 	for _, row := range rows {
 		if !slices.Contains(packages, row) {
-			t.Errorf("%s lists internal/%s, which does not exist", codePage, row)
+			t.Errorf("%s lists internal/%s, which does not exist", internalReadme, row)
 		}
 	}
 }
 
 func TestEachDependencyHasAReason(t *testing.T) {
-	rows := firstColumn(page(t, codePage), "| dependency")
+	rows := firstColumn(readPage(t, internalReadme), "| dependency")
 	var modules []string
-	for _, require := range regexp.MustCompile(`(?m)^(?:require )?\t?(\S+\.\S+/\S+) v\S+( // indirect)?$`).FindAllStringSubmatch(page(t, root+"go.mod"), -1) {
+	for _, require := range regexp.MustCompile(`(?m)^(?:require )?\t?(\S+\.\S+/\S+) v\S+( // indirect)?$`).FindAllStringSubmatch(readPage(t, root+"go.mod"), -1) {
 		modules = append(modules, require[1])
 		if direct := require[2] == ""; direct && !slices.Contains(rows, require[1]) {
-			t.Errorf("%s gives no reason for the dependency %s", codePage, require[1])
+			t.Errorf("%s gives no reason for the dependency %s", internalReadme, require[1])
 		}
 	}
 	for _, row := range rows {
 		if !slices.Contains(modules, row) {
-			t.Errorf("%s lists the dependency %s, but go.mod does not require it", codePage, row)
+			t.Errorf("%s lists the dependency %s, but go.mod does not require it", internalReadme, row)
 		}
 	}
 }
 
 // firstColumn returns the first cell of each row, without backquotes, from all tables that start with the given header.
 func firstColumn(text, header string) (cells []string) {
-	inside := false
+	inTable := false
 	for line := range strings.Lines(text) {
-		inside = strings.HasPrefix(line, header) || inside && strings.HasPrefix(line, "|")
-		if cell, found := strings.CutPrefix(line, "| `"); inside && found {
+		inTable = strings.HasPrefix(line, header) || inTable && strings.HasPrefix(line, "|")
+		if cell, found := strings.CutPrefix(line, "| `"); inTable && found {
 			cell, _, _ = strings.Cut(cell, "`")
 			cells = append(cells, cell)
 		}
@@ -117,11 +117,11 @@ func firstColumn(text, header string) (cells []string) {
 
 func TestDocumentationLinksResolve(t *testing.T) {
 	links := 0
-	for _, path := range pages(t) {
-		for _, link := range linksOf(page(t, path)) {
+	for _, path := range markdownFiles(t) {
+		for _, link := range linksOf(readPage(t, path)) {
 			links++
-			if fault := broken(t, path, link); fault != "" {
-				t.Errorf("%s links to %s: %s", strings.TrimPrefix(path, root), link, fault)
+			if problem := linkProblem(t, path, link); problem != "" {
+				t.Errorf("%s links to %s: %s", strings.TrimPrefix(path, root), link, problem)
 			}
 		}
 	}
@@ -140,8 +140,8 @@ func TestLinksAndAnchorsAreParsed(t *testing.T) {
 	}
 }
 
-// pages returns all Markdown files of the repository. It skips hidden folders and those created by the Makefile.
-func pages(t *testing.T) (list []string) {
+// markdownFiles returns all Markdown files of the repository. It skips hidden folders and those created by the Makefile.
+func markdownFiles(t *testing.T) (list []string) {
 	t.Helper()
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		name := entry.Name()
@@ -161,8 +161,8 @@ func pages(t *testing.T) (list []string) {
 	return list
 }
 
-// broken returns the reason why a relative link is broken, or "" if its target exists.
-func broken(t *testing.T, from, link string) string {
+// linkProblem returns the reason why a relative link is broken, or "" if its target exists.
+func linkProblem(t *testing.T, from, link string) string {
 	t.Helper()
 	path, anchor, _ := strings.Cut(link, "#")
 	target := from
@@ -176,7 +176,7 @@ func broken(t *testing.T, from, link string) string {
 			return "there is no such file"
 		}
 	}
-	if anchor != "" && !slices.Contains(anchorsOf(page(t, target)), anchor) {
+	if anchor != "" && !slices.Contains(anchorsOf(readPage(t, target)), anchor) {
 		return "the page has no such heading"
 	}
 	return ""
@@ -185,9 +185,9 @@ func broken(t *testing.T, from, link string) string {
 // linksOf returns the relative links of a page.
 func linksOf(text string) (links []string) {
 	prose := regexp.MustCompile("`[^`\n]*`").ReplaceAllString(withoutCode(text), "")
-	for _, found := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(prose, -1) {
-		if !regexp.MustCompile(`^[a-z]+:`).MatchString(found[1]) {
-			links = append(links, found[1])
+	for _, match := range regexp.MustCompile(`\]\(([^)\s]+)\)`).FindAllStringSubmatch(prose, -1) {
+		if !regexp.MustCompile(`^[a-z]+:`).MatchString(match[1]) {
+			links = append(links, match[1])
 		}
 	}
 	return links

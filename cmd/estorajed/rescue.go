@@ -16,24 +16,24 @@ import (
 	"github.com/estorajed/estorajed/internal/security"
 )
 
-// A rescue is the command 'estorajed rescue', the last resort after etcd has permanently lost its majority. It creates
+// A rescueCommand is the command 'estorajed rescue', the last resort after etcd has permanently lost its majority. It creates
 // a new etcd cluster on a surviving node.
-type rescue struct {
+type rescueCommand struct {
 	lost      []string // names of the nodes whose disks are lost
 	confirmed bool     // the user has confirmed with -yes
 }
 
 // parseRescue separates the arguments of 'estorajed rescue' from the flags. For any other command it returns args
 // unchanged and a nil rescue.
-func parseRescue(args []string) ([]string, *rescue, error) {
+func parseRescue(args []string) ([]string, *rescueCommand, error) {
 	if len(args) == 0 || args[0] != "rescue" {
 		return args, nil, nil
 	}
-	r, rest := &rescue{}, slices.Clone(args[1:])
+	r, rest := &rescueCommand{}, slices.Clone(args[1:])
 	r.confirmed = takeSwitch(&rest, "yes")
-	for at := positionalIndex(rest); at >= 0; at = positionalIndex(rest) {
-		r.lost = append(r.lost, rest[at])
-		rest = slices.Delete(rest, at, at+1)
+	for i := positionalIndex(rest); i >= 0; i = positionalIndex(rest) {
+		r.lost = append(r.lost, rest[i])
+		rest = slices.Delete(rest, i, i+1)
 	}
 	if len(r.lost) == 0 && !slices.ContainsFunc(rest, isHelp) {
 		return nil, nil, errors.New("rescue needs the names of the nodes whose disks are lost: estorajed rescue NODE... [flags]")
@@ -41,20 +41,20 @@ func parseRescue(args []string) ([]string, *rescue, error) {
 	return rest, r, nil
 }
 
-func (r *rescue) run(ctx context.Context, c Config, stdout, stderr io.Writer) int {
+func (r *rescueCommand) run(ctx context.Context, c Config, stdout, stderr io.Writer) int {
 	loss, err := r.execute(ctx, c)
 	switch {
 	case err != nil:
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	case !r.confirmed:
 		fmt.Fprintf(stdout, "nothing was changed yet. Without %s, %s.\nTo give up these nodes permanently, repeat the command with -yes.\n", strings.Join(r.lost, " and "), loss)
-		return failed
+		return exitFailure
 	}
 	fmt.Fprintf(stdout, "this node can start again, without %s; %s.\nOn every other surviving node, remove the 'etcd' folder from the data directory before starting that node.\n", strings.Join(r.lost, " and "), loss)
 	return exitSuccess
 }
 
-func (r *rescue) execute(ctx context.Context, c Config) (fmt.Stringer, error) {
+func (r *rescueCommand) execute(ctx context.Context, c Config) (fmt.Stringer, error) {
 	if _, err := os.Stat(c.DataPath); err != nil {
 		return nil, fmt.Errorf("the data directory %s: %w", c.DataPath, err)
 	}
@@ -63,14 +63,14 @@ func (r *rescue) execute(ctx context.Context, c Config) (fmt.Stringer, error) {
 		return nil, err
 	}
 	defer directory.Close()
-	stored := ""
+	storedName := ""
 	if directory.Identity != nil {
-		stored = directory.Identity.Name
+		storedName = directory.Identity.Name
 	}
-	if c, err = c.Named(stored, ""); err != nil {
+	if c, err = c.WithName(storedName, ""); err != nil {
 		return nil, err
 	}
-	config := c.nodeConfig(thisBuild())
+	config := c.nodeConfig(currentBuild())
 	config.Directory, config.Logger = directory, hclog.NewNullLogger()
 	if c.usesPeerTLS() {
 		certificates, err := c.certificates()

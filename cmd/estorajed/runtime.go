@@ -12,32 +12,32 @@ func tuneRuntime(getenv func(string) string) {
 		runtime.GOMAXPROCS(2) // with GOMAXPROCS=1, a request that waits for the disk would block all others
 	}
 	if getenv("GOGC") == "" {
-		enlargeHeap()
+		startGCTuner()
 	}
 }
 
-// The daemon tries to let the heap grow by at least heapRoom bytes between garbage collections.
+// The daemon tries to let the heap grow by at least heapHeadroom bytes between garbage collections.
 // The daemon's live heap is small and bounded, so with Go's default settings the collector would run many times a
 // second under load.
-const heapRoom = 64 << 20
+const heapHeadroom = 64 << 20
 
-// enlargeHeap adjusts the GC percentage after each garbage collection, based on the size of the live heap.
-func enlargeHeap() {
+// startGCTuner adjusts the GC percentage after each garbage collection, based on the size of the live heap.
+func startGCTuner() {
 	sample := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	var collected func(*[16]byte)
-	collected = func(*[16]byte) {
+	var afterGC func(*[16]byte)
+	afterGC = func(*[16]byte) {
 		metrics.Read(sample)
 		debug.SetGCPercent(gcPercent(sample[0].Value.Uint64()))
 		// The new object is unreachable, so its finalizer runs this function again after the next collection.
-		runtime.SetFinalizer(new([16]byte), collected)
+		runtime.SetFinalizer(new([16]byte), afterGC)
 	}
-	collected(nil)
+	afterGC(nil)
 }
 
 // gcPercent returns the GOGC value for a live heap of this size. The result is Go's default of 100, or higher if that
-// is needed to allow heapRoom bytes between collections.
+// is needed to allow heapHeadroom bytes between collections.
 func gcPercent(live uint64) int {
-	return int(max(100, heapRoom*100/max(live, heapRoom/maxGCFactor)))
+	return int(max(100, heapHeadroom*100/max(live, heapHeadroom/maxGCFactor)))
 }
 
 // maxGCFactor caps gcPercent at 100*maxGCFactor. A cap is needed because the live heap is reported as 0 before the

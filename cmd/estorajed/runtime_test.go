@@ -29,7 +29,7 @@ func TestGCPercentFollowsLiveHeap(t *testing.T) {
 func TestGarbageCollectionsAreRare(t *testing.T) {
 	const allocated = 1 << 30
 	if os.Getenv("ALLOCATE") != "" {
-		enlargeHeap()
+		startGCTuner()
 		for range allocated >> 10 {
 			sink = make([]byte, 1<<10)
 		}
@@ -42,8 +42,8 @@ func TestGarbageCollectionsAreRare(t *testing.T) {
 	cmd.Env = append(os.Environ(), "ALLOCATE=1")
 	out, err := cmd.Output()
 	n, _ := strconv.Atoi(string(out))
-	if err != nil || n < 1 || n > 2*allocated/heapRoom {
-		t.Errorf("%q collections for %d bytes, %v; want about %d", out, allocated, err, allocated/heapRoom)
+	if err != nil || n < 1 || n > 2*allocated/heapHeadroom {
+		t.Errorf("%q collections for %d bytes, %v; want about %d", out, allocated, err, allocated/heapHeadroom)
 	}
 }
 

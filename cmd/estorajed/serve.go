@@ -29,34 +29,34 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	defer stop()
 	reloads := newReloader(c, readConfig)
 	daemon.SdNotify(false, "STATUS=starting: reading "+printable(c.DataPath))
-	getenv := lookup(environ)
+	getenv := envLookup(environ)
 	tuneRuntime(getenv)
-	build := thisBuild()
+	build := currentBuild()
 	metrics := observe.NewMetrics(observe.Build{Version: build.Version, Revision: build.Revision})
 	logger, err := telemetry.NewLogger(telemetry.LogConfig{Level: c.LogLevel, Format: c.LogFormat, Output: stderr, Getenv: getenv, Journal: journal.Send}, metrics.Metrics)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	certificates, err := c.certificates()
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	tokens, err := c.tokens()
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	directory, err := datadir.Open(c.DataPath)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
-	stored := ""
+	storedName := ""
 	if directory.Identity != nil {
-		stored = directory.Identity.Name
+		storedName = directory.Identity.Name
 	}
-	host, _ := os.Hostname() // the error can be ignored: if c.Named needs the host name, it rejects an empty one
-	if c, err = c.Named(stored, host); err != nil {
+	host, _ := os.Hostname() // the error can be ignored: if c.WithName needs the host name, it rejects an empty one
+	if c, err = c.WithName(storedName, host); err != nil {
 		directory.Close()
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	var n *node.Node
 	config := c.nodeConfig(build)
@@ -65,7 +65,7 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	if c.usesPeerTLS() {
 		if err := certificates.CheckNode(c.Host, c.self().Host); err != nil {
 			directory.Close()
-			return refuse(stderr, c.setting("certs").wrapError(err))
+			return failUsage(stderr, c.setting("certs").wrapError(err))
 		}
 		config.Network = security.NewNetwork(certificates, config.PlainText, func(address string, err error) {
 			logger.Warn("a connection to a node-to-node port was refused", "address", address, "error", err)
@@ -73,12 +73,12 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 	}
 	config.Serving = func() {
 		daemon.SdNotify(false, daemon.SdNotifyReady+"\nSTATUS="+printable(n.Condition()))
-		greet(stdout, n.Address(), c)
+		printGreeting(stdout, n.Address(), c)
 	}
 	if n, err = node.Open(ctx, config); err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
-	c.warn(logger, getenv)
+	c.logWarnings(logger, getenv)
 	if certificates != nil && !c.usesPeerTLS() {
 		if err := certificates.VerifyHostname(c.Host); err != nil {
 			logger.Warn("the certificate is not valid for -host, so other machines may refuse this node", "host", c.Host, "error", err)
@@ -99,29 +99,29 @@ func serve(ctx context.Context, c Config, readConfig func() (Config, error), env
 			logger.Info("the token file was read again", "tokens", count)
 		})
 	}
-	reporting, endReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown
-	defer endReports()
-	go report(reporting, n, c.DrainDelay)
+	reportCtx, stopReports := context.WithCancel(context.Background()) // reports to systemd continue during shutdown
+	defer stopReports()
+	go reportToSystemd(reportCtx, n, c.DrainDelay)
 	defer context.AfterFunc(ctx, func() { daemon.SdNotify(false, stoppingMessage(c.DrainDelay)) })()
 	if err := n.Run(ctx); err != nil {
-		if refused, is := errors.AsType[*cluster.RefusalError](err); is {
-			if code := refuse(stderr, refused); !refused.Removed {
+		if refusal, ok := errors.AsType[*cluster.RefusalError](err); ok {
+			if code := failUsage(stderr, refusal); !refusal.Removed {
 				return code
 			}
 			return exitRemoved
 		}
-		if refused, is := errors.AsType[*datadir.Error](err); is {
-			return refuse(stderr, refused)
+		if refusal, ok := errors.AsType[*datadir.Error](err); ok {
+			return failUsage(stderr, refusal)
 		}
 		logger.Error("stopped with an error", "error", err)
-		return failed
+		return exitFailure
 	}
 	logger.Info("stopped")
 	return exitSuccess
 }
 
 // nodeConfig converts the settings to a node.Config. The caller adds the directory, the logger and other resources.
-func (c Config) nodeConfig(b build) node.Config {
+func (c Config) nodeConfig(b buildInfo) node.Config {
 	var initial []cluster.Initial
 	for _, m := range c.InitialCluster {
 		initial = append(initial, cluster.Initial{Name: m.Name, Host: m.Host, Port: m.Port})
@@ -136,31 +136,31 @@ func (c Config) nodeConfig(b build) node.Config {
 	}
 }
 
-// warn logs a warning for each setting that may not do what the user intended.
-func (c Config) warn(logger hclog.Logger, getenv func(string) string) {
+// logWarnings logs a warning for each setting that may not do what the user intended.
+func (c Config) logWarnings(logger hclog.Logger, getenv func(string) string) {
 	for _, note := range c.notes(getenv) {
 		logger.Warn("a setting may not do what you intended", "setting", note.Setting, "why", note.Why)
 	}
-	if c.Bind == "" && c.setting("bind").rank == byDefault {
+	if c.Bind == "" && c.setting("bind").rank == rankDefault {
 		logger.Warn("listening on all interfaces, as -host is not an IP address; give the address to listen on with -bind", "host", c.Host)
 	}
 	if a, err := netip.ParseAddr(c.Bind); err == nil && a.IsLoopback() || c.Bind == "localhost" {
 		return
 	}
-	clients, nodes := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access", "anyone who can reach the peer and etcd ports may change everything: keep these ports on a private network, or see 'estorajed certs'"
+	apiAccess, peerAccess := "anyone who can reach the API may read, write and delete all keys; set -token-file to restrict access", "anyone who can reach the peer and etcd ports may change everything: keep these ports on a private network, or see 'estorajed certs'"
 	if c.TokenFile != "" {
-		clients = "clients need a token"
+		apiAccess = "clients need a token"
 	} else if c.Certificates != "" && c.TLS == tlsMutual {
-		clients = "clients need a certificate"
+		apiAccess = "clients need a certificate"
 	}
 	if c.usesPeerTLS() && c.TLS != tlsOptional {
-		nodes = "connections to the peer and etcd ports need a certificate"
+		peerAccess = "connections to the peer and etcd ports need a certificate"
 	}
-	logger.Warn("other machines may reach this node", "api", clients, "between_nodes", nodes)
+	logger.Warn("other machines may reach this node", "api", apiAccess, "between_nodes", peerAccess)
 }
 
-// refuse prints the error that keeps a command from starting, and returns the exit code.
-func refuse(stderr io.Writer, err error) int {
+// failUsage prints the error that keeps a command from starting, and returns the exit code.
+func failUsage(stderr io.Writer, err error) int {
 	priority := ""
 	if telemetry.IsJournal(stderr, os.Getenv("JOURNAL_STREAM")) {
 		priority = "<3>" // marks the line as an error for journald; see sd-daemon(3)
@@ -169,8 +169,8 @@ func refuse(stderr io.Writer, err error) int {
 	return exitUsage
 }
 
-// greet prints the node's address and a few curl commands to try.
-func greet(stdout io.Writer, address string, c Config) {
+// printGreeting prints the node's address and a few curl commands to try.
+func printGreeting(stdout io.Writer, address string, c Config) {
 	curl, url := "curl", "http://"+address
 	if c.Certificates != "" {
 		curl, url = curl+" --cacert "+filepath.Join(c.Certificates, "ca.crt"), "https://"+address
@@ -190,8 +190,8 @@ func greet(stdout io.Writer, address string, c Config) {
 `, address, curl, url)
 }
 
-// lookup returns a function that reads one variable of environ.
-func lookup(environ []string) func(name string) string {
+// envLookup returns a function that reads one variable of environ.
+func envLookup(environ []string) func(name string) string {
 	values := make(map[string]string, len(environ))
 	for _, pair := range environ {
 		name, value, _ := strings.Cut(pair, "=")

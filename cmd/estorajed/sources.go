@@ -12,10 +12,10 @@ import (
 type rank int
 
 const (
-	byDefault rank = iota
-	byFile
-	byEnvironment
-	byFlag
+	rankDefault rank = iota
+	rankFile
+	rankEnvironment
+	rankFlag
 )
 
 // A settings map holds the values from one source, keyed by flag name.
@@ -23,21 +23,21 @@ type settings map[string]Setting
 
 const envPrefix = "ESTORAJED_"
 
-// firstGiven returns the setting from the first source that has it, or else the fallback. Pass the sources in order of
+// resolveSetting returns the setting from the first source that has it, or else the fallback. Pass the sources in order of
 // precedence.
-func firstGiven(name, fallback string, places ...settings) Setting {
-	for _, p := range places {
-		if s, given := p[name]; given {
+func resolveSetting(name, fallback string, sources ...settings) Setting {
+	for _, source := range sources {
+		if s, ok := source[name]; ok {
 			return s
 		}
 	}
-	return Setting{Name: name, Text: fallback, From: "default", rank: byDefault}
+	return Setting{Name: name, Text: fallback, From: "default", rank: rankDefault}
 }
 
-// anyOf reports whether at least one of the named settings is present in one of the sources.
-func anyOf(names []string, places ...settings) bool {
-	return slices.ContainsFunc(places, func(given settings) bool {
-		return slices.ContainsFunc(names, func(name string) bool { _, is := given[name]; return is })
+// anySet reports whether at least one of the named settings is present in one of the sources.
+func anySet(names []string, sources ...settings) bool {
+	return slices.ContainsFunc(sources, func(source settings) bool {
+		return slices.ContainsFunc(names, func(name string) bool { _, ok := source[name]; return ok })
 	})
 }
 
@@ -47,15 +47,15 @@ func anyOf(names []string, places ...settings) bool {
 func fromArgs(args []string) (Command, settings, error) {
 	command := Serve
 	if len(args) > 0 {
-		if named, is := map[string]Command{"check-config": CheckConfig, "health": Health, "load": Load}[args[0]]; is {
-			command, args = named, args[1:]
+		if cmd, ok := map[string]Command{"check-config": CheckConfig, "health": Health, "load": Load}[args[0]]; ok {
+			command, args = cmd, args[1:]
 		}
 	}
 	found := settings{}
 	for len(args) > 0 {
-		arg := withHyphen(args[0])
+		arg := normalizeDashes(args[0])
 		args = args[1:]
-		name, text, joined := cutFlag(strings.TrimPrefix(strings.TrimPrefix(arg, "-"), "-"))
+		name, text, hasValue := cutFlag(strings.TrimPrefix(strings.TrimPrefix(arg, "-"), "-"))
 		if !strings.HasPrefix(arg, "-") || name == "" {
 			return 0, nil, fmt.Errorf("unexpected %s: all arguments are flags, written -name value (-help lists them)", quoteValue(arg))
 		}
@@ -65,18 +65,18 @@ func fromArgs(args []string) (Command, settings, error) {
 		case "version":
 			return Version, nil, nil
 		}
-		f, err := flagNamed(name)
+		f, err := lookupFlag(name)
 		if err != nil {
 			return 0, nil, err
 		}
-		if !joined {
-			if text, args, err = f.value(args); err != nil {
+		if !hasValue {
+			if text, args, err = f.takeValue(args); err != nil {
 				return 0, nil, err
 			}
 		}
-		s := Setting{Name: name, Text: text, From: "-" + name, rank: byFlag}
-		if before, again := found[name]; again && before.Text != text {
-			s.overridden = before.Text
+		s := Setting{Name: name, Text: text, From: "-" + name, rank: rankFlag}
+		if prev, repeated := found[name]; repeated && prev.Text != text {
+			s.overridden = prev.Text
 		}
 		found[name] = s
 	}
@@ -85,35 +85,35 @@ func fromArgs(args []string) (Command, settings, error) {
 
 // cutFlag separates a flag from a value in the same argument. The separator is '=' or a space; flag names contain
 // neither. A space occurs when a container's argument list has "-port 8000" as a single item.
-func cutFlag(arg string) (name, text string, joined bool) {
-	at := strings.IndexFunc(arg, func(r rune) bool { return r == '=' || unicode.IsSpace(r) })
-	if at < 0 {
+func cutFlag(arg string) (name, text string, hasValue bool) {
+	i := strings.IndexFunc(arg, func(r rune) bool { return r == '=' || unicode.IsSpace(r) })
+	if i < 0 {
 		return arg, "", false
 	}
-	_, size := utf8.DecodeRuneInString(arg[at:])
-	return arg[:at], arg[at+size:], true
+	_, size := utf8.DecodeRuneInString(arg[i:])
+	return arg[:i], arg[i+size:], true
 }
 
-// value takes the flag's value from the arguments that follow the flag.
-func (f flag) value(args []string) (string, []string, error) {
-	if f.hint == "" {
+// takeValue takes the flag's value from the arguments that follow the flag.
+func (f flag) takeValue(args []string) (string, []string, error) {
+	if f.placeholder == "" {
 		if len(args) > 0 && (args[0] == "true" || args[0] == "false") {
 			return args[0], args[1:], nil
 		}
 		return "true", args, nil
 	}
 	if len(args) == 0 {
-		return "", nil, fmt.Errorf("-%s needs a value: -%s %s", f.name, f.name, f.hint)
+		return "", nil, fmt.Errorf("-%s needs a value: -%s %s", f.name, f.name, f.placeholder)
 	}
-	if next, flagged := strings.CutPrefix(withHyphen(args[0]), "-"); flagged {
-		if _, err := flagNamed(strings.TrimPrefix(next, "-")); err == nil {
+	if next, isFlag := strings.CutPrefix(normalizeDashes(args[0]), "-"); isFlag {
+		if _, err := lookupFlag(strings.TrimPrefix(next, "-")); err == nil {
 			return "", nil, fmt.Errorf("-%s needs a value, but %s follows it", f.name, args[0])
 		}
 	}
 	return args[0], args[1:], nil
 }
 
-func flagNamed(name string) (flag, error) {
+func lookupFlag(name string) (flag, error) {
 	for _, f := range allFlags() {
 		if f.name == name {
 			return f, nil
@@ -122,9 +122,9 @@ func flagNamed(name string) (flag, error) {
 	return flag{}, fmt.Errorf("%s is not a flag%s (-help lists them)%s", quoteValue("-"+name), suggestion(name, func(f flag) string { return "-" + f.name }), confusableHint(name))
 }
 
-// variable returns the name of the flag's environment variable. For example, dataPath becomes ESTORAJED_DATA_PATH, and
+// envName returns the name of the flag's environment variable. For example, dataPath becomes ESTORAJED_DATA_PATH, and
 // log-level becomes ESTORAJED_LOG_LEVEL.
-func (f flag) variable() string {
+func (f flag) envName() string {
 	var b strings.Builder
 	b.WriteString(envPrefix)
 	for _, r := range f.name {
@@ -143,30 +143,30 @@ func (f flag) variable() string {
 func fromEnvironment(environ []string) (settings, error) {
 	byVariable := map[string]flag{}
 	for _, f := range allFlags() {
-		byVariable[f.variable()] = f
+		byVariable[f.envName()] = f
 	}
 	found := settings{}
 	for _, line := range environ {
 		name, text, _ := strings.Cut(line, "=")
-		if !strings.HasPrefix(name, envPrefix) || name == tokenVariable || serviceLink(name, text) {
+		if !strings.HasPrefix(name, envPrefix) || name == tokenVariable || isServiceLink(name, text) {
 			continue
 		}
 		f, known := byVariable[name]
 		if !known {
-			return nil, fmt.Errorf("the environment variable %s is not a setting%s (-help lists them)", quoteValue(name), suggestion(strings.TrimPrefix(name, envPrefix), flag.variable))
+			return nil, fmt.Errorf("the environment variable %s is not a setting%s (-help lists them)", quoteValue(name), suggestion(strings.TrimPrefix(name, envPrefix), flag.envName))
 		}
 		if text != "" {
-			found[f.name] = Setting{Name: f.name, Text: text, From: name, rank: byEnvironment}
+			found[f.name] = Setting{Name: f.name, Text: text, From: name, rank: rankEnvironment}
 		}
 	}
 	return found, nil
 }
 
-// serviceLink reports whether an environment variable comes from Kubernetes and only looks like a setting. If a service
+// isServiceLink reports whether an environment variable comes from Kubernetes and only looks like a setting. If a service
 // is named "estorajed" or "estorajed-...", Kubernetes gives every container variables such as
 // ESTORAJED_PORT=tcp://10.0.0.7:8000.
-func serviceLink(name, text string) bool {
-	address := strings.HasPrefix(text, "tcp://") || strings.HasPrefix(text, "udp://")
+func isServiceLink(name, text string) bool {
+	isAddress := strings.HasPrefix(text, "tcp://") || strings.HasPrefix(text, "udp://")
 	return strings.HasSuffix(name, "_SERVICE_HOST") || strings.Contains(name, "_SERVICE_PORT") ||
-		strings.HasSuffix(name, "_PORT") && address || strings.Contains(name, "_PORT_") && (strings.Contains(name, "_TCP") || strings.Contains(name, "_UDP"))
+		strings.HasSuffix(name, "_PORT") && isAddress || strings.Contains(name, "_PORT_") && (strings.Contains(name, "_TCP") || strings.Contains(name, "_UDP"))
 }

@@ -19,7 +19,7 @@ type overview struct {
 	node.Status
 	Members []nodeRow `json:"members"`
 
-	tokens map[string][]string // node names, grouped by the digest of their token file
+	nodesByTokenDigest map[string][]string // node names, grouped by the digest of their token file
 }
 
 // A nodeRow is one node of an overview.
@@ -33,103 +33,103 @@ type nodeRow struct {
 }
 
 // status prints an overview. With -watch, it prints a new one periodically.
-func (v *view) status(ctx context.Context, c client, address string, stdout io.Writer) error {
-	before, err := fetchOverview(ctx, c, address, nil)
+func (v *viewCommand) status(ctx context.Context, c client, address string, stdout io.Writer) error {
+	prev, err := fetchOverview(ctx, c, address, nil)
 	if err != nil {
 		return err
 	}
-	clear := v.watch && isTerminal(stdout)
-	for pause := time.Second; ; pause = watchPeriod {
+	clearScreen := v.watch && isTerminal(stdout)
+	for pause := time.Second; ; pause = watchInterval {
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-time.After(pause): // wait, because request rates are computed from two samples
 		}
-		now, err := fetchOverview(ctx, c, address, before)
+		current, err := fetchOverview(ctx, c, address, prev)
 		if err != nil {
 			return err
 		}
-		if clear {
+		if clearScreen {
 			fmt.Fprint(stdout, "\x1b[H\x1b[2J")
 		}
 		if v.json {
-			err = writeJSON(stdout, now)
+			err = writeJSON(stdout, current)
 		} else {
-			err = now.write(stdout)
+			err = current.write(stdout)
 		}
 		if err != nil || !v.watch {
 			return err
 		}
-		if !clear && !v.json {
+		if !clearScreen && !v.json {
 			fmt.Fprintln(stdout)
 		}
-		before = now
+		prev = current
 	}
 }
 
 // fetchOverview asks a node for the cluster's status. It then fetches each other member's own status, skipping members
 // that are down.
-func fetchOverview(ctx context.Context, c client, address string, before *overview) (*overview, error) {
+func fetchOverview(ctx context.Context, c client, address string, prev *overview) (*overview, error) {
 	o := &overview{}
 	if err := c.get(ctx, address, "/_cluster_status", &o.Status); err != nil {
 		return nil, err
 	}
-	own := make([]node.Status, len(o.Status.Members))
-	var asked sync.WaitGroup
+	statuses := make([]node.Status, len(o.Status.Members))
+	var wg sync.WaitGroup
 	for i, m := range o.Status.Members {
 		o.Members = append(o.Members, nodeRow{Member: m, fetchedAt: time.Now()})
 		switch {
 		case m.Name == o.Node:
-			own[i] = o.Status
+			statuses[i] = o.Status
 		case m.State != "down":
-			asked.Go(func() { _ = c.forNode(m.Node).get(ctx, m.Address, "/_cluster_status", &own[i]) }) // on an error, that node's details are left out
+			wg.Go(func() { _ = c.forNode(m.Node).get(ctx, m.Address, "/_cluster_status", &statuses[i]) }) // on an error, that node's details are left out
 		}
 	}
-	asked.Wait()
+	wg.Wait()
 	for i := range o.Members {
-		o.Members[i].addOwn(own[i])
+		o.Members[i].addSelfReport(statuses[i])
 	}
 	slices.SortFunc(o.Members, func(a, b nodeRow) int { return strings.Compare(a.Name, b.Name) })
-	o.tokens = map[string][]string{}
-	for _, from := range own {
-		if from.Node != "" {
-			o.tokens[from.Tokens] = append(o.tokens[from.Tokens], from.Node)
+	o.nodesByTokenDigest = map[string][]string{}
+	for _, status := range statuses {
+		if status.Node != "" {
+			o.nodesByTokenDigest[status.Tokens] = append(o.nodesByTokenDigest[status.Tokens], status.Node)
 		}
-		if from.Rebalance != nil && from.Node == from.Rebalance.Decides {
-			o.Rebalance, o.Moves = from.Rebalance, from.Moves // the node that schedules moves has the best data
+		if status.Rebalance != nil && status.Node == status.Rebalance.Decides {
+			o.Rebalance, o.Moves = status.Rebalance, status.Moves // the node that schedules moves has the best data
 		}
-		if from.Repair == nil {
+		if status.Repair == nil {
 			continue
 		}
 		for j := range o.Members {
-			for _, p := range from.Repair.Peers {
+			for _, p := range status.Repair.Peers {
 				if p.Name == o.Members[j].Name {
 					o.Members[j].Missed = max(o.Members[j].Missed, p.OwedKeys)
 				}
 			}
 		}
 	}
-	if before != nil {
-		o.rate(before)
+	if prev != nil {
+		o.computeRates(prev)
 	}
 	return o, nil
 }
 
-// addOwn fills in the fields that only the node itself knows, using the status that it returned.
-func (m *nodeRow) addOwn(own node.Status) {
-	for _, self := range own.Members {
-		if self.Name == m.Name && own.Node == m.Name {
-			m.Storage, m.Expected, m.Requests = self.Storage, self.Expected, self.Requests
-			m.CatchingUp = own.Repair != nil && own.Repair.CatchingUp
+// addSelfReport fills in the fields that only the node itself knows, using the status that it returned.
+func (r *nodeRow) addSelfReport(status node.Status) {
+	for _, self := range status.Members {
+		if self.Name == r.Name && status.Node == r.Name {
+			r.Storage, r.Expected, r.Requests = self.Storage, self.Expected, self.Requests
+			r.CatchingUp = status.Repair != nil && status.Repair.CatchingUp
 		}
 	}
 }
 
-// rate computes each node's requests per second since the earlier overview.
-func (o *overview) rate(before *overview) {
+// computeRates computes each node's requests per second since the earlier overview.
+func (o *overview) computeRates(prev *overview) {
 	for i := range o.Members {
 		m := &o.Members[i]
-		for _, old := range before.Members {
+		for _, old := range prev.Members {
 			if old.Name == m.Name && old.Start == m.Start && old.Requests <= m.Requests {
 				m.Rate = float64(m.Requests-old.Requests) / m.fetchedAt.Sub(old.fetchedAt).Seconds()
 			}
@@ -145,26 +145,26 @@ func (o *overview) write(w io.Writer) error {
 			ready++
 		}
 	}
-	fmt.Fprintf(w, "%d of %d nodes serve. %s\n", ready, len(o.Members), o.verdict())
-	if open := o.tokens[""]; len(o.tokens) > 1 && len(open) > 0 {
-		fmt.Fprintf(w, "Clients can use %s without a token, but the other nodes require one.\n", printable(strings.Join(open, ", ")))
-	} else if len(o.tokens) > 1 {
+	fmt.Fprintf(w, "%d of %d nodes serve. %s\n", ready, len(o.Members), o.healthSummary())
+	if withoutTokens := o.nodesByTokenDigest[""]; len(o.nodesByTokenDigest) > 1 && len(withoutTokens) > 0 {
+		fmt.Fprintf(w, "Clients can use %s without a token, but the other nodes require one.\n", printable(strings.Join(withoutTokens, ", ")))
+	} else if len(o.nodesByTokenDigest) > 1 {
 		fmt.Fprintln(w, "The nodes have different token files: copy the latest file to all nodes.")
 	}
 	fmt.Fprintln(w)
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "NODE\tSTATE\tPARTITIONS\tEXPECTED\tKEYS\tDATA\tDISK FREE\tREQUESTS/S\tTO REPAIR\tVERSION")
 	for _, m := range o.Members {
-		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(m.Name), printable(m.state()), m.Partitions, m.ownCells(), m.repairCell(), printable(m.Version))
+		fmt.Fprintf(table, "%s\t%s\t%d\t%s\t%s\t%s\n", printable(m.Name), printable(m.state()), m.Partitions, m.selfReportCells(), m.repairCell(), printable(m.Version))
 	}
 	if err := table.Flush(); err != nil {
 		return err
 	}
-	_, err := fmt.Fprintf(w, "\n%s\n%s", o.etcd(), o.rebalanceSummary())
+	_, err := fmt.Fprintf(w, "\n%s\n%s", o.etcdSummary(), o.rebalanceSummary())
 	return err
 }
 
-const movesShown = 5
+const maxMovesShown = 5
 
 // rebalanceSummary describes the progress of rebalancing.
 func (o *overview) rebalanceSummary() string {
@@ -182,7 +182,7 @@ func (o *overview) rebalanceSummary() string {
 	}
 	b.WriteString(".\n")
 	for i, m := range o.Moves {
-		if i == movesShown {
+		if i == maxMovesShown {
 			fmt.Fprintf(&b, "  and %d more: see -json\n", len(o.Moves)-i)
 			break
 		}
@@ -191,8 +191,8 @@ func (o *overview) rebalanceSummary() string {
 	return b.String()
 }
 
-// verdict returns a one-line summary of the cluster's health.
-func (o *overview) verdict() string {
+// healthSummary returns a one-line summary of the cluster's health.
+func (o *overview) healthSummary() string {
 	switch {
 	case o.Waiting != "":
 		return printable(o.Waiting)
@@ -204,58 +204,58 @@ func (o *overview) verdict() string {
 	return "All keys can be served."
 }
 
-func (m *nodeRow) state() string {
+func (r *nodeRow) state() string {
 	switch {
-	case m.State == "down":
-		text := fmt.Sprintf("down for %v", time.Duration(m.DownSeconds*float64(time.Second)).Round(time.Second))
-		return text + m.drainSuffix()
-	case !m.Ready:
-		return cmp.Or(m.State, "not ready") + ", not ready"
+	case r.State == "down":
+		text := fmt.Sprintf("down for %v", time.Duration(r.DownSeconds*float64(time.Second)).Round(time.Second))
+		return text + r.drainSuffix()
+	case !r.Ready:
+		return cmp.Or(r.State, "not ready") + ", not ready"
 	}
-	return m.State + m.drainSuffix()
+	return r.State + r.drainSuffix()
 }
 
 // drainSuffix returns a suffix for the STATE column if the node is draining, drained or being removed.
-func (m *nodeRow) drainSuffix() string {
+func (r *nodeRow) drainSuffix() string {
 	switch {
-	case m.Leaves:
+	case r.Leaves:
 		return ", being removed"
-	case m.Drained && m.Partitions == 0:
+	case r.Drained && r.Partitions == 0:
 		return ", drained"
-	case m.Drained:
+	case r.Drained:
 		return ", draining"
 	}
 	return ""
 }
 
-// ownCells returns the table cells for the data that only the node itself can report.
-func (m *nodeRow) ownCells() string {
-	if m.Storage == nil {
+// selfReportCells returns the table cells for the data that only the node itself can report.
+func (r *nodeRow) selfReportCells() string {
+	if r.Storage == nil {
 		return strings.Join([]string{"-", "-", "-", "-", "-"}, "\t")
 	}
 	free := 0.0
-	if m.Storage.SizeBytes > 0 {
-		free = 100 * float64(m.Storage.FreeBytes) / float64(m.Storage.SizeBytes)
+	if r.Storage.SizeBytes > 0 {
+		free = 100 * float64(r.Storage.FreeBytes) / float64(r.Storage.SizeBytes)
 	}
-	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f", m.Expected, m.Storage.Keys, bytesText(m.Storage.Bytes), free, m.Rate)
+	return fmt.Sprintf("%.0f\t%d\t%s\t%.0f %%\t%.0f", r.Expected, r.Storage.Keys, formatBytes(r.Storage.Bytes), free, r.Rate)
 }
 
-func (m *nodeRow) repairCell() string {
+func (r *nodeRow) repairCell() string {
 	switch {
-	case m.Missed > 0:
-		return fmt.Sprintf("%d keys", m.Missed)
-	case m.CatchingUp:
+	case r.Missed > 0:
+		return fmt.Sprintf("%d keys", r.Missed)
+	case r.CatchingUp:
 		return "catching up"
 	}
 	return "-"
 }
 
-func (o *overview) etcd() string {
-	well, leader, names := 0, "nobody", []string(nil)
+func (o *overview) etcdSummary() string {
+	healthy, leader, names := 0, "nobody", []string(nil)
 	for _, v := range o.Etcd.Voters {
 		names = append(names, v.Name)
 		if v.Healthy {
-			well++
+			healthy++
 		}
 		if v.Leader {
 			leader = v.Name
@@ -266,11 +266,11 @@ func (o *overview) etcd() string {
 		copies = "one copy"
 	}
 	return fmt.Sprintf("etcd: %d of %d voters are healthy (%s), %s leads. Ring: epoch %d, %d partitions, %s of each key.",
-		well, len(o.Etcd.Voters), printable(strings.Join(names, ", ")), printable(leader), o.Epoch, o.Partitions, copies)
+		healthy, len(o.Etcd.Voters), printable(strings.Join(names, ", ")), printable(leader), o.Epoch, o.Partitions, copies)
 }
 
-// bytesText formats a size in human-readable form.
-func bytesText(n int64) string {
+// formatBytes formats a size in human-readable form.
+func formatBytes(n int64) string {
 	size, unit := float64(n), 0
 	for units := []string{"B", "KiB", "MiB", "GiB", "TiB", "PiB"}; ; unit++ {
 		if size < 1024 || unit == len(units)-1 {

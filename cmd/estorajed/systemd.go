@@ -10,32 +10,32 @@ import (
 	"github.com/estorajed/estorajed/internal/node"
 )
 
-// reportEvery is the interval between reports to systemd. The actual interval is capped at half the watchdog timeout.
-const reportEvery = time.Second
+// reportInterval is the interval between reports to systemd. The actual interval is capped at half the watchdog timeout.
+const reportInterval = time.Second
 
 // handoverExtension is the extra time to request from systemd while a stopping node hands over its partitions. It is long
 // enough for one partition to move and for the node to shut down afterwards. The drain delay is added separately.
 const handoverExtension = 3 * time.Minute
 
-// report tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. If the
+// reportToSystemd tells systemd how the node is doing, until ctx ends (sd_notify(3)). Without systemd it does nothing. If the
 // node hangs, Node.Condition blocks and the reports stop. The systemd watchdog then restarts the node.
 //
 // Handing over partitions before a stop can take a long time. During the handover, every report extends systemd's
 // timeout.
-func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
+func reportToSystemd(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 	if sent, _ := daemon.SdNotify(false, "STATUS="+printable(n.Condition())); !sent {
 		return
 	}
-	every := reportEvery
+	interval := reportInterval
 	if limit, err := daemon.SdWatchdogEnabled(false); err == nil && limit > 0 {
-		every = min(every, limit/2)
+		interval = min(interval, limit/2)
 	}
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for {
 		state := daemon.SdNotifyWatchdog + "\nSTATUS=" + printable(n.Condition())
 		if n.Leaving() {
-			state += extension(drainDelay + handoverExtension)
+			state += extendTimeoutLine(drainDelay + handoverExtension)
 		}
 		daemon.SdNotify(false, state)
 		select {
@@ -49,10 +49,10 @@ func report(ctx context.Context, n *node.Node, drainDelay time.Duration) {
 // stoppingMessage returns the message that tells systemd that the node is shutting down. The message also asks systemd
 // to wait for the drain delay plus one minute, even if that exceeds the unit's TimeoutStopSec.
 func stoppingMessage(drainDelay time.Duration) string {
-	return daemon.SdNotifyStopping + extension(drainDelay+time.Minute)
+	return daemon.SdNotifyStopping + extendTimeoutLine(drainDelay+time.Minute)
 }
 
-// extension returns the line that asks systemd for more time, counted from now.
-func extension(d time.Duration) string {
+// extendTimeoutLine returns the line that asks systemd for more time, counted from now.
+func extendTimeoutLine(d time.Duration) string {
 	return fmt.Sprintf("\nEXTEND_TIMEOUT_USEC=%d", d.Microseconds())
 }

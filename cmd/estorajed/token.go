@@ -35,10 +35,10 @@ func (c Config) tokens() (*security.Tokens, error) {
 // A tokenCommand is the command 'estorajed token', which creates a token.
 type tokenCommand struct{ token security.Token }
 
-// parseGrant separates the arguments of 'estorajed token' from the flags that say where the token file is. It returns
+// parseToken separates the arguments of 'estorajed token' from the flags that say where the token file is. It returns
 // those flags with "health" prepended, so that Parse treats them as flags of the health command. For any other command
 // it returns args unchanged and a nil tokenCommand.
-func parseGrant(args []string) ([]string, *tokenCommand, error) {
+func parseToken(args []string) ([]string, *tokenCommand, error) {
 	if len(args) == 0 || args[0] != "token" {
 		return args, nil, nil
 	}
@@ -46,23 +46,23 @@ func parseGrant(args []string) ([]string, *tokenCommand, error) {
 	if slices.ContainsFunc(rest, isHelp) {
 		return []string{"-help"}, nil, nil
 	}
-	g := &tokenCommand{security.Token{Metrics: takeSwitch(&rest, "metrics"), Admin: takeSwitch(&rest, "admin")}}
+	cmd := &tokenCommand{security.Token{Metrics: takeSwitch(&rest, "metrics"), Admin: takeSwitch(&rest, "admin")}}
 	var err error
-	if g.token.Read, err = takePrefixes(&rest, "read"); err != nil {
+	if cmd.token.Read, err = takePrefixes(&rest, "read"); err != nil {
 		return nil, nil, err
 	}
-	if g.token.Write, err = takePrefixes(&rest, "write"); err != nil {
+	if cmd.token.Write, err = takePrefixes(&rest, "write"); err != nil {
 		return nil, nil, err
 	}
-	at := positionalIndex(rest)
-	if at < 0 {
+	i := positionalIndex(rest)
+	if i < 0 {
 		return nil, nil, errors.New("token needs a name for the client: estorajed token shop -read= -write=orders/")
 	}
-	g.token.Name = rest[at]
-	if err := g.token.Validate(); err != nil {
+	cmd.token.Name = rest[i]
+	if err := cmd.token.Validate(); err != nil {
 		return nil, nil, fmt.Errorf("%w; for example: estorajed token shop -read= -write=orders/", err)
 	}
-	return append([]string{"health"}, slices.Delete(rest, at, at+1)...), g, nil
+	return append([]string{"health"}, slices.Delete(rest, i, i+1)...), cmd, nil
 }
 
 // takePrefixes removes every occurrence of a flag from args, and returns the flag's values. Each value is a key prefix.
@@ -71,12 +71,12 @@ func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 	for rest := *args; len(rest) > 0; {
 		arg := rest[0]
 		rest = rest[1:]
-		found, prefix, joined := cutFlag(strings.TrimPrefix(strings.TrimPrefix(arg, "-"), "-"))
-		if found != name || !strings.HasPrefix(arg, "-") {
+		flagName, prefix, hasValue := cutFlag(strings.TrimPrefix(strings.TrimPrefix(arg, "-"), "-"))
+		if flagName != name || !strings.HasPrefix(arg, "-") {
 			others = append(others, arg)
 			continue
 		}
-		if !joined {
+		if !hasValue {
 			if len(rest) == 0 || strings.HasPrefix(rest[0], "-") {
 				return nil, fmt.Errorf("-%[1]s needs a key prefix: -%[1]s=orders/; for all keys write -%[1]s=", name)
 			}
@@ -91,16 +91,16 @@ func takePrefixes(args *[]string, name string) (prefixes []string, err error) {
 	return prefixes, nil
 }
 
-// add creates the token, adds its hash to the token file, prints the token, and returns the exit code.
-func (g *tokenCommand) add(c Config, stdout, stderr io.Writer) int {
+// run creates the token, adds its hash to the token file, prints the token, and returns the exit code.
+func (cmd *tokenCommand) run(c Config, stdout, stderr io.Writer) int {
 	if c.TokenFile == "" {
-		return refuse(stderr, errors.New("'estorajed token' needs the path of the nodes' token file: give -token-file FILE"))
+		return failUsage(stderr, errors.New("'estorajed token' needs the path of the nodes' token file: give -token-file FILE"))
 	}
-	token, err := security.AddToken(c.TokenFile, g.token)
+	token, err := security.AddToken(c.TokenFile, cmd.token)
 	if err != nil {
-		return refuse(stderr, err)
+		return failUsage(stderr, err)
 	}
 	fmt.Fprintln(stdout, token)
-	fmt.Fprintf(stderr, "This is the only time that the token is shown. To revoke it, remove the entry %s from %s.\n", g.token.Name, printable(c.TokenFile))
+	fmt.Fprintf(stderr, "This is the only time that the token is shown. To revoke it, remove the entry %s from %s.\n", cmd.token.Name, printable(c.TokenFile))
 	return exitSuccess
 }

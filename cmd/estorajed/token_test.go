@@ -27,10 +27,10 @@ func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
 		{"token -token-file f --admin shop --metrics", "health -token-file f", security.Token{Name: "shop", Metrics: true, Admin: true}},
 		{"token --read x -token-file=f read", "health -token-file=f", security.Token{Name: "read", Read: security.Prefixes{"x"}}},
 	} {
-		rest, g, err := parseGrant(strings.Fields(tc.args))
+		rest, cmd, err := parseToken(strings.Fields(tc.args))
 		if err != nil || !slices.Equal(rest, strings.Fields(tc.rest)) {
 			t.Errorf("%q: remaining arguments %q, error %v; want %q", tc.args, rest, err, tc.rest)
-		} else if diff := cmp.Diff(tc.want, g.token); diff != "" {
+		} else if diff := cmp.Diff(tc.want, cmd.token); diff != "" {
 			t.Errorf("%q: %s", tc.args, diff)
 		}
 	}
@@ -43,7 +43,7 @@ func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
 		"token shop -read=/orders": "write -read=orders",
 		"token a/b -admin":         `the name "a/b"`,
 	} {
-		if _, _, err := parseGrant(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), want) {
+		if _, _, err := parseToken(strings.Fields(args)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %s", args, err, want)
 		}
 	}
@@ -51,22 +51,22 @@ func TestTokenCommandIsSplitFromNodeFlags(t *testing.T) {
 
 func TestTokenIsPrintedOnce(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens.yaml")
-	var out, errs strings.Builder
-	if code := run(t.Context(), []string{"token", "shop", "-read=", "-token-file", path}, nil, &out, &errs); code != exitSuccess {
-		t.Fatalf("exit code %d: %s", code, errs.String())
+	var out, stderr strings.Builder
+	if code := run(t.Context(), []string{"token", "shop", "-read=", "-token-file", path}, nil, &out, &stderr); code != exitSuccess {
+		t.Fatalf("exit code %d: %s", code, stderr.String())
 	}
 	tokens, err := security.OpenTokens(path)
-	if err != nil || tokens.Find(strings.TrimSuffix(out.String(), "\n")) == nil || strings.Contains(errs.String(), "esto_") {
-		t.Errorf("error %v, stdout %q, stderr %q; want a valid token on stdout only", err, out.String(), errs.String())
+	if err != nil || tokens.Find(strings.TrimSuffix(out.String(), "\n")) == nil || strings.Contains(stderr.String(), "esto_") {
+		t.Errorf("error %v, stdout %q, stderr %q; want a valid token on stdout only", err, out.String(), stderr.String())
 	}
 	for args, want := range map[string]string{
 		"token shop -read= -token-file " + path: "it already has a token named shop:",
 		"token shop -read=":                     "give -token-file FILE",
 		"token a -admin -token-file /none/t":    "/none: no such file",
 	} {
-		errs.Reset()
-		if code := run(t.Context(), strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, io.Discard, &errs); code != exitUsage || !strings.Contains(errs.String(), want) {
-			t.Errorf("%s: exit code %d, stderr %q; want %d, %q", args, code, errs.String(), exitUsage, want)
+		stderr.Reset()
+		if code := run(t.Context(), strings.Fields(args), []string{"ESTORAJED_CONFIG=/dev/null"}, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), want) {
+			t.Errorf("%s: exit code %d, stderr %q; want %d, %q", args, code, stderr.String(), exitUsage, want)
 		}
 	}
 }
@@ -77,10 +77,10 @@ func TestBrokenTokenFileEndsTheStart(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, command := range []string{"check-config", "-debug"} {
-		var errs strings.Builder
+		var stderr strings.Builder
 		args := []string{command, "-port", "8000", "-dataPath", t.TempDir(), "-token-file", path}
-		if code := run(t.Context(), args, nil, io.Discard, &errs); code != exitUsage || !strings.Contains(errs.String(), "line 2: reed is unknown") {
-			t.Errorf("%s: exit code %d, stderr %q; want a usage error about line 2", command, code, errs.String())
+		if code := run(t.Context(), args, nil, io.Discard, &stderr); code != exitUsage || !strings.Contains(stderr.String(), "line 2: reed is unknown") {
+			t.Errorf("%s: exit code %d, stderr %q; want a usage error about line 2", command, code, stderr.String())
 		}
 	}
 }
@@ -105,18 +105,18 @@ func TestCommandsSendTheirToken(t *testing.T) {
 		code           int
 		want           string
 	}{
-		{"", "explain k", failed, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens\n"},
-		{"weak", "explain k", failed, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
+		{"", "explain k", exitFailure, "requires a valid token: set ESTORAJED_TOKEN; 'estorajed token' creates tokens\n"},
+		{"weak", "explain k", exitFailure, "the token lacks the scope read; put another token into ESTORAJED_TOKEN\n"},
 		{"strong\n", "explain k", exitSuccess, ""},
-		{"", "status", failed, "set ESTORAJED_TOKEN"},
-		{"", "drain node_1", failed, "set ESTORAJED_TOKEN"},
-		{"", "load", failed, "set ESTORAJED_TOKEN"},
-		{"weak", "load", failed, "put another token into ESTORAJED_TOKEN"},
+		{"", "status", exitFailure, "set ESTORAJED_TOKEN"},
+		{"", "drain node_1", exitFailure, "set ESTORAJED_TOKEN"},
+		{"", "load", exitFailure, "set ESTORAJED_TOKEN"},
+		{"weak", "load", exitFailure, "put another token into ESTORAJED_TOKEN"},
 	} {
 		t.Setenv("ESTORAJED_TOKEN", tc.token)
-		code, _, errs := viewed(t, port, strings.Fields(tc.command)...)
-		if code != tc.code || !strings.HasSuffix(errs, tc.want) && tc.command == "explain k" || !strings.Contains(errs, tc.want) || strings.Count(errs, "\n") > 1 {
-			t.Errorf("%s with token %q: exit code %d, stderr %q; want %d, %q", tc.command, tc.token, code, errs, tc.code, tc.want)
+		code, _, stderr := runCommand(t, port, strings.Fields(tc.command)...)
+		if code != tc.code || !strings.HasSuffix(stderr, tc.want) && tc.command == "explain k" || !strings.Contains(stderr, tc.want) || strings.Count(stderr, "\n") > 1 {
+			t.Errorf("%s with token %q: exit code %d, stderr %q; want %d, %q", tc.command, tc.token, code, stderr, tc.code, tc.want)
 		}
 	}
 }

@@ -14,21 +14,21 @@ import (
 // from pasting. Quotes come from env-files, because Docker does not remove them. Stripping is safe, because no flag
 // value starts or ends with such characters. The exception is -dataPath, which withDataPath handles separately.
 func trimValue(text string) string {
-	blank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
-	text = strings.TrimFunc(text, blank)
+	isBlank := func(r rune) bool { return unicode.IsSpace(r) || unicode.In(r, unicode.Zs, unicode.Cf) }
+	text = strings.TrimFunc(text, isBlank)
 	for _, pair := range []string{`""`, "''", "``", "“”", "‘’", "„“", "„”", "””", "’’", "«»"} {
 		quotes := []rune(pair)
 		rest, opened := strings.CutPrefix(text, string(quotes[0]))
 		if inner, closed := strings.CutSuffix(rest, string(quotes[1])); opened && closed {
-			return strings.TrimFunc(inner, blank)
+			return strings.TrimFunc(inner, isBlank)
 		}
 	}
 	return text
 }
 
-// withHyphen replaces typographic dashes at the start of an argument by a hyphen. Word processors turn two hyphens into
+// normalizeDashes replaces typographic dashes at the start of an argument by a hyphen. Word processors turn two hyphens into
 // a dash.
-func withHyphen(arg string) string {
+func normalizeDashes(arg string) string {
 	rest := strings.TrimLeft(arg, "‐‑‒–—―−")
 	if rest == arg {
 		return arg
@@ -64,8 +64,8 @@ func describeConfusable(r rune) string {
 // returns "" if there is no such character.
 func confusableHint(text string) string {
 	for _, r := range text {
-		if what := describeConfusable(r); what != "" {
-			return fmt.Sprintf("; there is %s in it (U+%04X): retype it", what, r)
+		if description := describeConfusable(r); description != "" {
+			return fmt.Sprintf("; there is %s in it (U+%04X): retype it", description, r)
 		}
 	}
 	return ""
@@ -74,7 +74,7 @@ func confusableHint(text string) string {
 // suggestion returns a "did you mean" hint with the flag that is closest to an unknown name, or "" if no flag is close.
 // formatName formats the flag's name for the hint.
 func suggestion(name string, formatName func(flag) string) string {
-	plain := func(s string) string {
+	normalize := func(s string) string {
 		return strings.ToLower(strings.Map(func(r rune) rune {
 			if r == '-' || r == '_' || describeConfusable(r) != "" {
 				return -1
@@ -85,16 +85,16 @@ func suggestion(name string, formatName func(flag) string) string {
 	if len(name) > 2*len("etcd-client-port") {
 		return ""
 	}
-	away := func(f flag) int { return distance(plain(name), plain(f.name)) }
-	nearest := slices.MinFunc(allFlags(), func(a, b flag) int { return cmp.Compare(away(a), away(b)) })
-	if away(nearest) > len(plain(nearest.name))/2 {
+	distanceTo := func(f flag) int { return editDistance(normalize(name), normalize(f.name)) }
+	nearest := slices.MinFunc(allFlags(), func(a, b flag) int { return cmp.Compare(distanceTo(a), distanceTo(b)) })
+	if distanceTo(nearest) > len(normalize(nearest.name))/2 {
 		return "" // less than half of the name is right
 	}
 	return "; did you mean " + formatName(nearest) + "?"
 }
 
-// distance returns the Levenshtein distance between a and b.
-func distance(a, b string) int {
+// editDistance returns the Levenshtein distance between a and b.
+func editDistance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
 		row[j] = j
@@ -103,12 +103,12 @@ func distance(a, b string) int {
 		diagonal := row[0]
 		row[0] = i + 1
 		for j := range len(b) {
-			change := diagonal
+			substitution := diagonal
 			if a[i] != b[j] {
-				change++
+				substitution++
 			}
 			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, row[j+1]+1)
+			row[j+1] = min(substitution, row[j]+1, row[j+1]+1)
 		}
 	}
 	return row[len(b)]

@@ -26,36 +26,36 @@ func TestQuotesAndSpacesAroundValuesAreTrimmed(t *testing.T) {
 
 // encodings returns an encoder for each way that an editor may save a file: character encodings and line endings.
 func encodings() map[string]func(string) []byte {
-	wide := func(order binary.AppendByteOrder, mark string) func(string) []byte {
+	utf16Encoder := func(order binary.AppendByteOrder, bom string) func(string) []byte {
 		return func(text string) (b []byte) {
-			for _, unit := range utf16.Encode([]rune(mark + text)) {
+			for _, unit := range utf16.Encode([]rune(bom + text)) {
 				b = order.AppendUint16(b, unit)
 			}
 			return b
 		}
 	}
-	ends := func(end string) func(string) []byte {
+	withLineEnding := func(end string) func(string) []byte {
 		return func(text string) []byte { return []byte(strings.ReplaceAll(text, "\n", end)) }
 	}
 	return map[string]func(string) []byte{
-		"UTF-8": ends("\n"), "CRLF": ends("\r\n"), "CR": ends("\r"), "BOM": func(text string) []byte { return []byte("\ufeff" + text) },
-		"UTF-16LE": wide(binary.LittleEndian, ""), "UTF-16BE": wide(binary.BigEndian, ""),
-		"UTF-16LE with BOM": wide(binary.LittleEndian, "\ufeff"), "UTF-16BE with BOM": wide(binary.BigEndian, "\ufeff"),
+		"UTF-8": withLineEnding("\n"), "CRLF": withLineEnding("\r\n"), "CR": withLineEnding("\r"), "BOM": func(text string) []byte { return []byte("\ufeff" + text) },
+		"UTF-16LE": utf16Encoder(binary.LittleEndian, ""), "UTF-16BE": utf16Encoder(binary.BigEndian, ""),
+		"UTF-16LE with BOM": utf16Encoder(binary.LittleEndian, "\ufeff"), "UTF-16BE with BOM": utf16Encoder(binary.BigEndian, "\ufeff"),
 	}
 }
 
 func TestConfigFileEncodingDoesNotMatter(t *testing.T) {
 	for seed := range uint64(200) {
-		random := rand.New(rand.NewPCG(seed, 0))
+		rng := rand.New(rand.NewPCG(seed, 0))
 		lines := []string{"name: n1", "port: 8001", "zone: 'z'", "dataPath: \"/srv/é ü\"", "# für später", "", "max-value-size: 1M", "debug: yes"}
-		random.Shuffle(len(lines), func(i, j int) { lines[i], lines[j] = lines[j], lines[i] })
-		text := strings.Join(lines[:1+random.IntN(len(lines))], "\n") + "\n"
-		want, err := Parse(words("-config c.yml"), nil, files{"c.yml": text}.read)
+		rng.Shuffle(len(lines), func(i, j int) { lines[i], lines[j] = lines[j], lines[i] })
+		text := strings.Join(lines[:1+rng.IntN(len(lines))], "\n") + "\n"
+		want, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": text}.read)
 		if err != nil {
 			t.Fatalf("seed %d: %v", seed, err)
 		}
 		for name, encode := range encodings() {
-			got, err := Parse(words("-config c.yml"), nil, files{"c.yml": string(encode(text))}.read)
+			got, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": string(encode(text))}.read)
 			if diff := cmp.Diff(want, got, cmp.AllowUnexported(Config{}, Setting{})); err != nil || diff != "" {
 				t.Errorf("seed %d, %s: %v\n%s", seed, name, err, diff)
 			}
@@ -64,7 +64,7 @@ func TestConfigFileEncodingDoesNotMatter(t *testing.T) {
 }
 
 func TestConfigCommentsMayHaveAnyEncoding(t *testing.T) {
-	c, err := Parse(words("-config c.yml"), nil, files{"c.yml": "port: 9 # f\xfcr\n"}.read)
+	c, err := Parse(splitArgs("-config c.yml"), nil, fakeFiles{"c.yml": "port: 9 # f\xfcr\n"}.read)
 	if err != nil || c.Port != 9 {
 		t.Errorf("port %d, error %v; want port 9", c.Port, err)
 	}
@@ -91,13 +91,13 @@ func TestDataPathExpandsHomeLikeAShell(t *testing.T) {
 
 func TestExistingLiteralDataPathIsNotExpanded(t *testing.T) {
 	t.Chdir(t.TempDir())
-	c, err := Parse([]string{"-dataPath=~/data"}, nil, files{}.read)
+	c, err := Parse([]string{"-dataPath=~/data"}, nil, fakeFiles{}.read)
 	if err != nil {
 		t.Fatal(err)
 	}
-	home := lookup([]string{"HOME=/home/ann"})
-	if moved, err := c.withDataPath(home); err != nil || moved.DataPath != "/home/ann/data" || moved.setting("dataPath").Text != moved.DataPath {
-		t.Errorf("data path %s, error %v; want /home/ann/data", moved.DataPath, err)
+	getenv := envLookup([]string{"HOME=/home/ann"})
+	if expanded, err := c.withDataPath(getenv); err != nil || expanded.DataPath != "/home/ann/data" || expanded.setting("dataPath").Text != expanded.DataPath {
+		t.Errorf("data path %s, error %v; want /home/ann/data", expanded.DataPath, err)
 	}
 	if err := os.MkdirAll("~/data", 0o700); err != nil { // a folder literally named "~", as earlier releases created
 		t.Fatal(err)
@@ -105,8 +105,8 @@ func TestExistingLiteralDataPathIsNotExpanded(t *testing.T) {
 	if err := os.WriteFile(filepath.Join("~/data", "lock"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	if same, err := c.withDataPath(home); err != nil || same.DataPath != "~/data" || len(same.notes(home)) != 1 {
-		t.Errorf("data path %s, error %v; want the existing folder ~/data and one warning", same.DataPath, err)
+	if literal, err := c.withDataPath(getenv); err != nil || literal.DataPath != "~/data" || len(literal.notes(getenv)) != 1 {
+		t.Errorf("data path %s, error %v; want the existing folder ~/data and one warning", literal.DataPath, err)
 	}
 }
 
@@ -128,12 +128,12 @@ func TestSettingsWithoutEffectAreReported(t *testing.T) {
 		{"-name a -initialCluster a=http://127.0.0.1:1,b=http://127.0.0.2:1", "", nil},
 	} {
 		environ := []string{tc.variable}
-		c, err := Parse(words(tc.line), environ, files{}.read)
+		c, err := Parse(splitArgs(tc.line), environ, fakeFiles{}.read)
 		if err != nil {
 			t.Fatal(err)
 		}
 		var got []string
-		for _, n := range c.notes(lookup(environ)) {
+		for _, n := range c.notes(envLookup(environ)) {
 			got = append(got, n.Setting)
 		}
 		if !slices.Equal(got, tc.want) {

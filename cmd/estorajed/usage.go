@@ -12,20 +12,20 @@ import (
 )
 
 // The build sets version and revision with -ldflags "-X main.version=... -X main.revision=...". If they are empty,
-// thisBuild uses the build information that Go embeds.
+// currentBuild uses the build information that Go embeds.
 var version, revision string
 
-// A build identifies the running program.
-type build struct {
+// A buildInfo identifies the running program.
+type buildInfo struct {
 	Version  string
 	Revision string
 	Go       string
 }
 
-// thisBuild returns the version, revision and Go version of the running program. A missing value is reported as
+// currentBuild returns the version, revision and Go version of the running program. A missing value is reported as
 // "unknown".
-func thisBuild() build {
-	b := build{Version: version, Revision: revision, Go: runtime.Version()}
+func currentBuild() buildInfo {
+	b := buildInfo{Version: version, Revision: revision, Go: runtime.Version()}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		if b.Version == "" {
 			b.Version = strings.Trim(info.Main.Version, "()")
@@ -51,7 +51,7 @@ func revisionOf(version string) string {
 }
 
 // String is what -version prints.
-func (b build) String() string {
+func (b buildInfo) String() string {
 	return fmt.Sprintf("estorajed %s (revision %s, %s %s/%s)", b.Version, b.Revision, b.Go, runtime.GOOS, runtime.GOARCH)
 }
 
@@ -92,10 +92,10 @@ A flag is written -name value, -name=value or --name value. It may also be an en
 (-dataPath is ESTORAJED_DATA_PATH; an empty one counts as not set), or a line of the YAML file that -config
 names (dataPath: /srv/data). The command line overrides the environment, which overrides the file.
 `)
-	for _, g := range table() {
+	for _, g := range flagGroups() {
 		fmt.Fprintf(w, "\n%s:\n", g.title)
 		for _, f := range g.flags {
-			fmt.Fprintf(w, "  %-*s%s\n", helpColumn-2, strings.TrimSpace("-"+f.name+" "+f.hint), f.help())
+			fmt.Fprintf(w, "  %-*s%s\n", helpColumn-2, strings.TrimSpace("-"+f.name+" "+f.placeholder), f.help())
 		}
 	}
 }
@@ -109,10 +109,10 @@ const (
 // help returns the flag's description and its default. The default goes on a second line if the first would be too
 // long.
 func (f flag) help() string {
-	if f.hint == "" {
+	if f.placeholder == "" {
 		return f.description
 	}
-	note := fmt.Sprintf("(default: %s)", cmp.Or(f.unset, f.fallback))
+	note := fmt.Sprintf("(default: %s)", cmp.Or(f.defaultHelp, f.defaultValue))
 	if helpColumn+len(f.description)+1+len(note) > helpWidth {
 		return fmt.Sprintf("%s\n%*s%s", f.description, helpColumn, "", note)
 	}
@@ -126,32 +126,32 @@ func writeConfig(w io.Writer, c Config) {
 			continue // -config is not allowed inside a configuration file
 		}
 		from := s.From
-		if f, err := flagNamed(s.Name); err == nil && s.Text == "" && f.unset != "" {
-			from += ": " + f.unset
+		if f, err := lookupFlag(s.Name); err == nil && s.Text == "" && f.defaultHelp != "" {
+			from += ": " + f.defaultHelp
 		}
-		fmt.Fprintf(w, "%-40s # %s\n", s.Name+": "+yamlText(s.Text), from)
+		fmt.Fprintf(w, "%-40s # %s\n", s.Name+": "+yamlScalar(s.Text), from)
 	}
 }
 
-// yamlText formats text as a YAML scalar. It quotes everything except booleans, numbers, and numbers with a unit.
-func yamlText(text string) string {
+// yamlScalar formats text as a YAML scalar. It quotes everything except booleans, numbers, and numbers with a unit.
+func yamlScalar(text string) string {
 	if regexp.MustCompile(`^([0-9.]+[A-Za-z]*|true|false)$`).MatchString(text) {
 		return text
 	}
 	return strconv.Quote(text)
 }
 
-// markdown returns the table of all flags for packaging/README.md.
-func markdown() string {
+// flagsMarkdown returns the table of all flags for packaging/README.md.
+func flagsMarkdown() string {
 	var b strings.Builder
 	b.WriteString("| flag | environment | default | meaning |\n| --- | --- | --- | --- |\n")
-	for _, g := range table() {
+	for _, g := range flagGroups() {
 		for _, f := range g.flags {
-			fallback := f.unset
+			fallback := f.defaultHelp
 			if fallback == "" {
-				fallback = "`" + f.fallback + "`"
+				fallback = "`" + f.defaultValue + "`"
 			}
-			fmt.Fprintf(&b, "| `-%s` | `%s` | %s | %s |\n", f.name, f.variable(), fallback, f.description)
+			fmt.Fprintf(&b, "| `-%s` | `%s` | %s | %s |\n", f.name, f.envName(), fallback, f.description)
 		}
 	}
 	return b.String()

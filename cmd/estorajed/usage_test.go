@@ -35,9 +35,9 @@ func TestStartErrorHasErrorPriorityInTheJournal(t *testing.T) {
 	}
 	sys := info.Sys().(*syscall.Stat_t)
 	t.Setenv("JOURNAL_STREAM", fmt.Sprintf("%d:%d", sys.Dev, sys.Ino))
-	code := run(t.Context(), words("-port 0"), nil, nil, stream)
-	said, err := os.ReadFile(stream.Name())
-	if want := "<3>estorajed: -port 0: a port is a number from 1 to 65535\n"; code != exitUsage || err != nil || string(said) != want {
-		t.Errorf("exit code %d, %v, %q; want %q", code, err, said, want)
+	code := run(t.Context(), splitArgs("-port 0"), nil, nil, stream)
+	out, err := os.ReadFile(stream.Name())
+	if want := "<3>estorajed: -port 0: a port is a number from 1 to 65535\n"; code != exitUsage || err != nil || string(out) != want {
+		t.Errorf("exit code %d, %v, %q; want %q", code, err, out, want)
 	}
 }

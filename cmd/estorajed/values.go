@@ -21,24 +21,24 @@ import (
 // Each function below parses one kind of flag value. Its error says which values are allowed. The caller adds the
 // flag's name and the rejected value.
 
-// A reader converts a flag's text to a T.
-type reader[T any] = func(text string) (T, error)
+// A parser converts a flag's text to a T.
+type parser[T any] = func(text string) (T, error)
 
 // optional wraps a reader so that it also accepts the empty string, which yields the zero T.
-func optional[T any](read reader[T]) reader[T] {
+func optional[T any](parse parser[T]) parser[T] {
 	return func(text string) (T, error) {
 		if text == "" {
-			var none T
-			return none, nil
+			var zero T
+			return zero, nil
 		}
-		return read(text)
+		return parse(text)
 	}
 }
 
 // inRange wraps a reader so that it rejects values outside [low, high].
-func inRange[T cmp.Ordered](read reader[T], low, high T) reader[T] {
+func inRange[T cmp.Ordered](parse parser[T], low, high T) parser[T] {
 	return func(text string) (T, error) {
-		v, err := read(text)
+		v, err := parse(text)
 		if err == nil && !(low <= v && v <= high) {
 			err = fmt.Errorf("must be at least %s and at most %s", formatLimit(low), formatLimit(high))
 		}
@@ -50,7 +50,7 @@ func inRange[T cmp.Ordered](read reader[T], low, high T) reader[T] {
 func formatLimit[T cmp.Ordered](limit T) string {
 	switch v := any(limit).(type) {
 	case int64:
-		return sizeText(v)
+		return formatExactSize(v)
 	case time.Duration:
 		if v >= day {
 			return fmt.Sprintf("%dd", v/day)
@@ -65,11 +65,11 @@ func formatLimit[T cmp.Ordered](limit T) string {
 }
 
 // oneOf accepts one of the given words, ignoring case. It also accepts the aliases in the given map.
-func oneOf(aliases map[string]string, words ...string) reader[string] {
+func oneOf(aliases map[string]string, words ...string) parser[string] {
 	return func(text string) (string, error) {
 		word := strings.ToLower(text)
-		if meant, known := aliases[word]; known {
-			return meant, nil
+		if canonical, known := aliases[word]; known {
+			return canonical, nil
 		}
 		if !slices.Contains(words, word) {
 			last := len(words) - 1
@@ -79,7 +79,7 @@ func oneOf(aliases map[string]string, words ...string) reader[string] {
 	}
 }
 
-func boolean(text string) (bool, error) {
+func parseBool(text string) (bool, error) {
 	switch strings.ToLower(text) {
 	case "1", "t", "true", "y", "yes", "on":
 		return true, nil
@@ -89,7 +89,7 @@ func boolean(text string) (bool, error) {
 	return false, errors.New("must be true or false")
 }
 
-func integer(text string) (int, error) {
+func parseInt(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil {
 		return 0, errors.New("not a whole number")
@@ -97,9 +97,9 @@ func integer(text string) (int, error) {
 	return n, nil
 }
 
-func powerOfTwo(limit int) reader[int] {
+func powerOfTwo(limit int) parser[int] {
 	return func(text string) (int, error) {
-		n, err := integer(text)
+		n, err := parseInt(text)
 		if err != nil || n < 1 || n > limit || bits.OnesCount(uint(n)) != 1 {
 			return 0, fmt.Errorf("must be a power of two from 1 to %d", limit)
 		}
@@ -107,7 +107,7 @@ func powerOfTwo(limit int) reader[int] {
 	}
 }
 
-func decimal(text string) (float64, error) {
+func parseFloat(text string) (float64, error) {
 	v, err := strconv.ParseFloat(text, 64)
 	if err != nil || math.IsNaN(v) {
 		return 0, errors.New("not a number")
@@ -115,15 +115,15 @@ func decimal(text string) (float64, error) {
 	return v, nil
 }
 
-func weight(text string) (float64, error) {
-	v, err := decimal(text)
+func parseWeight(text string) (float64, error) {
+	v, err := parseFloat(text)
 	if err != nil || v <= 0 || v > cluster.WeightMax {
 		return 0, fmt.Errorf("must be a number above 0, at most %.0f", float64(cluster.WeightMax))
 	}
 	return v, nil
 }
 
-func port(text string) (int, error) {
+func parsePort(text string) (int, error) {
 	n, err := strconv.Atoi(text)
 	if err != nil || n < 1 || n > 65535 {
 		return 0, errors.New("a port is a number from 1 to 65535")
@@ -131,14 +131,14 @@ func port(text string) (int, error) {
 	return n, nil
 }
 
-// duration is like time.ParseDuration, but also accepts a number of days at the start, as in 7d or 1d12h.
-func duration(text string) (time.Duration, error) {
-	bad := errors.New("write a time as 30s, 15m, 12h or 7d")
+// parseDuration is like time.ParseDuration, but also accepts a number of days at the start, as in 7d or 1d12h.
+func parseDuration(text string) (time.Duration, error) {
+	errInvalid := errors.New("write a time as 30s, 15m, 12h or 7d")
 	var days time.Duration
 	if number, rest, found := strings.Cut(text, "d"); found {
 		n, err := strconv.ParseUint(number, 10, 16)
 		if err != nil {
-			return 0, bad
+			return 0, errInvalid
 		}
 		days = time.Duration(n) * day
 		if text = rest; text == "" {
@@ -147,80 +147,80 @@ func duration(text string) (time.Duration, error) {
 	}
 	v, err := time.ParseDuration(text)
 	if err != nil || strings.HasPrefix(text, "-") || v > math.MaxInt64-days {
-		return 0, bad
+		return 0, errInvalid
 	}
 	return days + v, nil
 }
 
-// units are the units of sizes, each 1024 times the one before.
-func units() []string { return []string{"B", "K", "M", "G", "T"} }
+// sizeUnits are the units of sizes, each 1024 times the one before.
+func sizeUnits() []string { return []string{"B", "K", "M", "G", "T"} }
 
-// size parses a size in bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6 or
+// parseSize parses a size in bytes: 64MiB, 64M and 67108864 are the same. MB is rejected as ambiguous: it may mean 10^6 or
 // 2^20 bytes.
-func size(text string) (int64, error) {
-	bad := errors.New("write a size as 64MiB, 64M or 67108864")
+func parseSize(text string) (int64, error) {
+	errInvalid := errors.New("write a size as 64MiB, 64M or 67108864")
 	digits := strings.IndexFunc(text+" ", func(r rune) bool { return r < '0' || '9' < r })
 	n, err := strconv.ParseInt(text[:digits], 10, 64)
 	if err != nil {
-		return 0, bad
+		return 0, errInvalid
 	}
 	unit := strings.ToUpper(strings.TrimSpace(text[digits:]))
 	if unit == "" {
 		return n, nil
 	}
-	power := slices.Index(units(), strings.TrimSuffix(unit, "IB"))
+	power := slices.Index(sizeUnits(), strings.TrimSuffix(unit, "IB"))
 	if power < 0 || unit == "BIB" {
-		return 0, bad
+		return 0, errInvalid
 	}
 	if n > math.MaxInt64>>(10*power) {
-		return 0, bad
+		return 0, errInvalid
 	}
 	return n << (10 * power), nil
 }
 
-// sizeText formats n in the largest unit that gives a whole number.
-func sizeText(n int64) string {
+// formatExactSize formats n in the largest unit that gives a whole number.
+func formatExactSize(n int64) string {
 	power := 0
-	for n != 0 && n%1024 == 0 && power < len(units())-1 {
+	for n != 0 && n%1024 == 0 && power < len(sizeUnits())-1 {
 		n /= 1024
 		power++
 	}
 	if power == 0 {
 		return fmt.Sprintf("%d bytes", n)
 	}
-	return fmt.Sprintf("%d%siB", n, units()[power])
+	return fmt.Sprintf("%d%siB", n, sizeUnits()[power])
 }
 
-func nodeName(text string) (string, error) {
+func parseNodeName(text string) (string, error) {
 	if !regexp.MustCompile(`^[A-Za-z0-9._-]{1,63}$`).MatchString(text) {
 		return "", errors.New("a name is 1 to 63 characters from A-Z a-z 0-9 . _ -")
 	}
 	return text, nil
 }
 
-func folder(text string) (string, error) {
+func parseFolder(text string) (string, error) {
 	if text == "" || strings.ContainsRune(text, 0) {
 		return "", errors.New("not a folder's name")
 	}
 	return text, nil
 }
 
-func file(text string) (string, error) {
+func parseFileName(text string) (string, error) {
 	if strings.ContainsRune(text, 0) {
 		return "", errors.New("not a file's name")
 	}
 	return text, nil
 }
 
-// host parses an IP address or a host name.
-func host(text string) (string, error) {
+// parseHost parses an IP address or a host name.
+func parseHost(text string) (string, error) {
 	if _, err := netip.ParseAddr(text); err == nil {
 		return text, nil
 	}
 	label := `[A-Za-z0-9_]([A-Za-z0-9_-]{0,61}[A-Za-z0-9_])?`
-	named := regexp.MustCompile(`^` + label + `(\.` + label + `)*\.?$`)
+	namePattern := regexp.MustCompile(`^` + label + `(\.` + label + `)*\.?$`)
 	numeric := regexp.MustCompile(`(^|\.)[0-9]+\.?$`) // no host name ends in a number, so a match is a mistyped IP address
-	if len(text) > 253 || !named.MatchString(text) || numeric.MatchString(text) {
+	if len(text) > 253 || !namePattern.MatchString(text) || numeric.MatchString(text) {
 		return "", fmt.Errorf("not an IP address or host name (no port, no http://, no brackets)%s", hostHint(text))
 	}
 	return text, nil
@@ -229,8 +229,8 @@ func host(text string) (string, error) {
 // hostHint extracts the host from text like http://h1:8000/, h1:8000 or [::1], as a hint for an error message.
 func hostHint(text string) string {
 	rest := text
-	if _, behind, found := strings.Cut(text, "://"); found {
-		rest, _, _ = strings.Cut(behind, "/")
+	if _, afterScheme, found := strings.Cut(text, "://"); found {
+		rest, _, _ = strings.Cut(afterScheme, "/")
 	}
 	h, p, err := net.SplitHostPort(rest)
 	if err != nil {
@@ -245,48 +245,48 @@ func hostHint(text string) string {
 	return ": write " + quoteValue(h)
 }
 
-// reachableHost is like host, but rejects 0.0.0.0 and ::, which other nodes cannot connect to.
-func reachableHost(text string) (string, error) {
+// parseReachableHost is like host, but rejects 0.0.0.0 and ::, which other nodes cannot connect to.
+func parseReachableHost(text string) (string, error) {
 	if a, err := netip.ParseAddr(text); err == nil && a.IsUnspecified() {
 		return "", errors.New("nobody can connect to this address; to listen on all interfaces use -bind")
 	}
-	return host(text)
+	return parseHost(text)
 }
 
-// bindHost parses a host to listen on. The empty host means all interfaces, as in package net.
-func bindHost(text string) (string, error) {
+// parseBindHost parses a host to listen on. The empty host means all interfaces, as in package net.
+func parseBindHost(text string) (string, error) {
 	if text == "" || text == "*" {
 		return "", nil
 	}
-	return host(text)
+	return parseHost(text)
 }
 
-// endpoint parses the address of an OTLP collector: a URL, or host:port.
-func endpoint(text string) (string, error) {
-	bad := errors.New("write http://host:4318")
+// parseEndpoint parses the address of an OTLP collector: a URL, or host:port.
+func parseEndpoint(text string) (string, error) {
+	errInvalid := errors.New("write http://host:4318")
 	if !strings.Contains(text, "://") {
-		if _, _, err := hostPort(text); err != nil {
-			return "", bad
+		if _, _, err := parseHostPort(text); err != nil {
+			return "", errInvalid
 		}
 		return text, nil
 	}
 	u, err := url.Parse(text)
 	if err != nil || u.Hostname() == "" || (u.Scheme != "http" && u.Scheme != "https") {
-		return "", bad
+		return "", errInvalid
 	}
 	return text, nil
 }
 
-// hostPort parses host:port. An IPv6 address must be in brackets.
-func hostPort(text string) (string, int, error) {
+// parseHostPort parses host:port. An IPv6 address must be in brackets.
+func parseHostPort(text string) (string, int, error) {
 	h, p, err := net.SplitHostPort(text)
 	if err != nil {
 		return "", 0, errors.New("not host:port")
 	}
-	if h, err = reachableHost(h); err != nil {
+	if h, err = parseReachableHost(h); err != nil {
 		return "", 0, err
 	}
-	n, err := port(p)
+	n, err := parsePort(p)
 	return h, n, err
 }
 
@@ -294,12 +294,12 @@ func hostPort(text string) (string, int, error) {
 // long one.
 func quoteValue(text string) string {
 	const limit = 100 // bytes
-	cut := ""
+	ellipsis := ""
 	if len(text) > limit {
-		text, cut = text[:limit], "..."
+		text, ellipsis = text[:limit], "..."
 	}
 	if text == "" || strings.ContainsFunc(text, func(r rune) bool { return r == ' ' || !strconv.IsPrint(r) || r == '"' }) {
 		text = strconv.Quote(text)
 	}
-	return text + cut
+	return text + ellipsis
 }

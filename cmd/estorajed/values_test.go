@@ -102,16 +102,16 @@ func TestValues(t *testing.T) {
 		{"otlp-endpoint", "ftp://tempo", "! write http://host:4318"},
 		{"otlp-endpoint", "http://:4318", "! write http://host:4318"},
 	} {
-		if got := set(t, tc.flag, tc.text); got != tc.want {
+		if got := parseFlagValue(t, tc.flag, tc.text); got != tc.want {
 			t.Errorf("-%s %q gives %q, want %q", tc.flag, tc.text, got, tc.want)
 		}
 	}
 }
 
-// set parses text as the value of the named flag. It returns the resulting Config field, or "! " followed by the error.
-func set(t *testing.T, name, text string) string {
+// parseFlagValue parses text as the value of the named flag. It returns the resulting Config field, or "! " followed by the error.
+func parseFlagValue(t *testing.T, name, text string) string {
 	t.Helper()
-	f, err := flagNamed(name)
+	f, err := lookupFlag(name)
 	if err != nil {
 		t.Fatal(err)
 	}

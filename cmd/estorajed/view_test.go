@@ -16,17 +16,17 @@ func TestViewCommandsAreSplitFromNodeFlags(t *testing.T) {
 	for _, tc := range []struct {
 		args string
 		rest string
-		view *view
+		view *viewCommand
 	}{
 		{"-port 8100", "-port 8100", nil},
-		{"status", "health", &view{}},
-		{"status -watch -port 8100 --json", "health -port 8100", &view{watch: true, json: true}},
-		{"explain some/key -port 8100", "health -port 8100", &view{key: "some/key"}},
-		{"explain -port 8100 some/key", "health -port 8100", &view{key: "some/key"}},
-		{"explain -port 8100 some/key -json", "health -port 8100", &view{key: "some/key", json: true}},
-		{"explain -port=8100 -debug k --json", "health -port=8100 -debug", &view{key: "k", json: true}},
-		{"explain -odd", "health", &view{key: "-odd"}},
-		{"explain -json k", "health", &view{key: "k", json: true}},
+		{"status", "health", &viewCommand{}},
+		{"status -watch -port 8100 --json", "health -port 8100", &viewCommand{watch: true, json: true}},
+		{"explain some/key -port 8100", "health -port 8100", &viewCommand{key: "some/key"}},
+		{"explain -port 8100 some/key", "health -port 8100", &viewCommand{key: "some/key"}},
+		{"explain -port 8100 some/key -json", "health -port 8100", &viewCommand{key: "some/key", json: true}},
+		{"explain -port=8100 -debug k --json", "health -port=8100 -debug", &viewCommand{key: "k", json: true}},
+		{"explain -odd", "health", &viewCommand{key: "-odd"}},
+		{"explain -json k", "health", &viewCommand{key: "k", json: true}},
 		{"explain -help", "-help", nil},
 	} {
 		rest, v, err := parseView(strings.Fields(tc.args))
@@ -39,24 +39,24 @@ func TestViewCommandsAreSplitFromNodeFlags(t *testing.T) {
 	}
 }
 
-// ofNode starts a fake node and returns its port. The map gives the response body for each request URI. The word
+// startFakeNode starts a fake node and returns its port. The map gives the response body for each request URI. The word
 // ADDRESS in a body is replaced with the fake node's address.
-func ofNode(t *testing.T, answers map[string]string) (port int) {
+func startFakeNode(t *testing.T, responses map[string]string) (port int) {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		said, known := answers[r.URL.RequestURI()]
+		body, known := responses[r.URL.RequestURI()]
 		if !known {
 			w.WriteHeader(http.StatusNotFound)
-			said = `{"error":"there is no ` + r.URL.Path + `"}`
+			body = `{"error":"there is no ` + r.URL.Path + `"}`
 		}
-		fmt.Fprint(w, strings.ReplaceAll(said, "ADDRESS", r.Host))
+		fmt.Fprint(w, strings.ReplaceAll(body, "ADDRESS", r.Host))
 	}))
 	t.Cleanup(s.Close)
 	return s.Listener.Addr().(*net.TCPAddr).Port
 }
 
-// viewed runs a subcommand against the node on the given port, and returns its exit code and output.
-func viewed(t *testing.T, port int, args ...string) (code int, stdout, stderr string) {
+// runCommand runs a subcommand against the node on the given port, and returns its exit code and output.
+func runCommand(t *testing.T, port int, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	var out, errs strings.Builder
 	code = run(t.Context(), append(args, "-port", fmt.Sprint(port)), nil, &out, &errs)
@@ -71,8 +71,8 @@ const threeNodes = `{"cluster":"c","node":"node_1","epoch":4,"partitions":1024,"
 	"repair":{"peers":[{"name":"node_2","owed_keys":3}]}}`
 
 func TestStatusHasOneRowPerNode(t *testing.T) {
-	port := ofNode(t, map[string]string{"/_cluster_status": threeNodes})
-	code, said, errs := viewed(t, port, "status")
+	port := startFakeNode(t, map[string]string{"/_cluster_status": threeNodes})
+	code, stdout, errs := runCommand(t, port, "status")
 	if code != exitSuccess {
 		t.Fatalf("exit code %d: %s", code, errs)
 	}
@@ -82,26 +82,26 @@ func TestStatusHasOneRowPerNode(t *testing.T) {
 		"node_2  down for 1m1s   1024        -         -     -      -          -           3 keys",
 		"etcd: 1 of 2 voters are healthy (node_1, node_2), node_1 leads.",
 	} {
-		if !strings.Contains(strings.Join(strings.Fields(said), " "), strings.Join(strings.Fields(want), " ")) {
-			t.Errorf("%q is missing in\n%s", want, said)
+		if !strings.Contains(strings.Join(strings.Fields(stdout), " "), strings.Join(strings.Fields(want), " ")) {
+			t.Errorf("%q is missing in\n%s", want, stdout)
 		}
 	}
-	_, said, _ = viewed(t, port, "status", "-json")
+	_, stdout, _ = runCommand(t, port, "status", "-json")
 	var parsed struct {
 		Members []struct {
 			Name   string
 			Missed int `json:"missed_keys"`
 		}
 	}
-	if err := json.Unmarshal([]byte(said), &parsed); err != nil || len(parsed.Members) != 2 || parsed.Members[1].Missed != 3 {
+	if err := json.Unmarshal([]byte(stdout), &parsed); err != nil || len(parsed.Members) != 2 || parsed.Members[1].Missed != 3 {
 		t.Errorf("status -json gave %+v, %v; want two members, the second with 3 missed keys", parsed, err)
 	}
 }
 
 func TestWatchShowsRatesBetweenSamples(t *testing.T) {
-	at := time.Now()
+	began := time.Now()
 	row := func(requests uint64, start uint64, seconds int) nodeRow {
-		r := nodeRow{fetchedAt: at.Add(time.Duration(seconds) * time.Second)}
+		r := nodeRow{fetchedAt: began.Add(time.Duration(seconds) * time.Second)}
 		r.Name, r.Requests, r.Start = "n", requests, start
 		return r
 	}
@@ -114,7 +114,7 @@ func TestWatchShowsRatesBetweenSamples(t *testing.T) {
 		{"restarted meanwhile", row(100, 0, 0), 0},
 	} {
 		now := &overview{Members: []nodeRow{row(1000, 1, 2)}}
-		now.rate(&overview{Members: []nodeRow{tc.before}})
+		now.computeRates(&overview{Members: []nodeRow{tc.before}})
 		if got := now.Members[0].Rate; got != tc.want {
 			t.Errorf("%s: rate %v, want %v", tc.name, got, tc.want)
 		}
@@ -122,35 +122,35 @@ func TestWatchShowsRatesBetweenSamples(t *testing.T) {
 }
 
 func TestExplainInterpretsTheCopies(t *testing.T) {
-	one := func(state, etag string) string {
+	copyJSON := func(state, etag string) string {
 		return fmt.Sprintf(`{"node":"n","state":%q,"etag":%q,"bytes":5}`, state, etag)
 	}
 	for _, tc := range []struct{ copies, want string }{
-		{one("value", "1") + "," + one("value", "1") + "," + one("value", "1"), "All copies are the same."},
-		{one("none", "") + "," + one("none", "") + "," + one("none", ""), "No node has this key."},
-		{one("none", "") + "," + one("unknown", "") + "," + one("none", ""), "No node that answers has this key."},
-		{one("value", "2") + "," + one("value", "1") + "," + one("value", "2"), "The copies differ"},
-		{one("value", "1") + "," + one("value", "1") + "," + one("unknown", ""), "2 of 3 copies are available"},
-		{one("value", "1") + "," + one("damaged", "") + "," + one("unknown", ""), "cannot be served"},
+		{copyJSON("value", "1") + "," + copyJSON("value", "1") + "," + copyJSON("value", "1"), "All copies are the same."},
+		{copyJSON("none", "") + "," + copyJSON("none", "") + "," + copyJSON("none", ""), "No node has this key."},
+		{copyJSON("none", "") + "," + copyJSON("unknown", "") + "," + copyJSON("none", ""), "No node that answers has this key."},
+		{copyJSON("value", "2") + "," + copyJSON("value", "1") + "," + copyJSON("value", "2"), "The copies differ"},
+		{copyJSON("value", "1") + "," + copyJSON("value", "1") + "," + copyJSON("unknown", ""), "2 of 3 copies are available"},
+		{copyJSON("value", "1") + "," + copyJSON("damaged", "") + "," + copyJSON("unknown", ""), "cannot be served"},
 	} {
-		port := ofNode(t, map[string]string{"/_nodes/a%2F%3F%20b?copies=true": `{"partition":311,"epoch":4,"copies":[` + tc.copies + `]}`})
-		code, said, errs := viewed(t, port, "explain", "a/? b")
-		if code != exitSuccess || !strings.Contains(said, "a/? b belongs to partition 311") || !strings.Contains(said, tc.want) {
-			t.Errorf("exit code %d, want %q:\n%s%s", code, tc.want, said, errs)
+		port := startFakeNode(t, map[string]string{"/_nodes/a%2F%3F%20b?copies=true": `{"partition":311,"epoch":4,"copies":[` + tc.copies + `]}`})
+		code, stdout, errs := runCommand(t, port, "explain", "a/? b")
+		if code != exitSuccess || !strings.Contains(stdout, "a/? b belongs to partition 311") || !strings.Contains(stdout, tc.want) {
+			t.Errorf("exit code %d, want %q:\n%s%s", code, tc.want, stdout, errs)
 		}
 	}
-	if code, _, errs := viewed(t, ofNode(t, nil), "explain", "k"); code != failed || !strings.Contains(errs, "there is no /_nodes/k") {
+	if code, _, errs := runCommand(t, startFakeNode(t, nil), "explain", "k"); code != exitFailure || !strings.Contains(errs, "there is no /_nodes/k") {
 		t.Errorf("after a 404: exit code %d, stderr %q; want a failure with the node's error text", code, errs)
 	}
 }
 
 func TestExplainSuggestsTheKeyForAPath(t *testing.T) {
 	none := `{"partition":1,"epoch":4,"copies":[{"node":"n","state":"none"}]}`
-	port := ofNode(t, map[string]string{"/_nodes/%2Fa%2Fb?copies=true": none, "/_nodes/http:%2F%2Fh:8000%2Fa%2Fb?copies=true": none, "/_nodes/a%2Fb?copies=true": none})
-	for given, hint := range map[string]bool{"/a/b": true, "http://h:8000/a/b": true, "a/b": false} {
-		code, said, errs := viewed(t, port, "explain", given)
-		if code != exitSuccess || strings.HasSuffix(said, ": try estorajed explain a/b\n") != hint {
-			t.Errorf("%s: exit code %d, want a hint: %v\n%s%s", given, code, hint, said, errs)
+	port := startFakeNode(t, map[string]string{"/_nodes/%2Fa%2Fb?copies=true": none, "/_nodes/http:%2F%2Fh:8000%2Fa%2Fb?copies=true": none, "/_nodes/a%2Fb?copies=true": none})
+	for arg, wantHint := range map[string]bool{"/a/b": true, "http://h:8000/a/b": true, "a/b": false} {
+		code, stdout, errs := runCommand(t, port, "explain", arg)
+		if code != exitSuccess || strings.HasSuffix(stdout, ": try estorajed explain a/b\n") != wantHint {
+			t.Errorf("%s: exit code %d, want a hint: %v\n%s%s", arg, code, wantHint, stdout, errs)
 		}
 	}
 }

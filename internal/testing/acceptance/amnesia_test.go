@@ -20,53 +20,53 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// copied copies the i-th node's data directory and returns the path of the copy.
-func (c testCluster) copied(i int) string {
+// copyDataDir copies the i-th node's data directory and returns the path of the copy.
+func (c testCluster) copyDataDir(i int) string {
 	c.t.Helper()
-	to := filepath.Join(c.t.TempDir(), "copy")
-	if out, err := exec.Command("cp", "-a", c.Nodes[i].DataPath, to).CombinedOutput(); err != nil {
+	dst := filepath.Join(c.t.TempDir(), "copy")
+	if out, err := exec.Command("cp", "-a", c.Nodes[i].DataPath, dst).CombinedOutput(); err != nil {
 		c.t.Fatalf("%v: %s", err, out)
 	}
-	return to
+	return dst
 }
 
-// image copies the data directory while the process is stopped, as a snapshot of a running machine's disk would.
-func (c testCluster) image(i int) string {
+// snapshotDataDir copies the data directory while the process is stopped, as a snapshot of a running machine's disk would.
+func (c testCluster) snapshotDataDir(i int) string {
 	c.t.Helper()
 	c.signal(i, syscall.SIGSTOP)
 	defer c.signal(i, syscall.SIGCONT)
-	return c.copied(i)
+	return c.copyDataDir(i)
 }
 
-// remembers waits until the i-th node has saved what it knows about the other nodes' progress (the file "heard"). The
+// awaitProgressSaved waits until the i-th node has saved what it knows about the other nodes' progress (the file "heard"). The
 // node checks for changes every two seconds. If the file stays untouched for longer, it was already up to date.
-func (c testCluster) remembers(i int) {
+func (c testCluster) awaitProgressSaved(i int) {
 	c.t.Helper()
-	const settled = 5 * time.Second
-	now := time.Now()
-	eventually(c.t, outagePatience, func() error {
+	const quietPeriod = 5 * time.Second
+	began := time.Now()
+	eventually(c.t, outageTimeout, func() error {
 		info, err := os.Stat(filepath.Join(c.Nodes[i].DataPath, "heard"))
-		if err == nil && info.ModTime().Before(now) && time.Since(now) < settled {
+		if err == nil && info.ModTime().Before(began) && time.Since(began) < quietPeriod {
 			err = fmt.Errorf("file %s has not been updated since %v", info.Name(), info.ModTime())
 		}
 		return err
 	})
 }
 
-// refuses launches the i-th node, which must be down, three times with dataPath as its data directory. Each time, the
+// checkRefusesDataDir launches the i-th node, which must be down, three times with dataPath as its data directory. Each time, the
 // node must refuse to start, explain why, and serve no client.
-func (c testCluster) refuses(t *testing.T, i int, dataPath string, want ...string) {
+func (c testCluster) checkRefusesDataDir(t *testing.T, i int, dataPath string, want ...string) {
 	t.Helper()
 	d := c.Nodes[i]
-	newest := d.DataPath
+	original := d.DataPath
 	d.DataPath = dataPath
-	defer func() { d.DataPath = newest }()
+	defer func() { d.DataPath = original }()
 	before, err := os.ReadDir(filepath.Join(dataPath, "journal"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	for range 3 { // retry as a supervisor would; failed starts must not make the copy look newer
-		if err := refusal(testNode{d, t}, want); err != nil {
+		if err := checkRefusesToStart(testNode{d, t}, want); err != nil {
 			t.Error(err)
 		}
 	}
@@ -82,80 +82,80 @@ func (c testCluster) refuses(t *testing.T, i int, dataPath string, want ...strin
 func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
-	at, last := c.client(0, 1), c.client(2, 1)
+	firstClient, lastClient := c.client(0, 1), c.client(2, 1)
 	written := 0
-	write := func(to harness.Client, statuses ...int) {
+	write := func(target harness.Client, statuses ...int) {
 		t.Helper()
 		written++
-		eventually(t, outagePatience, func() error { // until the others notice a killed node, the outcome may be unknown
-			got, err := to.Put(t.Context(), "key", fmt.Sprint(written))
+		eventually(t, outageTimeout, func() error { // until the others notice a killed node, the outcome may be unknown
+			got, err := target.Put(t.Context(), "key", fmt.Sprint(written))
 			if err == nil && !slices.Contains(append(statuses, http.StatusOK), got.Status) {
 				err = fmt.Errorf("put: %v", got)
 			}
 			return err
 		})
 	}
-	goesOn := func(t *testing.T) {
+	restartAndVerify := func(t *testing.T) {
 		t.Helper()
 		c.node(2).start()
-		if got := mustAnswer(t, http.StatusOK)(last.Get(t.Context(), "key")); string(got.Body) != fmt.Sprint(written) {
+		if got := requireStatus(t, http.StatusOK)(lastClient.Get(t.Context(), "key")); string(got.Body) != fmt.Sprint(written) {
 			t.Errorf("restarted with its own directory, the node returned %q, want %d", got.Body, written)
 		}
 	}
-	write(at, http.StatusCreated)
+	write(firstClient, http.StatusCreated)
 
 	t.Run("copy from an earlier run, taken after a clean stop", func(t *testing.T) {
 		c.node(2).stop()
-		older := c.copied(2)
-		goesOn(t)
+		older := c.copyDataDir(2)
+		restartAndVerify(t)
 		c.Nodes[2].Kill() // nothing was written meanwhile, but the others know of its latest start
-		c.refuses(t, 2, older, "is an older copy", "start", "restore the newest copy", "start the node with -add")
-		goesOn(t)
+		c.checkRefusesDataDir(t, 2, older, "is an older copy", "start", "restore the newest copy", "start the node with -add")
+		restartAndVerify(t)
 	})
 	t.Run("copy from the previous run, taken after a kill", func(t *testing.T) {
-		write(last)
+		write(lastClient)
 		c.Nodes[2].Kill()
-		older := c.copied(2)
-		goesOn(t)
-		write(at)
+		older := c.copyDataDir(2)
+		restartAndVerify(t)
+		write(firstClient)
 		c.Nodes[2].Kill()
-		c.refuses(t, 2, older, "is an older copy")
-		goesOn(t)
+		c.checkRefusesDataDir(t, 2, older, "is an older copy")
+		restartAndVerify(t)
 	})
 	t.Run("snapshot from the latest run", func(t *testing.T) {
-		older := c.image(2)
-		write(at)
-		write(last)
-		eventually(t, outagePatience, func() error { // the writes may have skipped the node if it seemed dead
-			got, err := last.GetEventual(t.Context(), "key")
+		older := c.snapshotDataDir(2)
+		write(firstClient)
+		write(lastClient)
+		eventually(t, outageTimeout, func() error { // the writes may have skipped the node if it seemed dead
+			got, err := lastClient.GetEventual(t.Context(), "key")
 			if err == nil && string(got.Body) != fmt.Sprint(written) {
 				err = fmt.Errorf("the node's local copy is %q, want %d", got.Body, written)
 			}
 			return err
 		})
-		c.remembers(0) // node_1 learns of writes that node_3 coordinated only from node_3's next heartbeat
+		c.awaitProgressSaved(0) // node_1 learns of writes that node_3 coordinated only from node_3's next heartbeat
 		c.Nodes[2].Kill()
-		c.refuses(t, 2, older, "is an older copy", "its journal ends at")
-		goesOn(t)
+		c.checkRefusesDataDir(t, 2, older, "is an older copy", "its journal ends at")
+		restartAndVerify(t)
 	})
 	t.Run("snapshot restored right after the node was part of a write quorum", func(t *testing.T) {
-		older := c.image(2)
+		older := c.snapshotDataDir(2)
 		c.Nodes[1].Kill()
-		write(at)
+		write(firstClient)
 		c.Nodes[2].Kill()
-		c.refuses(t, 2, older, "node_1", "its journal ends at")
-		goesOn(t)
+		c.checkRefusesDataDir(t, 2, older, "node_1", "its journal ends at")
+		restartAndVerify(t)
 		c.node(1).start()
 	})
 	t.Run("snapshot restored while the only node that can detect it is still starting", func(t *testing.T) {
 		c.Nodes[1].Kill()
-		older := c.image(2)
-		write(at)
+		older := c.snapshotDataDir(2)
+		write(firstClient)
 		c.Nodes[2].Kill()
-		c.remembers(0)
+		c.awaitProgressSaved(0)
 		c.Nodes[0].Kill()
 		c.launch(0)
-		eventually(t, startPatience, func() error {
+		eventually(t, startTimeout, func() error {
 			conn, err := net.Dial("tcp", net.JoinHostPort(c.Nodes[0].Host, strconv.Itoa(c.Nodes[0].Ports.Peer)))
 			if err == nil {
 				conn.Close()
@@ -163,35 +163,35 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			return err
 		})
 		c.signal(0, syscall.SIGSTOP) // like a node that is still recovering a large journal
-		newest := c.Nodes[2].DataPath
+		original := c.Nodes[2].DataPath
 		c.Nodes[2].DataPath = older
 		c.launch(1)
 		c.launch(2)
-		var said string
+		var readyText string
 		for _, i := range []int{1, 2} {
-			eventually(t, startPatience, func() error {
-				err := notReady(c.node(i), &said)()
-				if err == nil && (!strings.Contains(said, "for node_1 ") || !strings.Contains(said, "to say whether")) {
-					err = errors.New(said)
+			eventually(t, startTimeout, func() error {
+				err := notReady(c.node(i), &readyText)()
+				if err == nil && (!strings.Contains(readyText, "for node_1 ") || !strings.Contains(readyText, "to say whether")) {
+					err = errors.New(readyText)
 				}
 				return err
 			})
 		}
 		c.signal(0, syscall.SIGCONT)
-		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
+		if code := c.node(2).awaitExit(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
 			t.Errorf("after node_1 resumed, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
 		}
-		c.Nodes[2].DataPath = newest
-		goesOn(t)
+		c.Nodes[2].DataPath = original
+		restartAndVerify(t)
 	})
 	t.Run("snapshot restored while all nodes that can detect it are down", func(t *testing.T) {
 		c.Nodes[1].Kill()
-		older := c.image(2)
-		write(at)
+		older := c.snapshotDataDir(2)
+		write(firstClient)
 		c.Nodes[2].Kill()
-		c.remembers(0)
+		c.awaitProgressSaved(0)
 		c.Nodes[0].Kill()
-		newest := c.Nodes[2].DataPath
+		original := c.Nodes[2].DataPath
 		c.Nodes[2].DataPath = older
 		c.launch(1)
 		c.node(2).start()
@@ -199,14 +199,14 @@ func TestNodeWithOlderDataDirectoryIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		c.launch(0)
-		if code := c.node(2).exits(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
+		if code := c.node(2).awaitExit(); code != 2 || !strings.Contains(c.Nodes[2].LogTail(), "according to node_1, ") {
 			t.Errorf("after node_1 restarted, node_3 exited with code %d; want 2 and a message that cites node_1\n%s", code, c.Nodes[2].LogTail())
 		}
 		if err := c.Nodes[0].Ready(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.Nodes[2].DataPath = newest
-		c.refuses(t, 2, newest, "was already seen") // the original directory lacks any writes acknowledged from the snapshot
+		c.Nodes[2].DataPath = original
+		c.checkRefusesDataDir(t, 2, original, "was already seen") // the original directory lacks any writes acknowledged from the snapshot
 	})
 }
 
@@ -216,7 +216,7 @@ func TestDataDirectoryOfAnotherClusterIsRefused(t *testing.T) {
 	other.stop()
 	c := startTestCluster(t, 3)
 	c.Nodes[2].Kill()
-	c.refuses(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore the directory that this node used in the latter cluster")
+	c.checkRefusesDataDir(t, 2, other.Nodes[2].DataPath, "belongs to cluster", "is in a different cluster", "restore the directory that this node used in the latter cluster")
 	c.node(2).start()
 }
 
@@ -226,7 +226,7 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			t.Parallel()
 			c := startTestCluster(t, n)
-			mustAnswer(t, http.StatusCreated)(c.client(0, 1).Put(t.Context(), "key", "value"))
+			requireStatus(t, http.StatusCreated)(c.client(0, 1).Put(t.Context(), "key", "value"))
 			seed := newSeed(t)
 			for range 2 {
 				c.Kill()
@@ -234,17 +234,17 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 				seed++
 				first := order[0]
 				c.launch(first)
-				var said string
-				eventually(t, startPatience, func() error {
-					if err := notReady(c.node(first), &said)(); err != nil {
+				var readyText string
+				eventually(t, startTimeout, func() error {
+					if err := notReady(c.node(first), &readyText)(); err != nil {
 						return err
 					}
-					if !strings.Contains(said, "waiting for a majority") || !strings.Contains(said, harness.NodeName(order[1])) {
-						return errors.New(said)
+					if !strings.Contains(readyText, "waiting for a majority") || !strings.Contains(readyText, harness.NodeName(order[1])) {
+						return errors.New(readyText)
 					}
 					return nil
 				})
-				got := mustAnswer(t, http.StatusServiceUnavailable)(c.client(first, 1).GetEventual(t.Context(), "key"))
+				got := requireStatus(t, http.StatusServiceUnavailable)(c.client(first, 1).GetEventual(t.Context(), "key"))
 				if !bytes.Contains(got.Body, []byte("waiting for a majority")) {
 					t.Errorf("eventual read at the only running node: got %s, want it to say that it is waiting for a majority", got)
 				}
@@ -255,7 +255,7 @@ func TestRestartedNodesWaitForAMajority(t *testing.T) {
 					if err := d.AwaitReady(t.Context()); err != nil {
 						t.Fatal(err)
 					}
-					if got := mustAnswer(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "key")); string(got.Body) != "value" {
+					if got := requireStatus(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "key")); string(got.Body) != "value" {
 						t.Errorf("%s returned %q, want \"value\"", harness.NodeName(i), got.Body)
 					}
 				}
@@ -270,22 +270,22 @@ func TestNodeStartsWithATornJournal(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
 	for range 3 {
-		l := c.traffic(t, func(i int) bool { return i < 2 })
-		eventually(t, outagePatience, func() error {
-			if n := l.count(); n < 500 {
+		load := c.traffic(t, func(i int) bool { return i < 2 })
+		eventually(t, outageTimeout, func() error {
+			if n := load.count(); n < 500 {
 				return fmt.Errorf("only %d requests so far, want 500", n)
 			}
 			return nil
 		})
 		c.Nodes[2].Kill()
-		l.end()
+		load.stop()
 		tearJournal(t, c.Nodes[2].DataPath)
 		c.node(2).start()
 		if n := c.node(2).scrape().value(t, "estorajed_store_recovery_torn_bytes"); n < 1 {
 			t.Errorf("recovery found %v torn bytes, want at least 1", n)
 		}
 	}
-	c.readsNewest(2)
+	c.checkNoStaleReads(2)
 }
 
 // tearJournal writes a partial batch after the journal's last batch, as a crash during a write would.

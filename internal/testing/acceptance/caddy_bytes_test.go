@@ -17,8 +17,8 @@ import (
 
 func TestBalancerDoesNotChangeKeys(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode(t, fine)
-	b := balance(t, []string{n.address})
+	n := newFakeNode(t, respondOK)
+	b := startBalancer(t, []string{n.address})
 	for _, target := range []string{
 		"/a%2Fb//c/../d", "/a//b", "//a", "/a/", "/.", "/..", "/../a", "/a/./b/", "/%00%01%ff", "/a+b%20c", "/%2e%2e/x",
 		"/x/../_ready", "/x/../metrics", "//_ready", "/METRICS", "/metrics/", "/metrics%0A", "/%41", "/k?consistency=eventual", "/k?a=1;b=2",
@@ -42,30 +42,30 @@ func rawRequest(t testing.TB, address, request string) string {
 		t.Fatal(err)
 	}
 	defer conn.Close()
-	if err := conn.SetDeadline(time.Now().Add(harness.RequestPatience)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(harness.RequestTimeout)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.WriteString(conn, request); err != nil {
 		t.Fatal(err)
 	}
-	all, err := io.ReadAll(conn)
+	raw, err := io.ReadAll(conn)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return string(all)
+	return string(raw)
 }
 
 func TestBalancerHidesInternalEndpoints(t *testing.T) {
 	t.Parallel()
-	n := newFakeNode(t, fine)
-	b := balance(t, []string{n.address})
+	n := newFakeNode(t, respondOK)
+	b := startBalancer(t, []string{n.address})
 	for _, path := range []string{
 		"/metrics", "/%6detrics", "/_ready", "/%5fready", "/_cluster_status", "/_nodes_discovery", "/_nodes_discovery_plain", "/_nodes/key",
 		"/_nodes/delete/node_1", "/_anything", "/_", "/_/../a", "/_ready?x=1",
 	} {
 		for method, want := range map[string]int{"GET": 404, "HEAD": 404, "DELETE": 404, "OPTIONS": 404, "PUT": 400, "POST": 400} {
-			said := rawRequest(t, b.Address(), method+" "+path+" HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
-			resp, err := http.ReadResponse(bufio.NewReader(strings.NewReader(said)), &http.Request{Method: method})
+			raw := rawRequest(t, b.Address(), method+" "+path+" HTTP/1.1\r\nHost: x\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+			resp, err := http.ReadResponse(bufio.NewReader(strings.NewReader(raw)), &http.Request{Method: method})
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -96,8 +96,8 @@ func TestBalancerDoesNotChangeBodies(t *testing.T) {
 		w.Header().Set("Accepted", r.Header.Get("Accept-Encoding"))
 		fmt.Fprint(w, notGzip)
 	})
-	c := harness.NewClient(balance(t, []string{n.address}), 1)
-	got := mustAnswer(t, http.StatusOK)(c.Get(t.Context(), "key"))
+	c := harness.NewClient(startBalancer(t, []string{n.address}), 1)
+	got := requireStatus(t, http.StatusOK)(c.Get(t.Context(), "key"))
 	if string(got.Body) != notGzip || got.Header.Get("Content-Encoding") != "gzip" || got.ETag() != `"1-1"` || got.Header.Get("Accepted") != "" {
 		t.Errorf("got body %q with headers %v, want the node's response unchanged and no Accept-Encoding added to the request", got.Body, got.Header)
 	}
@@ -105,7 +105,7 @@ func TestBalancerDoesNotChangeBodies(t *testing.T) {
 
 func TestBalancerStreamsBothWays(t *testing.T) {
 	t.Parallel()
-	arrived, seen := make(chan string), make(chan struct{})
+	arrived, release := make(chan string), make(chan struct{})
 	n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		part := make([]byte, 4)
 		for {
@@ -121,25 +121,25 @@ func TestBalancerStreamsBothWays(t *testing.T) {
 		w.WriteHeader(http.StatusOK)
 		fmt.Fprint(w, strings.Repeat("x", 64<<10))
 		_ = http.NewResponseController(w).Flush()
-		<-seen // keep the response open while the client reads the first part
+		<-release // keep the response open while the client reads the first part
 	})
-	defer close(seen)
-	b := balance(t, []string{n.address})
+	defer close(release)
+	b := startBalancer(t, []string{n.address})
 	body, writer := io.Pipe()
-	ctx, cancel := context.WithTimeout(t.Context(), harness.RequestPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), harness.RequestTimeout)
 	defer cancel()
 	req, err := http.NewRequestWithContext(ctx, http.MethodPut, "http://"+b.Address()+"/key", body)
 	if err != nil {
 		t.Fatal(err)
 	}
-	answered := make(chan error, 1)
+	done := make(chan error, 1)
 	go func() {
 		resp, err := http.DefaultClient.Do(req)
 		if err == nil {
 			defer resp.Body.Close()
 			_, err = io.ReadFull(resp.Body, make([]byte, 64<<10))
 		}
-		answered <- err
+		done <- err
 	}()
 	for _, part := range []string{"one.", "two.", "end."} {
 		if _, err := io.WriteString(writer, part); err != nil {
@@ -155,7 +155,7 @@ func TestBalancerStreamsBothWays(t *testing.T) {
 		}
 	}
 	writer.Close()
-	if err := <-answered; err != nil {
+	if err := <-done; err != nil {
 		t.Errorf("read the first part of an unfinished response: %v", err)
 	}
 }
@@ -166,43 +166,43 @@ func TestBalancerForwardsEarlyRefusals(t *testing.T) {
 			w.WriteHeader(http.StatusPreconditionFailed)
 			return
 		}
-		fine(w, r)
+		respondOK(w, r)
 	})
-	b := balance(t, []string{n.address})
+	b := startBalancer(t, []string{n.address})
 	began := time.Now()
-	said := rawRequest(t, b.Address(), "PUT /key HTTP/1.1\r\nHost: x\r\nIf-Match: \"1-1\"\r\nContent-Length: 1000000\r\nExpect: 100-continue\r\n\r\n")
-	if !strings.HasPrefix(said, "HTTP/1.1 412 ") || time.Since(began) > time.Second {
-		t.Errorf("got %q after %v, want 412 at once", said, time.Since(began))
+	raw := rawRequest(t, b.Address(), "PUT /key HTTP/1.1\r\nHost: x\r\nIf-Match: \"1-1\"\r\nContent-Length: 1000000\r\nExpect: 100-continue\r\n\r\n")
+	if !strings.HasPrefix(raw, "HTTP/1.1 412 ") || time.Since(began) > time.Second {
+		t.Errorf("got %q after %v, want 412 at once", raw, time.Since(began))
 	}
-	said = rawRequest(t, b.Address(), "PUT /key HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nExpect: 100-continue\r\n\r\nbody")
-	if !strings.HasPrefix(said, "HTTP/1.1 100 ") || !strings.Contains(said, "HTTP/1.1 200 ") {
-		t.Errorf("got %q, want 100, then 200", said)
+	raw = rawRequest(t, b.Address(), "PUT /key HTTP/1.1\r\nHost: x\r\nContent-Length: 4\r\nExpect: 100-continue\r\n\r\nbody")
+	if !strings.HasPrefix(raw, "HTTP/1.1 100 ") || !strings.Contains(raw, "HTTP/1.1 200 ") {
+		t.Errorf("got %q, want 100, then 200", raw)
 	}
 }
 
 func TestBalancerPropagatesTraces(t *testing.T) {
 	t.Parallel()
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
-	sink := newSink(t)
+	sink := newSpanSink(t)
 	for _, tc := range []struct {
-		name string
-		env  []string
-		same bool // whether the node gets the client's traceparent
+		name      string
+		env       []string
+		unchanged bool // whether the node gets the client's traceparent
 	}{
 		{"balancer tracing off", nil, true},
 		{"balancer tracing on", []string{"BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT=" + sink.url, "OTEL_BSP_SCHEDULE_DELAY=100"}, false},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) { w.Header().Set("Got", r.Header.Get("Traceparent")) })
-			c := harness.NewClient(balance(t, []string{n.address}, tc.env...), 1)
-			got := mustAnswer(t, http.StatusOK)(c.Do(t.Context(), http.MethodGet, "key", nil, "Traceparent", parent)).Header.Get("Got")
-			if same := got == parent; same != tc.same || !strings.HasPrefix(got, parent[:35]) {
-				t.Errorf("the node got the traceparent %q, want the trace ID of %q (header unchanged: want %v)", got, parent, tc.same)
+			c := harness.NewClient(startBalancer(t, []string{n.address}, tc.env...), 1)
+			got := requireStatus(t, http.StatusOK)(c.Do(t.Context(), http.MethodGet, "key", nil, "Traceparent", parent)).Header.Get("Got")
+			if unchanged := got == parent; unchanged != tc.unchanged || !strings.HasPrefix(got, parent[:35]) {
+				t.Errorf("the node got the traceparent %q, want the trace ID of %q (header unchanged: want %v)", got, parent, tc.unchanged)
 			}
-			if tc.same {
+			if tc.unchanged {
 				return
 			}
-			eventually(t, exportPatience, func() error {
+			eventually(t, exportTimeout, func() error {
 				spans := sink.trace(parent[3:35])
 				if len(spans) != 1 || !strings.Contains(spans.String(), "balance") {
 					return fmt.Errorf("the collector has %d spans, want only the balancer's span: %s", len(spans), spans)

@@ -19,10 +19,10 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 		name     string
 		method   string
 		header   []string
-		other    string // how the bad node fails: "closed" refuses connections, "breaks" drops them
-		repeated bool   // whether the balancer retries failed requests at the good node
+		failure  string // how the bad node fails: "closed" refuses connections, "breaks" drops them
+		retried  bool   // whether the balancer retries failed requests at the good node
 		status   int    // expected status of a request that is not retried
-		says     string
+		wantBody string
 	}{
 		{"a read whose node refuses the connection", http.MethodGet, nil, "closed", true, 0, ""},
 		{"a write whose node refuses the connection", http.MethodPut, nil, "closed", true, 0, ""},
@@ -36,13 +36,13 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			t.Parallel()
-			good := newFakeNode(t, fine)
-			bad := newFakeNode(t, breaks)
+			good := newFakeNode(t, respondOK)
+			bad := newFakeNode(t, dropConnection)
 			second := bad.address
-			if tc.other == "closed" {
-				second = closedPort(t)
+			if tc.failure == "closed" {
+				second = unusedAddress(t)
 			}
-			c := harness.NewClient(balance(t, []string{good.address, second}), 1)
+			c := harness.NewClient(startBalancer(t, []string{good.address, second}), 1)
 			const tries = 20
 			failed := 0
 			for range tries {
@@ -58,14 +58,14 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 					continue
 				}
 				failed++
-				if tc.repeated || got.Status != tc.status || !strings.Contains(string(got.Body), tc.says) {
+				if tc.retried || got.Status != tc.status || !strings.Contains(string(got.Body), tc.wantBody) {
 					t.Errorf("%s: unexpected response %s", tc.method, got)
 				}
 			}
-			if !tc.repeated && failed == 0 {
+			if !tc.retried && failed == 0 {
 				t.Error("no request failed: the test proves nothing")
 			}
-			if sum := good.requests() + bad.requests(); !tc.repeated && sum != tries {
+			if sum := good.requests() + bad.requests(); !tc.retried && sum != tries {
 				t.Errorf("the nodes received %d requests, want the %d that were sent", sum, tries)
 			}
 		})
@@ -74,45 +74,45 @@ func TestBalancerRetriesOnlySafeRequests(t *testing.T) {
 
 func TestBalancerSkipsNodesThatAreNotReady(t *testing.T) {
 	t.Parallel()
-	stays, leaves := newFakeNode(t, fine), newFakeNode(t, fine)
-	c := harness.NewClient(balance(t, []string{stays.address, leaves.address}), 1)
-	shared := func() error {
-		before := leaves.requests()
+	healthy, leaving := newFakeNode(t, respondOK), newFakeNode(t, respondOK)
+	c := harness.NewClient(startBalancer(t, []string{healthy.address, leaving.address}), 1)
+	checkGetsRequests := func() error {
+		before := leaving.requests()
 		for range 4 {
 			if got, err := c.Get(t.Context(), "key"); err != nil || got.Status != http.StatusOK {
 				t.Fatalf("get: %v %v", got, err)
 			}
 		}
-		if leaves.requests() == before {
+		if leaving.requests() == before {
 			return errors.New("the ready node gets no requests")
 		}
 		return nil
 	}
-	eventually(t, probePatience, shared)
-	leaves.draining.Store(true)
-	eventually(t, probePatience, func() error {
-		if shared() == nil {
+	eventually(t, probeTimeout, checkGetsRequests)
+	leaving.draining.Store(true)
+	eventually(t, probeTimeout, func() error {
+		if checkGetsRequests() == nil {
 			return errors.New("the draining node still gets requests")
 		}
 		return nil
 	})
 	// A real node keeps serving for 3 s after it announces that it is draining.
 	for began := time.Now(); time.Since(began) < time.Second; {
-		if shared() == nil {
+		if checkGetsRequests() == nil {
 			t.Fatal("a node that is not ready gets requests")
 		}
 	}
-	leaves.draining.Store(false)
-	eventually(t, probePatience, shared)
+	leaving.draining.Store(false)
+	eventually(t, probeTimeout, checkGetsRequests)
 }
 
 func TestBalancerWithoutNodesAnswers503(t *testing.T) {
 	t.Parallel()
-	c := harness.NewClient(balance(t, []string{closedPort(t), closedPort(t)}), 1)
+	c := harness.NewClient(startBalancer(t, []string{unusedAddress(t), unusedAddress(t)}), 1)
 	for _, method := range []string{http.MethodGet, http.MethodDelete} {
 		began := time.Now()
 		got, err := c.Do(t.Context(), method, "key", nil)
-		if err != nil || got.Status != http.StatusServiceUnavailable || got.Header.Get("Retry-After") == "" || !got.Untouched() || time.Since(began) > 15*time.Second {
+		if err != nil || got.Status != http.StatusServiceUnavailable || got.Header.Get("Retry-After") == "" || !got.NothingChanged() || time.Since(began) > 15*time.Second {
 			t.Errorf("%s: %v %v after %v; want a prompt 503 with Retry-After and a body saying that nothing was done", method, got, err, time.Since(began))
 		}
 		var problem struct{ Error string }
@@ -120,19 +120,19 @@ func TestBalancerWithoutNodesAnswers503(t *testing.T) {
 			t.Errorf("%s: the body is %q, want JSON with an error: %v", method, got.Body, err)
 		}
 	}
-	mustAnswer(t, http.StatusOK)(c.Get(t.Context(), "_health"))
+	requireStatus(t, http.StatusOK)(c.Get(t.Context(), "_health"))
 }
 
 func TestBalancerForwardsLateAnswers(t *testing.T) {
 	t.Parallel()
-	const late = 5500 * time.Millisecond // a node gives up after 5 s, and its response may arrive a little later
+	const delay = 5500 * time.Millisecond // a node gives up after 5 s, and its response may arrive a little later
 	n := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
-		<-time.After(late)
+		<-time.After(delay)
 		w.Header().Set("Retry-After", "7")
 		w.WriteHeader(http.StatusGatewayTimeout)
 		fmt.Fprint(w, "the node's own words")
 	})
-	c := harness.NewClient(balance(t, []string{n.address}), 2)
+	c := harness.NewClient(startBalancer(t, []string{n.address}), 2)
 	concurrently(t, 2, func(i int) error {
 		method := []string{http.MethodGet, http.MethodPut}[i]
 		got, err := c.Do(t.Context(), method, "key", nil)

@@ -13,8 +13,8 @@ import (
 // A pacedReader simulates a slow client: it pauses before each chunk of data.
 type pacedReader struct {
 	io.Reader
-	pause time.Duration
-	bytes int // size of a chunk
+	pause     time.Duration
+	chunkSize int // size of a chunk
 
 	left int // bytes until the next pause
 }
@@ -22,7 +22,7 @@ type pacedReader struct {
 func (p *pacedReader) Read(b []byte) (int, error) {
 	if p.left == 0 {
 		<-time.After(p.pause)
-		p.left = p.bytes
+		p.left = p.chunkSize
 	}
 	n, err := p.Reader.Read(b[:min(len(b), p.left)])
 	p.left -= n
@@ -42,9 +42,9 @@ func TestBalancerWaitsForSlowClients(t *testing.T) {
 		got, err := io.Copy(io.Discard, r.Body)
 		fmt.Fprint(w, got, err)
 	})
-	address := balance(t, []string{n.address}).Address()
-	paces := []pacedReader{{pause: time.Second, bytes: 75_000}, {pause: 65 * time.Second, bytes: size + 1}}
-	wait := begin(2*len(paces), func(i int) error {
+	address := startBalancer(t, []string{n.address}).Address()
+	paces := []pacedReader{{pause: time.Second, chunkSize: 75_000}, {pause: 65 * time.Second, chunkSize: size + 1}}
+	wait := startConcurrently(2*len(paces), func(i int) error {
 		pace := paces[i/2]
 		if i%2 == 0 {
 			pace.Reader = bytes.NewReader(value)
@@ -58,9 +58,9 @@ func TestBalancerWaitsForSlowClients(t *testing.T) {
 				return fmt.Errorf("upload %d: %w", i/2, err)
 			}
 			defer resp.Body.Close()
-			said, err := io.ReadAll(resp.Body)
-			if want := fmt.Sprint(size, error(nil)); string(said) != want {
-				return fmt.Errorf("upload %d: the node got %q, want %q: %w", i/2, said, want, errors.Join(err, errors.New(resp.Status)))
+			body, err := io.ReadAll(resp.Body)
+			if want := fmt.Sprint(size, error(nil)); string(body) != want {
+				return fmt.Errorf("upload %d: the node got %q, want %q: %w", i/2, body, want, errors.Join(err, errors.New(resp.Status)))
 			}
 			return nil
 		}
@@ -84,40 +84,40 @@ func TestBalancerWaitsForSlowClients(t *testing.T) {
 // A node that hangs accepts connections and requests, and does nothing more.
 func TestBalancerDetectsHangingNode(t *testing.T) {
 	half := bytes.Repeat([]byte("half"), 100_000) // more than the balancer buffers
-	stays := newFakeNode(t, fine)
-	hangs := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
+	healthy := newFakeNode(t, respondOK)
+	hanging := newFakeNode(t, func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Length", fmt.Sprint(2*len(half)))
 		_, _ = w.Write(half)
 		_ = http.NewResponseController(w).Flush()
 		<-r.Context().Done()
 	})
-	address := balance(t, []string{stays.address, hangs.address}).Address()
+	address := startBalancer(t, []string{healthy.address, hanging.address}).Address()
 	began := time.Now()
 	var resp *http.Response
-	for hangs.requests() == 0 { // the balancer uses the nodes in turn
+	for hanging.requests() == 0 { // the balancer uses the nodes in turn
 		var err error
 		if resp, err = http.Get("http://" + address + "/key"); err != nil {
 			t.Fatal(err)
 		}
 		defer resp.Body.Close()
 	}
-	hangs.hung.Store(true)
-	wait := begin(1, func(int) error {
+	hanging.hung.Store(true)
+	wait := startConcurrently(1, func(int) error {
 		if n, err := io.Copy(io.Discard, resp.Body); err == nil || n > int64(len(half)) || time.Since(began) > 90*time.Second {
 			return fmt.Errorf("a download that stalled halfway ended after %d bytes and %v with %w; want an error within 90 s", n, time.Since(began), err)
 		}
 		return nil
 	})
-	eventually(t, probePatience, func() error {
-		before := hangs.requests()
+	eventually(t, probeTimeout, func() error {
+		before := hanging.requests()
 		for range 4 {
-			other, err := http.Get("http://" + address + "/key")
+			probe, err := http.Get("http://" + address + "/key")
 			if err != nil {
 				return err
 			}
-			other.Body.Close()
+			probe.Body.Close()
 		}
-		if hangs.requests() != before {
+		if hanging.requests() != before {
 			return errors.New("the hanging node still gets requests")
 		}
 		return nil

@@ -23,12 +23,12 @@ import (
 // can be made to misbehave.
 
 const (
-	caddyfile     = "../../../packaging/Caddyfile"
-	probePatience = 10 * time.Second // time for the balancer to notice a node's new state; it probes every second
+	caddyfile    = "../../../packaging/Caddyfile"
+	probeTimeout = 10 * time.Second // time for the balancer to notice a node's new state; it probes every second
 )
 
-// caddy returns the path of the binary that the Makefile builds.
-func caddy(t testing.TB) string {
+// caddyBinary returns the path of the binary that the Makefile builds.
+func caddyBinary(t testing.TB) string {
 	t.Helper()
 	const path = "../../../bin/caddy"
 	if _, err := os.Stat(path); err != nil {
@@ -37,10 +37,10 @@ func caddy(t testing.TB) string {
 	return path
 }
 
-// balance starts a balancer in front of the given addresses. The balancer is killed when t ends.
-func balance(t testing.TB, upstreams []string, env ...string) *harness.Balancer {
+// startBalancer starts a balancer in front of the given addresses. The balancer is killed when t ends.
+func startBalancer(t testing.TB, upstreams []string, env ...string) *harness.Balancer {
 	t.Helper()
-	b, err := harness.NewBalancer(caddy(t), caddyfile, t.TempDir(), 0, upstreams...)
+	b, err := harness.NewBalancer(caddyBinary(t), caddyfile, t.TempDir(), 0, upstreams...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,7 +51,7 @@ func balance(t testing.TB, upstreams []string, env ...string) *harness.Balancer 
 			t.Logf("Caddy's log ends with:\n%s", b.LogTail())
 		}
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if err := b.Start(ctx); err != nil {
 		t.Fatal(err)
@@ -67,13 +67,13 @@ type fakeNode struct {
 	hung     atomic.Bool  // if set, readiness probes get no answer
 	probes   atomic.Int64 // requests for /_ready
 
-	mu   sync.Mutex // guards the fields below
-	seen []string   // method and raw target of each request, except for probes
-	do   http.HandlerFunc
+	mu      sync.Mutex // guards the fields below
+	seen    []string   // method and raw target of each request, except for probes
+	handler http.HandlerFunc
 }
 
-func newFakeNode(t testing.TB, do http.HandlerFunc) *fakeNode {
-	n := &fakeNode{do: do}
+func newFakeNode(t testing.TB, handler http.HandlerFunc) *fakeNode {
+	n := &fakeNode{handler: handler}
 	s := httptest.NewServer(n)
 	t.Cleanup(s.Close)
 	n.address = s.Listener.Addr().String()
@@ -95,7 +95,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	n.mu.Lock()
 	n.seen = append(n.seen, r.Method+" "+r.RequestURI)
 	n.mu.Unlock()
-	n.do(w, r)
+	n.handler(w, r)
 }
 
 func (n *fakeNode) requests() int {
@@ -104,39 +104,39 @@ func (n *fakeNode) requests() int {
 	return len(n.seen)
 }
 
-func fine(w http.ResponseWriter, r *http.Request) {
+func respondOK(w http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	fmt.Fprint(w, "fine")
 }
 
-// breaks reads the request and then drops the connection without responding.
-func breaks(_ http.ResponseWriter, r *http.Request) {
+// dropConnection reads the request and then drops the connection without responding.
+func dropConnection(_ http.ResponseWriter, r *http.Request) {
 	_, _ = io.Copy(io.Discard, r.Body)
 	panic(http.ErrAbortHandler)
 }
 
-// closedPort returns an address on which nothing listens.
-func closedPort(t testing.TB) string {
+// unusedAddress returns an address on which nothing listens.
+func unusedAddress(t testing.TB) string {
 	t.Helper()
-	found, err := freeport.Free(1, harness.Host)
+	ports, err := freeport.Free(1, harness.Host)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return net.JoinHostPort(harness.Host, fmt.Sprint(found[0]))
+	return net.JoinHostPort(harness.Host, fmt.Sprint(ports[0]))
 }
 
 func TestCaddyfileIsValidAndFormatted(t *testing.T) {
 	t.Parallel()
 	// Validation makes Caddy probe the nodes, so the test validates only configurations that point at its fake nodes.
 	// The default addresses may belong to someone else, so the default configuration is only parsed.
-	nodes := "BALANCER_NODES=" + newFakeNode(t, fine).address + " " + newFakeNode(t, fine).address
+	nodes := "BALANCER_NODES=" + newFakeNode(t, respondOK).address + " " + newFakeNode(t, respondOK).address
 	for _, env := range [][]string{nil, {nodes}, {nodes, "BALANCER_TRACING=on", "BALANCER_ADMIN=localhost:2019", "BALANCER_BIND=127.0.0.1"}} {
 		adapt := []string{"adapt", "--config", caddyfile}
 		if env != nil {
 			adapt = append(adapt, "--validate")
 		}
 		for _, args := range [][]string{adapt, {"fmt", "--diff", caddyfile}} {
-			cmd := exec.Command(caddy(t), append(args[:1:1], args[1:]...)...)
+			cmd := exec.Command(caddyBinary(t), append(args[:1:1], args[1:]...)...)
 			cmd.Env = append(append(os.Environ(), "XDG_DATA_HOME="+t.TempDir(), "OTEL_TRACES_EXPORTER=none"), env...)
 			out, err := cmd.CombinedOutput()
 			if err != nil {

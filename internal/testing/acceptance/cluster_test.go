@@ -14,8 +14,8 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// formPatience is how long nodes may take to form a cluster, on a busy machine.
-const formPatience = time.Minute
+// formTimeout is how long nodes may take to form a cluster, on a busy machine.
+const formTimeout = time.Minute
 
 // A testCluster is a cluster that fails the test on errors.
 type testCluster struct {
@@ -23,12 +23,12 @@ type testCluster struct {
 	t testing.TB
 }
 
-// port returns the -port flag that points a subcommand at this cluster's API. Without the flag, an unrelated node on
+// portFlag returns the -port flag that points a subcommand at this cluster's API. Without the flag, an unrelated node on
 // this machine might answer.
-func (c testCluster) port() string { return fmt.Sprint("-port=", c.Nodes[0].Ports.API) }
+func (c testCluster) portFlag() string { return fmt.Sprint("-port=", c.Nodes[0].Ports.API) }
 
-// entry returns the i-th node's entry for -initialCluster.
-func (c testCluster) entry(i int) string {
+// initialClusterEntry returns the i-th node's entry for -initialCluster.
+func (c testCluster) initialClusterEntry(i int) string {
 	return fmt.Sprintf("%s=http://%s:%d", harness.NodeName(i), c.Nodes[i].Host, c.Nodes[i].Ports.EtcdPeer)
 }
 
@@ -62,7 +62,7 @@ func startTestCluster(t testing.TB, n int, flags ...string) testCluster {
 // start launches all nodes in the given order and waits until they are ready.
 func (c testCluster) start(order []int) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), formPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), formTimeout)
 	defer cancel()
 	if err := c.Start(ctx, order); err != nil {
 		c.t.Fatal(err)
@@ -80,7 +80,7 @@ func (c testCluster) launch(i int) {
 // stop stops all nodes gracefully.
 func (c testCluster) stop() {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
 	if err := c.Stop(ctx); err != nil {
 		c.t.Fatal(err)
@@ -101,16 +101,16 @@ func (c testCluster) clients(conns int) (list []harness.Client) {
 	return list
 }
 
-// balanced starts a balancer in front of the cluster.
-func (c testCluster) balanced() *harness.Balancer {
+// startBalancer starts a balancer in front of the cluster.
+func (c testCluster) startBalancer() *harness.Balancer {
 	c.t.Helper()
-	return balance(c.t, c.Addresses())
+	return startBalancer(c.t, c.Addresses())
 }
 
 // signal sends a signal to the i-th node. After SIGSTOP it waits until all of the node's threads have stopped.
 func (c testCluster) signal(i int, s syscall.Signal) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), outagePatience)
+	ctx, cancel := context.WithTimeout(c.t.Context(), outageTimeout)
 	defer cancel()
 	send := func() error { return c.Nodes[i].Signal(s) }
 	if s == syscall.SIGSTOP {
@@ -145,12 +145,12 @@ type clusterStatus struct {
 
 // status returns the cluster's status as the i-th node reports it.
 func (c testCluster) status(ctx context.Context, i int) (s clusterStatus, err error) {
-	err = c.ask(ctx, i, "_cluster_status", &s)
+	err = c.getJSON(ctx, i, "_cluster_status", &s)
 	return s, err
 }
 
-// ask sends a GET request to the i-th node and decodes the JSON response.
-func (c testCluster) ask(ctx context.Context, i int, path string, into any) error {
+// getJSON sends a GET request to the i-th node and decodes the JSON response.
+func (c testCluster) getJSON(ctx context.Context, i int, path string, out any) error {
 	got, err := c.client(i, 0).Get(ctx, path)
 	if err != nil {
 		return err
@@ -158,11 +158,11 @@ func (c testCluster) ask(ctx context.Context, i int, path string, into any) erro
 	if got.Status != http.StatusOK {
 		return fmt.Errorf("/%s of %s: %s", path, harness.NodeName(i), got)
 	}
-	return json.Unmarshal(got.Body, into)
+	return json.Unmarshal(got.Body, out)
 }
 
-// discovered returns the addresses that the i-th node lists as serving.
-func (c testCluster) discovered(ctx context.Context, i int) ([]string, error) {
+// discoveredAddresses returns the addresses that the i-th node lists as serving.
+func (c testCluster) discoveredAddresses(ctx context.Context, i int) ([]string, error) {
 	got, err := c.client(i, 0).Get(ctx, "_nodes_discovery_plain")
 	if err != nil {
 		return nil, err
@@ -181,7 +181,7 @@ type placement struct {
 func (c testCluster) holders(i int, key string) (names []string) {
 	c.t.Helper()
 	var p placement
-	if err := c.ask(context.Background(), i, "_nodes/"+key, &p); err != nil {
+	if err := c.getJSON(context.Background(), i, "_nodes/"+key, &p); err != nil {
 		c.t.Fatal(err)
 	}
 	for _, r := range p.Replicas {
@@ -190,8 +190,8 @@ func (c testCluster) holders(i int, key string) (names []string) {
 	return names
 }
 
-// withoutCopy returns the index of the first node that does not hold the key.
-func (c testCluster) withoutCopy(key string) int {
+// nodeWithoutCopy returns the index of the first node that does not hold the key.
+func (c testCluster) nodeWithoutCopy(key string) int {
 	c.t.Helper()
 	holders := c.holders(0, key)
 	for i := range c.Nodes {

@@ -15,13 +15,13 @@ import (
 
 // compareWithTools uses standard shell tools to check that the data directory holds exactly the given files. Each must
 // equal its original under root.
-func compareWithTools(t *testing.T, dataPath, root string, kept []*source) {
+func compareWithTools(t *testing.T, dataPath, root string, kept []*sourceFile) {
 	t.Helper()
 	keys := make([]string, len(kept))
 	for i, f := range kept {
 		keys[i] = f.key
 	}
-	out, err := compare(t, dataPath, root, keys)
+	out, err := runCompareScript(t, dataPath, root, keys)
 	if err != nil {
 		t.Fatalf("compare.sh: %v\n%s", err, out)
 	}
@@ -30,8 +30,8 @@ func compareWithTools(t *testing.T, dataPath, root string, kept []*source) {
 	}
 }
 
-// compare runs testdata/compare.sh and returns its output.
-func compare(t *testing.T, dataPath, root string, keys []string) (string, error) {
+// runCompareScript runs testdata/compare.sh and returns its output.
+func runCompareScript(t *testing.T, dataPath, root string, keys []string) (string, error) {
 	t.Helper()
 	list := filepath.Join(t.TempDir(), "list")
 	if err := os.WriteFile(list, []byte(strings.Join(keys, "\n")+"\n"), 0o600); err != nil {
@@ -57,17 +57,17 @@ func TestCompareScriptFindsDifferences(t *testing.T) {
 		if err := os.WriteFile(filepath.Join(root, key), content, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		mustAnswer(t, http.StatusCreated)(c.Do(t.Context(), http.MethodPost, key, bytes.NewReader(content)))
+		requireStatus(t, http.StatusCreated)(c.Do(t.Context(), http.MethodPost, key, bytes.NewReader(content)))
 	}
-	mustAnswer(t, http.StatusCreated)(c.Put(t.Context(), "deleted", "v"))
-	mustAnswer(t, http.StatusNoContent)(c.Delete(t.Context(), "deleted"))
+	requireStatus(t, http.StatusCreated)(c.Put(t.Context(), "deleted", "v"))
+	requireStatus(t, http.StatusNoContent)(c.Delete(t.Context(), "deleted"))
 	s.stop()
 
-	expect := func(what, want string, keys []string, fine bool) {
+	expect := func(name, want string, keys []string, wantOK bool) {
 		t.Helper()
-		out, err := compare(t, s.DataPath, root, keys)
-		if (err == nil) != fine || !strings.Contains(out, want) {
-			t.Errorf("%s: %v, %q; want %q", what, err, out, want)
+		out, err := runCompareScript(t, s.DataPath, root, keys)
+		if (err == nil) != wantOK || !strings.Contains(out, want) {
+			t.Errorf("%s: %v, %q; want %q", name, err, out, want)
 		}
 	}
 	expect("all equal", "8 values, 0 differences", keys, true)

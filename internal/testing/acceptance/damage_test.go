@@ -17,13 +17,13 @@ func TestDamageIsReportedAndNeverServed(t *testing.T) {
 	s.start()
 	c := harness.NewClient(s.Daemon, 1)
 	const value = "the value as it was written"
-	mustAnswer(t, http.StatusCreated)(c.Put(t.Context(), "rotten", value))
-	mustAnswer(t, http.StatusCreated)(c.Put(t.Context(), "sound", value))
+	requireStatus(t, http.StatusCreated)(c.Put(t.Context(), "rotten", value))
+	requireStatus(t, http.StatusCreated)(c.Put(t.Context(), "sound", value))
 	s.stop()
 	damageValue(t, s.DataPath, "k-rotten")
 	s.start()
 
-	got := mustAnswer(t, http.StatusServiceUnavailable)(c.Get(t.Context(), "rotten"))
+	got := requireStatus(t, http.StatusServiceUnavailable)(c.Get(t.Context(), "rotten"))
 	var problem struct {
 		Error   string `json:"error"`
 		TraceID string `json:"trace_id"`
@@ -31,20 +31,20 @@ func TestDamageIsReportedAndNeverServed(t *testing.T) {
 	if err := json.Unmarshal(got.Body, &problem); err != nil || problem.Error == "" || problem.TraceID != got.TraceID() {
 		t.Errorf("the error is %s (%v), want JSON with the trace id %s", got.Body, err, got.TraceID())
 	}
-	if !logged(s, "trace_id", got.TraceID()) {
+	if !logHasField(s, "trace_id", got.TraceID()) {
 		t.Errorf("no line of the log carries the trace id %s of the failed request:\n%s", got.TraceID(), s.LogTail())
 	}
 	if n := s.scrape().value(t, "estorajed_store_damages_total"); n < 1 {
 		t.Errorf("estorajed_store_damages_total is %v, want at least 1", n)
 	}
-	mustAnswer(t, http.StatusOK)(c.Get(t.Context(), "sound"))
-	mustAnswer(t, http.StatusServiceUnavailable)(c.Get(t.Context(), "rotten"))
+	requireStatus(t, http.StatusOK)(c.Get(t.Context(), "sound"))
+	requireStatus(t, http.StatusServiceUnavailable)(c.Get(t.Context(), "rotten"))
 	for key, want := range map[string]int{"rotten": http.StatusOK, "sound": http.StatusOK} {
 		got, err := c.Put(t.Context(), key, "written anew")
 		if err != nil || got.Status != want && got.Status != http.StatusCreated {
 			t.Errorf("overwrite %s: %v %v, want 200 or 201", key, got, err)
 		}
-		if got := mustAnswer(t, http.StatusOK)(c.Get(t.Context(), key)); string(got.Body) != "written anew" {
+		if got := requireStatus(t, http.StatusOK)(c.Get(t.Context(), key)); string(got.Body) != "written anew" {
 			t.Errorf("%s returned %q after the overwrite, want the new value", key, got.Body)
 		}
 	}
@@ -73,8 +73,8 @@ func flipBit(t *testing.T, dataPath, name string, offsetOf func(length int) int)
 	}
 }
 
-// logged reports whether any line of the node's JSON log has the given field and value.
-func logged(s testNode, field, value string) bool {
+// logHasField reports whether any line of the node's JSON log has the given field and value.
+func logHasField(s testNode, field, value string) bool {
 	for line := range strings.Lines(s.Log()) {
 		var fields map[string]any
 		if json.Unmarshal([]byte(line), &fields) == nil && fields[field] == value {
@@ -89,12 +89,12 @@ func logged(s testNode, field, value string) bool {
 func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
-	at := c.client(0, 1)
+	client := c.client(0, 1)
 	keys := []string{"written", "deleted"}
 	for _, key := range keys {
-		mustAnswer(t, http.StatusCreated)(at.Put(t.Context(), key, "what was there"))
+		requireStatus(t, http.StatusCreated)(client.Put(t.Context(), key, "what was there"))
 	}
-	eventually(t, mendedWithin, c.equal)
+	eventually(t, damageRepairTimeout, c.checkDigestsEqual)
 	for i := range 2 {
 		c.node(i).stop()
 		for _, key := range keys {
@@ -107,33 +107,33 @@ func TestKeyWithTwoOfThreeCopiesDamaged(t *testing.T) {
 
 	const advice = "a PUT or POST without a condition, or a DELETE, makes the key usable again"
 	for _, key := range keys {
-		for name, ask := range map[string]func() (harness.Answer, error){
-			"GET":                func() (harness.Answer, error) { return at.Get(t.Context(), key) },
-			"conditional PUT":    func() (harness.Answer, error) { return at.Put(t.Context(), key, "mine", "If-None-Match", "*") },
-			"conditional DELETE": func() (harness.Answer, error) { return at.Delete(t.Context(), key, "If-Match", "*") },
+		for name, send := range map[string]func() (harness.Response, error){
+			"GET":                func() (harness.Response, error) { return client.Get(t.Context(), key) },
+			"conditional PUT":    func() (harness.Response, error) { return client.Put(t.Context(), key, "mine", "If-None-Match", "*") },
+			"conditional DELETE": func() (harness.Response, error) { return client.Delete(t.Context(), key, "If-Match", "*") },
 		} {
-			got := mustAnswer(t, http.StatusServiceUnavailable)(ask())
+			got := requireStatus(t, http.StatusServiceUnavailable)(send())
 			if text := string(got.Body); !strings.Contains(text, "has a damaged copy") || !strings.Contains(text, advice) {
 				t.Errorf("%s of %s returned %s, want it to name the damaged copies and to say %q", name, key, text, advice)
 			}
 		}
 		for i := range 3 {
-			got := mustAnswer(t, http.StatusOK)(c.client(i, 1).GetEventual(t.Context(), key))
+			got := requireStatus(t, http.StatusOK)(c.client(i, 1).GetEventual(t.Context(), key))
 			if string(got.Body) != "what was there" {
 				t.Errorf("an eventual read of %s at %s returned %q, want the original value", key, harness.NodeName(i), got.Body)
 			}
 		}
 	}
-	mustAnswer(t, http.StatusOK)(at.Do(t.Context(), http.MethodPost, "written", strings.NewReader("written anew")))
-	mustAnswer(t, http.StatusNoContent)(c.client(2, 1).Delete(t.Context(), "deleted"))
+	requireStatus(t, http.StatusOK)(client.Do(t.Context(), http.MethodPost, "written", strings.NewReader("written anew")))
+	requireStatus(t, http.StatusNoContent)(c.client(2, 1).Delete(t.Context(), "deleted"))
 	for i := range 3 {
-		if got := mustAnswer(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "written")); string(got.Body) != "written anew" {
+		if got := requireStatus(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "written")); string(got.Body) != "written anew" {
 			t.Errorf("%s returned %q after the overwrite, want the new value", harness.NodeName(i), got.Body)
 		}
-		mustAnswer(t, http.StatusNotFound)(c.client(i, 1).Get(t.Context(), "deleted"))
+		requireStatus(t, http.StatusNotFound)(c.client(i, 1).Get(t.Context(), "deleted"))
 	}
-	if n := c.sum("estorajed_register_overwrites_total"); n != 2 {
+	if n := c.sumMetric("estorajed_register_overwrites_total"); n != 2 {
 		t.Errorf("the metric counts %.0f writes that replaced unreadable keys, want 2", n)
 	}
-	eventually(t, mendedWithin, c.equal)
+	eventually(t, damageRepairTimeout, c.checkDigestsEqual)
 }

@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	drainKeys     = 400
-	drainPatience = 2 * time.Minute
+	drainKeys    = 400
+	drainTimeout = 2 * time.Minute
 )
 
 // testDrainUnderLoad drains and undrains a node while clients read and write. It then stops another node, which hands
@@ -27,45 +27,45 @@ func testDrainUnderLoad(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin := fmt.Sprint("-admin-port=", ports[0])
-	c := startTestCluster(t, 4, "-partitions=32", "-drain-on-stop", admin)
+	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	c := startTestCluster(t, 4, "-partitions=32", "-drain-on-stop", adminFlag)
 	const stopped, drained = 2, 3
-	at := c.client(0, 1)
+	client := c.client(0, 1)
 	for i := range drainKeys {
-		if _, err := at.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
+		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
 	command := func(args ...string) {
 		t.Helper()
-		said, err := exec.CommandContext(t.Context(), binary, append(args, admin, c.port())...).CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), binary, append(args, adminFlag, c.portFlag())...).CombinedOutput()
 		if err != nil {
-			t.Fatalf("%v: %v: %s", args, err, said)
+			t.Fatalf("%v: %v: %s", args, err, out)
 		}
 	}
-	l := c.traffic(t, func(i int) bool { return i != stopped })
+	load := c.traffic(t, func(i int) bool { return i != stopped })
 
 	command("drain", harness.NodeName(drained))
-	c.awaitShare(t, drained, func(m node.Member) bool { return m.Drained && m.Partitions == 0 })
-	eventually(t, drainPatience, func() error {
-		if held := c.stored(t, drained); held != 0 {
+	c.awaitRebalanced(t, drained, func(m node.Member) bool { return m.Drained && m.Partitions == 0 })
+	eventually(t, drainTimeout, func() error {
+		if held := c.storedKeys(t, drained); held != 0 {
 			return fmt.Errorf("the drained node has %d keys, want 0", held)
 		}
 		return nil
 	})
 	command("undrain", harness.NodeName(drained))
-	c.awaitShare(t, drained, func(m node.Member) bool { return !m.Drained && m.Partitions == 24 })
+	c.awaitRebalanced(t, drained, func(m node.Member) bool { return !m.Drained && m.Partitions == 24 })
 
 	if err := c.Nodes[stopped].Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitShare(t, stopped, func(m node.Member) bool { return m.State == "down" && m.Partitions == 0 })
+	c.awaitRebalanced(t, stopped, func(m node.Member) bool { return m.State == "down" && m.Partitions == 0 })
 	if err := c.Nodes[stopped].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitShare(t, stopped, func(m node.Member) bool { return m.Ready && !m.Drained && m.Partitions == 24 })
+	c.awaitRebalanced(t, stopped, func(m node.Member) bool { return m.Ready && !m.Drained && m.Partitions == 24 })
 
-	requests := l.end()
+	requests := load.stop()
 	t.Logf("clients sent %d requests", len(requests))
 	for _, r := range requests {
 		if r.err != nil {
@@ -80,14 +80,14 @@ func testDrainUnderLoad(t *testing.T) {
 		}
 	}
 	for k := range outageKeys {
-		if _, err := at.Do(t.Context(), http.MethodDelete, fmt.Sprint("load/", k), nil); err != nil {
+		if _, err := client.Do(t.Context(), http.MethodDelete, fmt.Sprint("load/", k), nil); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, drainPatience, func() error {
+	eventually(t, drainTimeout, func() error {
 		held := 0
 		for i := range c.Nodes {
-			held += c.stored(t, i)
+			held += c.storedKeys(t, i)
 		}
 		if held != 3*drainKeys {
 			return fmt.Errorf("the nodes hold %d copies of %d keys, want three of each", held, drainKeys)
@@ -96,12 +96,12 @@ func testDrainUnderLoad(t *testing.T) {
 	})
 }
 
-// awaitShare waits until no partitions are moving and the i-th node's status satisfies cond. It queries the first node.
-func (c testCluster) awaitShare(t *testing.T, i int, cond func(m node.Member) bool) {
+// awaitRebalanced waits until no partitions are moving and the i-th node's status satisfies cond. It queries the first node.
+func (c testCluster) awaitRebalanced(t *testing.T, i int, cond func(m node.Member) bool) {
 	t.Helper()
-	eventually(t, drainPatience, func() error {
+	eventually(t, drainTimeout, func() error {
 		var s node.Status
-		if err := c.ask(t.Context(), 0, "_cluster_status", &s); err != nil {
+		if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 			return err
 		}
 		for _, m := range s.Members {
@@ -113,11 +113,11 @@ func (c testCluster) awaitShare(t *testing.T, i int, cond func(m node.Member) bo
 	})
 }
 
-// stored returns how many keys the i-th node has on its disk.
-func (c testCluster) stored(t *testing.T, i int) int {
+// storedKeys returns how many keys the i-th node has on its disk.
+func (c testCluster) storedKeys(t *testing.T, i int) int {
 	t.Helper()
 	var s node.Status
-	if err := c.ask(t.Context(), i, "_cluster_status", &s); err != nil {
+	if err := c.getJSON(t.Context(), i, "_cluster_status", &s); err != nil {
 		t.Fatal(err)
 	}
 	for _, m := range s.Members {

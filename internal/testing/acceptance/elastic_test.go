@@ -21,68 +21,68 @@ const elasticPartitions = 32
 // by a node with an empty disk, and later restarted. Finally, three nodes leave. No request may fail, and all histories
 // must be linearizable. No key may be lost, and no deleted key may reappear.
 func TestUpgradeThreeNodesBecomeSixAndThree(t *testing.T) {
-	eachRelease(t, func(t *testing.T, released string) {
-		const founders, most = 3, 6
-		ports, err := freeport.Free(1, harness.Hosts(most)...)
+	forEachRelease(t, func(t *testing.T, released string) {
+		const initialNodes, maxNodes = 3, 6
+		ports, err := freeport.Free(1, harness.Hosts(maxNodes)...)
 		if err != nil {
 			t.Fatal(err)
 		}
-		admin := fmt.Sprint("-admin-port=", ports[0])
+		adminFlag := fmt.Sprint("-admin-port=", ports[0])
 		seed := newSeed(t)
-		c := newTestCluster(t, most, "-drain-delay="+rollingDrain.String())
-		u := upgrade{testCluster: c, balanced: c.balanced(), rng: rand.New(rand.NewPCG(seed, seed))}
+		c := newTestCluster(t, maxNodes, "-drain-delay="+rollingDrainDelay.String())
+		u := upgradeCluster{testCluster: c, balancer: c.startBalancer(), rng: rand.New(rand.NewPCG(seed, seed))}
 		all := c.Nodes
 		for i, d := range all {
-			if i < founders {
+			if i < initialNodes {
 				d.Binary = released
-				d.Flags = append(d.Flags, fmt.Sprint("-partitions=", elasticPartitions), "-initialCluster="+strings.Join([]string{c.entry(0), c.entry(1), c.entry(2)}, ","))
+				d.Flags = append(d.Flags, fmt.Sprint("-partitions=", elasticPartitions), "-initialCluster="+strings.Join([]string{c.initialClusterEntry(0), c.initialClusterEntry(1), c.initialClusterEntry(2)}, ","))
 			} else {
-				d.Flags = append(d.Flags, "-add", admin, "-initialCluster="+c.entry(0)+","+c.entry(i))
+				d.Flags = append(d.Flags, "-add", adminFlag, "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(i))
 			}
 		}
-		use := func(n int) { u.Cluster = &harness.Cluster{Nodes: all[:n]} }
-		use(founders)
+		setSize := func(n int) { u.Cluster = &harness.Cluster{Nodes: all[:n]} }
+		setSize(initialNodes)
 		u.start(nil)
-		for range eraBalanced {
+		for range eraBalancerClients {
 			rng := rand.New(rand.NewPCG(u.rng.Uint64(), 0))
-			u.owners = append(u.owners, harness.NewLedgerClient([]harness.Server{u.balanced}, fmt.Sprintf("owned/%d/", len(u.owners)), mixedKeys, harness.RequestPatience, rng, u.told))
+			u.ledgerClients = append(u.ledgerClients, harness.NewLedgerClient([]harness.Server{u.balancer}, fmt.Sprintf("owned/%d/", len(u.ledgerClients)), mixedKeys, harness.RequestTimeout, rng, u.recordResult))
 		}
-		complete := func(i int) { // waits until the i-th node has its share of partitions and none are moving
-			u.awaitShare(t, i, func(m node.Member) bool { return m.Ready && m.Partitions >= elasticPartitions*3/len(u.Nodes) })
+		awaitFullShare := func(i int) { // waits until the i-th node has its share of partitions and none are moving
+			u.awaitRebalanced(t, i, func(m node.Member) bool { return m.Ready && m.Partitions >= elasticPartitions*3/len(u.Nodes) })
 		}
-		for i := range founders {
-			all[i].Flags = append(all[i].Flags, admin)
-			u.stage("upgrade of "+harness.NodeName(i), func() { u.replace(i, binary) })
+		for i := range initialNodes {
+			all[i].Flags = append(all[i].Flags, adminFlag)
+			u.runStage("upgrade of "+harness.NodeName(i), func() { u.restartWith(i, binary) })
 		}
-		for i := founders; i < most; i++ {
-			use(i + 1)
-			u.stage(harness.NodeName(i)+" joins", func() {
+		for i := initialNodes; i < maxNodes; i++ {
+			setSize(i + 1)
+			u.runStage(harness.NodeName(i)+" joins", func() {
 				u.node(i).start()
-				complete(i)
+				awaitFullShare(i)
 			})
 		}
 		for i, d := range all {
-			u.stage("successor of "+harness.NodeName(i), func() {
+			u.runStage("successor of "+harness.NodeName(i), func() {
 				u.node(i).stop()
 				if err := os.RemoveAll(d.DataPath); err != nil {
 					t.Fatal(err)
 				}
-				if i < founders {
+				if i < initialNodes {
 					d.Flags = append(d.Flags, "-add")
 				}
 				u.node(i).start()
-				complete(i)
+				awaitFullShare(i)
 			})
 		}
-		u.stage("rolling restart", func() {
+		u.runStage("rolling restart", func() {
 			for i := range all {
 				u.node(i).stop()
 				u.node(i).start()
 			}
 		})
-		for i := most - 1; i >= founders; i-- {
-			use(i)
-			u.stage(harness.NodeName(i)+" leaves", func() { testCluster{&harness.Cluster{Nodes: all}, t}.remove(t, i, admin) })
+		for i := maxNodes - 1; i >= initialNodes; i-- {
+			setSize(i)
+			u.runStage(harness.NodeName(i)+" leaves", func() { testCluster{&harness.Cluster{Nodes: all}, t}.remove(t, i, adminFlag) })
 		}
 		t.Logf("%d requests, %d failed", u.requests.Load(), u.failed.Load())
 	})

@@ -21,29 +21,29 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// trouble returns the problem that the i-th node reports in /_ready, or "" if there is none. The node must be serving.
-func (c testCluster) trouble(i int) (string, error) {
+// readyProblem returns the problem that the i-th node reports in /_ready, or "" if there is none. The node must be serving.
+func (c testCluster) readyProblem(i int) (string, error) {
 	var ready struct{ Status, Trouble string }
-	err := c.ask(c.t.Context(), i, "_ready", &ready)
+	err := c.getJSON(c.t.Context(), i, "_ready", &ready)
 	return ready.Trouble, err
 }
 
-// reportsTrouble waits until the i-th node's metric has the given value and /_ready reports a problem that contains all
+// awaitProblem waits until the i-th node's metric has the given value and /_ready reports a problem that contains all
 // given fragments. With no fragments, /_ready must report no problem. Either way, /_ready must answer 200.
-func (c testCluster) reportsTrouble(t *testing.T, i int, metric string, value float64, want ...string) {
+func (c testCluster) awaitProblem(t *testing.T, i int, metric string, value float64, want ...string) {
 	t.Helper()
-	eventually(t, outagePatience, func() error {
-		said, err := c.trouble(i)
+	eventually(t, outageTimeout, func() error {
+		problem, err := c.readyProblem(i)
 		if err != nil {
 			return err
 		}
 		for _, w := range want {
-			if !strings.Contains(said, w) {
-				return fmt.Errorf("%s says %q, want %q in it", harness.NodeName(i), said, w)
+			if !strings.Contains(problem, w) {
+				return fmt.Errorf("%s says %q, want %q in it", harness.NodeName(i), problem, w)
 			}
 		}
-		if (len(want) == 0) != (said == "") {
-			return fmt.Errorf("%s reports the problem %q, want %q", harness.NodeName(i), said, want)
+		if (len(want) == 0) != (problem == "") {
+			return fmt.Errorf("%s reports the problem %q, want %q", harness.NodeName(i), problem, want)
 		}
 		if got := c.node(i).scrape().value(t, "estorajed_"+metric); got != value {
 			return fmt.Errorf("%s: %s is %v, want %v", harness.NodeName(i), metric, got, value)
@@ -52,22 +52,22 @@ func (c testCluster) reportsTrouble(t *testing.T, i int, metric string, value fl
 	})
 }
 
-// worksAt writes, reads and deletes a key through a node.
-func (c testCluster) worksAt(t *testing.T, i int, key string) {
+// checkServes writes, reads and deletes a key through a node.
+func (c testCluster) checkServes(t *testing.T, i int, key string) {
 	t.Helper()
-	at := c.client(i, 1)
-	eventually(t, outagePatience, func() error { // until the others notice the outage, the outcome may be unknown
-		got, err := at.Put(t.Context(), key, "value")
+	client := c.client(i, 1)
+	eventually(t, outageTimeout, func() error { // until the others notice the outage, the outcome may be unknown
+		got, err := client.Put(t.Context(), key, "value")
 		if err == nil && got.Status >= 300 {
 			err = errors.New(got.String())
 		}
 		return err
 	})
-	if got := mustAnswer(t, http.StatusOK)(at.Get(t.Context(), key)); string(got.Body) != "value" {
+	if got := requireStatus(t, http.StatusOK)(client.Get(t.Context(), key)); string(got.Body) != "value" {
 		t.Errorf("%s returned %q, want \"value\"", harness.NodeName(i), got.Body)
 	}
-	mustAnswer(t, http.StatusNoContent)(at.Delete(t.Context(), key))
-	mustAnswer(t, http.StatusNotFound)(at.Get(t.Context(), key))
+	requireStatus(t, http.StatusNoContent)(client.Delete(t.Context(), key))
+	requireStatus(t, http.StatusNotFound)(client.Get(t.Context(), key))
 }
 
 // TestKeysAreServedWithoutEtcdQuorum kills three of five voters. The remaining two are not a quorum for etcd, but
@@ -75,11 +75,11 @@ func (c testCluster) worksAt(t *testing.T, i int, key string) {
 func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 5)
-	left := []string{harness.NodeName(0), harness.NodeName(1)}
+	survivors := []string{harness.NodeName(0), harness.NodeName(1)}
 	var served, unserved string
 	for n := 0; served == "" || unserved == ""; n++ {
 		key := fmt.Sprint("key/", n)
-		switch holders := slices.DeleteFunc(c.holders(0, key), func(name string) bool { return !slices.Contains(left, name) }); len(holders) {
+		switch holders := slices.DeleteFunc(c.holders(0, key), func(name string) bool { return !slices.Contains(survivors, name) }); len(holders) {
 		case 2:
 			served = key
 		default:
@@ -90,16 +90,16 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 		c.Nodes[i].Kill()
 	}
 	for i := range 2 {
-		c.reportsTrouble(t, i, "cluster_has_leader", 0, "of 5 voters are healthy", "cannot be served", "node_3, node_4, node_5", "start them")
-		c.worksAt(t, i, served)
-		eventually(t, outagePatience, func() error {
+		c.awaitProblem(t, i, "cluster_has_leader", 0, "of 5 voters are healthy", "cannot be served", "node_3, node_4, node_5", "start them")
+		c.checkServes(t, i, served)
+		eventually(t, outageTimeout, func() error {
 			got, err := c.client(i, 1).Get(t.Context(), unserved)
 			if err == nil && got.Status != http.StatusServiceUnavailable {
 				err = fmt.Errorf("read of a key that has lost its majority: got %v, want 503", got)
 			}
 			return err
 		})
-		eventually(t, outagePatience, func() error {
+		eventually(t, outageTimeout, func() error {
 			if !strings.Contains(c.Nodes[i].Log(), "etcd does not answer, so membership and the ring cannot change; keys are still served") {
 				return fmt.Errorf("the log of %s does not report that etcd is unavailable", harness.NodeName(i))
 			}
@@ -108,8 +108,8 @@ func TestKeysAreServedWithoutEtcdQuorum(t *testing.T) {
 	}
 	c.node(2).start() // three are a majority again
 	for i := range 3 {
-		c.reportsTrouble(t, i, "cluster_has_leader", 1, "cannot be served", "unreachable: node_4, node_5") // some keys have lost two of three copies
-		c.worksAt(t, i, served)
+		c.awaitProblem(t, i, "cluster_has_leader", 1, "cannot be served", "unreachable: node_4, node_5") // some keys have lost two of three copies
+		c.checkServes(t, i, served)
 	}
 }
 
@@ -123,19 +123,19 @@ func TestNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 	if err := os.Rename(wal, wal+".gone"); err != nil {
 		t.Fatal(err)
 	}
-	c.firstEtcdFails()
-	gone := func(why string) {
+	c.writeUntilEtcdFails()
+	checkEtcdFailed := func(phase string) {
 		t.Helper()
-		c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "start the node again", "keys are served")
+		c.awaitProblem(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "start the node again", "keys are served")
 		for i := range c.Nodes {
-			c.worksAt(t, i, fmt.Sprint("key/", why, i))
+			c.checkServes(t, i, fmt.Sprint("key/", phase, i))
 		}
 		if !strings.Contains(broken.Log(), "this node's etcd has failed") {
 			t.Error("the log does not report that etcd has failed")
 		}
 	}
-	gone("running")
-	c.reportsTrouble(t, 1, "cluster_has_leader", 1)
+	checkEtcdFailed("running")
+	c.awaitProblem(t, 1, "cluster_has_leader", 1)
 
 	broken.Kill()
 	if err := os.Rename(wal+".gone", wal); err != nil {
@@ -151,11 +151,11 @@ func TestNodeSurvivesFatalErrorOfEtcd(t *testing.T) {
 		}
 	}
 	c.node(0).start()
-	gone("rotten")
+	checkEtcdFailed("rotten")
 }
 
-// firstEtcdFails writes to etcd through the other nodes until the first node's etcd hits a fatal error.
-func (c testCluster) firstEtcdFails() {
+// writeUntilEtcdFails writes to etcd through the other nodes until the first node's etcd hits a fatal error.
+func (c testCluster) writeUntilEtcdFails() {
 	c.t.Helper()
 	var urls []string
 	for _, d := range c.Nodes[1:] {
@@ -167,7 +167,7 @@ func (c testCluster) firstEtcdFails() {
 	}
 	defer etcd.Close()
 	megabyte := strings.Repeat("x", 1<<20)
-	eventually(c.t, formPatience, func() error {
+	eventually(c.t, formTimeout, func() error {
 		if _, err := etcd.Put(c.t.Context(), "/elsewhere", megabyte); err != nil {
 			return err
 		}
@@ -189,18 +189,18 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	const page = 4 << 10
+	const pageSize = 4 << 10
 	size, err := db.Seek(0, io.SeekEnd)
-	for at := int64(2 * page); at < size && err == nil; at += page { // skip the two meta pages
-		_, err = db.WriteAt(bytes.Repeat([]byte("rotten!!"), 8), at)
+	for offset := int64(2 * pageSize); offset < size && err == nil; offset += pageSize { // skip the two meta pages
+		_, err = db.WriteAt(bytes.Repeat([]byte("rotten!!"), 8), offset)
 	}
 	if err := errors.Join(err, db.Close()); err != nil {
 		t.Fatal(err)
 	}
 	c.node(0).start()
-	c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "etcd's database is damaged", "keys are served")
+	c.awaitProblem(t, 0, "cluster_etcd_failed", 1, "this node's etcd has failed", "etcd's database is damaged", "keys are served")
 	for i := range c.Nodes {
-		c.worksAt(t, i, fmt.Sprint("key/", i))
+		c.checkServes(t, i, fmt.Sprint("key/", i))
 	}
 }
 
@@ -209,25 +209,25 @@ func TestNodeSurvivesDamagedEtcdDatabase(t *testing.T) {
 func TestHangingVoterDelaysNoLease(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
-	const leaseTime = 10 * time.Second
+	const leaseTTL = 10 * time.Second
 	for i := range c.Nodes[:2] {
-		eventually(t, outagePatience, func() error { return c.hasLease(i) })
+		eventually(t, outageTimeout, func() error { return c.checkLease(i) })
 	}
 	c.signal(2, syscall.SIGSTOP)
 	defer c.signal(2, syscall.SIGCONT)
-	tick := time.NewTicker(leaseTime / 20)
+	tick := time.NewTicker(leaseTTL / 20)
 	defer tick.Stop()
-	for end := time.Now().Add(3 * leaseTime / 2); time.Now().Before(end); <-tick.C {
+	for end := time.Now().Add(3 * leaseTTL / 2); time.Now().Before(end); <-tick.C {
 		for i := range c.Nodes[:2] {
-			if err := c.hasLease(i); err != nil {
+			if err := c.checkLease(i); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
 }
 
-// hasLease returns nil while the i-th node has a lease in etcd.
-func (c testCluster) hasLease(i int) error {
+// checkLease returns nil while the i-th node has a lease in etcd.
+func (c testCluster) checkLease(i int) error {
 	if c.node(i).scrape().value(c.t, "estorajed_cluster_lease_remaining_seconds") <= 0 {
 		return fmt.Errorf("%s has no lease in etcd", harness.NodeName(i))
 	}

@@ -32,19 +32,19 @@ func TestClustersFormInAnyOrder(t *testing.T) {
 				for j := range 10 {
 					key := fmt.Sprintf("written/%d/%d", i, j)
 					values[key] = "the value of " + key
-					mustAnswer(t, http.StatusCreated)(c.client(i, 1).Put(t.Context(), key, values[key]))
+					requireStatus(t, http.StatusCreated)(c.client(i, 1).Put(t.Context(), key, values[key]))
 				}
 			}
-			mustAnswer(t, http.StatusNoContent)(c.client(0, 1).Delete(t.Context(), "written/0/0"))
+			requireStatus(t, http.StatusNoContent)(c.client(0, 1).Delete(t.Context(), "written/0/0"))
 			delete(values, "written/0/0")
-			c.readsEverywhere(values, "written/0/0")
-			c.hasVoters(min(n, 5))
+			c.checkValuesOnAllNodes(values, "written/0/0")
+			c.awaitVoters(min(n, 5))
 
 			c.stop()
 			order = rng.Perm(n)
 			t.Logf("started again in the order %v", order)
 			c.start(order)
-			c.readsEverywhere(values, "written/0/0")
+			c.checkValuesOnAllNodes(values, "written/0/0")
 			status, err := c.status(t.Context(), n-1)
 			if err != nil {
 				t.Fatal(err)
@@ -56,27 +56,27 @@ func TestClustersFormInAnyOrder(t *testing.T) {
 	}
 }
 
-// readsEverywhere checks that each node returns all values, and 404 for deleted keys.
-func (c testCluster) readsEverywhere(values map[string]string, deleted ...string) {
+// checkValuesOnAllNodes checks that each node returns all values, and 404 for deleted keys.
+func (c testCluster) checkValuesOnAllNodes(values map[string]string, deleted ...string) {
 	t := c.t.(*testing.T)
 	t.Helper()
 	for i := range c.Nodes {
 		reader := c.client(i, 1)
 		for key, value := range values {
-			if got := mustAnswer(t, http.StatusOK)(reader.Get(t.Context(), key)); string(got.Body) != value {
+			if got := requireStatus(t, http.StatusOK)(reader.Get(t.Context(), key)); string(got.Body) != value {
 				t.Errorf("%s reads %s as %q, want %q", harness.NodeName(i), key, got.Body, value)
 			}
 		}
 		for _, key := range deleted {
-			mustAnswer(t, http.StatusNotFound)(reader.Get(t.Context(), key))
+			requireStatus(t, http.StatusNotFound)(reader.Get(t.Context(), key))
 		}
 	}
 }
 
-// hasVoters waits until etcd has the given number of voters, all healthy, and exactly one leader.
-func (c testCluster) hasVoters(want int) {
+// awaitVoters waits until etcd has the given number of voters, all healthy, and exactly one leader.
+func (c testCluster) awaitVoters(want int) {
 	c.t.Helper()
-	eventually(c.t, formPatience, func() error {
+	eventually(c.t, formTimeout, func() error {
 		s, err := c.status(c.t.Context(), 0)
 		if err != nil {
 			return err
@@ -100,30 +100,30 @@ func (c testCluster) hasVoters(want int) {
 func TestMisconfiguredNodeIsRefused(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
-	mustAnswer(t, http.StatusCreated)(c.client(0, 1).Put(t.Context(), "key", "value"))
+	requireStatus(t, http.StatusCreated)(c.client(0, 1).Put(t.Context(), "key", "value"))
 	third := c.Nodes[2]
 	third.Kill()
-	flags, data := third.Flags, third.DataPath
+	flags, dataPath := third.Flags, third.DataPath
 	initial := harness.InitialCluster(harness.Hosts(3), third.Ports)
 	wiped := filepath.Join(t.TempDir(), "wiped")
 
 	for _, tc := range []struct {
-		name  string
-		flags []string
-		data  string
-		want  []string
+		name     string
+		flags    []string
+		dataPath string
+		want     []string
 	}{
 		{"a list that does not name this node", []string{"-name=node_4", "-initialCluster=" + initial}, wiped, []string{"-initialCluster", "node_4"}},
 		{"https", []string{"-name=node_3", "-initialCluster=" + strings.ReplaceAll(initial, "http:", "https:")}, wiped, []string{"https://", "estorajed certs"}},
-		{"a different number of replicas", append(slices.Clone(flags), "-replicas=2"), data, []string{"-replicas", "2", "3"}},
-		{"a different number of partitions", append(slices.Clone(flags), "-partitions=64"), data, []string{"-partitions", "64", "1024"}},
-		{"a different number of voters", append(slices.Clone(flags), "-max-voters=1"), data, []string{"-max-voters", "1", "5"}},
-		{"a different name", append(slices.Clone(flags), "-name=node_2"), data, []string{"node_2", "node_3"}},
+		{"a different number of replicas", append(slices.Clone(flags), "-replicas=2"), dataPath, []string{"-replicas", "2", "3"}},
+		{"a different number of partitions", append(slices.Clone(flags), "-partitions=64"), dataPath, []string{"-partitions", "64", "1024"}},
+		{"a different number of voters", append(slices.Clone(flags), "-max-voters=1"), dataPath, []string{"-max-voters", "1", "5"}},
+		{"a different name", append(slices.Clone(flags), "-name=node_2"), dataPath, []string{"node_2", "node_3"}},
 		{"a wiped node with its old flags", flags, wiped, []string{"node_3 is registered with a different data directory", "restore its original directory", "start the node with -add"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			third.Flags, third.DataPath = tc.flags, tc.data
-			if err := refusal(testNode{third, t}, tc.want); err != nil {
+			third.Flags, third.DataPath = tc.flags, tc.dataPath
+			if err := checkRefusesToStart(testNode{third, t}, tc.want); err != nil {
 				t.Error(err)
 			}
 			if err := os.RemoveAll(wiped); err != nil {
@@ -131,7 +131,7 @@ func TestMisconfiguredNodeIsRefused(t *testing.T) {
 			}
 		})
 	}
-	third.Flags, third.DataPath = flags, data
+	third.Flags, third.DataPath = flags, dataPath
 	c.node(2).start()
-	c.readsEverywhere(map[string]string{"key": "value"})
+	c.checkValuesOnAllNodes(map[string]string{"key": "value"})
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // coordinatorOf returns the node that coordinated a request, and how many hops away it was.
-func coordinatorOf(a harness.Answer) (coordinator, hops string) {
-	return a.Header.Get("Estorajed-Coordinator"), a.Header.Get("Estorajed-Hops")
+func coordinatorOf(resp harness.Response) (coordinator, hops string) {
+	return resp.Header.Get("Estorajed-Coordinator"), resp.Header.Get("Estorajed-Hops")
 }
 
 // TestRequestsAreForwardedAtMostOnce writes and reads at each of five nodes, of which three hold a key. A node with a
@@ -28,21 +28,21 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 		if len(holders) != 3 {
 			t.Fatalf("%s is held by %v", key, holders)
 		}
-		check := func(got harness.Answer, entry string, wanted []string) {
+		check := func(got harness.Response, entry string, allowed []string) {
 			t.Helper()
 			name, hops := coordinatorOf(got)
 			want := "1"
 			if name == entry {
 				want = "0"
 			}
-			if hops != want || !slices.Contains(wanted, name) {
-				t.Errorf("%s, held by %v, entered at %s: coordinated by %q, %q hops away; want one of %v, %q hops away", key, holders, entry, name, hops, wanted, want)
+			if hops != want || !slices.Contains(allowed, name) {
+				t.Errorf("%s, held by %v, entered at %s: coordinated by %q, %q hops away; want one of %v, %q hops away", key, holders, entry, name, hops, allowed, want)
 			}
 			if hops == "1" {
 				forwarded++
 			}
 		}
-		writers := func(entry string, first bool) []string {
+		writeCoordinators := func(entry string, first bool) []string {
 			switch {
 			case !slices.Contains(holders, entry):
 				return holders[:1]
@@ -52,57 +52,57 @@ func TestRequestsAreForwardedAtMostOnce(t *testing.T) {
 			return []string{entry, holders[0]} // depends on how long ago the last write was
 		}
 		for i := range 5 {
-			entry, at := harness.NodeName(i), c.client(i, 1)
-			got, err := at.Put(t.Context(), key, entry)
+			entry, client := harness.NodeName(i), c.client(i, 1)
+			got, err := client.Put(t.Context(), key, entry)
 			if err != nil || got.Status >= 300 {
 				t.Fatalf("put: %v %v", got, err)
 			}
-			check(got, entry, writers(entry, i == 0))
-			reader := holders
+			check(got, entry, writeCoordinators(entry, i == 0))
+			readCoordinators := holders
 			if slices.Contains(holders, entry) {
-				reader = []string{entry}
+				readCoordinators = []string{entry}
 			}
-			got = mustAnswer(t, http.StatusOK)(at.Get(t.Context(), key))
-			check(got, entry, reader)
+			got = requireStatus(t, http.StatusOK)(client.Get(t.Context(), key))
+			check(got, entry, readCoordinators)
 			if string(got.Body) != entry {
 				t.Errorf("%s reads %q at %s, want %q", key, got.Body, entry, entry)
 			}
 		}
-		got := mustAnswer(t, http.StatusNoContent)(c.client(n%5, 1).Delete(t.Context(), key))
-		check(got, harness.NodeName(n%5), writers(harness.NodeName(n%5), false))
+		got := requireStatus(t, http.StatusNoContent)(c.client(n%5, 1).Delete(t.Context(), key))
+		check(got, harness.NodeName(n%5), writeCoordinators(harness.NodeName(n%5), false))
 	}
 	if forwarded == 0 {
 		t.Error("nothing was forwarded: the test proves nothing")
 	}
-	c.bursts()
+	c.writeBursts()
 }
 
-// bursts sends repeated bursts of writes. In each burst, many clients write the same new key through all nodes at once.
+// writeBursts sends repeated bursts of writes. In each burst, many clients write the same new key through all nodes at once.
 // No node fails, so every client must learn whether its write was applied. On a slow disk, writes at the back of the
 // queue may get 429.
-func (c testCluster) bursts() {
+func (c testCluster) writeBursts() {
 	c.t.Helper()
 	var clients []harness.Client
 	for i := range 20 {
 		clients = append(clients, c.client(i%len(c.Nodes), 1))
 	}
 	for burst := range 25 {
-		var all sync.WaitGroup
-		for _, at := range clients {
-			all.Go(func() {
-				if got, err := at.Put(c.t.Context(), fmt.Sprint("burst/", burst), "value"); err != nil || got.Status >= 300 && got.Status != http.StatusTooManyRequests {
+		var wg sync.WaitGroup
+		for _, client := range clients {
+			wg.Go(func() {
+				if got, err := client.Put(c.t.Context(), fmt.Sprint("burst/", burst), "value"); err != nil || got.Status >= 300 && got.Status != http.StatusTooManyRequests {
 					c.t.Errorf("burst %d: %v %v", burst, got, err)
 				}
 			})
 		}
-		all.Wait()
+		wg.Wait()
 	}
 }
 
 // TestOneTraceCoversAForwardedWrite writes through the balancer to a node without a copy. One trace must lead from the
 // client through the balancer, entry node and coordinator down to the journal sync of each replica that was needed.
 func TestOneTraceCoversAForwardedWrite(t *testing.T) {
-	sink := newSink(t)
+	sink := newSpanSink(t)
 	c := startTestCluster(t, 5, "-otlp-endpoint="+sink.url, "-trace-sample=0")
 	c.awaitMembers()
 	key := "traced"
@@ -110,9 +110,9 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 	entry := slices.IndexFunc(c.Nodes, func(d *harness.Daemon) bool {
 		return !slices.ContainsFunc(holders, func(h string) bool { return slices.Contains(d.Flags, "-name="+h) })
 	})
-	b := balance(t, []string{c.Nodes[entry].Address()}, "BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT="+sink.url, "OTEL_BSP_SCHEDULE_DELAY=100")
-	const id, client = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
-	got := mustAnswer(t, http.StatusCreated)(harness.NewClient(b, 1).Put(t.Context(), key, "value", "Traceparent", "00-"+id+"-"+client+"-01"))
+	b := startBalancer(t, []string{c.Nodes[entry].Address()}, "BALANCER_TRACING=on", "OTEL_EXPORTER_OTLP_ENDPOINT="+sink.url, "OTEL_BSP_SCHEDULE_DELAY=100")
+	const id, clientSpanID = "0af7651916cd43dd8448eb211c80319c", "b7ad6b7169203331"
+	got := requireStatus(t, http.StatusCreated)(harness.NewClient(b, 1).Put(t.Context(), key, "value", "Traceparent", "00-"+id+"-"+clientSpanID+"-01"))
 	if got.TraceID() != id {
 		t.Errorf("the response carries the trace id %q, want %q", got.TraceID(), id)
 	}
@@ -120,32 +120,32 @@ func TestOneTraceCoversAForwardedWrite(t *testing.T) {
 		t.Errorf("coordinated by %q, %q hops away; want the first of %v, one hop away", name, hops, holders)
 	}
 	var spans spanTree
-	eventually(t, exportPatience, func() error {
+	eventually(t, exportTimeout, func() error {
 		spans = sink.trace(id)
-		return spans.wholeWrite(client)
+		return spans.checkForwardedWrite(clientSpanID)
 	})
 	t.Logf("the spans of one write:\n%s", spans)
 }
 
-// wholeWrite returns an error if the trace of a forwarded write is incomplete. The root is the client, which exports no
+// checkForwardedWrite returns an error if the trace of a forwarded write is incomplete. The root is the client, which exports no
 // span. All spans must descend from it, and they must include the journal syncs at the coordinator and at another
 // replica.
-func (t spanTree) wholeWrite(client string) error {
-	const carried, synced = "balance > PUT /{key} > coordinate put > peer carry > peer carry > ", "store put > journal sync"
+func (t spanTree) checkForwardedWrite(clientSpanID string) error {
+	const forwardPath, syncPath = "balance > PUT /{key} > coordinate put > peer carry > peer carry > ", "store put > journal sync"
 	roots := 0
-	lacking := []string{carried + synced, carried + "peer ask accept > peer ask accept > " + synced}
+	missing := []string{forwardPath + syncPath, forwardPath + "peer ask accept > peer ask accept > " + syncPath}
 	for _, span := range t {
-		path, err := t.pathFrom(span, client)
+		path, err := t.pathFrom(span, clientSpanID)
 		if err != nil {
 			return err
 		}
 		if len(path) == 1 {
 			roots++
 		}
-		lacking = slices.DeleteFunc(lacking, func(want string) bool { return want == strings.Join(path, " > ") })
+		missing = slices.DeleteFunc(missing, func(want string) bool { return want == strings.Join(path, " > ") })
 	}
-	if roots != 1 || len(lacking) > 0 {
-		return fmt.Errorf("%d spans with %d roots, want one root; missing paths %q:\n%s", len(t), roots, lacking, t)
+	if roots != 1 || len(missing) > 0 {
+		return fmt.Errorf("%d spans with %d roots, want one root; missing paths %q:\n%s", len(t), roots, missing, t)
 	}
 	return nil
 }

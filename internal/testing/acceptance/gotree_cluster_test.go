@@ -11,7 +11,7 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-const treeFailures = 4 * treeConns
+const maxTreeFailures = 4 * treeConns
 
 // TestGoSourceTreeThroughTheBalancer loads the source of Go itself through the balancer into three nodes. One node is
 // killed after a third of the files, and started again after two thirds. Then the test compares half of the files at
@@ -20,22 +20,26 @@ func TestGoSourceTreeThroughTheBalancer(t *testing.T) {
 	root := goSource(t)
 	files := readTree(t, root)
 	c := startTestCluster(t, 3)
-	balanced := harness.NewClient(c.balanced(), treeConns)
+	balancerClient := harness.NewClient(c.startBalancer(), treeConns)
 
-	failed := loadThroughOutage(t, c, balanced, root, files, 2)
+	failed := uploadDuringOutage(t, c, balancerClient, root, files, 2)
 	t.Logf("%d files; requests that failed and were sent again: %v", len(files), failed)
-	kept, deleted := split(files)
-	everywhere(t, c, deleted, func(ctx context.Context, at harness.Client, f *source) error { return verify(ctx, at, f, false) })
-	inParallel(t, deleted, func(ctx context.Context, f *source) error { return remove(ctx, balanced, f) })
-	everywhere(t, c, kept, func(ctx context.Context, at harness.Client, f *source) error { return verify(ctx, at, f, false) })
-	everywhere(t, c, deleted, gone)
+	kept, deleted := splitFiles(files)
+	forEachNodeAndFile(t, c, deleted, func(ctx context.Context, client harness.Client, f *sourceFile) error {
+		return verifyFile(ctx, client, f, false)
+	})
+	forEachFile(t, deleted, func(ctx context.Context, f *sourceFile) error { return deleteFile(ctx, balancerClient, f) })
+	forEachNodeAndFile(t, c, kept, func(ctx context.Context, client harness.Client, f *sourceFile) error {
+		return verifyFile(ctx, client, f, false)
+	})
+	forEachNodeAndFile(t, c, deleted, verifyDeleted)
 }
 
-// loadThroughOutage writes all files. It kills the victim when a third of them is acknowledged, and starts it again at
+// uploadDuringOutage writes all files. It kills the victim when a third of them is acknowledged, and starts it again at
 // two thirds. Failed writes are sent again, and counted by cause.
-func loadThroughOutage(t *testing.T, c testCluster, through harness.Client, root string, files []*source, victim int) map[string]int {
+func uploadDuringOutage(t *testing.T, c testCluster, client harness.Client, root string, files []*sourceFile, victim int) map[string]int {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), treePatience)
+	ctx, cancel := context.WithTimeout(t.Context(), treeTimeout)
 	defer cancel()
 	var acked atomic.Int64
 	var mu sync.Mutex // guards causes
@@ -43,9 +47,9 @@ func loadThroughOutage(t *testing.T, c testCluster, through harness.Client, root
 	loaded := make(chan struct{})
 	go func() {
 		defer close(loaded)
-		inParallel(t, files, func(ctx context.Context, f *source) error {
+		forEachFile(t, files, func(ctx context.Context, f *sourceFile) error {
 			for {
-				err := load(ctx, through, root, f)
+				err := uploadFile(ctx, client, root, f)
 				if err == nil {
 					acked.Add(1)
 					return nil
@@ -54,24 +58,24 @@ func loadThroughOutage(t *testing.T, c testCluster, through harness.Client, root
 					return err
 				}
 				mu.Lock()
-				causes[causeOfLoad(err)]++
+				causes[uploadErrorCause(err)]++
 				mu.Unlock()
 			}
 		})
 	}()
 	for _, step := range []struct {
-		share int
-		do    func()
+		threshold int
+		fn        func()
 	}{{len(files) / 3, c.Nodes[victim].Kill}, {2 * len(files) / 3, c.node(victim).start}} {
 		if err := harness.Await(ctx, func() error {
-			if n := acked.Load(); n < int64(step.share) {
+			if n := acked.Load(); n < int64(step.threshold) {
 				return fmt.Errorf("%d of %d files acknowledged", n, len(files))
 			}
 			return nil
 		}); err != nil {
 			t.Fatal(err)
 		}
-		step.do()
+		step.fn()
 	}
 	<-loaded
 	mu.Lock()
@@ -80,33 +84,33 @@ func loadThroughOutage(t *testing.T, c testCluster, through harness.Client, root
 	for _, n := range causes {
 		failed += n
 	}
-	if failed > treeFailures { // allow for the requests in flight at the kill, plus a margin
-		t.Errorf("%d requests failed, want at most %d: %v", failed, treeFailures, causes)
+	if failed > maxTreeFailures { // allow for the requests in flight at the kill, plus a margin
+		t.Errorf("%d requests failed, want at most %d: %v", failed, maxTreeFailures, causes)
 	}
 	return causes
 }
 
-// A loadError is a response that does not acknowledge the write.
-type loadError struct {
-	key string
-	got harness.Answer
+// An uploadError is a response that does not acknowledge the write.
+type uploadError struct {
+	key  string
+	resp harness.Response
 }
 
-func (e *loadError) Error() string { return fmt.Sprintf("write %s: %s", e.key, e.got) }
+func (e *uploadError) Error() string { return fmt.Sprintf("write %s: %s", e.key, e.resp) }
 
-func causeOfLoad(err error) string {
-	if e := (*loadError)(nil); errors.As(err, &e) {
-		return harness.CauseOf(e.got, nil)
+func uploadErrorCause(err error) string {
+	if e := (*uploadError)(nil); errors.As(err, &e) {
+		return harness.CauseOf(e.resp, nil)
 	}
-	return harness.CauseOf(harness.Answer{}, err)
+	return harness.CauseOf(harness.Response{}, err)
 }
 
-// everywhere runs the given function for each file at each node.
-func everywhere(t *testing.T, c testCluster, files []*source, do func(context.Context, harness.Client, *source) error) {
+// forEachNodeAndFile runs the given function for each file at each node.
+func forEachNodeAndFile(t *testing.T, c testCluster, files []*sourceFile, fn func(context.Context, harness.Client, *sourceFile) error) {
 	t.Helper()
-	for i, at := range c.clients(treeConns) {
-		inParallel(t, files, func(ctx context.Context, f *source) error {
-			if err := do(ctx, at, f); err != nil {
+	for i, client := range c.clients(treeConns) {
+		forEachFile(t, files, func(ctx context.Context, f *sourceFile) error {
+			if err := fn(ctx, client, f); err != nil {
 				return fmt.Errorf("at %s: %w", harness.NodeName(i), err)
 			}
 			return nil

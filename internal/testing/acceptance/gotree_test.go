@@ -21,12 +21,12 @@ import (
 
 const (
 	treeConns    = 16
-	treeFilesMin = 10_000
-	treePatience = 3 * time.Minute // for each part of the test; the whole test takes well under two minutes
+	minTreeFiles = 10_000
+	treeTimeout  = 3 * time.Minute // for each part of the test; the whole test takes well under two minutes
 )
 
-// A source is one file of a real directory tree: its path is the key, its content the value.
-type source struct {
+// A sourceFile is one file of a real directory tree: its path is the key, its content the value.
+type sourceFile struct {
 	key   string
 	size  int64
 	sum   [sha256.Size]byte
@@ -43,23 +43,23 @@ func TestGoSourceTree(t *testing.T) {
 	s.start()
 	c := harness.NewClient(s.Daemon, treeConns)
 
-	loadWithKills(t, s, c, root, files, 3)
-	var missing []*source
+	uploadWithKills(t, s, c, root, files, 3)
+	var missing []*sourceFile
 	for _, f := range files {
 		if !f.acked.Load() {
 			missing = append(missing, f)
 		}
 	}
 	t.Logf("%d files, %d of them unacknowledged at the kills", len(files), len(missing))
-	inParallel(t, files, func(ctx context.Context, f *source) error { return verify(ctx, c, f, !f.acked.Load()) })
-	inParallel(t, missing, func(ctx context.Context, f *source) error { return load(ctx, c, root, f) })
+	forEachFile(t, files, func(ctx context.Context, f *sourceFile) error { return verifyFile(ctx, c, f, !f.acked.Load()) })
+	forEachFile(t, missing, func(ctx context.Context, f *sourceFile) error { return uploadFile(ctx, c, root, f) })
 
-	kept, deleted := split(files)
-	inParallel(t, deleted, func(ctx context.Context, f *source) error { return remove(ctx, c, f) })
+	kept, deleted := splitFiles(files)
+	forEachFile(t, deleted, func(ctx context.Context, f *sourceFile) error { return deleteFile(ctx, c, f) })
 	s.Kill()
 	s.start()
-	inParallel(t, kept, func(ctx context.Context, f *source) error { return verify(ctx, c, f, false) })
-	inParallel(t, deleted, func(ctx context.Context, f *source) error { return gone(ctx, c, f) })
+	forEachFile(t, kept, func(ctx context.Context, f *sourceFile) error { return verifyFile(ctx, c, f, false) })
+	forEachFile(t, deleted, func(ctx context.Context, f *sourceFile) error { return verifyDeleted(ctx, c, f) })
 
 	s.stop()
 	compareWithTools(t, s.DataPath, root, kept)
@@ -80,9 +80,9 @@ func goSource(t *testing.T) string {
 }
 
 // readTree returns all regular files below root, in the order of their paths, with their checksums.
-func readTree(t *testing.T, root string) []*source {
+func readTree(t *testing.T, root string) []*sourceFile {
 	t.Helper()
-	var files []*source
+	var files []*sourceFile
 	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
@@ -92,31 +92,31 @@ func readTree(t *testing.T, root string) []*source {
 			return err
 		}
 		key, err := filepath.Rel(root, path)
-		files = append(files, &source{key: key, size: int64(len(content)), sum: sha256.Sum256(content)})
+		files = append(files, &sourceFile{key: key, size: int64(len(content)), sum: sha256.Sum256(content)})
 		return err
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(files) < treeFilesMin {
-		t.Fatalf("%s holds %d files, want at least %d", root, len(files), treeFilesMin)
+	if len(files) < minTreeFiles {
+		t.Fatalf("%s holds %d files, want at least %d", root, len(files), minTreeFiles)
 	}
 	return files
 }
 
-// loadWithKills writes each file once, and kills and restarts the daemon at evenly spaced points of the upload. A
+// uploadWithKills writes each file once, and kills and restarts the daemon at evenly spaced points of the upload. A
 // failed write is not retried, so its file stays unacknowledged. The client continues with the next file once the
 // daemon is ready again.
-func loadWithKills(t *testing.T, s testNode, c harness.Client, root string, files []*source, kills int) {
+func uploadWithKills(t *testing.T, s testNode, c harness.Client, root string, files []*sourceFile, kills int) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), treePatience)
+	ctx, cancel := context.WithTimeout(t.Context(), treeTimeout)
 	defer cancel()
 	var next, acked atomic.Int64
 	var wg sync.WaitGroup
 	for range treeConns {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(files)) && ctx.Err() == nil; i = next.Add(1) - 1 {
-				if load(ctx, c, root, files[i]) != nil {
+				if uploadFile(ctx, c, root, files[i]) != nil {
 					_ = s.Ready(ctx) // if the daemon never recovers, ctx expires and the test fails
 					continue
 				}
@@ -125,9 +125,9 @@ func loadWithKills(t *testing.T, s testNode, c harness.Client, root string, file
 		})
 	}
 	for kill := range kills {
-		share := int64(len(files) * (kill + 1) / (kills + 1))
+		threshold := int64(len(files) * (kill + 1) / (kills + 1))
 		if err := harness.Await(ctx, func() error {
-			if n := acked.Load(); n < share {
+			if n := acked.Load(); n < threshold {
 				return fmt.Errorf("%d files acknowledged", n)
 			}
 			return nil
@@ -139,21 +139,21 @@ func loadWithKills(t *testing.T, s testNode, c harness.Client, root string, file
 	}
 	wg.Wait()
 	if ctx.Err() != nil {
-		t.Fatalf("%d of %d files acknowledged within %v", acked.Load(), len(files), treePatience)
+		t.Fatalf("%d of %d files acknowledged within %v", acked.Load(), len(files), treeTimeout)
 	}
 }
 
-// inParallel runs the given function for each file over treeConns connections, and fails the test on errors.
-func inParallel(t *testing.T, files []*source, do func(context.Context, *source) error) {
+// forEachFile runs the given function for each file over treeConns connections, and fails the test on errors.
+func forEachFile(t *testing.T, files []*sourceFile, fn func(context.Context, *sourceFile) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), treePatience)
+	ctx, cancel := context.WithTimeout(t.Context(), treeTimeout)
 	defer cancel()
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	for range treeConns {
 		wg.Go(func() {
 			for i := next.Add(1) - 1; i < int64(len(files)); i = next.Add(1) - 1 {
-				if err := do(ctx, files[i]); err != nil {
+				if err := fn(ctx, files[i]); err != nil {
 					t.Error(err)
 				}
 			}
@@ -165,8 +165,8 @@ func inParallel(t *testing.T, files []*source, do func(context.Context, *source)
 	}
 }
 
-// load writes a file's content to its key.
-func load(ctx context.Context, c harness.Client, root string, f *source) error {
+// uploadFile writes a file's content to its key.
+func uploadFile(ctx context.Context, c harness.Client, root string, f *sourceFile) error {
 	content, err := os.ReadFile(filepath.Join(root, f.key))
 	if err != nil {
 		return err
@@ -176,14 +176,14 @@ func load(ctx context.Context, c harness.Client, root string, f *source) error {
 		return err
 	}
 	if got.Status != http.StatusCreated && got.Status != http.StatusOK {
-		return &loadError{f.key, got}
+		return &uploadError{f.key, got}
 	}
 	f.acked.Store(true)
 	return nil
 }
 
-// verify compares a key's value with its source file. The key may be absent only if its write was never acknowledged.
-func verify(ctx context.Context, c harness.Client, f *source, maybeAbsent bool) error {
+// verifyFile compares a key's value with its source file. The key may be absent only if its write was never acknowledged.
+func verifyFile(ctx context.Context, c harness.Client, f *sourceFile, maybeAbsent bool) error {
 	got, err := c.Get(ctx, f.key)
 	if err != nil {
 		return err
@@ -198,7 +198,7 @@ func verify(ctx context.Context, c harness.Client, f *source, maybeAbsent bool) 
 	return nil
 }
 
-func remove(ctx context.Context, c harness.Client, f *source) error {
+func deleteFile(ctx context.Context, c harness.Client, f *sourceFile) error {
 	got, err := c.Delete(ctx, f.key)
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func remove(ctx context.Context, c harness.Client, f *source) error {
 	return nil
 }
 
-func gone(ctx context.Context, c harness.Client, f *source) error {
+func verifyDeleted(ctx context.Context, c harness.Client, f *sourceFile) error {
 	got, err := c.Get(ctx, f.key)
 	if err != nil {
 		return err
@@ -220,8 +220,8 @@ func gone(ctx context.Context, c harness.Client, f *source) error {
 	return nil
 }
 
-// split assigns the files alternately to two halves. Both halves include some empty files.
-func split(files []*source) (kept, deleted []*source) {
+// splitFiles assigns the files alternately to two halves. Both halves include some empty files.
+func splitFiles(files []*sourceFile) (kept, deleted []*sourceFile) {
 	var keptEmpty bool
 	for i, f := range files {
 		if i%2 == 0 || f.size == 0 && !keptEmpty {

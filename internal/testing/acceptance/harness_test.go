@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 }
 
 func run(m *testing.M) int {
-	if err := lookAtSource(); err != nil {
+	if err := dependOnSource(); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		return 1
 	}
@@ -49,10 +49,10 @@ func run(m *testing.M) int {
 	return m.Run()
 }
 
-// lookAtSource makes the test cache depend on the daemon's source, by listing all source directories. The daemon is not
+// dependOnSource makes the test cache depend on the daemon's source, by listing all source directories. The daemon is not
 // linked into this test, so 'go test' would otherwise reuse a cached result after the daemon has changed. 'go test'
 // records which directories a test lists, and reruns the test when a file in them changes.
-func lookAtSource() error {
+func dependOnSource() error {
 	for _, folder := range []string{"../../../cmd", "../.."} {
 		err := filepath.WalkDir(folder, func(_ string, _ fs.DirEntry, err error) error { return err })
 		if err != nil {
@@ -64,8 +64,8 @@ func lookAtSource() error {
 }
 
 const (
-	startPatience = 30 * time.Second // from launch to ready, on a busy machine
-	stopPatience  = 30 * time.Second // from SIGTERM to the exit
+	startTimeout = 30 * time.Second // from launch to ready, on a busy machine
+	stopTimeout  = 30 * time.Second // from SIGTERM to the exit
 )
 
 // A testNode is a daemon that fails the test on errors.
@@ -92,33 +92,33 @@ func newTestNode(t testing.TB, dir string, flags ...string) testNode {
 }
 
 // start launches the daemon and waits until it is ready.
-func (s testNode) start() {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), startPatience)
+func (n testNode) start() {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	if err := s.Start(ctx); err != nil {
-		s.t.Fatal(err)
+	if err := n.Start(ctx); err != nil {
+		n.t.Fatal(err)
 	}
 }
 
 // stop stops the daemon gracefully.
-func (s testNode) stop() {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), stopPatience)
+func (n testNode) stop() {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
 	defer cancel()
-	if err := s.Stop(ctx); err != nil {
-		s.t.Fatal(err)
+	if err := n.Stop(ctx); err != nil {
+		n.t.Fatal(err)
 	}
 }
 
-// exits waits until a launched daemon exits on its own, and returns its exit code.
-func (s testNode) exits() int {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), startPatience)
+// awaitExit waits until a launched daemon exits on its own, and returns its exit code.
+func (n testNode) awaitExit() int {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), startTimeout)
 	defer cancel()
-	code, err := s.Wait(ctx)
+	code, err := n.Wait(ctx)
 	if err != nil {
-		s.t.Fatalf("the daemon did not exit: %v\n%s", err, s.LogTail())
+		n.t.Fatalf("the daemon did not exit: %v\n%s", err, n.LogTail())
 	}
 	return code
 }
@@ -135,9 +135,9 @@ func eventually(t testing.TB, timeout time.Duration, try func() error) {
 
 // notReady returns a condition for use with eventually. The condition succeeds once /_ready answers 503, and stores the
 // response body in *readyText.
-func notReady(s testNode, readyText *string) func() error {
+func notReady(node testNode, readyText *string) func() error {
 	return func() error {
-		resp, err := http.Get(s.URL("_ready"))
+		resp, err := http.Get(node.URL("_ready"))
 		if err != nil {
 			return err
 		}

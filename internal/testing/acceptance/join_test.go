@@ -18,13 +18,13 @@ func testOneNodeBecomesFour(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin := fmt.Sprint("-admin-port=", ports[0])
-	c := newTestCluster(t, 4, admin)
+	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	c := newTestCluster(t, 4, adminFlag)
 	for i, d := range c.Nodes {
 		if i == 0 {
-			d.Flags = append(d.Flags, "-partitions=32", "-initialCluster="+c.entry(0))
+			d.Flags = append(d.Flags, "-partitions=32", "-initialCluster="+c.initialClusterEntry(0))
 		} else {
-			d.Flags = append(d.Flags, "-add", "-initialCluster="+c.entry(0)+","+c.entry(i))
+			d.Flags = append(d.Flags, "-add", "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(i))
 		}
 	}
 	if err := c.Nodes[0].Start(t.Context()); err != nil {
@@ -36,16 +36,16 @@ func testOneNodeBecomesFour(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	l := c.traffic(t, func(i int) bool { return i == 0 })
+	load := c.traffic(t, func(i int) bool { return i == 0 })
 	for i := 1; i < len(c.Nodes); i++ {
 		if err := c.Nodes[i].Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		share := 32 * min(3, i+1) / (i + 1)
-		c.awaitShare(t, i, func(m node.Member) bool { return m.Partitions == share })
-		l.add(c.client(i, outageClients), outageClients)
+		c.awaitRebalanced(t, i, func(m node.Member) bool { return m.Partitions == share })
+		load.add(c.client(i, outageClients), outageClients)
 	}
-	requests := l.end()
+	requests := load.stop()
 	restart := func(first int) { // each node must rejoin its cluster with unchanged flags
 		t.Helper()
 		for i := first; i < len(c.Nodes); i++ {
@@ -58,7 +58,7 @@ func testOneNodeBecomesFour(t *testing.T) {
 		}
 	}
 	restart(0)
-	c.remove(t, 0, admin)
+	c.remove(t, 0, adminFlag)
 	restart(1) // must work although -initialCluster still names the removed first node
 	t.Logf("clients sent %d requests", len(requests))
 	for i := 1; i < len(c.Nodes); i++ {

@@ -20,12 +20,12 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin := fmt.Sprint("-admin-port=", ports[0])
-	c := newTestCluster(t, 4, "-partitions=64", admin)
+	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	c := newTestCluster(t, 4, "-partitions=64", adminFlag)
 	for i, d := range c.Nodes {
-		d.Flags = append(d.Flags, "-initialCluster="+strings.Join([]string{c.entry(0), c.entry(1), c.entry(2)}, ","))
+		d.Flags = append(d.Flags, "-initialCluster="+strings.Join([]string{c.initialClusterEntry(0), c.initialClusterEntry(1), c.initialClusterEntry(2)}, ","))
 		if i == 3 {
-			d.Flags = append(d.Flags, "-add", "-initialCluster="+c.entry(0)+","+c.entry(3))
+			d.Flags = append(d.Flags, "-add", "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(3))
 		} else {
 			c.launch(i)
 		}
@@ -35,23 +35,23 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	at := c.client(0, 1)
+	client := c.client(0, 1)
 	for i := range drainKeys {
-		if _, err := at.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
+		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l := c.traffic(t, func(i int) bool { return i == 0 })
+	load := c.traffic(t, func(i int) bool { return i == 0 })
 	kills := 0
 	// kill kills and restarts the victims in turn. Before each kill, it waits until all nodes are up and partitions are
 	// moving. It returns early once the moves are done and the fourth node holds wantPartitions partitions.
 	kill := func(wantPartitions int, victims ...int) {
 		t.Helper()
 		for _, i := range victims {
-			over := false
-			eventually(t, drainPatience, func() error {
+			done := false
+			eventually(t, drainTimeout, func() error {
 				var s node.Status
-				if err := c.ask(t.Context(), 0, "_cluster_status", &s); err != nil {
+				if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 					return err
 				}
 				held := 0
@@ -60,20 +60,20 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 						held = m.Partitions
 					}
 				}
-				if over = s.Rebalance.Left == 0 && held == wantPartitions; over {
+				if done = s.Rebalance.Left == 0 && held == wantPartitions; done {
 					return nil
 				}
 				if s.Rebalance.Left == 0 {
 					return errors.New("no partitions are moving")
 				}
 				for i := range c.Nodes {
-					if err := c.seesAll(t, i); err != nil {
+					if err := c.checkSeesAllNodes(t, i); err != nil {
 						return err
 					}
 				}
 				return nil
 			})
-			if over {
+			if done {
 				return
 			}
 			kills++
@@ -87,15 +87,15 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 		t.Fatal(err)
 	}
 	kill(48, 1, 3, 2)
-	c.awaitShare(t, 3, func(m node.Member) bool { return m.Partitions == 48 })
-	if said, err := exec.CommandContext(t.Context(), binary, "remove", harness.NodeName(3), admin, c.port()).CombinedOutput(); err != nil {
-		t.Fatalf("%v: %s", err, said)
+	c.awaitRebalanced(t, 3, func(m node.Member) bool { return m.Partitions == 48 })
+	if out, err := exec.CommandContext(t.Context(), binary, "remove", harness.NodeName(3), adminFlag, c.portFlag()).CombinedOutput(); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	kill(0, 2, 3, 1)
 	if code, err := c.Nodes[3].Wait(t.Context()); err != nil || code != 3 {
 		t.Errorf("the removed node exited with code %d, %v; want 3", code, err)
 	}
-	requests := l.end()
+	requests := load.stop()
 	t.Logf("clients sent %d requests; nodes were killed %d times", len(requests), kills)
 	if kills < 3 {
 		t.Error("too few kills happened while partitions were moving; want at least 3")
@@ -114,10 +114,10 @@ func TestNodesAreKilledWhilePartitionsMove(t *testing.T) {
 	}
 }
 
-// seesAll returns an error unless the i-th node is connected with all others.
-func (c testCluster) seesAll(t *testing.T, i int) error {
+// checkSeesAllNodes returns an error unless the i-th node is connected with all others.
+func (c testCluster) checkSeesAllNodes(t *testing.T, i int) error {
 	var s node.Status
-	if err := c.ask(t.Context(), i, "_cluster_status", &s); err != nil {
+	if err := c.getJSON(t.Context(), i, "_cluster_status", &s); err != nil {
 		return err
 	}
 	up := 0

@@ -10,11 +10,11 @@ import (
 )
 
 const (
-	kills         = 10
-	writerCount   = 16
-	keysPerWriter = 25                     // per client
-	loadPatience  = 60 * time.Second       // timeout for the load between two kills, which takes about 1 s
-	startingUp    = 100 * time.Millisecond // a second kill comes within this time, while the daemon recovers
+	kills              = 10
+	writerCount        = 16
+	keysPerWriter      = 25                     // per client
+	loadTimeout        = 60 * time.Second       // timeout for the load between two kills, which takes about 1 s
+	recoveryKillWindow = 100 * time.Millisecond // a second kill comes within this time, while the daemon recovers
 )
 
 func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
@@ -31,7 +31,7 @@ func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
 			if err := s.Launch(); err != nil {
 				t.Fatal(err)
 			}
-			<-time.After(time.Duration(rng.Int64N(int64(startingUp)))) // deliberate sleep: kill at a random time
+			<-time.After(time.Duration(rng.Int64N(int64(recoveryKillWindow)))) // deliberate sleep: kill at a random time
 			s.Kill()
 		}
 		s.start()
@@ -45,7 +45,7 @@ func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
 		t.Fatalf("after a clean stop: %v", err)
 	}
 	for op := range load.acks {
-		if op != harness.OpIfStale && load.acks[op].Load() == 0 { // OpIfStale is always refused and counts as OpNothing
+		if op != harness.OpIfStale && load.acks[op].Load() == 0 { // OpIfStale is always refused and counts as OpNoChange
 			t.Errorf("no operation of kind %d was acknowledged: the test proves nothing about them", op)
 		}
 	}
@@ -56,7 +56,7 @@ func TestKilledNodeLosesNoAcknowledgedWrite(t *testing.T) {
 // injectFault while they are still running, and returns once all writers have stopped.
 func underLoad(t testing.TB, load *writers, acks int64, injectFault func()) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), loadPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), loadTimeout)
 	defer cancel()
 	done := make(chan error, 1)
 	target := load.total() + acks
@@ -69,10 +69,10 @@ func underLoad(t testing.TB, load *writers, acks int64, injectFault func()) {
 	})
 	injectFault()
 	cancel()
-	if broken := <-done; broken != nil {
-		t.Fatal(broken)
+	if violation := <-done; violation != nil {
+		t.Fatal(violation)
 	}
 	if err != nil {
-		t.Fatalf("%d of %d operations acknowledged within %v: %v", load.total()-target+acks, acks, loadPatience, load.stopped())
+		t.Fatalf("%d of %d operations acknowledged within %v: %v", load.total()-target+acks, acks, loadTimeout, load.stopReason())
 	}
 }

@@ -18,13 +18,13 @@ import (
 )
 
 const (
-	hugeValue   = 64 << 20  // maximum value size, in bytes
-	hugeClients = 8         // number of concurrent clients
-	memoryBound = 150 << 20 // RSS limit, in bytes; buffering all values would take 512 MiB
+	hugeValueSize = 64 << 20  // maximum value size, in bytes
+	hugeClients   = 8         // number of concurrent clients
+	maxRSS        = 150 << 20 // RSS limit, in bytes; buffering all values would take 512 MiB
 
-	idleConns       = 500              // connections that send half a request, or nothing
-	idlePatience    = 60 * time.Second // time for the daemon to close all idle connections
-	requestPatience = 5 * time.Second  // timeout for a normal request while the idle connections are open
+	idleConns      = 500              // connections that send half a request, or nothing
+	idleTimeout    = 60 * time.Second // time for the daemon to close all idle connections
+	requestTimeout = 5 * time.Second  // timeout for a normal request while the idle connections are open
 )
 
 func TestMemoryDoesNotGrowWithValueSize(t *testing.T) {
@@ -41,32 +41,32 @@ func TestMemoryDoesNotGrowWithValueSize(t *testing.T) {
 		}
 		return getHuge(t.Context(), c, i)
 	})
-	now, peak, err := s.Memory()
+	current, peak, err := s.Memory()
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Logf("resident set: %d MiB at the peak, %d MiB at the end", peak>>20, now>>20)
-	if peak > memoryBound {
-		t.Errorf("the resident set reached %d MiB, want at most %d", peak>>20, memoryBound>>20)
+	t.Logf("resident set: %d MiB at the peak, %d MiB at the end", peak>>20, current>>20)
+	if peak > maxRSS {
+		t.Errorf("the resident set reached %d MiB, want at most %d", peak>>20, maxRSS>>20)
 	}
 }
 
-// hugeBytes returns the i-th huge value as a stream, so that the test never holds all of it.
-func hugeBytes(i int) io.Reader {
-	return io.LimitReader(rand.NewChaCha8(sha256.Sum256([]byte{byte(i)})), hugeValue)
+// hugeReader returns the i-th huge value as a stream, so that the test never holds all of it.
+func hugeReader(i int) io.Reader {
+	return io.LimitReader(rand.NewChaCha8(sha256.Sum256([]byte{byte(i)})), hugeValueSize)
 }
 
 func hugeSum(i int) []byte {
-	return sum(sha256.New(), hugeBytes(i))
+	return checksum(sha256.New(), hugeReader(i))
 }
 
-func sum(h hash.Hash, r io.Reader) []byte {
+func checksum(h hash.Hash, r io.Reader) []byte {
 	_, _ = io.Copy(h, r) // a read error shows up as a wrong checksum
 	return h.Sum(nil)
 }
 
 func putHuge(ctx context.Context, c harness.Client, i int) error {
-	got, err := c.Do(ctx, http.MethodPut, fmt.Sprintf("huge/%d", i), hugeBytes(i))
+	got, err := c.Do(ctx, http.MethodPut, fmt.Sprintf("huge/%d", i), hugeReader(i))
 	if err != nil {
 		return err
 	}
@@ -86,30 +86,30 @@ func getHuge(ctx context.Context, c harness.Client, i int) error {
 		return err
 	}
 	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK || resp.ContentLength != hugeValue {
+	if resp.StatusCode != http.StatusOK || resp.ContentLength != hugeValueSize {
 		return fmt.Errorf("get huge value %d: %s, %d bytes", i, resp.Status, resp.ContentLength)
 	}
-	if got, want := sum(sha256.New(), resp.Body), hugeSum(i); string(got) != string(want) {
+	if got, want := checksum(sha256.New(), resp.Body), hugeSum(i); string(got) != string(want) {
 		return fmt.Errorf("get huge value %d: sha-256 %x, want %x", i, got, want)
 	}
 	return nil
 }
 
 // concurrently runs the given function in n goroutines, waits for them, and fails the test on errors.
-func concurrently(t *testing.T, n int, do func(i int) error) {
+func concurrently(t *testing.T, n int, fn func(i int) error) {
 	t.Helper()
-	if err := begin(n, do)(); err != nil {
+	if err := startConcurrently(n, fn)(); err != nil {
 		t.Fatal(err)
 	}
 }
 
-// begin runs the given function in n goroutines and returns immediately. The returned function waits for the goroutines
+// startConcurrently runs the given function in n goroutines and returns immediately. The returned function waits for the goroutines
 // and returns their errors.
-func begin(n int, do func(i int) error) (wait func() error) {
+func startConcurrently(n int, fn func(i int) error) (wait func() error) {
 	errs := make([]error, n)
 	var wg sync.WaitGroup
 	for i := range n {
-		wg.Go(func() { errs[i] = do(i) })
+		wg.Go(func() { errs[i] = fn(i) })
 	}
 	return func() error {
 		wg.Wait()
@@ -128,7 +128,7 @@ func TestIdleConnectionsAreClosedAndUseLittleMemory(t *testing.T) {
 		t.Fatal(err)
 	}
 
-	beginnings := []string{
+	partialRequests := []string{
 		"",
 		"GET /a HT",
 		"PUT /a HTTP/1.1\r\nHost: x\r\nX-Endless: ",
@@ -136,9 +136,9 @@ func TestIdleConnectionsAreClosedAndUseLittleMemory(t *testing.T) {
 	}
 	conns := make([]net.Conn, idleConns)
 	for i := range conns {
-		conns[i] = idle(t, s, beginnings[i%len(beginnings)])
+		conns[i] = openIdleConn(t, s, partialRequests[i%len(partialRequests)])
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), requestPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), requestTimeout)
 	defer cancel()
 	if got, err := c.Put(ctx, "k", "v"); err != nil || got.Status != http.StatusCreated {
 		t.Fatalf("put with %d idle connections: %v %v", idleConns, got, err)
@@ -152,30 +152,30 @@ func TestIdleConnectionsAreClosedAndUseLittleMemory(t *testing.T) {
 	}
 	t.Logf("%d idle connections: %d KiB each", idleConns, (after-before)/idleConns>>10)
 
-	deadline := time.Now().Add(idlePatience)
+	deadline := time.Now().Add(idleTimeout)
 	for i, conn := range conns {
-		if err := closedBy(conn, deadline); err != nil {
-			t.Fatalf("connection %d, which sent %q: %v", i, beginnings[i%len(beginnings)], err)
+		if err := awaitClosed(conn, deadline); err != nil {
+			t.Fatalf("connection %d, which sent %q: %v", i, partialRequests[i%len(partialRequests)], err)
 		}
 	}
 }
 
-// idle opens a connection and sends only the beginning of a request.
-func idle(t *testing.T, s testNode, beginning string) net.Conn {
+// openIdleConn opens a connection and sends only the beginning of a request.
+func openIdleConn(t *testing.T, s testNode, partialRequest string) net.Conn {
 	t.Helper()
 	conn, err := net.Dial("tcp", s.Address())
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	if _, err := io.WriteString(conn, beginning); err != nil {
+	if _, err := io.WriteString(conn, partialRequest); err != nil {
 		t.Fatal(err)
 	}
 	return conn
 }
 
-// closedBy waits until the other end closes the connection, and discards any data received.
-func closedBy(conn net.Conn, deadline time.Time) error {
+// awaitClosed waits until the other end closes the connection, and discards any data received.
+func awaitClosed(conn net.Conn, deadline time.Time) error {
 	if err := conn.SetReadDeadline(deadline); err != nil {
 		return err
 	}

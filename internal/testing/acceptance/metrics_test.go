@@ -14,17 +14,17 @@ import (
 type scrape map[string]*dto.MetricFamily
 
 // scrape fetches and parses /metrics, and fails the test on any error.
-func (s testNode) scrape() scrape {
-	s.t.Helper()
-	families, err := s.tryScrape()
+func (n testNode) scrape() scrape {
+	n.t.Helper()
+	families, err := n.tryScrape()
 	if err != nil {
-		s.t.Fatalf("/metrics: %v", err)
+		n.t.Fatalf("/metrics: %v", err)
 	}
 	return families
 }
 
-func (s testNode) tryScrape() (scrape, error) {
-	resp, err := http.Get(s.URL("metrics"))
+func (n testNode) tryScrape() (scrape, error) {
+	resp, err := http.Get(n.URL("metrics"))
 	if err != nil {
 		return nil, err
 	}
@@ -45,7 +45,7 @@ func (m scrape) value(t testing.TB, name string, labels ...string) float64 {
 	}
 	var sum float64
 	for _, series := range family.GetMetric() {
-		if !matches(series, labels) {
+		if !hasLabels(series, labels) {
 			continue
 		}
 		// Only one of the three metric types is set. The others are nil, which reads as 0.
@@ -54,7 +54,7 @@ func (m scrape) value(t testing.TB, name string, labels ...string) float64 {
 	return sum
 }
 
-func matches(series *dto.Metric, labels []string) bool {
+func hasLabels(series *dto.Metric, labels []string) bool {
 	for i := 0; i < len(labels); i += 2 {
 		found := false
 		for _, pair := range series.GetLabel() {

@@ -18,20 +18,20 @@ func TestOverloadedNodeAnswers429(t *testing.T) {
 	s := newTestNode(t, t.TempDir())
 	s.start()
 	c := harness.NewClient(s.Daemon, 1)
-	mustAnswer(t, http.StatusCreated)(c.Put(t.Context(), "key", "value"))
+	requireStatus(t, http.StatusCreated)(c.Put(t.Context(), "key", "value"))
 	const writers = 600 // more than the daemon admits
-	var held []net.Conn
+	var conns []net.Conn
 	for i := range writers {
 		conn, err := net.Dial("tcp", s.Address())
 		if err != nil {
 			t.Fatal(err)
 		}
-		held = append(held, conn)
+		conns = append(conns, conn)
 		if _, err := fmt.Fprintf(conn, "PUT /held/%d HTTP/1.1\r\nHost: x\r\nContent-Length: 10\r\n\r\nhalf", i); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, outagePatience, func() error {
+	eventually(t, outageTimeout, func() error {
 		began := time.Now()
 		got, err := c.Get(t.Context(), "key")
 		if err != nil {
@@ -51,18 +51,18 @@ func TestOverloadedNodeAnswers429(t *testing.T) {
 	if n := s.scrape().value(t, "estorajed_http_requests_rejected_total", "reason", "overload"); n < 1 {
 		t.Errorf("the metric counts %v rejected requests, want at least 1", n)
 	}
-	for _, conn := range held {
+	for _, conn := range conns {
 		conn.Close()
 	}
-	gone := time.Now()
-	eventually(t, outagePatience, func() error {
+	closedAt := time.Now()
+	eventually(t, outageTimeout, func() error {
 		got, err := c.Get(t.Context(), "key")
 		if err == nil && (got.Status != http.StatusOK || string(got.Body) != "value") {
 			err = fmt.Errorf("%s", got)
 		}
 		return err
 	})
-	if took := time.Since(gone); took > 8*time.Second {
+	if took := time.Since(closedAt); took > 8*time.Second {
 		t.Errorf("the daemon recovered after %v, want at most 8s", took)
 	}
 }

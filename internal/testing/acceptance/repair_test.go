@@ -27,15 +27,15 @@ var (
 )
 
 const (
-	repairConns   = 32
-	missedBytes   = 1 << 10         // bytes of each value that the node misses
-	repairWithin  = 2 * time.Minute // time allowed for the copies to become equal again
-	settlesWithin = 2 * time.Minute // time allowed for all nodes to compare their copies and find them equal
-	movedAtMost   = 2               // limit on repair traffic, as a multiple of the bytes that the node missed
+	repairConns           = 32
+	missedValueSize       = 1 << 10         // bytes of each value that the node misses
+	repairTimeout         = 2 * time.Minute // time allowed for the copies to become equal again
+	compareTimeout        = 2 * time.Minute // time allowed for all nodes to compare their copies and find them equal
+	maxRepairTrafficRatio = 2               // limit on repair traffic, as a multiple of the bytes that the node missed
 )
 
-// copies holds the repair section of /_cluster_status.
-type copies struct {
+// repairStatus holds the repair section of /_cluster_status.
+type repairStatus struct {
 	Repair struct {
 		Digest     string
 		CatchingUp bool `json:"catching_up"`
@@ -48,32 +48,32 @@ type copies struct {
 	}
 }
 
-func (c testCluster) copies(i int) (s copies, err error) {
-	err = c.ask(context.Background(), i, "_cluster_status", &s)
+func (c testCluster) repairStatus(i int) (s repairStatus, err error) {
+	err = c.getJSON(context.Background(), i, "_cluster_status", &s)
 	return s, err
 }
 
-// equal returns nil once all nodes show the same digest of their copies.
-func (c testCluster) equal() error {
-	var all []string
+// checkDigestsEqual returns nil once all nodes show the same digest of their copies.
+func (c testCluster) checkDigestsEqual() error {
+	var digests []string
 	for i := range c.Nodes {
-		s, err := c.copies(i)
+		s, err := c.repairStatus(i)
 		if err != nil {
 			return err
 		}
-		all = append(all, s.Repair.Digest)
-		if all[i] != all[0] {
-			return fmt.Errorf("the digests differ: %q, with %+v", all, s.Repair)
+		digests = append(digests, s.Repair.Digest)
+		if digests[i] != digests[0] {
+			return fmt.Errorf("the digests differ: %q, with %+v", digests, s.Repair)
 		}
 	}
 	return nil
 }
 
-// agreed returns nil once each node has compared its copies with every other node and found them equal. Only
+// checkPeersAgree returns nil once each node has compared its copies with every other node and found them equal. Only
 // comparisons made since both nodes came up count.
-func (c testCluster) agreed() error {
+func (c testCluster) checkPeersAgree() error {
 	for i := range c.Nodes {
-		s, err := c.copies(i)
+		s, err := c.repairStatus(i)
 		if err != nil {
 			return err
 		}
@@ -86,8 +86,8 @@ func (c testCluster) agreed() error {
 	return nil
 }
 
-// sum adds up a metric over all running nodes.
-func (c testCluster) sum(name string, labels ...string) (sum float64) {
+// sumMetric adds up a metric over all running nodes.
+func (c testCluster) sumMetric(name string, labels ...string) (sum float64) {
 	for i, d := range c.Nodes {
 		if d.Running() {
 			sum += c.node(i).scrape().value(c.t, name, labels...)
@@ -96,8 +96,8 @@ func (c testCluster) sum(name string, labels ...string) (sum float64) {
 	return sum
 }
 
-// write performs n writes, numbered 0 to n-1, using concurrent clients spread over the running nodes.
-func (c testCluster) write(n int, do func(at harness.Client, i int) (harness.Answer, error)) {
+// writeConcurrently performs n writes, numbered 0 to n-1, using concurrent clients spread over the running nodes.
+func (c testCluster) writeConcurrently(n int, fn func(client harness.Client, i int) (harness.Response, error)) {
 	c.t.Helper()
 	var clients []harness.Client
 	for i, d := range c.Nodes {
@@ -106,98 +106,98 @@ func (c testCluster) write(n int, do func(at harness.Client, i int) (harness.Ans
 		}
 	}
 	var next atomic.Int64
-	var all errgroup.Group
+	var group errgroup.Group
 	for worker := range repairConns {
-		all.Go(func() error {
+		group.Go(func() error {
 			for {
 				i := int(next.Add(1)) - 1
 				if i >= n {
 					return nil
 				}
-				got, err := do(clients[worker%len(clients)], i)
+				got, err := fn(clients[worker%len(clients)], i)
 				if err != nil || got.Status >= http.StatusMultipleChoices {
 					return fmt.Errorf("write %d: %s, %w", i, got, err)
 				}
 			}
 		})
 	}
-	if err := all.Wait(); err != nil {
+	if err := group.Wait(); err != nil {
 		c.t.Fatal(err)
 	}
 }
 
 // A node is down while clients write. After its restart it soon gets exactly the missing records, because the
 // other nodes keep hints about them.
-func TestReplicaCatchesUpAfterRestart(t *testing.T) { catchesUp(t, false) }
+func TestReplicaCatchesUpAfterRestart(t *testing.T) { testCatchUp(t, false) }
 
 // The other nodes lose their hints if they restart, too. A comparison of digests must then find the missing records.
-func TestReplicaCatchesUpAfterRestartWithoutHints(t *testing.T) { catchesUp(t, true) }
+func TestReplicaCatchesUpAfterRestartWithoutHints(t *testing.T) { testCatchUp(t, true) }
 
-func catchesUp(t *testing.T, forgotten bool) {
+func testCatchUp(t *testing.T, dropHints bool) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
-	c.write(*repairKeys, func(at harness.Client, i int) (harness.Answer, error) {
-		return at.Put(t.Context(), fmt.Sprint("before/", i), "small")
+	c.writeConcurrently(*repairKeys, func(client harness.Client, i int) (harness.Response, error) {
+		return client.Put(t.Context(), fmt.Sprint("before/", i), "small")
 	})
-	eventually(t, repairWithin, c.equal)
-	idle := c.idleBytes()
+	eventually(t, repairTimeout, c.checkDigestsEqual)
+	idleRate := c.idleBytesPerSecond()
 	c.Nodes[2].Kill()
 	var missed atomic.Int64
-	c.write(*repairWrites, func(at harness.Client, i int) (harness.Answer, error) {
+	c.writeConcurrently(*repairWrites, func(client harness.Client, i int) (harness.Response, error) {
 		switch i % 5 {
 		case 0:
-			return at.Delete(t.Context(), fmt.Sprint("before/", i))
+			return client.Delete(t.Context(), fmt.Sprint("before/", i))
 		case 1, 2:
-			missed.Add(missedBytes)
-			return at.Put(t.Context(), fmt.Sprint("before/", i), noise())
+			missed.Add(missedValueSize)
+			return client.Put(t.Context(), fmt.Sprint("before/", i), randomValue())
 		default:
-			missed.Add(missedBytes)
-			return at.Put(t.Context(), fmt.Sprint("new/", i), noise())
+			missed.Add(missedValueSize)
+			return client.Put(t.Context(), fmt.Sprint("new/", i), randomValue())
 		}
 	})
-	if forgotten {
+	if dropHints {
 		for i := range 2 {
 			c.Nodes[i].Kill()
 			c.node(i).start()
 		}
 	}
-	sent := c.sum("estorajed_peer_bytes_total", "direction", "out")
+	sent := c.sumMetric("estorajed_peer_bytes_total", "direction", "out")
 	began := time.Now()
 	c.node(2).start()
-	serves := time.Now()
-	eventually(t, repairWithin, c.equal)
-	moved := c.sum("estorajed_peer_bytes_total", "direction", "out") - sent - idle*time.Since(began).Seconds()
+	readyAt := time.Now()
+	eventually(t, repairTimeout, c.checkDigestsEqual)
+	transferred := c.sumMetric("estorajed_peer_bytes_total", "direction", "out") - sent - idleRate*time.Since(began).Seconds()
 	t.Logf("%d keys, %d writes missed: the node served after %v, the copies were equal after %v; heartbeats aside, %.0f bytes were transferred for %d bytes of missed values (ratio %.2f)",
-		*repairKeys, *repairWrites, serves.Sub(began).Round(time.Millisecond), time.Since(began).Round(time.Millisecond), moved, missed.Load(), moved/float64(missed.Load()))
-	if moved > movedAtMost*float64(missed.Load()) {
-		t.Errorf("%.0f bytes were transferred for %d missed bytes, want a ratio of at most %d", moved, missed.Load(), movedAtMost)
+		*repairKeys, *repairWrites, readyAt.Sub(began).Round(time.Millisecond), time.Since(began).Round(time.Millisecond), transferred, missed.Load(), transferred/float64(missed.Load()))
+	if transferred > maxRepairTrafficRatio*float64(missed.Load()) {
+		t.Errorf("%.0f bytes were transferred for %d missed bytes, want a ratio of at most %d", transferred, missed.Load(), maxRepairTrafficRatio)
 	}
 	for i := 0; i < *repairWrites; i += max(*repairWrites/20, 1) {
-		if err := c.ownCopy(2, i); err != nil {
+		if err := c.checkLocalCopy(2, i); err != nil {
 			t.Error(err)
 		}
 	}
-	c.staysQuiet()
+	c.checkNoRepairTraffic()
 }
 
-// idleBytes returns how many bytes the idle nodes send each other in a second, mostly as heartbeats.
-func (c testCluster) idleBytes() float64 {
-	sent, began := c.sum("estorajed_peer_bytes_total", "direction", "out"), time.Now()
+// idleBytesPerSecond returns how many bytes the idle nodes send each other in a second, mostly as heartbeats.
+func (c testCluster) idleBytesPerSecond() float64 {
+	sent, began := c.sumMetric("estorajed_peer_bytes_total", "direction", "out"), time.Now()
 	<-time.After(2 * time.Second) // deliberate sleep: this is the measurement interval
-	return (c.sum("estorajed_peer_bytes_total", "direction", "out") - sent) / time.Since(began).Seconds()
+	return (c.sumMetric("estorajed_peer_bytes_total", "direction", "out") - sent) / time.Since(began).Seconds()
 }
 
-// noise returns a value that cannot be compressed.
-func noise() string {
-	b := make([]byte, missedBytes)
+// randomValue returns a value that cannot be compressed.
+func randomValue() string {
+	b := make([]byte, missedValueSize)
 	for i := range b {
 		b[i] = byte(rand.Uint32())
 	}
 	return string(b)
 }
 
-// ownCopy checks that a node's local copy reflects the i-th write that it missed in catchesUp.
-func (c testCluster) ownCopy(at, i int) error {
+// checkLocalCopy checks that a node's local copy reflects the i-th write that it missed in testCatchUp.
+func (c testCluster) checkLocalCopy(node, i int) error {
 	name, status := fmt.Sprint("before/", i), http.StatusOK
 	switch i % 5 {
 	case 0:
@@ -205,28 +205,28 @@ func (c testCluster) ownCopy(at, i int) error {
 	case 3, 4:
 		name = fmt.Sprint("new/", i)
 	}
-	got, err := c.client(at, 1).GetEventual(c.t.Context(), name)
-	if err != nil || got.Status != status || status == http.StatusOK && len(got.Body) != missedBytes {
-		return fmt.Errorf("%s has the wrong local copy of %s: %s, %w", harness.NodeName(at), name, got, err)
+	got, err := c.client(node, 1).GetEventual(c.t.Context(), name)
+	if err != nil || got.Status != status || status == http.StatusOK && len(got.Body) != missedValueSize {
+		return fmt.Errorf("%s has the wrong local copy of %s: %s, %w", harness.NodeName(node), name, got, err)
 	}
 	return nil
 }
 
-// staysQuiet waits until all nodes have compared their copies. It checks that the comparison exchanges only digests.
-func (c testCluster) staysQuiet() {
+// checkNoRepairTraffic waits until all nodes have compared their copies. It checks that the comparison exchanges only digests.
+func (c testCluster) checkNoRepairTraffic() {
 	c.t.Helper()
 	traffic := func() string {
 		var b strings.Builder
 		for _, m := range []string{"repair_listed_entries_total", "repair_keys_total", "repair_value_bytes_total"} {
-			fmt.Fprintf(&b, "%s %.0f, ", m, c.sum("estorajed_"+m))
+			fmt.Fprintf(&b, "%s %.0f, ", m, c.sumMetric("estorajed_"+m))
 		}
-		fmt.Fprintf(&b, "lists %.0f", c.sum("estorajed_peer_messages_total", "kind", "list"))
+		fmt.Fprintf(&b, "lists %.0f", c.sumMetric("estorajed_peer_messages_total", "kind", "list"))
 		return b.String()
 	}
-	before, tombstones := traffic(), c.sum("estorajed_store_tombstones")
-	eventually(c.t, settlesWithin, func() error { return errors.Join(c.equal(), c.agreed()) })
+	before, tombstones := traffic(), c.sumMetric("estorajed_store_tombstones")
+	eventually(c.t, compareTimeout, func() error { return errors.Join(c.checkDigestsEqual(), c.checkPeersAgree()) })
 	after := traffic()
-	if c.sum("estorajed_store_tombstones") != tombstones {
+	if c.sumMetric("estorajed_store_tombstones") != tombstones {
 		c.t.Log("skipping the traffic check: the run was so slow that tombstones are already being purged, which makes copies differ briefly")
 		return
 	}
@@ -235,17 +235,17 @@ func (c testCluster) staysQuiet() {
 	}
 }
 
-// mendedWithin is how long a copy may stay damaged after the damage was found.
-const mendedWithin = 30 * time.Second
+// damageRepairTimeout is how long a copy may stay damaged after the damage was found.
+const damageRepairTimeout = 30 * time.Second
 
 func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
-	at := c.client(2, 1)
+	client := c.client(2, 1)
 	long := strings.Repeat("a long value ", 100_000)
 	values := map[string]string{"short": "the value as it was written", "long": long}
 	for name, value := range values {
-		mustAnswer(t, http.StatusCreated)(at.Put(t.Context(), name, value))
+		requireStatus(t, http.StatusCreated)(client.Put(t.Context(), name, value))
 	}
 	c.node(2).stop()
 	for name := range values {
@@ -253,11 +253,11 @@ func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 	}
 	c.node(2).start()
 	for name, value := range values {
-		if got := mustAnswer(t, http.StatusOK)(at.Get(t.Context(), name)); string(got.Body) != value {
+		if got := requireStatus(t, http.StatusOK)(client.Get(t.Context(), name)); string(got.Body) != value {
 			t.Errorf("%s reads %.30q while a copy is damaged, want the original value", name, got.Body)
 		}
-		eventually(t, mendedWithin, func() error {
-			got, err := at.GetEventual(t.Context(), name) // reads this node's own copy, if that is readable
+		eventually(t, damageRepairTimeout, func() error {
+			got, err := client.GetEventual(t.Context(), name) // reads this node's own copy, if that is readable
 			if err != nil || got.Status != http.StatusOK || string(got.Body) != value {
 				return fmt.Errorf("%s is %w %s %.30q", name, err, got, got.Body)
 			}
@@ -267,11 +267,11 @@ func TestDamagedCopyIsRepairedFromTheOthers(t *testing.T) {
 			return nil
 		})
 	}
-	eventually(t, mendedWithin, func() error {
+	eventually(t, damageRepairTimeout, func() error {
 		if n := c.node(2).scrape().value(t, "estorajed_repair_keys_total", "cause", "damage", "result", "mended"); n != float64(len(values)) {
 			return fmt.Errorf("%.0f copies were repaired, want %d", n, len(values))
 		}
 		return nil
 	})
-	eventually(t, mendedWithin, c.equal)
+	eventually(t, damageRepairTimeout, c.checkDigestsEqual)
 }

@@ -23,15 +23,15 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin := fmt.Sprint("-admin-port=", ports[0])
-	c := newTestCluster(t, 4, "-drain-delay="+rollingDrain.String())
-	founders := strings.Join([]string{c.entry(0), c.entry(1), c.entry(2)}, ",")
+	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	c := newTestCluster(t, 4, "-drain-delay="+rollingDrainDelay.String())
+	initialCluster := strings.Join([]string{c.initialClusterEntry(0), c.initialClusterEntry(1), c.initialClusterEntry(2)}, ",")
 	for i, d := range c.Nodes {
-		d.Flags = append(d.Flags, admin)
+		d.Flags = append(d.Flags, adminFlag)
 		if i < 3 {
-			d.Flags = append(d.Flags, "-partitions=32", "-initialCluster="+founders)
+			d.Flags = append(d.Flags, "-partitions=32", "-initialCluster="+initialCluster)
 		} else {
-			d.Flags = append(d.Flags, "-add", "-initialCluster="+c.entry(0)+","+c.entry(i))
+			d.Flags = append(d.Flags, "-add", "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(i))
 		}
 	}
 	for i := range 3 {
@@ -42,13 +42,13 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	at := c.client(0, 1)
+	client := c.client(0, 1)
 	for i := range drainKeys {
-		if _, err := at.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
+		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	l := c.traffic(t, func(i int) bool { return i == 0 })
+	load := c.traffic(t, func(i int) bool { return i == 0 })
 
 	lost := c.Nodes[2]
 	lost.Kill()
@@ -59,21 +59,21 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 	if err := lost.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitShare(t, 2, func(m node.Member) bool { return m.Partitions == 32 })
-	c.hasVoters(3)
+	c.awaitRebalanced(t, 2, func(m node.Member) bool { return m.Partitions == 32 })
+	c.awaitVoters(3)
 
 	if err := c.Nodes[3].Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	c.awaitShare(t, 3, func(m node.Member) bool { return m.Partitions == 24 })
-	l.add(harness.NewClient(c.balanced(), 2*outageClients), 2*outageClients)
-	c.remove(t, 1, admin)
-	eventually(t, drainPatience, func() error { return c.votes(t, 0, 2, 3) })
-	c.remove(t, 3, admin)
-	c.remove(t, 2, admin)
-	eventually(t, drainPatience, func() error { return c.votes(t, 0) })
+	c.awaitRebalanced(t, 3, func(m node.Member) bool { return m.Partitions == 24 })
+	load.add(harness.NewClient(c.startBalancer(), 2*outageClients), 2*outageClients)
+	c.remove(t, 1, adminFlag)
+	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0, 2, 3) })
+	c.remove(t, 3, adminFlag)
+	c.remove(t, 2, adminFlag)
+	eventually(t, drainTimeout, func() error { return c.checkVoters(t, 0) })
 
-	requests := l.end()
+	requests := load.stop()
 	if err := c.Nodes[0].Stop(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -87,20 +87,20 @@ func testNodesAreReplacedAndRemoved(t *testing.T) {
 		}
 	}
 	for k := range drainKeys {
-		if got, err := at.Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
+		if got, err := client.Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
 			t.Fatalf("cold/%d: %q, %v", k, got.Body, err)
 		}
 	}
 }
 
 // remove removes the i-th node and waits until its process has exited.
-func (c testCluster) remove(t *testing.T, i int, admin string) {
+func (c testCluster) remove(t *testing.T, i int, adminFlag string) {
 	t.Helper()
 	name := harness.NodeName(i)
-	if said, err := exec.CommandContext(t.Context(), binary, "remove", name, admin, "-host="+c.Nodes[i].Host, c.port()).CombinedOutput(); err != nil {
-		t.Fatalf("remove %s: %v: %s", name, err, said)
+	if out, err := exec.CommandContext(t.Context(), binary, "remove", name, adminFlag, "-host="+c.Nodes[i].Host, c.portFlag()).CombinedOutput(); err != nil {
+		t.Fatalf("remove %s: %v: %s", name, err, out)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), drainPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), drainTimeout)
 	defer cancel()
 	if code, err := c.Nodes[i].Wait(ctx); err != nil || code != 3 {
 		t.Fatalf("%s exited with code %d, %v; want 3", name, code, err)
@@ -110,23 +110,23 @@ func (c testCluster) remove(t *testing.T, i int, admin string) {
 	}
 }
 
-// votes returns an error unless the first node reports exactly the given nodes as etcd voters, all healthy.
-func (c testCluster) votes(t *testing.T, want ...int) error {
+// checkVoters returns an error unless the first node reports exactly the given nodes as etcd voters, all healthy.
+func (c testCluster) checkVoters(t *testing.T, want ...int) error {
 	var s node.Status
-	if err := c.ask(t.Context(), 0, "_cluster_status", &s); err != nil {
+	if err := c.getJSON(t.Context(), 0, "_cluster_status", &s); err != nil {
 		return err
 	}
-	var now, names []string
+	var healthy, wantNames []string
 	for _, v := range s.Etcd.Voters {
 		if v.Healthy {
-			now = append(now, v.Name)
+			healthy = append(healthy, v.Name)
 		}
 	}
 	for _, i := range want {
-		names = append(names, harness.NodeName(i))
+		wantNames = append(wantNames, harness.NodeName(i))
 	}
-	if fmt.Sprint(now) != fmt.Sprint(names) || len(now) != len(s.Etcd.Voters) {
-		return fmt.Errorf("the voters are %+v, want %v", s.Etcd.Voters, names)
+	if fmt.Sprint(healthy) != fmt.Sprint(wantNames) || len(healthy) != len(s.Etcd.Voters) {
+		return fmt.Errorf("the voters are %+v, want %v", s.Etcd.Voters, wantNames)
 	}
 	return nil
 }

@@ -19,39 +19,39 @@ import (
 func TestOneDiskIsLeft(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-partitions=16")
-	at := c.client(0, 1)
+	client := c.client(0, 1)
 	for i := range drainKeys {
-		if _, err := at.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
+		if _, err := client.Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	eventually(t, repairWithin, c.equal) // a write is acknowledged once any two nodes have it
+	eventually(t, repairTimeout, c.checkDigestsEqual) // a write is acknowledged once any two nodes have it
 	c.Kill()
 	for _, d := range c.Nodes[1:] {
 		if err := os.RemoveAll(d.DataPath); err != nil {
 			t.Fatal(err)
 		}
 	}
-	rescue := func(words ...string) (string, int) {
+	rescue := func(args ...string) (string, int) {
 		t.Helper()
-		command := exec.CommandContext(t.Context(), binary, append(append([]string{"rescue"}, words...), c.Nodes[0].Args()[1:]...)...)
-		said, err := command.CombinedOutput()
+		command := exec.CommandContext(t.Context(), binary, append(append([]string{"rescue"}, args...), c.Nodes[0].Args()[1:]...)...)
+		out, err := command.CombinedOutput()
 		if command.ProcessState == nil {
 			t.Fatal(err)
 		}
-		return string(said), command.ProcessState.ExitCode()
+		return string(out), command.ProcessState.ExitCode()
 	}
-	if said, code := rescue(harness.NodeName(1), "nobody"); code != 2 || !strings.Contains(said, `"nobody" is not another node of this cluster`) {
-		t.Errorf("rescue with an unknown node name: exit code %d, output %q; want 2 and a rejection of the name", code, said)
+	if out, code := rescue(harness.NodeName(1), "nobody"); code != 2 || !strings.Contains(out, `"nobody" is not another node of this cluster`) {
+		t.Errorf("rescue with an unknown node name: exit code %d, output %q; want 2 and a rejection of the name", code, out)
 	}
-	if said, code := rescue(harness.NodeName(1), harness.NodeName(2)); code != 1 || !strings.Contains(said, "16 partitions keep at most half of their copies") {
-		t.Errorf("rescue without -yes: exit code %d, output %q; want 1 and a description of the loss", code, said)
+	if out, code := rescue(harness.NodeName(1), harness.NodeName(2)); code != 1 || !strings.Contains(out, "16 partitions keep at most half of their copies") {
+		t.Errorf("rescue without -yes: exit code %d, output %q; want 1 and a description of the loss", code, out)
 	}
-	if said, code := rescue("-yes", harness.NodeName(1)); code != 2 || !strings.Contains(said, "etcd can go on without node_2") {
-		t.Errorf("rescue with only one lost node: exit code %d, output %q; want 2 and a note that no rescue is needed", code, said)
+	if out, code := rescue("-yes", harness.NodeName(1)); code != 2 || !strings.Contains(out, "etcd can go on without node_2") {
+		t.Errorf("rescue with only one lost node: exit code %d, output %q; want 2 and a note that no rescue is needed", code, out)
 	}
-	if said, code := rescue("-yes", harness.NodeName(1), harness.NodeName(2)); code != 0 {
-		t.Fatalf("rescue: exit code %d, want 0: %s", code, said)
+	if out, code := rescue("-yes", harness.NodeName(1), harness.NodeName(2)); code != 0 {
+		t.Fatalf("rescue: exit code %d, want 0: %s", code, out)
 	}
 	if err := c.Nodes[0].Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -61,9 +61,9 @@ func TestOneDiskIsLeft(t *testing.T) {
 		if err := d.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.awaitShare(t, i+1, func(m node.Member) bool { return m.Partitions == 16 })
+		c.awaitRebalanced(t, i+1, func(m node.Member) bool { return m.Partitions == 16 })
 	}
-	c.hasVoters(3)
+	c.awaitVoters(3)
 	for i := range c.Nodes {
 		for k := range drainKeys {
 			if got, err := c.client(i, 1).Do(t.Context(), http.MethodGet, fmt.Sprint("cold/", k), nil); err != nil || string(got.Body) != fmt.Sprint("value ", k) {
@@ -78,21 +78,21 @@ func TestOneDiskIsLeft(t *testing.T) {
 func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2)
-	c.Nodes[0].Flags = append(c.Nodes[0].Flags, "-partitions=16", "-initialCluster="+c.entry(0))
-	c.Nodes[1].Flags = append(c.Nodes[1].Flags, "-add", "-initialCluster="+c.entry(0)+","+c.entry(1))
+	c.Nodes[0].Flags = append(c.Nodes[0].Flags, "-partitions=16", "-initialCluster="+c.initialClusterEntry(0))
+	c.Nodes[1].Flags = append(c.Nodes[1].Flags, "-add", "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(1))
 	for _, d := range c.Nodes {
 		if err := d.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	held := func(m node.Member) bool { return m.Partitions == 16 }
-	c.awaitShare(t, 1, held)
+	holdsAll := func(m node.Member) bool { return m.Partitions == 16 }
+	c.awaitRebalanced(t, 1, holdsAll)
 	for i := range drainKeys {
 		if _, err := c.client(i%2, 1).Put(t.Context(), fmt.Sprint("cold/", i), fmt.Sprint("value ", i)); err != nil {
 			t.Fatal(err)
 		}
 	}
-	lose := func() {
+	wipeSecond := func() {
 		t.Helper()
 		c.Nodes[1].Kill()
 		if err := os.RemoveAll(c.Nodes[1].DataPath); err != nil {
@@ -104,15 +104,15 @@ func TestLostNodeOfTwoIsReplaced(t *testing.T) {
 		if err := c.Nodes[1].Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
-		c.awaitShare(t, 1, held)
+		c.awaitRebalanced(t, 1, holdsAll)
 	}
-	lose()
+	wipeSecond()
 	join()
-	lose()
+	wipeSecond()
 	c.Nodes[0].Kill() // restarting needs an answer from the lost node, so a rescue is required
 	command := exec.CommandContext(t.Context(), binary, append([]string{"rescue", "-yes", harness.NodeName(1)}, c.Nodes[0].Args()[1:]...)...)
-	if said, err := command.CombinedOutput(); err != nil || !strings.Contains(string(said), "no key is lost") {
-		t.Fatalf("%v: %s", err, said)
+	if out, err := command.CombinedOutput(); err != nil || !strings.Contains(string(out), "no key is lost") {
+		t.Fatalf("%v: %s", err, out)
 	}
 	if err := c.Nodes[0].Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -134,14 +134,14 @@ func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 2)
 	first, second := c.Nodes[0], c.Nodes[1]
-	first.Flags = append(first.Flags, "-partitions=16", "-initialCluster="+c.entry(0))
-	second.Flags = append(second.Flags, "-add", "-initialCluster="+c.entry(0)+","+c.entry(1))
+	first.Flags = append(first.Flags, "-partitions=16", "-initialCluster="+c.initialClusterEntry(0))
+	second.Flags = append(second.Flags, "-add", "-initialCluster="+c.initialClusterEntry(0)+","+c.initialClusterEntry(1))
 	for _, d := range c.Nodes {
 		if err := d.Start(t.Context()); err != nil {
 			t.Fatal(err)
 		}
 	}
-	c.awaitShare(t, 1, func(m node.Member) bool { return m.Partitions == 16 })
+	c.awaitRebalanced(t, 1, func(m node.Member) bool { return m.Partitions == 16 })
 	if _, err := c.client(0, 1).Put(t.Context(), "key", "value"); err != nil {
 		t.Fatal(err)
 	}
@@ -149,14 +149,14 @@ func TestFirstNodeDoesNotServeAnEmptyStore(t *testing.T) {
 	if err := os.RemoveAll(first.DataPath); err != nil {
 		t.Fatal(err)
 	}
-	if err := refusal(testNode{first, t}, []string{"node_2", "considers it a member", "-add"}); err != nil {
+	if err := checkRefusesToStart(testNode{first, t}, []string{"node_2", "considers it a member", "-add"}); err != nil {
 		t.Error(err)
 	}
 
 	second.Kill()
 	command := exec.CommandContext(t.Context(), binary, append([]string{"rescue", "-yes", harness.NodeName(0)}, second.Args()[1:]...)...)
-	if said, err := command.CombinedOutput(); err != nil || !strings.Contains(string(said), "no key is lost") {
-		t.Fatalf("%v: %s", err, said)
+	if out, err := command.CombinedOutput(); err != nil || !strings.Contains(string(out), "no key is lost") {
+		t.Fatalf("%v: %s", err, out)
 	}
 	if err := second.Start(t.Context()); err != nil {
 		t.Fatal(err)
@@ -174,17 +174,17 @@ func TestForgetNamesWhatTwoLostDisksCost(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	admin := fmt.Sprint("-admin-port=", ports[0])
-	c := startTestCluster(t, 5, "-partitions=16", admin)
+	adminFlag := fmt.Sprint("-admin-port=", ports[0])
+	c := startTestCluster(t, 5, "-partitions=16", adminFlag)
 	for _, d := range c.Nodes[3:] {
 		d.Kill()
 	}
 	forget := func(name string, want string, flags ...string) {
 		t.Helper()
-		eventually(t, drainPatience, func() error {
-			said, _ := exec.CommandContext(t.Context(), binary, append([]string{"forget", name, admin, c.port()}, flags...)...).CombinedOutput()
-			if !regexp.MustCompile(want).Match(said) {
-				return fmt.Errorf("forget %s printed %q, want it to contain %q", name, said, want)
+		eventually(t, drainTimeout, func() error {
+			out, _ := exec.CommandContext(t.Context(), binary, append([]string{"forget", name, adminFlag, c.portFlag()}, flags...)...).CombinedOutput()
+			if !regexp.MustCompile(want).Match(out) {
+				return fmt.Errorf("forget %s printed %q, want it to contain %q", name, out, want)
 			}
 			return nil
 		})

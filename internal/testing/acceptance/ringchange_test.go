@@ -28,59 +28,59 @@ const (
 // others, and take part again once it can save the table.
 func TestRingChangesFailNoRequest(t *testing.T) {
 	c := startTestCluster(t, 3)
-	etcd := c.etcd(t)
+	etcd := c.etcdClient(t)
 	if _, err := etcd.Put(t.Context(), wishesKey, `{"hold":"paused"}`); err != nil { // otherwise the nodes would undo the changes
 		t.Fatal(err)
 	}
-	l := c.traffic(t, func(int) bool { return true })
+	load := c.traffic(t, func(int) bool { return true })
 	began := time.Now()
 	for range ringChanges {
 		epoch := c.changeRing(t, etcd)
-		eventually(t, outagePatience, func() error { return c.use(epoch, 0, 1, 2) })
+		eventually(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
 	}
-	usual := l.rate(began)
+	baselineRate := load.rate(began)
 
-	room := filepath.Join(c.Nodes[2].DataPath, "cluster.new")
-	var said string
-	eventually(t, outagePatience, func() error {
-		err := notReady(c.node(2), &said)()
+	tempFile := filepath.Join(c.Nodes[2].DataPath, "cluster.new")
+	var readyText string
+	eventually(t, outageTimeout, func() error {
+		err := notReady(c.node(2), &readyText)()
 		if err != nil {
-			block(t, room) // on every attempt, because a write in progress may rename the blocking directory
+			blockFile(t, tempFile) // on every attempt, because a write in progress may rename the blocking directory
 			c.changeRing(t, etcd)
 		}
 		return err
 	})
-	atFault := time.Now()
+	faultAt := time.Now()
 	for range ringChanges {
 		epoch := c.changeRing(t, etcd)
-		eventually(t, outagePatience, func() error { return c.use(epoch, 0, 1) })
-		eventually(t, outagePatience, notReady(c.node(2), &said))
+		eventually(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1) })
+		eventually(t, outageTimeout, notReady(c.node(2), &readyText))
 	}
-	if !strings.Contains(said, "ring table") || !strings.Contains(said, "cannot be written") {
-		t.Errorf("/_ready of the node that cannot save its ring table says %q, want it to name that problem", said)
+	if !strings.Contains(readyText, "ring table") || !strings.Contains(readyText, "cannot be written") {
+		t.Errorf("/_ready of the node that cannot save its ring table says %q, want it to name that problem", readyText)
 	}
-	slowed := l.rate(atFault)
-	if err := os.RemoveAll(room); err != nil {
+	degradedRate := load.rate(faultAt)
+	if err := os.RemoveAll(tempFile); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, outagePatience, func() error { return c.Nodes[2].Ready(t.Context()) })
+	eventually(t, outageTimeout, func() error { return c.Nodes[2].Ready(t.Context()) })
 	epoch := c.changeRing(t, etcd)
-	eventually(t, outagePatience, func() error { return c.use(epoch, 0, 1, 2) })
+	eventually(t, outageTimeout, func() error { return c.checkEpoch(epoch, 0, 1, 2) })
 
-	requests := l.end()
-	t.Logf("%d requests, %.0f/s while all nodes could save the ring table, %.0f/s while one could not", len(requests), usual, slowed)
+	requests := load.stop()
+	t.Logf("%d requests, %.0f/s while all nodes could save the ring table, %.0f/s while one could not", len(requests), baselineRate, degradedRate)
 	for _, r := range requests {
 		if r.err != nil {
 			t.Errorf("%v", r.err)
 		}
 	}
-	if slowed < usual/4 {
-		t.Errorf("one node that cannot write its ring table slows the others down: %.0f requests per second, down from %.0f", slowed, usual)
+	if degradedRate < baselineRate/4 {
+		t.Errorf("one node that cannot write its ring table slows the others down: %.0f requests per second, down from %.0f", degradedRate, baselineRate)
 	}
 }
 
-// block replaces a file with a directory, so that the file cannot be written.
-func block(t *testing.T, file string) {
+// blockFile replaces a file with a directory, so that the file cannot be written.
+func blockFile(t *testing.T, file string) {
 	t.Helper()
 	if info, err := os.Stat(file); err == nil && info.IsDir() {
 		return
@@ -94,11 +94,11 @@ func block(t *testing.T, file string) {
 }
 
 // rate returns the requests per second since the given time. It counts only requests that started after that time.
-func (l *traffic) rate(since time.Time) float64 {
-	l.mu.Lock()
-	defer l.mu.Unlock()
+func (tr *traffic) rate(since time.Time) float64 {
+	tr.mu.Lock()
+	defer tr.mu.Unlock()
 	n := 0
-	for _, r := range l.requests {
+	for _, r := range tr.requests {
 		if r.began.After(since) {
 			n++
 		}
@@ -106,11 +106,11 @@ func (l *traffic) rate(since time.Time) float64 {
 	return float64(n) / time.Since(since).Seconds()
 }
 
-// etcd connects to the etcd of the first node.
-func (c testCluster) etcd(t *testing.T) *clientv3.Client {
+// etcdClient connects to the etcd of the first node.
+func (c testCluster) etcdClient(t *testing.T) *clientv3.Client {
 	t.Helper()
 	d := c.Nodes[0]
-	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{net.JoinHostPort(d.Host, strconv.Itoa(d.Ports.EtcdClient))}, DialTimeout: outagePatience})
+	etcd, err := clientv3.New(clientv3.Config{Endpoints: []string{net.JoinHostPort(d.Host, strconv.Itoa(d.Ports.EtcdClient))}, DialTimeout: outageTimeout})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -121,8 +121,8 @@ func (c testCluster) etcd(t *testing.T) *clientv3.Client {
 // changeRing rotates the preference order of every eighth partition, and returns the new epoch.
 func (c testCluster) changeRing(t *testing.T, etcd *clientv3.Client) uint64 {
 	t.Helper()
-	now := c.ringTable(t, etcd)
-	next := &ring.Table{Epoch: now.Epoch + 1, Sets: slices.Clone(now.Sets)}
+	current := c.ringTable(t, etcd)
+	next := &ring.Table{Epoch: current.Epoch + 1, Sets: slices.Clone(current.Sets)}
 	for p := int(next.Epoch % 8); p < len(next.Sets); p += 8 {
 		holders := next.Sets[p].Current
 		next.Sets[p] = ring.Set{Epoch: next.Epoch, Current: append(slices.Clone(holders[1:]), holders[0])}
@@ -138,11 +138,11 @@ func (c testCluster) ringTable(t *testing.T, etcd *clientv3.Client) *ring.Table 
 	if err != nil || len(got.Kvs) != 1 {
 		t.Fatalf("the ring table in etcd: %v, %v", got, err)
 	}
-	now, err := ring.Decode(got.Kvs[0].Value)
+	current, err := ring.Decode(got.Kvs[0].Value)
 	if err != nil {
 		t.Fatal(err)
 	}
-	return now
+	return current
 }
 
 func publishTable(t *testing.T, etcd *clientv3.Client, next *ring.Table) {
@@ -156,8 +156,8 @@ func publishTable(t *testing.T, etcd *clientv3.Client, next *ring.Table) {
 	}
 }
 
-// use returns nil if all given nodes use the ring table with the given epoch.
-func (c testCluster) use(epoch uint64, nodes ...int) error {
+// checkEpoch returns nil if all given nodes use the ring table with the given epoch.
+func (c testCluster) checkEpoch(epoch uint64, nodes ...int) error {
 	for _, i := range nodes {
 		s, err := c.status(c.t.Context(), i)
 		if err != nil {

@@ -9,9 +9,9 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// rollingDrain is how long a stopping node goes on serving, so that the balancer notices. The balancer probes once a
+// rollingDrainDelay is how long a stopping node goes on serving, so that the balancer notices. The balancer probes once a
 // second.
-const rollingDrain = 2 * time.Second
+const rollingDrainDelay = 2 * time.Second
 
 // TestReconfigurationFailsNoRequest runs four long tests side by side, because each of them mostly waits for timers.
 // They tolerate no failed request, so they must not overlap with the package's other parallel tests, which overload the
@@ -26,17 +26,17 @@ func TestReconfigurationFailsNoRequest(t *testing.T) {
 // TestRollingRestartFailsNoRequest stops each of three nodes with SIGTERM and starts it again, under load through the
 // balancer.
 func TestRollingRestartFailsNoRequest(t *testing.T) {
-	c := startTestCluster(t, 3, "-drain-delay="+rollingDrain.String())
-	l := newTraffic(t)
-	l.add(harness.NewClient(c.balanced(), 2*outageClients), 2*outageClients)
+	c := startTestCluster(t, 3, "-drain-delay="+rollingDrainDelay.String())
+	load := newTraffic(t)
+	load.add(harness.NewClient(c.startBalancer(), 2*outageClients), 2*outageClients)
 	var requests, failed int
 	for i := range c.Nodes {
-		before := l.count()
+		before := load.count()
 		c.node(i).stop()
 		c.node(i).start()
-		t.Logf("%s was restarted during %d requests", harness.NodeName(i), l.count()-before)
+		t.Logf("%s was restarted during %d requests", harness.NodeName(i), load.count()-before)
 	}
-	for _, r := range l.end() {
+	for _, r := range load.stop() {
 		requests++
 		if r.err != nil {
 			failed++
@@ -55,17 +55,17 @@ func TestAllNodesAvoidDrainingNodeAtOnce(t *testing.T) {
 	c := startTestCluster(t, 3, "-drain-delay=3s")
 	leaving := c.Nodes[0]
 	stopped := make(chan error, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), stopPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), stopTimeout)
 	defer cancel()
 	go func() { stopped <- leaving.Stop(ctx) }()
-	var said string
-	eventually(t, outagePatience, notReady(c.node(0), &said))
-	if !strings.Contains(said, "draining") {
-		t.Errorf("/_ready says %q, want it to mention draining", said)
+	var readyText string
+	eventually(t, outageTimeout, notReady(c.node(0), &readyText))
+	if !strings.Contains(readyText, "draining") {
+		t.Errorf("/_ready says %q, want it to mention draining", readyText)
 	}
 	for i := range 3 {
-		within(t, atOnce, func() error { return c.lists(i, leaving, false) })
-		within(t, atOnce, func() error { return c.reports(i, 0, "draining") })
+		eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkListed(i, leaving, false) })
+		eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkMemberState(i, 0, "draining") })
 	}
 	if err := mixedOperation(t.Context(), c.client(0, 1), 0); err != nil {
 		t.Errorf("a request to the draining node failed, want it to be served: %v", err)

@@ -15,16 +15,16 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// A sink is an OTLP/HTTP collector that keeps every span it gets.
-type sink struct {
+// A spanSink is an OTLP/HTTP collector that keeps every span it gets.
+type spanSink struct {
 	url string // base URL of the collector, without a path
 
 	mu    sync.Mutex // guards spans
 	spans []*otlp.Span
 }
 
-func newSink(t *testing.T) *sink {
-	s := &sink{}
+func newSpanSink(t *testing.T) *spanSink {
+	s := &spanSink{}
 	mux := http.NewServeMux()
 	mux.Handle("POST /v1/traces", harness.ReceiveSpans(s.add))
 	server := httptest.NewServer(mux)
@@ -33,14 +33,14 @@ func newSink(t *testing.T) *sink {
 	return s
 }
 
-func (s *sink) add(spans []*otlp.Span) {
+func (s *spanSink) add(spans []*otlp.Span) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.spans = append(s.spans, spans...)
 }
 
 // trace returns the spans of one trace that have arrived so far.
-func (s *sink) trace(id string) spanTree {
+func (s *spanSink) trace(id string) spanTree {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	t := spanTree{}

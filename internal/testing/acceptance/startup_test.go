@@ -16,17 +16,17 @@ func TestFailedStartIsExplainedInOneLine(t *testing.T) {
 	running := newTestNode(t, t.TempDir())
 	running.start()
 
-	another := func(flags ...string) testNode { return newTestNode(t, t.TempDir(), flags...) }
-	busy := another()
+	newNode := func(flags ...string) testNode { return newTestNode(t, t.TempDir(), flags...) }
+	busy := newNode()
 	busy.Ports.API = running.Ports.API
-	second := another()
+	second := newNode()
 	second.DataPath = running.DataPath
-	notFolder := another()
+	notFolder := newNode()
 	notFolder.DataPath = filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(notFolder.DataPath, []byte("not a folder"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	otherName := another()
+	otherName := newNode()
 	otherName.start()
 	otherName.stop()
 	otherName.Flags = append(otherName.Flags, "-name", "n2")
@@ -40,11 +40,11 @@ func TestFailedStartIsExplainedInOneLine(t *testing.T) {
 		{"data directory of a running process", second, []string{second.DataPath, "held by another"}},
 		{"file in the place of the data directory", notFolder, []string{notFolder.DataPath, "not a directory"}},
 		{"data directory of another node", otherName, []string{otherName.DataPath, "n1", "n2"}},
-		{"unknown flag", another("-no-such-flag"), []string{"-no-such-flag"}},
+		{"unknown flag", newNode("-no-such-flag"), []string{"-no-such-flag"}},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			tc.node.t = t
-			if err := refusal(tc.node, tc.want); err != nil {
+			if err := checkRefusesToStart(tc.node, tc.want); err != nil {
 				t.Error(err)
 			}
 		})
@@ -54,36 +54,36 @@ func TestFailedStartIsExplainedInOneLine(t *testing.T) {
 	}
 }
 
-// refusal launches a daemon and checks that it refuses to start. The daemon must serve no client and exit with a
+// checkRefusesToStart launches a daemon and checks that it refuses to start. The daemon must serve no client and exit with a
 // non-zero code. Its last line of output must give the reason and contain all given fragments.
-func refusal(s testNode, want []string) error {
-	logBefore := len(s.Log())
-	if _, err := os.Stat(s.LogPath); err != nil {
+func checkRefusesToStart(n testNode, want []string) error {
+	logBefore := len(n.Log())
+	if _, err := os.Stat(n.LogPath); err != nil {
 		logBefore = 0
 	}
-	answered := make(chan error, 1)
-	_, err := http.Get(s.URL("_health"))
-	if err := s.Launch(); err != nil {
+	probeErr := make(chan error, 1)
+	_, err := http.Get(n.URL("_health"))
+	if err := n.Launch(); err != nil {
 		return err
 	}
 	if err != nil {
-		go func() { answered <- s.answersNothing() }()
+		go func() { probeErr <- n.checkServesNoReads() }()
 	} else {
-		answered <- nil // another process is listening on the daemon's port
+		probeErr <- nil // another process is listening on the daemon's port
 	}
-	code := s.exits()
-	if err := <-answered; err != nil {
+	code := n.awaitExit()
+	if err := <-probeErr; err != nil {
 		return err
 	}
-	said := s.Log()[logBefore:]
+	output := n.Log()[logBefore:]
 	if code == 0 {
 		return errors.New("exit code 0, want non-zero")
 	}
-	lines := strings.Split(strings.TrimSpace(said), "\n")
+	lines := strings.Split(strings.TrimSpace(output), "\n")
 	last := lines[len(lines)-1]
-	complaints := strings.Count("\n"+said, "\nestorajed: ")
-	if complaints != 1 || !strings.HasPrefix(last, "estorajed: ") || strings.Contains(said, "goroutine ") {
-		return fmt.Errorf("the daemon printed\n%s\nwant one line at the end that begins with 'estorajed: '", said)
+	errorLines := strings.Count("\n"+output, "\nestorajed: ")
+	if errorLines != 1 || !strings.HasPrefix(last, "estorajed: ") || strings.Contains(output, "goroutine ") {
+		return fmt.Errorf("the daemon printed\n%s\nwant one line at the end that begins with 'estorajed: '", output)
 	}
 	for _, word := range want {
 		if !strings.Contains(last, word) {
@@ -93,10 +93,10 @@ func refusal(s testNode, want []string) error {
 	return nil
 }
 
-// answersNothing reads a key repeatedly until the process exits. It returns an error if a read gets any answer but 503.
-func (s testNode) answersNothing() error {
+// checkServesNoReads reads a key repeatedly until the process exits. It returns an error if a read gets any answer but 503.
+func (n testNode) checkServesNoReads() error {
 	for {
-		resp, err := http.Get(s.URL("key?consistency=eventual"))
+		resp, err := http.Get(n.URL("key?consistency=eventual"))
 		if err == nil {
 			resp.Body.Close()
 			if resp.StatusCode != http.StatusServiceUnavailable {
@@ -104,7 +104,7 @@ func (s testNode) answersNothing() error {
 			}
 		}
 		select {
-		case <-s.Ended():
+		case <-n.Ended():
 			return nil
 		case <-time.After(time.Millisecond):
 		}

@@ -13,36 +13,36 @@ import (
 )
 
 const (
-	atOnce      = time.Second // time allowed for all nodes to notice that a node's state has changed
-	noticeTries = 4           // number of retries; busy nodes wait longer before they declare a silent peer dead
+	maxNoticeDelay = time.Second // time allowed for all nodes to notice that a node's state has changed
+	noticeRetries  = 4           // number of retries; busy nodes wait longer before they declare a silent peer dead
 )
 
-// within is like eventually, but also enforces a time limit that the product promises, measured from the call.
-func within(t testing.TB, limit time.Duration, try func() error) {
+// eventuallyWithin is like eventually, but also enforces a time limit that the product promises, measured from the call.
+func eventuallyWithin(t testing.TB, limit time.Duration, try func() error) {
 	t.Helper()
 	began := time.Now()
-	eventually(t, outagePatience, try)
+	eventually(t, outageTimeout, try)
 	if took := time.Since(began); took > limit {
 		t.Errorf("the condition was met after %v, want at most %v", took, limit)
 	}
 }
 
-// lists checks whether the i-th node's discovery endpoints list d as serving. It returns nil if both match wantListed.
-func (c testCluster) lists(i int, d *harness.Daemon, wantListed bool) error {
-	found, err := c.discovered(c.t.Context(), i)
+// checkListed checks whether the i-th node's discovery endpoints list d as serving. It returns nil if both match wantListed.
+func (c testCluster) checkListed(i int, d *harness.Daemon, wantListed bool) error {
+	addresses, err := c.discoveredAddresses(c.t.Context(), i)
 	if err != nil {
 		return err
 	}
 	var list struct{ Nodes []struct{ Address string } }
-	if err := c.ask(c.t.Context(), i, "_nodes_discovery", &list); err != nil {
+	if err := c.getJSON(c.t.Context(), i, "_nodes_discovery", &list); err != nil {
 		return err
 	}
-	inList := false
+	inJSON := false
 	for _, n := range list.Nodes {
-		inList = inList || n.Address == d.Address()
+		inJSON = inJSON || n.Address == d.Address()
 	}
-	if plain := slices.Contains(found, d.Address()); plain != wantListed || inList != wantListed {
-		return fmt.Errorf("%s lists %v as text and %v as JSON; want %s listed: %v", harness.NodeName(i), found, list, d.Address(), wantListed)
+	if inPlain := slices.Contains(addresses, d.Address()); inPlain != wantListed || inJSON != wantListed {
+		return fmt.Errorf("%s lists %v as text and %v as JSON; want %s listed: %v", harness.NodeName(i), addresses, list, d.Address(), wantListed)
 	}
 	return nil
 }
@@ -52,13 +52,13 @@ func (c testCluster) awaitMembers() {
 	c.t.Helper()
 	for i := range c.Nodes {
 		for _, d := range c.Nodes {
-			eventually(c.t, outagePatience, func() error { return c.lists(i, d, true) })
+			eventually(c.t, outageTimeout, func() error { return c.checkListed(i, d, true) })
 		}
 	}
 }
 
-// reports returns nil if /_cluster_status of the i-th node shows the other node in the given state.
-func (c testCluster) reports(i, other int, state string) error {
+// checkMemberState returns nil if /_cluster_status of the i-th node shows the other node in the given state.
+func (c testCluster) checkMemberState(i, other int, state string) error {
 	s, err := c.status(c.t.Context(), i)
 	if err != nil {
 		return err
@@ -80,17 +80,17 @@ func TestNodesReportEachOthersState(t *testing.T) {
 			t.Fatal(err)
 		}
 		ids = append(ids, s.Cluster)
-		held, first := 0, 0
+		held, primaries := 0, 0
 		for _, m := range s.Members {
 			held += m.Partitions
-			first += m.Primary
+			primaries += m.Primary
 		}
-		if s.Node != harness.NodeName(i) || s.Epoch == 0 || len(s.Members) != 3 || held != 3*1024 || first != 1024 {
+		if s.Node != harness.NodeName(i) || s.Epoch == 0 || len(s.Members) != 3 || held != 3*1024 || primaries != 1024 {
 			t.Errorf("%s reports %+v; want its own name, a non-zero epoch, 3 members, and 3 copies of 1024 partitions", harness.NodeName(i), s)
 		}
 		for other := range 3 {
-			within(t, atOnce, func() error { return c.lists(i, c.Nodes[other], true) })
-			within(t, atOnce, func() error { return c.reports(i, other, "serving") })
+			eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkListed(i, c.Nodes[other], true) })
+			eventuallyWithin(t, maxNoticeDelay, func() error { return c.checkMemberState(i, other, "serving") })
 		}
 	}
 	if ids[0] == "" || ids[0] != ids[1] || ids[1] != ids[2] {
@@ -106,40 +106,40 @@ func TestNodesReportEachOthersState(t *testing.T) {
 		}
 	})
 	for _, tc := range []struct {
-		name string
-		away func(int)
-		back func(int)
+		name      string
+		takeDown  func(int)
+		bringBack func(int)
 	}{
 		{"killed", func(i int) { c.Nodes[i].Kill() }, func(i int) { c.node(i).start() }},
 		{"stopped", func(i int) { c.signal(i, syscall.SIGSTOP) }, func(i int) { c.signal(i, syscall.SIGCONT) }},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			c := testCluster{c.Cluster, t}
-			took := c.timeToNotice(2, tc.away, tc.back)
-			for range noticeTries {
-				if took > atOnce {
-					took = min(took, c.timeToNotice(2, tc.away, tc.back))
+			took := c.timeToNotice(2, tc.takeDown, tc.bringBack)
+			for range noticeRetries {
+				if took > maxNoticeDelay {
+					took = min(took, c.timeToNotice(2, tc.takeDown, tc.bringBack))
 				}
 			}
-			if took > atOnce {
-				t.Errorf("the fastest detection of the outage took %v, want at most %v", took, atOnce)
+			if took > maxNoticeDelay {
+				t.Errorf("the fastest detection of the outage took %v, want at most %v", took, maxNoticeDelay)
 			}
 		})
 	}
 }
 
 // timeToNotice takes a node down and brings it back. It returns how long the other nodes took to report it as down.
-func (c testCluster) timeToNotice(missing int, away, back func(int)) time.Duration {
+func (c testCluster) timeToNotice(missing int, takeDown, bringBack func(int)) time.Duration {
 	c.t.Helper()
-	gone := time.Now()
-	away(missing)
+	downAt := time.Now()
+	takeDown(missing)
 	for i := range c.Nodes {
 		if i != missing {
-			eventually(c.t, outagePatience, func() error { return c.lists(i, c.Nodes[missing], false) })
-			eventually(c.t, outagePatience, func() error { return c.reports(i, missing, "down") })
+			eventually(c.t, outageTimeout, func() error { return c.checkListed(i, c.Nodes[missing], false) })
+			eventually(c.t, outageTimeout, func() error { return c.checkMemberState(i, missing, "down") })
 		}
 	}
-	took := time.Since(gone)
+	took := time.Since(downAt)
 	for i := range c.Nodes {
 		for _, path := range []string{"_health", "_ready"} {
 			if i == missing {
@@ -150,10 +150,10 @@ func (c testCluster) timeToNotice(missing int, away, back func(int)) time.Durati
 			}
 		}
 	}
-	back(missing)
+	bringBack(missing)
 	for i := range c.Nodes {
-		eventually(c.t, outagePatience, func() error { return c.lists(i, c.Nodes[missing], true) })
-		eventually(c.t, outagePatience, func() error { return c.reports(i, missing, "serving") })
+		eventually(c.t, outageTimeout, func() error { return c.checkListed(i, c.Nodes[missing], true) })
+		eventually(c.t, outageTimeout, func() error { return c.checkMemberState(i, missing, "serving") })
 	}
 	return took
 }
@@ -168,21 +168,21 @@ func TestFormingNodeNamesMissingNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	var said string
+	var readyText string
 	for i := range 2 {
-		eventually(t, formPatience, func() error { return notReady(c.node(i), &said)() })
-		eventually(t, formPatience, func() error {
-			if err := notReady(c.node(i), &said)(); err != nil {
+		eventually(t, formTimeout, func() error { return notReady(c.node(i), &readyText)() })
+		eventually(t, formTimeout, func() error {
+			if err := notReady(c.node(i), &readyText)(); err != nil {
 				return err
 			}
-			if !strings.Contains(said, harness.NodeName(2)) {
-				return fmt.Errorf("/_ready of %s says %q, want it to name node_3", harness.NodeName(i), said)
+			if !strings.Contains(readyText, harness.NodeName(2)) {
+				return fmt.Errorf("/_ready of %s says %q, want it to name node_3", harness.NodeName(i), readyText)
 			}
 			return nil
 		})
-		mustAnswer(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "_health"))
-		got := mustAnswer(t, http.StatusServiceUnavailable)(c.client(i, 1).Put(t.Context(), "key", "value"))
-		if !got.Untouched() || got.Header.Get("Retry-After") == "" {
+		requireStatus(t, http.StatusOK)(c.client(i, 1).Get(t.Context(), "_health"))
+		got := requireStatus(t, http.StatusServiceUnavailable)(c.client(i, 1).Put(t.Context(), "key", "value"))
+		if !got.NothingChanged() || got.Header.Get("Retry-After") == "" {
 			t.Errorf("write before the cluster has formed: got %s, want Retry-After and a body saying that nothing was done", got)
 		}
 	}
@@ -190,6 +190,6 @@ func TestFormingNodeNamesMissingNodes(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i := range 3 {
-		eventually(t, formPatience, func() error { return c.Nodes[i].Ready(t.Context()) })
+		eventually(t, formTimeout, func() error { return c.Nodes[i].Ready(t.Context()) })
 	}
 }

@@ -20,15 +20,15 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// manager stands in for systemd. It records the notifications from a daemon that has env in its environment.
-type manager struct {
+// fakeSystemd stands in for systemd. It records the notifications from a daemon that has env in its environment.
+type fakeSystemd struct {
 	env []string
 
 	mu    sync.Mutex
-	heard []string // guarded by mu
+	lines []string // guarded by mu
 }
 
-func newManager(t *testing.T) *manager {
+func newFakeSystemd(t *testing.T) *fakeSystemd {
 	t.Helper()
 	socket := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
@@ -36,7 +36,7 @@ func newManager(t *testing.T) *manager {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { conn.Close() })
-	m := &manager{env: []string{"NOTIFY_SOCKET=" + socket}}
+	sd := &fakeSystemd{env: []string{"NOTIFY_SOCKET=" + socket}}
 	go func() {
 		message := make([]byte, 4<<10)
 		for {
@@ -44,56 +44,56 @@ func newManager(t *testing.T) *manager {
 			if err != nil {
 				return
 			}
-			m.mu.Lock()
-			m.heard = append(m.heard, strings.Split(string(message[:n]), "\n")...)
-			m.mu.Unlock()
+			sd.mu.Lock()
+			sd.lines = append(sd.lines, strings.Split(string(message[:n]), "\n")...)
+			sd.mu.Unlock()
 		}
 	}()
-	return m
+	return sd
 }
 
 // received returns a condition for use with eventually. It succeeds once a line with the given prefix has arrived.
-func (m *manager) received(prefix string) func() error {
+func (sd *fakeSystemd) received(prefix string) func() error {
 	return func() error {
-		m.mu.Lock()
-		defer m.mu.Unlock()
-		for _, line := range m.heard {
+		sd.mu.Lock()
+		defer sd.mu.Unlock()
+		for _, line := range sd.lines {
 			if strings.HasPrefix(line, prefix) {
 				return nil
 			}
 		}
-		return fmt.Errorf("no %q among %q", prefix, m.heard)
+		return fmt.Errorf("no %q among %q", prefix, sd.lines)
 	}
 }
 
 func TestSystemdIsNotifiedOfTheState(t *testing.T) {
 	t.Parallel()
-	m := newManager(t)
+	sd := newFakeSystemd(t)
 	waiting := newTestNode(t, t.TempDir())
-	waiting.Env = m.env
+	waiting.Env = sd.env
 	waiting.Flags = append(waiting.Flags, "-initialCluster", fmt.Sprintf("n1=http://127.0.0.1:%d,n2=http://127.0.0.1:1", waiting.Ports.EtcdPeer))
 	if err := waiting.Launch(); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startPatience, m.received("STATUS=forming: waiting for n2"))
-	if m.received("READY=1")() == nil {
+	eventually(t, startTimeout, sd.received("STATUS=forming: waiting for n2"))
+	if sd.received("READY=1")() == nil {
 		t.Error("the node sent READY=1 while still waiting for other nodes")
 	}
 	waiting.stop()
 
-	m = newManager(t)
+	sd = newFakeSystemd(t)
 	node := newTestNode(t, t.TempDir())
-	node.Env = m.env
+	node.Env = sd.env
 	node.start()
 	for _, line := range []string{"READY=1", "STATUS=serving", "WATCHDOG=1"} {
-		eventually(t, startPatience, m.received(line))
+		eventually(t, startTimeout, sd.received(line))
 	}
-	if m.received("STOPPING=1")() == nil {
+	if sd.received("STOPPING=1")() == nil {
 		t.Error("the node sent STOPPING=1 while still serving")
 	}
 	node.stop()
 	for _, line := range []string{"STOPPING=1", "EXTEND_TIMEOUT_USEC=60000000"} {
-		eventually(t, stopPatience, m.received(line))
+		eventually(t, stopTimeout, sd.received(line))
 	}
 }
 
@@ -110,7 +110,7 @@ func TestSIGHUPReloadsTheConfiguration(t *testing.T) {
 	node := newTestNode(t, t.TempDir(), "-config", config)
 	node.start()
 
-	body, client := io.Pipe()
+	body, bodyWriter := io.Pipe()
 	uploaded := make(chan error, 1)
 	go func() {
 		resp, err := http.Post(node.URL("slow"), "text/plain", body)
@@ -122,10 +122,10 @@ func TestSIGHUPReloadsTheConfiguration(t *testing.T) {
 		}
 		uploaded <- err
 	}()
-	if _, err := client.Write([]byte("first half, ")); err != nil {
+	if _, err := bodyWriter.Write([]byte("first half, ")); err != nil {
 		t.Fatal(err)
 	}
-	for _, step := range []struct{ file, says string }{
+	for _, step := range []struct{ file, wantLog string }{
 		{"log-level: debug\nzone: z\n", "the configuration was read again: changed=log-level=debug"},
 		{"log-level: [\n", "the configuration could not be reloaded; all settings stay as they were"},
 		{"log-level: error\nzone: z\n", "settings take effect only after a restart: settings=zone"},
@@ -135,17 +135,17 @@ func TestSIGHUPReloadsTheConfiguration(t *testing.T) {
 		if err := node.Signal(syscall.SIGHUP); err != nil {
 			t.Fatal(err)
 		}
-		eventually(t, startPatience, func() error {
-			if log := node.Log()[before:]; !strings.Contains(log, step.says) {
-				return fmt.Errorf("no %q in the log: %s", step.says, log)
+		eventually(t, startTimeout, func() error {
+			if log := node.Log()[before:]; !strings.Contains(log, step.wantLog) {
+				return fmt.Errorf("no %q in the log: %s", step.wantLog, log)
 			}
 			return nil
 		})
 	}
-	if _, err := client.Write([]byte("second half")); err != nil {
+	if _, err := bodyWriter.Write([]byte("second half")); err != nil {
 		t.Fatal(err)
 	}
-	client.Close()
+	bodyWriter.Close()
 	if err := <-uploaded; err != nil {
 		t.Errorf("an upload that spanned three SIGHUPs failed: %v", err)
 	}
@@ -158,14 +158,14 @@ func TestNodeStopsWhenItsTerminalCloses(t *testing.T) {
 	if err := node.process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
-	eventually(t, startPatience, node.hasReadAgain) // while the terminal is open, SIGHUP only triggers a reload
+	eventually(t, startTimeout, node.checkReloaded) // while the terminal is open, SIGHUP only triggers a reload
 	terminal.Close()
 	select {
 	case err := <-node.ended:
 		if err != nil {
 			t.Errorf("the node whose terminal was closed exited with %v, want a clean exit", err)
 		}
-	case <-time.After(stopPatience):
+	case <-time.After(stopTimeout):
 		t.Error("the node kept running after its terminal was closed; want it to stop")
 	}
 }
@@ -174,14 +174,14 @@ func TestNodeUnderNohupSurvivesItsTerminal(t *testing.T) {
 	t.Parallel()
 	node, terminal := startInTerminal(t, "nohup")
 	terminal.Close()
-	eventually(t, startPatience, node.hasReadAgain) // the kernel has sent a SIGHUP, as the terminal is gone
+	eventually(t, startTimeout, node.checkReloaded) // the kernel has sent a SIGHUP, as the terminal is gone
 	if err := node.Ready(t.Context()); err != nil {
 		t.Error(err)
 	}
 }
 
-// inTerminal is a node that was started in a terminal.
-type inTerminal struct {
+// terminalNode is a node that was started in a terminal.
+type terminalNode struct {
 	testNode
 	process *os.Process
 	ended   chan error
@@ -189,11 +189,11 @@ type inTerminal struct {
 
 // startInTerminal starts a node in a terminal and waits until it serves. The optional arguments are a wrapper command,
 // such as nohup.
-func startInTerminal(t *testing.T, wrap ...string) (node inTerminal, terminal *os.File) {
+func startInTerminal(t *testing.T, wrap ...string) (node terminalNode, terminal *os.File) {
 	t.Helper()
-	node = inTerminal{testNode: newTestNode(t, t.TempDir()), ended: make(chan error, 1)}
-	terminal, end := openTerminal(t)
-	defer end.Close()
+	node = terminalNode{testNode: newTestNode(t, t.TempDir()), ended: make(chan error, 1)}
+	terminal, tty := openTerminal(t)
+	defer tty.Close()
 	log, err := os.Create(node.LogPath)
 	if err != nil {
 		t.Fatal(err)
@@ -201,7 +201,7 @@ func startInTerminal(t *testing.T, wrap ...string) (node inTerminal, terminal *o
 	defer log.Close()
 	args := append(wrap, node.Args()...)
 	cmd := exec.Command(args[0], args[1:]...)
-	cmd.Stdin, cmd.Stdout, cmd.Stderr = end, log, log
+	cmd.Stdin, cmd.Stdout, cmd.Stderr = tty, log, log
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Pdeathsig: syscall.SIGKILL}
 	// The parent of this test may ignore SIGHUP, and the node would inherit that. Installing a handler prevents this,
 	// because exec resets handled signals to their default action.
@@ -214,7 +214,7 @@ func startInTerminal(t *testing.T, wrap ...string) (node inTerminal, terminal *o
 	t.Cleanup(func() { cmd.Process.Kill() })
 	node.process = cmd.Process
 	go func() { node.ended <- cmd.Wait() }()
-	ctx, cancel := context.WithTimeout(t.Context(), startPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if err := node.Ready(ctx); err != nil {
 		t.Fatal(err)
@@ -222,7 +222,7 @@ func startInTerminal(t *testing.T, wrap ...string) (node inTerminal, terminal *o
 	return node, terminal
 }
 
-func (n inTerminal) hasReadAgain() error {
+func (n terminalNode) checkReloaded() error {
 	if !strings.Contains(n.Log(), "the configuration was read again") {
 		return errors.New("a SIGHUP has not made the node read its configuration again")
 	}

@@ -13,12 +13,12 @@ import (
 )
 
 const (
-	fewDescriptors = 160 // etcd refuses to run with less than 150
-	greedyClients  = 120 // more clients than can get a connection
-	greedyIdle     = 200 // connections that send half a request and wait
-	greedyKeys     = 5   // per client
-	greedyTime     = 5 * time.Second
-	reliefPatience = 30 * time.Second // from the end of the shortage to the first answer
+	descriptorLimit         = 160 // etcd refuses to run with less than 150
+	shortageClients         = 120 // more clients than can get a connection
+	shortageIdleConns       = 200 // connections that send half a request and wait
+	shortageKeys            = 5   // per client
+	shortageDuration        = 5 * time.Second
+	shortageRecoveryTimeout = 30 * time.Second // from the end of the shortage to the first answer
 )
 
 func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
@@ -26,32 +26,32 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	needRoot(t)
 	seed := newSeed(t)
 	s := newTestNode(t, t.TempDir())
-	s.Wrap = []string{"prlimit", fmt.Sprintf("--nofile=%d:%[1]d", fewDescriptors)}
+	s.Wrap = []string{"prlimit", fmt.Sprintf("--nofile=%d:%[1]d", descriptorLimit)}
 	s.start()
-	load := newWriters(harness.NewClient(s.Daemon, greedyClients), greedyClients, greedyKeys, seed)
+	load := newWriters(harness.NewClient(s.Daemon, shortageClients), shortageClients, shortageKeys, seed)
 
-	acknowledged := endure(t, load) // there are too few descriptors for files
+	acknowledged := runDespiteFailures(t, load) // there are too few descriptors for files
 	if acknowledged == 0 {
 		t.Error("no write was acknowledged during the shortage of file descriptors")
 	}
-	conns := make([]net.Conn, 0, greedyIdle)
-	for range greedyIdle {
-		conns = append(conns, idle(t, s, "GET /a HT"))
+	conns := make([]net.Conn, 0, shortageIdleConns)
+	for range shortageIdleConns {
+		conns = append(conns, openIdleConn(t, s, "GET /a HT"))
 	}
 	t.Logf("%d writes acknowledged with %d clients, %d more with %d idle connections too, at %d descriptors",
-		acknowledged, greedyClients, endure(t, load), greedyIdle, fewDescriptors)
+		acknowledged, shortageClients, runDespiteFailures(t, load), shortageIdleConns, descriptorLimit)
 	for _, conn := range conns {
 		conn.Close()
 	}
 
 	load.writers[0].client.HTTP.CloseIdleConnections() // all writers share this client
-	ctx, cancel := context.WithTimeout(t.Context(), reliefPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), shortageRecoveryTimeout)
 	defer cancel()
 	if err := s.Ready(ctx); err != nil {
 		t.Fatalf("after the shortage: %v", err)
 	}
 	load.writers = load.writers[:writerCount] // few enough to stay within the descriptor limit
-	if endure(t, load) == 0 {
+	if runDespiteFailures(t, load) == 0 {
 		t.Error("no write is acknowledged after the shortage")
 	}
 	if n := s.scrape().value(t, "estorajed_store_failed") + s.scrape().value(t, "estorajed_store_damages_total"); n != 0 {
@@ -64,11 +64,11 @@ func TestSystemNodeRecoversFromShortageOfDescriptors(t *testing.T) {
 	}
 }
 
-// endure runs the writers for greedyTime despite failed requests, and returns how many of their writes were
+// runDespiteFailures runs the writers for shortageDuration despite failed requests, and returns how many of their writes were
 // acknowledged.
-func endure(t *testing.T, load *writers) int64 {
+func runDespiteFailures(t *testing.T, load *writers) int64 {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), greedyTime)
+	ctx, cancel := context.WithTimeout(t.Context(), shortageDuration)
 	defer cancel()
 	before := load.writesAcknowledged()
 	if err := load.keepRunning(ctx); err != nil {

@@ -12,8 +12,8 @@ import (
 	"time"
 )
 
-// comebackPatience covers the wait between two attempts to start etcd. That wait doubles while the disk is full.
-const comebackPatience = time.Minute
+// etcdRestartTimeout covers the wait between two attempts to start etcd. That wait doubles while the disk is full.
+const etcdRestartTimeout = time.Minute
 
 // TestSystemNodeSurvivesFullDiskOfEtcd gives etcd its own small disk and fills it while etcd runs. Whether etcd can
 // then restart within the same process depends on what it was doing when it failed. The test therefore restarts the
@@ -27,13 +27,13 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 	disk := mountTmpfs(t, "size=256m")
 	defer d.Kill() // before its disk is unmounted
 	folder := filepath.Join(d.DataPath, "etcd")
-	command(t, "cp", "-a", folder+"/.", disk)
-	command(t, "rm", "-r", folder)
+	mustRun(t, "cp", "-a", folder+"/.", disk)
+	mustRun(t, "rm", "-r", folder)
 	if err := os.Symlink(disk, folder); err != nil {
 		t.Fatal(err)
 	}
 	c.node(0).start()
-	c.hasVoters(3)
+	c.awaitVoters(3)
 	filler, err := os.Create(filepath.Join(disk, "filler"))
 	if err != nil {
 		t.Fatal(err)
@@ -43,23 +43,23 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 		t.Fatal("the disk is not full")
 	}
 
-	c.firstEtcdFails()
-	c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd", "no space left", "keys are served")
+	c.writeUntilEtcdFails()
+	c.awaitProblem(t, 0, "cluster_etcd_failed", 1, "this node's etcd", "no space left", "keys are served")
 	for i := range c.Nodes {
-		c.worksAt(t, i, fmt.Sprint("running/", i))
+		c.checkServes(t, i, fmt.Sprint("running/", i))
 	}
 
 	d.Kill()
 	if _, err := io.Copy(filler, zeros{}); err == nil {
 		t.Fatal("the disk is not full")
 	}
-	logged := len(d.Log())
+	logOffset := len(d.Log())
 	c.node(0).start()
-	c.reportsTrouble(t, 0, "cluster_etcd_failed", 1, "this node's etcd does not run", "no space left", "next try in")
+	c.awaitProblem(t, 0, "cluster_etcd_failed", 1, "this node's etcd does not run", "no space left", "next try in")
 	for i := range c.Nodes {
-		c.worksAt(t, i, fmt.Sprint("started/", i))
+		c.checkServes(t, i, fmt.Sprint("started/", i))
 	}
-	eventually(t, comebackPatience, func() error {
+	eventually(t, etcdRestartTimeout, func() error {
 		if got := c.node(0).scrape().value(t, "estorajed_cluster_etcd_tries_total"); got < 2 {
 			return fmt.Errorf("%v attempts to restart etcd, want at least 2", got)
 		}
@@ -69,22 +69,22 @@ func TestSystemNodeSurvivesFullDiskOfEtcd(t *testing.T) {
 		t.Fatal(err)
 	}
 	before := c.node(0).scrape().value(t, "estorajed_start_timestamp_seconds")
-	eventually(t, comebackPatience, func() error {
+	eventually(t, etcdRestartTimeout, func() error {
 		if c.node(0).scrape().value(t, "estorajed_cluster_etcd_failed") != 0 {
-			said, err := c.trouble(0)
-			return fmt.Errorf("etcd has not recovered: /_ready says %q, error %v", said, err)
+			text, err := c.readyProblem(0)
+			return fmt.Errorf("etcd has not recovered: /_ready says %q, error %v", text, err)
 		}
 		return nil
 	})
-	c.reportsTrouble(t, 0, "cluster_is_voter", 1)
-	c.hasVoters(3)
-	c.worksAt(t, 0, "afterwards")
+	c.awaitProblem(t, 0, "cluster_is_voter", 1)
+	c.awaitVoters(3)
+	c.checkServes(t, 0, "afterwards")
 	if after := c.node(0).scrape().value(t, "estorajed_start_timestamp_seconds"); after != before {
 		t.Error("the node restarted; want etcd to recover within the same process")
 	}
-	said := d.Log()[logged:]
+	text := d.Log()[logOffset:]
 	for line, want := range map[string]int{"this node's etcd does not run": 1, "this node's etcd runs again": 1} {
-		if got := strings.Count(said, line); got != want {
+		if got := strings.Count(text, line); got != want {
 			t.Errorf("the log has %d occurrences of %q, want %d", got, line, want)
 		}
 	}

@@ -17,19 +17,19 @@ import (
 )
 
 const (
-	roomPatience = 30 * time.Second // time allowed for writes to resume after space is freed
-	fillMax      = 100_000          // enough writes to fill any disk in these tests
+	writesResumeTimeout = 30 * time.Second // time allowed for writes to resume after space is freed
+	maxFillWrites       = 100_000          // enough writes to fill any disk in these tests
 )
 
 func TestSystemFullDiskRefusesOnlyWrites(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
 	for _, tc := range []struct {
-		name    string
-		options string
-		value   int // bytes of a value
-		filler  int // number of files that simulate other data on the disk
-		size    int // bytes of each of these files
+		name        string
+		options     string
+		valueSize   int // bytes of a value
+		fillerFiles int // number of files that simulate other data on the disk
+		fillerSize  int // bytes of each of these files
 	}{
 		{"bytes, large values", "size=320m", 256 << 10, 1, 64 << 20},
 		{"bytes, small values", "size=320m", 30 << 10, 1, 64 << 20},
@@ -37,36 +37,36 @@ func TestSystemFullDiskRefusesOnlyWrites(t *testing.T) {
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			disk := mountTmpfs(t, tc.options)
-			others := filepath.Join(disk, "others")
-			fill(t, others, tc.filler, tc.size)
+			fillerDir := filepath.Join(disk, "others")
+			writeFillerFiles(t, fillerDir, tc.fillerFiles, tc.fillerSize)
 			s := newTestNode(t, t.TempDir())
 			s.DataPath = filepath.Join(disk, "data")
 			s.start()
 			c := harness.NewClient(s.Daemon, 1)
 
-			accounts := fillUp(t, c, "fill", tc.value)
-			t.Logf("%d values of %d bytes fit", len(accounts), tc.value)
-			accounts = append(accounts, fillUp(t, c, "rest", 0)...)
+			ledgers := writeUntilFull(t, c, "fill", tc.valueSize)
+			t.Logf("%d values of %d bytes fit", len(ledgers), tc.valueSize)
+			ledgers = append(ledgers, writeUntilFull(t, c, "rest", 0)...)
 			if s.scrape().value(t, "estorajed_disk_full") != 1 {
 				t.Error("estorajed_disk_full is not 1")
 			}
-			readAll(t, c, accounts)
-			for _, a := range accounts[:3] { // deletes must still work
-				a.Next(false)
-				a.Settle(mustAnswer(t, http.StatusNoContent)(c.Delete(t.Context(), a.Key)).ETag())
+			checkLedgers(t, c, ledgers)
+			for _, ledger := range ledgers[:3] { // deletes must still work
+				ledger.BeginWrite(false)
+				ledger.AckWrite(requireStatus(t, http.StatusNoContent)(c.Delete(t.Context(), ledger.Key)).ETag())
 			}
 			s.Kill() // a full disk must not keep the daemon from starting
 			s.start()
-			readAll(t, c, accounts)
+			checkLedgers(t, c, ledgers)
 
-			if err := os.RemoveAll(others); err != nil {
+			if err := os.RemoveAll(fillerDir); err != nil {
 				t.Fatal(err)
 			}
-			eventually(t, roomPatience, func() error { return write(t.Context(), c, accounts[0], tc.value) })
-			readAll(t, c, accounts)
+			eventually(t, writesResumeTimeout, func() error { return putNextValue(t.Context(), c, ledgers[0], tc.valueSize) })
+			checkLedgers(t, c, ledgers)
 			s.stop()
 			s.start()
-			readAll(t, c, accounts)
+			checkLedgers(t, c, ledgers)
 		})
 	}
 }
@@ -74,25 +74,25 @@ func TestSystemFullDiskRefusesOnlyWrites(t *testing.T) {
 func TestSystemDeletesFreeSpaceForWrites(t *testing.T) {
 	t.Parallel()
 	needRoot(t)
-	const value = 256 << 10
+	const valueSize = 256 << 10
 	disk := mountTmpfs(t, "size=320m")
 	s := newTestNode(t, t.TempDir())
 	s.DataPath = filepath.Join(disk, "data")
 	s.start()
 	c := harness.NewClient(s.Daemon, 1)
-	accounts := fillUp(t, c, "fill", value)
-	for _, a := range accounts[:len(accounts)/4] {
-		a.Next(false)
-		a.Settle(mustAnswer(t, http.StatusNoContent)(c.Delete(t.Context(), a.Key)).ETag())
+	ledgers := writeUntilFull(t, c, "fill", valueSize)
+	for _, ledger := range ledgers[:len(ledgers)/4] {
+		ledger.BeginWrite(false)
+		ledger.AckWrite(requireStatus(t, http.StatusNoContent)(c.Delete(t.Context(), ledger.Key)).ETag())
 	}
-	for _, a := range accounts[:len(accounts)/8] {
-		eventually(t, roomPatience, func() error { return write(t.Context(), c, a, value) })
+	for _, ledger := range ledgers[:len(ledgers)/8] {
+		eventually(t, writesResumeTimeout, func() error { return putNextValue(t.Context(), c, ledger, valueSize) })
 	}
-	readAll(t, c, accounts)
+	checkLedgers(t, c, ledgers)
 }
 
-// fill writes files of the given size to a new folder.
-func fill(t *testing.T, dir string, files, size int) {
+// writeFillerFiles writes files of the given size to a new folder.
+func writeFillerFiles(t *testing.T, dir string, files, size int) {
 	t.Helper()
 	if err := os.Mkdir(dir, 0o700); err != nil {
 		t.Fatal(err)
@@ -104,53 +104,53 @@ func fill(t *testing.T, dir string, files, size int) {
 	}
 }
 
-// errRefused stands for a write that was answered with 507.
-var errRefused = errors.New("507")
+// errDiskFull stands for a write that was answered with 507.
+var errDiskFull = errors.New("507")
 
-// fillUp writes new keys until a write is refused. It returns an account (the expected state) for each key, including
+// writeUntilFull writes new keys until a write is refused. It returns an account (the expected state) for each key, including
 // the refused key.
-func fillUp(t *testing.T, c harness.Client, prefix string, size int) []*harness.Account {
+func writeUntilFull(t *testing.T, c harness.Client, prefix string, size int) []*harness.KeyLedger {
 	t.Helper()
-	var accounts []*harness.Account
-	for i := range fillMax {
-		a := &harness.Account{Key: fmt.Sprintf("%s/%d", prefix, i)}
-		switch err := write(t.Context(), c, a, size); {
-		case errors.Is(err, errRefused):
-			return append(accounts, a) // the refused key must stay absent
+	var ledgers []*harness.KeyLedger
+	for i := range maxFillWrites {
+		ledger := &harness.KeyLedger{Key: fmt.Sprintf("%s/%d", prefix, i)}
+		switch err := putNextValue(t.Context(), c, ledger, size); {
+		case errors.Is(err, errDiskFull):
+			return append(ledgers, ledger) // the refused key must stay absent
 		case err != nil:
 			t.Fatal(err)
 		}
-		accounts = append(accounts, a)
+		ledgers = append(ledgers, ledger)
 	}
-	t.Fatalf("%d values were written and the disk is not full", fillMax)
+	t.Fatalf("%d values were written and the disk is not full", maxFillWrites)
 	return nil
 }
 
-// write writes a new value. It returns errRefused for status 507, and another error for any other failure.
-func write(ctx context.Context, c harness.Client, a *harness.Account, size int) error {
-	s := a.Next(true)
-	got, err := c.Do(ctx, http.MethodPut, a.Key, bytes.NewReader(harness.MakeValue(a.Key, s.Seq, size)))
+// putNextValue writes a new value. It returns errDiskFull for status 507, and another error for any other failure.
+func putNextValue(ctx context.Context, c harness.Client, ledger *harness.KeyLedger, size int) error {
+	s := ledger.BeginWrite(true)
+	got, err := c.Do(ctx, http.MethodPut, ledger.Key, bytes.NewReader(harness.MakeValue(ledger.Key, s.Seq, size)))
 	if err != nil {
 		return err
 	}
 	switch got.Status {
 	case http.StatusOK, http.StatusCreated:
-		a.Settle(got.ETag())
+		ledger.AckWrite(got.ETag())
 		return nil
 	case http.StatusInsufficientStorage:
-		a.Refuse()
-		return errRefused
+		ledger.RejectWrite()
+		return errDiskFull
 	}
-	return fmt.Errorf("write %s: %s", a.Key, got)
+	return fmt.Errorf("write %s: %s", ledger.Key, got)
 }
 
-// readAll reads every key and compares it with the expected state in its account.
-func readAll(t *testing.T, c harness.Client, accounts []*harness.Account) {
+// checkLedgers reads every key and compares it with the expected state in its account.
+func checkLedgers(t *testing.T, c harness.Client, ledgers []*harness.KeyLedger) {
 	t.Helper()
-	for _, a := range accounts {
-		got, err := c.Get(t.Context(), a.Key)
+	for _, ledger := range ledgers {
+		got, err := c.Get(t.Context(), ledger.Key)
 		if err == nil {
-			err = a.Check(got)
+			err = ledger.Check(got)
 		}
 		if err != nil {
 			t.Fatal(err)

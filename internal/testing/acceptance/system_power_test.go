@@ -13,9 +13,9 @@ import (
 )
 
 const (
-	powerCuts    = 8
-	imageBytes   = 2 << 30 // the file is sparse
-	darkPatience = 20 * time.Second
+	powerCuts       = 8
+	imageBytes      = 2 << 30 // the file is sparse
+	powerCutTimeout = 20 * time.Second
 )
 
 func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
@@ -23,7 +23,7 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 	needRoot(t)
 	seed := newSeed(t)
 	rng := rand.New(rand.NewPCG(seed, seed))
-	disk := newImage(t)
+	disk := newTestImage(t)
 	disk.must(disk.Mount())
 	s := newTestNode(t, t.TempDir())
 	s.DataPath = filepath.Join(disk.Dir, "data")
@@ -36,20 +36,20 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 			checkpoints += s.scrape().value(t, "estorajed_store_checkpoints_total", "result", "ok")
 			if cut%2 == 0 {
 				s.freeze()
-				disk.must(disk.Cut())
+				disk.must(disk.CutPower())
 				s.Kill()
 				return
 			}
 			// Here the machine keeps running without its disk, as if a cable had been pulled. The daemon must notice
 			// that. From here on acknowledgements prove nothing: ext4 lets an fdatasync succeed that was under way when
 			// the file system was shut down.
-			load.ignoreAnswers.Store(true)
-			disk.must(disk.Cut())
-			var said string
-			eventually(t, darkPatience, notReady(s, &said))
+			load.ignoreResponses.Store(true)
+			disk.must(disk.CutPower())
+			var readyText string
+			eventually(t, powerCutTimeout, notReady(s, &readyText))
 			s.Kill()
 		})
-		load.ignoreAnswers.Store(false)
+		load.ignoreResponses.Store(false)
 		disk.must(disk.Unmount())
 		disk.must(disk.Mount())
 		s.start()
@@ -65,31 +65,31 @@ func TestSystemPowerCutLosesNoAcknowledgedWrite(t *testing.T) {
 }
 
 // freeze stops all threads of the daemon.
-func (s testNode) freeze() {
-	s.t.Helper()
-	ctx, cancel := context.WithTimeout(s.t.Context(), darkPatience)
+func (n testNode) freeze() {
+	n.t.Helper()
+	ctx, cancel := context.WithTimeout(n.t.Context(), powerCutTimeout)
 	defer cancel()
-	if err := s.Freeze(ctx); err != nil {
-		s.t.Fatal(err)
+	if err := n.Freeze(ctx); err != nil {
+		n.t.Fatal(err)
 	}
 }
 
-// An image is a harness.Image that fails the test on errors.
-type image struct {
+// A testImage is a harness.Image that fails the test on errors.
+type testImage struct {
 	harness.Image
 	t *testing.T
 }
 
-func newImage(t *testing.T) image {
+func newTestImage(t *testing.T) testImage {
 	t.Helper()
 	parent := t.TempDir()
-	i := image{harness.Image{File: filepath.Join(parent, "image"), Dir: filepath.Join(parent, "mount")}, t}
-	i.must(i.Make(imageBytes))
+	i := testImage{harness.Image{File: filepath.Join(parent, "image"), Dir: filepath.Join(parent, "mount")}, t}
+	i.must(i.Create(imageBytes))
 	t.Cleanup(func() { unmount(t, i.Dir) })
 	return i
 }
 
-func (i image) must(err error) {
+func (i testImage) must(err error) {
 	i.t.Helper()
 	if err != nil {
 		i.t.Fatal(err)

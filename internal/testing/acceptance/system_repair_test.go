@@ -15,31 +15,31 @@ import (
 
 const (
 	purgedKeys   = 200
-	purgedWithin = 5 * time.Minute // nodes keep tombstones for a while before they purge them
+	purgeTimeout = 5 * time.Minute // nodes keep tombstones for a while before they purge them
 )
 
 // Tombstones are eventually purged, but only after every replica knows of the delete.
 func TestSystemDeletedKeysArePurged(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3)
-	c.write(purgedKeys, func(at harness.Client, i int) (harness.Answer, error) {
-		return at.Put(t.Context(), fmt.Sprint("key/", i), "value")
+	c.writeConcurrently(purgedKeys, func(client harness.Client, i int) (harness.Response, error) {
+		return client.Put(t.Context(), fmt.Sprint("key/", i), "value")
 	})
 	c.Nodes[2].Kill()
-	c.write(purgedKeys, func(at harness.Client, i int) (harness.Answer, error) {
-		return at.Delete(t.Context(), fmt.Sprint("key/", i))
+	c.writeConcurrently(purgedKeys, func(client harness.Client, i int) (harness.Response, error) {
+		return client.Delete(t.Context(), fmt.Sprint("key/", i))
 	})
-	<-time.After(purgedWithin / 2) // deliberate sleep: no tombstone may be purged during this time
-	if n := c.sum("estorajed_store_tombstones"); n != 2*purgedKeys {
+	<-time.After(purgeTimeout / 2) // deliberate sleep: no tombstone may be purged during this time
+	if n := c.sumMetric("estorajed_store_tombstones"); n != 2*purgedKeys {
 		t.Fatalf("%.0f tombstones are left at two nodes, want %d at each, because the third node still holds the values", n, purgedKeys)
 	}
 	c.node(2).start()
 	began := time.Now()
-	eventually(t, purgedWithin, func() error {
-		if n := c.sum("estorajed_store_tombstones"); n > 0 {
+	eventually(t, purgeTimeout, func() error {
+		if n := c.sumMetric("estorajed_store_tombstones"); n > 0 {
 			return fmt.Errorf("%.0f tombstones are left", n)
 		}
-		return c.equal()
+		return c.checkDigestsEqual()
 	})
 	t.Logf("%d tombstones at each of three nodes were gone after %v", purgedKeys, time.Since(began).Round(time.Second))
 	for i := range 3 {
@@ -49,17 +49,17 @@ func TestSystemDeletedKeysArePurged(t *testing.T) {
 	}
 }
 
-// vanishedWithin is the time allowed for a scrub to notice a missing file, and for the repair of the file's leaf (its
+// missingFileTimeout is the time allowed for a scrub to notice a missing file, and for the repair of the file's leaf (its
 // part of the partition's digest).
-const vanishedWithin = 3 * time.Minute
+const missingFileTimeout = 3 * time.Minute
 
 func TestSystemVanishedFileIsRestored(t *testing.T) {
 	t.Parallel()
 	c := startTestCluster(t, 3, "-scrub-period=1m")
-	c.write(purgedKeys, func(at harness.Client, i int) (harness.Answer, error) {
-		return at.Put(t.Context(), fmt.Sprint("key-", i), "value")
+	c.writeConcurrently(purgedKeys, func(client harness.Client, i int) (harness.Response, error) {
+		return client.Put(t.Context(), fmt.Sprint("key-", i), "value")
 	})
-	eventually(t, repairWithin, c.equal)
+	eventually(t, repairTimeout, c.checkDigestsEqual)
 	c.node(2).stop()
 	files, err := filepath.Glob(filepath.Join(c.Nodes[2].DataPath, "keys", "p*", "k-key-7"))
 	if err != nil || len(files) != 1 {
@@ -69,18 +69,18 @@ func TestSystemVanishedFileIsRestored(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.node(2).start()
-	eventually(t, vanishedWithin, func() error {
+	eventually(t, missingFileTimeout, func() error {
 		if n := c.node(2).scrape().value(t, "estorajed_repair_leaves_acquitted_total", "result", "ok"); n != 1 {
 			return fmt.Errorf("%.0f leaves were repaired, want 1", n)
 		}
 		return nil
 	})
-	if got := mustAnswer(t, http.StatusOK)(c.client(2, 1).GetEventual(t.Context(), "key-7")); string(got.Body) != "value" {
+	if got := requireStatus(t, http.StatusOK)(c.client(2, 1).GetEventual(t.Context(), "key-7")); string(got.Body) != "value" {
 		t.Errorf("the restored key reads %q, want \"value\"", got.Body)
 	}
-	eventually(t, mendedWithin, func() error { // writeback creates the file later
+	eventually(t, damageRepairTimeout, func() error { // writeback creates the file later
 		_, err := os.Stat(files[0])
 		return err
 	})
-	eventually(t, mendedWithin, c.equal)
+	eventually(t, damageRepairTimeout, c.checkDigestsEqual)
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const (
-	failPatience = 20 * time.Second // time allowed for the node to report a failed sync
-	afterFailure = 2 * time.Second  // how long clients keep attempting writes after the failure
+	syncFailureTimeout = 20 * time.Second // time allowed for the node to report a failed sync
+	loadAfterFailure   = 2 * time.Second  // how long clients keep attempting writes after the failure
 )
 
 func TestSystemFailedSyncStopsAllLaterWrites(t *testing.T) {
@@ -28,19 +28,19 @@ func TestSystemFailedSyncStopsAllLaterWrites(t *testing.T) {
 			load := newWriters(harness.NewClient(s.Daemon, writerCount), writerCount, keysPerWriter, seed)
 
 			underLoad(t, load, 1000, func() {
-				tracer, err := harness.FailSyncs(s.PID(), call)
+				injector, err := harness.FailSyncs(s.PID(), call)
 				if err != nil {
 					t.Fatal(err)
 				}
-				defer tracer.Detach()
-				var said string
-				eventually(t, failPatience, notReady(s, &said))
-				if !strings.Contains(said, "sync") {
-					t.Errorf("/_ready says %q, want it to name the failed sync", said)
+				defer injector.Detach()
+				var readyText string
+				eventually(t, syncFailureTimeout, notReady(s, &readyText))
+				if !strings.Contains(readyText, "sync") {
+					t.Errorf("/_ready says %q, want it to name the failed sync", readyText)
 				}
 			})
 			ackedBefore := load.writesAcknowledged()
-			ctx, cancel := context.WithTimeout(t.Context(), afterFailure)
+			ctx, cancel := context.WithTimeout(t.Context(), loadAfterFailure)
 			defer cancel()
 			if err := load.keepRunning(ctx); err != nil {
 				t.Error(err)

@@ -22,8 +22,8 @@ func needRoot(t *testing.T) {
 	}
 }
 
-// command runs a command line that must succeed.
-func command(t testing.TB, args ...string) {
+// mustRun runs a command line that must succeed.
+func mustRun(t testing.TB, args ...string) {
 	t.Helper()
 	if err := harness.RunTool(args...); err != nil {
 		t.Fatal(err)

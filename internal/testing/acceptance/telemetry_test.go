@@ -12,12 +12,12 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// exportPatience is how long it may take until a finished span reaches the collector.
-const exportPatience = 30 * time.Second
+// exportTimeout is how long it may take until a finished span reaches the collector.
+const exportTimeout = 30 * time.Second
 
 func TestTraceOfARequestReachesTheSync(t *testing.T) {
 	t.Parallel()
-	sink := newSink(t)
+	sink := newSpanSink(t)
 	s := newTestNode(t, t.TempDir(), "-otlp-endpoint", sink.url, "-trace-sample", "1")
 	s.start()
 	got, err := harness.NewClient(s.Daemon, 1).Put(t.Context(), "traced/key", "value")
@@ -29,9 +29,9 @@ func TestTraceOfARequestReachesTheSync(t *testing.T) {
 		t.Fatalf("the response carries the trace id %q, want 32 characters", id)
 	}
 	var spans spanTree
-	eventually(t, exportPatience, func() error {
+	eventually(t, exportTimeout, func() error {
 		spans = sink.trace(id)
-		return complete(spans)
+		return checkPutTrace(spans)
 	})
 	t.Logf("the spans of one put:\n%s", spans)
 	for _, span := range spans {
@@ -42,9 +42,9 @@ func TestTraceOfARequestReachesTheSync(t *testing.T) {
 	}
 }
 
-// complete returns an error if the trace of a put is incomplete. The trace needs one root, which is a server span. All
+// checkPutTrace returns an error if the trace of a put is incomplete. The trace needs one root, which is a server span. All
 // other spans must be below the root, and one of them must be the journal's sync.
-func complete(spans spanTree) error {
+func checkPutTrace(spans spanTree) error {
 	roots, synced := 0, false
 	for _, span := range spans {
 		path, err := spans.path(span)
@@ -74,16 +74,16 @@ func TestCountersMatchTheRequests(t *testing.T) {
 	before := s.scrape()
 	const puts, gets, misses, deletes = 7, 5, 3, 2
 	for i := range puts {
-		mustAnswer(t, http.StatusCreated)(c.Put(t.Context(), fmt.Sprint(i), "value"))
+		requireStatus(t, http.StatusCreated)(c.Put(t.Context(), fmt.Sprint(i), "value"))
 	}
 	for range gets {
-		mustAnswer(t, http.StatusOK)(c.Get(t.Context(), "0"))
+		requireStatus(t, http.StatusOK)(c.Get(t.Context(), "0"))
 	}
 	for range misses {
-		mustAnswer(t, http.StatusNotFound)(c.Get(t.Context(), "missing"))
+		requireStatus(t, http.StatusNotFound)(c.Get(t.Context(), "missing"))
 	}
 	for i := range deletes {
-		mustAnswer(t, http.StatusNoContent)(c.Delete(t.Context(), fmt.Sprint(i)))
+		requireStatus(t, http.StatusNoContent)(c.Delete(t.Context(), fmt.Sprint(i)))
 	}
 	after := s.scrape()
 	for _, tc := range []struct {
@@ -108,10 +108,10 @@ func TestCountersMatchTheRequests(t *testing.T) {
 	}
 	// A single client's writes are sequential, so each needs its own sync. The replica also syncs whenever it raises
 	// its ceiling, the durable upper bound on the ballots that it may promise.
-	eventually(t, exportPatience, func() error { // a sync is counted after the writes that waited for it were answered
-		now := s.scrape()
-		syncs := now.value(t, "estorajed_journal_syncs_total", "result", "ok") - before.value(t, "estorajed_journal_syncs_total", "result", "ok")
-		raises := now.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok") - before.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok")
+	eventually(t, exportTimeout, func() error { // a sync is counted after the writes that waited for it were answered
+		current := s.scrape()
+		syncs := current.value(t, "estorajed_journal_syncs_total", "result", "ok") - before.value(t, "estorajed_journal_syncs_total", "result", "ok")
+		raises := current.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok") - before.value(t, "estorajed_replica_ceiling_raises_total", "result", "ok")
 		if syncs != puts+deletes+raises {
 			return fmt.Errorf("%v syncs for %d writes of one client and %v raises of the ceiling, want one sync for each", syncs, puts+deletes, raises)
 		}
@@ -124,9 +124,9 @@ func TestCountersMatchTheRequests(t *testing.T) {
 	}
 }
 
-// mustAnswer returns a function that fails the test unless a response has the given status.
-func mustAnswer(t *testing.T, want int) func(harness.Answer, error) harness.Answer {
-	return func(got harness.Answer, err error) harness.Answer {
+// requireStatus returns a function that fails the test unless a response has the given status.
+func requireStatus(t *testing.T, want int) func(harness.Response, error) harness.Response {
+	return func(got harness.Response, err error) harness.Response {
 		t.Helper()
 		if err != nil {
 			t.Fatal(err)

@@ -20,25 +20,25 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// execute runs estorajed and returns its combined output.
-func execute(args ...string) (string, error) {
+// runEstorajed runs estorajed and returns its combined output.
+func runEstorajed(args ...string) (string, error) {
 	out, err := exec.Command(binary, args...).CombinedOutput()
 	return string(out), err
 }
 
-// certify runs estorajed certs.
-func certify(t testing.TB, folder string, args ...string) string {
+// issueCerts runs estorajed certs.
+func issueCerts(t testing.TB, folder string, args ...string) string {
 	t.Helper()
-	out, err := execute(append([]string{"certs", "-certs", folder}, args...)...)
+	out, err := runEstorajed(append([]string{"certs", "-certs", folder}, args...)...)
 	if err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return out
 }
 
-// trusting returns a client that trusts the CA in a folder. If withCert is set, the client also presents the
+// newTLSClient returns a client that trusts the CA in a folder. If withCert is set, the client also presents the
 // certificate in that folder.
-func trusting(t testing.TB, folder string, withCert bool) *http.Client {
+func newTLSClient(t testing.TB, folder string, withCert bool) *http.Client {
 	t.Helper()
 	pem, err := os.ReadFile(filepath.Join(folder, "ca.crt"))
 	if err != nil {
@@ -55,10 +55,10 @@ func trusting(t testing.TB, folder string, withCert bool) *http.Client {
 	}
 	transport := &http.Transport{TLSClientConfig: config, ForceAttemptHTTP2: true}
 	t.Cleanup(transport.CloseIdleConnections)
-	return &http.Client{Transport: transport, Timeout: harness.RequestPatience}
+	return &http.Client{Transport: transport, Timeout: harness.RequestTimeout}
 }
 
-func answer(c *http.Client, method, url, body string) (*http.Response, string, error) {
+func doRequest(c *http.Client, method, url, body string) (*http.Response, string, error) {
 	r, err := http.NewRequest(method, url, strings.NewReader(body))
 	if err != nil {
 		return nil, "", err
@@ -75,30 +75,30 @@ func answer(c *http.Client, method, url, body string) (*http.Response, string, e
 func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	t.Parallel()
 	certs := filepath.Join(t.TempDir(), "certs")
-	certify(t, certs, "n1=127.0.0.1")
-	own := filepath.Join(certs, "n1")
-	s := newTestNode(t, t.TempDir(), "-certs", own)
+	issueCerts(t, certs, "n1=127.0.0.1")
+	nodeCerts := filepath.Join(certs, "n1")
+	s := newTestNode(t, t.TempDir(), "-certs", nodeCerts)
 	s.Scheme = "https"
 	s.start()
-	c := trusting(t, certs, false)
-	if got, text, err := answer(c, "PUT", s.URL("k"), "v"); err != nil || got.StatusCode != 201 || got.ProtoMajor != 2 {
+	c := newTLSClient(t, certs, false)
+	if got, text, err := doRequest(c, "PUT", s.URL("k"), "v"); err != nil || got.StatusCode != 201 || got.ProtoMajor != 2 {
 		t.Fatalf("PUT = %v %s, %v", got, text, err)
 	}
-	if got, _, err := answer(http.DefaultClient, "GET", "http://"+s.Address()+"/k", ""); err != nil || got.StatusCode != 400 {
+	if got, _, err := doRequest(http.DefaultClient, "GET", "http://"+s.Address()+"/k", ""); err != nil || got.StatusCode != 400 {
 		t.Errorf("GET without TLS = %v, %v; want 400", got, err)
 	}
 	for _, args := range [][]string{{"health"}, {"status"}, {"explain", "k"}, {"pause"}} {
-		args = append(args, "-certs", own, "-host", s.Host, "-port", fmt.Sprint(s.Ports.API), "-admin-port", "8999")
+		args = append(args, "-certs", nodeCerts, "-host", s.Host, "-port", fmt.Sprint(s.Ports.API), "-admin-port", "8999")
 		if args[0] == "pause" { // pause queries the API over TLS, then fails because admin port 1 is closed
 			args[len(args)-1] = "1"
 		}
-		if out, err := execute(args...); (err != nil) != (args[0] == "pause") || strings.Contains(out, "certificate") {
+		if out, err := runEstorajed(args...); (err != nil) != (args[0] == "pause") || strings.Contains(out, "certificate") {
 			t.Errorf("%v: %v: %s", args, err, out)
 		}
 	}
 
 	expiry := func() (line string) {
-		_, text, err := answer(c, "GET", s.URL("metrics"), "")
+		_, text, err := doRequest(c, "GET", s.URL("metrics"), "")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -110,7 +110,7 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 		return ""
 	}
 	first := expiry()
-	certify(t, certs, "n1=127.0.0.1")
+	issueCerts(t, certs, "n1=127.0.0.1")
 	eventually(t, 20*time.Second, func() error {
 		if !strings.Contains(s.Log(), "new certificates are in use") {
 			return errors.New("the node does not use the new certificate")
@@ -120,25 +120,25 @@ func TestTLSWithCertificatesOfOneCommand(t *testing.T) {
 	if second := expiry(); first == "" || second == first {
 		t.Errorf("the expiry metric is %q after renewal and was %q before, want a change", second, first)
 	}
-	if _, text, err := answer(trusting(t, certs, false), "GET", s.URL("k"), ""); err != nil || text != "v" {
+	if _, text, err := doRequest(newTLSClient(t, certs, false), "GET", s.URL("k"), ""); err != nil || text != "v" {
 		t.Errorf("GET with the new certificate = %s, %v", text, err)
 	}
 	s.stop()
 }
 
-// overTLS makes the nodes speak TLS with each other, with certificates of one new CA.
-func (c testCluster) overTLS() (certs string) {
+// enableTLS makes the nodes speak TLS with each other, with certificates of one new CA.
+func (c testCluster) enableTLS() (certs string) {
 	c.t.Helper()
 	certs = filepath.Join(c.t.TempDir(), "certs")
 	for i := range c.Nodes {
-		c.secure(i, certs)
+		c.enableNodeTLS(i, certs)
 	}
-	certify(c.t, certs, c.Nodes[0].Flags[1])
+	issueCerts(c.t, certs, c.Nodes[0].Flags[1])
 	return certs
 }
 
-// secure changes the flags of a node to https.
-func (c testCluster) secure(i int, certs string, flags ...string) {
+// enableNodeTLS changes the flags of a node to https.
+func (c testCluster) enableNodeTLS(i int, certs string, flags ...string) {
 	d := c.Nodes[i]
 	d.Scheme = "https"
 	d.Flags[1] = strings.ReplaceAll(d.Flags[1], "http://", "https://")
@@ -146,18 +146,18 @@ func (c testCluster) secure(i int, certs string, flags ...string) {
 	d.Flags = append(d.Flags, flags...)
 }
 
-// refusesStrangers checks that each node-to-node port accepts only node certificates, and that rejections are logged.
-func (c testCluster) refusesStrangers(certs string) {
+// checkOnlyNodeCertsAccepted checks that each node-to-node port accepts only node certificates, and that rejections are logged.
+func (c testCluster) checkOnlyNodeCertsAccepted(certs string) {
 	c.t.Helper()
-	certify(c.t, certs, "-client", "alice")
+	issueCerts(c.t, certs, "-client", "alice")
 	other := filepath.Join(c.t.TempDir(), "other")
-	certify(c.t, other, "eve=127.0.0.1")
-	cas, err := os.ReadFile(filepath.Join(certs, "ca.crt"))
+	issueCerts(c.t, other, "eve=127.0.0.1")
+	caPEM, err := os.ReadFile(filepath.Join(certs, "ca.crt"))
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(cas)
+	roots.AppendCertsFromPEM(caPEM)
 	for i, d := range c.Nodes {
 		for _, port := range []int{d.Ports.Peer, d.Ports.EtcdPeer, d.Ports.EtcdClient}[i : i+1] { // one port per node, as logging is rate-limited
 			address := net.JoinHostPort(d.Host, fmt.Sprint(port))
@@ -172,15 +172,15 @@ func (c testCluster) refusesStrangers(certs string) {
 			} {
 				config := &tls.Config{RootCAs: roots}
 				if tc.folder != "" {
-					own, err := tls.LoadX509KeyPair(filepath.Join(tc.folder, "tls.crt"), filepath.Join(tc.folder, "tls.key"))
+					cert, err := tls.LoadX509KeyPair(filepath.Join(tc.folder, "tls.crt"), filepath.Join(tc.folder, "tls.key"))
 					if err != nil {
 						c.t.Fatal(err)
 					}
-					config.Certificates = []tls.Certificate{own}
+					config.Certificates = []tls.Certificate{cert}
 				}
 				eventually(c.t, 10*time.Second, func() error { // at most one rejection per second is logged
 					before := len(d.Log())
-					if accepted := speaks(address, config); accepted != tc.accepted {
+					if accepted := acceptsConnection(address, config); accepted != tc.accepted {
 						c.t.Errorf("%s: a certificate from %q was accepted: %v, want %v", address, tc.folder, accepted, tc.accepted)
 					}
 					if !strings.Contains(d.Log()[before:], tc.reason) {
@@ -189,16 +189,16 @@ func (c testCluster) refusesStrangers(certs string) {
 					return nil
 				})
 			}
-			if speaks(address, nil) {
+			if acceptsConnection(address, nil) {
 				c.t.Errorf("%s accepts plain text", address)
 			}
 		}
 	}
 }
 
-// speaks reports whether a server accepts a connection, that is, it either responds or waits for more input. If config
+// acceptsConnection reports whether a server accepts a connection, that is, it either responds or waits for more input. If config
 // is nil, the connection does not use TLS.
-func speaks(address string, config *tls.Config) bool {
+func acceptsConnection(address string, config *tls.Config) bool {
 	c, err := net.DialTimeout("tcp", address, time.Second)
 	if err != nil {
 		return false
@@ -216,13 +216,13 @@ func speaks(address string, config *tls.Config) bool {
 	return err == nil || errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// agrees waits until every node reports that all nodes are etcd voters and have a leader.
-func (c testCluster) agrees(client *http.Client) {
+// awaitAllVoters waits until every node reports that all nodes are etcd voters and have a leader.
+func (c testCluster) awaitAllVoters(client *http.Client) {
 	c.t.Helper()
 	for _, d := range c.Nodes {
-		eventually(c.t, outagePatience, func() error {
+		eventually(c.t, outageTimeout, func() error {
 			var s clusterStatus
-			_, text, err := answer(client, "GET", d.URL("_cluster_status"), "")
+			_, text, err := doRequest(client, "GET", d.URL("_cluster_status"), "")
 			if err == nil {
 				err = json.Unmarshal([]byte(text), &s)
 			}
@@ -245,36 +245,36 @@ func (c testCluster) agrees(client *http.Client) {
 func TestClusterOverTLS(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
-	certs := c.overTLS()
+	certs := c.enableTLS()
 	c.start(nil)
-	client := trusting(t, certs, false)
+	client := newTLSClient(t, certs, false)
 	for i, d := range c.Nodes {
-		if got, text, err := answer(client, "PUT", d.URL(fmt.Sprint("k", i)), "v"); err != nil || got.StatusCode != 201 {
+		if got, text, err := doRequest(client, "PUT", d.URL(fmt.Sprint("k", i)), "v"); err != nil || got.StatusCode != 201 {
 			t.Errorf("PUT = %v %s, %v", got, text, err)
 		}
 	}
-	c.agrees(client)
-	c.refusesStrangers(certs)
+	c.awaitAllVoters(client)
+	c.checkOnlyNodeCertsAccepted(certs)
 }
 
 // testClusterChangesToTLS restarts each node twice under load, as the manual describes. After the first restart a node
 // accepts both plain text and TLS, and after the second only TLS.
 func testClusterChangesToTLS(t *testing.T) {
 	t.Parallel()
-	c := startTestCluster(t, 3, "-drain-delay="+rollingDrain.String())
+	c := startTestCluster(t, 3, "-drain-delay="+rollingDrainDelay.String())
 	certs := filepath.Join(t.TempDir(), "certs")
-	certify(t, certs, c.Nodes[0].Flags[1])
-	certify(t, certs, "-client", "caddy")
-	round := func(name string, change func(i int), env ...string) {
-		l := newTraffic(t)
-		l.add(harness.NewClient(balance(t, c.Addresses(), env...), 2*outageClients), 2*outageClients)
+	issueCerts(t, certs, c.Nodes[0].Flags[1])
+	issueCerts(t, certs, "-client", "caddy")
+	rollingRestart := func(name string, change func(i int), env ...string) {
+		load := newTraffic(t)
+		load.add(harness.NewClient(startBalancer(t, c.Addresses(), env...), 2*outageClients), 2*outageClients)
 		for i := range c.Nodes {
 			c.node(i).stop()
 			change(i)
 			c.node(i).start()
 		}
 		requests, failed := 0, 0
-		for _, r := range l.end() {
+		for _, r := range load.stop() {
 			requests++
 			if r.err != nil {
 				failed++
@@ -283,12 +283,12 @@ func testClusterChangesToTLS(t *testing.T) {
 		}
 		t.Logf("%s: %d requests, %d failed", name, requests, failed)
 	}
-	round("accept both", func(i int) { c.secure(i, certs, "-tls=optional") })
-	round("accept TLS only", func(i int) {
+	rollingRestart("accept both", func(i int) { c.enableNodeTLS(i, certs, "-tls=optional") })
+	rollingRestart("accept TLS only", func(i int) {
 		c.Nodes[i].Flags = slices.DeleteFunc(c.Nodes[i].Flags, func(f string) bool { return f == "-tls=optional" })
 	}, "BALANCER_TLS=on", "BALANCER_CERTS="+filepath.Join(certs, "caddy"))
-	c.agrees(trusting(t, certs, false))
-	c.refusesStrangers(certs)
+	c.awaitAllVoters(newTLSClient(t, certs, false))
+	c.checkOnlyNodeCertsAccepted(certs)
 }
 
 // TestNodesJoinOverTLS adds two nodes to a single-node cluster. It then wipes both new nodes and rescues the cluster.
@@ -296,10 +296,10 @@ func TestNodesJoinOverTLS(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3, "-partitions=16")
 	certs := filepath.Join(t.TempDir(), "certs")
-	certify(t, certs, c.Nodes[0].Flags[1])
+	issueCerts(t, certs, c.Nodes[0].Flags[1])
 	list := strings.Split(strings.TrimPrefix(c.Nodes[0].Flags[1], "-initialCluster="), ",")
 	for i := range c.Nodes {
-		c.secure(i, certs)
+		c.enableNodeTLS(i, certs)
 		c.Nodes[i].Flags[1] = strings.ReplaceAll("-initialCluster="+list[0]+","+list[i], "http://", "https://")
 		if i == 0 {
 			c.Nodes[i].Flags[1], _, _ = strings.Cut(c.Nodes[i].Flags[1], ",")
@@ -308,13 +308,13 @@ func TestNodesJoinOverTLS(t *testing.T) {
 		}
 		c.node(i).start()
 	}
-	client := trusting(t, certs, false)
-	c.agrees(client)
-	if got, text, err := answer(client, "PUT", c.Nodes[1].URL("k"), "v"); err != nil || got.StatusCode != 201 {
+	client := newTLSClient(t, certs, false)
+	c.awaitAllVoters(client)
+	if got, text, err := doRequest(client, "PUT", c.Nodes[1].URL("k"), "v"); err != nil || got.StatusCode != 201 {
 		t.Fatalf("PUT = %v %s, %v", got, text, err)
 	}
-	eventually(t, outagePatience, func() error {
-		_, text, err := answer(client, "GET", c.Nodes[0].URL("_nodes/k?copies=true"), "")
+	eventually(t, outageTimeout, func() error {
+		_, text, err := doRequest(client, "GET", c.Nodes[0].URL("_nodes/k?copies=true"), "")
 		if err == nil && strings.Count(text, `"state":"value"`) < 3 {
 			err = errors.New(text)
 		}
@@ -327,14 +327,14 @@ func TestNodesJoinOverTLS(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if said, err := execute(append([]string{"rescue", "-yes", harness.NodeName(1), harness.NodeName(2)}, c.Nodes[0].Args()[1:]...)...); err != nil {
-		t.Fatalf("%v: %s", err, said)
+	if out, err := runEstorajed(append([]string{"rescue", "-yes", harness.NodeName(1), harness.NodeName(2)}, c.Nodes[0].Args()[1:]...)...); err != nil {
+		t.Fatalf("%v: %s", err, out)
 	}
 	for i := range c.Nodes {
 		c.node(i).start()
 	}
-	c.agrees(client)
-	if _, text, err := answer(client, "GET", c.Nodes[2].URL("k"), ""); err != nil || text != "v" {
+	c.awaitAllVoters(client)
+	if _, text, err := doRequest(client, "GET", c.Nodes[2].URL("k"), ""); err != nil || text != "v" {
 		t.Errorf("GET after the rescue = %q, %v", text, err)
 	}
 }
@@ -344,30 +344,30 @@ func TestNodesJoinOverTLS(t *testing.T) {
 func TestClusterChangesItsCA(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t, 3)
-	certs, renewed := c.overTLS(), filepath.Join(t.TempDir(), "new")
-	certify(t, renewed, c.Nodes[0].Flags[1])
+	certs, renewed := c.enableTLS(), filepath.Join(t.TempDir(), "new")
+	issueCerts(t, renewed, c.Nodes[0].Flags[1])
 	c.start(nil)
 	oldCA, err1 := os.ReadFile(filepath.Join(certs, "ca.crt"))
 	newCA, err2 := os.ReadFile(filepath.Join(renewed, "ca.crt"))
 	if err := errors.Join(err1, err2); err != nil {
 		t.Fatal(err)
 	}
-	both := t.TempDir()
+	bothCAs := t.TempDir()
 	write := func(path string, contents []byte) {
 		t.Helper()
 		if err := os.WriteFile(path, contents, 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
-	write(filepath.Join(both, "ca.crt"), append(oldCA, newCA...))
-	client := trusting(t, both, false)
-	trust := func(cas []byte) {
+	write(filepath.Join(bothCAs, "ca.crt"), append(oldCA, newCA...))
+	client := newTLSClient(t, bothCAs, false)
+	trust := func(caPEM []byte) {
 		t.Helper()
 		for i := range c.Nodes {
-			write(filepath.Join(certs, harness.NodeName(i), "ca.crt"), cas)
+			write(filepath.Join(certs, harness.NodeName(i), "ca.crt"), caPEM)
 			c.node(i).stop()
 			c.node(i).start()
-			c.agrees(client)
+			c.awaitAllVoters(client)
 		}
 	}
 	trust(append(oldCA, newCA...))
@@ -388,7 +388,7 @@ func TestClusterChangesItsCA(t *testing.T) {
 	}
 	trust(newCA)
 	for i, d := range c.Nodes {
-		if got, text, err := answer(trusting(t, renewed, false), "PUT", d.URL(fmt.Sprint("k", i)), "v"); err != nil || got.StatusCode != 201 {
+		if got, text, err := doRequest(newTLSClient(t, renewed, false), "PUT", d.URL(fmt.Sprint("k", i)), "v"); err != nil || got.StatusCode != 201 {
 			t.Errorf("PUT = %v %s, %v", got, text, err)
 		}
 	}
@@ -397,16 +397,16 @@ func TestClusterChangesItsCA(t *testing.T) {
 func TestMutualTLSBehindCaddy(t *testing.T) {
 	t.Parallel()
 	certs := filepath.Join(t.TempDir(), "certs")
-	certify(t, certs, "n1=127.0.0.1")
-	certify(t, certs, "-client", "caddy")
+	issueCerts(t, certs, "n1=127.0.0.1")
+	issueCerts(t, certs, "-client", "caddy")
 	s := newTestNode(t, t.TempDir(), "-certs", filepath.Join(certs, "n1"), "-tls", "optional")
 	s.start()
-	client := filepath.Join(certs, "caddy")
-	through := func(env ...string) {
+	clientCerts := filepath.Join(certs, "caddy")
+	putViaBalancer := func(env ...string) {
 		t.Helper()
-		b := balance(t, []string{s.Address()}, env...)
-		eventually(t, probePatience, func() error {
-			got, text, err := answer(http.DefaultClient, "PUT", "http://"+b.Address()+"/k", "v")
+		b := startBalancer(t, []string{s.Address()}, env...)
+		eventually(t, probeTimeout, func() error {
+			got, text, err := doRequest(http.DefaultClient, "PUT", "http://"+b.Address()+"/k", "v")
 			if err == nil && got.StatusCode >= 300 {
 				err = fmt.Errorf("%d %s", got.StatusCode, text)
 			}
@@ -414,20 +414,20 @@ func TestMutualTLSBehindCaddy(t *testing.T) {
 		})
 		b.Kill()
 	}
-	through()
-	through("BALANCER_TLS=on", "BALANCER_CERTS="+client)
+	putViaBalancer()
+	putViaBalancer("BALANCER_TLS=on", "BALANCER_CERTS="+clientCerts)
 
 	s.stop()
 	s.Flags = append(s.Flags, "-tls", "mutual")
 	if err := s.Launch(); err != nil {
 		t.Fatal(err)
 	}
-	through("BALANCER_TLS=on", "BALANCER_CERTS="+client)
+	putViaBalancer("BALANCER_TLS=on", "BALANCER_CERTS="+clientCerts)
 	url := "https://" + s.Address() + "/k"
-	if _, text, err := answer(trusting(t, client, true), "GET", url, ""); err != nil || text != "v" {
+	if _, text, err := doRequest(newTLSClient(t, clientCerts, true), "GET", url, ""); err != nil || text != "v" {
 		t.Errorf("with a certificate: %q, %v", text, err)
 	}
-	if _, _, err := answer(trusting(t, client, false), "GET", url, ""); err == nil {
+	if _, _, err := doRequest(newTLSClient(t, clientCerts, false), "GET", url, ""); err == nil {
 		t.Error("a client without a certificate was served; want it rejected")
 	}
 	eventually(t, 10*time.Second, func() error {

@@ -13,21 +13,21 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/harness"
 )
 
-// rereadPatience is how long nodes may take to notice a change of the token file, on a busy machine.
-const rereadPatience = 20 * time.Second
+// tokenReloadTimeout is how long nodes may take to notice a change of the token file, on a busy machine.
+const tokenReloadTimeout = 20 * time.Second
 
 // makeToken runs 'estorajed token', and returns the token that it prints.
-func makeToken(t testing.TB, file string, words ...string) string {
+func makeToken(t testing.TB, file string, args ...string) string {
 	t.Helper()
-	out, err := exec.Command(binary, append([]string{"token", "-token-file", file}, words...)...).Output()
+	out, err := exec.Command(binary, append([]string{"token", "-token-file", file}, args...)...).Output()
 	if err != nil {
-		t.Fatalf("estorajed token %v: %v", words, err)
+		t.Fatalf("estorajed token %v: %v", args, err)
 	}
 	return strings.TrimSuffix(string(out), "\n")
 }
 
-// answers returns nil if a request with the given token gets the expected status.
-func answers(t testing.TB, c harness.Client, token, method, path string, want int) error {
+// checkTokenStatus returns nil if a request with the given token gets the expected status.
+func checkTokenStatus(t testing.TB, c harness.Client, token, method, path string, want int) error {
 	t.Helper()
 	got, err := c.Do(t.Context(), method, path, strings.NewReader(""), "Authorization", "Bearer "+token)
 	if err == nil && got.Status != want {
@@ -41,10 +41,10 @@ func TestTokensGuardACluster(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "tokens.yaml")
 	shop := makeToken(t, file, "shop", "-read=", "-write=orders/")
 	c := startTestCluster(t, 3, "-token-file="+file)
-	lb := harness.NewClient(c.balanced(), 1)
+	lb := harness.NewClient(c.startBalancer(), 1)
 	expect := func(client harness.Client, token, method, path string, want int) {
 		t.Helper()
-		if err := answers(t, client, token, method, path, want); err != nil {
+		if err := checkTokenStatus(t, client, token, method, path, want); err != nil {
 			t.Error(err)
 		}
 	}
@@ -66,8 +66,8 @@ func TestTokensGuardACluster(t *testing.T) {
 	}
 	ops := makeToken(t, file, "ops", "-admin")
 	for i, node := range c.clients(1) {
-		eventually(t, rereadPatience, func() error {
-			return answers(t, node, ops, http.MethodDelete, "_nodes/delete/nobody", http.StatusConflict)
+		eventually(t, tokenReloadTimeout, func() error {
+			return checkTokenStatus(t, node, ops, http.MethodDelete, "_nodes/delete/nobody", http.StatusConflict)
 		})
 		expect(node, shop, http.MethodDelete, "_nodes/delete/nobody", http.StatusForbidden)
 		status := exec.Command(binary, "status", "-json", "-host", c.Nodes[i].Host, "-port", fmt.Sprint(c.Nodes[i].Ports.API))
@@ -80,7 +80,9 @@ func TestTokensGuardACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, node := range c.clients(1) {
-		eventually(t, rereadPatience, func() error { return answers(t, node, ops, http.MethodGet, "metrics", http.StatusUnauthorized) })
+		eventually(t, tokenReloadTimeout, func() error {
+			return checkTokenStatus(t, node, ops, http.MethodGet, "metrics", http.StatusUnauthorized)
+		})
 	}
 
 	// If the token file is invalid, the nodes keep the previous tokens and report the problem.
@@ -88,7 +90,7 @@ func TestTokensGuardACluster(t *testing.T) {
 		t.Fatal(err)
 	}
 	for i, node := range c.clients(1) {
-		eventually(t, rereadPatience, func() error {
+		eventually(t, tokenReloadTimeout, func() error {
 			got, err := node.Get(t.Context(), "_ready")
 			if err == nil && (got.Status != http.StatusOK || !strings.Contains(string(got.Body), "the previous tokens stay in use")) {
 				err = fmt.Errorf("/_ready = %d %s", got.Status, got.Body)

@@ -21,62 +21,62 @@ import (
 )
 
 const (
-	mixedFor      = 3 * time.Second // how long each mix of versions stays under load
-	mixedKeys     = 300             // keys per ledger client, which is the only writer of its keys
-	mixedFaults   = 4               // nodes that are killed or stopped while both versions run
-	mixedMissed   = 200             // writes that a node misses
-	mixedPatience = time.Minute
+	mixedDuration     = 3 * time.Second // how long each mix of versions stays under load
+	mixedKeys         = 300             // keys per ledger client, which is the only writer of its keys
+	mixedFaults       = 4               // nodes that are killed or stopped while both versions run
+	mixedMissedWrites = 200             // writes that a node misses
+	mixedTimeout      = time.Minute
 )
 
-// eachRelease runs a subtest for each released binary listed in $RELEASED. A binary's file name is its version.
-func eachRelease(t *testing.T, do func(t *testing.T, released string)) {
+// forEachRelease runs a subtest for each released binary listed in $RELEASED. A binary's file name is its version.
+func forEachRelease(t *testing.T, fn func(t *testing.T, released string)) {
 	binaries := strings.Fields(os.Getenv("RELEASED"))
 	if len(binaries) == 0 {
 		t.Fatal("RELEASED names no daemons; 'make test-upgrade' builds them")
 	}
 	for _, released := range binaries {
-		t.Run(filepath.Base(released), func(t *testing.T) { do(t, released) })
+		t.Run(filepath.Base(released), func(t *testing.T) { fn(t, released) })
 	}
 }
 
 // TestUpgradeNodeByNode upgrades three nodes from a released version to the current build, under load through the
 // balancer. One node is then downgraded and upgraded again. No request may fail, and no key may be lost.
 func TestUpgradeNodeByNode(t *testing.T) {
-	eachRelease(t, func(t *testing.T, released string) {
+	forEachRelease(t, func(t *testing.T, released string) {
 		seed := newSeed(t)
-		c := newTestCluster(t, 3, "-drain-delay="+rollingDrain.String())
+		c := newTestCluster(t, 3, "-drain-delay="+rollingDrainDelay.String())
 		for i := range c.Nodes {
 			c.Nodes[i].Binary = released
 		}
 		c.start(nil)
-		u := upgrade{testCluster: c, balanced: c.balanced(), rng: rand.New(rand.NewPCG(seed, seed))}
-		for i := range eraBalanced {
+		u := upgradeCluster{testCluster: c, balancer: c.startBalancer(), rng: rand.New(rand.NewPCG(seed, seed))}
+		for i := range eraBalancerClients {
 			rng := rand.New(rand.NewPCG(u.rng.Uint64(), 0))
-			servers := []harness.Server{u.balanced}
-			u.owners = append(u.owners, harness.NewLedgerClient(servers, fmt.Sprintf("owned/%d/", i), mixedKeys, harness.RequestPatience, rng, u.told))
+			servers := []harness.Server{u.balancer}
+			u.ledgerClients = append(u.ledgerClients, harness.NewLedgerClient(servers, fmt.Sprintf("owned/%d/", i), mixedKeys, harness.RequestTimeout, rng, u.recordResult))
 		}
-		u.stage("all released", func() {})
+		u.runStage("all released", func() {})
 		for i := range c.Nodes {
-			u.stage(harness.NodeName(i)+" upgraded", func() { u.replace(i, binary) })
+			u.runStage(harness.NodeName(i)+" upgraded", func() { u.restartWith(i, binary) })
 		}
 		last := len(c.Nodes) - 1
-		u.stage("one node back", func() { u.replace(last, released) })
-		u.stage("all upgraded", func() { u.replace(last, binary) })
+		u.runStage("one node back", func() { u.restartWith(last, released) })
+		u.runStage("all upgraded", func() { u.restartWith(last, binary) })
 		t.Logf("%d requests, %d failed", u.requests.Load(), u.failed.Load())
 	})
 }
 
-// An upgrade is a cluster whose nodes change their version under load.
-type upgrade struct {
+// An upgradeCluster is a cluster whose nodes change their version under load.
+type upgradeCluster struct {
 	testCluster
-	balanced         *harness.Balancer
-	owners           []*harness.LedgerClient
+	balancer         *harness.Balancer
+	ledgerClients    []*harness.LedgerClient
 	rng              *rand.Rand
 	requests, failed atomic.Int64
 }
 
-// told counts a finished request, and fails the test if the request failed or its outcome is unknown.
-func (u *upgrade) told(r harness.Request) {
+// recordResult counts a finished request, and fails the test if the request failed or its outcome is unknown.
+func (u *upgradeCluster) recordResult(r harness.Request) {
 	u.requests.Add(1)
 	if r.Result == harness.Failed || r.Result == harness.Unknown {
 		u.failed.Add(1)
@@ -84,38 +84,38 @@ func (u *upgrade) told(r harness.Request) {
 	}
 }
 
-// replace stops a node and restarts it with the given binary, on the same data directory.
-func (u *upgrade) replace(i int, binary string) {
+// restartWith stops a node and restarts it with the given binary, on the same data directory.
+func (u *upgradeCluster) restartWith(i int, binary string) {
 	u.t.Helper()
 	u.node(i).stop()
 	u.Nodes[i].Binary = binary
 	u.node(i).start()
 }
 
-// stage lets clients work during a change of the cluster and for a while after it. Then it checks every key at each
+// runStage lets clients work during a change of the cluster and for a while after it. Then it checks every key at each
 // node.
-func (u *upgrade) stage(name string, change func()) {
+func (u *upgradeCluster) runStage(name string, change func()) {
 	u.t.Helper()
 	before := u.requests.Load()
 	ctx, cancel := context.WithCancel(u.t.Context())
 	defer cancel()
-	var owners errgroup.Group
-	for _, o := range u.owners {
-		owners.Go(func() error { return o.Work(ctx, eraPause, eraPause) })
+	var group errgroup.Group
+	for _, lc := range u.ledgerClients {
+		group.Go(func() error { return lc.Run(ctx, eraMaxPause, eraMaxPause) })
 	}
-	u.era(strings.ReplaceAll(name, " ", "-"), repeated(u.balanced, eraBalanced), u.rng, u.told, func() {
+	u.runEra(strings.ReplaceAll(name, " ", "-"), repeatServer(u.balancer, eraBalancerClients), u.rng, u.recordResult, func() {
 		change()
-		<-time.After(mixedFor) // not waiting for anything: this is the length of the load
+		<-time.After(mixedDuration) // not waiting for anything: this is the length of the load
 	})
 	cancel()
-	if err := owners.Wait(); err != nil {
+	if err := group.Wait(); err != nil {
 		u.t.Error(err)
 	}
-	ctx, cancel = context.WithTimeout(u.t.Context(), mixedPatience)
+	ctx, cancel = context.WithTimeout(u.t.Context(), mixedTimeout)
 	defer cancel()
 	for _, d := range u.Nodes {
-		for _, o := range u.owners {
-			if err := o.Audit(ctx, d); err != nil {
+		for _, lc := range u.ledgerClients {
+			if err := lc.Audit(ctx, d); err != nil {
 				u.t.Error(err)
 			}
 		}
@@ -130,15 +130,15 @@ func (c testCluster) versions() (all []string) {
 	var s struct {
 		Members []struct{ Name, Version string }
 	}
-	if err := c.ask(c.t.Context(), 0, "_cluster_status", &s); err != nil {
+	if err := c.getJSON(c.t.Context(), 0, "_cluster_status", &s); err != nil {
 		c.t.Fatal(err)
 	}
 	for i, d := range c.Nodes {
-		at := slices.IndexFunc(s.Members, func(m struct{ Name, Version string }) bool { return m.Name == harness.NodeName(i) })
-		if at < 0 {
+		j := slices.IndexFunc(s.Members, func(m struct{ Name, Version string }) bool { return m.Name == harness.NodeName(i) })
+		if j < 0 {
 			c.t.Fatalf("%s is not a member: %+v", harness.NodeName(i), s)
 		}
-		version := s.Members[at].Version
+		version := s.Members[j].Version
 		if (version == filepath.Base(d.Binary)) != (d.Binary != binary) {
 			c.t.Errorf("%s runs %s but reports version %q", harness.NodeName(i), d.Binary, version)
 		}
@@ -150,7 +150,7 @@ func (c testCluster) versions() (all []string) {
 // TestUpgradeMixedFromTheStart forms clusters that mix a released version with the current build. Nodes are killed and
 // stopped under load, miss writes, and are all stopped and started again.
 func TestUpgradeMixedFromTheStart(t *testing.T) {
-	eachRelease(t, func(t *testing.T, released string) {
+	forEachRelease(t, func(t *testing.T, released string) {
 		for upgraded := 1; upgraded < 3; upgraded++ {
 			t.Run(fmt.Sprint(upgraded, " of 3 upgraded"), func(t *testing.T) {
 				c := newTestCluster(t, 3)
@@ -159,41 +159,43 @@ func TestUpgradeMixedFromTheStart(t *testing.T) {
 				}
 				c.start(nil)
 				c.awaitMembers()
-				c.bursts()
-				c.historiesUnderFaults(mixedFaults)
-				for _, away := range []int{0, 2} { // one of each version
-					c.missesWrites(away)
+				c.writeBursts()
+				c.checkHistoriesUnderFaults(mixedFaults)
+				for _, victim := range []int{0, 2} { // one of each version
+					c.checkCatchesUp(victim)
 				}
 				c.stop()
 				c.start(nil)
-				eventually(t, repairWithin, c.equal)
-				c.readsEverywhere(map[string]string{"missed/2/1": "value"}, "missed/2/0")
+				eventually(t, repairTimeout, c.checkDigestsEqual)
+				c.checkValuesOnAllNodes(map[string]string{"missed/2/1": "value"}, "missed/2/0")
 				t.Logf("the versions were %q", c.versions())
 			})
 		}
 	})
 }
 
-// missesWrites kills a node and writes and deletes keys through the others. It then restarts the node and waits until
+// checkCatchesUp kills a node and writes and deletes keys through the others. It then restarts the node and waits until
 // it has caught up.
-func (c testCluster) missesWrites(away int) {
+func (c testCluster) checkCatchesUp(victim int) {
 	c.t.Helper()
-	key := func(i int) string { return fmt.Sprintf("missed/%d/%d", away, i) }
-	put := func(at harness.Client, i int) (harness.Answer, error) { return at.Put(c.t.Context(), key(i), "value") }
-	c.write(mixedMissed/2, put)
-	c.Nodes[away].Kill()
-	c.write(mixedMissed, func(at harness.Client, i int) (harness.Answer, error) {
+	key := func(i int) string { return fmt.Sprintf("missed/%d/%d", victim, i) }
+	put := func(client harness.Client, i int) (harness.Response, error) {
+		return client.Put(c.t.Context(), key(i), "value")
+	}
+	c.writeConcurrently(mixedMissedWrites/2, put)
+	c.Nodes[victim].Kill()
+	c.writeConcurrently(mixedMissedWrites, func(client harness.Client, i int) (harness.Response, error) {
 		if i%2 == 0 {
-			return at.Delete(c.t.Context(), key(i))
+			return client.Delete(c.t.Context(), key(i))
 		}
-		return put(at, i)
+		return put(client, i)
 	})
-	c.node(away).start()
-	eventually(c.t, repairWithin, c.equal)
+	c.node(victim).start()
+	eventually(c.t, repairTimeout, c.checkDigestsEqual)
 	for i, want := range []int{http.StatusNotFound, http.StatusOK} {
-		got, err := c.client(away, 1).GetEventual(c.t.Context(), key(i))
+		got, err := c.client(victim, 1).GetEventual(c.t.Context(), key(i))
 		if err != nil || got.Status != want {
-			c.t.Errorf("%s: local copy of %s: %v %v, want %d", harness.NodeName(away), key(i), got, err, want)
+			c.t.Errorf("%s: local copy of %s: %v %v, want %d", harness.NodeName(victim), key(i), got, err, want)
 		}
 	}
 }

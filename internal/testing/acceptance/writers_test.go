@@ -19,21 +19,21 @@ import (
 )
 
 // writers are clients that write to a daemon at the same time. Each is the only writer of its own keys, and tracks each
-// key's expected state in a harness.Account. A response that contradicts that state is a violation.
+// key's expected state in a harness.KeyLedger. A response that contradicts that state is a violation.
 type writers struct {
-	writers       []*writer
-	acks          [harness.OpCount]atomic.Int64 // acknowledged operations by kind
-	ignoreAnswers atomic.Bool                   // if set, responses are ignored and write outcomes stay unknown
+	writers         []*writer
+	acks            [harness.OpCount]atomic.Int64 // acknowledged operations by kind
+	ignoreResponses atomic.Bool                   // if set, responses are ignored and write outcomes stay unknown
 }
 
 // newWriters creates the given number of clients, each with the given number of keys. The seed determines their random
 // choices.
-func newWriters(c harness.Client, clients, keys int, seed uint64) *writers {
+func newWriters(client harness.Client, clients, keys int, seed uint64) *writers {
 	load := &writers{}
 	for i := range clients {
-		w := &writer{client: c, acks: &load.acks, ignoreAnswers: &load.ignoreAnswers, rng: rand.New(rand.NewPCG(seed, uint64(i)))}
+		w := &writer{client: client, acks: &load.acks, ignoreResponses: &load.ignoreResponses, rng: rand.New(rand.NewPCG(seed, uint64(i)))}
 		for j := range keys {
-			w.accounts = append(w.accounts, &harness.Account{Key: keyName(i*keys + j)})
+			w.ledgers = append(w.ledgers, &harness.KeyLedger{Key: keyName(i*keys + j)})
 		}
 		load.writers = append(load.writers, w)
 	}
@@ -54,22 +54,22 @@ func keyName(n int) string {
 }
 
 // total returns how many operations were acknowledged so far.
-func (c *writers) total() int64 {
+func (ws *writers) total() int64 {
 	var sum int64
-	for i := range c.acks {
-		sum += c.acks[i].Load()
+	for i := range ws.acks {
+		sum += ws.acks[i].Load()
 	}
 	return sum
 }
 
 // run lets all clients write until ctx ends or the daemon is gone. It returns any violations.
-func (c *writers) run(ctx context.Context) error {
-	return c.each(func(w *writer) error { return w.work(ctx) })
+func (ws *writers) run(ctx context.Context) error {
+	return ws.forEach(func(w *writer) error { return w.work(ctx) })
 }
 
 // keepRunning lets all clients try until ctx ends, whatever the answers are. It returns any violations.
-func (c *writers) keepRunning(ctx context.Context) error {
-	return c.each(func(w *writer) error {
+func (ws *writers) keepRunning(ctx context.Context) error {
+	return ws.forEach(func(w *writer) error {
 		for ctx.Err() == nil {
 			if err := w.work(ctx); err != nil {
 				return err
@@ -80,51 +80,51 @@ func (c *writers) keepRunning(ctx context.Context) error {
 }
 
 // writesAcknowledged is like total, but excludes operations that changed nothing.
-func (c *writers) writesAcknowledged() int64 {
-	return c.total() - c.acks[harness.OpGet].Load() - c.acks[harness.OpNothing].Load()
+func (ws *writers) writesAcknowledged() int64 {
+	return ws.total() - ws.acks[harness.OpGet].Load() - ws.acks[harness.OpNoChange].Load()
 }
 
 // audit reads every key after a restart and compares it with its expected state. No write may be under way.
-func (c *writers) audit(ctx context.Context) error {
-	return c.each(func(w *writer) error {
-		var broken []error
-		for _, a := range w.accounts {
-			got, err := w.client.Get(ctx, a.Key)
+func (ws *writers) audit(ctx context.Context) error {
+	return ws.forEach(func(w *writer) error {
+		var errs []error
+		for _, ledger := range w.ledgers {
+			got, err := w.client.Get(ctx, ledger.Key)
 			if err == nil {
-				err = a.Check(got)
+				err = ledger.Check(got)
 			}
-			broken = append(broken, err)
-			a.Forget()
+			errs = append(errs, err)
+			ledger.DropOpenWrites()
 		}
-		return errors.Join(broken...)
+		return errors.Join(errs...)
 	})
 }
 
 // check is like audit, for a daemon that has not restarted: writes with an unknown outcome may still take effect.
-func (c *writers) check(ctx context.Context) error {
-	return c.each(func(w *writer) error {
-		var broken []error
-		for _, a := range w.accounts {
-			broken = append(broken, w.read(ctx, a))
+func (ws *writers) check(ctx context.Context) error {
+	return ws.forEach(func(w *writer) error {
+		var errs []error
+		for _, ledger := range w.ledgers {
+			errs = append(errs, w.read(ctx, ledger))
 		}
-		return errors.Join(broken...)
+		return errors.Join(errs...)
 	})
 }
 
-// stopped returns why the clients ended their last run. Call it only after they have stopped.
-func (c *writers) stopped() error {
+// stopReason returns why the clients ended their last run. Call it only after they have stopped.
+func (ws *writers) stopReason() error {
 	var errs []error
-	for _, w := range c.writers {
-		errs = append(errs, w.stopped)
+	for _, w := range ws.writers {
+		errs = append(errs, w.stopReason)
 	}
 	return errors.Join(errs...)
 }
 
-func (c *writers) each(do func(*writer) error) error {
-	results := make([]error, len(c.writers))
+func (ws *writers) forEach(fn func(*writer) error) error {
+	results := make([]error, len(ws.writers))
 	var wg sync.WaitGroup
-	for i, w := range c.writers {
-		wg.Go(func() { results[i] = do(w) })
+	for i, w := range ws.writers {
+		wg.Go(func() { results[i] = fn(w) })
 	}
 	wg.Wait()
 	return errors.Join(results...)
@@ -132,12 +132,12 @@ func (c *writers) each(do func(*writer) error) error {
 
 // A writer is a single client in a set of writers. It is not safe for concurrent use.
 type writer struct {
-	client        harness.Client
-	rng           *rand.Rand
-	accounts      []*harness.Account
-	acks          *[harness.OpCount]atomic.Int64
-	ignoreAnswers *atomic.Bool
-	stopped       error // why the work method returned, unless the cause was a violation
+	client          harness.Client
+	rng             *rand.Rand
+	ledgers         []*harness.KeyLedger
+	acks            *[harness.OpCount]atomic.Int64
+	ignoreResponses *atomic.Bool
+	stopReason      error // why the work method returned, unless the cause was a violation
 }
 
 // work runs operations in a loop. It returns nil when a request fails (usually because the daemon is dead) or ctx is
@@ -149,7 +149,7 @@ func (w *writer) work(ctx context.Context) error {
 			return err
 		}
 		if err != nil || ctx.Err() != nil {
-			w.stopped = err
+			w.stopReason = err
 			return nil
 		}
 	}
@@ -157,35 +157,35 @@ func (w *writer) work(ctx context.Context) error {
 
 // step does one operation on one key. It returns a violation, or the error that kept the request from being answered.
 func (w *writer) step(ctx context.Context) error {
-	a := w.accounts[w.rng.IntN(len(w.accounts))]
-	op := w.pick()
-	if !a.Certain() && (op == harness.OpIfMatch || op == harness.OpIfStale || op == harness.OpIfNoneMatch) {
+	ledger := w.ledgers[w.rng.IntN(len(w.ledgers))]
+	op := w.pickOp()
+	if !ledger.IsCertain() && (op == harness.OpIfMatch || op == harness.OpIfStale || op == harness.OpIfNoneMatch) {
 		op = harness.OpGet // the result of the condition cannot be known
 	}
 	switch op {
 	case harness.OpPutLarge:
-		return w.write(ctx, op, a, harness.LargeMin+w.rng.IntN(harness.LargeMax-harness.LargeMin), true)
+		return w.write(ctx, op, ledger, harness.LargeMin+w.rng.IntN(harness.LargeMax-harness.LargeMin), true)
 	case harness.OpDelete:
-		return w.delete(ctx, a)
+		return w.delete(ctx, ledger)
 	case harness.OpIfMatch:
-		if a.ETag == "" {
+		if ledger.ETag == "" {
 			return nil
 		}
-		return w.write(ctx, op, a, w.rng.IntN(harness.SmallMax), true, "If-Match", a.ETag)
+		return w.write(ctx, op, ledger, w.rng.IntN(harness.SmallMax), true, "If-Match", ledger.ETag)
 	case harness.OpIfStale:
-		return w.write(ctx, op, a, w.rng.IntN(harness.SmallMax), false, "If-Match", `"1-1"`)
+		return w.write(ctx, op, ledger, w.rng.IntN(harness.SmallMax), false, "If-Match", `"1-1"`)
 	case harness.OpIfNoneMatch:
-		return w.write(ctx, op, a, w.rng.IntN(harness.SmallMax), !a.Acked.Present, "If-None-Match", "*")
+		return w.write(ctx, op, ledger, w.rng.IntN(harness.SmallMax), !ledger.Acked.Present, "If-None-Match", "*")
 	case harness.OpGet:
-		return w.read(ctx, a)
+		return w.read(ctx, ledger)
 	}
-	return w.write(ctx, op, a, w.rng.IntN(harness.SmallMax), true)
+	return w.write(ctx, op, ledger, w.rng.IntN(harness.SmallMax), true)
 }
 
-func (w *writer) pick() int {
+func (w *writer) pickOp() int {
 	n := w.rng.IntN(100)
-	for op, share := range harness.Mix {
-		if n -= share; n < 0 {
+	for op, percent := range harness.Mix {
+		if n -= percent; n < 0 {
 			return op
 		}
 	}
@@ -193,71 +193,71 @@ func (w *writer) pick() int {
 }
 
 // read gets a key and checks it.
-func (w *writer) read(ctx context.Context, a *harness.Account) error {
-	got, err := w.client.Get(ctx, a.Key)
+func (w *writer) read(ctx context.Context, ledger *harness.KeyLedger) error {
+	got, err := w.client.Get(ctx, ledger.Key)
 	if err != nil {
 		return err
 	}
-	unsettled := !a.Certain() && got.Status == http.StatusServiceUnavailable && strings.Contains(string(got.Body), "after the node restarts")
-	if w.ignoreAnswers.Load() || unsettled { // this 503 is correct if a disk failure interrupted a write
+	unsettled := !ledger.IsCertain() && got.Status == http.StatusServiceUnavailable && strings.Contains(string(got.Body), "after the node restarts")
+	if w.ignoreResponses.Load() || unsettled { // this 503 is correct if a disk failure interrupted a write
 		return nil
 	}
 	w.acks[harness.OpGet].Add(1)
-	return a.Check(got)
+	return ledger.Check(got)
 }
 
 // write puts a new value. conditionMet says whether the precondition in header is expected to hold.
-func (w *writer) write(ctx context.Context, op int, a *harness.Account, size int, conditionMet bool, header ...string) error {
+func (w *writer) write(ctx context.Context, op int, ledger *harness.KeyLedger, size int, conditionMet bool, header ...string) error {
 	want := []int{http.StatusCreated, http.StatusOK}
 	switch {
 	case !conditionMet:
 		want = []int{http.StatusPreconditionFailed}
-	case a.Certain() && a.Acked.Present:
+	case ledger.IsCertain() && ledger.Acked.Present:
 		want = want[1:]
-	case a.Certain():
+	case ledger.IsCertain():
 		want = want[:1]
 	}
-	s := a.Next(true)
-	value := harness.MakeValue(a.Key, s.Seq, size)
-	got, err := w.client.Do(ctx, http.MethodPut, a.Key, bytes.NewReader(value), header...)
+	s := ledger.BeginWrite(true)
+	value := harness.MakeValue(ledger.Key, s.Seq, size)
+	got, err := w.client.Do(ctx, http.MethodPut, ledger.Key, bytes.NewReader(value), header...)
 	if err != nil {
 		return err
 	}
-	return w.conclude(op, a, got, want...)
+	return w.recordResponse(op, ledger, got, want...)
 }
 
-func (w *writer) delete(ctx context.Context, a *harness.Account) error {
-	a.Next(false)
-	got, err := w.client.Delete(ctx, a.Key)
+func (w *writer) delete(ctx context.Context, ledger *harness.KeyLedger) error {
+	ledger.BeginWrite(false)
+	got, err := w.client.Delete(ctx, ledger.Key)
 	if err != nil {
 		return err
 	}
-	return w.conclude(harness.OpDelete, a, got, http.StatusNoContent)
+	return w.recordResponse(harness.OpDelete, ledger, got, http.StatusNoContent)
 }
 
-// conclude checks the response to a write and records it in the key's account.
-func (w *writer) conclude(op int, a *harness.Account, got harness.Answer, want ...int) error {
-	a.Note("answer %d", got.Status)
-	if w.ignoreAnswers.Load() {
+// recordResponse checks the response to a write and records it in the key's account.
+func (w *writer) recordResponse(op int, ledger *harness.KeyLedger, got harness.Response, want ...int) error {
+	ledger.Note("answer %d", got.Status)
+	if w.ignoreResponses.Load() {
 		return nil
 	}
 	expected := slices.Contains(want, got.Status)
 	switch {
 	case expected && got.Status == http.StatusPreconditionFailed:
-		a.Refuse()
-		op = harness.OpNothing
+		ledger.RejectWrite()
+		op = harness.OpNoChange
 	case expected:
-		if op == harness.OpDelete && !a.Acked.Present {
-			op = harness.OpNothing
+		if op == harness.OpDelete && !ledger.Acked.Present {
+			op = harness.OpNoChange
 		}
-		a.Settle(got.ETag())
-	case got.Untouched():
-		a.Refuse()
-		return fmt.Errorf("write %.60q: %s", a.Key, got)
+		ledger.AckWrite(got.ETag())
+	case got.NothingChanged():
+		ledger.RejectWrite()
+		return fmt.Errorf("write %.60q: %s", ledger.Key, got)
 	case got.Status >= http.StatusInternalServerError: // outcome unknown
-		return fmt.Errorf("write %.60q: %s", a.Key, got)
+		return fmt.Errorf("write %.60q: %s", ledger.Key, got)
 	default:
-		return harness.Violation(fmt.Sprintf("write %d of key %.60q with previous state %s: %s, want %v", a.Tried, a.Key, a.Acked, got, want))
+		return harness.Violation(fmt.Sprintf("write %d of key %.60q with previous state %s: %s, want %v", ledger.Tried, ledger.Key, ledger.Acked, got, want))
 	}
 	w.acks[op].Add(1)
 	return nil

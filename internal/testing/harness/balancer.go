@@ -20,11 +20,11 @@ type Balancer struct {
 // upstream is the host:port of a node's API. Caddy's own files and its log go to dir. NewBalancer does not start Caddy.
 func NewBalancer(binary, caddyfile, dir string, port int, upstreams ...string) (*Balancer, error) {
 	if port == 0 {
-		found, err := freeport.Free(1, Host)
+		ports, err := freeport.Free(1, Host)
 		if err != nil {
 			return nil, err
 		}
-		port = found[0]
+		port = ports[0]
 	}
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return nil, err

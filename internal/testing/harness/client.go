@@ -14,8 +14,8 @@ import (
 	"time"
 )
 
-// RequestPatience is the timeout of one request; the daemon's own timeouts are shorter.
-const RequestPatience = 30 * time.Second
+// RequestTimeout is the timeout of one request; the daemon's own timeouts are shorter.
+const RequestTimeout = 30 * time.Second
 
 // A Client speaks HTTP to one daemon, or to the balancer. It is safe for use by many goroutines.
 type Client struct {
@@ -28,93 +28,93 @@ func NewClient(server Server, conns int) Client {
 	return Client{
 		HTTP: &http.Client{
 			Transport: &http.Transport{MaxIdleConnsPerHost: conns, MaxIdleConns: conns, DisableCompression: true},
-			Timeout:   RequestPatience,
+			Timeout:   RequestTimeout,
 		},
 		Host: server.Address(),
 	}
 }
 
-// An Answer is a response whose body was read to its end.
-type Answer struct {
+// A Response is a response whose body was read to its end.
+type Response struct {
 	Status int
 	Header http.Header
 	Body   []byte
 }
 
-func (a Answer) ETag() string { return a.Header.Get("ETag") }
+func (r Response) ETag() string { return r.Header.Get("ETag") }
 
 // String describes the answer for error messages.
-func (a Answer) String() string {
-	if a.Status < http.StatusBadRequest {
-		return fmt.Sprintf("%d (%d bytes)", a.Status, len(a.Body))
+func (r Response) String() string {
+	if r.Status < http.StatusBadRequest {
+		return fmt.Sprintf("%d (%d bytes)", r.Status, len(r.Body))
 	}
-	return fmt.Sprintf("%d %s", a.Status, a.Body)
+	return fmt.Sprintf("%d %s", r.Status, r.Body)
 }
 
 // Do sends one request for a key and reads the whole answer. Request headers are given as alternating names and values.
-func (c Client) Do(ctx context.Context, method, key string, body io.Reader, header ...string) (Answer, error) {
+func (c Client) Do(ctx context.Context, method, key string, body io.Reader, header ...string) (Response, error) {
 	return c.send(ctx, method, url.URL{Path: "/" + key}, body, header...)
 }
 
 // send is like [Client.Do], but accepts any path and query.
-func (c Client) send(ctx context.Context, method string, target url.URL, body io.Reader, header ...string) (Answer, error) {
+func (c Client) send(ctx context.Context, method string, target url.URL, body io.Reader, header ...string) (Response, error) {
 	target.Scheme, target.Host = "http", c.Host
 	req, err := http.NewRequestWithContext(ctx, method, target.String(), body)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	for i := 0; i < len(header); i += 2 {
 		req.Header.Set(header[i], header[i+1])
 	}
 	resp, err := c.HTTP.Do(req)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return Answer{}, err
+		return Response{}, err
 	}
-	return Answer{resp.StatusCode, resp.Header, b}, nil
+	return Response{resp.StatusCode, resp.Header, b}, nil
 }
 
-func (c Client) Get(ctx context.Context, key string) (Answer, error) {
+func (c Client) Get(ctx context.Context, key string) (Response, error) {
 	return c.Do(ctx, http.MethodGet, key, nil)
 }
 
 // GetEventual reads with eventual consistency, so a single replica may answer.
-func (c Client) GetEventual(ctx context.Context, key string) (Answer, error) {
+func (c Client) GetEventual(ctx context.Context, key string) (Response, error) {
 	return c.send(ctx, http.MethodGet, url.URL{Path: "/" + key, RawQuery: "consistency=eventual"}, nil)
 }
 
-func (c Client) Put(ctx context.Context, key, value string, header ...string) (Answer, error) {
+func (c Client) Put(ctx context.Context, key, value string, header ...string) (Response, error) {
 	return c.Do(ctx, http.MethodPut, key, strings.NewReader(value), header...)
 }
 
-func (c Client) Delete(ctx context.Context, key string, header ...string) (Answer, error) {
+func (c Client) Delete(ctx context.Context, key string, header ...string) (Response, error) {
 	return c.Do(ctx, http.MethodDelete, key, nil, header...)
 }
 
 // TraceID is the trace id that a response carries: the second field of the header traceresponse (W3C Trace Context).
-func (a Answer) TraceID() string {
-	fields := strings.Split(a.Header.Get("Traceresponse"), "-")
+func (r Response) TraceID() string {
+	fields := strings.Split(r.Header.Get("Traceresponse"), "-")
 	if len(fields) != 4 {
 		return ""
 	}
 	return fields[1]
 }
 
-// Untouched reports whether the answer to a failed write says that nothing was changed. Tests then verify that claim.
+// NothingChanged reports whether the answer to a failed write says that nothing was changed. Tests then verify that claim.
 // Untouched is false for an 'outcome unknown' answer, even if that answer quotes one replica's report that nothing was
 // changed.
-func (a Answer) Untouched() bool {
-	return bytes.Contains(a.Body, []byte("; nothing was ")) && !bytes.Contains(a.Body, []byte("outcome unknown"))
+func (r Response) NothingChanged() bool {
+	return bytes.Contains(r.Body, []byte("; nothing was ")) && !bytes.Contains(r.Body, []byte("outcome unknown"))
 }
 
 var digits = regexp.MustCompile("[0-9]+")
 
 // CauseOf describes why a request failed, so that failures can be counted by cause. It returns "" for a success.
-func CauseOf(got Answer, err error) string {
+func CauseOf(resp Response, err error) string {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "connection refused"
@@ -122,10 +122,10 @@ func CauseOf(got Answer, err error) string {
 		return "no answer in time"
 	case err != nil:
 		return "connection broken"
-	case got.Status < http.StatusInternalServerError && got.Status != http.StatusTooManyRequests:
+	case resp.Status < http.StatusInternalServerError && resp.Status != http.StatusTooManyRequests:
 		return ""
 	}
-	said, _, _ := strings.Cut(string(got.Body), ";")
-	said = digits.ReplaceAllString(strings.TrimPrefix(said, `{"error":"`), "#")
-	return fmt.Sprintf("%d %.100s", got.Status, said)
+	message, _, _ := strings.Cut(string(resp.Body), ";")
+	message = digits.ReplaceAllString(strings.TrimPrefix(message, `{"error":"`), "#")
+	return fmt.Sprintf("%d %.100s", resp.Status, message)
 }

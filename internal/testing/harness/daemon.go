@@ -95,7 +95,7 @@ func (d *Daemon) Start(ctx context.Context) error {
 // AwaitReady waits until the launched process is ready. If the process exits or ctx ends first, the error includes the
 // tail of the log.
 func (d *Daemon) AwaitReady(ctx context.Context) error {
-	ctx, cancel := d.whileItRuns(ctx)
+	ctx, cancel := d.cancelOnExit(ctx)
 	defer cancel()
 	if err := d.Ready(ctx); err != nil {
 		return fmt.Errorf("the daemon is not ready: %w (%w)\n%s", context.Cause(ctx), err, d.LogTail())
@@ -105,7 +105,7 @@ func (d *Daemon) AwaitReady(ctx context.Context) error {
 
 // Ready waits until /_ready returns 200, or ctx ends.
 func (d *Daemon) Ready(ctx context.Context) error {
-	return Await(ctx, func() error { return healthy(ctx, d.URL("_ready")) })
+	return Await(ctx, func() error { return checkHealth(ctx, d.URL("_ready")) })
 }
 
 // URL returns the daemon's URL for the given path. It does not escape the path.
@@ -117,11 +117,11 @@ func (d *Daemon) URL(path string) string {
 func (d *Daemon) Address() string { return net.JoinHostPort(d.Host, strconv.Itoa(d.Ports.API)) }
 
 const (
-	awaitLeast = 5 * time.Millisecond // the initial pause between two attempts
-	awaitMost  = 50 * time.Millisecond
-	// The pause is the elapsed time divided by awaitShare, within the limits above. So polling adds about 2 % to a
+	minPollInterval = 5 * time.Millisecond // the initial pause between two attempts
+	maxPollInterval = 50 * time.Millisecond
+	// The pause is the elapsed time divided by pollDivisor, within the limits above. So polling adds about 2 % to a
 	// measured duration.
-	awaitShare = 50
+	pollDivisor = 50
 )
 
 // Await calls try repeatedly until it returns nil or ctx ends. If ctx ends, Await returns the error of the last attempt
@@ -129,19 +129,19 @@ const (
 // because each attempt uses CPU time on the nodes.
 func Await(ctx context.Context, try func() error) error {
 	began := time.Now()
-	var last error
+	var lastErr error
 	for {
 		err := try()
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil {
-			last = err
+		if lastErr == nil || ctx.Err() == nil {
+			lastErr = err
 		}
 		select {
 		case <-ctx.Done():
-			return last
-		case <-time.After(min(max(time.Since(began)/awaitShare, awaitLeast), awaitMost)):
+			return lastErr
+		case <-time.After(min(max(time.Since(began)/pollDivisor, minPollInterval), maxPollInterval)):
 		}
 	}
 }
@@ -156,9 +156,9 @@ func FreePorts(hosts ...string) (Ports, error) {
 	if len(hosts) == 0 {
 		hosts = []string{Host}
 	}
-	found, err := freeport.Free(4, hosts...)
+	ports, err := freeport.Free(4, hosts...)
 	if err != nil {
 		return Ports{}, err
 	}
-	return Ports{found[0], found[1], found[2], found[3]}, nil
+	return Ports{ports[0], ports[1], ports[2], ports[3]}, nil
 }

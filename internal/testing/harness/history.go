@@ -30,7 +30,7 @@ const (
 	Refused        // 412: the condition did not hold
 	Failed         // the request is known to have had no effect
 	Unknown
-	Results // the number of results
+	NumResults // the number of results
 )
 
 func (r Result) String() string { return [...]string{"ok", "refused", "failed", "unknown"}[r] }
@@ -46,61 +46,61 @@ type Request struct {
 	Cause        string // why it failed, see CauseOf
 }
 
-// perKey is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome doubles
+// maxUnknownPerKey is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome doubles
 // the number of cases that porcupine, the linearizability checker, may have to try.
-const perKey = 10
+const maxUnknownPerKey = 10
 
-// A Historian records the requests and answers of all clients during one era. An era is a phase of a test that uses its
+// A Recorder records the requests and answers of all clients during one era. An era is a phase of a test that uses its
 // own keys. An era's history is checked as a whole.
-type Historian struct {
-	era      string
-	began    time.Time
-	patience time.Duration
-	doubts   []atomic.Int64
-	Clients  int
-	values   atomic.Uint64 // the number of value IDs assigned so far
+type Recorder struct {
+	era           string
+	began         time.Time
+	timeout       time.Duration
+	unknownCounts []atomic.Int64
+	Clients       int
+	lastValueID   atomic.Uint64 // the number of value IDs assigned so far
 
 	mu     sync.Mutex // guards the fields below
-	done   []porcupine.Operation
+	ops    []porcupine.Operation
 	Causes map[string]int // failed requests by cause
 }
 
-// NewHistorian starts an era with the given number of keys. The timeout applies to each request.
-func NewHistorian(era string, keys int, timeout time.Duration) *Historian {
-	return &Historian{era: era, began: time.Now(), patience: timeout, doubts: make([]atomic.Int64, keys), Causes: map[string]int{}}
+// NewRecorder starts an era with the given number of keys. The timeout applies to each request.
+func NewRecorder(era string, keys int, timeout time.Duration) *Recorder {
+	return &Recorder{era: era, began: time.Now(), timeout: timeout, unknownCounts: make([]atomic.Int64, keys), Causes: map[string]int{}}
 }
 
-// Judge returns an error if the history is not known to be linearizable. In that case it writes a visualization to dir.
+// CheckLinearizable returns an error if the history is not known to be linearizable. In that case it writes a visualization to dir.
 // All clients must have stopped.
-func (h *Historian) Judge(dir string) error {
-	all, _ := h.Operations()
-	return Judge(all, dir)
+func (rec *Recorder) CheckLinearizable(dir string) error {
+	ops, _ := rec.Operations()
+	return CheckLinearizable(ops, dir)
 }
 
 // Operations returns the history. Operations with an unknown outcome get an end time later than all other operations.
-func (h *Historian) Operations() (all []porcupine.Operation, unknown int) {
-	end := time.Since(h.began).Nanoseconds() + 1
-	for _, op := range h.done {
+func (rec *Recorder) Operations() (ops []porcupine.Operation, unknown int) {
+	end := time.Since(rec.began).Nanoseconds() + 1
+	for _, op := range rec.ops {
 		if op.Input.(history.Operation).Result == history.Unknown {
 			unknown++
 			op.Return = end
 		}
-		all = append(all, op)
+		ops = append(ops, op)
 	}
-	return all, unknown
+	return ops, unknown
 }
 
-// Witness returns a new client, for use by one goroutine. If onRequest is not nil, it is called after each request.
-func (h *Historian) Witness(server Server, rng *rand.Rand, onRequest func(Request)) *Witness {
-	h.Clients++
+// HistoryClient returns a new client, for use by one goroutine. If onRequest is not nil, it is called after each request.
+func (rec *Recorder) HistoryClient(server Server, rng *rand.Rand, onRequest func(Request)) *HistoryClient {
+	rec.Clients++
 	c := NewClient(server, 1)
-	c.HTTP.Timeout = h.patience
-	return &Witness{historian: h, client: c, id: h.Clients, rng: rng, onRequestDone: onRequest, seen: map[string]version{}}
+	c.HTTP.Timeout = rec.timeout
+	return &HistoryClient{recorder: rec, client: c, id: rec.Clients, rng: rng, onRequestDone: onRequest, seen: map[string]version{}}
 }
 
-// A Witness is a client whose requests and answers a Historian records.
-type Witness struct {
-	historian     *Historian
+// A HistoryClient is a client whose requests and answers a Historian records.
+type HistoryClient struct {
+	recorder      *Recorder
 	client        Client
 	id            int
 	rng           *rand.Rand
@@ -113,32 +113,32 @@ type version struct {
 	etag  string
 }
 
-// Work sends requests until ctx ends. Between requests it waits for a random time of up to maxPause, or up to
+// Run sends requests until ctx ends. Between requests it waits for a random time of up to maxPause, or up to
 // maxBackoff after a failure. These waits keep the history short enough for porcupine to check.
-func (w *Witness) Work(ctx context.Context, maxPause, maxBackoff time.Duration) {
+func (c *HistoryClient) Run(ctx context.Context, maxPause, maxBackoff time.Duration) {
 	for ctx.Err() == nil {
 		wait := maxPause
-		n := w.rng.IntN(len(w.historian.doubts))
-		if !w.do(context.WithoutCancel(ctx), operationKinds[w.rng.IntN(len(operationKinds))], n, w.historian.turn(n)) {
+		n := c.rng.IntN(len(c.recorder.unknownCounts))
+		if !c.do(context.WithoutCancel(ctx), operationKinds[c.rng.IntN(len(operationKinds))], n, c.recorder.generation(n)) {
 			wait = maxBackoff
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(UpTo(w.rng, wait)):
+		case <-time.After(RandomDuration(c.rng, wait)):
 		}
 	}
-	w.client.HTTP.CloseIdleConnections()
+	c.client.HTTP.CloseIdleConnections()
 }
 
 // ReadAll reads every key of the era. It repeats each read until the read succeeds or ctx ends.
-func (w *Witness) ReadAll(ctx context.Context) error {
-	defer w.client.HTTP.CloseIdleConnections()
-	h := w.historian
-	for n := range h.doubts {
-		for turn := range h.turn(n) + 1 {
+func (c *HistoryClient) ReadAll(ctx context.Context) error {
+	defer c.client.HTTP.CloseIdleConnections()
+	rec := c.recorder
+	for n := range rec.unknownCounts {
+		for generation := range rec.generation(n) + 1 {
 			err := Await(ctx, func() error {
-				if !w.do(ctx, history.Get, n, turn) {
-					return fmt.Errorf("cannot read key %s from server %s", h.key(n, turn), w.client.Host)
+				if !c.do(ctx, history.Get, n, generation) {
+					return fmt.Errorf("cannot read key %s from server %s", rec.key(n, generation), c.client.Host)
 				}
 				return nil
 			})
@@ -150,13 +150,19 @@ func (w *Witness) ReadAll(ctx context.Context) error {
 	return nil
 }
 
-// UpTo returns a random duration below d.
-func UpTo(rng *rand.Rand, d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
+// RandomDuration returns a random duration below d.
+func RandomDuration(rng *rand.Rand, d time.Duration) time.Duration {
+	return time.Duration(rng.Int64N(int64(d)))
+}
 
-// turn returns how many times the era's n-th key has been replaced by a fresh key.
-func (h *Historian) turn(n int) int { return int(h.doubts[n].Load() / perKey) }
+// generation returns how many times the era's n-th key has been replaced by a fresh key.
+func (rec *Recorder) generation(n int) int {
+	return int(rec.unknownCounts[n].Load() / maxUnknownPerKey)
+}
 
-func (h *Historian) key(n, turn int) string { return fmt.Sprintf("era/%s/%d/%d", h.era, n, turn) }
+func (rec *Recorder) key(n, generation int) string {
+	return fmt.Sprintf("era/%s/%d/%d", rec.era, n, generation)
+}
 
 // operationKinds lists the kinds of operations that a Witness draws from.
 var operationKinds = [...]history.Kind{history.Get, history.Put, history.Delete, history.PutIfMatch, history.PutIfAbsent}
@@ -168,11 +174,11 @@ func kindName(k history.Kind) string {
 
 // do sends one request and records it, unless it is known to have had no effect. It returns false if the request failed
 // or its outcome is unknown. An unmet condition does not count as a failure.
-func (w *Witness) do(ctx context.Context, kind history.Kind, n, turn int) bool {
-	h := w.historian
-	op := history.Operation{Key: h.key(n, turn), Kind: kind}
+func (c *HistoryClient) do(ctx context.Context, kind history.Kind, n, generation int) bool {
+	rec := c.recorder
+	op := history.Operation{Key: rec.key(n, generation), Kind: kind}
 	var header []string
-	switch last := w.seen[op.Key]; kind {
+	switch last := c.seen[op.Key]; kind {
 	case history.PutIfMatch:
 		if last.etag == "" {
 			return true
@@ -182,44 +188,44 @@ func (w *Witness) do(ctx context.Context, kind history.Kind, n, turn int) bool {
 		header = []string{"If-None-Match", "*"}
 	}
 	began := time.Now()
-	var got Answer
+	var resp Response
 	var err error
 	switch kind {
 	case history.Get:
-		got, err = w.client.Get(ctx, op.Key)
+		resp, err = c.client.Get(ctx, op.Key)
 	case history.Delete:
-		got, err = w.client.Delete(ctx, op.Key)
+		resp, err = c.client.Delete(ctx, op.Key)
 	default:
-		op.Value = h.values.Add(1)
-		got, err = w.client.Put(ctx, op.Key, strconv.FormatUint(op.Value, 10), header...)
+		op.Value = rec.lastValueID.Add(1)
+		resp, err = c.client.Put(ctx, op.Key, strconv.FormatUint(op.Value, 10), header...)
 	}
 	ended := time.Now()
-	happened := w.conclude(&op, got, err)
+	inHistory := c.recordResponse(&op, resp, err)
 	r := Request{
-		Kind: kindName(kind), Key: op.Key, Server: w.client.Host, What: op.String(), Began: began, Ended: ended, Result: resultOf(&op, happened), Cause: CauseOf(got, err),
+		Kind: kindName(kind), Key: op.Key, Server: c.client.Host, What: op.String(), Began: began, Ended: ended, Result: resultOf(&op, inHistory), Cause: CauseOf(resp, err),
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
+	rec.mu.Lock()
+	defer rec.mu.Unlock()
 	if r.Cause != "" {
-		h.Causes[r.Cause]++
+		rec.Causes[r.Cause]++
 	}
-	if happened {
-		h.done = append(h.done, porcupine.Operation{
-			ClientId: w.id, Input: op, Call: began.Sub(h.began).Nanoseconds(), Return: ended.Sub(h.began).Nanoseconds(),
+	if inHistory {
+		rec.ops = append(rec.ops, porcupine.Operation{
+			ClientId: c.id, Input: op, Call: began.Sub(rec.began).Nanoseconds(), Return: ended.Sub(rec.began).Nanoseconds(),
 		})
 	}
 	if r.Result == Unknown {
-		h.doubts[n].Add(1)
+		rec.unknownCounts[n].Add(1)
 	}
-	if w.onRequestDone != nil {
-		w.onRequestDone(r)
+	if c.onRequestDone != nil {
+		c.onRequestDone(r)
 	}
 	return r.Result == OK || r.Result == Refused
 }
 
-func resultOf(op *history.Operation, happened bool) Result {
+func resultOf(op *history.Operation, inHistory bool) Result {
 	switch {
-	case !happened:
+	case !inHistory:
 		return Failed
 	case op.Result == history.Refused:
 		return Refused
@@ -229,57 +235,57 @@ func resultOf(op *history.Operation, happened bool) Result {
 	return OK
 }
 
-// conclude records an answer in op. It returns false if op is not part of the history: a write that is known to have
+// recordResponse records an answer in op. It returns false if op is not part of the history: a write that is known to have
 // had no effect, or a read without an answer.
-func (w *Witness) conclude(op *history.Operation, got Answer, err error) (happened bool) {
+func (c *HistoryClient) recordResponse(op *history.Operation, resp Response, err error) (inHistory bool) {
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return false
-	case err != nil || got.Status >= http.StatusInternalServerError:
-		return op.Kind != history.Get && (err != nil || !got.Untouched())
-	case got.Status == http.StatusPreconditionFailed:
+	case err != nil || resp.Status >= http.StatusInternalServerError:
+		return op.Kind != history.Get && (err != nil || !resp.NothingChanged())
+	case resp.Status == http.StatusPreconditionFailed:
 		op.Result = history.Refused
 		return true
-	case got.Status >= http.StatusBadRequest && (op.Kind != history.Get || got.Status != http.StatusNotFound):
+	case resp.Status >= http.StatusBadRequest && (op.Kind != history.Get || resp.Status != http.StatusNotFound):
 		return false // 429: the operation was never started
 	}
 	op.Result = history.Done
-	op.Created = got.Status == http.StatusCreated // 200 does not prove that the key existed before
-	if op.Kind == history.Get && got.Status == http.StatusOK {
-		op.Got, err = strconv.ParseUint(string(got.Body), 10, 64)
+	op.Created = resp.Status == http.StatusCreated // 200 does not prove that the key existed before
+	if op.Kind == history.Get && resp.Status == http.StatusOK {
+		op.Got, err = strconv.ParseUint(string(resp.Body), 10, 64)
 		if err != nil {
 			op.Got = 1 << 63 // an ID that no client writes, so the check will fail
 		}
-		w.seen[op.Key] = version{op.Got, got.ETag()}
+		c.seen[op.Key] = version{op.Got, resp.ETag()}
 	}
 	if op.Kind.Puts() {
-		w.seen[op.Key] = version{op.Value, got.ETag()}
+		c.seen[op.Key] = version{op.Value, resp.ETag()}
 	}
 	return true
 }
 
 const (
-	judgePatience   = 2 * time.Minute // porcupine either finishes in seconds or practically never
-	picturePatience = 20 * time.Second
+	checkTimeout     = 2 * time.Minute // porcupine either finishes in seconds or practically never
+	visualizeTimeout = 20 * time.Second
 )
 
-// Judge returns an error if a history is not known to be linearizable. In that case it writes a visualization to dir.
-func Judge(all []porcupine.Operation, dir string) error {
-	err := history.Judge(all, judgePatience)
+// CheckLinearizable returns an error if a history is not known to be linearizable. In that case it writes a visualization to dir.
+func CheckLinearizable(ops []porcupine.Operation, dir string) error {
+	err := history.Judge(ops, checkTimeout)
 	if err == nil {
 		return nil
 	}
-	picture, ferr := os.CreateTemp(dir, "history-*.html")
+	file, ferr := os.CreateTemp(dir, "history-*.html")
 	if ferr == nil {
-		ferr = picture.Close()
+		ferr = file.Close()
 	}
 	if ferr == nil {
-		ferr = history.Draw(all, picturePatience, picture.Name())
+		ferr = history.Draw(ops, visualizeTimeout, file.Name())
 	}
 	if ferr != nil {
 		return fmt.Errorf("%w; cannot write the visualization: %w", err, ferr)
 	}
-	return fmt.Errorf("%w; see %s", err, picture.Name())
+	return fmt.Errorf("%w; see %s", err, file.Name())
 }
 
 // The kinds of operations in a writer's workload. Mix gives their proportions.
@@ -291,9 +297,9 @@ const (
 	OpIfStale     // with an old version: must be refused
 	OpIfNoneMatch // '*': succeeds if the key does not exist
 	OpGet
-	// OpNothing is not part of Mix. In statistics, it stands for writes that changed nothing, because their condition
+	// OpNoChange is not part of Mix. In statistics, it stands for writes that changed nothing, because their condition
 	// did not hold or there was nothing to delete.
-	OpNothing
+	OpNoChange
 	OpCount
 )
 

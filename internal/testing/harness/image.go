@@ -22,8 +22,8 @@ type Image struct {
 	Dir  string // where it is mounted
 }
 
-// Make creates a sparse file with an empty file system of the given size, and the folder to mount it on.
-func (i Image) Make(bytes int64) error {
+// Create creates a sparse file with an empty file system of the given size, and the folder to mount it on.
+func (i Image) Create(size int64) error {
 	if err := os.MkdirAll(i.Dir, 0o700); err != nil {
 		return err
 	}
@@ -32,7 +32,7 @@ func (i Image) Make(bytes int64) error {
 		return err
 	}
 	defer f.Close()
-	if err := f.Truncate(bytes); err != nil {
+	if err := f.Truncate(size); err != nil {
 		return err
 	}
 	return RunTool("mkfs.ext4", "-q", "-F", i.File)
@@ -49,8 +49,8 @@ func (i Image) Unmount() error {
 	return nil
 }
 
-// Cut stops the file system at once, as a power cut does.
-func (i Image) Cut() error {
+// CutPower stops the file system at once, as a power cut does.
+func (i Image) CutPower() error {
 	f, err := os.Open(i.Dir)
 	if err != nil {
 		return err

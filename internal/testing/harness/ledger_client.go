@@ -17,42 +17,42 @@ import (
 // client's own writes (one Account per key). The client's methods are not safe for concurrent use, except Keys.
 type LedgerClient struct {
 	clients       []Client // used round-robin
-	accounts      []*Account
+	ledgers       []*KeyLedger
 	prefix        string
 	keyLimit      int
 	rng           *rand.Rand
 	onRequestDone func(Request)
-	keys          atomic.Int64
+	keyCount      atomic.Int64
 }
 
 // NewLedgerClient returns a client whose keys begin with the given prefix. The client writes at most maxKeys keys. The
 // timeout applies to each request, and onRequest is called after each request.
 func NewLedgerClient(servers []Server, prefix string, maxKeys int, timeout time.Duration, rng *rand.Rand, onRequest func(Request)) *LedgerClient {
-	k := &LedgerClient{prefix: prefix, keyLimit: maxKeys, rng: rng, onRequestDone: onRequest}
+	lc := &LedgerClient{prefix: prefix, keyLimit: maxKeys, rng: rng, onRequestDone: onRequest}
 	for _, s := range servers {
 		c := NewClient(s, 1)
 		c.HTTP.Timeout = timeout
-		k.clients = append(k.clients, c)
+		lc.clients = append(lc.clients, c)
 	}
-	return k
+	return lc
 }
 
 // Keys returns how many keys the client has written.
-func (k *LedgerClient) Keys() int { return int(k.keys.Load()) }
+func (lc *LedgerClient) Keys() int { return int(lc.keyCount.Load()) }
 
 // These are the percentages of steps that read, write or delete an existing key. The other steps write a new key.
 const (
-	ledgerReads   = 35
-	ledgerAnew    = 10
-	ledgerDeletes = 10
+	ledgerReadPercent      = 35
+	ledgerOverwritePercent = 10
+	ledgerDeletePercent    = 10
 )
 
-// Work sends requests until ctx ends or an answer violates a guarantee of the product. Between requests it waits for a
+// Run sends requests until ctx ends or an answer violates a guarantee of the product. Between requests it waits for a
 // random time of up to maxPause, or up to maxBackoff after a failure.
-func (k *LedgerClient) Work(ctx context.Context, maxPause, maxBackoff time.Duration) error {
+func (lc *LedgerClient) Run(ctx context.Context, maxPause, maxBackoff time.Duration) error {
 	for n := 0; ctx.Err() == nil; n++ {
 		wait := maxPause
-		if err := k.step(context.WithoutCancel(ctx), k.clients[n%len(k.clients)]); err != nil {
+		if err := lc.step(context.WithoutCancel(ctx), lc.clients[n%len(lc.clients)]); err != nil {
 			if v := Violation(""); errors.As(err, &v) {
 				return err
 			}
@@ -60,108 +60,108 @@ func (k *LedgerClient) Work(ctx context.Context, maxPause, maxBackoff time.Durat
 		}
 		select {
 		case <-ctx.Done():
-		case <-time.After(UpTo(k.rng, wait)):
+		case <-time.After(RandomDuration(lc.rng, wait)):
 		}
 	}
 	return nil
 }
 
-func (k *LedgerClient) step(ctx context.Context, c Client) error {
-	what := k.rng.IntN(100)
-	if what >= ledgerReads+ledgerAnew+ledgerDeletes && len(k.accounts) < k.keyLimit || len(k.accounts) == 0 {
-		a := &Account{Key: fmt.Sprintf("%s%d", k.prefix, len(k.accounts))}
-		k.accounts = append(k.accounts, a)
-		k.keys.Store(int64(len(k.accounts)))
-		return k.put(ctx, c, a)
+func (lc *LedgerClient) step(ctx context.Context, c Client) error {
+	roll := lc.rng.IntN(100)
+	if roll >= ledgerReadPercent+ledgerOverwritePercent+ledgerDeletePercent && len(lc.ledgers) < lc.keyLimit || len(lc.ledgers) == 0 {
+		ledger := &KeyLedger{Key: fmt.Sprintf("%s%d", lc.prefix, len(lc.ledgers))}
+		lc.ledgers = append(lc.ledgers, ledger)
+		lc.keyCount.Store(int64(len(lc.ledgers)))
+		return lc.put(ctx, c, ledger)
 	}
-	a := k.accounts[k.rng.IntN(len(k.accounts))]
+	ledger := lc.ledgers[lc.rng.IntN(len(lc.ledgers))]
 	switch {
-	case what < ledgerReads || what >= ledgerReads+ledgerAnew+ledgerDeletes || !a.Certain():
-		return k.read(ctx, c, a)
-	case what < ledgerReads+ledgerAnew:
-		return k.put(ctx, c, a)
+	case roll < ledgerReadPercent || roll >= ledgerReadPercent+ledgerOverwritePercent+ledgerDeletePercent || !ledger.IsCertain():
+		return lc.read(ctx, c, ledger)
+	case roll < ledgerReadPercent+ledgerOverwritePercent:
+		return lc.put(ctx, c, ledger)
 	}
-	a.Next(false)
+	ledger.BeginWrite(false)
 	began := time.Now()
-	got, err := c.Delete(ctx, a.Key)
-	return k.conclude(c, "delete", began, a, got, err)
+	resp, err := c.Delete(ctx, ledger.Key)
+	return lc.recordResponse(c, "delete", began, ledger, resp, err)
 }
 
-func (k *LedgerClient) put(ctx context.Context, c Client, a *Account) error {
-	size := k.rng.IntN(SmallMax)
-	if k.rng.IntN(100) < Mix[OpPutLarge] {
-		size = LargeMin + k.rng.IntN(LargeMax-LargeMin)
+func (lc *LedgerClient) put(ctx context.Context, c Client, ledger *KeyLedger) error {
+	size := lc.rng.IntN(SmallMax)
+	if lc.rng.IntN(100) < Mix[OpPutLarge] {
+		size = LargeMin + lc.rng.IntN(LargeMax-LargeMin)
 	}
-	s := a.Next(true)
+	s := ledger.BeginWrite(true)
 	began := time.Now()
-	got, err := c.Do(ctx, http.MethodPut, a.Key, bytes.NewReader(MakeValue(a.Key, s.Seq, size)))
-	return k.conclude(c, "put", began, a, got, err)
+	resp, err := c.Do(ctx, http.MethodPut, ledger.Key, bytes.NewReader(MakeValue(ledger.Key, s.Seq, size)))
+	return lc.recordResponse(c, "put", began, ledger, resp, err)
 }
 
-// conclude records the answer to a write in the ledger.
-func (k *LedgerClient) conclude(c Client, kind string, began time.Time, a *Account, got Answer, err error) error {
-	r := Request{Kind: kind, Key: a.Key, Server: c.Host, Began: began, Ended: time.Now(), Cause: CauseOf(got, err)}
+// recordResponse records the answer to a write in the ledger.
+func (lc *LedgerClient) recordResponse(c Client, kind string, began time.Time, ledger *KeyLedger, resp Response, err error) error {
+	r := Request{Kind: kind, Key: ledger.Key, Server: c.Host, Began: began, Ended: time.Now(), Cause: CauseOf(resp, err)}
 	switch {
 	case errors.Is(err, syscall.ECONNREFUSED):
-		a.Refuse()
+		ledger.RejectWrite()
 		r.Result = Failed
 	case err != nil:
-		a.Note("%v", err)
+		ledger.Note("%v", err)
 		r.Result = Unknown
-	case got.Status < http.StatusMultipleChoices:
-		a.Settle(got.ETag())
-	case got.Untouched() || got.Status < http.StatusInternalServerError:
-		err = fmt.Errorf("write %.60q: %s", a.Key, got)
-		a.Refuse()
+	case resp.Status < http.StatusMultipleChoices:
+		ledger.AckWrite(resp.ETag())
+	case resp.NothingChanged() || resp.Status < http.StatusInternalServerError:
+		err = fmt.Errorf("write %.60q: %s", ledger.Key, resp)
+		ledger.RejectWrite()
 		r.Result = Failed
 	default:
-		err = fmt.Errorf("write %.60q: %s", a.Key, got)
-		a.Note("answer %d", got.Status)
+		err = fmt.Errorf("write %.60q: %s", ledger.Key, resp)
+		ledger.Note("answer %d", resp.Status)
 		r.Result = Unknown
 	}
-	k.onRequestDone(r)
+	lc.onRequestDone(r)
 	return err
 }
 
-func (k *LedgerClient) read(ctx context.Context, c Client, a *Account) error {
+func (lc *LedgerClient) read(ctx context.Context, c Client, ledger *KeyLedger) error {
 	began := time.Now()
-	got, err := c.Get(ctx, a.Key)
-	r := Request{Kind: "get", Key: a.Key, Server: c.Host, Began: began, Ended: time.Now(), Cause: CauseOf(got, err)}
+	resp, err := c.Get(ctx, ledger.Key)
+	r := Request{Kind: "get", Key: ledger.Key, Server: c.Host, Began: began, Ended: time.Now(), Cause: CauseOf(resp, err)}
 	if err == nil {
-		err = a.Check(got)
+		err = ledger.Check(resp)
 	}
 	if v := Violation(""); err != nil && !errors.As(err, &v) {
 		r.Result = Failed
 	}
-	k.onRequestDone(r)
+	lc.onRequestDone(r)
 	return err
 }
 
 // Audit reads every key from s and checks the answers against the ledger. It repeats each read until there is an
 // answer, or ctx ends.
-func (k *LedgerClient) Audit(ctx context.Context, s Server) error {
+func (lc *LedgerClient) Audit(ctx context.Context, s Server) error {
 	c := NewClient(s, 1)
 	defer c.HTTP.CloseIdleConnections()
-	var broken []error
-	for _, a := range k.accounts {
+	var errs []error
+	for _, ledger := range lc.ledgers {
 		var v Violation
 		err := Await(ctx, func() error {
-			got, err := c.Get(ctx, a.Key)
+			resp, err := c.Get(ctx, ledger.Key)
 			if err == nil {
-				err = a.Check(got)
+				err = ledger.Check(resp)
 			}
 			if errors.As(err, &v) {
-				broken = append(broken, fmt.Errorf("at %s: %w", s.Address(), err))
+				errs = append(errs, fmt.Errorf("at %s: %w", s.Address(), err))
 				return nil
 			}
 			return err
 		})
 		if err != nil {
-			broken = append(broken, fmt.Errorf("at %s: %w", s.Address(), err))
+			errs = append(errs, fmt.Errorf("at %s: %w", s.Address(), err))
 		}
 		if ctx.Err() != nil {
 			break
 		}
 	}
-	return errors.Join(broken...)
+	return errors.Join(errs...)
 }

@@ -11,14 +11,14 @@ import (
 // accept every valid one. An open write is a write whose outcome is unknown.
 func TestLedgerDetectsWrongAnswers(t *testing.T) {
 	const key = "k"
-	found := func(seq uint64) Answer { return Answer{Status: http.StatusOK, Body: MakeValue(key, seq, 100)} }
-	absent := Answer{Status: http.StatusNotFound}
+	found := func(seq uint64) Response { return Response{Status: http.StatusOK, Body: MakeValue(key, seq, 100)} }
+	absent := Response{Status: http.StatusNotFound}
 	put, remove := state{2, true}, state{2, false}
 	for _, tc := range []struct {
 		name  string
 		acked state
 		open  []state
-		got   Answer
+		got   Response
 		want  string // text of the violation; "" if there is none
 	}{
 		{"the acknowledged value", put, nil, found(2), ""},
@@ -38,31 +38,31 @@ func TestLedgerDetectsWrongAnswers(t *testing.T) {
 		{"a value that was never written", put, nil, found(9), "no client wrote"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			a := &Account{Key: key, Tried: 4, Acked: tc.acked, open: tc.open}
-			verdict(t, a.Check(tc.got), tc.want)
+			ledger := &KeyLedger{Key: key, Tried: 4, Acked: tc.acked, openWrites: tc.open}
+			checkViolation(t, ledger.Check(tc.got), tc.want)
 		})
 	}
 }
 
 func TestLedgerDetectsTornValues(t *testing.T) {
-	whole := MakeValue("k", 7, 1000)
-	flipped := append([]byte{}, whole...)
+	intact := MakeValue("k", 7, 1000)
+	flipped := append([]byte{}, intact...)
 	flipped[len(flipped)/2] ^= 1
 	for _, tc := range []struct {
 		name  string
 		value []byte
 		want  string
 	}{
-		{"whole", whole, ""},
-		{"cut short", whole[:len(whole)-1], "torn"},
+		{"whole", intact, ""},
+		{"cut short", intact[:len(intact)-1], "torn"},
 		{"one bit flipped", flipped, "torn"},
 		{"empty", nil, "not written to this key"},
-		{"zeros", make([]byte, len(whole)), "not written to this key"},
+		{"zeros", make([]byte, len(intact)), "not written to this key"},
 		{"another key's value", MakeValue("other", 7, 1000), "not written to this key"},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			seq, err := readValue("k", tc.value)
-			verdict(t, err, tc.want)
+			checkViolation(t, err, tc.want)
 			if err == nil && seq != 7 {
 				t.Errorf("sequence %d, want 7", seq)
 			}
@@ -70,8 +70,8 @@ func TestLedgerDetectsTornValues(t *testing.T) {
 	}
 }
 
-// verdict checks that err is a Violation whose text contains want. If want is empty, err must be nil.
-func verdict(t *testing.T, err error, want string) {
+// checkViolation checks that err is a Violation whose text contains want. If want is empty, err must be nil.
+func checkViolation(t *testing.T, err error, want string) {
 	t.Helper()
 	v := Violation("")
 	switch {

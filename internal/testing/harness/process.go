@@ -50,8 +50,8 @@ func (p *Process) launch(args []string) error {
 	return nil
 }
 
-// whileItRuns returns a context that also ends when the launched process does.
-func (p *Process) whileItRuns(ctx context.Context) (context.Context, context.CancelFunc) {
+// cancelOnExit returns a context that also ends when the launched process does.
+func (p *Process) cancelOnExit(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	ended := p.ended
 	go func() {
@@ -151,10 +151,10 @@ func (p *Process) Freeze(ctx context.Context) error {
 }
 
 // Memory returns the current and the peak resident set size of the running process, in bytes.
-func (p *Process) Memory() (now, peak int64, err error) { return MemoryOf(p.PID()) }
+func (p *Process) Memory() (current, peak int64, err error) { return MemoryOf(p.PID()) }
 
 // MemoryOf is like [Process.Memory], but takes a process ID.
-func MemoryOf(pid int) (now, peak int64, err error) {
+func MemoryOf(pid int) (current, peak int64, err error) {
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return 0, 0, err
@@ -164,12 +164,12 @@ func MemoryOf(pid int) (now, peak int64, err error) {
 		kib, _ := strconv.ParseInt(strings.TrimSuffix(strings.TrimSpace(rest), " kB"), 10, 64)
 		switch name {
 		case "VmRSS":
-			now = kib << 10
+			current = kib << 10
 		case "VmHWM":
 			peak = kib << 10
 		}
 	}
-	return now, peak, nil
+	return current, peak, nil
 }
 
 // Log is what the program has printed in all its runs.
@@ -192,26 +192,26 @@ func (p *Process) LogTail() string {
 	return log
 }
 
-// A Tracer runs strace to inject errors into another process.
-type Tracer struct{ cmd *exec.Cmd }
+// A SyscallInjector runs strace to inject errors into another process.
+type SyscallInjector struct{ cmd *exec.Cmd }
 
 // FailSyncs attaches strace to a process. The second argument is a comma-separated list of system calls. In each
 // thread, the first use of such a call fails with EIO, and later calls are not affected.
-func FailSyncs(pid int, calls string) (*Tracer, error) {
+func FailSyncs(pid int, calls string) (*SyscallInjector, error) {
 	cmd := exec.Command("strace", "-f", "-e", "trace="+calls, "-e", "inject="+calls+":error=EIO:when=1", "-qq", "-o", "/dev/null", "-p", strconv.Itoa(pid))
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGTERM}
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	return &Tracer{cmd}, nil
+	return &SyscallInjector{cmd}, nil
 }
 
 // Detach stops strace and leaves the traced process running. It is safe to call more than once.
-func (tr *Tracer) Detach() {
-	if tr.cmd == nil {
+func (inj *SyscallInjector) Detach() {
+	if inj.cmd == nil {
 		return
 	}
-	_ = tr.cmd.Process.Signal(syscall.SIGTERM) // strace may have ended with the traced process
-	_ = tr.cmd.Wait()                          // always returns an error, because the signal ends strace
-	tr.cmd = nil
+	_ = inj.cmd.Process.Signal(syscall.SIGTERM) // strace may have ended with the traced process
+	_ = inj.cmd.Wait()                          // always returns an error, because the signal ends strace
+	inj.cmd = nil
 }

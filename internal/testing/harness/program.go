@@ -20,24 +20,24 @@ func (p *Program) Start(ctx context.Context) error {
 	if err := p.launch(p.Args); err != nil {
 		return err
 	}
-	ctx, cancel := p.whileItRuns(ctx)
+	ctx, cancel := p.cancelOnExit(ctx)
 	defer cancel()
-	if err := Await(ctx, func() error { return healthy(ctx, p.Healthy) }); err != nil {
+	if err := Await(ctx, func() error { return checkHealth(ctx, p.Healthy) }); err != nil {
 		return fmt.Errorf("%s is not serving: %w (%w)\n%s", p.Args[0], context.Cause(ctx), err, p.LogTail())
 	}
 	return nil
 }
 
-// probes is the client for health checks. It does not check certificates, as it only asks whether a server is up.
-var probes = http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
+// probeClient is the client for health checks. It does not check certificates, as it only asks whether a server is up.
+var probeClient = http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}}
 
-// healthy returns nil if a GET request for url is answered with 200.
-func healthy(ctx context.Context, url string) error {
+// checkHealth returns nil if a GET request for url is answered with 200.
+func checkHealth(ctx context.Context, url string) error {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return err
 	}
-	resp, err := probes.Do(req)
+	resp, err := probeClient.Do(req)
 	if err != nil {
 		return err
 	}

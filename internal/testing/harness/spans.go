@@ -10,7 +10,7 @@ import (
 )
 
 // ReceiveSpans returns an OTLP/HTTP collector that passes the spans of each request to the callback.
-func ReceiveSpans(received func([]*otlp.Span)) http.HandlerFunc {
+func ReceiveSpans(onSpans func([]*otlp.Span)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		b, err := io.ReadAll(r.Body)
 		var batch collector.ExportTraceServiceRequest
@@ -27,7 +27,7 @@ func ReceiveSpans(received func([]*otlp.Span)) http.HandlerFunc {
 				spans = append(spans, scope.GetSpans()...)
 			}
 		}
-		received(spans)
+		onSpans(spans)
 		w.Header().Set("Content-Type", "application/x-protobuf")
 	}
 }

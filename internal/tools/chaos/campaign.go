@@ -168,7 +168,7 @@ func (c *campaign) requestRecorder(hot, unaffected bool) func(harness.Request) {
 // An era is the record of what the clients of one step did. Each era has its own keys.
 type era struct {
 	number  int
-	history *harness.Historian
+	history *harness.Recorder
 	seen    []clientRequest
 }
 
@@ -176,13 +176,13 @@ type era struct {
 func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 	c.print("step %d: %v", n, s)
 	c.seen = nil
-	history := harness.NewHistorian(strconv.Itoa(n), eraKeys, clientPatience)
+	history := harness.NewRecorder(strconv.Itoa(n), eraKeys, clientPatience)
 	working, stop := context.WithCancel(ctx)
 	var clients sync.WaitGroup
 	addClients := func(server harness.Server, count int, unaffected bool) {
 		for range count {
-			w := history.Witness(server, c.rng(n, 1), c.requestRecorder(true, unaffected))
-			clients.Go(func() { w.Work(working, clientPause, clientRest) })
+			w := history.HistoryClient(server, c.rng(n, 1), c.requestRecorder(true, unaffected))
+			clients.Go(func() { w.Run(working, clientPause, clientRest) })
 		}
 	}
 	addClients(c.balancer, balanced, s.balanced())
@@ -190,7 +190,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 		addClients(m, direct, s.unaffected(i))
 	}
 	for _, k := range c.ledgers {
-		clients.Go(func() { c.reportBroken(k.Work(working, ledgerPause, clientRest)) })
+		clients.Go(func() { c.reportBroken(k.Run(working, ledgerPause, clientRest)) })
 	}
 	struck, healed, recovered, err := c.runFaults(ctx, s)
 	stop()
@@ -221,7 +221,7 @@ func (c *campaign) runStep(ctx context.Context, n int, s step) error {
 
 // judge checks that an era's history, including later reads of its keys, is linearizable.
 func (c *campaign) judge(e era) {
-	if err := e.history.Judge(c.dir); err != nil {
+	if err := e.history.CheckLinearizable(c.dir); err != nil {
 		c.reportBroken(fmt.Errorf("step %d: %w; list of requests: %s", e.number, err, c.list(e.number, e.seen)))
 	}
 }
@@ -249,7 +249,7 @@ func (c *campaign) list(n int, seen []clientRequest) string {
 func (c *campaign) readEra(ctx context.Context, e era) error {
 	for _, m := range c.members {
 		within, cancel := context.WithTimeout(ctx, readWithin)
-		err := e.history.Witness(m, c.rng(e.number, 2), c.requestRecorder(false, true)).ReadAll(within)
+		err := e.history.HistoryClient(m, c.rng(e.number, 2), c.requestRecorder(false, true)).ReadAll(within)
 		cancel()
 		if err != nil {
 			return violationf("could not read the hot keys after the cluster had recovered: %w", err)

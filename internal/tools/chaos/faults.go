@@ -27,7 +27,7 @@ const (
 type targets struct {
 	members  []*member
 	balancer *harness.Balancer
-	tracers  map[int]*harness.Tracer // the strace processes that make syncs fail, by node index
+	tracers  map[int]*harness.SyscallInjector // the strace processes that make syncs fail, by node index
 	damage   *damageLog
 	journal  journalDamage
 	log      func(format string, args ...any) // reports a fault's random details and its outcome

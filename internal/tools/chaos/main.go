@@ -149,7 +149,7 @@ func (o options) inside(ctx context.Context, out io.Writer) error {
 	}
 	steps := newSchedule(o.seed, o.nodes, o.only, o.part)
 	c := &campaign{
-		targets: targets{members: members, balancer: balancer, tracers: map[int]*harness.Tracer{}, damage: newDamageLog()},
+		targets: targets{members: members, balancer: balancer, tracers: map[int]*harness.SyscallInjector{}, damage: newDamageLog()},
 		dir:     o.dir, out: out, seed: o.seed, report: newReport(o.seed, o.nodes),
 	}
 	c.log = c.print

@@ -45,7 +45,7 @@ func newMembers(binary, dir string, n int) ([]*member, error) {
 			Daemon: d, number: i, clock: filepath.Join(dir, name+".clock"),
 			disk: harness.Image{File: filepath.Join(dir, name+".ext4"), Dir: filepath.Join(dir, name)},
 		}
-		if err := errors.Join(m.disk.Make(imageBytes), m.disk.Mount(), m.skew(0)); err != nil {
+		if err := errors.Join(m.disk.Create(imageBytes), m.disk.Mount(), m.skew(0)); err != nil {
 			return nil, err
 		}
 		d.DataPath = filepath.Join(m.disk.Dir, "data")
@@ -100,7 +100,7 @@ func (m *member) cutPower(ctx context.Context) error {
 	if err := m.Freeze(ctx); err != nil {
 		return fmt.Errorf("freeze %s: %w", m, err)
 	}
-	if err := m.disk.Cut(); err != nil {
+	if err := m.disk.CutPower(); err != nil {
 		return err
 	}
 	m.Kill()

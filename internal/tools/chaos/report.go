@@ -68,22 +68,22 @@ type report struct {
 	seed     uint64
 	nodes    int
 	lasted   time.Duration
-	requests map[string]*[harness.Results]int // by kind
-	causes   map[string]int                   // failed requests by cause
-	faults   map[string]*tally                // by name of the fault
-	notes    []string                         // results of the final checks
-	broken   []error                          // guarantees that the product violated
+	requests map[string]*[harness.NumResults]int // by kind
+	causes   map[string]int                      // failed requests by cause
+	faults   map[string]*tally                   // by name of the fault
+	notes    []string                            // results of the final checks
+	broken   []error                             // guarantees that the product violated
 }
 
 func newReport(seed uint64, nodes int) *report {
-	return &report{seed: seed, nodes: nodes, requests: map[string]*[harness.Results]int{}, causes: map[string]int{}, faults: map[string]*tally{}}
+	return &report{seed: seed, nodes: nodes, requests: map[string]*[harness.NumResults]int{}, causes: map[string]int{}, faults: map[string]*tally{}}
 }
 
 // count adds a request.
 func (r *report) count(q harness.Request) {
 	row := r.requests[q.Kind]
 	if row == nil {
-		row = &[harness.Results]int{}
+		row = &[harness.NumResults]int{}
 		r.requests[q.Kind] = row
 	}
 	row[q.Result]++
@@ -103,7 +103,7 @@ func (r *report) addStep(s step, during, after, recovery time.Duration) {
 	t.during, t.after, t.recovery = max(t.during, during), max(t.after, after), max(t.recovery, recovery)
 }
 
-func (r *report) total() (all [harness.Results]int, requests int) {
+func (r *report) total() (all [harness.NumResults]int, requests int) {
 	for _, row := range r.requests {
 		for i, n := range row {
 			all[i] += n
@@ -118,7 +118,7 @@ func (r *report) write(w io.Writer) {
 	all, requests := r.total()
 	fmt.Fprintf(w, "## Chaos: %d nodes, seed %d, %v\n\n", r.nodes, r.seed, r.lasted.Round(time.Second))
 	fmt.Fprint(w, "| operation | succeeded | precondition failed | failed without effect | outcome unknown |\n| --- | ---: | ---: | ---: | ---: |\n")
-	row := func(name string, n [harness.Results]int) {
+	row := func(name string, n [harness.NumResults]int) {
 		fmt.Fprintf(w, "| %s | %d | %d | %d | %d |\n", name, n[harness.OK], n[harness.Refused], n[harness.Failed], n[harness.Unknown])
 	}
 	for _, kind := range slices.Sorted(maps.Keys(r.requests)) {

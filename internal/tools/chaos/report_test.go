@@ -52,7 +52,7 @@ func TestLongestPause(t *testing.T) {
 func TestReport(t *testing.T) {
 	r := newReport(42, 5)
 	r.lasted = 180 * time.Second
-	for result := range harness.Results {
+	for result := range harness.NumResults {
 		r.count(harness.Request{Kind: "put", Result: result})
 	}
 	r.count(harness.Request{Kind: "get", Result: harness.Failed, Cause: "connection refused"})
