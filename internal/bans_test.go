@@ -15,8 +15,8 @@ import (
 
 // A ban is something that some files must not contain.
 type ban struct {
-	where func(file string) bool // selects the files, by slash-separated path from the module root
-	found func(n ast.Node, imports map[string]string) string
+	appliesTo func(file string) bool // selects the files, by slash-separated path from the module root
+	check     func(n ast.Node, imports map[string]string) string
 }
 
 // bans returns the rules that import lists alone cannot express. The pure packages (key, ring and register) must not
@@ -27,35 +27,35 @@ func bans() []ban {
 		return !strings.HasSuffix(file, "_test.go") && slices.Contains([]string{"internal/key", "internal/ring", "internal/register"}, dir)
 	}
 	return []ban{
-		{pure, imported("os", "net", "log", "github.com/", "go.opentelemetry.io/")},
-		{pure, called("time", "Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker")},
-		{pure, randomGlobal},
+		{pure, findImports("os", "net", "log", "github.com/", "go.opentelemetry.io/")},
+		{pure, findCalls("time", "Now", "Since", "Until", "Sleep", "After", "AfterFunc", "Tick", "NewTimer", "NewTicker")},
+		{pure, findGlobalRand},
 		{pure, func(n ast.Node, _ map[string]string) string {
-			if _, starts := n.(*ast.GoStmt); starts {
+			if _, ok := n.(*ast.GoStmt); ok {
 				return "a goroutine"
 			}
 			return ""
 		}},
 		{func(file string) bool {
-			return !program(file) && !strings.HasSuffix(file, "_test.go")
-		}, called("os", "Exit")},
-		{func(file string) bool { return !program(file) }, called("log", "Fatal", "Fatalf", "Fatalln", "Panic", "Panicf", "Panicln")},
-		{func(file string) bool { return strings.HasSuffix(file, "_test.go") }, sleepInRealTime},
+			return !isExecutable(file) && !strings.HasSuffix(file, "_test.go")
+		}, findCalls("os", "Exit")},
+		{func(file string) bool { return !isExecutable(file) }, findCalls("log", "Fatal", "Fatalf", "Fatalln", "Panic", "Panicf", "Panicln")},
+		{func(file string) bool { return strings.HasSuffix(file, "_test.go") }, findRealSleep},
 	}
 }
 
-// program reports whether the file belongs to an executable. Unlike a library, an executable may exit the process.
-func program(file string) bool {
+// isExecutable reports whether the file belongs to an executable. Unlike a library, an executable may exit the process.
+func isExecutable(file string) bool {
 	return strings.HasPrefix(file, "cmd/") || strings.HasPrefix(file, "internal/tools/bench/") || strings.HasPrefix(file, "internal/tools/devcluster/") || strings.HasPrefix(file, "internal/tools/chaos/")
 }
 
-// imported returns a check that finds imports of the given paths or of any package below them. The check ignores this
+// findImports returns a check that finds imports of the given paths or of any package below them. The check ignores this
 // module's packages, because TestImportsPointDownwards covers them. It also allows xxhash, which the pure packages
 // need.
-func imported(paths ...string) func(ast.Node, map[string]string) string {
+func findImports(paths ...string) func(ast.Node, map[string]string) string {
 	return func(n ast.Node, _ map[string]string) string {
-		spec, is := n.(*ast.ImportSpec)
-		if !is {
+		spec, ok := n.(*ast.ImportSpec)
+		if !ok {
 			return ""
 		}
 		name, _ := strconv.Unquote(spec.Path.Value)
@@ -71,49 +71,49 @@ func imported(paths ...string) func(ast.Node, map[string]string) string {
 	}
 }
 
-// called returns a check that finds uses of the given functions of a package.
-func called(pkg string, functions ...string) func(ast.Node, map[string]string) string {
+// findCalls returns a check that finds uses of the given functions of a package.
+func findCalls(pkg string, functions ...string) func(ast.Node, map[string]string) string {
 	return func(n ast.Node, imports map[string]string) string {
-		if from, name := selected(n, imports); from == pkg && slices.Contains(functions, name) {
+		if importPath, name := resolveSelector(n, imports); importPath == pkg && slices.Contains(functions, name) {
 			return pkg + "." + name
 		}
 		return ""
 	}
 }
 
-// randomGlobal finds uses of the global random source. A *rand.Rand with a seed of its own is allowed.
-func randomGlobal(n ast.Node, imports map[string]string) string {
-	from, name := selected(n, imports)
-	if from != "math/rand" && from != "math/rand/v2" {
+// findGlobalRand finds uses of the global random source. A *rand.Rand with a seed of its own is allowed.
+func findGlobalRand(n ast.Node, imports map[string]string) string {
+	importPath, name := resolveSelector(n, imports)
+	if importPath != "math/rand" && importPath != "math/rand/v2" {
 		return ""
 	}
 	if strings.HasPrefix(name, "New") || slices.Contains([]string{"Rand", "Source", "PCG", "ChaCha8", "Zipf"}, name) {
 		return ""
 	}
-	return from + "." + name
+	return importPath + "." + name
 }
 
-// sleepInRealTime finds time.Sleep, except in files that use the virtual time of synctest.
-func sleepInRealTime(n ast.Node, imports map[string]string) string {
+// findRealSleep finds time.Sleep, except in files that use the virtual time of synctest.
+func findRealSleep(n ast.Node, imports map[string]string) string {
 	for _, p := range imports {
 		if p == "testing/synctest" {
 			return ""
 		}
 	}
-	return called("time", "Sleep")(n, imports)
+	return findCalls("time", "Sleep")(n, imports)
 }
 
-// selected returns the package and the name of an expression such as time.Now.
-func selected(n ast.Node, imports map[string]string) (pkg, name string) {
-	selector, is := n.(*ast.SelectorExpr)
-	if !is {
+// resolveSelector returns the package and the name of an expression such as time.Now.
+func resolveSelector(n ast.Node, imports map[string]string) (pkg, name string) {
+	selector, ok := n.(*ast.SelectorExpr)
+	if !ok {
 		return "", ""
 	}
-	left, is := selector.X.(*ast.Ident)
-	if !is {
+	ident, ok := selector.X.(*ast.Ident)
+	if !ok {
 		return "", ""
 	}
-	return imports[left.Name], selector.Sel.Name
+	return imports[ident.Name], selector.Sel.Name
 }
 
 func TestCodeContainsNothingBanned(t *testing.T) {
@@ -132,8 +132,8 @@ func TestCodeContainsNothingBanned(t *testing.T) {
 		if err != nil {
 			return err
 		}
-		for _, fault := range banned(fset, tree, strings.TrimPrefix(filepath.ToSlash(file), "../")) {
-			t.Error(fault)
+		for _, violation := range banViolations(fset, tree, strings.TrimPrefix(filepath.ToSlash(file), "../")) {
+			t.Error(violation)
 		}
 		return nil
 	})
@@ -142,24 +142,24 @@ func TestCodeContainsNothingBanned(t *testing.T) {
 	}
 }
 
-// banned returns one message for each violation of a ban in the file.
-func banned(fset *token.FileSet, tree *ast.File, file string) (list []string) {
+// banViolations returns one message for each violation of a ban in the file.
+func banViolations(fset *token.FileSet, tree *ast.File, file string) (list []string) {
 	imports := map[string]string{}
 	for _, spec := range tree.Imports {
-		full, _ := strconv.Unquote(spec.Path.Value)
-		name := path.Base(strings.TrimSuffix(full, "/v2"))
+		importPath, _ := strconv.Unquote(spec.Path.Value)
+		name := path.Base(strings.TrimSuffix(importPath, "/v2"))
 		if spec.Name != nil {
 			name = spec.Name.Name
 		}
-		imports[name] = full
+		imports[name] = importPath
 	}
 	for _, b := range bans() {
-		if !b.where(file) {
+		if !b.appliesTo(file) {
 			continue
 		}
 		ast.Inspect(tree, func(n ast.Node) bool {
-			if what := b.found(n, imports); what != "" {
-				list = append(list, file+":"+strconv.Itoa(fset.Position(n.Pos()).Line)+": "+what+" is not allowed in this file")
+			if desc := b.check(n, imports); desc != "" {
+				list = append(list, file+":"+strconv.Itoa(fset.Position(n.Pos()).Line)+": "+desc+" is not allowed in this file")
 			}
 			return true
 		})
@@ -170,7 +170,7 @@ func banned(fset *token.FileSet, tree *ast.File, file string) (list []string) {
 func TestBansCatchViolations(t *testing.T) {
 	for _, tc := range []struct {
 		file, source string
-		faults       int
+		violations   int
 	}{
 		{"internal/ring/plan.go", `import "time"; var x = time.Now()`, 1},
 		{"internal/ring/plan.go", `import "time"; var x = time.Second`, 0},
@@ -195,8 +195,8 @@ func TestBansCatchViolations(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := banned(fset, tree, tc.file); len(got) != tc.faults {
-			t.Errorf("%s in %s: %q, want %d violations", tc.source, tc.file, got, tc.faults)
+		if got := banViolations(fset, tree, tc.file); len(got) != tc.violations {
+			t.Errorf("%s in %s: %q, want %d violations", tc.source, tc.file, got, tc.violations)
 		}
 	}
 }

@@ -79,9 +79,9 @@ func testPackages() []string {
 	return []string{"store/disktest", "replica/replicatest", "testing/simulation", "testing/virtual", "testing/history", "testing/mutation", "testing/harness", "testing/acceptance", "tools/bench", "tools/devcluster", "testing/freeport", "tools/chaos", "testing/observability", "testing/compose", "testing/install", "testing/packaging", "testing/rotation", "tools/promql", "tools/dashboards"}
 }
 
-// keptTo restricts third-party dependencies. It maps an import path prefix to the only packages that may import it. The
+// allowedImporters restricts third-party dependencies. It maps an import path prefix to the only packages that may import it. The
 // packages listed by testPackages are exempt.
-func keptTo() map[string][]string {
+func allowedImporters() map[string][]string {
 	telemetry := []string{"telemetry", "observe", "node"}
 	return map[string][]string{
 		"github.com/prometheus/":          telemetry,
@@ -110,35 +110,35 @@ func TestImportsPointDownwards(t *testing.T) {
 	}
 	allowed := layers()
 	for line := range strings.Lines(string(out)) {
-		words := strings.Fields(line)
-		name, inside := strings.CutPrefix(words[0], module+"/internal/")
-		if !inside {
+		fields := strings.Fields(line)
+		name, isInternal := strings.CutPrefix(fields[0], module+"/internal/")
+		if !isInternal {
 			continue
 		}
 		if _, known := allowed[name]; !known {
 			t.Errorf("package %s has no import rules: add it to layers()", name)
 			continue
 		}
-		for _, fault := range (pkg{name, words[1:]}).faults(allowed[name]) {
-			t.Error(fault)
+		for _, violation := range (pkg{name, fields[1:]}).violations(allowed[name]) {
+			t.Error(violation)
 		}
 	}
 }
 
-// faults returns one message for each import that violates the rules of layers, testPackages or keptTo.
-func (r pkg) faults(allowed []string) (list []string) {
-	isTestPackage := slices.Contains(testPackages(), r.name)
-	for _, imported := range r.imports {
-		other, inside := strings.CutPrefix(imported, module+"/internal/")
+// violations returns one message for each import that violates the rules of layers, testPackages or allowedImporters.
+func (p pkg) violations(allowed []string) (list []string) {
+	isTestPackage := slices.Contains(testPackages(), p.name)
+	for _, imported := range p.imports {
+		other, isInternal := strings.CutPrefix(imported, module+"/internal/")
 		switch {
-		case inside && slices.Contains(testPackages(), other) && !isTestPackage:
-			list = append(list, r.name+" imports "+other+", which is for tests only")
-		case inside && !slices.Contains(allowed, other) && !slices.Contains(allowed, anyPackage):
-			list = append(list, r.name+" imports "+other+"; it may import "+strings.Join(allowed, ", "))
+		case isInternal && slices.Contains(testPackages(), other) && !isTestPackage:
+			list = append(list, p.name+" imports "+other+", which is for tests only")
+		case isInternal && !slices.Contains(allowed, other) && !slices.Contains(allowed, anyPackage):
+			list = append(list, p.name+" imports "+other+"; it may import "+strings.Join(allowed, ", "))
 		}
-		for prefix, importers := range keptTo() {
-			if strings.HasPrefix(imported, prefix) && !isTestPackage && !slices.Contains(importers, r.name) {
-				list = append(list, r.name+" imports "+imported+", which may only be imported by "+strings.Join(importers, ", "))
+		for prefix, importers := range allowedImporters() {
+			if strings.HasPrefix(imported, prefix) && !isTestPackage && !slices.Contains(importers, p.name) {
+				list = append(list, p.name+" imports "+imported+", which may only be imported by "+strings.Join(importers, ", "))
 			}
 		}
 	}
@@ -148,7 +148,7 @@ func (r pkg) faults(allowed []string) (list []string) {
 func TestImportMapCatchesWrongImport(t *testing.T) {
 	for _, tc := range []struct {
 		name, imported string
-		faults         int
+		violations     int
 	}{
 		{"ring", module + "/internal/key", 0},
 		{"key", module + "/internal/ring", 1},
@@ -159,8 +159,8 @@ func TestImportMapCatchesWrongImport(t *testing.T) {
 		{"tools/bench", "github.com/julienschmidt/httprouter", 0},
 		{"store", "os", 0},
 	} {
-		if got := (pkg{tc.name, []string{tc.imported}}).faults(layers()[tc.name]); len(got) != tc.faults {
-			t.Errorf("%s importing %s: %q, want %d violations", tc.name, tc.imported, got, tc.faults)
+		if got := (pkg{tc.name, []string{tc.imported}}).violations(layers()[tc.name]); len(got) != tc.violations {
+			t.Errorf("%s importing %s: %q, want %d violations", tc.name, tc.imported, got, tc.violations)
 		}
 	}
 }

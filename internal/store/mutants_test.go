@@ -89,7 +89,7 @@ func (m *mutant) change() mutation.Change {
 
 // TestMutants checks that the simulation, or the test named by the mutant, catches each of these bugs.
 func TestMutants(t *testing.T) {
-	for _, m := range mutation.Turn(t, mutants, func(m mutant) []mutation.Change { return []mutation.Change{m.change()} }) {
+	for _, m := range mutation.Select(t, mutants, func(m mutant) []mutation.Change { return []mutation.Change{m.change()} }) {
 		t.Run(m.name, func(t *testing.T) {
 			out, failed := runMutant(t, m)
 			caught := `after \d+ runs seed \d+ fails|panic: store: |panic: test timed out`

@@ -17,15 +17,15 @@ import (
 
 func TestStackLifecycle(t *testing.T) {
 	s := newStack(t)
-	if out := s.script("start", "load"); !strings.Contains(out, s.store) {
-		t.Errorf("make start does not print the address %s:\n%s", s.store, out)
+	if out := s.runScript("start", "load"); !strings.Contains(out, s.storeURL) {
+		t.Errorf("make start does not print the address %s:\n%s", s.storeURL, out)
 	}
-	s.script("acceptance")
-	s.script("samples", "20")
-	if status := s.script("status"); !strings.Contains(status, "node3") {
+	s.runScript("acceptance")
+	s.runScript("samples", "20")
+	if status := s.runScript("status"); !strings.Contains(status, "node3") {
 		t.Errorf("make cluster-status does not list node3:\n%s", status)
 	}
-	s.run("curl", "-sf", "-d", "hello", s.store+"/greeting")
+	s.run("curl", "-sf", "-d", "hello", s.storeURL+"/greeting")
 
 	s.checkMetrics()
 	s.checkTraces()
@@ -35,31 +35,31 @@ func TestStackLifecycle(t *testing.T) {
 
 	s.checkFourthNode()
 
-	s.script("stop")
-	s.script("start")
+	s.runScript("stop")
+	s.runScript("start")
 	if value, err := s.read("greeting"); err != nil || value != "hello" {
 		t.Errorf("after stop and start the greeting is %q, %v; want hello", value, err)
 	}
-	s.script("stop")
-	s.script("start", "alone")
-	s.script("acceptance")
+	s.runScript("stop")
+	s.runScript("start", "alone")
+	s.runScript("acceptance")
 	if value, err := s.read("greeting"); err == nil {
 		t.Errorf("the single node returned the cluster's value %q; want it to have separate data", value)
 	}
-	s.script("clear")
-	if left := s.run("sh", "-c", "docker volume ls -q -f name=$COMPOSE_PROJECT_NAME"); left != "" {
-		t.Errorf("volumes remain after make clear: %s", left)
+	s.runScript("clear")
+	if volumes := s.run("sh", "-c", "docker volume ls -q -f name=$COMPOSE_PROJECT_NAME"); volumes != "" {
+		t.Errorf("volumes remain after make clear: %s", volumes)
 	}
 }
 
 // checkFourthNode lets a node join, and waits until it holds partitions.
 func (s *stack) checkFourthNode() {
 	s.t.Helper()
-	s.script("start", "fourth")
+	s.runScript("start", "fourth")
 	s.eventually(func() error {
-		held, err := s.query(`sum by (instance) (estorajed_ring_partitions) > 0`)
-		if err == nil && held["node4"] == "" {
-			err = fmt.Errorf("partitions are on %v, want some on node4", held)
+		partitions, err := s.query(`sum by (instance) (estorajed_ring_partitions) > 0`)
+		if err == nil && partitions["node4"] == "" {
+			err = fmt.Errorf("partitions are on %v, want some on node4", partitions)
 		}
 		return err
 	})
@@ -100,7 +100,7 @@ func (s *stack) checkMetrics() {
 			}
 		}
 	}
-	if err := get(s.prometheus+"/api/v1/rules", &rules); err != nil {
+	if err := getJSON(s.prometheusURL+"/api/v1/rules", &rules); err != nil {
 		s.t.Fatal(err)
 	}
 	if len(rules.Data.Groups) == 0 {
@@ -118,21 +118,21 @@ func (s *stack) checkMetrics() {
 // checkTraces checks that Jaeger has the trace of an exemplar, with spans of Caddy and of several nodes.
 func (s *stack) checkTraces() {
 	s.t.Helper()
-	exemplars := s.prometheus + "/api/v1/query_exemplars?" + url.Values{
+	exemplars := s.prometheusURL + "/api/v1/query_exemplars?" + url.Values{
 		"query": {`estorajed_http_request_duration_seconds_bucket{method="PUT"}`},
 		"start": {fmt.Sprint(time.Now().Add(-time.Hour).Unix())}, "end": {fmt.Sprint(time.Now().Add(time.Hour).Unix())},
 	}.Encode()
 	s.eventually(func() error {
-		var found struct {
+		var resp struct {
 			Data []struct {
 				Exemplars []struct{ Labels map[string]string }
 			}
 		}
-		if err := get(exemplars, &found); err != nil {
+		if err := getJSON(exemplars, &resp); err != nil {
 			return err
 		}
 		err := errors.New("Prometheus has no exemplar")
-		for _, series := range found.Data {
+		for _, series := range resp.Data {
 			for _, exemplar := range series.Exemplars {
 				if err = s.checkTrace(exemplar.Labels["trace_id"]); err == nil {
 					return nil
@@ -145,7 +145,7 @@ func (s *stack) checkTraces() {
 
 // checkTrace returns an error unless a trace has spans of Caddy and of at least two nodes.
 func (s *stack) checkTrace(id string) error {
-	var found struct {
+	var resp struct {
 		Data []struct {
 			Processes map[string]struct {
 				ServiceName string
@@ -156,11 +156,11 @@ func (s *stack) checkTrace(id string) error {
 			}
 		}
 	}
-	if err := get(s.jaeger+"/api/traces/"+id, &found); err != nil {
+	if err := getJSON(s.jaegerURL+"/api/traces/"+id, &resp); err != nil {
 		return err
 	}
 	var processes []string
-	for _, trace := range found.Data {
+	for _, trace := range resp.Data {
 		for _, process := range trace.Processes {
 			name := process.ServiceName
 			for _, tag := range process.Tags {
@@ -194,9 +194,9 @@ func (s *stack) checkUsers() {
 func (s *stack) checkNodeFailure() {
 	s.t.Helper()
 	done := make(chan struct{})
-	var reading sync.WaitGroup
+	var wg sync.WaitGroup
 	reads := 0
-	reading.Go(func() {
+	wg.Go(func() {
 		for {
 			select {
 			case <-done:
@@ -226,9 +226,9 @@ func (s *stack) checkNodeFailure() {
 		return err
 	})
 	close(done)
-	reading.Wait()
+	wg.Wait()
 	s.t.Logf("%d reads while node2 was killed and came back", reads)
-	if resp, err := http.Get(s.store + "/_health"); err != nil {
+	if resp, err := http.Get(s.storeURL + "/_health"); err != nil {
 		s.t.Error(err)
 	} else {
 		resp.Body.Close()

@@ -11,16 +11,16 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-const repository = "../../.."
+const repoRoot = "../../.."
 
 // readYAML decodes a YAML file of the repository.
-func readYAML(t *testing.T, name string, into any) {
+func readYAML(t *testing.T, name string, dst any) {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join(repository, name))
+	text, err := os.ReadFile(filepath.Join(repoRoot, name))
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := yaml.Unmarshal(text, into); err != nil {
+	if err := yaml.Unmarshal(text, dst); err != nil {
 		t.Fatalf("%s: %v", name, err)
 	}
 }
@@ -44,12 +44,12 @@ func services(t *testing.T) map[string]service {
 
 // mounts maps paths in the container to folders of the repository or names of volumes.
 func (s service) mounts() map[string]string {
-	found := map[string]string{}
+	sources := map[string]string{}
 	for _, volume := range s.Volumes {
 		parts := strings.Split(volume, ":")
-		found[parts[1]] = parts[0]
+		sources[parts[1]] = parts[0]
 	}
-	return found
+	return sources
 }
 
 func TestServicesAreConfined(t *testing.T) {
@@ -63,7 +63,7 @@ func TestServicesAreConfined(t *testing.T) {
 			}
 		}
 		for _, source := range s.mounts() {
-			if _, err := os.Stat(filepath.Join(repository, source)); strings.HasPrefix(source, ".") && err != nil {
+			if _, err := os.Stat(filepath.Join(repoRoot, source)); strings.HasPrefix(source, ".") && err != nil {
 				t.Errorf("%s mounts a missing folder: %v", name, err)
 			}
 		}

@@ -33,35 +33,35 @@ type standIn struct {
 }
 
 func standIns() []standIn {
-	const search = "ENV PATH=/usr/bin:/bin"
+	const pathEnv = "ENV PATH=/usr/bin:/bin"
 	return []standIn{
 		{
 			service:      "caddy",
 			programs:     map[string]string{"/usr/bin/caddy": "bin/caddy"},
 			links:        []string{"wget"},
 			folders:      map[string]int{"/config": 0, "/data": 0, "/tmp": 0},
-			instructions: []string{search, "ENV XDG_CONFIG_HOME=/config", "ENV XDG_DATA_HOME=/data", `CMD ["caddy", "run", "--config", "/etc/caddy/Caddyfile", "--adapter", "caddyfile"]`},
+			instructions: []string{pathEnv, "ENV XDG_CONFIG_HOME=/config", "ENV XDG_DATA_HOME=/data", `CMD ["caddy", "run", "--config", "/etc/caddy/Caddyfile", "--adapter", "caddyfile"]`},
 		},
 		{
 			service:      "prometheus",
 			programs:     map[string]string{"/bin/prometheus": "bin/prometheus", "/bin/promtool": "bin/promtool"},
 			links:        []string{"wget"},
 			folders:      map[string]int{"/prometheus": 65534, "/tmp": 0},
-			instructions: []string{search, "USER 65534", "WORKDIR /prometheus", "VOLUME /prometheus", `ENTRYPOINT ["/bin/prometheus"]`},
+			instructions: []string{pathEnv, "USER 65534", "WORKDIR /prometheus", "VOLUME /prometheus", `ENTRYPOINT ["/bin/prometheus"]`},
 		},
 		{
 			service:      "jaeger",
 			programs:     map[string]string{"/cmd/jaeger/jaeger-linux": "bin/jaeger"},
 			links:        []string{"wget"},
 			folders:      map[string]int{"/tmp": 0},
-			instructions: []string{search, "ENV JAEGER_LISTEN_HOST=0.0.0.0", "USER 10001", "VOLUME /tmp", `ENTRYPOINT ["/cmd/jaeger/jaeger-linux"]`},
+			instructions: []string{pathEnv, "ENV JAEGER_LISTEN_HOST=0.0.0.0", "USER 10001", "VOLUME /tmp", `ENTRYPOINT ["/cmd/jaeger/jaeger-linux"]`},
 		},
 		{
 			service:      "grafana",
 			links:        []string{"httpd", "wget", "ls", "touch"},
 			folders:      map[string]int{"/var/lib/grafana": 472, "/tmp": 0},
 			files:        map[string]string{"/www/api/health": "{}"},
-			instructions: []string{search, "USER 472", `ENTRYPOINT ["/bin/httpd", "-f", "-p", "3000", "-h", "/www"]`},
+			instructions: []string{pathEnv, "USER 472", `ENTRYPOINT ["/bin/httpd", "-f", "-p", "3000", "-h", "/www"]`},
 		},
 	}
 }
@@ -77,7 +77,7 @@ func (s standIn) build(t *testing.T) {
 	command := exec.CommandContext(t.Context(), "docker", append(args, "-", name)...)
 	reader, writer := io.Pipe()
 	command.Stdin = reader
-	go func() { writer.CloseWithError(s.write(writer)) }()
+	go func() { writer.CloseWithError(s.writeTar(writer)) }()
 	if out, err := command.CombinedOutput(); err != nil {
 		t.Fatalf("%s: %v\n%s", name, err, out)
 	}
@@ -93,8 +93,8 @@ func removeAfterTest(t *testing.T, name string) {
 	})
 }
 
-func (s standIn) write(to io.Writer) error {
-	archive := tar.NewWriter(to)
+func (s standIn) writeTar(w io.Writer) error {
+	archive := tar.NewWriter(w)
 	for folder, owner := range s.folders {
 		mode := int64(0o755)
 		if folder == "/tmp" {

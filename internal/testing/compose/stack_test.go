@@ -28,20 +28,20 @@ const (
 
 // A stack runs docker-compose.yml with its own project name and ports.
 type stack struct {
-	t                         *testing.T
-	environment               []string
-	store, prometheus, jaeger string // URLs
+	t                                  *testing.T
+	environment                        []string
+	storeURL, prometheusURL, jaegerURL string // URLs
 }
 
 // newStack builds the images. The stack and its images are removed after the test.
 func newStack(t *testing.T) *stack {
 	t.Helper()
-	found, err := freeport.Free(4, "127.0.0.1")
+	ports, err := freeport.Free(4, "127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	at := func(i int) string { return fmt.Sprintf("http://127.0.0.1:%d", found[i]) }
-	s := &stack{t: t, store: at(0), prometheus: at(1), jaeger: at(2)}
+	urlOf := func(i int) string { return fmt.Sprintf("http://127.0.0.1:%d", ports[i]) }
+	s := &stack{t: t, storeURL: urlOf(0), prometheusURL: urlOf(1), jaegerURL: urlOf(2)}
 
 	images := strings.Builder{}
 	images.WriteString("services:\n")
@@ -55,8 +55,8 @@ func newStack(t *testing.T) *stack {
 	}
 	s.environment = append(os.Environ(),
 		"COMPOSE_FILE=docker-compose.yml:"+override, "COMPOSE_PROJECT_NAME="+project(), "IMAGE="+imageOf("node"),
-		fmt.Sprintf("STORE_PORT=%d", found[0]), fmt.Sprintf("PROMETHEUS_PORT=%d", found[1]),
-		fmt.Sprintf("JAEGER_PORT=%d", found[2]), fmt.Sprintf("GRAFANA_PORT=%d", found[3]),
+		fmt.Sprintf("STORE_PORT=%d", ports[0]), fmt.Sprintf("PROMETHEUS_PORT=%d", ports[1]),
+		fmt.Sprintf("JAEGER_PORT=%d", ports[2]), fmt.Sprintf("GRAFANA_PORT=%d", ports[3]),
 	)
 	s.run("make", "-s", "image")
 	removeAfterTest(t, imageOf("node"))
@@ -66,7 +66,7 @@ func newStack(t *testing.T) *stack {
 	}
 	t.Cleanup(func() {
 		if t.Failed() {
-			logs, _ := s.try("docker-compose", "logs", "--no-color", "--tail=20")
+			logs, _ := s.tryRun("docker-compose", "logs", "--no-color", "--tail=20")
 			t.Log(logs)
 		}
 		s.run("packaging/stack.sh", "clear")
@@ -74,8 +74,8 @@ func newStack(t *testing.T) *stack {
 	return s
 }
 
-// try runs a command in the repository and returns its output.
-func (s *stack) try(name string, args ...string) (string, error) {
+// tryRun runs a command in the repository and returns its output.
+func (s *stack) tryRun(name string, args ...string) (string, error) {
 	began := time.Now()
 	command := exec.CommandContext(context.WithoutCancel(s.t.Context()), name, args...)
 	command.Dir, command.Env = "../../..", s.environment
@@ -87,30 +87,30 @@ func (s *stack) try(name string, args ...string) (string, error) {
 // run is like try, but the command must succeed.
 func (s *stack) run(name string, args ...string) string {
 	s.t.Helper()
-	out, err := s.try(name, args...)
+	out, err := s.tryRun(name, args...)
 	if err != nil {
 		s.t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, out)
 	}
 	return out
 }
 
-// script runs packaging/stack.sh, as the targets of the Makefile do.
-func (s *stack) script(args ...string) string {
+// runScript runs packaging/stack.sh, as the targets of the Makefile do.
+func (s *stack) runScript(args ...string) string {
 	s.t.Helper()
 	return s.run("packaging/stack.sh", args...)
 }
 
-func (s *stack) eventually(try func() error) {
+func (s *stack) eventually(check func() error) {
 	s.t.Helper()
 	ctx, cancel := context.WithTimeout(s.t.Context(), timeout)
 	defer cancel()
-	if err := harness.Await(ctx, try); err != nil {
+	if err := harness.Await(ctx, check); err != nil {
 		s.t.Fatal(err)
 	}
 }
 
-// get fetches a URL and decodes the JSON response.
-func get(address string, into any) error {
+// getJSON fetches a URL and decodes the JSON response.
+func getJSON(address string, dst any) error {
 	resp, err := http.Get(address)
 	if err != nil {
 		return err
@@ -123,12 +123,12 @@ func get(address string, into any) error {
 	if resp.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s: %s: %s", address, resp.Status, body)
 	}
-	return json.Unmarshal(body, into)
+	return json.Unmarshal(body, dst)
 }
 
 // read reads a key.
 func (s *stack) read(key string) (string, error) {
-	resp, err := http.Get(s.store + "/" + key)
+	resp, err := http.Get(s.storeURL + "/" + key)
 	if err != nil {
 		return "", err
 	}
@@ -150,7 +150,7 @@ func (s *stack) query(expression string) (map[string]string, error) {
 			}
 		}
 	}
-	err := get(s.prometheus+"/api/v1/query?query="+url.QueryEscape(expression), &answer)
+	err := getJSON(s.prometheusURL+"/api/v1/query?query="+url.QueryEscape(expression), &answer)
 	values := map[string]string{}
 	for _, r := range answer.Data.Result {
 		values[r.Metric["instance"]] = fmt.Sprint(r.Value[1])

@@ -16,49 +16,49 @@ import (
 )
 
 const (
-	low   = 12000
-	high  = 32000
-	tries = 1000 // attempts per requested port
+	minPort         = 12000
+	maxPort         = 32000
+	attemptsPerPort = 1000 // attempts per requested port
 )
 
 // claims holds sockets that stay open until the process ends. Only then may another process take the ports.
 var claims struct {
 	sync.Mutex
-	held []net.PacketConn
+	conns []net.PacketConn
 }
 
 // Free finds n ports that are free on all of the hosts. Calls to Free in other processes skip these ports until this
 // process exits.
-func Free(n int, hosts ...string) (found []int, err error) {
-	for range n * tries {
-		if len(found) == n {
+func Free(n int, hosts ...string) (ports []int, err error) {
+	for range n * attemptsPerPort {
+		if len(ports) == n {
 			break
 		}
-		port := low + rand.IntN(high-low)
-		if claimed(port) && free(port, hosts) {
-			found = append(found, port)
+		port := minPort + rand.IntN(maxPort-minPort)
+		if tryClaim(port) && isFree(port, hosts) {
+			ports = append(ports, port)
 		}
 	}
-	if len(found) < n {
-		return nil, fmt.Errorf("found only %d of the %d requested free ports on %v", len(found), n, hosts)
+	if len(ports) < n {
+		return nil, fmt.Errorf("found only %d of the %d requested free ports on %v", len(ports), n, hosts)
 	}
-	return found, nil
+	return ports, nil
 }
 
-// claimed tries to claim the port for this process, and reports whether that succeeded. The claim is kept even if the
+// tryClaim tries to claim the port for this process, and reports whether that succeeded. The claim is kept even if the
 // TCP port turns out to be in use, because ports are plentiful.
-func claimed(port int) bool {
+func tryClaim(port int) bool {
 	claim, err := net.ListenPacket("udp", net.JoinHostPort("127.0.0.1", strconv.Itoa(port)))
 	if err != nil {
 		return false
 	}
 	claims.Lock()
 	defer claims.Unlock()
-	claims.held = append(claims.held, claim)
+	claims.conns = append(claims.conns, claim)
 	return true
 }
 
-func free(port int, hosts []string) bool {
+func isFree(port int, hosts []string) bool {
 	for _, host := range hosts {
 		l, err := net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(port)))
 		if err != nil {

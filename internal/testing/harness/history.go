@@ -258,7 +258,7 @@ func (c *HistoryClient) recordResponse(op *history.Operation, resp Response, err
 		}
 		c.seen[op.Key] = version{op.Got, resp.ETag()}
 	}
-	if op.Kind.Puts() {
+	if op.Kind.IsPut() {
 		c.seen[op.Key] = version{op.Value, resp.ETag()}
 	}
 	return true
@@ -271,7 +271,7 @@ const (
 
 // CheckLinearizable returns an error if a history is not known to be linearizable. In that case it writes a visualization to dir.
 func CheckLinearizable(ops []porcupine.Operation, dir string) error {
-	err := history.Judge(ops, checkTimeout)
+	err := history.Check(ops, checkTimeout)
 	if err == nil {
 		return nil
 	}
@@ -280,7 +280,7 @@ func CheckLinearizable(ops []porcupine.Operation, dir string) error {
 		ferr = file.Close()
 	}
 	if ferr == nil {
-		ferr = history.Draw(ops, visualizeTimeout, file.Name())
+		ferr = history.Visualize(ops, visualizeTimeout, file.Name())
 	}
 	if ferr != nil {
 		return fmt.Errorf("%w; cannot write the visualization: %w", err, ferr)

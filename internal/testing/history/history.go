@@ -32,8 +32,8 @@ func (k Kind) String() string {
 	return [...]string{"GET", "PUT", "PUT If-Match", "PUT If-None-Match: *", "DELETE", "DELETE If-Match"}[k]
 }
 
-// Puts reports whether operations of this kind write a value.
-func (k Kind) Puts() bool { return k == Put || k == PutIfMatch || k == PutIfAbsent }
+// IsPut reports whether operations of this kind write a value.
+func (k Kind) IsPut() bool { return k == Put || k == PutIfMatch || k == PutIfAbsent }
 
 // Result is what the client was told.
 type Result uint8
@@ -63,7 +63,7 @@ type Operation struct {
 
 func (o *Operation) String() string {
 	s := fmt.Sprintf("%v %s", o.Kind, o.Key)
-	if o.Kind.Puts() {
+	if o.Kind.IsPut() {
 		s += fmt.Sprintf(" <- %d", o.Value)
 	}
 	if o.Kind == PutIfMatch || o.Kind == DeleteIfMatch {
@@ -125,14 +125,14 @@ func model() porcupine.Model {
 	}
 }
 
-func byKey(all []porcupine.Operation) (parts [][]porcupine.Operation) {
-	at := map[string]int{}
-	for _, op := range all {
+func byKey(ops []porcupine.Operation) (parts [][]porcupine.Operation) {
+	index := map[string]int{}
+	for _, op := range ops {
 		k := op.Input.(Operation).Key
-		i, known := at[k]
-		if !known {
+		i, ok := index[k]
+		if !ok {
 			i = len(parts)
-			at[k] = i
+			index[k] = i
 			parts = append(parts, nil)
 		}
 		parts[i] = append(parts[i], op)
@@ -140,22 +140,22 @@ func byKey(all []porcupine.Operation) (parts [][]porcupine.Operation) {
 	return parts
 }
 
-// Judge returns an error if a history is not linearizable. It also returns an error if porcupine reaches no verdict
+// Check returns an error if a history is not linearizable. It also returns an error if porcupine reaches no verdict
 // within the timeout.
-func Judge(all []porcupine.Operation, timeout time.Duration) error {
-	switch porcupine.CheckOperationsTimeout(model(), all, timeout) {
+func Check(ops []porcupine.Operation, timeout time.Duration) error {
+	switch porcupine.CheckOperationsTimeout(model(), ops, timeout) {
 	case porcupine.Illegal:
-		return fmt.Errorf("the history of %d operations is not linearizable", len(all))
+		return fmt.Errorf("the history of %d operations is not linearizable", len(ops))
 	case porcupine.Unknown:
-		return fmt.Errorf("porcupine has not decided within %v whether the history of %d operations is linearizable", timeout, len(all))
+		return fmt.Errorf("porcupine has not decided within %v whether the history of %d operations is linearizable", timeout, len(ops))
 	}
 	return nil
 }
 
-// Draw writes porcupine's HTML visualization of a history to a file.
-func Draw(all []porcupine.Operation, timeout time.Duration, file string) error {
+// Visualize writes porcupine's HTML visualization of a history to a file.
+func Visualize(ops []porcupine.Operation, timeout time.Duration, file string) error {
 	m := model()
-	_, info := porcupine.CheckOperationsVerbose(m, all, timeout)
+	_, info := porcupine.CheckOperationsVerbose(m, ops, timeout)
 	f, err := os.Create(file)
 	if err != nil {
 		return err

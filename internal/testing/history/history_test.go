@@ -28,9 +28,9 @@ func TestJudge(t *testing.T) {
 	}
 	unknown := func(call int64, o Operation) porcupine.Operation { return op(call, never, o) }
 	for _, tc := range []struct {
-		name  string
-		all   []porcupine.Operation
-		right bool
+		name         string
+		ops          []porcupine.Operation
+		linearizable bool
 	}{
 		{"sequential operations", []porcupine.Operation{put(1, 2, 7, true), get(3, 4, 7), put(5, 6, 8, false), get(7, 8, 8)}, true},
 		{"an old value", []porcupine.Operation{put(1, 2, 7, true), put(3, 4, 8, false), get(5, 6, 7)}, false},
@@ -65,19 +65,19 @@ func TestJudge(t *testing.T) {
 			false,
 		},
 	} {
-		if err := Judge(tc.all, time.Minute); (err == nil) != tc.right {
-			t.Errorf("%s: Judge returned %v; want linearizable: %v", tc.name, err, tc.right)
+		if err := Check(tc.ops, time.Minute); (err == nil) != tc.linearizable {
+			t.Errorf("%s: Judge returned %v; want linearizable: %v", tc.name, err, tc.linearizable)
 		}
 	}
 }
 
 // Each key's history is checked independently.
 func TestJudgeTreatsKeysSeparately(t *testing.T) {
-	all := []porcupine.Operation{
+	ops := []porcupine.Operation{
 		{Input: Operation{Key: "a", Kind: Put, Value: 1, Result: Done}, Call: 1, Return: 2},
 		{Input: Operation{Key: "b", Kind: Get, Result: Done}, Call: 3, Return: 4},
 	}
-	if err := Judge(all, time.Minute); err != nil {
+	if err := Check(ops, time.Minute); err != nil {
 		t.Errorf("Judge returned %v; want nil, because a write of one key does not affect another", err)
 	}
 }

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	module   = "github.com/estorajed/estorajed"
-	host     = "127.0.32.1"
-	patience = time.Minute // timeout for starting or stopping the daemon
+	module  = "github.com/estorajed/estorajed"
+	host    = "127.0.32.1"
+	timeout = time.Minute // timeout for starting or stopping the daemon
 )
 
 func TestInstalledProgramServesKeys(t *testing.T) {
@@ -29,8 +29,8 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 	}
 	binary := filepath.Join(bin, "estorajed")
 	short := revision[:12] // as in a pseudo-version
-	if said := run(t, binary, "-version"); !strings.HasPrefix(said, "estorajed v0.0.0-") || !strings.Contains(said, "-"+short+" (revision "+short+",") {
-		t.Errorf("-version says %q, want version and revision of commit %s", said, short)
+	if out := run(t, binary, "-version"); !strings.HasPrefix(out, "estorajed v0.0.0-") || !strings.Contains(out, "-"+short+" (revision "+short+",") {
+		t.Errorf("-version says %q, want version and revision of commit %s", out, short)
 	}
 
 	d, err := harness.New(binary, t.TempDir(), "-drain-delay", "0s")
@@ -42,11 +42,11 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 		t.Fatal(err)
 	}
 	t.Cleanup(d.Kill)
-	within(t, d.Start)
+	runWithTimeout(t, d.Start)
 	run(t, "curl", "-sSf", "-d", "hello", d.URL("kept"))
 	run(t, "curl", "-sSf", "-d", "hello", d.URL("deleted"))
 	run(t, "curl", "-sSf", "-X", "DELETE", d.URL("deleted"))
-	look := func() {
+	checkKeys := func() {
 		t.Helper()
 		if got := run(t, "curl", "-sSf", d.URL("kept")); got != "hello" {
 			t.Errorf("the key reads %q, want hello", got)
@@ -55,11 +55,11 @@ func TestInstalledProgramServesKeys(t *testing.T) {
 			t.Errorf("the deleted key gives %s, want 404", got)
 		}
 	}
-	look()
-	within(t, d.Stop)
-	within(t, d.Start)
-	look()
-	within(t, d.Stop)
+	checkKeys()
+	runWithTimeout(t, d.Stop)
+	runWithTimeout(t, d.Start)
+	checkKeys()
+	runWithTimeout(t, d.Stop)
 }
 
 // 'go install' rejects a go.mod with directives that apply only to the main module, such as replace and exclude. 'go
@@ -107,21 +107,21 @@ func install(origin, revision, bin string) (string, error) {
 // run runs a program that must succeed, and returns its trimmed standard output.
 func run(t *testing.T, name string, args ...string) string {
 	t.Helper()
-	var complaints strings.Builder
-	program := exec.Command(name, args...)
-	program.Stderr = &complaints
-	out, err := program.Output()
+	var stderr strings.Builder
+	cmd := exec.Command(name, args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
 	if err != nil {
-		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, complaints.String())
+		t.Fatalf("%s %s: %v\n%s", name, strings.Join(args, " "), err, stderr.String())
 	}
 	return strings.TrimSpace(string(out))
 }
 
-func within(t *testing.T, do func(context.Context) error) {
+func runWithTimeout(t *testing.T, fn func(context.Context) error) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	if err := do(ctx); err != nil {
+	if err := fn(ctx); err != nil {
 		t.Fatal(err)
 	}
 }

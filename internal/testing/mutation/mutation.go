@@ -34,19 +34,19 @@ func init() {
 	flag.Var(&part, "part", "test only a subset of the mutants; 3/7 means every seventh mutant, starting with the third")
 }
 
-// Turn checks that the changes of every mutant still apply to the source. It returns the mutants to test in this run:
+// Select checks that the changes of every mutant still apply to the source. It returns the mutants to test in this run:
 // all of them, or those that the flag -part selects. It builds nothing.
-func Turn[M any](t *testing.T, all []M, changes func(M) []Change) []M {
+func Select[M any](t *testing.T, mutants []M, changes func(M) []Change) []M {
 	t.Helper()
-	internal := root(t)
-	for _, m := range all {
+	internal := internalDir(t)
+	for _, m := range mutants {
 		if _, err := apply(internal, changes(m)); err != nil {
 			t.Error(err)
 		}
 	}
-	turn := rotation.Share(part, all)
-	t.Logf("%d of %d mutants", len(turn), len(all))
-	return turn
+	selected := rotation.Select(part, mutants)
+	t.Logf("%d of %d mutants", len(selected), len(mutants))
+	return selected
 }
 
 // apply applies the changes in memory. It returns the new content of each changed file, keyed by path.
@@ -73,7 +73,7 @@ func apply(internal string, changes []Change) (map[string]string, error) {
 // Build builds the test binary of a package with the changes in place and returns its path.
 func Build(t *testing.T, pkg string, changes ...Change) string {
 	t.Helper()
-	internal, folder := root(t), t.TempDir()
+	internal, folder := internalDir(t), t.TempDir()
 	sources, err := apply(internal, changes)
 	if err != nil {
 		t.Fatal(err)
@@ -89,11 +89,11 @@ func Build(t *testing.T, pkg string, changes ...Change) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	list, binary := filepath.Join(folder, "overlay.json"), filepath.Join(folder, "mutant.test")
-	if err := os.WriteFile(list, overlay, 0o600); err != nil {
+	overlayPath, binary := filepath.Join(folder, "overlay.json"), filepath.Join(folder, "mutant.test")
+	if err := os.WriteFile(overlayPath, overlay, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	build := exec.Command("go", "test", "-vet=off", "-ldflags=-s -w", "-overlay", list, "-c", "-o", binary, ".")
+	build := exec.Command("go", "test", "-vet=off", "-ldflags=-s -w", "-overlay", overlayPath, "-c", "-o", binary, ".")
 	build.Dir = filepath.Join(internal, pkg)
 	if out, err := build.CombinedOutput(); err != nil {
 		t.Fatalf("the mutant does not compile: %v\n%s", err, out)
@@ -109,24 +109,24 @@ func Run(t *testing.T, pkg, binary, tests string, timeout time.Duration, args ..
 	ctx, cancel := context.WithTimeout(t.Context(), timeout+grace)
 	defer cancel()
 	args = append([]string{"-test.run", tests, "-test.count=1", "-test.v", "-test.timeout", timeout.String()}, args...)
-	run := exec.CommandContext(ctx, binary, args...)
-	run.Dir = filepath.Join(root(t), pkg)
-	run.Env = append(os.Environ(), "TMPDIR="+t.TempDir()) // so that the binary's temporary files are cleaned up
-	b, err := run.CombinedOutput()
+	cmd := exec.CommandContext(ctx, binary, args...)
+	cmd.Dir = filepath.Join(internalDir(t), pkg)
+	cmd.Env = append(os.Environ(), "TMPDIR="+t.TempDir()) // so that the binary's temporary files are cleaned up
+	b, err := cmd.CombinedOutput()
 	return string(b), err != nil
 }
 
-// root returns the path of the module's internal/ folder.
-func root(t *testing.T) string {
+// internalDir returns the path of the module's internal/ folder.
+func internalDir(t *testing.T) string {
 	t.Helper()
-	folder, err := findRoot()
+	folder, err := findInternalDir()
 	if err != nil {
 		t.Fatal(err)
 	}
 	return folder
 }
 
-var findRoot = sync.OnceValues(func() (string, error) {
+var findInternalDir = sync.OnceValues(func() (string, error) {
 	out, err := exec.Command("go", "list", "-m", "-f", "{{.Dir}}").Output()
 	return filepath.Join(strings.TrimSpace(string(out)), "internal"), err
 })

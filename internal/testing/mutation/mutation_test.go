@@ -12,7 +12,7 @@ func TestChangeMustMatchTheSourceOnce(t *testing.T) {
 		{"not there", "// Package mutations", false},
 		{"several times", "Change", false},
 	} {
-		_, err := apply(root(t), []Change{{File: "testing/mutation/mutation.go", Old: tc.old, New: "other"}})
+		_, err := apply(internalDir(t), []Change{{File: "testing/mutation/mutation.go", Old: tc.old, New: "other"}})
 		if (err == nil) != tc.ok {
 			t.Errorf("%s: apply returned %v; want success: %v", tc.name, err, tc.ok)
 		}

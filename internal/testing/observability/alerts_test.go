@@ -21,20 +21,20 @@ import (
 const (
 	// The test shortens the durations in the alert rules. The longest 'for' clause of the alerts tested here is
 	// 2 hours, which becomes 2 minutes.
-	fireWithin    = 3 * time.Minute
-	resolveWithin = 3 * time.Minute
-	// healthyFor is longer than every shortened 'for' clause, except those that were originally an hour or more.
-	healthyFor = 35 * time.Second
+	fireTimeout    = 3 * time.Minute
+	resolveTimeout = 3 * time.Minute
+	// healthyPeriod is longer than every shortened 'for' clause, except those that were originally an hour or more.
+	healthyPeriod = 35 * time.Second
 )
 
-// allAlerts is a query for the firing alerts. It leaves out the two alerts that depend on how full the test machine's
+// firingAlertsQuery is a query for the firing alerts. It leaves out the two alerts that depend on how full the test machine's
 // disk is. It also leaves out the latency alert, whose three-day window covers the whole test, including all faults and
 // the slow start of the nodes.
-const allAlerts = `count by (alertname) (ALERTS{alertstate="firing",alertname!~"EstorajedDiskLow|EstorajedInodesLow|EstorajedLatencyAboveTarget"})`
+const firingAlertsQuery = `count by (alertname) (ALERTS{alertstate="firing",alertname!~"EstorajedDiskLow|EstorajedInodesLow|EstorajedLatencyAboveTarget"})`
 
-// firing returns the alerts that fire now.
-func (r *rig) firing(ctx context.Context) ([]string, error) {
-	alerts, err := r.now(ctx, allAlerts)
+// firingAlerts returns the alerts that fire now.
+func (r *rig) firingAlerts(ctx context.Context) ([]string, error) {
+	alerts, err := r.queryInstant(ctx, firingAlertsQuery)
 	var names []string
 	for _, alert := range alerts {
 		names = append(names, string(alert.Metric["alertname"]))
@@ -43,9 +43,9 @@ func (r *rig) firing(ctx context.Context) ([]string, error) {
 	return names, err
 }
 
-// fired returns all alerts that have fired since the rig started.
-func (r *rig) fired(ctx context.Context) ([]string, error) {
-	streams, err := r.over(ctx, allAlerts)
+// firedAlerts returns all alerts that have fired since the rig started.
+func (r *rig) firedAlerts(ctx context.Context) ([]string, error) {
+	streams, err := r.queryRange(ctx, firingAlertsQuery)
 	names := map[string]bool{}
 	for _, s := range streams {
 		names[string(s.Metric[model.AlertNameLabel])] = true
@@ -53,13 +53,13 @@ func (r *rig) fired(ctx context.Context) ([]string, error) {
 	return slices.Sorted(maps.Keys(names)), err
 }
 
-// fire waits until all of these alerts fire.
-func (r *rig) fire(t *testing.T, alerts ...string) {
+// awaitFiring waits until all of these alerts fire.
+func (r *rig) awaitFiring(t *testing.T, alerts ...string) {
 	t.Helper()
 	began := time.Now()
 	defer func() { t.Logf("waited %.0f s for %v to fire", time.Since(began).Seconds(), alerts) }()
-	eventually(t, fireWithin, func(ctx context.Context) error {
-		names, err := r.firing(ctx)
+	eventually(t, fireTimeout, func(ctx context.Context) error {
+		names, err := r.firingAlerts(ctx)
 		if err != nil {
 			return err
 		}
@@ -73,19 +73,19 @@ func (r *rig) fire(t *testing.T, alerts ...string) {
 
 // checkHealthy checks that no alert fires for a while after the start.
 func (r *rig) checkHealthy(t *testing.T) {
-	eventually(t, 2*healthyFor, func(ctx context.Context) error {
-		if left := healthyFor - time.Since(r.began); left > 0 {
-			return fmt.Errorf("%v of the observation period remain", left)
+	eventually(t, 2*healthyPeriod, func(ctx context.Context) error {
+		if remaining := healthyPeriod - time.Since(r.began); remaining > 0 {
+			return fmt.Errorf("%v of the observation period remain", remaining)
 		}
 		return nil
 	})
-	names, err := r.fired(t.Context())
+	names, err := r.firedAlerts(t.Context())
 	if err != nil || len(names) > 0 {
 		t.Errorf("the cluster is healthy, but %v fired (%v)", names, err)
 	}
 }
 
-const damaged = "damaged"
+const damagedKey = "damaged"
 
 // checkAlerts breaks one thing after the other and expects an alert for each. Then it repairs everything and expects
 // all alerts to resolve.
@@ -93,36 +93,36 @@ func (r *rig) checkAlerts(t *testing.T) {
 	nodes := r.cluster.Nodes
 	r.jaeger.Kill()
 	nodes[2].Kill()
-	r.fire(t, "EstorajedNodeDown", "EstorajedCopiesMissing")
+	r.awaitFiring(t, "EstorajedNodeDown", "EstorajedCopiesMissing")
 
-	r.writeDamaged(t) // now each of the two remaining nodes has a copy
-	r.damage(t, 1)
-	r.fire(t, "EstorajedKeysUnavailable", "EstorajedErrorsHigh", "EstorajedEtcdNoQuorum")
+	r.writeDamagedKey(t) // now each of the two remaining nodes has a copy
+	r.damageCopy(t, 1)
+	r.awaitFiring(t, "EstorajedKeysUnavailable", "EstorajedErrorsHigh", "EstorajedEtcdNoQuorum")
 
 	r.launch(t, 1) // repairing this node's copy needs both other nodes, and one is down
-	r.read(t, 1)
-	r.fire(t, "EstorajedCopiesDamaged", "EstorajedRepairBlocked")
+	r.readDamagedKey(t, 1)
+	r.awaitFiring(t, "EstorajedCopiesDamaged", "EstorajedRepairBlocked")
 
 	nodes[0].Kill()
 	nodes[1].Kill()
-	leave := load(t, r.balancer.Address(), alertClients)
-	r.fire(t, "EstorajedNothingScraped", "EstorajedBalancerWithoutNodes", "EstorajedBalancerErrors")
-	leave()
+	stopLoad := startLoad(t, r.balancer.Address(), alertClients)
+	r.awaitFiring(t, "EstorajedNothingScraped", "EstorajedBalancerWithoutNodes", "EstorajedBalancerErrors")
+	stopLoad()
 
 	r.launch(t, 0)
-	r.fire(t, "EstorajedNoNodeReady", "EstorajedNodeNotReady")
+	r.awaitFiring(t, "EstorajedNoNodeReady", "EstorajedNodeNotReady")
 
 	r.launch(t, 1)
 	r.launch(t, 2)
 	r.balancer.Kill()
-	r.fire(t, "EstorajedBalancerDown")
+	r.awaitFiring(t, "EstorajedBalancerDown")
 	r.start(r.balancer)
-	r.fire(t, "EstorajedTracesLost")
+	r.awaitFiring(t, "EstorajedTracesLost")
 
 	r.start(r.jaeger)
-	r.writeDamaged(t)
-	eventually(t, resolveWithin, func(ctx context.Context) error {
-		names, err := r.firing(ctx)
+	r.writeDamagedKey(t)
+	eventually(t, resolveTimeout, func(ctx context.Context) error {
+		names, err := r.firingAlerts(ctx)
 		if err == nil && len(names) > 0 {
 			err = fmt.Errorf("everything is repaired, but %v are still firing", names)
 		}
@@ -130,11 +130,11 @@ func (r *rig) checkAlerts(t *testing.T) {
 	})
 }
 
-// writeDamaged writes a new value to the key named "damaged".
-func (r *rig) writeDamaged(t *testing.T) {
+// writeDamagedKey writes a new value to the key named "damaged".
+func (r *rig) writeDamagedKey(t *testing.T) {
 	t.Helper()
-	eventually(t, startWithin, func(ctx context.Context) error {
-		resp, err := ask(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/" + damaged, size: 10}, 0)
+	eventually(t, startTimeout, func(ctx context.Context) error {
+		resp, err := sendRequest(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/" + damagedKey, size: 10}, 0)
 		if err == nil && resp.StatusCode >= http.StatusMultipleChoices {
 			err = fmt.Errorf("the write returned %s, want success", resp.Status)
 		}
@@ -149,16 +149,16 @@ func (r *rig) launch(t *testing.T, node int) {
 	}
 }
 
-// damage stops a node, so that all its files are written, and flips a bit in its file for the key "damaged".
-func (r *rig) damage(t *testing.T, node int) {
+// damageCopy stops a node, so that all its files are written, and flips a bit in its file for the key "damaged".
+func (r *rig) damageCopy(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]
-	ctx, cancel := context.WithTimeout(t.Context(), startWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if err := d.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	files, err := filepath.Glob(filepath.Join(d.DataPath, "keys", "p*", "k-"+damaged))
+	files, err := filepath.Glob(filepath.Join(d.DataPath, "keys", "p*", "k-"+damagedKey))
 	if err != nil || len(files) != 1 {
 		t.Fatalf("%s has the files %v for the key (error: %v); want exactly one", harness.NodeName(node), files, err)
 	}
@@ -172,17 +172,17 @@ func (r *rig) damage(t *testing.T, node int) {
 	}
 }
 
-// read waits until a node serves, and then reads the node's own copy of the damaged key. This makes the node detect the
+// readDamagedKey waits until a node serves, and then reads the node's own copy of the damaged key. This makes the node detect the
 // damage.
-func (r *rig) read(t *testing.T, node int) {
+func (r *rig) readDamagedKey(t *testing.T, node int) {
 	t.Helper()
 	d := r.cluster.Nodes[node]
-	ctx, cancel := context.WithTimeout(t.Context(), startWithin)
+	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	if err := d.AwaitReady(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := ask(ctx, d.Address(), request{method: http.MethodGet, path: "/" + damaged + "?consistency=eventual"}, 0); err != nil {
+	if _, err := sendRequest(ctx, d.Address(), request{method: http.MethodGet, path: "/" + damagedKey + "?consistency=eventual"}, 0); err != nil {
 		t.Error(err)
 	}
 }

@@ -11,22 +11,22 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
-// adapt writes test versions of the shipped Prometheus configuration and rules to dir, and returns the path of the
+// writeTestConfig writes test versions of the shipped Prometheus configuration and rules to dir, and returns the path of the
 // configuration. It changes only the targets and the durations. Labels and relabelling rules stay the same.
 //
 // The map targets holds the addresses to scrape, indexed by job name and then by target name.
-func adapt(shipped, dir string, targets map[string]map[string]string) (string, error) {
-	rules, err := os.ReadFile(filepath.Join(shipped, "rules.yml"))
+func writeTestConfig(shippedDir, dir string, targets map[string]map[string]string) (string, error) {
+	rules, err := os.ReadFile(filepath.Join(shippedDir, "rules.yml"))
 	if err != nil {
 		return "", err
 	}
-	if rules, err = hastenRules(rules); err != nil {
+	if rules, err = speedUpRules(rules); err != nil {
 		return "", fmt.Errorf("rules.yml: %w", err)
 	}
 	if err := os.WriteFile(filepath.Join(dir, "rules.yml"), rules, 0o600); err != nil {
 		return "", err
 	}
-	config, err := os.ReadFile(filepath.Join(shipped, "prometheus.yml"))
+	config, err := os.ReadFile(filepath.Join(shippedDir, "prometheus.yml"))
 	if err != nil {
 		return "", err
 	}
@@ -48,16 +48,16 @@ func retarget(file []byte, targets map[string]map[string]string) ([]byte, error)
 	if global == nil {
 		return nil, fmt.Errorf("there is no global section")
 	}
-	every := model.Duration(scrapeEvery).String()
-	global["scrape_interval"], global["evaluation_interval"] = every, every
+	interval := model.Duration(scrapeInterval).String()
+	global["scrape_interval"], global["evaluation_interval"] = interval, interval
 	delete(global, "scrape_timeout")
 	config["rule_files"] = []string{"rules.yml"}
 	jobs, _ := config["scrape_configs"].([]any)
 	for _, entry := range jobs {
 		job, _ := entry.(map[string]any)
 		name, _ := job["job_name"].(string)
-		found, known := targets[name]
-		if !known {
+		addresses, ok := targets[name]
+		if !ok {
 			return nil, fmt.Errorf("the test has no targets for the job %q", name)
 		}
 		delete(targets, name)
@@ -67,7 +67,7 @@ func retarget(file []byte, targets map[string]map[string]string) ([]byte, error)
 			}
 		}
 		var groups []any
-		for target, address := range found {
+		for target, address := range addresses {
 			// Set __meta_dns_name, as Prometheus's DNS discovery would.
 			groups = append(groups, map[string]any{"targets": []string{address}, "labels": map[string]string{"__meta_dns_name": target}})
 		}

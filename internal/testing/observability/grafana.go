@@ -59,8 +59,8 @@ type Query struct {
 
 func (q Query) String() string { return fmt.Sprintf("%s (%s): %s", q.Place, q.Title, q.Expr) }
 
-// Dashboards reads all dashboards in a folder.
-func Dashboards(dir string) ([]Dashboard, error) {
+// LoadDashboards reads all dashboards in a folder.
+func LoadDashboards(dir string) ([]Dashboard, error) {
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	if err != nil {
 		return nil, err
@@ -126,8 +126,8 @@ func (v Variable) Source() (selector, label string, isQuery bool, err error) {
 	return parts[1], parts[2], true, nil
 }
 
-// All returns the text that Grafana substitutes for the variable when the user selects all values.
-func (v Variable) All(values []string) string {
+// ExpandAll returns the text that Grafana substitutes for the variable when the user selects all values.
+func (v Variable) ExpandAll(values []string) string {
 	if v.AllValue != "" {
 		return v.AllValue
 	}
@@ -148,25 +148,25 @@ var variableName = regexp.MustCompile(`\$(?:([A-Za-z_]\w*)|\{(\w+)(?::\w+)?\})`)
 // that shows timeRange. An unknown variable is an error, because Grafana would send it to Prometheus unexpanded.
 func Interpolate(expr string, values map[string]string, timeRange time.Duration) (string, error) {
 	seconds := func(d time.Duration) string { return strconv.Itoa(int(d.Seconds())) }
-	own := map[string]string{
-		"__interval":      seconds(scrapeEvery) + "s",
-		"__interval_ms":   strconv.Itoa(int(scrapeEvery.Milliseconds())),
-		"__rate_interval": seconds(4*scrapeEvery) + "s", // Grafana's minimum: four scrape intervals
+	builtins := map[string]string{
+		"__interval":      seconds(scrapeInterval) + "s",
+		"__interval_ms":   strconv.Itoa(int(scrapeInterval.Milliseconds())),
+		"__rate_interval": seconds(4*scrapeInterval) + "s", // Grafana's minimum: four scrape intervals
 		"__range":         seconds(timeRange) + "s",
 		"__range_s":       seconds(timeRange),
 		"__range_ms":      strconv.Itoa(int(timeRange.Milliseconds())),
 	}
 	var unknown []string
-	text := variableName.ReplaceAllStringFunc(expr, func(found string) string {
-		name := strings.Join(variableName.FindStringSubmatch(found)[1:], "")
+	text := variableName.ReplaceAllStringFunc(expr, func(match string) string {
+		name := strings.Join(variableName.FindStringSubmatch(match)[1:], "")
 		if value, ok := values[name]; ok {
 			return value
 		}
-		if value, ok := own[name]; ok {
+		if value, ok := builtins[name]; ok {
 			return value
 		}
-		unknown = append(unknown, found)
-		return found
+		unknown = append(unknown, match)
+		return match
 	})
 	if len(unknown) > 0 {
 		slices.Sort(unknown)

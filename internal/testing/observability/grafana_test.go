@@ -50,10 +50,10 @@ func TestAllQueriesOfADashboardAreFound(t *testing.T) {
 		}
 	}
 	v := d.Templating.List[0]
-	if selector, label, asks, err := v.Source(); selector != `up{job="x"}` || label != "instance" || !asks || err != nil {
-		t.Errorf("Source returned label %q, selector %q, %v, %v; want the arguments of label_values, true and no error", label, selector, asks, err)
+	if selector, label, isQuery, err := v.Source(); selector != `up{job="x"}` || label != "instance" || !isQuery || err != nil {
+		t.Errorf("Source returned label %q, selector %q, %v, %v; want the arguments of label_values, true and no error", label, selector, isQuery, err)
 	}
-	if all := v.All([]string{"a.b", "c"}); all != `(a\.b|c)` {
+	if all := v.ExpandAll([]string{"a.b", "c"}); all != `(a\.b|c)` {
 		t.Errorf("All = %s, want a regular expression with both values escaped", all)
 	}
 }

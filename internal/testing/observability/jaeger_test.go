@@ -24,7 +24,7 @@ type trace struct {
 
 // trace asks Jaeger for a trace.
 func (r *rig) trace(ctx context.Context, id string) (trace, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.traces+"/traces/"+id, nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, r.jaegerURL+"/traces/"+id, nil)
 	if err != nil {
 		return trace{}, err
 	}
@@ -33,17 +33,17 @@ func (r *rig) trace(ctx context.Context, id string) (trace, error) {
 		return trace{}, err
 	}
 	defer resp.Body.Close()
-	var found struct{ Data []trace }
+	var body struct{ Data []trace }
 	if resp.StatusCode != http.StatusOK {
 		return trace{}, fmt.Errorf("Jaeger returned status %d for trace %s", resp.StatusCode, id)
 	}
-	if err := json.NewDecoder(resp.Body).Decode(&found); err != nil {
+	if err := json.NewDecoder(resp.Body).Decode(&body); err != nil {
 		return trace{}, err
 	}
-	if len(found.Data) != 1 || len(found.Data[0].Spans) == 0 {
-		return trace{}, fmt.Errorf("Jaeger has %d traces with the ID %s; want one, with at least one span", len(found.Data), id)
+	if len(body.Data) != 1 || len(body.Data[0].Spans) == 0 {
+		return trace{}, fmt.Errorf("Jaeger has %d traces with the ID %s; want one, with at least one span", len(body.Data), id)
 	}
-	return found.Data[0], nil
+	return body.Data[0], nil
 }
 
 // paths returns the path of each span from the root. Each element is a service and an operation, as in "caddy balance >
@@ -61,9 +61,9 @@ func (tr trace) paths() []string {
 	var list []string
 	for id := range names {
 		var path []string
-		for at := id; at != "" && len(path) <= len(names); at = parents[at] {
-			name, known := names[at]
-			if !known {
+		for spanID := id; spanID != "" && len(path) <= len(names); spanID = parents[spanID] {
+			name, ok := names[spanID]
+			if !ok {
 				name = "?"
 			}
 			path = append(path, name)

@@ -15,63 +15,63 @@ import (
 )
 
 const (
-	clients      = 4
-	alertClients = 30                    // enough clients to trigger an alert even if each error takes seconds
-	requestEvery = 50 * time.Millisecond // per client
-	keysInUse    = 200
-	largeValue   = 256 << 10 // too large to be stored in the journal
+	clients         = 4
+	alertClients    = 30                    // enough clients to trigger an alert even if each error takes seconds
+	requestInterval = 50 * time.Millisecond // per client
+	keysInUse       = 200
+	largeValueSize  = 256 << 10 // too large to be stored in the journal
 )
 
 // A request describes one kind of request in the generated load.
 type request struct {
-	share  int // percentage of all requests
-	method string
-	path   string // %d is a key's number
-	size   int
-	header []string // name, value, name, value...
+	percent int // percentage of all requests
+	method  string
+	path    string // %d is a key's number
+	size    int
+	header  []string // name, value, name, value...
 }
 
-// mix covers all kinds of client requests, including invalid ones.
-var mix = []request{
-	{share: 20, method: http.MethodGet, path: "/load/%d"},
-	{share: 8, method: http.MethodGet, path: "/load/%d?consistency=eventual"},
-	{share: 2, method: http.MethodGet, path: "/missing/%d"},
-	{share: 2, method: http.MethodHead, path: "/load/%d"},
-	{share: 20, method: http.MethodPut, path: "/load/%d", size: 1 << 10},
-	{share: 14, method: http.MethodPost, path: "/load/%d", size: 100},
-	{share: 4, method: http.MethodPut, path: "/large/%d", size: largeValue},
-	{share: 4, method: http.MethodGet, path: "/large/%d"},
-	{share: 9, method: http.MethodPost, path: "/contended", size: 10},
-	{share: 9, method: http.MethodGet, path: "/contended"},
-	{share: 4, method: http.MethodDelete, path: "/load/%d"},
-	{share: 2, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"If-None-Match", "*"}},
-	{share: 1, method: http.MethodPatch, path: "/load/%d"},
-	{share: 1, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"Content-Digest", "nonsense"}},
+// requestMix covers all kinds of client requests, including invalid ones.
+var requestMix = []request{
+	{percent: 20, method: http.MethodGet, path: "/load/%d"},
+	{percent: 8, method: http.MethodGet, path: "/load/%d?consistency=eventual"},
+	{percent: 2, method: http.MethodGet, path: "/missing/%d"},
+	{percent: 2, method: http.MethodHead, path: "/load/%d"},
+	{percent: 20, method: http.MethodPut, path: "/load/%d", size: 1 << 10},
+	{percent: 14, method: http.MethodPost, path: "/load/%d", size: 100},
+	{percent: 4, method: http.MethodPut, path: "/large/%d", size: largeValueSize},
+	{percent: 4, method: http.MethodGet, path: "/large/%d"},
+	{percent: 9, method: http.MethodPost, path: "/contended", size: 10},
+	{percent: 9, method: http.MethodGet, path: "/contended"},
+	{percent: 4, method: http.MethodDelete, path: "/load/%d"},
+	{percent: 2, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"If-None-Match", "*"}},
+	{percent: 1, method: http.MethodPatch, path: "/load/%d"},
+	{percent: 1, method: http.MethodPut, path: "/load/%d", size: 10, header: []string{"Content-Digest", "nonsense"}},
 }
 
-// load starts the given number of clients. They send requests to the balancer until stop is called, or the test ends.
+// startLoad starts the given number of clients. They send requests to the balancer until stop is called, or the test ends.
 // Responses are ignored, because the injected faults make some requests fail.
-func load(t *testing.T, address string, clients int) (stop func()) {
+func startLoad(t *testing.T, address string, clients int) (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
-	var running sync.WaitGroup
+	var wg sync.WaitGroup
 	for i := range clients {
-		running.Go(func() {
+		wg.Go(func() {
 			rng := rand.New(rand.NewPCG(1, uint64(i)))
-			tick := time.NewTicker(requestEvery)
+			tick := time.NewTicker(requestInterval)
 			defer tick.Stop()
 			for {
 				select {
 				case <-ctx.Done():
 					return
 				case <-tick.C:
-					_, _ = ask(ctx, address, pick(rng), rng.IntN(keysInUse))
+					_, _ = sendRequest(ctx, address, pick(rng), rng.IntN(keysInUse))
 				}
 			}
 		})
 	}
 	stop = func() {
 		cancel()
-		running.Wait()
+		wg.Wait()
 	}
 	t.Cleanup(stop)
 	return stop
@@ -79,19 +79,19 @@ func load(t *testing.T, address string, clients int) (stop func()) {
 
 func pick(rng *rand.Rand) request {
 	n := rng.IntN(100)
-	for _, r := range mix {
-		if n -= r.share; n < 0 {
+	for _, r := range requestMix {
+		if n -= r.percent; n < 0 {
 			return r
 		}
 	}
-	return mix[0]
+	return requestMix[0]
 }
 
-// ask sends a request for the key with the given number. It discards the response body and returns the response.
-func ask(ctx context.Context, address string, r request, number int) (*http.Response, error) {
+// sendRequest sends a request for the key with the given number. It discards the response body and returns the response.
+func sendRequest(ctx context.Context, address string, r request, keyNumber int) (*http.Response, error) {
 	path := r.path
 	if bytes.Contains([]byte(path), []byte("%d")) {
-		path = fmt.Sprintf(path, number)
+		path = fmt.Sprintf(path, keyNumber)
 	}
 	req, err := http.NewRequestWithContext(ctx, r.method, "http://"+address+path, bytes.NewReader(make([]byte, r.size)))
 	if err != nil {

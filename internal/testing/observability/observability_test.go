@@ -17,7 +17,7 @@ import (
 // effects of the earlier ones.
 func TestDashboardsAlertsAndTraces(t *testing.T) {
 	r := newRig(t)
-	load(t, r.balancer.Address(), clients)
+	startLoad(t, r.balancer.Address(), clients)
 	t.Run("one request is one trace", r.checkTrace)
 	t.Run("an exemplar leads to its trace", r.checkExemplar)
 	t.Run("nothing fires while all is well", r.checkHealthy)
@@ -25,47 +25,47 @@ func TestDashboardsAlertsAndTraces(t *testing.T) {
 	t.Run("every query has data", r.checkQueries)
 }
 
-// An excuse says why a query has no data in this test.
-type excuse struct {
-	why    string
-	seldom bool // the query occasionally has data, which is not an error
+// An exemption says why a query has no data in this test.
+type exemption struct {
+	reason      string
+	mayHaveData bool // the query occasionally has data, which is not an error
 }
 
-// withoutData returns the queries that have no data in this test, keyed by Query.Place.
-func withoutData() map[string]excuse {
-	excused := map[string]excuse{
-		"estorajed-cluster, panel 44 A": {why: "no node has a reason to refuse another"},
-		"estorajed-latency, panel 10 G": {why: "an accept seldom has to wait for another write of its key", seldom: true},
-		"estorajed-latency, panel 11 C": {why: "each of three nodes has a copy of every key, so no read is forwarded"},
-		"estorajed-latency, panel 11 F": {why: "a read at a replica seldom has to wait for other requests for its key", seldom: true},
+// queriesWithoutData returns the queries that have no data in this test, keyed by Query.Place.
+func queriesWithoutData() map[string]exemption {
+	exemptions := map[string]exemption{
+		"estorajed-cluster, panel 44 A": {reason: "no node has a reason to refuse another"},
+		"estorajed-latency, panel 10 G": {reason: "an accept seldom has to wait for another write of its key", mayHaveData: true},
+		"estorajed-latency, panel 11 C": {reason: "each of three nodes has a copy of every key, so no read is forwarded"},
+		"estorajed-latency, panel 11 F": {reason: "a read at a replica seldom has to wait for other requests for its key", mayHaveData: true},
 	}
 	for _, dashboard := range []string{"caddy", "cluster", "latency", "overview", "repair", "ring", "runtime", "store"} {
-		excused["estorajed-"+dashboard+", annotation Ring changes"] = excuse{why: "each of three nodes has a copy of every key, so no partition moves"}
+		exemptions["estorajed-"+dashboard+", annotation Ring changes"] = exemption{reason: "each of three nodes has a copy of every key, so no partition moves"}
 	}
-	return excused
+	return exemptions
 }
 
-// checkQueries expects data for every query of every dashboard and rule, unless withoutData says why there is none.
+// checkQueries expects data for every query of every dashboard and rule, unless queriesWithoutData says why there is none.
 func (r *rig) checkQueries(t *testing.T) {
-	queries := append(r.panels(t), r.rules(t)...)
-	excused := withoutData()
-	var wanted []Query
+	queries := append(r.panelQueries(t), r.ruleQueries(t)...)
+	exemptions := queriesWithoutData()
+	var pending []Query
 	for _, q := range queries {
-		excuse, without := excused[q.Place]
-		delete(excused, q.Place)
-		if !without {
-			wanted = append(wanted, q)
-		} else if !excuse.seldom && r.answers(t.Context(), q) == nil {
-			t.Errorf("%v\nhas data, although %s", q, excuse.why)
+		exemption, exempt := exemptions[q.Place]
+		delete(exemptions, q.Place)
+		if !exempt {
+			pending = append(pending, q)
+		} else if !exemption.mayHaveData && r.checkHasData(t.Context(), q) == nil {
+			t.Errorf("%v\nhas data, although %s", q, exemption.reason)
 		}
 	}
-	for place := range excused {
+	for place := range exemptions {
 		t.Errorf("%s is listed in withoutData, but there is no such query", place)
 	}
-	eventually(t, answerWithin, func(context.Context) error { // ignore the deadline: hundreds of queries may outlast it
+	eventually(t, dataTimeout, func(context.Context) error { // ignore the deadline: hundreds of queries may outlast it
 		var errs []error
-		wanted = slices.DeleteFunc(wanted, func(q Query) bool {
-			err := r.answers(t.Context(), q)
+		pending = slices.DeleteFunc(pending, func(q Query) bool {
+			err := r.checkHasData(t.Context(), q)
 			if err != nil {
 				errs = append(errs, fmt.Errorf("%v\n\t%w", q, err))
 			}
@@ -78,25 +78,25 @@ func (r *rig) checkQueries(t *testing.T) {
 	})
 }
 
-// answers returns nil if a query has the data that its panel needs.
-func (r *rig) answers(ctx context.Context, q Query) error {
+// checkHasData returns nil if a query has the data that its panel needs.
+func (r *rig) checkHasData(ctx context.Context, q Query) error {
 	if q.Single {
-		return r.shows(ctx, q.Expr)
+		return r.checkInstantData(ctx, q.Expr)
 	}
-	return r.has(ctx, q.Expr)
+	return r.checkRangeData(ctx, q.Expr)
 }
 
-// panels returns the queries of all dashboards as Grafana would send them.
-func (r *rig) panels(t *testing.T) (list []Query) {
+// panelQueries returns the queries of all dashboards as Grafana would send them.
+func (r *rig) panelQueries(t *testing.T) (list []Query) {
 	t.Helper()
-	dashboards, err := Dashboards("../../../dashboards/grafana")
+	dashboards, err := LoadDashboards("../../../dashboards/grafana")
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, d := range dashboards {
-		chosen := r.values(t, d)
+		vars := r.variableValues(t, d)
 		for _, q := range d.Queries() {
-			if q.Expr, err = Interpolate(q.Expr, chosen, time.Since(r.began)); err != nil {
+			if q.Expr, err = Interpolate(q.Expr, vars, time.Since(r.began)); err != nil {
 				t.Errorf("%v\n%v", q, err)
 				continue
 			}
@@ -106,11 +106,11 @@ func (r *rig) panels(t *testing.T) (list []Query) {
 	return list
 }
 
-// rules returns the queries of all rules that Prometheus has loaded. Each condition of an alert must return data,
+// ruleQueries returns the queries of all rules that Prometheus has loaded. Each condition of an alert must return data,
 // whether or not the alert fires.
-func (r *rig) rules(t *testing.T) (list []Query) {
+func (r *rig) ruleQueries(t *testing.T) (list []Query) {
 	t.Helper()
-	loaded, err := r.metrics.Rules(t.Context(), nil)
+	loaded, err := r.promAPI.Rules(t.Context(), nil)
 	if err != nil {
 		t.Fatal(err)
 	}

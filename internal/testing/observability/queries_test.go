@@ -15,13 +15,13 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// answerWithin is how long it may take until an expression has data. The queries run after all faults have ended, so
+// dataTimeout is how long it may take until an expression has data. The queries run after all faults have ended, so
 // most expressions have data at once.
-const answerWithin = 10 * time.Second
+const dataTimeout = 10 * time.Second
 
-// over returns the values of an expression since the rig started.
-func (r *rig) over(ctx context.Context, expr string) ([]*model.SampleStream, error) {
-	value, _, _, err := r.metrics.QueryRange(ctx, expr, prometheus.Range{Start: r.began, End: time.Now(), Step: scrapeEvery})
+// queryRange returns the values of an expression since the rig started.
+func (r *rig) queryRange(ctx context.Context, expr string) ([]*model.SampleStream, error) {
+	value, _, _, err := r.promAPI.QueryRange(ctx, expr, prometheus.Range{Start: r.began, End: time.Now(), Step: scrapeInterval})
 	if err != nil {
 		return nil, fmt.Errorf("the Prometheus query %s failed: %w", expr, err)
 	}
@@ -32,9 +32,9 @@ func (r *rig) over(ctx context.Context, expr string) ([]*model.SampleStream, err
 	return matrix, nil
 }
 
-// now returns the current value of an expression.
-func (r *rig) now(ctx context.Context, expr string) (model.Vector, error) {
-	value, _, _, err := r.metrics.Query(ctx, expr, time.Now())
+// queryInstant returns the current value of an expression.
+func (r *rig) queryInstant(ctx context.Context, expr string) (model.Vector, error) {
+	value, _, _, err := r.promAPI.Query(ctx, expr, time.Now())
 	if err != nil {
 		return nil, fmt.Errorf("the Prometheus query %s failed: %w", expr, err)
 	}
@@ -47,9 +47,9 @@ func (r *rig) now(ctx context.Context, expr string) (model.Vector, error) {
 	return nil, fmt.Errorf("%s returned the unexpected type %s", expr, value.Type())
 }
 
-// has returns nil if an expression had a value other than NaN at any time since the rig started.
-func (r *rig) has(ctx context.Context, expr string) error {
-	streams, err := r.over(ctx, expr)
+// checkRangeData returns nil if an expression had a value other than NaN at any time since the rig started.
+func (r *rig) checkRangeData(ctx context.Context, expr string) error {
+	streams, err := r.queryRange(ctx, expr)
 	if err != nil {
 		return err
 	}
@@ -61,10 +61,10 @@ func (r *rig) has(ctx context.Context, expr string) error {
 	return fmt.Errorf("no data: %s returned %d series, and none has a numeric value", expr, len(streams))
 }
 
-// shows returns nil if each series of an expression currently has a value other than NaN. Panels that show a single
+// checkInstantData returns nil if each series of an expression currently has a value other than NaN. Panels that show a single
 // number require such a value.
-func (r *rig) shows(ctx context.Context, expr string) error {
-	vector, err := r.now(ctx, expr)
+func (r *rig) checkInstantData(ctx context.Context, expr string) error {
+	vector, err := r.queryInstant(ctx, expr)
 	if err != nil {
 		return err
 	}
@@ -79,29 +79,29 @@ func (r *rig) shows(ctx context.Context, expr string) error {
 	return nil
 }
 
-// values asks Prometheus for the possible values of each dashboard variable, and selects all of them.
-func (r *rig) values(t *testing.T, d Dashboard) map[string]string {
+// variableValues asks Prometheus for the possible values of each dashboard variable, and selects all of them.
+func (r *rig) variableValues(t *testing.T, d Dashboard) map[string]string {
 	t.Helper()
-	chosen := map[string]string{}
+	vars := map[string]string{}
 	for _, v := range d.Templating.List {
-		selector, label, asks, err := v.Source()
+		selector, label, isQuery, err := v.Source()
 		if err != nil {
 			t.Errorf("dashboard %s: %v", d.UID, err)
 		}
-		if !asks || err != nil {
+		if !isQuery || err != nil {
 			continue
 		}
 		var matches []string
 		if selector != "" {
-			if selector, err = Interpolate(selector, chosen, time.Since(r.began)); err != nil {
+			if selector, err = Interpolate(selector, vars, time.Since(r.began)); err != nil {
 				t.Errorf("dashboard %s, variable %s: %v", d.UID, v.Name, err)
 				continue
 			}
 			matches = []string{selector}
 		}
 		var texts []string
-		eventually(t, answerWithin, func(ctx context.Context) error {
-			found, _, _, err := r.metrics.LabelValues(ctx, label, matches, r.began, time.Now())
+		eventually(t, dataTimeout, func(ctx context.Context) error {
+			found, _, _, err := r.promAPI.LabelValues(ctx, label, matches, r.began, time.Now())
 			if err == nil && len(found) == 0 {
 				err = errors.New("the label has no values")
 			}
@@ -113,7 +113,7 @@ func (r *rig) values(t *testing.T, d Dashboard) map[string]string {
 			}
 			return nil
 		})
-		chosen[v.Name] = v.All(texts)
+		vars[v.Name] = v.ExpandAll(texts)
 	}
-	return chosen
+	return vars
 }

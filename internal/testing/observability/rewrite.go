@@ -12,29 +12,29 @@ import (
 )
 
 const (
-	// haste is the speed-up factor. The test divides the time windows and waiting periods of the shipped rules by it.
-	haste = 60
-	// scrapeEvery replaces the shipped scrape interval and rule evaluation interval.
-	scrapeEvery = time.Second
-	// shortestWindow is the lower limit for a shortened window. It spans enough scrapes to compute a rate, even on a
+	// speedup is the speed-up factor. The test divides the time windows and waiting periods of the shipped rules by it.
+	speedup = 60
+	// scrapeInterval replaces the shipped scrape interval and rule evaluation interval.
+	scrapeInterval = time.Second
+	// minWindow is the lower limit for a shortened window. It spans enough scrapes to compute a rate, even on a
 	// busy machine.
-	shortestWindow = 10 * scrapeEvery
+	minWindow = 10 * scrapeInterval
 )
 
-// hastenRules shortens the durations in a file of rules. Nothing else in it changes.
-func hastenRules(file []byte) ([]byte, error) {
+// speedUpRules shortens the durations in a file of rules. Nothing else in it changes.
+func speedUpRules(file []byte) ([]byte, error) {
 	var root yaml.Node
 	if err := yaml.Unmarshal(file, &root); err != nil {
 		return nil, err
 	}
 	for _, group := range items(field(&root, "groups")) {
-		setField(group, "interval", model.Duration(scrapeEvery).String())
+		setField(group, "interval", model.Duration(scrapeInterval).String())
 		for _, rule := range items(field(group, "rules")) {
 			expr := field(rule, "expr")
 			if expr == nil {
 				return nil, fmt.Errorf("line %d: the rule has no expr field", rule.Line)
 			}
-			shorter, err := hasten(expr.Value)
+			shorter, err := speedUpExpr(expr.Value)
 			if err != nil {
 				return nil, fmt.Errorf("line %d: %w", expr.Line, err)
 			}
@@ -48,15 +48,15 @@ func hastenRules(file []byte) ([]byte, error) {
 				if err != nil {
 					return nil, fmt.Errorf("line %d: %w", wait.Line, err)
 				}
-				wait.SetString((d / haste).String())
+				wait.SetString((d / speedup).String())
 			}
 		}
 	}
 	return yaml.Marshal(&root)
 }
 
-// hasten shortens the windows and offsets of an expression.
-func hasten(expr string) (string, error) {
+// speedUpExpr shortens the windows and offsets of an expression.
+func speedUpExpr(expr string) (string, error) {
 	tree, err := parse(expr)
 	if err != nil {
 		return "", err
@@ -64,13 +64,13 @@ func hasten(expr string) (string, error) {
 	parser.Inspect(tree, func(node parser.Node, _ []parser.Node) error {
 		switch node := node.(type) {
 		case *parser.MatrixSelector:
-			node.Range = max(node.Range/haste, shortestWindow)
+			node.Range = max(node.Range/speedup, minWindow)
 		case *parser.SubqueryExpr:
-			node.Range = max(node.Range/haste, shortestWindow)
-			node.Step /= haste
-			node.OriginalOffset /= haste
+			node.Range = max(node.Range/speedup, minWindow)
+			node.Step /= speedup
+			node.OriginalOffset /= speedup
 		case *parser.VectorSelector:
-			node.OriginalOffset /= haste
+			node.OriginalOffset /= speedup
 		}
 		return nil
 	})
@@ -115,14 +115,14 @@ func operands(tree parser.Expr) []parser.Expr {
 			return slices.Concat(operands(node.LHS), operands(node.RHS))
 		}
 	}
-	found := tree
+	operand := tree
 	parser.Inspect(tree, func(node parser.Node, _ []parser.Node) error {
 		if call, ok := node.(*parser.Call); ok && strings.HasPrefix(call.Func.Name, "absent") {
-			found = call.Args[0]
+			operand = call.Args[0]
 		}
 		return nil
 	})
-	return []parser.Expr{found}
+	return []parser.Expr{operand}
 }
 
 // field returns the value of a mapping's key, or nil. If node is a YAML document, field searches its top-level mapping.

@@ -14,7 +14,7 @@ func TestOnlyDurationsOfRulesAreShortened(t *testing.T) {
 		{"a subquery", `max_over_time(rate(a[30m])[1d:1m] offset 1h)`, `max_over_time(rate(a[30s])[24m:1s] offset 1m)`},
 		{"a plain number of seconds is not shortened", `time() - a > 86400`, `time() - a > 86400`},
 	} {
-		if got, err := hasten(tc.expr); got != tc.want || err != nil {
+		if got, err := speedUpExpr(tc.expr); got != tc.want || err != nil {
 			t.Errorf("%s: %s becomes %s (%v), want %s", tc.name, tc.expr, got, err, tc.want)
 		}
 	}
@@ -36,7 +36,7 @@ func TestOnlyDurationsOfRulesAreShortened(t *testing.T) {
           for: 15s
           labels: {severity: page}
 `
-	if got, err := hastenRules([]byte(shipped)); string(got) != want || err != nil {
+	if got, err := speedUpRules([]byte(shipped)); string(got) != want || err != nil {
 		t.Errorf("hastenRules returned the error %v and:\n%s\nwant:\n%s", err, got, want)
 	}
 }

@@ -21,9 +21,9 @@ import (
 )
 
 const (
-	startWithin = time.Minute
-	// traced is the share of the balancer's requests that are traced.
-	traced = "0.2"
+	startTimeout = time.Minute
+	// traceSampleRate is the share of the balancer's requests that are traced.
+	traceSampleRate = "0.2"
 )
 
 // A rig holds all processes of a test: the cluster with its balancer, and the programs that observe it.
@@ -34,13 +34,13 @@ type rig struct {
 	balancer   *harness.Balancer
 	prometheus *harness.Program
 	jaeger     *harness.Program
-	metrics    prometheus.API
-	traces     string // URL of Jaeger's API
+	promAPI    prometheus.API
+	jaegerURL  string // URL of Jaeger's API
 	began      time.Time
 }
 
-// program returns the path of a program that the Makefile has built.
-func program(t *testing.T, name string) string {
+// programPath returns the path of a program that the Makefile has built.
+func programPath(t *testing.T, name string) string {
 	t.Helper()
 	path, err := filepath.Abs("../../../bin/" + name)
 	if err != nil {
@@ -56,25 +56,25 @@ func program(t *testing.T, name string) string {
 func newRig(t *testing.T) *rig {
 	t.Helper()
 	r := &rig{t: t, dir: t.TempDir()}
-	found, err := freeport.Free(4, harness.Host)
+	ports, err := freeport.Free(4, harness.Host)
 	if err != nil {
 		t.Fatal(err)
 	}
-	address := func(i int) string { return net.JoinHostPort(harness.Host, strconv.Itoa(found[i])) }
+	address := func(i int) string { return net.JoinHostPort(harness.Host, strconv.Itoa(ports[i])) }
 	collector := "http://" + address(0)
 	r.jaeger = r.startJaeger(address(0), address(1))
 	r.startCluster(3, "-scrub-period=1m", "-otlp-endpoint="+collector)
 	r.startBalancer(collector, address(2))
 	r.startPrometheus(address(3), map[string]string{"caddy": address(2)})
-	eventually(t, startWithin, func(ctx context.Context) error {
-		up, err := r.now(ctx, "count(up == 1)")
+	eventually(t, startTimeout, func(ctx context.Context) error {
+		up, err := r.queryInstant(ctx, "count(up == 1)")
 		if err == nil && (len(up) == 0 || up[0].Value != 4) {
 			err = fmt.Errorf("not all targets are up: %v", up)
 		}
 		if err != nil {
 			return err
 		}
-		alerts, err := r.firing(ctx) // some alerts fire until the first scrape
+		alerts, err := r.firingAlerts(ctx) // some alerts fire until the first scrape
 		if err == nil && len(alerts) > 0 {
 			err = fmt.Errorf("the alerts %v are firing before the test has started", alerts)
 		}
@@ -84,8 +84,8 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-// ended kills a process when the test ends. If the test has failed, it shows the end of the log.
-func (r *rig) ended(name string, p *harness.Process) {
+// killOnCleanup kills a process when the test ends. If the test has failed, it shows the end of the log.
+func (r *rig) killOnCleanup(name string, p *harness.Process) {
 	r.t.Cleanup(func() {
 		p.Kill()
 		if r.t.Failed() {
@@ -97,7 +97,7 @@ func (r *rig) ended(name string, p *harness.Process) {
 // start starts a part of the rig and waits until it serves.
 func (r *rig) start(part interface{ Start(context.Context) error }) {
 	r.t.Helper()
-	ctx, cancel := context.WithTimeout(r.t.Context(), startWithin)
+	ctx, cancel := context.WithTimeout(r.t.Context(), startTimeout)
 	defer cancel()
 	if err := part.Start(ctx); err != nil {
 		r.t.Fatal(err)
@@ -108,18 +108,18 @@ func (r *rig) startJaeger(otlp, query string) *harness.Program {
 	r.t.Helper()
 	p := &harness.Program{
 		Process: harness.Process{LogPath: filepath.Join(r.dir, "jaeger.log"), Env: []string{"OTLP=" + otlp, "QUERY=" + query}},
-		Args:    []string{program(r.t, "jaeger"), "--config", "testdata/jaeger.yaml"},
+		Args:    []string{programPath(r.t, "jaeger"), "--config", "testdata/jaeger.yaml"},
 		Healthy: "http://" + query + "/api/services",
 	}
-	r.ended("jaeger", &p.Process)
+	r.killOnCleanup("jaeger", &p.Process)
 	r.start(p)
-	r.traces = "http://" + query + "/api"
+	r.jaegerURL = "http://" + query + "/api"
 	return p
 }
 
 func (r *rig) startCluster(nodes int, flags ...string) {
 	r.t.Helper()
-	c, err := harness.NewCluster(program(r.t, "estorajed"), r.dir, nodes, append(flags, "-drain-delay=0s", "-log-format=json")...)
+	c, err := harness.NewCluster(programPath(r.t, "estorajed"), r.dir, nodes, append(flags, "-drain-delay=0s", "-log-format=json")...)
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -133,9 +133,9 @@ func (r *rig) startCluster(nodes int, flags ...string) {
 		d.Flags = append(d.Flags, "-certs="+filepath.Join(certs, name), "-tls=optional")
 	}
 	for i, d := range c.Nodes {
-		r.ended(harness.NodeName(i), &d.Process)
+		r.killOnCleanup(harness.NodeName(i), &d.Process)
 	}
-	ctx, cancel := context.WithTimeout(r.t.Context(), startWithin)
+	ctx, cancel := context.WithTimeout(r.t.Context(), startTimeout)
 	defer cancel()
 	if err := c.Start(ctx, nil); err != nil {
 		r.t.Fatal(err)
@@ -145,15 +145,15 @@ func (r *rig) startCluster(nodes int, flags ...string) {
 
 func (r *rig) startBalancer(collector, admin string) {
 	r.t.Helper()
-	b, err := harness.NewBalancer(program(r.t, "caddy"), "../../../packaging/Caddyfile", filepath.Join(r.dir, "caddy"), 0, r.cluster.Addresses()...)
+	b, err := harness.NewBalancer(programPath(r.t, "caddy"), "../../../packaging/Caddyfile", filepath.Join(r.dir, "caddy"), 0, r.cluster.Addresses()...)
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	b.Env = append(
 		b.Env, "BALANCER_TRACING=on", "OTEL_SERVICE_NAME=caddy", "BALANCER_ADMIN="+admin, "OTEL_EXPORTER_OTLP_ENDPOINT="+collector,
-		"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG="+traced,
+		"OTEL_TRACES_SAMPLER=parentbased_traceidratio", "OTEL_TRACES_SAMPLER_ARG="+traceSampleRate,
 	)
-	r.ended("caddy", &b.Process)
+	r.killOnCleanup("caddy", &b.Process)
 	r.start(b)
 	r.balancer = b
 }
@@ -165,56 +165,56 @@ func (r *rig) startPrometheus(address string, balancers map[string]string) {
 	for i, d := range r.cluster.Nodes {
 		nodes[harness.NodeName(i)] = d.Address()
 	}
-	config, err := adapt("../../../dashboards/prometheus", r.dir, map[string]map[string]string{"estorajed": nodes, "caddy": balancers})
+	config, err := writeTestConfig("../../../dashboards/prometheus", r.dir, map[string]map[string]string{"estorajed": nodes, "caddy": balancers})
 	if err != nil {
 		r.t.Fatal(err)
 	}
 	r.prometheus = &harness.Program{
 		Process: harness.Process{LogPath: filepath.Join(r.dir, "prometheus.log")},
 		Args: []string{
-			program(r.t, "prometheus"), "--config.file=" + config, "--storage.tsdb.path=" + filepath.Join(r.dir, "prometheus"),
+			programPath(r.t, "prometheus"), "--config.file=" + config, "--storage.tsdb.path=" + filepath.Join(r.dir, "prometheus"),
 			"--web.listen-address=" + address, "--enable-feature=exemplar-storage",
 		},
 		Healthy: "http://" + address + "/-/ready",
 	}
-	r.ended("prometheus", &r.prometheus.Process)
+	r.killOnCleanup("prometheus", &r.prometheus.Process)
 	r.start(r.prometheus)
 	client, err := api.NewClient(api.Config{Address: "http://" + address})
 	if err != nil {
 		r.t.Fatal(err)
 	}
-	r.metrics = prometheus.NewAPI(client)
+	r.promAPI = prometheus.NewAPI(client)
 }
 
 // eventually calls try until it returns nil, and fails the test if the timeout expires first.
-func eventually(t *testing.T, timeout time.Duration, try func(context.Context) error) {
+func eventually(t *testing.T, timeout time.Duration, check func(context.Context) error) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
-	if err := await(ctx, func() error { return try(ctx) }); err != nil {
+	if err := await(ctx, func() error { return check(ctx) }); err != nil {
 		t.Errorf("timed out after %v: %v", timeout, err)
 	}
 }
 
-const pollEvery = 200 * time.Millisecond
+const pollInterval = 200 * time.Millisecond
 
 // await calls try until it returns nil, or ctx ends. If ctx ends first, await returns the last error that ctx did not
 // cause.
-func await(ctx context.Context, try func() error) error {
-	tick := time.NewTicker(pollEvery)
+func await(ctx context.Context, check func() error) error {
+	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	var last error
+	var lastErr error
 	for {
-		err := try()
+		err := check()
 		if err == nil {
 			return nil
 		}
-		if last == nil || ctx.Err() == nil {
-			last = err
+		if lastErr == nil || ctx.Err() == nil {
+			lastErr = err
 		}
 		select {
 		case <-ctx.Done():
-			return last
+			return lastErr
 		case <-tick.C:
 		}
 	}

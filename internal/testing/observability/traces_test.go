@@ -15,17 +15,17 @@ import (
 	"github.com/prometheus/common/model"
 )
 
-// exportWithin is how long it may take until Jaeger shows a finished span.
-const exportWithin = 30 * time.Second
+// exportTimeout is how long it may take until Jaeger shows a finished span.
+const exportTimeout = 30 * time.Second
 
 // checkTrace writes through the balancer until a write is both forwarded and traced. All spans of that write must form
 // one trace. A replica forwards only writes of a contended key, so the test writes one key back to back to create
 // contention.
 func (r *rig) checkTrace(t *testing.T) {
 	var id string
-	eventually(t, exportWithin, func(ctx context.Context) error {
+	eventually(t, exportTimeout, func(ctx context.Context) error {
 		for id == "" {
-			resp, err := ask(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/traced", size: 10}, 0)
+			resp, err := sendRequest(ctx, r.balancer.Address(), request{method: http.MethodPut, path: "/traced", size: 10}, 0)
 			if err != nil {
 				return fmt.Errorf("no write was both forwarded and traced: %w", err)
 			}
@@ -38,7 +38,7 @@ func (r *rig) checkTrace(t *testing.T) {
 	})
 	const forwarded = "caddy balance > estorajed PUT /{key} > estorajed coordinate put > estorajed peer carry > estorajed peer carry > "
 	const synced = "estorajed store put > estorajed journal sync"
-	eventually(t, exportWithin, func(ctx context.Context) error {
+	eventually(t, exportTimeout, func(ctx context.Context) error {
 		tr, err := r.trace(ctx, id)
 		if err != nil {
 			return err
@@ -65,20 +65,20 @@ func (r *rig) checkTrace(t *testing.T) {
 // checkExemplar checks that an exemplar leads to a trace in Jaeger. Like Grafana, it uses the label trace_id.
 func (r *rig) checkExemplar(t *testing.T) {
 	const expr = "estorajed_http_request_duration_seconds_bucket"
-	eventually(t, exportWithin, func(ctx context.Context) error {
-		found, err := r.metrics.QueryExemplars(ctx, expr, r.began, time.Now())
+	eventually(t, exportTimeout, func(ctx context.Context) error {
+		found, err := r.promAPI.QueryExemplars(ctx, expr, r.began, time.Now())
 		if err != nil {
 			return err
 		}
-		last := fmt.Errorf("Prometheus has no exemplars of %s", expr)
+		lastErr := fmt.Errorf("Prometheus has no exemplars of %s", expr)
 		for _, series := range found {
 			for _, exemplar := range series.Exemplars {
 				id := string(exemplar.Labels[model.LabelName("trace_id")])
-				if _, last = r.trace(ctx, id); last == nil {
+				if _, lastErr = r.trace(ctx, id); lastErr == nil {
 					return nil
 				}
 			}
 		}
-		return last
+		return lastErr
 	})
 }

@@ -24,7 +24,7 @@ const timeout = time.Minute
 type machine struct {
 	t         *testing.T
 	number    int    // counted from 1
-	tree      string // root directory, on a tmpfs
+	rootDir   string // root directory, on a tmpfs
 	cgroups   []string
 	container *exec.Cmd
 	initPID   int // PID in the test's namespace
@@ -66,14 +66,14 @@ func newMachines(t *testing.T, count int) (list []*machine) {
 		ip address add 10.77.0.1/24 dev bridge
 		ip link set bridge up`)
 	for number := range count {
-		m := &machine{t: t, number: number + 1, tree: fmt.Sprintf("/run/machine%d", number+1)}
+		m := &machine{t: t, number: number + 1, rootDir: fmt.Sprintf("/run/machine%d", number+1)}
 		m.prepare()
 		m.boot()
 		list = append(list, m)
 	}
 	for _, m := range list {
 		m.eventually(func() error {
-			if state, _ := m.try("systemctl", "is-system-running"); state != "running" {
+			if state, _ := m.tryRun("systemctl", "is-system-running"); state != "running" {
 				return fmt.Errorf("%s is not up: %s", m.name(), state)
 			}
 			return nil
@@ -85,7 +85,7 @@ func newMachines(t *testing.T, count int) (list []*machine) {
 // prepare creates the machine's disk, network interface and cgroups.
 func (m *machine) prepare() {
 	m.t.Helper()
-	mustRun(m.t, "cp", "-a", os.Getenv("TREE"), m.tree)
+	mustRun(m.t, "cp", "-a", os.Getenv("TREE"), m.rootDir)
 	m.write("/etc/hostname", m.name())
 	m.write("/etc/machine-id", fmt.Sprintf("%032x\n", m.number)) // otherwise all machines would have the same ID
 	mustRunAll(m.t, fmt.Sprintf(`ip netns add %[1]s
@@ -121,13 +121,13 @@ func (m *machine) prepare() {
 func (m *machine) boot() {
 	m.t.Helper()
 	mustRun(m.t, "ip", "link", "set", m.interfaceName(), "up")
-	log, err := os.Create(m.tree + ".log")
+	log, err := os.Create(m.rootDir + ".log")
 	if err != nil {
 		m.t.Fatal(err)
 	}
 	defer log.Close()
 	const script = `for group in $CGROUPS; do echo $$ >$group/cgroup.procs; done; exec "$@"`
-	m.container = exec.Command("sh", "-c", script, "sh", "systemd-nspawn", "--quiet", "--directory="+m.tree, "--machine="+m.interfaceName(), "--boot",
+	m.container = exec.Command("sh", "-c", script, "sh", "systemd-nspawn", "--quiet", "--directory="+m.rootDir, "--machine="+m.interfaceName(), "--boot",
 		"--register=no", "--keep-unit", "--console=read-only", "--network-namespace-path=/run/netns/"+m.interfaceName(), "--resolv-conf=off", "--timezone=off")
 	m.container.Env = append(os.Environ(), "SYSTEMD_NSPAWN_UNIFIED_HIERARCHY=1", "CGROUPS="+strings.Join(m.cgroups, " "))
 	m.container.Stdout, m.container.Stderr = log, log
@@ -140,7 +140,7 @@ func (m *machine) boot() {
 			m.initPID, err = strconv.Atoi(strings.TrimSpace(string(children)))
 		}
 		if err == nil {
-			_, err = m.try("systemctl", "is-system-running", "--wait")
+			_, err = m.tryRun("systemctl", "is-system-running", "--wait")
 		}
 		if err != nil {
 			output, _ := os.ReadFile(log.Name())
@@ -164,8 +164,8 @@ func (m *machine) cutPower() {
 	m.initPID = 0
 }
 
-// try runs a command on the machine and returns its output, without the last line break.
-func (m *machine) try(args ...string) (string, error) {
+// tryRun runs a command on the machine and returns its output, without the last line break.
+func (m *machine) tryRun(args ...string) (string, error) {
 	began := time.Now()
 	command := exec.Command("nsenter", append([]string{
 		"--target=" + strconv.Itoa(m.initPID), "--mount", "--uts", "--ipc", "--net", "--pid", "--cgroup", "--root", "--wd",
@@ -181,7 +181,7 @@ func (m *machine) try(args ...string) (string, error) {
 // run is like try, but the command must succeed.
 func (m *machine) run(args ...string) string {
 	m.t.Helper()
-	out, err := m.try(args...)
+	out, err := m.tryRun(args...)
 	if err != nil {
 		m.t.Fatalf("%s: %s: %v\n%s", m.name(), strings.Join(args, " "), err, out)
 	}
@@ -196,7 +196,7 @@ func (m *machine) property(name string) string {
 
 func (m *machine) read(path string) string {
 	m.t.Helper()
-	text, err := os.ReadFile(m.tree + path)
+	text, err := os.ReadFile(m.rootDir + path)
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -205,31 +205,31 @@ func (m *machine) read(path string) string {
 
 func (m *machine) write(path, text string) {
 	m.t.Helper()
-	if err := os.WriteFile(m.tree+path, []byte(text), 0o644); err != nil {
+	if err := os.WriteFile(m.rootDir+path, []byte(text), 0o644); err != nil {
 		m.t.Fatal(err)
 	}
 }
 
-const configuration = "/etc/estorajed/estorajed.yaml"
+const configPath = "/etc/estorajed/estorajed.yaml"
 
 // configure changes one setting. The configuration file has one line per setting.
 func (m *machine) configure(name, value string) {
 	m.t.Helper()
-	before := m.read(configuration)
+	before := m.read(configPath)
 	line := regexp.MustCompile(`(?m)^#?` + name + `: .*$`)
 	if len(line.FindAllString(before, -1)) != 1 {
-		m.t.Fatalf("want exactly one line in %s for %s:\n%s", configuration, name, before)
+		m.t.Fatalf("want exactly one line in %s for %s:\n%s", configPath, name, before)
 	}
-	m.write(configuration, line.ReplaceAllLiteralString(before, name+": "+value))
+	m.write(configPath, line.ReplaceAllLiteralString(before, name+": "+value))
 }
 
 // eventually polls a condition until it returns nil, and fails the test if the timeout expires first.
-func (m *machine) eventually(try func() error) {
+func (m *machine) eventually(check func() error) {
 	m.t.Helper()
 	tick := time.NewTicker(time.Second / 5) // poll slowly, because most attempts start a process
 	defer tick.Stop()
 	for began := time.Now(); ; <-tick.C {
-		err := try()
+		err := check()
 		if err == nil {
 			return
 		}
@@ -243,9 +243,9 @@ func (m *machine) eventually(try func() error) {
 func (m *machine) waitForState(state string) {
 	m.t.Helper()
 	m.eventually(func() error {
-		if now, _ := m.try("systemctl", "is-active", "estorajed"); now != state {
-			status, _ := m.try("systemctl", "status", "--no-pager", "--full", "estorajed")
-			return fmt.Errorf("%s is %s, want %s:\n%s", m.name(), now, state, status)
+		if got, _ := m.tryRun("systemctl", "is-active", "estorajed"); got != state {
+			status, _ := m.tryRun("systemctl", "status", "--no-pager", "--full", "estorajed")
+			return fmt.Errorf("%s is %s, want %s:\n%s", m.name(), got, state, status)
 		}
 		return nil
 	})
@@ -265,24 +265,24 @@ func (m *machine) request(method, key string, body io.Reader) (*http.Response, s
 		return nil, "", err
 	}
 	defer response.Body.Close()
-	answer, err := io.ReadAll(response.Body)
-	return response, string(answer), err
+	respBody, err := io.ReadAll(response.Body)
+	return response, string(respBody), err
 }
 
 // put writes a value through the machine's node.
 func (m *machine) put(key, value string) error {
-	response, answer, err := m.request(http.MethodPut, key, bytes.NewReader([]byte(value)))
+	response, respBody, err := m.request(http.MethodPut, key, bytes.NewReader([]byte(value)))
 	if err == nil && response.StatusCode/100 != 2 {
-		err = fmt.Errorf("write %s at %s: %s: %s", key, m.name(), response.Status, answer)
+		err = fmt.Errorf("write %s at %s: %s: %s", key, m.name(), response.Status, respBody)
 	}
 	return err
 }
 
 // expect reads a key through the machine's node, and returns an error unless it has the given value.
 func (m *machine) expect(key, value string) error {
-	response, answer, err := m.request(http.MethodGet, key, nil)
-	if err == nil && (response.StatusCode != http.StatusOK || answer != value) {
-		err = fmt.Errorf("read %s at %s: %s: %.100q", key, m.name(), response.Status, answer)
+	response, respBody, err := m.request(http.MethodGet, key, nil)
+	if err == nil && (response.StatusCode != http.StatusOK || respBody != value) {
+		err = fmt.Errorf("read %s at %s: %s: %.100q", key, m.name(), response.Status, respBody)
 	}
 	return err
 }

@@ -22,26 +22,26 @@ import (
 
 // Both versions are built from this commit. `make test-package` builds the older one first.
 const (
-	older = "test1"
-	newer = "test2"
+	oldVersion = "test1"
+	newVersion = "test2"
 )
 
-const repository = "../../../"
+const repoRoot = "../../../"
 
 func packageFile(version string) string {
-	return fmt.Sprintf(repository+"bin/deb/v0-%[1]s/estorajed_0~%[1]s-1_%[2]s.deb", version, runtime.GOARCH)
+	return fmt.Sprintf(repoRoot+"bin/deb/v0-%[1]s/estorajed_0~%[1]s-1_%[2]s.deb", version, runtime.GOARCH)
 }
 
 func TestLintianReportsNothing(t *testing.T) {
 	t.Parallel()
-	mustRun(t, "lintian", "--allow-root", "--fail-on=error,warning", packageFile(older))
+	mustRun(t, "lintian", "--allow-root", "--fail-on=error,warning", packageFile(oldVersion))
 }
 
 func TestPackageIsReproducible(t *testing.T) {
 	t.Parallel()
-	again := t.TempDir()
-	mustRun(t, repository+"packaging/deb/build.sh", runtime.GOARCH, "v0-"+newer, again) // reuses the last binary built, the newer one
-	mustRun(t, "cmp", packageFile(newer), filepath.Join(again, filepath.Base(packageFile(newer))))
+	rebuildDir := t.TempDir()
+	mustRun(t, repoRoot+"packaging/deb/build.sh", runtime.GOARCH, "v0-"+newVersion, rebuildDir) // reuses the last binary built, the newer one
+	mustRun(t, "cmp", packageFile(newVersion), filepath.Join(rebuildDir, filepath.Base(packageFile(newVersion))))
 }
 
 func TestPackageLifecycle(t *testing.T) {
@@ -49,7 +49,7 @@ func TestPackageLifecycle(t *testing.T) {
 	c := cluster{t, newMachines(t, 3)}
 	for _, step := range []struct {
 		title string
-		do    func()
+		run   func()
 	}{
 		{"installing starts nothing", c.testInstall},
 		{"configured nodes form a cluster", c.testFormation},
@@ -63,7 +63,7 @@ func TestPackageLifecycle(t *testing.T) {
 		{"only a purge removes data and configuration", c.testPurge},
 	} {
 		began := time.Now()
-		step.do()
+		step.run()
 		t.Logf("%5.1f s  %s", time.Since(began).Seconds(), step.title)
 	}
 }
@@ -82,14 +82,14 @@ func (m *machine) install(version string) string {
 // prepareInstall copies a package to the machine and returns the command that installs it.
 func (m *machine) prepareInstall(version string) []string {
 	m.t.Helper()
-	mustRun(m.t, "cp", packageFile(version), m.tree+"/root/estorajed.deb")
+	mustRun(m.t, "cp", packageFile(version), m.rootDir+"/root/estorajed.deb")
 	return []string{"apt-get", "install", "-q", "-y", "/root/estorajed.deb"}
 }
 
 func (c cluster) testInstall() {
 	for _, m := range c.machines {
-		output := m.install(older)
-		for _, line := range []string{"edit " + configuration, "systemctl enable --now --no-block estorajed"} {
+		output := m.install(oldVersion)
+		for _, line := range []string{"edit " + configPath, "systemctl enable --now --no-block estorajed"} {
 			if !strings.Contains(output, line) {
 				c.t.Errorf("the output of apt lacks %q:\n%s", line, output)
 			}
@@ -98,7 +98,7 @@ func (c cluster) testInstall() {
 			c.t.Errorf("the node is %s after the install, want inactive", state)
 		}
 	}
-	if modes := c.machines[0].run("stat", "-c", "%U %a", "/var/lib/estorajed", configuration); modes != "estorajed 750\nroot 644" {
+	if modes := c.machines[0].run("stat", "-c", "%U %a", "/var/lib/estorajed", configPath); modes != "estorajed 750\nroot 644" {
 		c.t.Errorf("owner and mode of data and configuration: %q, want estorajed 750 and root 644", modes)
 	}
 }
@@ -107,36 +107,36 @@ func (c cluster) testInstall() {
 // only when the node is ready.
 func (m *machine) enable() {
 	m.background.Go(func() {
-		if out, err := m.try("systemctl", "enable", "--now", "estorajed"); err != nil {
+		if out, err := m.tryRun("systemctl", "enable", "--now", "estorajed"); err != nil {
 			m.t.Errorf("%s: enable: %v\n%s", m.name(), err, out)
 		}
 	})
 }
 
 func (c cluster) testFormation() {
-	var all []string
+	var peers []string
 	for _, m := range c.machines {
-		all = append(all, fmt.Sprintf("%s=http://%s:2380", m.name(), m.address()))
+		peers = append(peers, fmt.Sprintf("%s=http://%s:2380", m.name(), m.address()))
 	}
 	for _, m := range c.machines {
 		m.configure("name", m.name())
 		m.configure("host", m.address())
-		m.configure("initialCluster", strings.Join(all, ","))
+		m.configure("initialCluster", strings.Join(peers, ","))
 	}
 	first, second, last := c.machines[0], c.machines[1], c.machines[2]
 	first.enable()
 	second.testFailedStart(func() { second.configure("port", "none") }, func() { second.configure("port", "8000") })
 	first.waitForStatusNaming(last.name())
-	if said := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(said, "not ready yet: ") { // returns before the one-minute readiness timeout
-		c.t.Errorf("dpkg does not report that the node is not ready:\n%s", said)
+	if out := first.run("dpkg", "--install", "/root/estorajed.deb"); !strings.Contains(out, "not ready yet: ") { // returns before the one-minute readiness timeout
+		c.t.Errorf("dpkg does not report that the node is not ready:\n%s", out)
 	}
 	first.waitForStatusNaming(last.name())
-	address := func(change string) func() {
+	changeAddress := func(change string) func() {
 		return func() {
 			mustRun(c.t, "ip", "-n", last.interfaceName(), "address", change, last.address()+"/24", "dev", "eth0")
 		}
 	}
-	last.testFailedStart(address("delete"), address("add"))
+	last.testFailedStart(changeAddress("delete"), changeAddress("add"))
 	for _, m := range c.machines {
 		m.waitForState("active")
 	}
@@ -157,7 +157,7 @@ func (c cluster) testFormation() {
 func (m *machine) testFailedStart(breakIt, repair func()) {
 	m.t.Helper()
 	breakIt()
-	if _, err := m.try("systemctl", "enable", "--now", "estorajed"); err == nil {
+	if _, err := m.tryRun("systemctl", "enable", "--now", "estorajed"); err == nil {
 		m.t.Errorf("%s started despite a broken setup; want the start to fail", m.name())
 	}
 	repair()
@@ -167,7 +167,7 @@ func (m *machine) testFailedStart(breakIt, repair func()) {
 func (m *machine) waitForStatusNaming(other string) {
 	m.t.Helper()
 	m.eventually(func() error {
-		status, _ := m.try("systemctl", "status", "--no-pager", "--full", "estorajed") // its exit code is 3 until the node is ready
+		status, _ := m.tryRun("systemctl", "status", "--no-pager", "--full", "estorajed") // its exit code is 3 until the node is ready
 		if !regexp.MustCompile(`(?m)^\s*Status: .*` + other).MatchString(status) {
 			return fmt.Errorf("the status of %s does not name the missing node %s:\n%s", m.name(), other, status)
 		}
@@ -180,7 +180,7 @@ func (c cluster) testConfinement() {
 	if out := m.run("systemd-analyze", "verify", "--man=no", "estorajed.service"); out != "" {
 		c.t.Errorf("systemd-analyze verify: %s", out)
 	}
-	if out, err := m.try("systemd-analyze", "security", "--no-pager", "--threshold=15", "estorajed.service"); err != nil { // the threshold is in tenths
+	if out, err := m.tryRun("systemd-analyze", "security", "--no-pager", "--threshold=15", "estorajed.service"); err != nil { // the threshold is in tenths
 		c.t.Errorf("systemd-analyze security: %v\n%s", err, out)
 	}
 	_, metrics, err := m.request(http.MethodGet, "metrics", nil)
@@ -203,9 +203,9 @@ func (c cluster) testReload() {
 	body, upload := io.Pipe()
 	stored := make(chan error, 1)
 	go func() {
-		response, answer, err := m.request(http.MethodPut, "slow", body)
+		response, respBody, err := m.request(http.MethodPut, "slow", body)
 		if err == nil && response.StatusCode != http.StatusCreated {
-			err = fmt.Errorf("%s: %s", response.Status, answer)
+			err = fmt.Errorf("%s: %s", response.Status, respBody)
 		}
 		stored <- err
 	}()
@@ -213,7 +213,7 @@ func (c cluster) testReload() {
 		c.t.Fatal(err)
 	}
 	m.configure("log-level", "loud")
-	if out, err := m.try("systemctl", "reload", "estorajed"); err == nil {
+	if out, err := m.tryRun("systemctl", "reload", "estorajed"); err == nil {
 		c.t.Errorf("a reload with an invalid configuration succeeded, want an error: %s", out)
 	}
 	m.configure("log-level", "debug")
@@ -260,10 +260,10 @@ func (c cluster) testAutomaticRestart() {
 }
 
 func (c cluster) testPowerFailure() {
-	lost := c.machines[2]
-	lost.cutPower()
+	victim := c.machines[2]
+	victim.cutPower()
 	for i, m := range c.machines[:2] {
-		key := fmt.Sprintf("without-%s/%d", lost.name(), i)
+		key := fmt.Sprintf("without-%s/%d", victim.name(), i)
 		if err := m.put(key, "there"); err != nil {
 			c.t.Error(err)
 		}
@@ -271,9 +271,9 @@ func (c cluster) testPowerFailure() {
 			c.t.Error(err)
 		}
 	}
-	lost.boot()
-	lost.waitForState("active")
-	if err := lost.expect("without-node_3/0", "there"); err != nil {
+	victim.boot()
+	victim.waitForState("active")
+	if err := victim.expect("without-node_3/0", "there"); err != nil {
 		c.t.Error(err)
 	}
 }
@@ -281,7 +281,7 @@ func (c cluster) testPowerFailure() {
 // testUpgrade checks that no request to the other nodes fails while one node is upgraded.
 func (c cluster) testUpgrade() {
 	m, others := c.machines[2], c.machines[:2]
-	before := m.read(configuration)
+	before := m.read(configPath)
 	done := make(chan struct{})
 	var clients sync.WaitGroup
 	for _, other := range others {
@@ -300,17 +300,17 @@ func (c cluster) testUpgrade() {
 			}
 		})
 	}
-	output := m.install(newer)
+	output := m.install(newVersion)
 	state := m.property("ActiveState")
 	close(done)
 	clients.Wait()
 	if state != "active" || strings.Contains(output, "not ready") {
 		c.t.Errorf("after the upgrade the node is %s, want active and ready:\n%s", state, output)
 	}
-	if version := m.run("estorajed", "-version"); !strings.Contains(version, newer) {
-		c.t.Errorf("the upgraded program reports %s, want version %s", version, newer)
+	if version := m.run("estorajed", "-version"); !strings.Contains(version, newVersion) {
+		c.t.Errorf("the upgraded program reports %s, want version %s", version, newVersion)
 	}
-	if after := m.read(configuration); after != before {
+	if after := m.read(configPath); after != before {
 		c.t.Errorf("the upgrade has changed the configuration to:\n%s", after)
 	}
 	if err := m.expect("greeting", "hello"); err != nil {
@@ -328,20 +328,20 @@ func (c cluster) testUpgradeWithoutMajority() {
 	hanging.run("systemctl", "kill", "--signal=STOP", "estorajed")
 	upgraded.testTraceOfFailedRequest()
 
-	var said string
+	var out string
 	var err error
-	began, command := time.Now(), upgraded.prepareInstall(newer)
-	upgraded.background.Go(func() { said, err = upgraded.try(command...) })
+	began, command := time.Now(), upgraded.prepareInstall(newVersion)
+	upgraded.background.Go(func() { out, err = upgraded.tryRun(command...) })
 	c.testReinstall(removed)
 	hanging.eventually(func() error {
-		if now := hanging.property("NRestarts"); now == restarts {
+		if got := hanging.property("NRestarts"); got == restarts {
 			return errors.New("the watchdog has not restarted the hanging node")
 		}
 		return nil
 	})
 	upgraded.background.Wait()
-	if took := time.Since(began); err != nil || took > 90*time.Second || !regexp.MustCompile(`not ready yet: .*node_[23]`).MatchString(said) {
-		c.t.Errorf("apt returned after %v with error %v; want it to succeed within 90s and name the missing nodes\n%s", took, err, said)
+	if took := time.Since(began); err != nil || took > 90*time.Second || !regexp.MustCompile(`not ready yet: .*node_[23]`).MatchString(out) {
+		c.t.Errorf("apt returned after %v with error %v; want it to succeed within 90s and name the missing nodes\n%s", took, err, out)
 	}
 	mustRun(c.t, "ip", "link", "set", hanging.interfaceName(), "up")
 	removed.enable()
@@ -356,13 +356,13 @@ func (c cluster) testUpgradeWithoutMajority() {
 // testTraceOfFailedRequest checks that the log has an entry with the trace ID of a failed request.
 func (m *machine) testTraceOfFailedRequest() {
 	m.t.Helper()
-	response, answer, err := m.request(http.MethodPut, "greeting", strings.NewReader("lost"))
+	response, respBody, err := m.request(http.MethodPut, "greeting", strings.NewReader("lost"))
 	if err != nil || response.StatusCode < 500 {
-		m.t.Fatalf("a write without a majority: %v, %v, %s; want a 5xx status", err, response, answer)
+		m.t.Fatalf("a write without a majority: %v, %v, %s; want a 5xx status", err, response, respBody)
 	}
-	trace := regexp.MustCompile(`[0-9a-f]{32}`).FindString(answer)
+	trace := regexp.MustCompile(`[0-9a-f]{32}`).FindString(respBody)
 	m.eventually(func() error {
-		if entry, _ := m.try("journalctl", "-q", "-u", "estorajed", "-o", "json", "-p", "warning", "TRACE_ID="+trace); !strings.Contains(entry, `"PRIORITY"`) {
+		if entry, _ := m.tryRun("journalctl", "-q", "-u", "estorajed", "-o", "json", "-p", "warning", "TRACE_ID="+trace); !strings.Contains(entry, `"PRIORITY"`) {
 			return fmt.Errorf("the log has no entry with TRACE_ID=%s: %s", trace, entry)
 		}
 		return nil
@@ -372,15 +372,15 @@ func (m *machine) testTraceOfFailedRequest() {
 // testReinstall installs a removed package again. Data and configuration must be as before, and nothing must start.
 func (c cluster) testReinstall(m *machine) {
 	c.t.Helper()
-	before := m.read(configuration)
+	before := m.read(configPath)
 	if files := m.run("find", "/var/lib/estorajed", "-name", "identity"); files == "" {
 		c.t.Error("apt remove has deleted the data")
 	}
-	m.install(newer)
+	m.install(newVersion)
 	if state := m.property("ActiveState"); state != "inactive" {
 		c.t.Errorf("the node is %s after the reinstall, want inactive", state)
 	}
-	if after := m.read(configuration); after != before {
+	if after := m.read(configPath); after != before {
 		c.t.Errorf("remove and install have changed the configuration to:\n%s", after)
 	}
 }
@@ -388,7 +388,7 @@ func (c cluster) testReinstall(m *machine) {
 // testCredentials follows the manual: the node gets its secrets from systemd, which reads them as root.
 func (c cluster) testCredentials() {
 	m := c.machines[0]
-	before := m.read(configuration)
+	before := m.read(configPath)
 	const dropIn, folder = "/etc/systemd/system/estorajed.service.d", "/run/credentials/estorajed.service"
 	m.run("sh", "-c", "cd /root && estorajed certs "+m.name()+"="+m.address()+" && mkdir -p "+dropIn)
 	token := m.run("sh", "-c", "estorajed token test -read= -token-file=/root/tokens.yaml 2>/dev/null")
@@ -402,26 +402,26 @@ func (c cluster) testCredentials() {
 	m.run("systemctl", "daemon-reload")
 	m.run("systemctl", "restart", "estorajed")
 
-	trusted := x509.NewCertPool()
-	trusted.AppendCertsFromPEM([]byte(m.read("/root/certs/ca.crt")))
-	secured := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: trusted}}, Timeout: timeout}
-	defer secured.CloseIdleConnections()
-	for given, want := range map[string]int{"Bearer " + token: http.StatusOK, "": http.StatusUnauthorized} {
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM([]byte(m.read("/root/certs/ca.crt")))
+	tlsClient := http.Client{Transport: &http.Transport{TLSClientConfig: &tls.Config{RootCAs: roots}}, Timeout: timeout}
+	defer tlsClient.CloseIdleConnections()
+	for auth, want := range map[string]int{"Bearer " + token: http.StatusOK, "": http.StatusUnauthorized} {
 		r, err := http.NewRequest(http.MethodGet, "https://"+m.address()+":8000/greeting", nil)
 		if err != nil {
 			c.t.Fatal(err)
 		}
-		r.Header.Set("Authorization", given)
-		response, err := secured.Do(r)
+		r.Header.Set("Authorization", auth)
+		response, err := tlsClient.Do(r)
 		if err != nil {
 			c.t.Fatal(err)
 		}
 		response.Body.Close()
 		if response.StatusCode != want {
-			c.t.Errorf("with the authorization %.12q: %s, want %d", given, response.Status, want)
+			c.t.Errorf("with the authorization %.12q: %s, want %d", auth, response.Status, want)
 		}
 	}
-	m.write(configuration, before)
+	m.write(configPath, before)
 	m.run("rm", "-r", dropIn)
 	m.run("systemctl", "daemon-reload")
 	m.run("systemctl", "restart", "estorajed")
@@ -431,11 +431,11 @@ func (c cluster) testPurge() {
 	m := c.machines[2]
 	m.run("apt-get", "purge", "-q", "-y", "estorajed")
 	for _, path := range []string{"/var/lib/estorajed", "/etc/estorajed", "/usr/share/estorajed", "/etc/systemd/system/multi-user.target.wants/estorajed.service"} {
-		if _, err := os.Lstat(filepath.Join(m.tree, path)); !errors.Is(err, os.ErrNotExist) {
+		if _, err := os.Lstat(filepath.Join(m.rootDir, path)); !errors.Is(err, os.ErrNotExist) {
 			c.t.Errorf("%s still exists after the purge: %v", path, err)
 		}
 	}
-	m.install(older)
+	m.install(oldVersion)
 	if err := c.machines[0].expect("greeting", "hello"); err != nil {
 		c.t.Error(err)
 	}

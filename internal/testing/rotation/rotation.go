@@ -27,14 +27,14 @@ func (p *Part) Set(text string) error {
 	return nil
 }
 
-// Share returns one part of a list: for the part 3/7, every seventh element, starting with the third. Adjacent tests
+// Select returns one part of a list: for the part 3/7, every seventh element, starting with the third. Adjacent tests
 // often have similar running times, so spreading them out balances the parts.
-func Share[T any](p Part, all []T) (share []T) {
+func Select[T any](p Part, all []T) (selected []T) {
 	if p.Of == 0 {
 		return all
 	}
 	for i := p.Number - 1; i < len(all); i += p.Of {
-		share = append(share, all[i])
+		selected = append(selected, all[i])
 	}
-	return share
+	return selected
 }

@@ -14,7 +14,7 @@ func TestPartsCoverAllElementsOnce(t *testing.T) {
 			if err := p.Set(text); err != nil || p.String() != text {
 				t.Errorf("Set(%q) gave %q, %v; want the same text and no error", text, p.String(), err)
 			}
-			shares = append(shares, Share(p, all)...)
+			shares = append(shares, Select(p, all)...)
 		}
 		slices.Sort(shares)
 		if !slices.Equal(shares, all) {

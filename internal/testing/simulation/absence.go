@@ -8,12 +8,12 @@ import "time"
 
 // Limits of one absence.
 const (
-	absenceMin  = 14 * 24 * time.Hour  // on the wall clocks
-	absenceMax  = 400 * 24 * time.Hour // on the wall clocks
-	leapsMax    = 4
-	awayMin     = 300 * time.Millisecond // in simulated time
-	awayMax     = 2 * time.Second
-	clockLagMax = 50 * time.Millisecond // the longest delay before a node's clock follows a jump
+	absenceMin    = 14 * 24 * time.Hour  // on the wall clocks
+	absenceMax    = 400 * 24 * time.Hour // on the wall clocks
+	maxClockJumps = 4
+	awayMin       = 300 * time.Millisecond // in simulated time
+	awayMax       = 2 * time.Second
+	clockLagMax   = 50 * time.Millisecond // the longest delay before a node's clock follows a jump
 )
 
 // tryAbsence takes a node offline for between two weeks and about a year, and reports whether it did. Only one node is
@@ -27,26 +27,26 @@ func (w *world) tryAbsence(n *node) bool {
 	if !n.up {
 		return false
 	}
-	w.goAway(n, w.percent(60), w.percent(30))
-	stay, leaps := w.between(awayMin, awayMax), 1+w.rng.IntN(leapsMax)
-	for range leaps {
-		d := w.between(absenceMin, absenceMax) / time.Duration(leaps)
-		w.after(w.upTo(stay), func() {
+	w.beginAbsence(n, w.percent(60), w.percent(30))
+	duration, jumps := w.randBetween(awayMin, awayMax), 1+w.rng.IntN(maxClockJumps)
+	for range jumps {
+		d := w.randBetween(absenceMin, absenceMax) / time.Duration(jumps)
+		w.after(w.randDuration(duration), func() {
 			if !w.healed {
 				w.skipTime(d)
 			}
 		})
 	}
-	w.after(stay, func() {
+	w.after(duration, func() {
 		if n.away {
-			w.comeBack(n)
+			w.endAbsence(n)
 		}
 	})
 	return true
 }
 
-// goAway cuts a node off from all others until it comes back. The node may also crash. Its wall clock may stop.
-func (w *world) goAway(n *node, crashes, clockStops bool) {
+// beginAbsence cuts a node off from all others until it comes back. The node may also crash. Its wall clock may stop.
+func (w *world) beginAbsence(n *node, crashes, clockStops bool) {
 	w.logf("%v is AWAY (crashed: %v, clock stopped: %v)", n.id, crashes, clockStops)
 	n.away, n.clockStopped = true, clockStops
 	if crashes {
@@ -60,7 +60,7 @@ func (w *world) skipTime(d time.Duration) {
 	w.skipped += d
 	w.logf("wall clocks skip %v", d)
 	for _, n := range w.nodes {
-		w.after(w.upTo(clockLagMax), func() { w.syncClock(n) })
+		w.after(w.randDuration(clockLagMax), func() { w.syncClock(n) })
 	}
 }
 
@@ -71,14 +71,14 @@ func (w *world) syncClock(n *node) {
 	}
 }
 
-// comeBack ends an absence. A stopped clock is corrected some time later.
-func (w *world) comeBack(n *node) {
+// endAbsence ends an absence. A stopped clock is corrected some time later.
+func (w *world) endAbsence(n *node) {
 	w.logf("%v is BACK", n.id)
 	n.away = false
 	if !n.up && !n.excluded {
 		w.start(n)
 	}
-	w.after(w.upTo(time.Second), func() { w.correctClock(n) })
+	w.after(w.randDuration(time.Second), func() { w.correctClock(n) })
 }
 
 // correctClock corrects a node's wall clock, as an operator would.

@@ -20,8 +20,8 @@ type absence struct {
 	twice       bool          // it goes away once more before its copies are repaired
 }
 
-// A contact is the first operation that touches the node's copies after the node returns.
-type contact struct {
+// A firstContact is the first operation that touches the node's copies after the node returns.
+type firstContact struct {
 	name string
 	run  func(s *script)
 }
@@ -40,23 +40,23 @@ func TestDeletedKeysStayDeletedAfterAYearsAbsence(t *testing.T) {
 		{name: "crashed, twice", crashes: true, twice: true},
 		{name: "cut off, twice", twice: true},
 	}
-	contacts := []contact{
+	contacts := []firstContact{
 		{"a read by every majority", (*script).readByEveryMajority},
 		{"a write by every majority", (*script).writeByEveryMajority},
-		{"repairers", (*script).repair},
+		{"repairers", (*script).repairAll},
 	}
 	seed := uint64(0)
-	for _, how := range absences {
+	for _, abs := range absences {
 		for _, first := range contacts {
-			for lost := range 3 {
+			for absentIndex := range 3 {
 				seed++
-				t.Run(fmt.Sprintf("%s/%s/node %d", how.name, first.name, lost+1), func(t *testing.T) {
-					s := newScript(t, seed, lost)
+				t.Run(fmt.Sprintf("%s/%s/node %d", abs.name, first.name, absentIndex+1), func(t *testing.T) {
+					s := newScript(t, seed, absentIndex)
 					s.prepareKeys()
-					s.passYear(how)
-					s.bringBack(how)
+					s.passYear(abs)
+					s.bringBack(abs)
 					first.run(s)
-					s.repair()
+					s.repairAll()
 					s.purgeAll()
 					s.waitUntil("no disk has a trace of a deleted key", s.findRemains)
 					s.deliverLateMessages()
@@ -72,35 +72,35 @@ func TestDeletedKeysStayDeletedAfterAYearsAbsence(t *testing.T) {
 
 // prepareKeys writes the keys before the node goes away.
 func (s *script) prepareKeys() {
-	for key := range scriptKeys {
-		if key != createdAndDeleted {
+	for key := range numScriptKeys {
+		if key != keyCreatedAndDeleted {
 			s.mustPut(pick(s.rng, s.nodes...), key, put)
 		}
 	}
-	s.mustDelete(pick(s.rng, s.nodes...), deletedLast)
-	s.began = s.lost.clock.Time(s.wallClock(s.lost))
-	s.repair()
+	s.mustDelete(pick(s.rng, s.nodes...), keyDeletedLast)
+	s.began = s.absentNode.clock.Time(s.wallClock(s.absentNode))
+	s.repairAll()
 	for key, c := range s.checkers {
-		s.old[key] = s.stored(s.lost, key)
-		s.old[key].Value.Inline = []byte(c.values[s.want[key]])
+		s.oldRecords[key] = s.stored(s.absentNode, key)
+		s.oldRecords[key].Value.Inline = []byte(c.values[s.want[key]])
 	}
 }
 
 // passYear lets a year pass for the nodes that stay, while clients write and delete.
-func (s *script) passYear(how absence) {
-	s.goAway(s.lost, how.crashes, how.clockStops)
+func (s *script) passYear(abs absence) {
+	s.beginAbsence(s.absentNode, abs.crashes, abs.clockStops)
 	changes := map[int]func(){
-		0: func() { s.mustDelete(s.others[0], deleted); s.mustDelete(s.others[1], deletedTwice) },
-		1: func() { s.mustPut(s.others[0], createdAndDeleted, put) },
-		2: func() { s.mustDelete(s.others[1], replaced) },
-		4: func() { s.mustPut(s.others[1], deletedTwice, putIfAbsent) },
-		5: func() { s.mustDelete(s.others[0], createdAndDeleted) },
-		7: func() { s.mustDelete(s.others[0], deletedTwice) },
-		9: func() { s.mustPut(s.others[0], replaced, putIfAbsent) },
+		0: func() { s.mustDelete(s.others[0], keyDeleted); s.mustDelete(s.others[1], keyDeletedTwice) },
+		1: func() { s.mustPut(s.others[0], keyCreatedAndDeleted, put) },
+		2: func() { s.mustDelete(s.others[1], keyReplaced) },
+		4: func() { s.mustPut(s.others[1], keyDeletedTwice, putIfAbsent) },
+		5: func() { s.mustDelete(s.others[0], keyCreatedAndDeleted) },
+		7: func() { s.mustDelete(s.others[0], keyDeletedTwice) },
+		9: func() { s.mustPut(s.others[0], keyReplaced, putIfAbsent) },
 	}
 	for month := range 12 {
-		if do := changes[month]; do != nil {
-			do()
+		if fn := changes[month]; fn != nil {
+			fn()
 		}
 		s.passMonth()
 		if month == 6 {
@@ -116,15 +116,15 @@ func (s *script) passYear(how absence) {
 // passMonth lets about a month pass for the nodes that stay, while they purge and repair.
 func (s *script) passMonth() {
 	s.t.Helper()
-	s.skipTime(32*24*time.Hour + s.upTo(48*time.Hour))
+	s.skipTime(32*24*time.Hour + s.randDuration(48*time.Hour))
 	s.runFor(2 * clockLagMax)
 	s.repairAndPurge(s.others)
-	s.runFor(3 * workPeriod)
+	s.runFor(3 * workInterval)
 	s.checkReads(s.others...)
 	for key, c := range s.checkers {
 		for _, n := range s.others {
 			if rec := s.stored(n, key); rec.Present() != (s.want[key] != 0) || rec.Ballot.IsZero() && c.chosen.Kind == register.Tombstone {
-				s.t.Fatalf("%v holds a %v of %s; want live keys to keep their value, and deleted keys their tombstone until %v is back", n.id, rec.Kind, c.key, s.lost.id)
+				s.t.Fatalf("%v holds a %v of %s; want live keys to keep their value, and deleted keys their tombstone until %v is back", n.id, rec.Kind, c.key, s.absentNode.id)
 			}
 		}
 	}
@@ -135,83 +135,83 @@ func (s *script) repairAndPurge(nodes []*node) {
 	for _, c := range s.checkers {
 		for _, n := range nodes {
 			if n.up {
-				s.world.repair(n, c, n.id)
-				s.purgeOne(n, c)
+				s.world.repairCopy(n, c, n.id)
+				s.proveTombstone(n, c)
 			}
 		}
 	}
 }
 
 // bringBack brings the node back with its old copies.
-func (s *script) bringBack(how absence) {
-	s.returnNode(how)
-	if how.twice {
-		s.do(s.lost, kept, read) // reading any other key might update the node's outdated copy
+func (s *script) bringBack(abs absence) {
+	s.returnNode(abs)
+	if abs.twice {
+		s.runOp(s.absentNode, keyKept, read) // reading any other key might update the node's outdated copy
 		s.checkOldCopies()
-		s.goAway(s.lost, !how.crashes, false)
+		s.beginAbsence(s.absentNode, !abs.crashes, false)
 		for range 3 {
 			s.passMonth()
 		}
-		s.returnNode(how)
+		s.returnNode(abs)
 	}
 	s.checkOldCopies()
-	if !how.clockStops {
+	if !abs.clockStops {
 		return
 	}
 	s.checkReads(s.nodes...)
-	s.runFor(workPeriod)
-	if got, want := s.lost.skipped, s.skipped; got != want {
-		s.t.Fatalf("the clock of %v is still %v behind", s.lost.id, want-got)
+	s.runFor(workInterval)
+	if got, want := s.absentNode.skipped, s.skipped; got != want {
+		s.t.Fatalf("the clock of %v is still %v behind", s.absentNode.id, want-got)
 	}
 }
 
 // returnNode ends the absence, with the given error of the wall clock.
-func (s *script) returnNode(how absence) {
-	s.lost.clockOffset += how.clockOffset
-	s.comeBack(s.lost)
+func (s *script) returnNode(abs absence) {
+	s.absentNode.clockOffset += abs.clockOffset
+	s.endAbsence(s.absentNode)
 }
 
 // checkOldCopies checks that the node has come back with its old copies. Otherwise the rest of the test would prove
 // nothing.
 func (s *script) checkOldCopies() {
 	s.t.Helper()
-	for key := range scriptKeys {
-		if got, want := s.stored(s.lost, key), s.old[key]; got.Ballot != want.Ballot || got.Kind != want.Kind {
-			s.t.Fatalf("%v comes back with a %v at %v of %s; want the %v at %v that it held", s.lost.id, got.Kind, got.Ballot, s.checkers[key].key, want.Kind, want.Ballot)
+	for key := range numScriptKeys {
+		if got, want := s.stored(s.absentNode, key), s.oldRecords[key]; got.Ballot != want.Ballot || got.Kind != want.Kind {
+			s.t.Fatalf("%v comes back with a %v at %v of %s; want the %v at %v that it held", s.absentNode.id, got.Kind, got.Ballot, s.checkers[key].key, want.Kind, want.Ballot)
 		}
 	}
 }
 
-// everyMajority cuts off each of the other two nodes in turn, so that a majority must include the returned node. Each
+// forEachMajority cuts off each of the other two nodes in turn, so that a majority must include the returned node. Each
 // time, it calls the given function for both nodes that remain connected.
-func (s *script) everyMajority(do func(n *node)) {
-	for i, out := range s.others {
-		out.away = true
-		do(s.lost)
-		do(s.others[1-i])
-		out.away = false
+func (s *script) forEachMajority(fn func(n *node)) {
+	for i, isolated := range s.others {
+		isolated.away = true
+		fn(s.absentNode)
+		fn(s.others[1-i])
+		isolated.away = false
 	}
 }
 
-func (s *script) readByEveryMajority() { s.everyMajority(func(n *node) { s.checkReads(n) }) }
+func (s *script) readByEveryMajority() { s.forEachMajority(func(n *node) { s.checkReads(n) }) }
 
 func (s *script) writeByEveryMajority() {
-	s.everyMajority(func(n *node) {
-		for _, key := range []int{deleted, createdAndDeleted, deletedLast} {
+	s.forEachMajority(func(n *node) {
+		for _, key := range []int{keyDeleted, keyCreatedAndDeleted, keyDeletedLast} {
 			s.mustDelete(n, key)
 		}
-		s.mustPut(n, deletedTwice, putIfAbsent)
-		s.mustDelete(n, deletedTwice)
+		s.mustPut(n, keyDeletedTwice, putIfAbsent)
+		s.mustDelete(n, keyDeletedTwice)
 	})
 }
 
-// repair runs repairs until all copies are equal. Then every node reads every key.
-func (s *script) repair() {
+// repairAll runs repairs until all copies are equal. Then every node reads every key.
+func (s *script) repairAll() {
 	s.t.Helper()
 	s.waitUntil("all copies are the same", func() (missing string) {
 		for _, c := range s.checkers {
 			for _, n := range s.nodes {
-				s.world.repair(n, c, n.id)
+				s.world.repairCopy(n, c, n.id)
 			}
 		}
 		for key, c := range s.checkers {
@@ -232,7 +232,7 @@ func (s *script) repair() {
 func (s *script) checkListings() {
 	s.t.Helper()
 	for _, n := range s.nodes {
-		var listed [scriptKeys]bool
+		var listed [numScriptKeys]bool
 		for part := range partCount {
 			err := n.store.Each(part, func(e inventory.Entry) error {
 				i := slices.IndexFunc(s.checkers, func(c *checker) bool { return c.key == e.Key })
@@ -243,9 +243,9 @@ func (s *script) checkListings() {
 				s.t.Fatal(err)
 			}
 		}
-		for key, there := range listed {
-			if there != (s.want[key] != 0) {
-				s.t.Fatalf("%v lists %s as having a value: %v; want value %d (0 means none)", n.id, s.checkers[key].key, there, s.want[key])
+		for key, present := range listed {
+			if present != (s.want[key] != 0) {
+				s.t.Fatalf("%v lists %s as having a value: %v; want value %d (0 means none)", n.id, s.checkers[key].key, present, s.want[key])
 			}
 		}
 	}
@@ -255,12 +255,12 @@ func (s *script) checkListings() {
 // the other nodes' hybrid clocks. Those clocks then stand still until the wall clocks catch up.
 func (s *script) purgeAll() {
 	s.t.Helper()
-	const turns = 10
-	for range turns {
+	const rounds = 10
+	for range rounds {
 		s.repairAndPurge(s.nodes)
-		s.runFor(workPeriod)
+		s.runFor(workInterval)
 		s.skipTime(6 * time.Hour)
-		s.runFor(3 * workPeriod)
+		s.runFor(3 * workInterval)
 	}
 	for key, c := range s.checkers {
 		for _, n := range s.nodes {
@@ -275,12 +275,12 @@ func (s *script) purgeAll() {
 
 // findRemains searches all disks, including the journals, for traces of deleted keys. It describes the first trace that
 // it finds, or returns "" if there is none.
-func (s *script) findRemains() (left string) {
+func (s *script) findRemains() (problem string) {
 	for _, n := range s.nodes {
 		n.store.RequestCheckpoint()
 		s.world.scheduleBackground(n)
 		for key, c := range s.checkers {
-			if path := s.find(n, ".", string(c.key)); path != "" && s.want[key] == 0 {
+			if path := s.findFile(n, ".", string(c.key)); path != "" && s.want[key] == 0 {
 				return fmt.Sprintf("%v has a trace of %s in %s", n.id, c.key, path)
 			}
 		}
@@ -288,15 +288,15 @@ func (s *script) findRemains() (left string) {
 	return ""
 }
 
-// find returns a file that has the text in its path or its contents.
-func (s *script) find(n *node, dir, text string) string {
+// findFile returns a file that has the text in its path or its contents.
+func (s *script) findFile(n *node, dir, text string) string {
 	for _, path := range n.disk.Names(dir) {
 		path = strings.TrimPrefix(path, "./")
 		if strings.Contains(path, text) || strings.Contains(string(n.disk.Bytes(path)), text) {
 			return path
 		}
-		if in := s.find(n, path, text); in != "" {
-			return in
+		if match := s.findFile(n, path, text); match != "" {
+			return match
 		}
 	}
 	return ""
@@ -307,17 +307,17 @@ func (s *script) find(n *node, dir, text string) string {
 func (s *script) deliverLateMessages() {
 	s.t.Helper()
 	for key, c := range s.checkers {
-		if s.want[key] != 0 || s.old[key].Ballot.IsZero() {
+		if s.want[key] != 0 || s.oldRecords[key].Ballot.IsZero() {
 			continue
 		}
 		for _, n := range s.nodes {
 			for _, m := range []register.Message{
-				{Phase: register.Accept, Record: &s.old[key]},
-				{Phase: register.Learn, Record: &s.old[key], Evidence: s.began},
+				{Phase: register.Accept, Record: &s.oldRecords[key]},
+				{Phase: register.Learn, Record: &s.oldRecords[key], Evidence: s.began},
 			} {
 				m.To, m.Epoch = n.id, s.tables[0].Sets[c.part].Epoch
 				reply := register.Reply(0)
-				s.ask(n, c, m, func(a register.Answer, _ error) { reply = a.Reply })
+				s.handleMessage(n, c, m, func(a register.Answer, _ error) { reply = a.Reply })
 				s.waitUntil("a late message is answered", func() string {
 					if reply == 0 {
 						return "no answer"
@@ -336,12 +336,12 @@ func (s *script) deliverLateMessages() {
 
 // recreateKeys checks that a key that was deleted and purged behaves like a new one.
 func (s *script) recreateKeys() {
-	for key := range scriptKeys {
+	for key := range numScriptKeys {
 		if s.want[key] == 0 {
-			s.mustPut(s.lost, key, putIfAbsent)
+			s.mustPut(s.absentNode, key, putIfAbsent)
 		}
 	}
-	s.repair()
-	s.mustDelete(s.lost, deleted)
-	s.repair()
+	s.repairAll()
+	s.mustDelete(s.absentNode, keyDeleted)
+	s.repairAll()
 }

@@ -24,10 +24,10 @@ type checker struct {
 	members []ring.NodeID
 	cold    bool
 
-	records    map[register.Stamp]*register.Record // by version
-	base       map[register.Stamp]register.Stamp   // by version: the predecessor that the record itself names
-	parent     map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
-	tombstones []register.Record                   // the proven tombstones, sorted by ballot
+	records     map[register.Stamp]*register.Record // by version
+	namedParent map[register.Stamp]register.Stamp   // by version: the predecessor that the record itself names
+	parent      map[register.Stamp]register.Stamp   // by version: the real predecessor, even if that was purged
+	tombstones  []register.Record                   // the proven tombstones, sorted by ballot
 	// holders records which nodes durably held each ballot in each epoch, with one bit per node.
 	holders        map[epochBallot]uint16
 	proposed       map[register.Stamp]register.Stamp // by ballot: the version that replicas were told to store
@@ -56,7 +56,7 @@ func newChecker(w *world, i int) *checker {
 	}
 	c := &checker{
 		key: key.Key(name), hash: hash, part: i % partCount, cold: i >= w.profile.keys, values: []string{""},
-		records: make(map[register.Stamp]*register.Record), parent: make(map[register.Stamp]register.Stamp), base: make(map[register.Stamp]register.Stamp),
+		records: make(map[register.Stamp]*register.Record), parent: make(map[register.Stamp]register.Stamp), namedParent: make(map[register.Stamp]register.Stamp),
 		holders: make(map[epochBallot]uint16), proposed: make(map[register.Stamp]register.Stamp), noEffect: make(map[register.Stamp]string),
 		versions: make(map[int32]register.Stamp), blindWrites: make(map[register.Stamp]bool),
 	}
@@ -79,8 +79,8 @@ func valueOf(content string) register.Value {
 	return register.Value{Length: int64(len(content)), Sum: xxhash.Sum64String(content)}
 }
 
-// base returns the version that a record names as its predecessor. It returns zero if the key had no record before.
-func base(r *register.Record) register.Stamp {
+// namedParent returns the version that a record names as its predecessor. It returns zero if the key had no record before.
+func namedParent(r *register.Record) register.Stamp {
 	if len(r.History) == 0 || r.History[0].Operation.IsZero() {
 		return register.Stamp{}
 	}
@@ -94,19 +94,19 @@ func (w *world) checkSubmitted(n *node, c *checker, r *register.Record) {
 		w.fail("%s: ballot %v is used for both versions %v and %v", c.key, r.Ballot, v, r.Version)
 	}
 	c.proposed[r.Ballot] = r.Version
-	if high := n.durable[c]; r.Ballot.Less(high) {
-		w.fail("%v is told to store ballot %v of %s, but already holds the higher ballot %v", n.id, r.Ballot, c.key, high)
+	if highest := n.durable[c]; r.Ballot.Less(highest) {
+		w.fail("%v is told to store ballot %v of %s, but already holds the higher ballot %v", n.id, r.Ballot, c.key, highest)
 	}
 	old, ok := c.records[r.Version]
 	if !ok {
 		record := *r
-		c.records[r.Version], c.base[r.Version], c.parent[r.Version] = &record, base(r), c.purgedBase(r)
+		c.records[r.Version], c.namedParent[r.Version], c.parent[r.Version] = &record, namedParent(r), c.realParent(r)
 		if !c.parent[r.Version].Less(r.Version) {
 			w.fail("%s: version %v is not newer than its predecessor %v", c.key, r.Version, c.parent[r.Version])
 		}
 		return
 	}
-	if old.Operation != r.Operation || old.Kind != r.Kind || old.Value.Sum != r.Value.Sum || c.base[r.Version] != base(r) {
+	if old.Operation != r.Operation || old.Kind != r.Kind || old.Value.Sum != r.Value.Sum || c.namedParent[r.Version] != namedParent(r) {
 		w.fail("%s: version %v is used for two different records: %+v and %+v", c.key, r.Version, *old, *r)
 	}
 }
@@ -123,10 +123,10 @@ func (w *world) noteDurable(n *node, c *checker, r *register.Record) {
 	if epoch == 0 {
 		return
 	}
-	at := epochBallot{r.Ballot, epoch}
-	before := c.holders[at]
-	c.holders[at] |= 1 << n.id
-	if !w.isQuorum(c, epoch, before) && w.isQuorum(c, epoch, c.holders[at]) {
+	eb := epochBallot{r.Ballot, epoch}
+	before := c.holders[eb]
+	c.holders[eb] |= 1 << n.id
+	if !w.isQuorum(c, epoch, before) && w.isQuorum(c, epoch, c.holders[eb]) {
 		w.noteChosen(c, r)
 	}
 }
@@ -136,7 +136,7 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 	if m.Phase == register.Accept {
 		w.noteDurable(n, c, m.Record)
 	}
-	if w.profile.moves == 0 || m.Record == nil {
+	if w.profile.moveInterval == 0 || m.Record == nil {
 		return
 	}
 	if r, err := n.store.Head(c.key); err == nil && !n.disk.Crashed() && r.Ballot.Less(m.Record.Ballot) && n.purged[c].Less(m.Record.Ballot) {
@@ -144,8 +144,8 @@ func (w *world) checkAccepted(n *node, c *checker, m *register.Message) {
 	}
 }
 
-// checkGone checks that discarding a partition also removed a record that was stored before the discard.
-func (w *world) checkGone(n *node, c *checker, old *register.Record) {
+// checkDiscarded checks that discarding a partition also removed a record that was stored before the discard.
+func (w *world) checkDiscarded(n *node, c *checker, old *register.Record) {
 	if r, err := n.store.Head(c.key); err == nil && r.Ballot == old.Ballot && n.durable[c] != old.Ballot {
 		w.fail("%v has discarded its copies of partition %d, but still holds ballot %v of %s, which it accepted before the discard", n.id, c.part, old.Ballot, c.key)
 	}
@@ -162,11 +162,11 @@ func (w *world) isQuorum(c *checker, epoch uint64, nodes uint16) bool {
 	return votes.Verdict() == ring.Won
 }
 
-// checkShown checks a store's answer, which must never be older than what the node has acknowledged.
-func (w *world) checkShown(n *node, c *checker, r *register.Record) {
+// checkStoreRecord checks a store's answer, which must never be older than what the node has acknowledged.
+func (w *world) checkStoreRecord(n *node, c *checker, r *register.Record) {
 	w.checkCleared(n, n.store.Leaf(c.key))
 	w.noteDiscards(n)
-	if left := r.Ballot.IsZero() && !n.removing[c].Less(n.durable[c]); r.Ballot.Less(n.durable[c]) && !left {
+	if removed := r.Ballot.IsZero() && !n.removing[c].Less(n.durable[c]); r.Ballot.Less(n.durable[c]) && !removed {
 		w.fail("%v has durably stored ballot %v of %s, but its store returns the lower ballot %v", n.id, n.durable[c], c.key, r.Ballot)
 	}
 	if !r.Ballot.IsZero() && r.Ballot.Less(n.purged[c]) {
@@ -178,34 +178,34 @@ func (w *world) checkShown(n *node, c *checker, r *register.Record) {
 	w.noteDurable(n, c, r)
 }
 
-// checkServed checks the bytes that a store returns.
-func (w *world) checkServed(n *node, c *checker, r *register.Record, bytes []byte) {
-	w.checkShown(n, c, r)
-	if a := w.writes[r.Operation]; a == nil || string(bytes) != c.values[a.value] {
+// checkStoreValue checks the bytes that a store returns.
+func (w *world) checkStoreValue(n *node, c *checker, r *register.Record, bytes []byte) {
+	w.checkStoreRecord(n, c, r)
+	if op := w.writes[r.Operation]; op == nil || string(bytes) != c.values[op.value] {
 		w.fail("%v returns %d bytes of %s that were never written as version %v", n.id, len(bytes), c.key, r.Version)
 	}
 }
 
 // noteProof notes that a replica accepted a tombstone as proven. The tombstone may now be purged, so an answer of 'no
 // record' may stand for it.
-func (w *world) noteProof(n *node, c *checker, q *register.Request, a *register.Answer) {
-	if q.Message.Phase != register.Purge || a.Reply != register.Accepted {
+func (w *world) noteProof(n *node, c *checker, req *register.Request, a *register.Answer) {
+	if req.Message.Phase != register.Purge || a.Reply != register.Accepted {
 		return
 	}
 	w.counts.Proofs++
-	tombstone := *c.records[c.proposed[q.Message.Ballot]]
-	tombstone.Ballot = q.Message.Ballot
-	at, known := slices.BinarySearchFunc(c.tombstones, tombstone, func(a, b register.Record) int { return a.Ballot.Compare(b.Ballot) })
-	if !known {
-		c.tombstones = slices.Insert(c.tombstones, at, tombstone)
+	tombstone := *c.records[c.proposed[req.Message.Ballot]]
+	tombstone.Ballot = req.Message.Ballot
+	i, found := slices.BinarySearchFunc(c.tombstones, tombstone, func(a, b register.Record) int { return a.Ballot.Compare(b.Ballot) })
+	if !found {
+		c.tombstones = slices.Insert(c.tombstones, i, tombstone)
 	}
 }
 
-// purgedBase returns the version of a record's real predecessor. A write that found no record may in fact follow a
+// realParent returns the version of a record's real predecessor. A write that found no record may in fact follow a
 // purged tombstone. That write's record names the replicas' floor instead of a predecessor, and all purged tombstones
-// lie at or below that floor. In that case purgedBase returns the newest proven tombstone at or below the floor.
-func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
-	if v := base(r); !v.IsZero() || len(r.History) == 0 {
+// lie at or below that floor. In that case realParent returns the newest proven tombstone at or below the floor.
+func (c *checker) realParent(r *register.Record) (version register.Stamp) {
+	if v := namedParent(r); !v.IsZero() || len(r.History) == 0 {
 		return v
 	}
 	for i := range c.tombstones {
@@ -216,11 +216,11 @@ func (c *checker) purgedBase(r *register.Record) (version register.Stamp) {
 	return version
 }
 
-// resolve maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands for.
+// resolveVersion maps the zero version ('no record') in an operation's answer to the purged tombstone that it stands for.
 // Other versions are returned unchanged. newestSeen is the newest version returned to any client before the operation
 // began. The answer cannot be older than that, so resolve picks the first proven tombstone that equals newestSeen or
 // descends from it.
-func (c *checker) resolve(newestSeen, version register.Stamp) register.Stamp {
+func (c *checker) resolveVersion(newestSeen, version register.Stamp) register.Stamp {
 	if !version.IsZero() || newestSeen.IsZero() {
 		return version
 	}
@@ -256,23 +256,23 @@ func (w *world) checkRecovered(n *node) {
 		}
 		r, err := n.store.Head(c.key)
 		if err == nil {
-			w.checkShown(n, c, &r)
+			w.checkStoreRecord(n, c, &r)
 		}
 	}
 }
 
-// forget notes that a node has lost its copy. What was chosen stays chosen.
-func (w *world) forget(n *node, c *checker) {
-	for at, nodes := range c.holders {
-		if !w.isQuorum(c, at.epoch, nodes) {
-			c.holders[at] = nodes &^ (1 << n.id)
+// noteCopyLost notes that a node has lost its copy. What was chosen stays chosen.
+func (w *world) noteCopyLost(n *node, c *checker) {
+	for eb, nodes := range c.holders {
+		if !w.isQuorum(c, eb.epoch, nodes) {
+			c.holders[eb] = nodes &^ (1 << n.id)
 		}
 	}
 }
 
 // checkStillChosen fails the run if a majority of the replicas hold neither the chosen state nor a successor of it.
 func (w *world) checkStillChosen(c *checker) {
-	without := 0
+	missing := 0
 	for _, id := range c.members {
 		n := w.node(id)
 		if !n.up || n.unscrubbed[c] || n.disk.Crashed() {
@@ -283,10 +283,10 @@ func (w *world) checkStillChosen(c *checker) {
 			w.crashAndRestart(n)
 			continue
 		}
-		without += count(err == nil && !c.isConsistentWith(c.chosen.Version, c.chosen.Ballot, &r))
+		missing += boolToInt(err == nil && !c.isConsistentWith(c.chosen.Version, c.chosen.Ballot, &r))
 	}
-	if without > len(c.members)/2 {
-		w.fail("%s: version %v is chosen, but %d of %d replicas hold neither it nor a successor", c.key, c.chosen.Version, without, len(c.members))
+	if missing > len(c.members)/2 {
+		w.fail("%s: version %v is chosen, but %d of %d replicas hold neither it nor a successor", c.key, c.chosen.Version, missing, len(c.members))
 	}
 }
 
@@ -300,8 +300,8 @@ func (w *world) noteChosen(c *checker, r *register.Record) {
 	if !c.isAncestor(older.Version, newer.Version) && !c.overwritten(older.Version, older.Ballot, newer.Version) {
 		w.fail("%s: chosen version %v (ballot %v) is lost: it is not an ancestor of chosen version %v (ballot %v)", c.key, older.Version, older.Ballot, newer.Version, newer.Ballot)
 	}
-	if why := c.noEffect[r.Operation]; why != "" {
-		w.fail("%s: operation %v has an effect, but its client was told: %s", c.key, r.Operation, why)
+	if reason := c.noEffect[r.Operation]; reason != "" {
+		w.fail("%s: operation %v has an effect, but its client was told: %s", c.key, r.Operation, reason)
 	}
 	c.chosen = *newer
 }
@@ -319,7 +319,7 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 	if first.IsZero() {
 		return false
 	}
-	if before := c.parent[first]; !c.isAncestor(before, oldVersion) && !c.overwritten(before, before, oldVersion) {
+	if parent := c.parent[first]; !c.isAncestor(parent, oldVersion) && !c.overwritten(parent, parent, oldVersion) {
 		return false
 	}
 	c.parent[first] = oldVersion
@@ -329,8 +329,8 @@ func (c *checker) overwritten(oldVersion, ballot, newVersion register.Stamp) boo
 // isConsistentWith reports whether the record that a node's store returns is consistent with the given version. That is
 // the case if the record has that version or descends from it. It is also the case if a blind write has replaced that
 // version, even if the blind write is not chosen yet.
-func (c *checker) isConsistentWith(version, ballot register.Stamp, shown *register.Record) bool {
-	newest := c.newestTombstone(shown)
+func (c *checker) isConsistentWith(version, ballot register.Stamp, rec *register.Record) bool {
+	newest := c.newestTombstone(rec)
 	return c.isAncestor(version, newest) || c.overwritten(version, ballot, newest)
 }
 
@@ -347,12 +347,12 @@ func (c *checker) isAncestor(candidate, version register.Stamp) bool {
 
 // checkReturned checks a version that is returned to a client. The version must be chosen. It must also descend from
 // every version returned to any client before this operation began.
-func (w *world) checkReturned(c *checker, before, version register.Stamp, what string) {
-	if !c.isAncestor(before, version) {
-		w.fail("%s: a %s returned version %v, though clients had seen version %v before the operation began", c.key, what, version, before)
+func (w *world) checkReturned(c *checker, newestSeen, version register.Stamp, opName string) {
+	if !c.isAncestor(newestSeen, version) {
+		w.fail("%s: a %s returned version %v, though clients had seen version %v before the operation began", c.key, opName, version, newestSeen)
 	}
 	if !c.isAncestor(version, c.chosen.Version) {
-		w.fail("%s: a %s returned version %v, which is not chosen; the chosen version is %v", c.key, what, version, c.chosen.Version)
+		w.fail("%s: a %s returned version %v, which is not chosen; the chosen version is %v", c.key, opName, version, c.chosen.Version)
 	}
 	if c.newestReturned.Less(version) {
 		c.newestReturned = version
@@ -360,10 +360,10 @@ func (w *world) checkReturned(c *checker, before, version register.Stamp, what s
 }
 
 // noteNoEffect records the promise to a client that its write has not taken effect and never will.
-func (w *world) noteNoEffect(c *checker, operation register.Stamp, why string) {
-	c.noEffect[operation] = why
+func (w *world) noteNoEffect(c *checker, operation register.Stamp, reason string) {
+	c.noEffect[operation] = reason
 	if c.wasApplied(operation) {
-		w.fail("%s: a client is told that operation %v did nothing (%s), but the operation is in the key's history", c.key, operation, why)
+		w.fail("%s: a client is told that operation %v did nothing (%s), but the operation is in the key's history", c.key, operation, reason)
 	}
 }
 
@@ -383,29 +383,29 @@ func (w *world) finalCheck() {
 		ops := make(map[register.Stamp]register.Stamp)
 		for v := c.chosen.Version; !v.IsZero(); v = c.parent[v] {
 			op := c.records[v].Operation
-			if other, twice := ops[op]; twice {
+			if other, dup := ops[op]; dup {
 				w.fail("%s: operation %v was applied twice, as versions %v and %v", c.key, op, v, other)
 			}
 			ops[op] = v
-			if why := c.noEffect[op]; why != "" {
-				w.fail("%s: operation %v has an effect, but its client was told: %s", c.key, op, why)
+			if reason := c.noEffect[op]; reason != "" {
+				w.fail("%s: operation %v has an effect, but its client was told: %s", c.key, op, reason)
 			}
 		}
 		if c.newestReturned.IsZero() {
 			continue
 		}
-		held := 0
+		copies := 0
 		for _, id := range c.members {
 			n := w.node(id)
 			if n.excluded {
 				continue
 			}
 			if r, err := n.store.Head(c.key); err == nil && c.isConsistentWith(c.newestReturned, c.newestReturned, &r) || w.isUntrusted(n, c) {
-				held++
+				copies++
 			}
 		}
-		if held <= len(c.members)/2 {
-			w.fail("%s: version %v was acknowledged, but is on only %d of %d disks", c.key, c.newestReturned, held, len(c.members))
+		if copies <= len(c.members)/2 {
+			w.fail("%s: version %v was acknowledged, but is on only %d of %d disks", c.key, c.newestReturned, copies, len(c.members))
 		}
 	}
 }

@@ -30,35 +30,35 @@ type Counts struct {
 	faults                                              [faultCount]int
 }
 
-func (c *Counts) fault(f fault) { c.faults[f]++ }
+func (c *Counts) addFault(f fault) { c.faults[f]++ }
 
-// answered updates FinalReads or Late when a client gets its answer.
-func (c *Counts) answered(w *world, a *clientOp) {
-	if a.final {
+// addAnswer updates FinalReads or Late when a client gets its answer.
+func (c *Counts) addAnswer(w *world, op *clientOp) {
+	if op.final {
 		c.FinalReads++
 		return
 	}
-	c.Late += count(a.late)
+	c.Late += boolToInt(op.disconnected)
 }
 
-// close adds the statistics that are known only at the end of a run.
-func (c *Counts) close(w *world) {
+// finalize adds the statistics that are known only at the end of a run.
+func (c *Counts) finalize(w *world) {
 	c.Seeds = 1
-	for _, a := range w.history {
-		if a.final {
+	for _, op := range w.history {
+		if op.final {
 			continue
 		}
 		c.Operations++
-		if a.kind == read {
+		if op.kind == read {
 			c.Reads++
 		} else {
 			c.Writes++
 			if w.profile.name == "calm" {
 				c.Faultless++
-				c.FaultlessOpen += count(a.result == unknownOutcome)
+				c.FaultlessOpen += boolToInt(op.result == unknownOutcome)
 			}
 		}
-		switch a.result {
+		switch op.result {
 		case done:
 			c.Done++
 		case absent:
@@ -68,7 +68,7 @@ func (c *Counts) close(w *world) {
 		case noEffect:
 			c.NoEffect++
 		case unknownOutcome:
-			if a.kind == read {
+			if op.kind == read {
 				c.NoEffect++
 				continue
 			}
@@ -103,16 +103,16 @@ func (c *Counts) fields() []*int {
 // String returns a human-readable summary.
 func (c *Counts) String() string {
 	var b strings.Builder
-	share := func(part, of int) string {
-		if of == 0 {
+	percent := func(part, total int) string {
+		if total == 0 {
 			return "none"
 		}
-		return fmt.Sprintf("%.2f %%", 100*float64(part)/float64(of))
+		return fmt.Sprintf("%.2f %%", 100*float64(part)/float64(total))
 	}
 	fmt.Fprintf(&b, "%d seeds, %d operations: %d reads, %d writes\n", c.Seeds, c.Operations, c.Reads, c.Writes)
 	fmt.Fprintf(&b, "answers: %d done, %d nothing to delete, %d refused, %d without effect, %d unknown\n", c.Done, c.Absent, c.Refused, c.NoEffect, c.Unknown)
 	fmt.Fprintf(&b, "writes with unknown outcome: %s in runs with faults, %s in runs without; %d are unknown because the key's history no longer mentions them\n",
-		share(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), share(c.FaultlessOpen, c.Faultless), c.Lost)
+		percent(c.Unknown-c.FaultlessOpen, c.Writes-c.Faultless), percent(c.FaultlessOpen, c.Faultless), c.Lost)
 	fmt.Fprintf(&b, "after the faults: %d reads, all answered; %d retries\n", c.FinalReads, c.FinalRetries)
 	fmt.Fprintf(&b, "coordinators: %d assignments, %d of them takeovers, %d overdue, %d optimistic rounds, %d conflicts, %d settle rounds, %d epoch mismatches\n", c.Assignments, c.Takeovers, c.Overdue, c.Optimistic, c.Conflicts, c.Settles, c.Stale)
 	fmt.Fprintf(&b, "replicas: %d ceilings raised, %d fetches, %d staged values, %d repairs, %d copies brought up to date, %d reads of damaged copies, %d checkpoints, %d calls to the disk\n",

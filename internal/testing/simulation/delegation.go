@@ -10,53 +10,53 @@ import (
 	"github.com/estorajed/estorajed/internal/ring"
 )
 
-// A handOver identifies one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
+// A handOverID identifies one attempt to forward a write to a coordinator. The coordinator starts each hand-over at most
 // once, and ignores hand-overs that were sent before its last restart.
-type handOver struct {
+type handOverID struct {
 	operation  register.Stamp
 	assignment int
 	life       int
 }
 
-// An entry tracks a write at its entry node, the node that the client contacted. It exists from when the write gets its
+// An entryWrite tracks a write at its entry node, the node that the client contacted. It exists from when the write gets its
 // ID until the client gets its answer.
-type entry struct {
+type entryWrite struct {
 	*world
-	n          *node
-	checker    *checker
-	a          *clientOp
-	change     register.Change
-	value      register.Value
-	id         register.Stamp
-	delegation *register.Delegation
-	tried      []ring.NodeID // the write's coordinators so far
-	waiting    bool          // true while waiting for the latest coordinator's report
-	own        *proposer     // set while this node is the coordinator
-	deadline   time.Duration
-	last       error // why the latest coordinator gave up
+	n             *node
+	checker       *checker
+	op            *clientOp
+	change        register.Change
+	value         register.Value
+	id            register.Stamp
+	delegation    *register.Delegation
+	tried         []ring.NodeID // the write's coordinators so far
+	waiting       bool          // true while waiting for the latest coordinator's report
+	localProposer *proposer     // set while this node is the coordinator
+	deadline      time.Duration
+	lastErr       error // why the latest coordinator gave up
 }
 
 var (
-	errAssignments = errors.New("no other coordinator is left")
-	errTime        = errors.New("the time limit has passed")
+	errNoCoordinator = errors.New("no other coordinator is left")
+	errTimeout       = errors.New("the time limit has passed")
 )
 
 // startWrite accepts a write at its entry node.
-func (w *world) startWrite(n *node, a *clientOp, change register.Change, content string) {
-	w.stamp(n, 0, func(id register.Stamp, err error) {
+func (w *world) startWrite(n *node, op *clientOp, change register.Change, content string) {
+	w.newStamp(n, 0, func(id register.Stamp, err error) {
 		if err != nil {
-			a.endWithoutEffect(w, "no stamp")
+			op.endWithoutEffect(w, "no stamp")
 			return
 		}
-		e := &entry{world: w, n: n, checker: a.checker, a: a, change: change, id: id, deadline: w.now + patience + w.upTo(time.Second)}
-		w.writes[id] = a
-		w.logf("%v arrives at entry node %v and gets ID %v", a, n.id, id)
+		e := &entryWrite{world: w, n: n, checker: op.checker, op: op, change: change, id: id, deadline: w.now + operationTimeout + w.randDuration(time.Second)}
+		w.writes[id] = op
+		w.logf("%v arrives at entry node %v and gets ID %v", op, n.id, id)
 		if change.Kind == register.Tombstone {
 			e.begin()
 			return
 		}
 		e.value = valueOf(content)
-		if w.chance(w.profile.staged) && content != "" {
+		if w.chance(w.profile.stageRate) && content != "" {
 			e.stage(content)
 			return
 		}
@@ -66,12 +66,12 @@ func (w *world) startWrite(n *node, a *clientOp, change register.Change, content
 }
 
 // stage stores the bytes of a value at a majority of the replicas, before the write begins.
-func (e *entry) stage(content string) {
+func (e *entryWrite) stage(content string) {
 	e.counts.Staged++
 	e.value.Stage = e.id
-	acks, need := map[ring.NodeID]bool{}, len(e.checker.members)/2+1
+	acks, quorum := map[ring.NodeID]bool{}, len(e.checker.members)/2+1
 	begun := false
-	back := e.replyTo(e.n)
+	reply := e.replyTo(e.n)
 	for _, id := range e.checker.members {
 		to := e.node(id)
 		e.send(e.n, to, func() {
@@ -79,9 +79,9 @@ func (e *entry) stage(content string) {
 			if err != nil {
 				return
 			}
-			back(to, func() {
+			reply(to, func() {
 				acks[id] = true
-				if len(acks) == need && !begun {
+				if len(acks) == quorum && !begun {
 					begun = true
 					e.begin()
 				}
@@ -92,7 +92,7 @@ func (e *entry) stage(content string) {
 		if !begun {
 			begun = true
 			e.noteNoEffect(e.checker, e.id, "its bytes could not be staged")
-			e.a.endWithoutEffect(e.world, "not staged")
+			e.op.endWithoutEffect(e.world, "not staged")
 		}
 	})
 }
@@ -100,42 +100,42 @@ func (e *entry) stage(content string) {
 // begin starts the delegation, which offers the write to one coordinator after another until the deadline. If the entry
 // node is a replica, it sometimes starts with an optimistic round. That is, it coordinates the write itself, even if
 // other nodes are writing the key.
-func (e *entry) begin() {
+func (e *entryWrite) begin() {
 	e.delegation = register.NewDelegation(e.id)
-	e.scheduleOn(e.n, e.deadline-e.now, e.timeUp)
+	e.scheduleOn(e.n, e.deadline-e.now, e.expire)
 	if slices.Contains(e.checker.members, e.n.id) && e.percent(30) {
 		e.counts.Optimistic++
 		e.waiting = true
-		e.coordinateHere(true)
+		e.coordinateLocally(true)
 		return
 	}
 	e.delegate()
 }
 
-// timeUp ends a delegation that has reached its deadline.
-func (e *entry) timeUp() {
+// expire ends a delegation that has reached its deadline.
+func (e *entryWrite) expire() {
 	if e.delegation.Decided() {
 		return
 	}
-	if e.own != nil {
-		e.own.expire() // this reports the outcome to the delegation
+	if e.localProposer != nil {
+		e.localProposer.expire() // this reports the outcome to the delegation
 	} else if e.waiting {
 		e.delegation.MarkOverdue()
 		e.waiting = false
 	}
-	e.delegation.GiveUp(errTime)
+	e.delegation.GiveUp(errTimeout)
 	e.finish()
 }
 
 // delegate gives the write to the next coordinator.
-func (e *entry) delegate() {
+func (e *entryWrite) delegate() {
 	if e.delegation.Decided() {
 		return
 	}
-	if len(e.tried) >= e.world.profile.assignments {
-		cause := e.last
+	if len(e.tried) >= e.world.profile.maxAssignments {
+		cause := e.lastErr
 		if cause == nil {
-			cause = errAssignments
+			cause = errNoCoordinator
 		}
 		e.delegation.GiveUp(cause)
 		e.finish()
@@ -155,15 +155,15 @@ func (e *entry) delegate() {
 	}
 	e.waiting = true
 	if to == e.n {
-		e.coordinateHere(false)
+		e.coordinateLocally(false)
 		return
 	}
 	e.handOverTo(to)
 }
 
 // chooseCoordinator picks the next coordinator: usually the first replica that seems to be up and was not tried yet.
-func (e *entry) chooseCoordinator() *node {
-	if e.percent(e.world.profile.otherCoordinator) {
+func (e *entryWrite) chooseCoordinator() *node {
+	if e.percent(e.world.profile.randomCoordinatorPct) {
 		return pick(e.rng, e.nodes...)
 	}
 	for _, id := range e.checker.members {
@@ -175,39 +175,39 @@ func (e *entry) chooseCoordinator() *node {
 	return e.n
 }
 
-func (e *entry) coordinateHere(optimistic bool) {
-	assignment, named := e.delegation.BeginAssignment(register.Stamp{})
-	named.Optimistic = optimistic
+func (e *entryWrite) coordinateLocally(optimistic bool) {
+	assignment, regEntry := e.delegation.BeginAssignment(register.Stamp{})
+	regEntry.Optimistic = optimistic
 	e.logf("%v coordinates %v itself, assignment %d", e.n.id, e.id, assignment)
-	e.takeTurn(e.n, e.checker, func(leave func()) {
+	e.takeTurn(e.n, e.checker, func(release func()) {
 		if e.delegation.Decided() {
-			leave()
+			release()
 			return
 		}
-		e.own = e.coordinate(e.n, e.checker, register.Order{Entry: named, Change: e.change, Value: e.value}, func(r register.Report) {
-			leave()
-			e.own = nil
-			e.reported(assignment, r)
+		e.localProposer = e.coordinate(e.n, e.checker, register.Order{Entry: regEntry, Change: e.change, Value: e.value}, func(r register.Report) {
+			release()
+			e.localProposer = nil
+			e.handleReport(assignment, r)
 		})
-	}, func() { e.reported(assignment, register.Report{Err: register.ErrOverload}) })
+	}, func() { e.handleReport(assignment, register.Report{Err: register.ErrOverload}) })
 }
 
-func (e *entry) handOverTo(to *node) {
-	wait := e.between(e.world.profile.wait/2, e.world.profile.wait)
-	if e.world.profile.assignments == 1 {
-		wait = patience // there is no other coordinator to try
+func (e *entryWrite) handOverTo(to *node) {
+	timeout := e.randBetween(e.world.profile.handOverTimeout/2, e.world.profile.handOverTimeout)
+	if e.world.profile.maxAssignments == 1 {
+		timeout = operationTimeout // there is no other coordinator to try
 	}
 	now := e.n.clock.Time(e.wallClock(e.n))
-	assignment, named := e.delegation.BeginAssignment(register.LastBallot(now.Add(wait)))
-	order := register.Order{Entry: named, Change: e.change, Value: e.value, Clock: now}
-	name := handOver{e.id, assignment, to.life}
-	e.logf("%v hands %v to %v, assignment %d, last ballot %v, sent before: %v", e.n.id, e.id, to.id, assignment, named.Last.Time, named.SentBefore)
-	back := e.replyTo(e.n)
-	report := func(r register.Report) { back(to, func() { e.reported(assignment, r) }) }
-	e.send(e.n, to, func() { e.beginHandedOver(to, e.checker, name, order, report) }, func() {
-		e.reported(assignment, register.Report{Err: errUnreachable})
+	assignment, regEntry := e.delegation.BeginAssignment(register.LastBallot(now.Add(timeout)))
+	order := register.Order{Entry: regEntry, Change: e.change, Value: e.value, Clock: now}
+	id := handOverID{e.id, assignment, to.life}
+	e.logf("%v hands %v to %v, assignment %d, last ballot %v, sent before: %v", e.n.id, e.id, to.id, assignment, regEntry.Last.Time, regEntry.SentBefore)
+	reply := e.replyTo(e.n)
+	report := func(r register.Report) { reply(to, func() { e.handleReport(assignment, r) }) }
+	e.send(e.n, to, func() { e.beginHandedOver(to, e.checker, id, order, report) }, func() {
+		e.handleReport(assignment, register.Report{Err: errUnreachable})
 	})
-	e.scheduleOn(e.n, wait, func() {
+	e.scheduleOn(e.n, timeout, func() {
 		if e.delegation.Assignments() == assignment && e.waiting && !e.delegation.Decided() {
 			e.waiting = false
 			e.counts.Overdue++
@@ -217,8 +217,8 @@ func (e *entry) handOverTo(to *node) {
 	})
 }
 
-// reported handles a coordinator's report.
-func (e *entry) reported(assignment int, r register.Report) {
+// handleReport handles a coordinator's report.
+func (e *entryWrite) handleReport(assignment int, r register.Report) {
 	if e.delegation.Decided() {
 		return
 	}
@@ -230,31 +230,31 @@ func (e *entry) reported(assignment int, r register.Report) {
 	}
 	if assignment == e.delegation.Assignments() && e.waiting {
 		e.waiting = false
-		e.last = r.Err
-		e.scheduleOn(e.n, e.upTo(5*time.Millisecond), e.delegate)
+		e.lastErr = r.Err
+		e.scheduleOn(e.n, e.randDuration(5*time.Millisecond), e.delegate)
 	}
 }
 
 // finish tells the client the outcome.
-func (e *entry) finish() {
+func (e *entryWrite) finish() {
 	e.finishWrite(e, e.delegation.Report())
 }
 
 // beginHandedOver starts a write that another node handed over, at most once.
-func (w *world) beginHandedOver(n *node, c *checker, name handOver, order register.Order, report func(register.Report)) {
-	if name.life != n.life || n.begunHandOvers[name] {
-		w.counts.fault(handOverRepeated)
+func (w *world) beginHandedOver(n *node, c *checker, id handOverID, order register.Order, report func(register.Report)) {
+	if id.life != n.life || n.begunHandOvers[id] {
+		w.counts.addFault(handOverRepeated)
 		return
 	}
-	n.begunHandOvers[name] = true
+	n.begunHandOvers[id] = true
 	if err := n.clock.Merge(order.Clock, w.wallClock(n)); err != nil {
-		w.counts.fault(skewRefused)
+		w.counts.addFault(skewRefused)
 		report(register.Report{Err: err})
 		return
 	}
-	w.takeTurn(n, c, func(leave func()) {
+	w.takeTurn(n, c, func(release func()) {
 		w.coordinate(n, c, order, func(r register.Report) {
-			leave()
+			release()
 			report(r)
 		})
 	}, func() { report(register.Report{Err: register.ErrOverload}) })
@@ -266,8 +266,8 @@ func (w *world) coordinate(n *node, c *checker, order register.Order, report fun
 	op.UseLineage(n.lineage)
 	var p *proposer
 	p = w.runOperation(n, c, op, func() {
-		if p != nil && p.failed != nil {
-			report(register.Report{Err: p.failed, Sent: op.Sent()})
+		if p != nil && p.ballotErr != nil {
+			report(register.Report{Err: p.ballotErr, Sent: op.Sent()})
 			return
 		}
 		if chosen, err := op.State(); err == nil {

@@ -4,95 +4,95 @@ import (
 	"time"
 )
 
-// work tracks the pending jobs of a node's store. In the product, the goroutines of store.Run execute these jobs.
-type work struct {
-	journal   bool // a journal batch is running or scheduled
-	scheduled bool // background work is scheduled
-	files     []func()
-	step      func() bool
+// storeJobs tracks the pending jobs of a node's store. In the product, the goroutines of store.Run execute these jobs.
+type storeJobs struct {
+	batchScheduled      bool // a journal batch is running or scheduled
+	backgroundScheduled bool // background work is scheduled
+	fileWrites          []func()
+	checkpointStep      func() bool
 }
 
-// journal schedules a journal batch, which makes queued records durable.
-func (w *world) journal(n *node) {
-	if n.work.journal {
+// scheduleBatch schedules a journal batch, which makes queued records durable.
+func (w *world) scheduleBatch(n *node) {
+	if n.jobs.batchScheduled {
 		return
 	}
-	n.work.journal = true
-	w.scheduleOn(n, w.upTo(200*time.Microsecond), func() { w.batch(n) })
+	n.jobs.batchScheduled = true
+	w.scheduleOn(n, w.randDuration(200*time.Microsecond), func() { w.runBatch(n) })
 }
 
-func (w *world) batch(n *node) {
-	do, ok := n.store.NextBatch()
+func (w *world) runBatch(n *node) {
+	fn, ok := n.store.NextBatch()
 	if !ok {
-		n.work.journal = false
+		n.jobs.batchScheduled = false
 		return
 	}
-	d := w.upTo(w.profile.sync)
+	d := w.randDuration(w.profile.maxSync)
 	if n.slowUntil > w.now {
-		d += w.upTo(50 * time.Millisecond)
+		d += w.randDuration(50 * time.Millisecond)
 	}
-	if w.chance(w.profile.slowSync) {
-		w.counts.fault(slowSync)
-		d += w.upTo(w.profile.syncLate)
+	if w.chance(w.profile.slowSyncRate) {
+		w.counts.addFault(slowSync)
+		d += w.randDuration(w.profile.maxSlowSync)
 	}
 	w.scheduleOn(n, d, func() {
-		do()
+		fn()
 		if n.up && !n.disk.Crashed() {
 			w.scheduleBackground(n)
-			w.batch(n)
+			w.runBatch(n)
 		}
 	})
 }
 
 // scheduleBackground schedules background work: writeback of key files, checkpoints and cleanup (Sweep).
 func (w *world) scheduleBackground(n *node) {
-	if n.work.scheduled {
+	if n.jobs.backgroundScheduled {
 		return
 	}
-	n.work.scheduled = true
-	w.scheduleOn(n, w.upTo(10*time.Millisecond), func() { w.doBackgroundWork(n) })
+	n.jobs.backgroundScheduled = true
+	w.scheduleOn(n, w.randDuration(10*time.Millisecond), func() { w.doBackgroundWork(n) })
 }
 
 // doBackgroundWork does one piece of background work and schedules the next.
 func (w *world) doBackgroundWork(n *node) {
-	n.work.scheduled = false
+	n.jobs.backgroundScheduled = false
 	if w.backgroundStep(n) && n.up && !n.disk.Crashed() {
 		w.scheduleBackground(n)
 	}
 }
 
 func (w *world) backgroundStep(n *node) bool {
-	k := &n.work
-	if w.chance(w.profile.crashSoon) {
+	jobs := &n.jobs
+	if w.chance(w.profile.crashSoonRate) {
 		n.disk.CrashAfter(1 + w.rng.IntN(8))
 	}
-	if k.step == nil {
-		k.step, _ = n.store.NextCheckpointStep()
+	if jobs.checkpointStep == nil {
+		jobs.checkpointStep, _ = n.store.NextCheckpointStep()
 	}
 	switch {
-	case len(k.files) > 0 && (k.step == nil || w.percent(50)):
-		i := w.rng.IntN(len(k.files))
-		do := k.files[i]
-		k.files[i] = k.files[len(k.files)-1]
-		k.files = k.files[:len(k.files)-1]
-		do()
+	case len(jobs.fileWrites) > 0 && (jobs.checkpointStep == nil || w.percent(50)):
+		i := w.rng.IntN(len(jobs.fileWrites))
+		fn := jobs.fileWrites[i]
+		jobs.fileWrites[i] = jobs.fileWrites[len(jobs.fileWrites)-1]
+		jobs.fileWrites = jobs.fileWrites[:len(jobs.fileWrites)-1]
+		fn()
 		return true
-	case k.step != nil && w.percent(50):
-		do := k.step
-		k.step = nil
-		if do() {
+	case jobs.checkpointStep != nil && w.percent(50):
+		fn := jobs.checkpointStep
+		jobs.checkpointStep = nil
+		if fn() {
 			w.counts.Checkpoints++
 		}
-		w.journal(n) // the journal may have room again
+		w.scheduleBatch(n) // the journal may have room again
 		return true
 	}
 	if t, ok := n.store.MarkDamage(); ok {
 		w.runTask(n, t)
 		return true
 	}
-	if do, ok := n.store.NextFile(); ok {
-		k.files = append(k.files, do)
+	if fn, ok := n.store.NextFile(); ok {
+		jobs.fileWrites = append(jobs.fileWrites, fn)
 		return true
 	}
-	return k.step != nil || n.store.Sweep()
+	return jobs.checkpointStep != nil || n.store.Sweep()
 }

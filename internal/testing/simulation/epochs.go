@@ -24,21 +24,21 @@ func (w *world) firstTable() *ring.Table {
 	return t
 }
 
-func (w *world) newest() *ring.Table { return w.tables[len(w.tables)-1] }
+func (w *world) newestTable() *ring.Table { return w.tables[len(w.tables)-1] }
 
-// newEpoch publishes a table in which one partition's set has a new epoch.
-func (w *world) newEpoch() {
+// bumpEpoch publishes a table in which one partition's set has a new epoch.
+func (w *world) bumpEpoch() {
 	if len(w.tables) > epochsMax {
 		return
 	}
-	next := &ring.Table{Epoch: w.newest().Epoch + 1, Sets: slices.Clone(w.newest().Sets)}
+	next := &ring.Table{Epoch: w.newestTable().Epoch + 1, Sets: slices.Clone(w.newestTable().Sets)}
 	next.Sets[w.rng.IntN(partCount)].Epoch = next.Epoch
-	w.counts.fault(epochChanged)
-	w.publish(next)
+	w.counts.addFault(epochChanged)
+	w.publishTable(next)
 }
 
-// publish adds t as the newest table. Some nodes are notified soon; the others fetch the table on demand.
-func (w *world) publish(t *ring.Table) {
+// publishTable adds t as the newest table. Some nodes are notified soon; the others fetch the table on demand.
+func (w *world) publishTable(t *ring.Table) {
 	w.tables = append(w.tables, t)
 	w.logf("table %d: %v", t.Epoch, t.Sets)
 	for _, c := range w.checkers {
@@ -46,33 +46,33 @@ func (w *world) publish(t *ring.Table) {
 	}
 	for _, n := range w.nodes {
 		if w.percent(40) {
-			w.queue.push(event{at: w.now + w.upTo(300*time.Millisecond), node: n, life: anyLife, do: func() { w.learn(n) }})
+			w.queue.push(event{at: w.now + w.randDuration(300*time.Millisecond), node: n, life: anyLife, fn: func() { w.fetchTable(n) }})
 		}
 	}
 }
 
-// learn makes a node fetch the newest table. The node saves the table to disk before it answers requests in the new
+// fetchTable makes a node fetch the newest table. The node saves the table to disk before it answers requests in the new
 // epoch.
-func (w *world) learn(n *node) {
-	if n.learning || n.table == len(w.tables) {
+func (w *world) fetchTable(n *node) {
+	if n.fetchingTable || n.tableEpoch == len(w.tables) {
 		return
 	}
-	n.learning = true
-	w.scheduleOn(n, w.upTo(20*time.Millisecond), func() {
+	n.fetchingTable = true
+	w.scheduleOn(n, w.randDuration(20*time.Millisecond), func() {
 		if n.away || w.chance(100) { // the node that was asked did not answer
-			n.learning = false
+			n.fetchingTable = false
 			return
 		}
 		newest := len(w.tables)
-		w.discardOld(n, w.newest(), func(err error) {
+		w.discardOldCopies(n, w.newestTable(), func(err error) {
 			if err != nil {
-				n.learning = false
+				n.fetchingTable = false
 				return
 			}
-			w.scheduleOn(n, w.upTo(3*time.Millisecond), func() {
+			w.scheduleOn(n, w.randDuration(3*time.Millisecond), func() {
 				n.diskTable = newest
 				w.maybeCrashSoon(n)
-				n.table, n.learning, n.closed = newest, false, [partCount]bool{}
+				n.tableEpoch, n.fetchingTable, n.joining = newest, false, [partCount]bool{}
 				w.logf("%v serves with epoch %d", n.id, newest)
 			})
 		})
@@ -90,11 +90,11 @@ func (w *world) checkEpoch(n *node, part int, epoch uint64) {
 	n.answeredEpoch[part] = epoch
 }
 
-// replicates reports whether a node has a copy of a key, according to the newest table.
-func (w *world) replicates(n *node, c *checker) bool { return slices.Contains(c.members, n.id) }
+// isReplica reports whether a node has a copy of a key, according to the newest table.
+func (w *world) isReplica(n *node, c *checker) bool { return slices.Contains(c.members, n.id) }
 
 // tableOf returns the table that a node uses.
-func (w *world) tableOf(n *node) *ring.Table { return w.tables[n.table-1] }
+func (w *world) tableOf(n *node) *ring.Table { return w.tables[n.tableEpoch-1] }
 
 // setOf returns the replicas of a key according to a node's table.
 func (w *world) setOf(n *node, c *checker) ring.Set { return w.tableOf(n).Sets[c.part] }
@@ -102,7 +102,7 @@ func (w *world) setOf(n *node, c *checker) ring.Set { return w.tableOf(n).Sets[c
 // epochOf returns node n's current epoch for a partition, or 0 if n is not serving the partition. It mirrors
 // Node.epoch in package node.
 func (w *world) epochOf(n *node, part int) uint64 {
-	if n.closed[part] {
+	if n.joining[part] {
 		return 0
 	}
 	return max(w.tableOf(n).Sets[part].Epoch, n.store.Generation(part))

@@ -14,7 +14,7 @@ const (
 	messageDuplicated
 	messageLate
 	messageCut
-	unreachable
+	connRefused
 	slowSync
 	processKilled
 	powerCut
@@ -31,22 +31,22 @@ const (
 	readFailed
 	copyDamaged
 	copyVanished
-	copyOlder
+	copyRolledBack
 	diskWiped
-	diskOlder
-	// world.faults draws the following kinds from the profile's list.
-	crashOne
+	diskRolledBack
+	// world.scheduleFaults draws the following kinds from the profile's list.
+	crashNode
 	crashAll
-	crashAtDisk
-	cutOne
-	slowOne
-	stallOne
-	stallForGood
+	crashInDiskCall
+	cutLink
+	slowLink
+	stallNode
+	stallForever
 	slowNode
-	fullOne
-	jumpOne
-	jumpTooFar
-	awayOne
+	fillDisk
+	clockJump
+	clockJumpTooFar
+	nodeAbsence
 	faultCount
 )
 
@@ -60,26 +60,26 @@ func (f fault) String() string {
 	}[f]
 }
 
-// everyFault is the list of faults for profiles that do not set their own. A fault that is listed twice is twice as
+// defaultFaults is the list of faults for profiles that do not set their own. A fault that is listed twice is twice as
 // likely.
-var everyFault = []fault{crashOne, crashOne, crashAtDisk, crashAll, cutOne, cutOne, cutOne, slowOne, stallOne, stallOne, stallForGood, slowNode, fullOne, jumpOne, jumpOne, awayOne}
+var defaultFaults = []fault{crashNode, crashNode, crashInDiskCall, crashAll, cutLink, cutLink, cutLink, slowLink, stallNode, stallNode, stallForever, slowNode, fillDisk, clockJump, clockJump, nodeAbsence}
 
-// faults injects random faults until world.heal is called or faultsMax is reached.
-func (w *world) faults() {
-	if w.profile.faults == 0 {
+// scheduleFaults injects random faults until world.heal is called or faultsMax is reached.
+func (w *world) scheduleFaults() {
+	if w.profile.faultInterval == 0 {
 		return
 	}
-	left := faultsMax
-	var again func()
-	again = func() {
-		if w.healed || left == 0 {
+	remaining := faultsMax
+	var loop func()
+	loop = func() {
+		if w.healed || remaining == 0 {
 			return
 		}
-		left--
-		w.inject(pick(w.rng, w.profile.list...), pick(w.rng, w.nodes...))
-		w.after(w.profile.faults/2+w.upTo(w.profile.faults), again)
+		remaining--
+		w.injectFault(pick(w.rng, w.profile.faultMix...), pick(w.rng, w.nodes...))
+		w.after(w.profile.faultInterval/2+w.randDuration(w.profile.faultInterval), loop)
 	}
-	w.after(w.upTo(w.profile.faults), again)
+	w.after(w.randDuration(w.profile.faultInterval), loop)
 }
 
 // The number of faults in a run is limited, so that clients make progress.
@@ -88,13 +88,13 @@ const (
 	epochsMax = 12
 )
 
-// inject makes one fault happen at a node.
-func (w *world) inject(f fault, n *node) {
+// injectFault makes one fault happen at a node.
+func (w *world) injectFault(f fault, n *node) {
 	other := pick(w.rng, w.nodes...)
 	switch f {
-	case crashOne:
+	case crashNode:
 		w.crashAndRestart(n)
-	case crashAtDisk:
+	case crashInDiskCall:
 		n.disk.CrashAfter(1 + w.rng.IntN(40))
 	case crashAll:
 		if !w.percent(10) {
@@ -103,31 +103,31 @@ func (w *world) inject(f fault, n *node) {
 		for _, n := range w.nodes {
 			w.crashAndRestart(n)
 		}
-	case cutOne:
+	case cutLink:
 		w.logf("%v no longer reaches %v", n.id, other.id)
-		n.cut[other.id] = true
-		w.after(w.upTo(time.Second), func() { n.cut[other.id] = false })
-	case slowOne:
-		n.slow[other.id] = true
-	case stallOne:
-		w.stallFor(n, w.upTo(w.profile.stall))
-	case stallForGood:
+		n.cutTo[other.id] = true
+		w.after(w.randDuration(time.Second), func() { n.cutTo[other.id] = false })
+	case slowLink:
+		n.slowTo[other.id] = true
+	case stallNode:
+		w.stallFor(n, w.randDuration(w.profile.maxStall))
+	case stallForever:
 		if !w.percent(10) {
 			return
 		}
-		w.stallFor(n, endOfTime)
+		w.stallFor(n, maxSimTime)
 	case slowNode:
-		n.slowUntil = w.now + w.upTo(time.Second)
-	case fullOne:
-		n.fullUntil = w.now + w.upTo(time.Second)
-	case jumpOne:
-		f = w.jump(n)
-	case awayOne:
+		n.slowUntil = w.now + w.randDuration(time.Second)
+	case fillDisk:
+		n.fullUntil = w.now + w.randDuration(time.Second)
+	case clockJump:
+		f = w.jumpClock(n)
+	case nodeAbsence:
 		if !w.tryAbsence(n) {
 			return
 		}
 	}
-	w.counts.fault(f)
+	w.counts.addFault(f)
 }
 
 // stallFor pauses a node for d. Then the node continues where it was. Its wall clock does not stop.
@@ -143,31 +143,31 @@ func (w *world) resume(n *node) {
 		return
 	}
 	for _, e := range n.parked {
-		e.at = w.now + w.upTo(5*time.Millisecond)
+		e.at = w.now + w.randDuration(5*time.Millisecond)
 		w.queue.push(e)
 	}
 	n.parked = nil
 }
 
-// jump moves a node's wall clock. In some runs a few nodes are 'skewed': their clocks are so far ahead that the other
+// jumpClock moves a node's wall clock. In some runs a few nodes are 'skewed': their clocks are so far ahead that the other
 // nodes refuse their messages. In these runs the other clocks must stay close together. Otherwise the normal node whose
 // clock is furthest ahead could accept a skewed timestamp and pass it on to the rest. The skewed nodes must also remain
 // a minority.
-func (w *world) jump(n *node) fault {
+func (w *world) jumpClock(n *node) fault {
 	skewed := 0
 	for _, n := range w.nodes {
-		skewed += count(n.skewed)
+		skewed += boolToInt(n.skewed)
 	}
-	sane := (register.MaxAhead - time.Hour) / 2 // keeps any two normal clocks within MaxAhead of each other
+	maxOffset := (register.MaxAhead - time.Hour) / 2 // keeps any two normal clocks within MaxAhead of each other
 	if w.profile.skewedClocks {
-		sane = time.Hour
+		maxOffset = time.Hour
 	}
-	n.clockOffset = max(min(n.clockOffset+w.upTo(2*w.profile.jump)-w.profile.jump, sane), -sane)
-	f := jumpOne
+	n.clockOffset = max(min(n.clockOffset+w.randDuration(2*w.profile.maxClockJump)-w.profile.maxClockJump, maxOffset), -maxOffset)
+	f := clockJump
 	if w.profile.skewedClocks && (n.skewed || skewed < (w.profile.replicas-1)/2 && w.percent(20)) {
 		n.skewed = true
-		n.clockOffset = register.MaxAhead + 2*time.Hour + w.upTo(register.MaxAhead)
-		f = jumpTooFar
+		n.clockOffset = register.MaxAhead + 2*time.Hour + w.randDuration(register.MaxAhead)
+		f = clockJumpTooFar
 	}
 	w.logf("%v: wall clock is off by %v", n.id, n.clockOffset)
 	return f
@@ -177,16 +177,16 @@ func (w *world) jump(n *node) fault {
 // that limit. Runs with tampering (tamper.go) never exceed it, because the other keys in the same leaf would stay
 // untrusted forever.
 func (w *world) damageCopy(n *node, c *checker) {
-	few := w.expendable(n, c)
-	if !few && (w.profile.tampering > 0 || !w.chance(w.profile.majorityDamage)) {
+	tolerable := w.canLoseLeaf(n, c)
+	if !tolerable && (w.profile.tamperRate > 0 || !w.chance(w.profile.majorityDamageRate)) {
 		return
 	}
-	for _, path := range w.files(n, c) {
+	for _, path := range w.keyFilePaths(n, c) {
 		if n.disk.Corrupt(path, -1-w.rng.Int64N(400)) {
 			c.damaged |= 1 << n.id
 			n.maybeSuspect[n.store.Leaf(c.key)] = true // the digest may no longer reflect what this copy held
-			w.counts.fault(copyDamaged)
-			w.counts.MajorityDamaged += count(!few)
+			w.counts.addFault(copyDamaged)
+			w.counts.MajorityDamaged += boolToInt(!tolerable)
 			w.logf("%v: %s is damaged", n.id, path)
 		}
 	}

@@ -15,36 +15,36 @@ import (
 // information.
 
 const (
-	entriesMax = 3                // maximum number of entries in one listing
-	listLimit  = 2 * time.Second  // time limit for the listings of other replicas
-	leafLimit  = 30 * time.Second // time limit for repairing all of a leaf's keys
+	entriesMax        = 3                // maximum number of entries in one listing
+	listTimeout       = 2 * time.Second  // time limit for the listings of other replicas
+	leafRepairTimeout = 30 * time.Second // time limit for repairing all of a leaf's keys
 )
 
-// elapsed is the store's clock. It keeps running while a node stalls, and does not depend on the wall clock.
-func (w *world) elapsed() time.Time { return time.Unix(startUnixTime, 0).Add(w.now) }
+// monotonicNow is the store's clock. It keeps running while a node stalls, and does not depend on the wall clock.
+func (w *world) monotonicNow() time.Time { return time.Unix(startUnixTime, 0).Add(w.now) }
 
 // mendLeaves repairs the copies that a node knows to be damaged, and then the suspect leaves that are ready for repair.
 func (w *world) mendLeaves(n *node) {
 	for k := range n.store.Damaged {
 		w.mend(n, w.checkerOf(string(k)), func(bool) {})
 	}
-	for _, at := range n.store.Suspects() {
-		if !register.HasSingleReplica(w.tableOf(n).Sets[at.Partition]) && !n.mending[at] {
-			w.mendLeaf(n, at)
+	for _, suspect := range n.store.Suspects() {
+		if !register.HasSingleReplica(w.tableOf(n).Sets[suspect.Partition]) && !n.mending[suspect] {
+			w.mendLeaf(n, suspect)
 		}
 	}
 }
 
-func (w *world) mendLeaf(n *node, at inventory.Suspect) {
-	set := w.tableOf(n).Sets[at.Partition]
-	n.mending[at] = true
-	w.forgetLostCopies(n, at)
-	w.stepLeaf(n, at, repair.NewLeafRepair(at, n.id, set, w.elapsed()))
+func (w *world) mendLeaf(n *node, suspect inventory.Suspect) {
+	set := w.tableOf(n).Sets[suspect.Partition]
+	n.mending[suspect] = true
+	w.forgetLostCopies(n, suspect)
+	w.stepLeafRepair(n, suspect, repair.NewLeafRepair(suspect, n.id, set, w.monotonicNow()))
 }
 
-// stepLeaf takes the repair of a leaf through its steps.
-func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
-	next := func() { w.scheduleOn(n, w.repairDelay(), func() { w.stepLeaf(n, at, l) }) }
+// stepLeafRepair takes the repair of a leaf through its steps.
+func (w *world) stepLeafRepair(n *node, suspect inventory.Suspect, l *repair.LeafRepair) {
+	next := func() { w.scheduleOn(n, w.repairDelay(), func() { w.stepLeafRepair(n, suspect, l) }) }
 	switch l.Step() {
 	case repair.ListKeys:
 		w.listKeys(n, l, func() {
@@ -52,7 +52,7 @@ func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
 			next()
 		})
 	case repair.RepairKeys:
-		w.logf("%v is about to repair the keys %v of its leaf %v", n.id, l.Keys(), at)
+		w.logf("%v is about to repair the keys %v of its leaf %v", n.id, l.Keys(), suspect)
 		w.mendKeys(n, l.Keys(), func(failed int) {
 			l.Repaired(failed)
 			next()
@@ -63,32 +63,32 @@ func (w *world) stepLeaf(n *node, at inventory.Suspect, l *repair.LeafRepair) {
 			next()
 		})
 	case repair.ClearLeaf:
-		w.clearSuspect(n, at, l.Began(), func(err error) {
+		w.clearSuspect(n, suspect, l.Began(), func(err error) {
 			l.Cleared(err)
 			next()
 		})
 	case repair.LeafDone:
-		n.mending[at] = false
+		n.mending[suspect] = false
 	}
 }
 
 // listKeys collects the keys in a leaf from node n and from the other replicas. It runs the callback once enough
-// replicas have answered, or after listLimit.
-func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
-	over := false
-	end := func() {
-		if !over {
-			over = true
-			then()
+// replicas have answered, or after listTimeout.
+func (w *world) listKeys(n *node, l *repair.LeafRepair, onDone func()) {
+	finished := false
+	finish := func() {
+		if !finished {
+			finished = true
+			onDone()
 		}
 	}
-	w.scheduleOn(n, listLimit, end)
+	w.scheduleOn(n, listTimeout, finish)
 	listing := l.Listing()
-	w.list(n, listing, func(e inventory.Entries) {
-		if over || l.AddListing(n.id, e) != nil {
+	w.serveListing(n, listing, func(e inventory.Entries) {
+		if finished || l.AddListing(n.id, e) != nil {
 			return
 		}
-		back := w.replyTo(n)
+		reply := w.replyTo(n)
 		for _, id := range w.tableOf(n).Sets[listing.Partition].Current {
 			if id == n.id {
 				continue
@@ -96,16 +96,16 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 			other := w.node(id)
 			w.scheduleOn(n, w.repairDelay(), func() {
 				w.send(n, other, func() {
-					w.list(other, listing, func(e inventory.Entries) {
-						back(other, func() {
-							if over {
+					w.serveListing(other, listing, func(e inventory.Entries) {
+						reply(other, func() {
+							if finished {
 								return
 							}
 							if l.AddListing(id, e) != nil {
-								w.learn(n)
+								w.fetchTable(n)
 							}
 							if l.Enough() && w.percent(50) { // sometimes do not wait for the rest
-								end()
+								finish()
 							}
 						})
 					})
@@ -118,36 +118,36 @@ func (w *world) listKeys(n *node, l *repair.LeafRepair, then func()) {
 // forgetLostCopies tells the invariant checkers that a node has lost the copies in a suspect leaf, although it had
 // acknowledged them. By the time the leaf is ready for repair, all operations that relied on these acknowledgements
 // have ended. So a lost copy must not count towards a quorum, even if other nodes later store the record it held.
-func (w *world) forgetLostCopies(n *node, at inventory.Suspect) {
-	marked := make(map[key.Key]bool) // copies may have been found damaged just now
+func (w *world) forgetLostCopies(n *node, suspect inventory.Suspect) {
+	damaged := make(map[key.Key]bool) // copies may have been found damaged just now
 	for k := range n.store.Damaged {
-		marked[k] = true
+		damaged[k] = true
 	}
 	for _, c := range w.checkers {
-		if n.store.Leaf(c.key) == at && n.store.IsUntrusted(c.key) && !marked[c.key] {
-			w.forget(n, c)
+		if n.store.Leaf(c.key) == suspect && n.store.IsUntrusted(c.key) && !damaged[c.key] {
+			w.noteCopyLost(n, c)
 		}
 	}
 }
 
-// list makes a node list the keys in the requested leaves. The node does not answer while one of the leaves has a
+// serveListing makes a node list the keys in the requested leaves. The node does not answer while one of the leaves has a
 // tampered file that no scrub has checked yet.
-func (w *world) list(n *node, l inventory.Listing, then func(inventory.Entries)) {
+func (w *world) serveListing(n *node, l inventory.Listing, onDone func(inventory.Entries)) {
 	if t := w.tableOf(n); !t.UnchangedSince(l.Partition, l.Epoch) {
 		if t.Epoch < l.Epoch {
-			w.learn(n)
+			w.fetchTable(n)
 		}
-		then(inventory.Entries{Epoch: t.Epoch})
+		onDone(inventory.Entries{Epoch: t.Epoch})
 		return
 	}
 	e := inventory.Entries{Epoch: l.Epoch}
-	asked := func(leaf int) bool { return slices.Contains(l.Leaves, leaf) }
-	w.runTask(n, n.store.List(l.Partition, asked, func(list []inventory.Entry, err error) {
+	requested := func(leaf int) bool { return slices.Contains(l.Leaves, leaf) }
+	w.runTask(n, n.store.List(l.Partition, requested, func(entries []inventory.Entry, err error) {
 		if err != nil || n.disk.Crashed() {
 			return
 		}
 		for _, c := range w.checkers {
-			if at := n.store.Leaf(c.key); n.unscrubbed[c] && at.Partition == l.Partition && asked(at.Leaf) {
+			if suspect := n.store.Leaf(c.key); n.unscrubbed[c] && suspect.Partition == l.Partition && requested(suspect.Leaf) {
 				return
 			}
 		}
@@ -156,7 +156,7 @@ func (w *world) list(n *node, l inventory.Listing, then func(inventory.Entries))
 		for _, leaf := range l.Leaves {
 			e.Doubted = e.Doubted || n.store.Doubted(inventory.Suspect{Partition: l.Partition, Leaf: leaf})
 		}
-		for _, x := range list {
+		for _, x := range entries {
 			if l.InSlice(w.checkerOf(string(x.Key)).hash) {
 				e.List = append(e.List, x)
 			}
@@ -164,30 +164,30 @@ func (w *world) list(n *node, l inventory.Listing, then func(inventory.Entries))
 		if len(e.List) > entriesMax {
 			e.List, e.Cut = nil, true
 		}
-		then(e)
+		onDone(e)
 	}))
 }
 
 // mendKeys repairs the given keys, and passes the number of failures to the callback.
-func (w *world) mendKeys(n *node, keys []key.Key, then func(failed int)) {
-	left, failed, over := len(keys), 0, false
-	end := func() {
-		if !over {
-			over = true
-			then(left + failed)
+func (w *world) mendKeys(n *node, keys []key.Key, onDone func(failed int)) {
+	pending, failed, finished := len(keys), 0, false
+	finish := func() {
+		if !finished {
+			finished = true
+			onDone(pending + failed)
 		}
 	}
-	if left == 0 {
-		end()
+	if pending == 0 {
+		finish()
 		return
 	}
-	w.scheduleOn(n, leafLimit, end)
+	w.scheduleOn(n, leafRepairTimeout, finish)
 	for _, k := range keys {
 		w.mend(n, w.checkerOf(string(k)), func(ok bool) {
-			left--
-			failed += count(!ok)
-			if left == 0 {
-				end()
+			pending--
+			failed += boolToInt(!ok)
+			if pending == 0 {
+				finish()
 			}
 		})
 	}
@@ -195,46 +195,46 @@ func (w *world) mendKeys(n *node, keys []key.Key, then func(failed int)) {
 
 // raiseFloor durably raises a node's floor to the value that other nodes reported. A node refuses any ballot whose
 // timestamp is at or below its floor.
-func (w *world) raiseFloor(n *node, floor register.Time, then func(error)) {
+func (w *world) raiseFloor(n *node, floor register.Time, onDone func(error)) {
 	if err := n.clock.Merge(floor, w.wallClock(n)); err != nil {
-		then(err)
+		onDone(err)
 		return
 	}
 	w.raise(n, floor, func(err error) {
 		if err == nil {
 			n.acceptor.RaiseFloor(floor)
 		}
-		then(err)
+		onDone(err)
 	})
 }
 
 // clearSuspect removes the suspect mark from a leaf whose keys have all been repaired.
-func (w *world) clearSuspect(n *node, at inventory.Suspect, listed time.Time, then func(error)) {
-	n.clearing[at] = true
-	if c := pick(w.rng, w.checkers...); n.store.Leaf(c.key) == at && w.chance(w.profile.tampering) {
+func (w *world) clearSuspect(n *node, suspect inventory.Suspect, listedAt time.Time, onDone func(error)) {
+	n.clearing[suspect] = true
+	if c := pick(w.rng, w.checkers...); n.store.Leaf(c.key) == suspect && w.chance(w.profile.tamperRate) {
 		w.tamperWith(n, c, 1) // change the leaf again after it was listed and repaired
 	}
-	w.runTask(n, n.store.ClearSuspect(at, listed, func() { w.checkCleared(n, at) }, func(err error) {
-		w.logf("%v: ClearSuspect of leaf %v returned %v", n.id, at, err)
-		n.clearing[at] = false
+	w.runTask(n, n.store.ClearSuspect(suspect, listedAt, func() { w.checkCleared(n, suspect) }, func(err error) {
+		w.logf("%v: ClearSuspect of leaf %v returned %v", n.id, suspect, err)
+		n.clearing[suspect] = false
 		if err != nil && !n.disk.Crashed() && n.store.Failed() == nil {
 			w.counts.RefusedClearings++
 		}
-		then(err)
+		onDone(err)
 	}))
 }
 
 // noteCleared notes that a node trusts a leaf again. If an acknowledged copy is still missing at this point, it is
 // recorded as permanently lost.
-func (w *world) noteCleared(n *node, at inventory.Suspect) {
-	w.logf("%v has CLEARED leaf %v", n.id, at)
+func (w *world) noteCleared(n *node, suspect inventory.Suspect) {
+	w.logf("%v has CLEARED leaf %v", n.id, suspect)
 	w.counts.Cleared++
-	quiet := true
+	clean := true
 	for _, c := range w.checkers {
-		if n.store.Leaf(c.key) != at {
+		if n.store.Leaf(c.key) != suspect {
 			continue
 		}
-		quiet = quiet && !n.unscrubbed[c] && c.damaged&(1<<n.id) == 0 && !n.store.IsUntrusted(c.key)
+		clean = clean && !n.unscrubbed[c] && c.damaged&(1<<n.id) == 0 && !n.store.IsUntrusted(c.key)
 		r, err := n.store.Head(c.key)
 		if n.disk.Crashed() {
 			return
@@ -245,30 +245,30 @@ func (w *world) noteCleared(n *node, at inventory.Suspect) {
 		if r.Ballot.IsZero() && !n.durable[c].IsZero() {
 			w.logf("%v has permanently lost the record with ballot %v of key %s", n.id, n.durable[c], c.key)
 			delete(n.durable, c)
-			w.forget(n, c)
+			w.noteCopyLost(n, c)
 		}
-		w.checkShown(n, c, &r)
+		w.checkStoreRecord(n, c, &r)
 		w.after(0, func() { w.checkStillChosen(c) })
 	}
-	if quiet {
-		delete(n.maybeSuspect, at)
+	if clean {
+		delete(n.maybeSuspect, suspect)
 	}
 }
 
 // noteClearedBeforeCrash runs after a restart. It records the leaves that were durably cleared before the crash.
 func (w *world) noteClearedBeforeCrash(n *node) {
 	for _, c := range w.checkers {
-		at := n.store.Leaf(c.key)
-		w.checkCleared(n, at)
-		n.clearing[at] = false
+		suspect := n.store.Leaf(c.key)
+		w.checkCleared(n, suspect)
+		n.clearing[suspect] = false
 	}
 }
 
 // checkCleared calls noteCleared as soon as the store trusts the leaf again. Waiting for the callback of ClearSuspect
 // could be too late, because the store runs the callbacks of one batch in any order.
-func (w *world) checkCleared(n *node, at inventory.Suspect) {
-	if n.clearing[at] && !n.store.Doubted(at) {
-		n.clearing[at] = false
-		w.noteCleared(n, at)
+func (w *world) checkCleared(n *node, suspect inventory.Suspect) {
+	if n.clearing[suspect] && !n.store.Doubted(suspect) {
+		n.clearing[suspect] = false
+		w.noteCleared(n, suspect)
 	}
 }

@@ -16,38 +16,38 @@ import (
 // has caught up. The functions below execute these decisions, as packages node and repair do.
 
 const (
-	movesMax   = 60                     // limit on the number of tables while faults are injected
-	reportWait = 300 * time.Millisecond // the longest wait for the nodes' progress reports
-	atOnce     = 4                      // maximum number of concurrent moves per node
+	maxTables          = 60                     // limit on the number of tables while faults are injected
+	reportTimeout      = 300 * time.Millisecond // the longest wait for the nodes' progress reports
+	maxConcurrentMoves = 4                      // maximum number of concurrent moves per node
 )
 
 // newTarget picks a random target set of nodes for each partition.
 func (w *world) newTarget() {
 	w.target = &ring.Table{Sets: make([]ring.Set, partCount)}
 	for part := range w.target.Sets {
-		for _, i := range w.rng.Perm(len(w.nodes))[:pick(w.rng, w.profile.sizes...)] {
+		for _, i := range w.rng.Perm(len(w.nodes))[:pick(w.rng, w.profile.setSizes...)] {
 			w.target.Sets[part].Current = append(w.target.Sets[part].Current, ring.NodeID(i+1))
 		}
 	}
 	w.logf("the target sets are %v", w.target.Sets)
 }
 
-// advance makes a node collect the progress reports of all nodes and publish the next table. Several nodes may do so at
+// advanceRing makes a node collect the progress reports of all nodes and publish the next table. Several nodes may do so at
 // the same time.
-func (w *world) advance(n *node) {
-	now, target, reports, impatient := w.tableOf(n), w.target, map[ring.NodeID]bool{}, w.percent(20)
-	p := &ring.Progress{Up: func(id ring.NodeID) bool { return reports[id] }, Gone: func(id ring.NodeID) bool { return !reports[id] && impatient }}
-	back := w.replyTo(n)
+func (w *world) advanceRing(n *node) {
+	current, target, reported, assumeGone := w.tableOf(n), w.target, map[ring.NodeID]bool{}, w.percent(20)
+	p := &ring.Progress{Up: func(id ring.NodeID) bool { return reported[id] }, Gone: func(id ring.NodeID) bool { return !reported[id] && assumeGone }}
+	reply := w.replyTo(n)
 	for _, other := range w.nodes {
 		w.send(n, other, func() {
-			other.moves.UpdateMoves(w.tableOf(other))
+			other.verification.UpdateMoves(w.tableOf(other))
 			var epochs [partCount]uint64
 			var complete [partCount]bool
 			for part := range partCount {
-				epochs[part], complete[part] = other.moves.Complete(part)
+				epochs[part], complete[part] = other.verification.Complete(part)
 			}
-			back(other, func() {
-				reports[other.id] = true
+			reply(other, func() {
+				reported[other.id] = true
 				for part, epoch := range epochs {
 					if epoch > 0 {
 						p.Report(other.id, part, epoch, complete[part])
@@ -56,25 +56,25 @@ func (w *world) advance(n *node) {
 			})
 		}, nil)
 	}
-	w.scheduleOn(n, w.upTo(reportWait), func() {
-		next := ring.Advance(now, target, p, atOnce)
-		if next == now || w.newest() != now { // only one successor of a table is ever published
-			w.learn(n)
+	w.scheduleOn(n, w.randDuration(reportTimeout), func() {
+		next := ring.Advance(current, target, p, maxConcurrentMoves)
+		if next == current || w.newestTable() != current { // only one successor of a table is ever published
+			w.fetchTable(n)
 			return
 		}
 		w.counts.Moves++
-		for part, s := range now.Sets {
+		for part, s := range current.Sets {
 			if len(s.Next) > 0 && slices.Equal(next.Sets[part].Current, s.Next) {
-				w.checkTakeover(part, s)
+				w.checkMoveCompletion(part, s)
 			}
 		}
-		w.publish(next)
+		w.publishTable(next)
 	})
 }
 
-// checkTakeover runs when s.Next replaces s.Current as a partition's replica set. A majority of s.Next must hold the
+// checkMoveCompletion runs when s.Next replaces s.Current as a partition's replica set. A majority of s.Next must hold the
 // newest chosen record of each key. Also, each new holder must have discarded any copies that it had before it joined.
-func (w *world) checkTakeover(part int, s ring.Set) {
+func (w *world) checkMoveCompletion(part int, s ring.Set) {
 	for _, id := range s.Next {
 		if n := w.node(id); !slices.Contains(s.Current, id) && n.generation[part] < s.Epoch {
 			w.fail("%v has joined partition %d, but last discarded its copies in epoch %d, want %d", id, part, n.generation[part], s.Epoch)
@@ -97,27 +97,27 @@ func (w *world) checkTakeover(part int, s ring.Set) {
 	}
 }
 
-// discardOld makes a node discard its leftover copies of the partitions that it is joining. The node answers no
+// discardOldCopies makes a node discard its leftover copies of the partitions that it is joining. The node answers no
 // requests for these partitions until it uses the new table.
-func (w *world) discardOld(n *node, t *ring.Table, then func(error)) {
-	left, failed := 1, error(nil)
-	end := func(err error) {
-		failed = errors.Join(failed, err)
-		if left--; left == 0 {
-			then(failed)
+func (w *world) discardOldCopies(n *node, t *ring.Table, onDone func(error)) {
+	pending, errs := 1, error(nil)
+	finish := func(err error) {
+		errs = errors.Join(errs, err)
+		if pending--; pending == 0 {
+			onDone(errs)
 		}
 	}
 	for part, s := range t.Sets {
 		if s.Joins(n.id) && n.store.Generation(part) < s.Epoch {
-			left++
-			n.closed[part] = true
-			w.discard(n, part, s.Epoch, end)
+			pending++
+			n.joining[part] = true
+			w.discard(n, part, s.Epoch, finish)
 		}
 	}
-	end(nil)
+	finish(nil)
 }
 
-func (w *world) discard(n *node, part int, epoch uint64, then func(error)) {
+func (w *world) discard(n *node, part int, epoch uint64, onDone func(error)) {
 	n.store.Discard(part, epoch, func(err error) {
 		if n.disk.Crashed() {
 			return
@@ -126,9 +126,9 @@ func (w *world) discard(n *node, part int, epoch uint64, then func(error)) {
 			n.acceptor.Forget(func(k string) bool { return w.checkerOf(k).part == part })
 			w.noteDiscards(n)
 		}
-		then(err)
+		onDone(err)
 	})
-	w.journal(n)
+	w.scheduleBatch(n)
 	w.maybeCrashSoon(n)
 }
 
@@ -151,8 +151,8 @@ func (w *world) noteDiscards(n *node) {
 	}
 }
 
-// release makes a node discard a partition that it has left, once every node knows of the move.
-func (w *world) release(n *node) {
+// releasePartitions makes a node discard a partition that it has left, once every node knows of the move.
+func (w *world) releasePartitions(n *node) {
 	for part, s := range w.tableOf(n).Sets {
 		behind := slices.ContainsFunc(w.nodes, func(o *node) bool { return w.tableOf(o).Epoch < s.Epoch })
 		if !s.Holds(n.id) && n.store.Generation(part) < s.Epoch && !behind {
@@ -161,70 +161,70 @@ func (w *world) release(n *node) {
 	}
 }
 
-// verify makes a node compare its copies of moving partitions with those of another node.
-func (w *world) verify(n *node) {
+// verifyMoves makes a node compare its copies of moving partitions with those of another node.
+func (w *world) verifyMoves(n *node) {
 	if n.verifying {
 		return
 	}
 	t := w.tableOf(n)
-	n.moves.UpdateMoves(t)
-	id, parts := n.moves.Next(func(ring.NodeID) bool { return true })
+	n.verification.UpdateMoves(t)
+	id, parts := n.verification.Next(func(ring.NodeID) bool { return true })
 	if id == 0 {
 		return
 	}
 	n.verifying = true
-	c, over := repair.NewComparison(parts, nil), false
-	end := func() {
-		if !over {
-			over, n.verifying = true, false
+	c, finished := repair.NewComparison(parts, nil), false
+	finish := func() {
+		if !finished {
+			finished, n.verifying = true, false
 		}
 	}
-	w.scheduleOn(n, w.between(100*time.Millisecond, 2*time.Second), end)
-	w.stepComparison(n, w.node(id), c, func() bool { return over }, func() {
+	w.scheduleOn(n, w.randBetween(100*time.Millisecond, 2*time.Second), finish)
+	w.stepComparison(n, w.node(id), c, func() bool { return finished }, func() {
 		parts, floor := c.Complete()
 		w.raiseFloor(n, floor, func(err error) {
-			if err == nil && !over {
+			if err == nil && !finished {
 				for _, part := range parts {
-					n.moves.Compared(id, part, t.Sets[part].Epoch)
+					n.verification.Compared(id, part, t.Sets[part].Epoch)
 					w.logf("%v has caught up on partition %d with %v in epoch %d", n.id, part, id, t.Sets[part].Epoch)
 				}
 			}
-			end()
+			finish()
 		})
 	})
 }
 
 // stepComparison takes a comparison through its steps. If an answer never comes, the comparison ends there.
-func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func() bool, then func()) {
-	if over() || other.id == w.mute {
+func (w *world) stepComparison(n, other *node, c *repair.Comparison, finished func() bool, onDone func()) {
+	if finished() || other.id == w.mutedNode {
 		return
 	}
-	next := func() { w.scheduleOn(n, w.repairDelay(), func() { w.stepComparison(n, other, c, over, then) }) }
+	next := func() { w.scheduleOn(n, w.repairDelay(), func() { w.stepComparison(n, other, c, finished, onDone) }) }
 	reply, answered := w.replyTo(n), false
-	back := func(from *node, do func()) { // the answer may come twice
+	replyOnce := func(from *node, fn func()) { // the answer may come twice
 		reply(from, func() {
 			if !answered {
 				answered = true
-				do()
+				fn()
 			}
 		})
 	}
 	switch c.Step() {
 	case repair.AskDigests:
-		i := c.Inquiry()
-		i.Epoch = repair.MaxSetEpoch(w.tableOf(n), i)
+		inquiry := c.Inquiry()
+		inquiry.Epoch = repair.MaxSetEpoch(w.tableOf(n), inquiry)
 		w.send(n, other, func() {
-			theirs := repair.AnswerInquiry(w.tableOf(other), other.store.Digest, i)
-			theirs.Floor = max(other.acceptor.Floor(), 1)
-			back(other, func() {
-				if own := repair.AnswerInquiry(w.tableOf(n), n.store.Digest, i); !over() && own.Epoch == i.Epoch && theirs.Epoch == i.Epoch {
-					c.Compare(own.Values, theirs.Values, theirs.Floor)
+			remote := repair.AnswerInquiry(w.tableOf(other), other.store.Digest, inquiry)
+			remote.Floor = max(other.acceptor.Floor(), 1)
+			replyOnce(other, func() {
+				if local := repair.AnswerInquiry(w.tableOf(n), n.store.Digest, inquiry); !finished() && local.Epoch == inquiry.Epoch && remote.Epoch == inquiry.Epoch {
+					c.Compare(local.Values, remote.Values, remote.Floor)
 					next()
 				}
 			})
 		}, nil)
 	case repair.AwaitWrites:
-		w.scheduleOn(n, w.upTo(20*time.Millisecond), func() {
+		w.scheduleOn(n, w.randDuration(20*time.Millisecond), func() {
 			c.Awaited()
 			next()
 		})
@@ -232,11 +232,11 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func()
 		l := c.Listing()
 		l.Epoch = w.tableOf(n).Sets[l.Partition].Epoch
 		w.send(n, other, func() {
-			w.list(other, l, func(theirs inventory.Entries) {
-				back(other, func() {
-					w.list(n, l, func(own inventory.Entries) {
-						if !over() && own.Epoch == l.Epoch && theirs.Epoch == l.Epoch {
-							c.Listed(own, theirs)
+			w.serveListing(other, l, func(remote inventory.Entries) {
+				replyOnce(other, func() {
+					w.serveListing(n, l, func(local inventory.Entries) {
+						if !finished() && local.Epoch == l.Epoch && remote.Epoch == l.Epoch {
+							c.Listed(local, remote)
 							next()
 						}
 					})
@@ -244,83 +244,83 @@ func (w *world) stepComparison(n, other *node, c *repair.Comparison, over func()
 			})
 		}, nil)
 	case repair.ExamineKeys:
-		w.pull(n, c.Keys(), func(results []repair.Result) {
-			if !over() {
+		w.repairLocalCopies(n, c.Keys(), func(results []repair.Result) {
+			if !finished() {
 				c.Examined(results)
 				next()
 			}
 		})
 	case repair.ComparisonDone:
-		then()
+		onDone()
 	}
 }
 
-// pull repairs a node's own copies of keys. A repair that exceeds askLimit is reported as repair.Failed.
-func (w *world) pull(n *node, keys []key.Key, then func([]repair.Result)) {
-	results, left, over := make([]repair.Result, len(keys)), len(keys), false
-	end := func() {
-		if !over {
-			over = true
-			then(results)
+// repairLocalCopies repairs a node's own copies of keys. A repair that exceeds askTimeout is reported as repair.Failed.
+func (w *world) repairLocalCopies(n *node, keys []key.Key, onDone func([]repair.Result)) {
+	results, pending, finished := make([]repair.Result, len(keys)), len(keys), false
+	finish := func() {
+		if !finished {
+			finished = true
+			onDone(results)
 		}
 	}
 	for i, k := range keys {
 		results[i] = repair.Failed
 		w.counts.Repairs++
-		w.stepCopy(n, w.checkerOf(string(k)), repair.NewCopyRepair(n.id, 0), func(r repair.Result) {
-			if !over {
+		w.stepCopyRepair(n, w.checkerOf(string(k)), repair.NewCopyRepair(n.id, 0), func(r repair.Result) {
+			if !finished {
 				results[i] = r
-				if left--; left == 0 {
-					end()
+				if pending--; pending == 0 {
+					finish()
 				}
 			}
 		})
 	}
-	w.scheduleOn(n, askLimit, end)
+	w.scheduleOn(n, askTimeout, finish)
 }
 
 // finishMoves runs all moves to completion after the faults.
 func (w *world) finishMoves() {
-	if w.profile.moves == 0 || w.violation != "" {
+	if w.profile.moveInterval == 0 || w.violation != "" {
 		return
 	}
-	if len(w.profile.sizes) > 1 {
-		w.mute = 0 // every node must answer now: with two replicas, a majority needs both
+	if len(w.profile.setSizes) > 1 {
+		w.mutedNode = 0 // every node must answer now: with two replicas, a majority needs both
 	}
-	over, limit := false, w.now+settleLimit
-	var again func()
-	again = func() {
-		over = true
-		for part, s := range w.newest().Sets {
-			over = over && len(s.Next) == 0 && slices.Equal(s.Current, w.target.Sets[part].Current)
+	finished, deadline := false, w.now+convergeTimeout
+	var poll func()
+	poll = func() {
+		finished = true
+		for part, s := range w.newestTable().Sets {
+			finished = finished && len(s.Next) == 0 && slices.Equal(s.Current, w.target.Sets[part].Current)
 		}
 		for _, n := range w.nodes {
-			over = over && n.table == len(w.tables)
+			finished = finished && n.tableEpoch == len(w.tables)
 			for part, s := range w.tableOf(n).Sets {
-				over = over && (s.Holds(n.id) || n.store.Generation(part) >= s.Epoch)
+				finished = finished && (s.Holds(n.id) || n.store.Generation(part) >= s.Epoch)
 			}
 		}
-		if over {
+		if finished {
 			return
 		}
-		if w.now > limit {
-			w.fail("moves did not finish within %v after the faults stopped: replica sets are %v, want %v", settleLimit, w.newest().Sets, w.target.Sets)
+		if w.now > deadline {
+			w.fail("moves did not finish within %v after the faults stopped: replica sets are %v, want %v", convergeTimeout, w.newestTable().Sets, w.target.Sets)
 			return
 		}
 		for _, n := range w.nodes {
 			w.scheduleOn(n, 0, func() { w.tickMoves(n) })
 		}
 		n := pick(w.rng, w.nodes...)
-		w.scheduleOn(n, 0, func() { w.advance(n) })
-		w.after(reportWait, again)
+		w.scheduleOn(n, 0, func() { w.advanceRing(n) })
+		w.after(reportTimeout, poll)
 	}
-	again()
-	w.runUntil(func() bool { return over })
+	poll()
+	w.runUntil(func() bool { return finished })
 }
 
 // tickMoves does a node's periodic work for moves.
 func (w *world) tickMoves(n *node) {
-	w.learn(n)
-	w.release(n)
-	w.verify(n)
+	w.fetchTable(n)
+	w.releasePartitions(n)
+	w.verifyMoves(n)
 }

@@ -20,7 +20,7 @@ var explore = flag.Duration("explore", 0, "make TestMutants run every profile on
 // catch it with the given fault profile, within the given number of seeds.
 type mutant struct {
 	name    string
-	what    string
+	desc    string
 	changes []mutation.Change
 	profile string
 	seeds   int
@@ -28,30 +28,30 @@ type mutant struct {
 	test    string
 }
 
-// one returns the change list for a mutant that needs a single replacement.
-func one(file, before, after string) []mutation.Change {
+// oneChange returns the change list for a mutant that needs a single replacement.
+func oneChange(file, before, after string) []mutation.Change {
 	return []mutation.Change{{File: file, Old: before, New: after}}
 }
 
 const (
-	request   = "register/request.go"
-	acceptor  = "register/acceptor.go"
-	operation = "register/operation.go"
-	writing   = "register/write.go"
-	reading   = "register/read.go"
-	counting  = "register/tally.go"
-	passing   = "register/delegation.go"
-	survey    = "register/survey.go"
-	proof     = "register/proof.go"
-	mending   = "register/mend.go"
-	doubting  = "store/doubts.go"
-	keyUnion  = "repair/key_union.go"
-	leaf      = "repair/leaf.go"
-	copying   = "repair/copy.go"
-	verifying = "repair/verify.go"
+	requestFile    = "register/request.go"
+	acceptorFile   = "register/acceptor.go"
+	operationFile  = "register/operation.go"
+	writeFile      = "register/write.go"
+	readFile       = "register/read.go"
+	tallyFile      = "register/tally.go"
+	delegationFile = "register/delegation.go"
+	surveyFile     = "register/survey.go"
+	proofFile      = "register/proof.go"
+	mendFile       = "register/mend.go"
+	suspectsFile   = "store/doubts.go"
+	keyUnionFile   = "repair/key_union.go"
+	leafFile       = "repair/leaf.go"
+	copyFile       = "repair/copy.go"
+	verifyFile     = "repair/verify.go"
 
-	runner      = "testing/simulation/replica.go"
-	movesRunner = "testing/simulation/moves.go"
+	simReplicaFile = "testing/simulation/replica.go"
+	simMovesFile   = "testing/simulation/moves.go"
 )
 
 // Each mutant removes one rule of the protocol, or weakens it. The descriptions use these terms, most of which
@@ -68,145 +68,145 @@ const (
 //   - A blind write replaces a state that cannot be read because too many copies are damaged.
 //   - To clear a leaf is to stop treating it as suspect.
 var mutants = []mutant{
-	{name: "majOff", what: "a quorum needs one node less than a majority", changes: one("ring/quorum.go", "quorum := nodes/2 + 1", "quorum := max(1, nodes/2)"), profile: "", seeds: 100},
-	{name: "visibleEarly", what: "an accept is acknowledged before it is on stable storage", changes: one("store/commit.go", "err = f.Sync()\n", "err = nil\n"), profile: "", seeds: 50},
+	{name: "majOff", desc: "a quorum needs one node less than a majority", changes: oneChange("ring/quorum.go", "quorum := nodes/2 + 1", "quorum := max(1, nodes/2)"), profile: "", seeds: 100},
+	{name: "visibleEarly", desc: "an accept is acknowledged before it is on stable storage", changes: oneChange("store/commit.go", "err = f.Sync()\n", "err = nil\n"), profile: "", seeds: 50},
 	{
-		name: "prepareNoWait", what: "a prepare does not wait for an accept that is being made durable",
-		changes: one(request, "if ks.locked {\n		return AwaitTurn", "if ks.locked && q.Message.Phase != Prepare {\n		return AwaitTurn"), profile: "slow disks", seeds: 50,
+		name: "prepareNoWait", desc: "a prepare does not wait for an accept that is being made durable",
+		changes: oneChange(requestFile, "if ks.locked {\n		return AwaitTurn", "if ks.locked && q.Message.Phase != Prepare {\n		return AwaitTurn"), profile: "slow disks", seeds: 50,
 	},
-	{name: "promiseNotKept", what: "an accept ignores promises", changes: one(request, "return highest(q.acceptor.floorBallot(), ks.promised, ks.writing, ks.accepted)", "if q.Message.Phase == Accept {\n		return highest(q.acceptor.floorBallot(), ks.writing, ks.accepted)\n	}\n	return highest(q.acceptor.floorBallot(), ks.promised, ks.writing, ks.accepted)"), profile: "slow disks", seeds: 50},
-	{name: "noCeiling", what: "promises are forgotten after a restart", changes: one(acceptor, "floor: ceiling, ceiling: ceiling", "floor: 0, ceiling: ceiling"), profile: "duplicate hand-overs", seeds: 400},
-	{name: "noFloor", what: "ballots at or below the floor are not refused", changes: one(acceptor, "return Stamp{Time: a.floor}", "return Stamp{}"), profile: "duplicate hand-overs", seeds: 400},
-	{name: "lateAnswers", what: "a coordinator treats answers to an earlier round as answers to the current round", changes: one(operation, "if o.stage == decided || round != o.round || o.seen(from) {\n		return\n	}\n	switch", "if o.stage == decided || o.seen(from) {\n		return\n	}\n	switch"), profile: "slow disks", seeds: 50},
-	{name: "retryTwice", what: "a retry evaluates the change again without looking for an earlier attempt", changes: one(writing, "version, notApplied := o.resolveEarlierAttempts(newest, floor)", "version, notApplied := Stamp{}, true"), profile: "takeover", seeds: 50},
-	{name: "takerFresh", what: "a replacement coordinator evaluates the change without looking for an earlier attempt", changes: one(writing, "tried, noRecord := o.sent, newest.Ballot.IsZero()", "tried, noRecord := o.sent, newest.Ballot.IsZero()\n	if o.entry.SentBefore && !tried {\n		return Stamp{}, true\n	}"), profile: "takeover", seeds: 50},
-	{name: "takerRefuses", what: "a replacement coordinator rejects a write as if no earlier coordinator had sent an accept", changes: one(writing, "sent, noRecord := o.sent || o.entry.SentBefore,", "sent, noRecord := o.sent,"), pkg: "register", test: "TestTakeoverAssumesAnEarlierAccept"},
-	{name: "historyNoOp", what: "a write does not search the record's history for its own earlier attempt", changes: one(writing, "if history[i].Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 50},
-	{name: "firstAnswer", what: "the entry node treats a replaced coordinator's rejection as final", changes: one(passing, "case r.isDefinite() && (current || r.Changed):", "case r.isDefinite():"), profile: "takeover", seeds: 200},
-	{name: "lastNotPassed", what: "the entry node reassigns a write before its clock has passed the previous coordinator's ballot limit", changes: one(passing, "	d.minClock = max(d.minClock, d.lastBallot.Time)\n", ""), profile: "takeover", seeds: 200},
-	{name: "noLast", what: "a coordinator exceeds its ballot limit", changes: one(operation, "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", "case false:"), profile: "takeover", seeds: 50},
-	{name: "noLastStrict", what: "like noLast, with two extra precautions: the entry node ignores a replaced coordinator's success, and remote coordinators must always rule out an earlier attempt", changes: []mutation.Change{
-		{File: operation, Old: "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", New: "case false:"},
-		{File: passing, Old: "(current || r.Changed)", New: "current"},
-		{File: writing, Old: "case !tried && !o.entry.SentBefore:", New: "case !tried && !o.entry.SentBefore && o.entry.Last.IsZero():"},
+	{name: "promiseNotKept", desc: "an accept ignores promises", changes: oneChange(requestFile, "return highest(q.acceptor.floorBallot(), ks.promised, ks.writing, ks.accepted)", "if q.Message.Phase == Accept {\n		return highest(q.acceptor.floorBallot(), ks.writing, ks.accepted)\n	}\n	return highest(q.acceptor.floorBallot(), ks.promised, ks.writing, ks.accepted)"), profile: "slow disks", seeds: 50},
+	{name: "noCeiling", desc: "promises are forgotten after a restart", changes: oneChange(acceptorFile, "floor: ceiling, ceiling: ceiling", "floor: 0, ceiling: ceiling"), profile: "duplicate hand-overs", seeds: 400},
+	{name: "noFloor", desc: "ballots at or below the floor are not refused", changes: oneChange(acceptorFile, "return Stamp{Time: a.floor}", "return Stamp{}"), profile: "duplicate hand-overs", seeds: 400},
+	{name: "lateAnswers", desc: "a coordinator treats answers to an earlier round as answers to the current round", changes: oneChange(operationFile, "if o.stage == decided || round != o.round || o.seen(from) {\n		return\n	}\n	switch", "if o.stage == decided || o.seen(from) {\n		return\n	}\n	switch"), profile: "slow disks", seeds: 50},
+	{name: "retryTwice", desc: "a retry evaluates the change again without looking for an earlier attempt", changes: oneChange(writeFile, "version, notApplied := o.resolveEarlierAttempts(newest, floor)", "version, notApplied := Stamp{}, true"), profile: "takeover", seeds: 50},
+	{name: "takerFresh", desc: "a replacement coordinator evaluates the change without looking for an earlier attempt", changes: oneChange(writeFile, "tried, noRecord := o.sent, newest.Ballot.IsZero()", "tried, noRecord := o.sent, newest.Ballot.IsZero()\n	if o.entry.SentBefore && !tried {\n		return Stamp{}, true\n	}"), profile: "takeover", seeds: 50},
+	{name: "takerRefuses", desc: "a replacement coordinator rejects a write as if no earlier coordinator had sent an accept", changes: oneChange(writeFile, "sent, noRecord := o.sent || o.entry.SentBefore,", "sent, noRecord := o.sent,"), pkg: "register", test: "TestTakeoverAssumesAnEarlierAccept"},
+	{name: "historyNoOp", desc: "a write does not search the record's history for its own earlier attempt", changes: oneChange(writeFile, "if history[i].Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 50},
+	{name: "firstAnswer", desc: "the entry node treats a replaced coordinator's rejection as final", changes: oneChange(delegationFile, "case r.isDefinite() && (current || r.Changed):", "case r.isDefinite():"), profile: "takeover", seeds: 200},
+	{name: "lastNotPassed", desc: "the entry node reassigns a write before its clock has passed the previous coordinator's ballot limit", changes: oneChange(delegationFile, "	d.minClock = max(d.minClock, d.lastBallot.Time)\n", ""), profile: "takeover", seeds: 200},
+	{name: "noLast", desc: "a coordinator exceeds its ballot limit", changes: oneChange(operationFile, "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", "case false:"), profile: "takeover", seeds: 50},
+	{name: "noLastStrict", desc: "like noLast, with two extra precautions: the entry node ignores a replaced coordinator's success, and remote coordinators must always rule out an earlier attempt", changes: []mutation.Change{
+		{File: operationFile, Old: "case !o.entry.Last.IsZero() && o.entry.Last.Less(ballot):", New: "case false:"},
+		{File: delegationFile, Old: "(current || r.Changed)", New: "current"},
+		{File: writeFile, Old: "case !tried && !o.entry.SentBefore:", New: "case !tried && !o.entry.SentBefore && o.entry.Last.IsZero():"},
 	}, profile: "takeover", seeds: 2000},
-	{name: "handTwice", what: "a restarted coordinator runs a forwarded write again when it receives a duplicate message", changes: one("testing/simulation/delegation.go", "if name.life != n.life || n.begunHandOvers[name] {", "if n.begunHandOvers[name] {"), profile: "duplicate hand-overs", seeds: 400},
-	{name: "lineageNoOp", what: "a write does not search the lineage for its own earlier attempt", changes: one(writing, "if prev.Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 2000},
-	{name: "lineageGap", what: "a gap in the lineage counts as proof that a write was not applied", changes: one(writing, "Less(oldest.Version) {\n			return nil, false", "Less(oldest.Version) {\n			return nil, true"), profile: "takeover", seeds: 2000},
-	{name: "noLineage", what: "a coordinator remembers no lineage", changes: one("coordinator/coordinator.go", "c.lineage.Note(&chosen)", "_ = chosen"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
-	{name: "optimisticDuels", what: "an optimistic write continues after its first round", changes: one(operation, "if o.entry.Optimistic {", "if false {"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
-	{name: "createdForgotten", what: "the entry node forgets that its proposal created the key", changes: one(passing, "d.optimisticOutcome = r.Outcome", "_ = r"), pkg: "register", test: "TestCompletedProposalStillReportsCreation"},
-	{name: "gaveUpForgets", what: "a delegation that gives up reports that nothing was written", changes: one(passing, "d.sent && !unknown {", "d.sent && unknown {"), profile: "takeover", seeds: 50},
-	{name: "refuseUnchosen", what: "a write is rejected because of a state that is not chosen", changes: one(writing, "case !sent && (noRecord || o.isKnownChosen(newest)):", "case true || sent:"), profile: "put if absent", seeds: 200},
-	{name: "refuseMixed", what: "a write is rejected because answers with an older state are taken as proof that the newest state is chosen", changes: one(counting, "return t.responses[i].Record.Ballot == newest.Ballot\n", "return true\n"), profile: "takeover", seeds: 8000},
-	{name: "appliedUnsettled", what: "a write reports success after finding itself in the history of a state that is not known to be chosen", changes: one(writing, "case applied != nil && o.isKnownChosen(newest):", "case applied != nil:"), profile: "takeover", seeds: 100},
-	{name: "readMax", what: "a read returns the newest state without settling it", changes: one(reading, "	o.stage = idle\n	o.failedLooks++", "	newest, _ := o.newest()\n	o.finish(result{record: newest})\n	return\n	o.failedLooks++"), profile: "slow disks", seeds: 50},
-	{name: "clockForgets", what: "the clock of a restarted node starts below its ceiling", changes: one("register/clock.go", "Clock{node: node, last: ceiling}", "Clock{node: node, last: 0 * ceiling}"), pkg: "register", test: "TestClockBeginsAtTheCeiling"},
-	{name: "noEpoch", what: "a replica serves a request from an older epoch", changes: []mutation.Change{
+	{name: "handTwice", desc: "a restarted coordinator runs a forwarded write again when it receives a duplicate message", changes: oneChange("testing/simulation/delegation.go", "if id.life != n.life || n.begunHandOvers[id] {", "if n.begunHandOvers[id] {"), profile: "duplicate hand-overs", seeds: 400},
+	{name: "lineageNoOp", desc: "a write does not search the lineage for its own earlier attempt", changes: oneChange(writeFile, "if prev.Operation == o.entry.Operation {", "if false {"), profile: "takeover", seeds: 2000},
+	{name: "lineageGap", desc: "a gap in the lineage counts as proof that a write was not applied", changes: oneChange(writeFile, "Less(oldest.Version) {\n			return nil, false", "Less(oldest.Version) {\n			return nil, true"), profile: "takeover", seeds: 2000},
+	{name: "noLineage", desc: "a coordinator remembers no lineage", changes: oneChange("coordinator/coordinator.go", "c.lineage.Note(&chosen)", "_ = chosen"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
+	{name: "optimisticDuels", desc: "an optimistic write continues after its first round", changes: oneChange(operationFile, "if o.entry.Optimistic {", "if false {"), pkg: "coordinator", test: "TestBurstsHaveNoUnknownOutcome"},
+	{name: "createdForgotten", desc: "the entry node forgets that its proposal created the key", changes: oneChange(delegationFile, "d.optimisticOutcome = r.Outcome", "_ = r"), pkg: "register", test: "TestCompletedProposalStillReportsCreation"},
+	{name: "gaveUpForgets", desc: "a delegation that gives up reports that nothing was written", changes: oneChange(delegationFile, "d.sent && !unknown {", "d.sent && unknown {"), profile: "takeover", seeds: 50},
+	{name: "refuseUnchosen", desc: "a write is rejected because of a state that is not chosen", changes: oneChange(writeFile, "case !sent && (noRecord || o.isKnownChosen(newest)):", "case true || sent:"), profile: "put if absent", seeds: 200},
+	{name: "refuseMixed", desc: "a write is rejected because answers with an older state are taken as proof that the newest state is chosen", changes: oneChange(tallyFile, "return t.responses[i].Record.Ballot == newest.Ballot\n", "return true\n"), profile: "takeover", seeds: 8000},
+	{name: "appliedUnsettled", desc: "a write reports success after finding itself in the history of a state that is not known to be chosen", changes: oneChange(writeFile, "case applied != nil && o.isKnownChosen(newest):", "case applied != nil:"), profile: "takeover", seeds: 100},
+	{name: "readMax", desc: "a read returns the newest state without settling it", changes: oneChange(readFile, "	o.stage = idle\n	o.failedLooks++", "	newest, _ := o.newest()\n	o.finish(result{record: newest})\n	return\n	o.failedLooks++"), profile: "slow disks", seeds: 50},
+	{name: "clockForgets", desc: "the clock of a restarted node starts below its ceiling", changes: oneChange("register/clock.go", "Clock{node: node, last: ceiling}", "Clock{node: node, last: 0 * ceiling}"), pkg: "register", test: "TestClockBeginsAtTheCeiling"},
+	{name: "noEpoch", desc: "a replica serves a request from an older epoch", changes: []mutation.Change{
 		{File: "replica/replica.go", Old: "m.Epoch != localEpoch {", New: "m.Epoch > localEpoch {"},
 		{File: "replica/replica.go", Old: "localEpoch != m.Epoch {", New: "false {"},
 	}, pkg: "replica", test: "TestOlderEpochIsRefused"},
-	{name: "answersAcross", what: "a request that waited is answered although the key's replicas have changed meanwhile", changes: one("replica/replica.go", "localEpoch != m.Epoch {", "false {"), pkg: "replica", test: "TestRequestIsStaleIfEpochChangesMeanwhile"},
-	{name: "staleEndsRound", what: "a single replica with an outdated ring table makes every round fail", changes: one(operation, "case answer.Reply == Stale && answer.Epoch < o.set.Epoch:", "case false:"), pkg: "register", test: "TestReplicaWithAnOlderRingTableEndsNoRound"},
-	{name: "onlyCopyAcross", what: "a key's only replica returns its local copy although replicas were added during the read", changes: one("coordinator/read.go", "current.Epoch == set.Epoch", "current.Epoch >= set.Epoch"), pkg: "coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
-	{name: "learnUnchosen", what: "a state that is not known to be chosen is sent to replicas as chosen", changes: one(survey, "if s.quorumHolds(newest.Ballot) {", "if true {"), profile: "repair", seeds: 400},
-	{name: "learnNoFloor", what: "a replica stores the result of a survey that started below the replica's floor", changes: one(request, "if q.Message.Evidence < q.acceptor.floor {", "if false {"), profile: "purge", seeds: 400},
-	{name: "learnLate", what: "a Learn message carries the survey's end time instead of its start time", changes: one(survey, "Phase: Learn, Record: &chosen, Evidence: s.began}", "Phase: Learn, Record: &chosen, Evidence: max(s.began, s.maxClock)}"), profile: "purge", seeds: 8000},
-	{name: "purgeMajority", what: "a tombstone is purged although only a majority holds it", changes: one(survey, "len(s.responses) == 0 || !s.Complete() {", "len(s.responses) <= len(s.set.Current)/2 {"), profile: "purge", seeds: 400},
+	{name: "answersAcross", desc: "a request that waited is answered although the key's replicas have changed meanwhile", changes: oneChange("replica/replica.go", "localEpoch != m.Epoch {", "false {"), pkg: "replica", test: "TestRequestIsStaleIfEpochChangesMeanwhile"},
+	{name: "staleEndsRound", desc: "a single replica with an outdated ring table makes every round fail", changes: oneChange(operationFile, "case answer.Reply == Stale && answer.Epoch < o.set.Epoch:", "case false:"), pkg: "register", test: "TestReplicaWithAnOlderRingTableEndsNoRound"},
+	{name: "onlyCopyAcross", desc: "a key's only replica returns its local copy although replicas were added during the read", changes: oneChange("coordinator/read.go", "current.Epoch == set.Epoch", "current.Epoch >= set.Epoch"), pkg: "coordinator", test: "TestReadUsesReplicasOfItsEpoch"},
+	{name: "learnUnchosen", desc: "a state that is not known to be chosen is sent to replicas as chosen", changes: oneChange(surveyFile, "if s.quorumHolds(newest.Ballot) {", "if true {"), profile: "repair", seeds: 400},
+	{name: "learnNoFloor", desc: "a replica stores the result of a survey that started below the replica's floor", changes: oneChange(requestFile, "if q.Message.Evidence < q.acceptor.floor {", "if false {"), profile: "purge", seeds: 400},
+	{name: "learnLate", desc: "a Learn message carries the survey's end time instead of its start time", changes: oneChange(surveyFile, "Phase: Learn, Record: &chosen, Evidence: s.began}", "Phase: Learn, Record: &chosen, Evidence: max(s.began, s.maxClock)}"), profile: "purge", seeds: 8000},
+	{name: "purgeMajority", desc: "a tombstone is purged although only a majority holds it", changes: oneChange(surveyFile, "len(s.responses) == 0 || !s.Complete() {", "len(s.responses) <= len(s.set.Current)/2 {"), profile: "purge", seeds: 400},
 	{
-		name: "purgeByAge", what: "a tombstone is purged once a majority has held it for ten days",
-		changes: one(survey, "!s.Complete() {", "!s.Complete() && !(s.quorumHolds(s.responses[0].Record.Ballot) && s.responses[0].Record.Ballot.Time.Add(240*3600*1e9) < s.began) {"),
+		name: "purgeByAge", desc: "a tombstone is purged once a majority has held it for ten days",
+		changes: oneChange(surveyFile, "!s.Complete() {", "!s.Complete() && !(s.quorumHolds(s.responses[0].Record.Ballot) && s.responses[0].Record.Ballot.Time.Add(240*3600*1e9) < s.began) {"),
 		profile: "long absence", seeds: 100,
 	},
 	{
-		name: "purgeByAgeAlone", what: "a tombstone is purged once it is ten days old, whichever replicas hold it",
+		name: "purgeByAgeAlone", desc: "a tombstone is purged once it is ten days old, whichever replicas hold it",
 		changes: []mutation.Change{
-			{File: survey, Old: "len(s.responses) == 0 || !s.Complete() {", New: "len(s.responses) == 0 {"},
-			{File: survey, Old: "if r := &s.responses[i].Record; r.Kind != Tombstone || r.Ballot != tombstone.Ballot {", New: "if r := &s.responses[i].Record; r.Kind != Tombstone || !s.Complete() && s.began <= r.Ballot.Time.Add(240*3600*1e9) {"},
+			{File: surveyFile, Old: "len(s.responses) == 0 || !s.Complete() {", New: "len(s.responses) == 0 {"},
+			{File: surveyFile, Old: "if r := &s.responses[i].Record; r.Kind != Tombstone || r.Ballot != tombstone.Ballot {", New: "if r := &s.responses[i].Record; r.Kind != Tombstone || !s.Complete() && s.began <= r.Ballot.Time.Add(240*3600*1e9) {"},
 		}, test: "TestDeletedKeysStayDeletedAfterAYearsAbsence",
 	},
-	{name: "purgeEarlyP", what: "a purge waits only for the floor to pass the survey's start time, not the replicas' reported clocks", changes: one(survey, "Evidence: max(s.maxClock, tombstone.Ballot.Time)})", "Evidence: s.began})"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
-	{name: "purgeUntold", what: "a purge waits only for the floor to pass the tombstone's ballot, not the replicas' reported clocks", changes: one(survey, "Evidence: max(s.maxClock, tombstone.Ballot.Time)})", "Evidence: tombstone.Ballot.Time})"), profile: "purge", seeds: 4000},
-	{name: "purgeNoFloor", what: "a tombstone is purged regardless of the floor", changes: one(proof, "return p.provenAt < floor", "return true"), profile: "purge", seeds: 400},
-	{name: "noneNoFloor1", what: "a write treats 'no record' as version zero, ignoring that versions up to the floor may have been purged", changes: one(writing, "		maxVersion = floor // purged records lay at or below the floor\n", "		maxVersion = Stamp{}\n"), profile: "purge", seeds: 1000},
-	{name: "noneNoFloor2", what: "a write to a key without a record omits the floor from the new record's history", changes: one(writing, "return []HistoryEntry{{Version: floor}}", "return []HistoryEntry{{}}"), profile: "purge", seeds: 400},
-	{name: "noneEqTomb", what: "an unproven tombstone is treated as 'no record'", changes: one(counting, "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Proven {", "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Record.Kind == Tombstone {"), profile: "purge", seeds: 400},
-	{name: "damagedNone", what: "a replica with a damaged copy answers 'no record'", changes: one(request, "	if !proceed {", "	if !proceed {\n		q.Loaded(Record{})\n		return true\n	}\n	if false {"), profile: "mend", seeds: 400},
-	{name: "damagedPromisesAll", what: "a replica with a damaged copy promises ballots lower than those it may have accepted", changes: one(acceptor, "ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, a.maxStored)", "ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
-	{name: "damagedLostNothing", what: "a replica reports that its damaged record was older than all other copies", changes: one(request, "q.answer.Rests = ks.lostBound", "if q.answer.Damaged {\n		q.answer.Rests = Stamp{Time: 1}\n	}"), profile: "majority damage", seeds: 400},
-	{name: "damagedTopForgotten", what: "the upper bound on a damaged record's ballot ignores records stored since the node started", changes: one(request, "q.acceptor.maxStored = highest(q.acceptor.maxStored, ks.writing)", "q.acceptor.maxStored = highest(q.acceptor.maxStored, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
-	{name: "damagedOldBound", what: "when a copy is damaged a second time, the replica reuses the old upper bound on the lost ballot", changes: []mutation.Change{
-		{File: request, Old: "ks.accepted, ks.acceptedKnown, ks.lostBound = q.answer.Record.Ballot, true, Stamp{}", New: "ks.accepted, ks.acceptedKnown = q.answer.Record.Ballot, true"},
-		{File: request, Old: "ks.writing, ks.lostBound = q.Message.ballot(), Stamp{}", New: "ks.writing = q.Message.ballot()"},
-		{File: request, Old: "ks.accepted, ks.acceptedKnown, ks.lostBound = ks.writing, true, Stamp{}", New: "ks.accepted, ks.acceptedKnown = ks.writing, true"},
-		{File: acceptor, Old: "ks.acceptedKnown && !ks.accepted.Less(ks.promised) {", New: "ks.lostBound.IsZero() && ks.acceptedKnown && !ks.accepted.Less(ks.promised) {"},
+	{name: "purgeEarlyP", desc: "a purge waits only for the floor to pass the survey's start time, not the replicas' reported clocks", changes: oneChange(surveyFile, "Evidence: max(s.maxClock, tombstone.Ballot.Time)})", "Evidence: s.began})"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
+	{name: "purgeUntold", desc: "a purge waits only for the floor to pass the tombstone's ballot, not the replicas' reported clocks", changes: oneChange(surveyFile, "Evidence: max(s.maxClock, tombstone.Ballot.Time)})", "Evidence: tombstone.Ballot.Time})"), profile: "purge", seeds: 4000},
+	{name: "purgeNoFloor", desc: "a tombstone is purged regardless of the floor", changes: oneChange(proofFile, "return p.provenAt < floor", "return true"), profile: "purge", seeds: 400},
+	{name: "noneNoFloor1", desc: "a write treats 'no record' as version zero, ignoring that versions up to the floor may have been purged", changes: oneChange(writeFile, "		maxVersion = floor // purged records lay at or below the floor\n", "		maxVersion = Stamp{}\n"), profile: "purge", seeds: 1000},
+	{name: "noneNoFloor2", desc: "a write to a key without a record omits the floor from the new record's history", changes: oneChange(writeFile, "return []HistoryEntry{{Version: floor}}", "return []HistoryEntry{{}}"), profile: "purge", seeds: 400},
+	{name: "noneEqTomb", desc: "an unproven tombstone is treated as 'no record'", changes: oneChange(tallyFile, "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Proven {", "if t.responses[i].Record.Ballot.IsZero() || t.responses[i].Record.Kind == Tombstone {"), profile: "purge", seeds: 400},
+	{name: "damagedNone", desc: "a replica with a damaged copy answers 'no record'", changes: oneChange(requestFile, "	if !proceed {", "	if !proceed {\n		q.Loaded(Record{})\n		return true\n	}\n	if false {"), profile: "mend", seeds: 400},
+	{name: "damagedPromisesAll", desc: "a replica with a damaged copy promises ballots lower than those it may have accepted", changes: oneChange(acceptorFile, "ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, a.maxStored)", "ks.lostBound, ks.promised = a.maxStored, highest(ks.promised, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
+	{name: "damagedLostNothing", desc: "a replica reports that its damaged record was older than all other copies", changes: oneChange(requestFile, "q.answer.Rests = ks.lostBound", "if q.answer.Damaged {\n		q.answer.Rests = Stamp{Time: 1}\n	}"), profile: "majority damage", seeds: 400},
+	{name: "damagedTopForgotten", desc: "the upper bound on a damaged record's ballot ignores records stored since the node started", changes: oneChange(requestFile, "q.acceptor.maxStored = highest(q.acceptor.maxStored, ks.writing)", "q.acceptor.maxStored = highest(q.acceptor.maxStored, Stamp{Time: 1})"), profile: "majority damage", seeds: 400},
+	{name: "damagedOldBound", desc: "when a copy is damaged a second time, the replica reuses the old upper bound on the lost ballot", changes: []mutation.Change{
+		{File: requestFile, Old: "ks.accepted, ks.acceptedKnown, ks.lostBound = q.answer.Record.Ballot, true, Stamp{}", New: "ks.accepted, ks.acceptedKnown = q.answer.Record.Ballot, true"},
+		{File: requestFile, Old: "ks.writing, ks.lostBound = q.Message.ballot(), Stamp{}", New: "ks.writing = q.Message.ballot()"},
+		{File: requestFile, Old: "ks.accepted, ks.acceptedKnown, ks.lostBound = ks.writing, true, Stamp{}", New: "ks.accepted, ks.acceptedKnown = ks.writing, true"},
+		{File: acceptorFile, Old: "ks.acceptedKnown && !ks.accepted.Less(ks.promised) {", New: "ks.lostBound.IsZero() && ks.acceptedKnown && !ks.accepted.Less(ks.promised) {"},
 	}, profile: "majority damage", seeds: 400},
-	{name: "blindConditional", what: "a write with a condition replaces an unreadable state", changes: one(writing, "return o.isWrite && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent", "return o.isWrite"), profile: "majority damage", seeds: 400},
-	{name: "blindNoHistory", what: "a blind write records that no state came before it", changes: one(writing, "o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.noRecord, Stamp{}, Stamp{}, true)"), profile: "majority damage", seeds: 400},
-	{name: "blindOnNewest", what: "a blind write records the newest readable state as its predecessor", changes: one(writing, "o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)", "newest, floor := o.newest()\n	o.proposeChange(newest, floor, Stamp{}, true)"), profile: "majority damage", seeds: 400},
-	{name: "blindTwice", what: "a write is applied again although the unreadable state may be its own earlier attempt", changes: one(writing, "if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {", "if false {"), profile: "majority damage", seeds: 400},
-	{name: "blindTaker", what: "a replacement coordinator applies a write although the unreadable state may be an earlier coordinator's attempt", changes: one(writing, "if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {", "if o.sent && !lostBound.Less(o.minVersion()) {"), profile: "majority damage", seeds: 400},
-	{name: "blindSettles", what: "the newest readable state is settled although an unreadable one may be newer", changes: one(writing, "if o.votes.Verdict() != ring.Won && !o.lostBound.Less(newest.Ballot) {", "if o.votes.Verdict() != ring.Won && newest.Ballot.IsZero() {"), profile: "majority damage", seeds: 400},
-	{name: "blindExact", what: "a blind write reports that there was no value before", changes: one(writing, "o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.noRecord, lostBound, Stamp{}, false)"), pkg: "register", test: "TestBlindWriteReplacesDamagedCopies"},
-	{name: "damagedFromOne", what: "a damaged copy is repaired from a single other copy", changes: one(operation, "set = set.Without(o.damagedNode)\n", "set = set.Without(o.damagedNode)\n		set.Current = set.Current[:min(1, len(set.Current))]\n"), profile: "mend", seeds: 400},
-	{name: "damagedByRead", what: "a damaged copy is repaired by reading the other copies without a Paxos round", changes: []mutation.Change{
-		{File: mending, Old: "return &Operation{task: task{damagedNode: self}}", New: "return &Operation{task: task{damagedNode: self}, look: true}"},
-		{File: operation, Old: "o.lookNext = !o.isWrite && o.damagedNode == 0", New: "o.lookNext = !o.isWrite"},
+	{name: "blindConditional", desc: "a write with a condition replaces an unreadable state", changes: oneChange(writeFile, "return o.isWrite && !o.change.Condition.IfMatch.Sent && !o.change.Condition.IfNoneMatch.Sent", "return o.isWrite"), profile: "majority damage", seeds: 400},
+	{name: "blindNoHistory", desc: "a blind write records that no state came before it", changes: oneChange(writeFile, "o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.noRecord, Stamp{}, Stamp{}, true)"), profile: "majority damage", seeds: 400},
+	{name: "blindOnNewest", desc: "a blind write records the newest readable state as its predecessor", changes: oneChange(writeFile, "o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)", "newest, floor := o.newest()\n	o.proposeChange(newest, floor, Stamp{}, true)"), profile: "majority damage", seeds: 400},
+	{name: "blindTwice", desc: "a write is applied again although the unreadable state may be its own earlier attempt", changes: oneChange(writeFile, "if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {", "if false {"), profile: "majority damage", seeds: 400},
+	{name: "blindTaker", desc: "a replacement coordinator applies a write although the unreadable state may be an earlier coordinator's attempt", changes: oneChange(writeFile, "if (o.sent || o.entry.SentBefore) && !lostBound.Less(o.minVersion()) {", "if o.sent && !lostBound.Less(o.minVersion()) {"), profile: "majority damage", seeds: 400},
+	{name: "blindSettles", desc: "the newest readable state is settled although an unreadable one may be newer", changes: oneChange(writeFile, "if o.votes.Verdict() != ring.Won && !o.lostBound.Less(newest.Ballot) {", "if o.votes.Verdict() != ring.Won && newest.Ballot.IsZero() {"), profile: "majority damage", seeds: 400},
+	{name: "blindExact", desc: "a blind write reports that there was no value before", changes: oneChange(writeFile, "o.proposeChange(&o.noRecord, lostBound, Stamp{}, true)", "o.proposeChange(&o.noRecord, lostBound, Stamp{}, false)"), pkg: "register", test: "TestBlindWriteReplacesDamagedCopies"},
+	{name: "damagedFromOne", desc: "a damaged copy is repaired from a single other copy", changes: oneChange(operationFile, "set = set.Without(o.damagedNode)\n", "set = set.Without(o.damagedNode)\n		set.Current = set.Current[:min(1, len(set.Current))]\n"), profile: "mend", seeds: 400},
+	{name: "damagedByRead", desc: "a damaged copy is repaired by reading the other copies without a Paxos round", changes: []mutation.Change{
+		{File: mendFile, Old: "return &Operation{task: task{damagedNode: self}}", New: "return &Operation{task: task{damagedNode: self}, look: true}"},
+		{File: operationFile, Old: "o.lookNext = !o.isWrite && o.damagedNode == 0", New: "o.lookNext = !o.isWrite"},
 		{File: "testing/simulation/proposer.go", Old: "a.Record = register.Record{", New: "_ = register.Record{"},
 	}, profile: "mend", seeds: 400},
-	{name: "damagedOldRepair", what: "a copy that is damaged again is repaired with the result of an earlier round", changes: one(mending, "case q.acceptor.mends[q.Key] != q.mendSeq:", "case false:"), profile: "mend", seeds: 400},
-	{name: "wipedReturns", what: "a node rejoins with an empty or an older disk", changes: one("testing/simulation/amnesia.go", "if n.diskLife >= n.life {", "if true {"), profile: "amnesia", seeds: 50},
-	{name: "wipedUnnoticed", what: "an etcd voter is allowed to rejoin with an empty data directory", changes: one("cluster/bootstrap.go", "if slices.Contains(addrs, findByName(voters, c.Name).address()) && len(m.ClientURLs) > 0 {", "if false {"), pkg: "cluster", test: "TestAnswersOfOtherVotersDecideBootstrap"},
-	{name: "olderUnnoticed", what: "a node's journal position is not checked against the position that its peers last saw", changes: one("peer/progress.go", "case k.LSN > p.LSN:", "case false:"), pkg: "peer", test: "TestOutdatedDirectoryIsDetected"},
-	{name: "purgeInTransfer", what: "a tombstone is proven while its partition moves", changes: one(survey, "if len(s.set.Next) > 0 || len(s.responses)", "if len(s.responses)"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
-	{name: "purgeWriteInFlight", what: "a tombstone is purged while a write of its key is being made durable", changes: one(request, "if ks.locked {\n", "if ks.locked && q.Message.Phase != Unlink {\n"), pkg: "register", test: "TestPurgeWaitsForPendingWrite"},
-	{name: "provenKept", what: "a tombstone that was proven in one epoch is still treated as proven in another", changes: one(proof, " && p.epoch == epoch", ""), pkg: "register", test: "TestProofCountsOnlyInItsEpoch"},
-	{name: "evidenceForgotten", what: "after a restart, a replica's clock may be below the start time of a survey that it has answered", changes: one(request, "q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):", "false:"), pkg: "register", test: "TestEvidenceMustLieBelowCeiling"},
-	{name: "damagedNoFloor", what: "a replica does not raise its floor when it replaces a damaged copy with 'no record'", changes: one(mending, "		q.acceptor.RaiseFloor(q.Message.Evidence)\n", ""), pkg: "register", test: "TestMendWithoutRecordRaisesFloor"},
-	{name: "clearedAtOnce", what: "leaf repair lists the keys as soon as the leaf is suspect, without waiting for writes in flight", changes: one(doubting, "const suspectRepairDelay = 6 * time.Second", "const suspectRepairDelay = 0 * time.Second"), profile: "first writes", seeds: 2000},
-	{name: "clearedByOne", what: "a leaf is cleared although only one other replica has listed its keys", changes: one(keyUnion, "votes: others.Votes()", "votes: ring.Set{Current: others.Current[:min(1, len(others.Current))]}.Votes()"), profile: "scrub", seeds: 2000},
-	{name: "clearedUnmended", what: "leaf repair skips keys that are missing from the local key listing", changes: one(keyUnion, "	for _, entry := range e.List {", "	for _, entry := range e.List {\n		if from != u.self {\n			continue\n		}"), profile: "scrub", seeds: 400},
-	{name: "clearedByDoubted", what: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: one(keyUnion, "	case !e.Doubted:", "	default:"), profile: "scrub", seeds: 4000},
-	{name: "clearedNotAll", what: "a leaf is cleared although some of its keys could not be repaired", changes: one(leaf, "if failed > 0 {", "if false {"), profile: "scrub", seeds: 4000},
-	{name: "clearedHalf", what: "when a long key listing is split, only the keys in the first half are repaired", changes: one(leaf, "l.pushPieces(halves[:]...)", "l.pushPieces(halves[0])"), profile: "scrub", seeds: 4000},
-	{name: "clearedNoFloor", what: "a leaf is cleared although other replicas purged keys above this node's floor", changes: one(leaf, "l.floor = max(l.floor, l.union.Floor())", "l.floor = 0"), pkg: "repair", test: "TestLeafRepairRaisesFloorToThatOfOtherReplicas"},
-	{name: "neverSettled", what: "repair does not settle a state that is not known to be chosen", changes: one(copying, "	case verdict == ring.Lost:\n		c.unsettled = true\n", "	case verdict == ring.Lost:\n		c.result = Sound\n"), profile: "scrub", seeds: 4000},
-	{name: "clearedInReplay", what: "a leaf is cleared while a journal replay could still restore the leaf's lost records", changes: one("store/machine.go", "return u.segment >= m.segments[0].id", "return false"), pkg: "store", test: "TestReplayDoesNotRestoreRecordsOfClearedLeaf"},
-	{name: "clearedByEarlier", what: "a leaf is cleared using a key listing from before the leaf became suspect", changes: one(doubting, "case listedAt.Sub(susp.since) < suspectRepairDelay:", "case false:"), profile: "scrub", seeds: 4000},
-	{name: "suspectNone", what: "a replica answers 'no record' for a key that is missing from a suspect leaf", changes: one(doubting, "if _, ok := susp.trusted[hash]; !ok {", "if _, ok := susp.trusted[hash]; !ok && false {"), profile: "scrub", seeds: 400},
-	{name: "trustKept", what: "a repaired copy stays trusted after its file vanishes again", changes: one("store/machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)\n", ""), profile: "scrub", seeds: 400},
-	{name: "staleBelieved", what: "a leaf is cleared although one of its files vanished after being repaired", changes: one(doubting, "	case len(stale) > 0:", "	case false:"), profile: "scrub", seeds: 2000},
-	{name: "strangeBelieved", what: "a leaf is cleared although a file was never repaired", changes: one(doubting, "case a.inconclusive[leafID.Leaf] || a.hasUnrepairedFile(leafID.Leaf):", "case a.inconclusive[leafID.Leaf]:"), pkg: "store", test: "TestClearSuspectRefusesUnrepairedFile"},
-	{name: "suspectForgotten", what: "suspect leaves are forgotten at a restart", changes: one("store/snapshot.go", "		d.suspects[leafID] = &suspicion{trusted: t}\n		d.trustedKeys += n\n", ""), profile: "scrub", seeds: 400},
-	{name: "vanishedUnnoticed", what: "the scrub does not compare files with the digest", changes: one("store/scrub.go", "		if diffs[leaf] == 0 {", "		if true {"), profile: "scrub", seeds: 400},
-	{name: "bytesOfAnother", what: "a settled record is stored with the value of a different version", changes: one("store/stage.go", "cur.Version != it.Rec.Version", "false"), profile: "slow disks", seeds: 50},
-	{name: "answersAcrossMoves", what: "a request that waited is answered although the key's replicas have changed meanwhile", changes: one(runner, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if false {"), profile: "moves on slow disks", seeds: 2000},
-	{name: "answersAcrossAccepts", what: "like answersAcrossMoves, for accepts only", changes: one(runner, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if err == nil && m.Phase != register.Accept && w.answerStale(n, c, m.Epoch, reply) {"), profile: "moves on slow disks", seeds: 2000},
-	{name: "tableNotWritten", what: "a node uses a ring table that is not on its disk", changes: one("testing/simulation/epochs.go", "				n.diskTable = newest\n", ""), profile: "moves", seeds: 2000},
-	{name: "digestsAnyEpoch", what: "digests are compared regardless of the epoch", changes: one("repair/answer.go", "		if !t.UnchangedSince(part, i.Epoch) {\n			return inventory.Digests", "		if false {\n			return inventory.Digests"), pkg: "repair", test: "TestAnswersAreOnlyForTheSameSets"},
-	{name: "firstReleaseComplete", what: "a node considers itself caught up with a peer that may still acknowledge writes from an earlier epoch", changes: one("repair/round.go", "	if floor == 0 {", "	if false {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
-	{name: "anyEpoch", what: "a replica answers regardless of the epoch", changes: one(runner, "if epoch == have {", "if have > 0 {"), profile: "moves", seeds: 2000},
-	{name: "jointReadsNext", what: "while a partition moves, a majority of the next set is enough", changes: one("ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return nextVerdict"), profile: "moves", seeds: 2000},
-	{name: "jointReadsCurrent", what: "while a partition moves, a majority of the current set is enough", changes: one("ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return currentVerdict"), profile: "moves on slow disks", seeds: 2000},
-	{name: "joinerKeeps", what: "a node that joins keeps the copies that it had before", changes: one("ring/advance.go", "return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)", "return false"), profile: "there and back", seeds: 2000},
-	{name: "cellsKept", what: "the acceptor remembers records that were discarded", changes: one(acceptor, "		if discarded(k) {\n			ks.accepted", "		if false {\n			ks.accepted"), profile: "moves", seeds: 2000},
-	{name: "putAnyGeneration", what: "a record that was accepted before its partition was discarded is still stored afterwards", changes: one("store/write.go", " && it.epoch < uint64(s.m.gens[it.Part]) {", " && false {"), profile: "moves and purges", seeds: 2000},
-	{name: "compareOne", what: "a node considers itself caught up after comparing its copies with one replica instead of a majority", changes: one(verifying, "return len(m.compared) > len(m.current)/2", "return len(m.compared) > 0"), profile: "moves", seeds: 2000},
-	{name: "coveredOne", what: "a move finishes when the caught-up nodes are one short of a majority of the next replica set", changes: one("ring/advance.go", "return joined+stayed >= len(s.Next)/2+1", "return joined+stayed >= len(s.Next)/2"), profile: "moves", seeds: 2000},
-	{name: "shrinkUnverified", what: "every node that stays in the replica set is assumed to have caught up", changes: one("ring/advance.go", "		case !complete(node):\n", "		case !complete(node) && !slices.Contains(s.Current, node):\n"), profile: "one, two, three", seeds: 2000},
-	{name: "commitUnseen", what: "a move finishes although a joining node has not discarded its old copies", changes: one("ring/advance.go", "		if !reported {\n			return false\n		}", "		_ = reported"), pkg: "ring", test: "TestMoveWaitsUntilJoinerHasDiscarded"},
-	{name: "floorNotTaken", what: "a node that joins does not raise its floor to that of the other replicas", changes: one(verifying, "r.config.Clock.RaiseFloor(ctx, floor) != nil {", "floor < 0 {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
-	{name: "purgeWhileMoving", what: "tombstones are purged while their partition moves", changes: one(survey, "len(s.set.Next) > 0 || ", ""), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
-	{name: "releaseAtJoint", what: "a node that leaves discards its copies before the next set takes over", changes: one(movesRunner, "if !s.Holds(n.id) && n.store", "if (!s.Holds(n.id) || len(s.Next) > 0 && !slices.Contains(s.Next, n.id)) && n.store"), profile: "moves", seeds: 2000},
-	{name: "publishBlind", what: "a table is published although its predecessor is no longer the newest table", changes: one(movesRunner, "next == now || w.newest() != now {", "next == now {\n			_ = now"), profile: "moves", seeds: 2000},
-	{name: "doubtfulComplete", what: "a node considers itself caught up although the repair of some keys has failed", changes: one("repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
+	{name: "damagedOldRepair", desc: "a copy that is damaged again is repaired with the result of an earlier round", changes: oneChange(mendFile, "case q.acceptor.mends[q.Key] != q.mendSeq:", "case false:"), profile: "mend", seeds: 400},
+	{name: "wipedReturns", desc: "a node rejoins with an empty or an older disk", changes: oneChange("testing/simulation/amnesia.go", "if n.diskLife >= n.life {", "if true {"), profile: "amnesia", seeds: 50},
+	{name: "wipedUnnoticed", desc: "an etcd voter is allowed to rejoin with an empty data directory", changes: oneChange("cluster/bootstrap.go", "if slices.Contains(addrs, findByName(voters, c.Name).address()) && len(m.ClientURLs) > 0 {", "if false {"), pkg: "cluster", test: "TestAnswersOfOtherVotersDecideBootstrap"},
+	{name: "olderUnnoticed", desc: "a node's journal position is not checked against the position that its peers last saw", changes: oneChange("peer/progress.go", "case k.LSN > p.LSN:", "case false:"), pkg: "peer", test: "TestOutdatedDirectoryIsDetected"},
+	{name: "purgeInTransfer", desc: "a tombstone is proven while its partition moves", changes: oneChange(surveyFile, "if len(s.set.Next) > 0 || len(s.responses)", "if len(s.responses)"), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
+	{name: "purgeWriteInFlight", desc: "a tombstone is purged while a write of its key is being made durable", changes: oneChange(requestFile, "if ks.locked {\n", "if ks.locked && q.Message.Phase != Unlink {\n"), pkg: "register", test: "TestPurgeWaitsForPendingWrite"},
+	{name: "provenKept", desc: "a tombstone that was proven in one epoch is still treated as proven in another", changes: oneChange(proofFile, " && p.epoch == epoch", ""), pkg: "register", test: "TestProofCountsOnlyInItsEpoch"},
+	{name: "evidenceForgotten", desc: "after a restart, a replica's clock may be below the start time of a survey that it has answered", changes: oneChange(requestFile, "q.Message.Evidence != 0 && !q.acceptor.Covers(q.Message.Evidence):", "false:"), pkg: "register", test: "TestEvidenceMustLieBelowCeiling"},
+	{name: "damagedNoFloor", desc: "a replica does not raise its floor when it replaces a damaged copy with 'no record'", changes: oneChange(mendFile, "		q.acceptor.RaiseFloor(q.Message.Evidence)\n", ""), pkg: "register", test: "TestMendWithoutRecordRaisesFloor"},
+	{name: "clearedAtOnce", desc: "leaf repair lists the keys as soon as the leaf is suspect, without waiting for writes in flight", changes: oneChange(suspectsFile, "const suspectRepairDelay = 6 * time.Second", "const suspectRepairDelay = 0 * time.Second"), profile: "first writes", seeds: 2000},
+	{name: "clearedByOne", desc: "a leaf is cleared although only one other replica has listed its keys", changes: oneChange(keyUnionFile, "votes: others.Votes()", "votes: ring.Set{Current: others.Current[:min(1, len(others.Current))]}.Votes()"), profile: "scrub", seeds: 2000},
+	{name: "clearedUnmended", desc: "leaf repair skips keys that are missing from the local key listing", changes: oneChange(keyUnionFile, "	for _, entry := range e.List {", "	for _, entry := range e.List {\n		if from != u.self {\n			continue\n		}"), profile: "scrub", seeds: 400},
+	{name: "clearedByDoubted", desc: "leaf repair trusts a replica's key listing although the leaf is suspect at that replica too", changes: oneChange(keyUnionFile, "	case !e.Doubted:", "	default:"), profile: "scrub", seeds: 4000},
+	{name: "clearedNotAll", desc: "a leaf is cleared although some of its keys could not be repaired", changes: oneChange(leafFile, "if failed > 0 {", "if false {"), profile: "scrub", seeds: 4000},
+	{name: "clearedHalf", desc: "when a long key listing is split, only the keys in the first half are repaired", changes: oneChange(leafFile, "l.pushPieces(halves[:]...)", "l.pushPieces(halves[0])"), profile: "scrub", seeds: 4000},
+	{name: "clearedNoFloor", desc: "a leaf is cleared although other replicas purged keys above this node's floor", changes: oneChange(leafFile, "l.floor = max(l.floor, l.union.Floor())", "l.floor = 0"), pkg: "repair", test: "TestLeafRepairRaisesFloorToThatOfOtherReplicas"},
+	{name: "neverSettled", desc: "repair does not settle a state that is not known to be chosen", changes: oneChange(copyFile, "	case verdict == ring.Lost:\n		c.unsettled = true\n", "	case verdict == ring.Lost:\n		c.result = Sound\n"), profile: "scrub", seeds: 4000},
+	{name: "clearedInReplay", desc: "a leaf is cleared while a journal replay could still restore the leaf's lost records", changes: oneChange("store/machine.go", "return u.segment >= m.segments[0].id", "return false"), pkg: "store", test: "TestReplayDoesNotRestoreRecordsOfClearedLeaf"},
+	{name: "clearedByEarlier", desc: "a leaf is cleared using a key listing from before the leaf became suspect", changes: oneChange(suspectsFile, "case listedAt.Sub(susp.since) < suspectRepairDelay:", "case false:"), profile: "scrub", seeds: 4000},
+	{name: "suspectNone", desc: "a replica answers 'no record' for a key that is missing from a suspect leaf", changes: oneChange(suspectsFile, "if _, ok := susp.trusted[hash]; !ok {", "if _, ok := susp.trusted[hash]; !ok && false {"), profile: "scrub", seeds: 400},
+	{name: "trustKept", desc: "a repaired copy stays trusted after its file vanishes again", changes: oneChange("store/machine.go", "			m.state.doubts.recheck(inventory.Suspect{Partition: it.Part, Leaf: it.Leaf}, it.Hashes, m.unwrittenShares(it.Part, it.Leaf), it.segment)\n", ""), profile: "scrub", seeds: 400},
+	{name: "staleBelieved", desc: "a leaf is cleared although one of its files vanished after being repaired", changes: oneChange(suspectsFile, "	case len(stale) > 0:", "	case false:"), profile: "scrub", seeds: 2000},
+	{name: "strangeBelieved", desc: "a leaf is cleared although a file was never repaired", changes: oneChange(suspectsFile, "case a.inconclusive[leafID.Leaf] || a.hasUnrepairedFile(leafID.Leaf):", "case a.inconclusive[leafID.Leaf]:"), pkg: "store", test: "TestClearSuspectRefusesUnrepairedFile"},
+	{name: "suspectForgotten", desc: "suspect leaves are forgotten at a restart", changes: oneChange("store/snapshot.go", "		d.suspects[leafID] = &suspicion{trusted: t}\n		d.trustedKeys += n\n", ""), profile: "scrub", seeds: 400},
+	{name: "vanishedUnnoticed", desc: "the scrub does not compare files with the digest", changes: oneChange("store/scrub.go", "		if diffs[leaf] == 0 {", "		if true {"), profile: "scrub", seeds: 400},
+	{name: "bytesOfAnother", desc: "a settled record is stored with the value of a different version", changes: oneChange("store/stage.go", "cur.Version != it.Rec.Version", "false"), profile: "slow disks", seeds: 50},
+	{name: "answersAcrossMoves", desc: "a request that waited is answered although the key's replicas have changed meanwhile", changes: oneChange(simReplicaFile, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if false {"), profile: "moves on slow disks", seeds: 2000},
+	{name: "answersAcrossAccepts", desc: "like answersAcrossMoves, for accepts only", changes: oneChange(simReplicaFile, "if err == nil && w.answerStale(n, c, m.Epoch, reply) {", "if err == nil && m.Phase != register.Accept && w.answerStale(n, c, m.Epoch, reply) {"), profile: "moves on slow disks", seeds: 2000},
+	{name: "tableNotWritten", desc: "a node uses a ring table that is not on its disk", changes: oneChange("testing/simulation/epochs.go", "				n.diskTable = newest\n", ""), profile: "moves", seeds: 2000},
+	{name: "digestsAnyEpoch", desc: "digests are compared regardless of the epoch", changes: oneChange("repair/answer.go", "		if !t.UnchangedSince(part, i.Epoch) {\n			return inventory.Digests", "		if false {\n			return inventory.Digests"), pkg: "repair", test: "TestAnswersAreOnlyForTheSameSets"},
+	{name: "firstReleaseComplete", desc: "a node considers itself caught up with a peer that may still acknowledge writes from an earlier epoch", changes: oneChange("repair/round.go", "	if floor == 0 {", "	if false {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
+	{name: "anyEpoch", desc: "a replica answers regardless of the epoch", changes: oneChange(simReplicaFile, "if epoch == have {", "if have > 0 {"), profile: "moves", seeds: 2000},
+	{name: "jointReadsNext", desc: "while a partition moves, a majority of the next set is enough", changes: oneChange("ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return nextVerdict"), profile: "moves", seeds: 2000},
+	{name: "jointReadsCurrent", desc: "while a partition moves, a majority of the current set is enough", changes: oneChange("ring/quorum.go", "return min(currentVerdict, nextVerdict)", "return currentVerdict"), profile: "moves on slow disks", seeds: 2000},
+	{name: "joinerKeeps", desc: "a node that joins keeps the copies that it had before", changes: oneChange("ring/advance.go", "return slices.Contains(s.Next, node) && !slices.Contains(s.Current, node)", "return false"), profile: "there and back", seeds: 2000},
+	{name: "cellsKept", desc: "the acceptor remembers records that were discarded", changes: oneChange(acceptorFile, "		if discarded(k) {\n			ks.accepted", "		if false {\n			ks.accepted"), profile: "moves", seeds: 2000},
+	{name: "putAnyGeneration", desc: "a record that was accepted before its partition was discarded is still stored afterwards", changes: oneChange("store/write.go", " && it.epoch < uint64(s.m.gens[it.Part]) {", " && false {"), profile: "moves and purges", seeds: 2000},
+	{name: "compareOne", desc: "a node considers itself caught up after comparing its copies with one replica instead of a majority", changes: oneChange(verifyFile, "return len(m.compared) > len(m.current)/2", "return len(m.compared) > 0"), profile: "moves", seeds: 2000},
+	{name: "coveredOne", desc: "a move finishes when the caught-up nodes are one short of a majority of the next replica set", changes: oneChange("ring/advance.go", "return joined+stayed >= len(s.Next)/2+1", "return joined+stayed >= len(s.Next)/2"), profile: "moves", seeds: 2000},
+	{name: "shrinkUnverified", desc: "every node that stays in the replica set is assumed to have caught up", changes: oneChange("ring/advance.go", "		case !complete(node):\n", "		case !complete(node) && !slices.Contains(s.Current, node):\n"), profile: "one, two, three", seeds: 2000},
+	{name: "commitUnseen", desc: "a move finishes although a joining node has not discarded its old copies", changes: oneChange("ring/advance.go", "		if !reported {\n			return false\n		}", "		_ = reported"), pkg: "ring", test: "TestMoveWaitsUntilJoinerHasDiscarded"},
+	{name: "floorNotTaken", desc: "a node that joins does not raise its floor to that of the other replicas", changes: oneChange(verifyFile, "r.config.Clock.RaiseFloor(ctx, floor) != nil {", "floor < 0 {"), pkg: "repair", test: "TestCompleteNodeTakesOverTheFloor"},
+	{name: "purgeWhileMoving", desc: "tombstones are purged while their partition moves", changes: oneChange(surveyFile, "len(s.set.Next) > 0 || ", ""), pkg: "register", test: "TestSurveyProvesTombstoneHeldByAll"},
+	{name: "releaseAtJoint", desc: "a node that leaves discards its copies before the next set takes over", changes: oneChange(simMovesFile, "if !s.Holds(n.id) && n.store", "if (!s.Holds(n.id) || len(s.Next) > 0 && !slices.Contains(s.Next, n.id)) && n.store"), profile: "moves", seeds: 2000},
+	{name: "publishBlind", desc: "a table is published although its predecessor is no longer the newest table", changes: oneChange(simMovesFile, "next == current || w.newestTable() != current {", "next == current {\n			_ = current"), profile: "moves", seeds: 2000},
+	{name: "doubtfulComplete", desc: "a node considers itself caught up although the repair of some keys has failed", changes: oneChange("repair/round.go", "c.incomplete[c.partOf[i]] = true", "_ = c.partOf[i]"), pkg: "repair", test: "TestPartitionWithMissingKeysIsNotComplete"},
 }
 
-var caughtAfter = regexp.MustCompile(`after (\d+) seeds seed (\d+) fails`)
+var caughtRE = regexp.MustCompile(`after (\d+) seeds seed (\d+) fails`)
 
 // TestMutants checks that every mutant is caught.
 func TestMutants(t *testing.T) {
-	for _, m := range mutation.Turn(t, mutants, func(m mutant) []mutation.Change { return m.changes }) {
+	for _, m := range mutation.Select(t, mutants, func(m mutant) []mutation.Change { return m.changes }) {
 		t.Run(m.name, func(t *testing.T) {
 			pkg := cmp.Or(m.pkg, "testing/simulation")
 			binary := mutation.Build(t, pkg, m.changes...)
@@ -214,20 +214,20 @@ func TestMutants(t *testing.T) {
 				tryProfiles(t, m, binary)
 				return
 			}
-			const limit = 3 * time.Minute // far longer than any mutant needs
+			const timeout = 3 * time.Minute // far longer than any mutant needs
 			if m.test != "" {
-				if out, failed := mutation.Run(t, pkg, binary, m.test, limit); !failed || !strings.Contains(out, "--- FAIL: "+strings.Trim(m.test, "^$")) {
-					t.Errorf("%s: not caught by %s:\n%s", m.what, m.test, out)
+				if out, failed := mutation.Run(t, pkg, binary, m.test, timeout); !failed || !strings.Contains(out, "--- FAIL: "+strings.Trim(m.test, "^$")) {
+					t.Errorf("%s: not caught by %s:\n%s", m.desc, m.test, out)
 				}
 				return
 			}
-			out, failed := mutation.Run(t, pkg, binary, "^TestSimulation$", limit+10*time.Second,
-				"-base=1", fmt.Sprint("-seeds=", m.seeds), "-profile="+m.profile, fmt.Sprint("-seconds=", int(limit.Seconds())))
-			found := caughtAfter.FindStringSubmatch(out)
-			if !failed || found == nil {
-				t.Fatalf("%s: not caught within %d seeds of profile %q:\n%s", m.what, m.seeds, m.profile, last(out))
+			out, failed := mutation.Run(t, pkg, binary, "^TestSimulation$", timeout+10*time.Second,
+				"-base=1", fmt.Sprint("-seeds=", m.seeds), "-profile="+m.profile, fmt.Sprint("-seconds=", int(timeout.Seconds())))
+			match := caughtRE.FindStringSubmatch(out)
+			if !failed || match == nil {
+				t.Fatalf("%s: not caught within %d seeds of profile %q:\n%s", m.desc, m.seeds, m.profile, tail(out))
 			}
-			t.Logf("%s: caught after %s of at most %d seeds: %s", m.what, found[1], m.seeds, why(out))
+			t.Logf("%s: caught after %s of at most %d seeds: %s", m.desc, match[1], m.seeds, violationOf(out))
 		})
 	}
 }
@@ -241,20 +241,20 @@ func tryProfiles(t *testing.T, m mutant, binary string) {
 			name = ""
 		}
 		out, failed := mutation.Run(t, "testing/simulation", binary, "^TestSimulation$", *explore+30*time.Second, "-base=1", "-profile="+name, fmt.Sprint("-seconds=", int(explore.Seconds())))
-		if found := caughtAfter.FindStringSubmatch(out); failed && found != nil {
-			t.Logf("%-16s %-15s after %6s seeds, %4.1f s: %s", m.name, name, found[1], time.Since(began).Seconds(), why(out))
+		if match := caughtRE.FindStringSubmatch(out); failed && match != nil {
+			t.Logf("%-16s %-15s after %6s seeds, %4.1f s: %s", m.name, name, match[1], time.Since(began).Seconds(), violationOf(out))
 		}
 	}
 }
 
-var broken = regexp.MustCompile(`(?m)BROKEN: (.*)$`)
+var violationRE = regexp.MustCompile(`(?m)BROKEN: (.*)$`)
 
-// why extracts the violated invariant from a simulation's output.
-func why(out string) string {
-	if found := broken.FindStringSubmatch(out); found != nil {
-		return found[1]
+// violationOf extracts the violated invariant from a simulation's output.
+func violationOf(out string) string {
+	if match := violationRE.FindStringSubmatch(out); match != nil {
+		return match[1]
 	}
 	return "?"
 }
 
-func last(out string) string { return out[max(0, len(out)-2000):] }
+func tail(out string) string { return out[max(0, len(out)-2000):] }

@@ -27,7 +27,7 @@ type node struct {
 	skipped      time.Duration // how far its wall clock has jumped during absences; see absence.go
 	skewed       bool          // its clock jumped so far ahead that other nodes reject its timestamps
 	disk         *disktest.Disk
-	image        image                       // an earlier state of its disk
+	image        diskImage                   // an earlier state of its disk
 	diskLife     int                         // the newest start number on its disk
 	excluded     bool                        // it restarted with an outdated disk, and is barred from rejoining
 	fullUntil    time.Duration               // its disk has no room until then
@@ -43,8 +43,8 @@ type node struct {
 	away         bool                        // it reaches no node, and no node reaches it
 	clockStopped bool                        // its wall clock does not jump with the others during an absence
 	generation   [partCount]uint64           // by partition: the epoch of the last discard seen by noteDiscards
-	cut          [nodesMax + 1]bool
-	slow         [nodesMax + 1]bool // by destination: messages are lost (cut) or delayed (slow)
+	cutTo        [nodesMax + 1]bool
+	slowTo       [nodesMax + 1]bool // by destination: messages are lost (cut) or delayed (slow)
 
 	// In-memory state.
 	stalledUntil   time.Duration // it does nothing until then
@@ -52,17 +52,17 @@ type node struct {
 	clock          register.Clock
 	acceptor       *register.Acceptor
 	store          *store.Stepped
-	work           work
-	raising        bool
-	raises         []raise               // callers that wait for a higher ceiling; see type raise
-	awaiting       map[*checker][]func() // requests that wait for a key's turn (its lock)
+	jobs           storeJobs
+	raisingCeiling bool
+	ceilingWaiters []raise               // callers that wait for a higher ceiling; see type raise
+	awaitingTurn   map[*checker][]func() // requests that wait for a key's turn (its lock)
 	turns          map[*checker]*turn    // writes that this node coordinates
 	lineage        *coordinator.Lineage
-	begunHandOvers map[handOver]bool // forwarded writes that it has already started
-	table          int               // the epoch of the ring table that it uses
-	learning       bool              // it is fetching a newer table
-	closed         [partCount]bool   // by partition: it is joining the partition, and gives no answers yet
-	moves          repair.Verification
+	begunHandOvers map[handOverID]bool // forwarded writes that it has already started
+	tableEpoch     int                 // the epoch of the ring table that it uses
+	fetchingTable  bool                // it is fetching a newer table
+	joining        [partCount]bool     // by partition: it is joining the partition, and gives no answers yet
+	verification   repair.Verification
 	verifying      bool
 	answeredEpoch  [partCount]uint64           // by partition: newest epoch it answered in; kept across restarts
 	durable        map[*checker]register.Stamp // the highest ballot known to be on its disk; kept across restarts
@@ -78,13 +78,13 @@ type node struct {
 // A raise is a caller that waits for the node's ceiling to exceed the given time. The ceiling is a durable upper bound
 // on the stamps that the node issues, promises or accepts.
 type raise struct {
-	time register.Time
-	then func(error)
+	time   register.Time
+	onDone func(error)
 }
 
 func newNode(w *world, id ring.NodeID) *node {
 	return &node{
-		id: id, clockOffset: w.upTo(400*time.Millisecond) - 200*time.Millisecond, diskTable: 1,
+		id: id, clockOffset: w.randDuration(400*time.Millisecond) - 200*time.Millisecond, diskTable: 1,
 		disk: disktest.New(w.rng), durable: make(map[*checker]register.Stamp), purged: make(map[*checker]register.Stamp), removing: make(map[*checker]register.Stamp),
 		readFailed: make(map[string]bool), unscrubbed: make(map[*checker]bool), maybeSuspect: make(map[inventory.Suspect]bool), oldFiles: make(map[*checker]oldFile), clearing: make(map[inventory.Suspect]bool),
 	}
@@ -97,16 +97,16 @@ func (w *world) wallClock(n *node) time.Time {
 
 // start starts a node. The node may crash again during recovery.
 func (w *world) start(n *node) {
-	if w.refused(n) {
+	if w.excludeIfOutdated(n) {
 		return
 	}
 	for {
-		if w.chance(w.profile.crashSoon * 10) {
+		if w.chance(w.profile.crashSoonRate * 10) {
 			n.disk.CrashAfter(1 + w.rng.IntN(60))
 		}
 		s, err := store.OpenStepped(store.Config{
 			FS: n.disk, Partitions: partCount, Locate: w.locate, Salt: w.rng.Uint32,
-			SegmentBytes: 32 << 10, SegmentEntries: w.profile.segment, BatchBytes: 8 << 10, CacheBytes: -1, Clock: w.elapsed,
+			SegmentBytes: 32 << 10, SegmentEntries: w.profile.segmentEntries, BatchBytes: 8 << 10, CacheBytes: -1, Clock: w.monotonicNow,
 		})
 		if err == nil {
 			n.store = s
@@ -116,7 +116,7 @@ func (w *world) start(n *node) {
 			w.fail("%v failed to start: %v", n.id, err)
 			return
 		}
-		w.counts.fault(crashInRecovery)
+		w.counts.addFault(crashInRecovery)
 		w.restartDisk(n)
 	}
 	n.disk.CrashAfter(-1)
@@ -126,22 +126,22 @@ func (w *world) start(n *node) {
 	n.stalledUntil, n.parked = 0, nil
 	ceiling := n.store.Ceiling()
 	n.clock, n.acceptor = register.NewClock(n.id, ceiling), register.NewAcceptor(ceiling)
-	n.work, n.raising, n.raises = work{}, false, nil
+	n.jobs, n.raisingCeiling, n.ceilingWaiters = storeJobs{}, false, nil
 	n.lineage = &coordinator.Lineage{}
-	n.awaiting, n.turns, n.begunHandOvers = make(map[*checker][]func()), make(map[*checker]*turn), make(map[handOver]bool)
-	n.table, n.learning, n.closed = n.diskTable, false, [partCount]bool{}
-	n.moves, n.verifying = repair.NewVerification(n.id), false
+	n.awaitingTurn, n.turns, n.begunHandOvers = make(map[*checker][]func()), make(map[*checker]*turn), make(map[handOverID]bool)
+	n.tableEpoch, n.fetchingTable, n.joining = n.diskTable, false, [partCount]bool{}
+	n.verification, n.verifying = repair.NewVerification(n.id), false
 	w.noteDiscards(n)
 	n.awaitingScrub, n.tasks, n.mending = make(map[*checker][]func()), nil, make(map[inventory.Suspect]bool)
 	n.scrubbing, n.scrubAgain, n.scrubbed, n.purgeRetries = false, false, false, repair.PurgeRetries{}
-	w.logf("%v is up, life %d, ceiling and floor %v, epoch %d", n.id, n.life, register.Stamp{Time: ceiling}, n.table)
+	w.logf("%v is up, life %d, ceiling and floor %v, epoch %d", n.id, n.life, register.Stamp{Time: ceiling}, n.tableEpoch)
 	w.noteClearedBeforeCrash(n)
 	w.checkRecovered(n)
 	n.disk.Inject(func(op, name string) error { return w.diskError(n, op, name) })
 	w.takeImage(n)
-	w.journal(n)
+	w.scheduleBatch(n)
 	w.scheduleBackground(n)
-	if len(n.unscrubbed) > 0 || w.chance(w.profile.tampering) {
+	if len(n.unscrubbed) > 0 || w.chance(w.profile.tamperRate) {
 		w.scrub(n)
 	}
 }
@@ -163,14 +163,14 @@ func (w *world) crashAndRestart(n *node) {
 	w.replaceDisk(n)
 	w.tamperWhileDown(n)
 	life := n.life
-	d := w.upTo(w.profile.downMax)
+	d := w.randDuration(w.profile.maxDowntime)
 	if w.percent(60) {
-		d = w.upTo(w.profile.downFirst)
+		d = w.randDuration(w.profile.shortDowntime)
 	}
 	w.after(d, func() {
 		if !n.up && n.life == life {
 			if w.percent(30) && !w.healed {
-				n.clockOffset += w.upTo(2*time.Second) - time.Second
+				n.clockOffset += w.randDuration(2*time.Second) - time.Second
 			}
 			w.start(n)
 		}
@@ -179,20 +179,20 @@ func (w *world) crashAndRestart(n *node) {
 
 func (w *world) restartDisk(n *node) {
 	if w.percent(40) {
-		w.counts.fault(processKilled)
+		w.counts.addFault(processKilled)
 		n.disk = n.disk.Kill()
 		return
 	}
-	w.counts.fault(powerCut)
+	w.counts.addFault(powerCut)
 	n.disk = n.disk.PowerCut()
 }
 
 // maybeCrashSoon sometimes crashes a node shortly after it has promised or stored something.
 func (w *world) maybeCrashSoon(n *node) {
-	if w.chance(w.profile.crashSoon) {
-		w.scheduleOn(n, w.upTo(5*time.Millisecond), func() {
+	if w.chance(w.profile.crashSoonRate) {
+		w.scheduleOn(n, w.randDuration(5*time.Millisecond), func() {
 			if !w.healed {
-				w.counts.fault(crashSoon)
+				w.counts.addFault(crashSoon)
 				w.crashAndRestart(n)
 			}
 		})
@@ -204,20 +204,20 @@ func (w *world) diskError(n *node, op, name string) error {
 	if n.fullUntil > w.now && (op == "create" || op == "allocate" || op == "mkdir") {
 		return syscall.ENOSPC
 	}
-	if !w.chance(w.profile.diskErrors) {
+	if !w.chance(w.profile.diskErrorRate) {
 		return nil
 	}
 	switch op {
 	case "create", "allocate", "mkdir", "rename":
-		w.counts.fault(diskFull)
+		w.counts.addFault(diskFull)
 		return pick(w.rng, syscall.ENOSPC, syscall.EMFILE)
 	case "sync", "syncdir", "syncall":
 		if w.rng.IntN(8) == 0 {
-			w.counts.fault(syncFailed)
+			w.counts.addFault(syncFailed)
 			return syscall.EIO
 		}
 	case "write":
-		w.counts.fault(writeFailed)
+		w.counts.addFault(writeFailed)
 		return pick(w.rng, syscall.ENOSPC, syscall.ENOSPC, syscall.ENOSPC, syscall.EIO)
 	case "read":
 		return w.readError(n, name)
@@ -229,14 +229,14 @@ func (w *world) diskError(n *node, op, name string) error {
 // damaged. For that reason, readError injects errors into at most a minority of a key's copies.
 func (w *world) readError(n *node, name string) error {
 	k, known, err := key.FromFileName(path.Base(name))
-	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tampering > 0 || n.readFailed[name] {
+	if !strings.HasPrefix(name, "keys/") || err != nil || !known || w.profile.tamperRate > 0 || n.readFailed[name] {
 		return nil
 	}
 	c := w.checkerOf(string(k))
-	if !w.expendable(n, c) {
+	if !w.canLoseLeaf(n, c) {
 		return nil
 	}
-	w.counts.fault(readFailed)
+	w.counts.addFault(readFailed)
 	n.readFailed[name], c.damaged, n.maybeSuspect[n.store.Leaf(k)] = true, c.damaged|1<<n.id, true
 	return syscall.EIO
 }
@@ -245,13 +245,13 @@ func (w *world) readError(n *node, name string) error {
 func (w *world) periodicWork(n *node) {
 	now := n.clock.Time(w.wallClock(n))
 	n.acceptor.Tick(now)
-	if w.profile.window > 0 {
-		n.acceptor.RaiseFloor(now.Add(-w.profile.window))
+	if w.profile.floorLag > 0 {
+		n.acceptor.RaiseFloor(now.Add(-w.profile.floorLag))
 	}
-	w.purge(n)
+	w.purgeDue(n)
 	w.retryPurges(n)
-	if w.profile.ahead > reserve && !n.acceptor.Covers(now.Add(reserve)) {
-		w.raise(n, now.Add(reserve), func(error) {})
+	if w.profile.ceilingAhead > ceilingLead && !n.acceptor.Covers(now.Add(ceilingLead)) {
+		w.raise(n, now.Add(ceilingLead), func(error) {})
 	}
 	if n.store.Failed() != nil && w.percent(20) {
 		w.crashAndRestart(n) // an operator has restarted the node
@@ -259,53 +259,53 @@ func (w *world) periodicWork(n *node) {
 }
 
 // raise durably raises the node's ceiling above t, and then passes nil or the error to the callback.
-func (w *world) raise(n *node, t register.Time, then func(error)) {
+func (w *world) raise(n *node, t register.Time, onDone func(error)) {
 	if n.acceptor.Covers(t) {
-		then(nil)
+		onDone(nil)
 		return
 	}
-	n.raises = append(n.raises, raise{t, then})
-	if n.raising {
+	n.ceilingWaiters = append(n.ceilingWaiters, raise{t, onDone})
+	if n.raisingCeiling {
 		return
 	}
-	n.raising = true
+	n.raisingCeiling = true
 	ceiling := n.clock.Time(w.wallClock(n))
-	for _, r := range n.raises {
+	for _, r := range n.ceilingWaiters {
 		ceiling = max(ceiling, r.time)
 	}
-	ceiling = ceiling.Add(w.profile.ahead)
+	ceiling = ceiling.Add(w.profile.ceilingAhead)
 	n.store.RaiseCeiling(ceiling, func(err error) {
 		if n.disk.Crashed() {
 			return
 		}
-		n.raising = false
-		waiting := n.raises
-		n.raises = nil
+		n.raisingCeiling = false
+		waiting := n.ceilingWaiters
+		n.ceilingWaiters = nil
 		if err == nil {
 			n.acceptor.CeilingRaised(ceiling)
 			w.counts.Raises++
 		}
 		for _, r := range waiting {
 			if err != nil {
-				r.then(err)
+				r.onDone(err)
 				continue
 			}
-			w.raise(n, r.time, r.then)
+			w.raise(n, r.time, r.onDone)
 		}
 	})
-	w.journal(n)
+	w.scheduleBatch(n)
 }
 
-// stamp takes a new stamp from the node's clock, later than the given time. It runs the callback once the durable
+// newStamp takes a new stamp from the node's clock, later than the given time. It runs the callback once the durable
 // ceiling is above the stamp.
-func (w *world) stamp(n *node, above register.Time, then func(register.Stamp, error)) {
+func (w *world) newStamp(n *node, above register.Time, onDone func(register.Stamp, error)) {
 	if err := n.clock.Merge(above, w.wallClock(n)); err != nil {
-		w.counts.fault(skewRefused)
-		then(register.Stamp{}, err)
+		w.counts.addFault(skewRefused)
+		onDone(register.Stamp{}, err)
 		return
 	}
 	s := n.clock.Now(w.wallClock(n))
-	w.raise(n, s.Time, func(err error) { then(s, err) })
+	w.raise(n, s.Time, func(err error) { onDone(s, err) })
 }
 
 var errDisk = errors.New("the disk returned an error")

@@ -10,39 +10,39 @@ type event struct {
 	seq  uint64 // scheduling order; breaks ties between events with the same time
 	node *node
 	life int
-	do   func()
+	fn   func()
 }
 
 const anyLife = -1
 
 func (e *event) before(o *event) bool { return e.at < o.at || e.at == o.at && e.seq < o.seq }
 
-// A queue returns events in chronological order. It is a binary heap.
-type queue struct {
+// An eventQueue returns events in chronological order. It is a binary heap.
+type eventQueue struct {
 	heap []event
 	seq  uint64
 }
 
-func (q *queue) len() int { return len(q.heap) }
+func (q *eventQueue) len() int { return len(q.heap) }
 
-func (q *queue) push(e event) {
+func (q *eventQueue) push(e event) {
 	q.seq++
 	e.seq = q.seq
 	h := append(q.heap, e)
 	i := len(h) - 1
 	for i > 0 {
-		above := (i - 1) / 2
-		if !e.before(&h[above]) {
+		parent := (i - 1) / 2
+		if !e.before(&h[parent]) {
 			break
 		}
-		h[i] = h[above]
-		i = above
+		h[i] = h[parent]
+		i = parent
 	}
 	h[i] = e
 	q.heap = h
 }
 
-func (q *queue) pop() event {
+func (q *eventQueue) pop() event {
 	h := q.heap
 	first, last := h[0], h[len(h)-1]
 	h[len(h)-1] = event{}
@@ -53,18 +53,18 @@ func (q *queue) pop() event {
 	}
 	i := 0
 	for {
-		below := 2*i + 1
-		if below >= len(h) {
+		child := 2*i + 1
+		if child >= len(h) {
 			break
 		}
-		if below+1 < len(h) && h[below+1].before(&h[below]) {
-			below++
+		if child+1 < len(h) && h[child+1].before(&h[child]) {
+			child++
 		}
-		if !h[below].before(&last) {
+		if !h[child].before(&last) {
 			break
 		}
-		h[i] = h[below]
-		i = below
+		h[i] = h[child]
+		i = child
 	}
 	h[i] = last
 	return first

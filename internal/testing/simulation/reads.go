@@ -9,9 +9,9 @@ import (
 
 // Limits of reads, as in package coordinator.
 const (
-	fetchesMax = 4               // maximum read attempts; a read is retried if its value cannot be fetched
-	forwards   = 3               // maximum attempts to forward a read to a replica
-	getLimit   = 2 * time.Second // time limit for one forwarded read
+	maxReadAttempts = 4               // maximum read attempts; a read is retried if its value cannot be fetched
+	maxForwards     = 3               // maximum attempts to forward a read to a replica
+	forwardTimeout  = 2 * time.Second // time limit for one forwarded read
 )
 
 // A readResult is the result of a read. The field ok is false if the read failed.
@@ -23,17 +23,17 @@ type readResult struct {
 }
 
 // get reads a key. Node n coordinates the read if it has a copy, and otherwise forwards the read to a replica.
-func (w *world) get(n *node, c *checker, then func(readResult)) {
+func (w *world) get(n *node, c *checker, onDone func(readResult)) {
 	if slices.Contains(w.setOf(n, c).Current, n.id) {
-		w.readAt(n, c, fetchesMax, then)
+		w.coordinateRead(n, c, maxReadAttempts, onDone)
 		return
 	}
-	w.forward(n, c, forwards, then)
+	w.forwardRead(n, c, maxForwards, onDone)
 }
 
-func (w *world) forward(n *node, c *checker, left int, then func(readResult)) {
-	if left == 0 {
-		then(readResult{})
+func (w *world) forwardRead(n *node, c *checker, attempts int, onDone func(readResult)) {
+	if attempts == 0 {
+		onDone(readResult{})
 		return
 	}
 	to := w.node(pick(w.rng, c.members...))
@@ -43,49 +43,49 @@ func (w *world) forward(n *node, c *checker, left int, then func(readResult)) {
 		}
 		to = w.node(pick(w.rng, c.members...))
 	}
-	over := false
-	end := func(s readResult) {
-		if over {
+	finished := false
+	finish := func(res readResult) {
+		if finished {
 			return
 		}
-		over = true
-		if !s.ok {
-			w.forward(n, c, left-1, then)
+		finished = true
+		if !res.ok {
+			w.forwardRead(n, c, attempts-1, onDone)
 			return
 		}
-		then(s)
+		onDone(res)
 	}
-	back := w.replyTo(n)
-	w.scheduleOn(n, getLimit, func() { end(readResult{}) })
+	reply := w.replyTo(n)
+	w.scheduleOn(n, forwardTimeout, func() { finish(readResult{}) })
 	w.send(n, to, func() {
-		w.readAt(to, c, fetchesMax, func(s readResult) { back(to, func() { end(s) }) })
-	}, func() { end(readResult{}) })
+		w.coordinateRead(to, c, maxReadAttempts, func(res readResult) { reply(to, func() { finish(res) }) })
+	}, func() { finish(readResult{}) })
 }
 
-// readAt coordinates a read at a replica.
-func (w *world) readAt(n *node, c *checker, left int, then func(readResult)) {
+// coordinateRead coordinates a read at a replica.
+func (w *world) coordinateRead(n *node, c *checker, attempts int, onDone func(readResult)) {
 	if register.HasSingleReplica(w.setOf(n, c)) && w.setOf(n, c).Current[0] == n.id { // with a single replica, every durable record is chosen
 		bytes, rec, err := w.readBytes(n, c)
 		if n.disk.Crashed() {
 			return
 		}
-		then(readResult{rec.Version, rec.Present(), string(bytes), err == nil})
+		onDone(readResult{rec.Version, rec.Present(), string(bytes), err == nil})
 		return
 	}
-	if left == 0 {
-		then(readResult{})
+	if attempts == 0 {
+		onDone(readResult{})
 		return
 	}
 	op := register.NewRead()
 	var p *proposer
 	p = w.runOperation(n, c, op, func() {
 		state, err := op.State()
-		if err != nil || p != nil && p.failed != nil {
-			then(readResult{})
+		if err != nil || p != nil && p.ballotErr != nil {
+			onDone(readResult{})
 			return
 		}
 		if !state.Present() {
-			then(readResult{version: state.Version, ok: true})
+			onDone(readResult{version: state.Version, ok: true})
 			return
 		}
 		sources := append(c.members[:0:0], c.members...)
@@ -96,10 +96,10 @@ func (w *world) readAt(n *node, c *checker, left int, then func(readResult)) {
 		}
 		w.fetch(n, c, sources, state.Version, func(bytes []byte) {
 			if bytes == nil {
-				w.readAt(n, c, left-1, then) // the state was replaced meanwhile
+				w.coordinateRead(n, c, attempts-1, onDone) // the state was replaced meanwhile
 				return
 			}
-			then(readResult{state.Version, true, string(bytes), true})
+			onDone(readResult{state.Version, true, string(bytes), true})
 		})
 	})
 }

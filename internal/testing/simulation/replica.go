@@ -14,23 +14,23 @@ import (
 
 // Limits of a replica.
 const (
-	fetchLimit = 500 * time.Millisecond // time limit for fetching a value from one other replica
-	waitingMax = 16                     // maximum number of requests that wait for a key's turn (its lock)
+	fetchTimeout = 500 * time.Millisecond // time limit for fetching a value from one other replica
+	waitingMax   = 16                     // maximum number of requests that wait for a key's turn (its lock)
 )
 
-// ask makes a node answer a message. The reply callback might never be called, and is not called once the node has
+// handleMessage makes a node answer a message. The reply callback might never be called, and is not called once the node has
 // crashed.
-func (w *world) ask(n *node, c *checker, m register.Message, reply func(register.Answer, error)) {
+func (w *world) handleMessage(n *node, c *checker, m register.Message, reply func(register.Answer, error)) {
 	if w.answerStale(n, c, m.Epoch, reply) {
 		return
 	}
 	if err := n.clock.Merge(m.Time(), w.wallClock(n)); err != nil {
-		w.counts.fault(skewRefused)
+		w.counts.addFault(skewRefused)
 		reply(register.Answer{}, err)
 		return
 	}
-	q := n.acceptor.Begin(string(c.key), m)
-	w.stepRequest(n, c, &q, func(a register.Answer, err error) {
+	req := n.acceptor.Begin(string(c.key), m)
+	w.stepRequest(n, c, &req, func(a register.Answer, err error) {
 		if err == nil && w.answerStale(n, c, m.Epoch, reply) {
 			return
 		}
@@ -53,90 +53,90 @@ func (w *world) answerStale(n *node, c *checker, epoch uint64, reply func(regist
 	}
 	w.counts.Stale++
 	if have > 0 && epoch > have {
-		w.learn(n)
+		w.fetchTable(n)
 	}
 	reply(register.Answer{Reply: register.Stale, Epoch: have}, nil)
 	return true
 }
 
 // stepRequest takes a request through its steps.
-func (w *world) stepRequest(n *node, c *checker, q *register.Request, reply func(register.Answer, error)) {
-	next := func() { w.stepRequest(n, c, q, reply) }
-	switch q.Step() {
+func (w *world) stepRequest(n *node, c *checker, req *register.Request, reply func(register.Answer, error)) {
+	next := func() { w.stepRequest(n, c, req, reply) }
+	switch req.Step() {
 	case register.Done:
-		answer := q.Answer()
+		answer := req.Answer()
 		if answer.Reply == register.Promised {
 			w.maybeCrashSoon(n)
 		}
-		w.noteProof(n, c, q, &answer)
-		w.logf("  %v: %v of %s at ballot %v: reply %v, record ballot %v", n.id, q.Message.Phase, c.key, ballot(&q.Message), answer.Reply, answer.Record.Ballot)
+		w.noteProof(n, c, req, &answer)
+		w.logf("  %v: %v of %s at ballot %v: reply %v, record ballot %v", n.id, req.Message.Phase, c.key, ballotOf(&req.Message), answer.Reply, answer.Record.Ballot)
 		reply(answer, nil)
-		w.wake(n, c)
+		w.wakeWaiters(n, c)
 	case register.AwaitTurn:
-		if len(n.awaiting[c]) >= waitingMax {
-			w.failRequest(n, c, q, &register.NotWrittenError{Cause: register.ErrOverload}, reply)
+		if len(n.awaitingTurn[c]) >= waitingMax {
+			w.failRequest(n, c, req, &register.NotWrittenError{Cause: register.ErrOverload}, reply)
 			return
 		}
-		n.awaiting[c] = append(n.awaiting[c], next)
+		n.awaitingTurn[c] = append(n.awaitingTurn[c], next)
 	case register.RaiseCeiling:
-		w.raise(n, q.Message.Time(), func(err error) {
+		w.raise(n, req.Message.Time(), func(err error) {
 			if err != nil {
-				w.failRequest(n, c, q, &register.NotWrittenError{Cause: err}, reply)
+				w.failRequest(n, c, req, &register.NotWrittenError{Cause: err}, reply)
 				return
 			}
 			next()
 		})
 	case register.LoadRecord:
 		if w.rng.IntN(4) > 0 {
-			w.loadRecord(n, c, q, reply)
+			w.loadRecord(n, c, req, reply)
 			return
 		}
-		w.scheduleOn(n, w.upTo(time.Millisecond), func() { w.loadRecord(n, c, q, reply) })
+		w.scheduleOn(n, w.randDuration(time.Millisecond), func() { w.loadRecord(n, c, req, reply) })
 	case register.StoreRecord:
-		w.storeRecord(n, c, q, *q.Message.Record, reply)
+		w.storeRecord(n, c, req, *req.Message.Record, reply)
 		w.maybeCrashSoon(n)
 	case register.UnlinkRecord:
-		w.unlinkTombstone(n, c, q, reply)
+		w.unlinkTombstone(n, c, req, reply)
 		w.maybeCrashSoon(n)
 	case register.GatherRecord:
-		w.wake(n, c)
-		w.gatherForMend(n, c, q, reply)
+		w.wakeWaiters(n, c)
+		w.gatherForMend(n, c, req, reply)
 	case register.ClearRecord:
-		w.clearCopy(n, c, q, reply)
+		w.clearCopy(n, c, req, reply)
 		w.maybeCrashSoon(n)
 	}
 }
 
-func ballot(m *register.Message) register.Stamp {
+func ballotOf(m *register.Message) register.Stamp {
 	if m.Record != nil {
 		return m.Record.Ballot
 	}
 	return m.Ballot
 }
 
-// wake retries the requests that are waiting for a key's turn.
-func (w *world) wake(n *node, c *checker) {
-	waiting := n.awaiting[c]
-	delete(n.awaiting, c)
-	for _, ask := range waiting {
-		ask()
+// wakeWaiters retries the requests that are waiting for a key's turn.
+func (w *world) wakeWaiters(n *node, c *checker) {
+	waiting := n.awaitingTurn[c]
+	delete(n.awaitingTurn, c)
+	for _, retry := range waiting {
+		retry()
 	}
 }
 
 // failRequest ends a request with an error.
-func (w *world) failRequest(n *node, c *checker, q *register.Request, err error, reply func(register.Answer, error)) {
+func (w *world) failRequest(n *node, c *checker, req *register.Request, err error, reply func(register.Answer, error)) {
 	if n.disk.Crashed() {
 		return
 	}
-	w.logf("  %v: %v request for %s failed: %v", n.id, q.Message.Phase, c.key, err)
-	q.Fail()
+	w.logf("  %v: %v request for %s failed: %v", n.id, req.Message.Phase, c.key, err)
+	req.Fail()
 	reply(register.Answer{}, err)
-	w.wake(n, c)
+	w.wakeWaiters(n, c)
 }
 
-func (w *world) loadRecord(n *node, c *checker, q *register.Request, reply func(register.Answer, error)) {
+func (w *world) loadRecord(n *node, c *checker, req *register.Request, reply func(register.Answer, error)) {
 	if n.unscrubbed[c] {
-		n.awaitingScrub[c] = append(n.awaitingScrub[c], func() { w.loadRecord(n, c, q, reply) })
+		n.awaitingScrub[c] = append(n.awaitingScrub[c], func() { w.loadRecord(n, c, req, reply) })
 		return
 	}
 	newest, err := n.store.Head(c.key)
@@ -144,92 +144,92 @@ func (w *world) loadRecord(n *node, c *checker, q *register.Request, reply func(
 		return
 	}
 	if err == nil {
-		w.checkShown(n, c, &newest)
-		q.Loaded(newest)
-		w.stepRequest(n, c, q, reply)
+		w.checkStoreRecord(n, c, &newest)
+		req.Loaded(newest)
+		w.stepRequest(n, c, req, reply)
 		return
 	}
-	if damage, is := errors.AsType[*register.DamageError](err); is {
+	if damage, ok := errors.AsType[*register.DamageError](err); ok {
 		w.counts.DamageMet++
 		w.checkDamage(n, c, damage)
 		w.scheduleBackground(n)
-		if !q.Unreadable() {
+		if !req.Unreadable() {
 			reply(register.Answer{}, err)
-			w.wake(n, c)
+			w.wakeWaiters(n, c)
 			return
 		}
-		w.stepRequest(n, c, q, reply)
+		w.stepRequest(n, c, req, reply)
 		return
 	}
-	w.failRequest(n, c, q, &register.NotWrittenError{Cause: err}, reply)
+	w.failRequest(n, c, req, &register.NotWrittenError{Cause: err}, reply)
 }
 
 // storeRecord gives a record to the store. If the value's bytes are missing here, it fetches them and tries again.
-func (w *world) storeRecord(n *node, c *checker, q *register.Request, rec register.Record, reply func(register.Answer, error)) {
+func (w *world) storeRecord(n *node, c *checker, req *register.Request, rec register.Record, reply func(register.Answer, error)) {
 	w.checkSubmitted(n, c, &rec)
-	n.store.Put(c.key, q.Message.Epoch, rec, func(err error) {
+	n.store.Put(c.key, req.Message.Epoch, rec, func(err error) {
 		if n.disk.Crashed() {
 			return
 		}
 		if err == nil {
 			w.noteDiscards(n)
-			if q.Message.Epoch >= n.generation[c.part] {
-				w.noteDurable(n, c, q.Message.Record)
+			if req.Message.Epoch >= n.generation[c.part] {
+				w.noteDurable(n, c, req.Message.Record)
 			} else {
-				w.checkGone(n, c, q.Message.Record)
+				w.checkDiscarded(n, c, req.Message.Record)
 			}
 			w.tamperSoon(n, c)
-			if q.Message.Phase == register.Mend {
+			if req.Message.Phase == register.Mend {
 				w.noteMended(n, c)
 			}
 			c.damaged &^= 1 << n.id // the damaged copy has been replaced
-			q.Stored()
-			w.stepRequest(n, c, q, reply)
+			req.Stored()
+			w.stepRequest(n, c, req, reply)
 			return
 		}
-		nothing, is := errors.AsType[*register.NotWrittenError](err)
-		if is && rec.Present() && rec.Value.Inline == nil && len(q.Message.Sources) > 0 {
-			w.fetch(n, c, q.Message.Sources, rec.Version, func(bytes []byte) {
+		nothingErr, ok := errors.AsType[*register.NotWrittenError](err)
+		if ok && rec.Present() && rec.Value.Inline == nil && len(req.Message.Sources) > 0 {
+			w.fetch(n, c, req.Message.Sources, rec.Version, func(bytes []byte) {
 				if bytes == nil {
-					w.failRequest(n, c, q, &register.NotWrittenError{Cause: register.ErrNoBytes}, reply)
+					w.failRequest(n, c, req, &register.NotWrittenError{Cause: register.ErrNoBytes}, reply)
 					return
 				}
 				rec.Value.Inline, rec.Value.Stage = bytes, register.Stamp{}
-				w.storeRecord(n, c, q, rec, reply)
+				w.storeRecord(n, c, req, rec, reply)
 			})
 			return
 		}
-		if is {
-			w.failRequest(n, c, q, nothing, reply)
+		if ok {
+			w.failRequest(n, c, req, nothingErr, reply)
 			return
 		}
-		w.failRequest(n, c, q, errDisk, reply)
+		w.failRequest(n, c, req, errDisk, reply)
 	})
-	w.journal(n)
+	w.scheduleBatch(n)
 }
 
 // fetch asks the sources, one after the other, for the bytes of a version. The callback gets nil if no source has the
 // bytes.
-func (w *world) fetch(n *node, c *checker, sources []ring.NodeID, version register.Stamp, then func([]byte)) {
+func (w *world) fetch(n *node, c *checker, sources []ring.NodeID, version register.Stamp, onDone func([]byte)) {
 	if len(sources) == 0 {
-		then(nil)
+		onDone(nil)
 		return
 	}
 	w.counts.Fetches++
-	source, over := w.node(sources[0]), false
-	end := func(bytes []byte) {
-		if over {
+	source, finished := w.node(sources[0]), false
+	finish := func(bytes []byte) {
+		if finished {
 			return
 		}
-		over = true
+		finished = true
 		if bytes == nil {
-			w.fetch(n, c, sources[1:], version, then)
+			w.fetch(n, c, sources[1:], version, onDone)
 			return
 		}
-		then(bytes)
+		onDone(bytes)
 	}
-	back := w.replyTo(n)
-	w.scheduleOn(n, fetchLimit, func() { end(nil) })
+	reply := w.replyTo(n)
+	w.scheduleOn(n, fetchTimeout, func() { finish(nil) })
 	w.send(n, source, func() {
 		bytes, rec, err := w.readBytes(source, c)
 		if source.disk.Crashed() {
@@ -238,8 +238,8 @@ func (w *world) fetch(n *node, c *checker, sources []ring.NodeID, version regist
 		if err != nil || rec.Version != version {
 			bytes = nil
 		}
-		back(source, func() { end(bytes) })
-	}, func() { end(nil) })
+		reply(source, func() { finish(bytes) })
+	}, func() { finish(nil) })
 }
 
 // readBytes reads a node's own copy. An empty value is returned as an empty, non-nil slice.
@@ -249,12 +249,12 @@ func (w *world) readBytes(n *node, c *checker) ([]byte, register.Record, error) 
 	}
 	rec, body, err := n.store.Read(c.key)
 	if err != nil || body == nil {
-		if damage, is := errors.AsType[*register.DamageError](err); is && !n.disk.Crashed() {
+		if damage, ok := errors.AsType[*register.DamageError](err); ok && !n.disk.Crashed() {
 			w.checkDamage(n, c, damage)
 			w.scheduleBackground(n)
 		}
 		if err == nil && !n.disk.Crashed() {
-			w.checkShown(n, c, &rec)
+			w.checkStoreRecord(n, c, &rec)
 		}
 		return nil, rec, err
 	}
@@ -264,7 +264,7 @@ func (w *world) readBytes(n *node, c *checker) ([]byte, register.Record, error) 
 		return nil, rec, err
 	}
 	if !n.disk.Crashed() {
-		w.checkServed(n, c, &rec, bytes)
+		w.checkStoreValue(n, c, &rec, bytes)
 	}
 	return bytes, rec, nil
 }

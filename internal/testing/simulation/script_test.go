@@ -11,40 +11,40 @@ import (
 
 // The keys of the script, named after what happens to them during the year that one node is away.
 const (
-	deleted           = iota
-	deletedTwice      // deleted, written and deleted again
-	replaced          // deleted and written again
-	kept              // left alone
-	createdAndDeleted // first written during the year, and then deleted
-	deletedLast       // deleted just before the year
-	scriptKeys
+	keyDeleted           = iota
+	keyDeletedTwice      // deleted, written and deleted again
+	keyReplaced          // deleted and written again
+	keyKept              // left alone
+	keyCreatedAndDeleted // first written during the year, and then deleted
+	keyDeletedLast       // deleted just before the year
+	numScriptKeys
 )
 
 // A script is a fixed scenario that takes one node away for a year, in a simulation without random faults.
 type script struct {
 	*world
-	t      *testing.T
-	lost   *node
-	others []*node
-	want   [scriptKeys]int32           // the number of each key's expected value; 0 if the key has no value
-	old    [scriptKeys]register.Record // what the lost node held when it went away
-	began  register.Time               // a time just before the absence; the Evidence of late Learn messages
+	t          *testing.T
+	absentNode *node
+	others     []*node
+	want       [numScriptKeys]int32           // the number of each key's expected value; 0 if the key has no value
+	oldRecords [numScriptKeys]register.Record // what the lost node held when it went away
+	began      register.Time                  // a time just before the absence; the Evidence of late Learn messages
 }
 
-func newScript(t *testing.T, seed uint64, lost int) *script {
+func newScript(t *testing.T, seed uint64, absentIndex int) *script {
 	r := rand.New(rand.NewPCG(seed, 0x5ca1ab1e))
 	p := chooseProfile(r, "calm")
-	p.nodes, p.replicas, p.keys, p.repairStall = 3, 3, scriptKeys, 0
-	p.assignments, p.otherCoordinator, p.wait, p.segment = 4, 0, 200*time.Millisecond, 8
-	s := &script{world: worldOf(seed, r, p), t: t}
+	p.nodes, p.replicas, p.keys, p.repairStallRate = 3, 3, numScriptKeys, 0
+	p.maxAssignments, p.randomCoordinatorPct, p.handOverTimeout, p.segmentEntries = 4, 0, 200*time.Millisecond, 8
+	s := &script{world: newWorldWithProfile(seed, r, p), t: t}
 	s.healed, s.tracing = true, true
 	for i, n := range s.nodes {
 		s.start(n)
-		if i != lost {
+		if i != absentIndex {
 			s.others = append(s.others, n)
 		}
 	}
-	s.lost = s.nodes[lost]
+	s.absentNode = s.nodes[absentIndex]
 	s.schedulePeriodicWork()
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -73,51 +73,51 @@ func (s *script) runFor(d time.Duration) {
 // waitUntil runs the simulation until check returns "". Any other result of check describes what is still missing.
 func (s *script) waitUntil(what string, check func() (missing string)) {
 	s.t.Helper()
-	const limit = time.Minute
+	const timeout = time.Minute
 	missing := check()
-	for end := s.now + limit; missing != "" && s.now < end; missing = check() {
+	for end := s.now + timeout; missing != "" && s.now < end; missing = check() {
 		s.runFor(200 * time.Millisecond)
 	}
 	if missing != "" {
-		s.t.Fatalf("%s: timed out after %v: %s", what, limit, missing)
+		s.t.Fatalf("%s: timed out after %v: %s", what, timeout, missing)
 	}
 }
 
-// do sends a client's operation to a node, and retries as long as the operation fails without any effect.
-func (s *script) do(n *node, key int, k kind) *clientOp {
+// runOp sends a client's operation to a node, and retries as long as the operation fails without any effect.
+func (s *script) runOp(n *node, key int, k opKind) *clientOp {
 	s.t.Helper()
 	const tries = 5
 	for range tries {
-		over := false
-		a := s.newOp(1, s.checkers[key], k, func() { over = true })
-		s.begin(n, a)
-		s.runUntil(func() bool { return over })
+		finished := false
+		op := s.newOp(1, s.checkers[key], k, func() { finished = true })
+		s.beginOp(n, op)
+		s.runUntil(func() bool { return finished })
 		s.checkInvariants()
 		switch {
-		case a.result == noEffect:
-		case a.result == unknownOutcome:
-			s.t.Fatalf("%v at %v: the outcome is unknown", a, n.id)
+		case op.result == noEffect:
+		case op.result == unknownOutcome:
+			s.t.Fatalf("%v at %v: the outcome is unknown", op, n.id)
 		default:
-			return a
+			return op
 		}
 	}
 	s.t.Fatalf("a %v of %s at %v failed without effect %d times", k, s.checkers[key].key, n.id, tries)
 	return nil
 }
 
-func (s *script) mustPut(n *node, key int, k kind) {
+func (s *script) mustPut(n *node, key int, k opKind) {
 	s.t.Helper()
-	a := s.do(n, key, k)
-	if a.result != done {
-		s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", a, n.id, s.want[key])
+	op := s.runOp(n, key, k)
+	if op.result != done {
+		s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", op, n.id, s.want[key])
 	}
-	s.want[key] = a.value
+	s.want[key] = op.value
 }
 
 func (s *script) mustDelete(n *node, key int) {
 	s.t.Helper()
-	if a := s.do(n, key, del); (a.result == done) != (s.want[key] != 0) {
-		s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", a, n.id, s.want[key])
+	if op := s.runOp(n, key, del); (op.result == done) != (s.want[key] != 0) {
+		s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", op, n.id, s.want[key])
 	}
 	s.want[key] = 0
 }
@@ -125,10 +125,10 @@ func (s *script) mustDelete(n *node, key int) {
 // checkReads checks the value of every key at these nodes.
 func (s *script) checkReads(nodes ...*node) {
 	s.t.Helper()
-	for key := range scriptKeys {
+	for key := range numScriptKeys {
 		for _, n := range nodes {
-			if a := s.do(n, key, read); a.got != s.want[key] {
-				s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", a, n.id, s.want[key])
+			if op := s.runOp(n, key, read); op.got != s.want[key] {
+				s.t.Fatalf("unexpected result %v at %v; the key should have had value %d", op, n.id, s.want[key])
 			}
 		}
 	}

@@ -12,38 +12,38 @@ import (
 // no copy is damaged, and all copies are equal.
 
 const (
-	settleLimit = 5 * time.Minute
-	settleEvery = 500 * time.Millisecond
+	convergeTimeout  = 5 * time.Minute
+	convergeInterval = 500 * time.Millisecond
 )
 
-// settle runs scrubs and repairs until nothing is left to do.
-func (w *world) settle() {
-	if w.profile.tampering == 0 && w.profile.moves == 0 || w.violation != "" {
+// converge runs scrubs and repairs until nothing is left to do.
+func (w *world) converge() {
+	if w.profile.tamperRate == 0 && w.profile.moveInterval == 0 || w.violation != "" {
 		return
 	}
 	for _, n := range w.nodes {
 		n.scrubbed = false
 	}
-	over := false
-	limit := w.now + settleLimit
-	var again func()
-	again = func() {
-		left := w.unsettled()
+	finished := false
+	deadline := w.now + convergeTimeout
+	var poll func()
+	poll = func() {
+		problem := w.convergenceProblem()
 		switch {
-		case left == "":
-			over = true
-		case w.now > limit:
-			w.fail("the cluster did not converge within %v after the faults stopped: %s", settleLimit, left)
+		case problem == "":
+			finished = true
+		case w.now > deadline:
+			w.fail("the cluster did not converge within %v after the faults stopped: %s", convergeTimeout, problem)
 		default:
-			w.settleOnce()
-			w.after(settleEvery, again)
+			w.convergeStep()
+			w.after(convergeInterval, poll)
 		}
 	}
-	again()
-	w.runUntil(func() bool { return over })
+	poll()
+	w.runUntil(func() bool { return finished })
 }
 
-func (w *world) settleOnce() {
+func (w *world) convergeStep() {
 	w.mendAll()
 	for _, n := range w.nodes {
 		if n.up && n.store.Failed() == nil {
@@ -56,23 +56,23 @@ func (w *world) settleOnce() {
 		}
 	}
 	for _, c := range w.checkers {
-		if ids := w.available(c.part); len(ids) > 0 {
+		if ids := w.availableReplicas(c.part); len(ids) > 0 {
 			n := w.node(pick(w.rng, ids...))
-			w.scheduleOn(n, 0, func() { w.repair(n, c, n.id) })
+			w.scheduleOn(n, 0, func() { w.repairCopy(n, c, n.id) })
 		}
 	}
 }
 
-// available returns the replicas of a partition that can still serve requests. It leaves out nodes that lost their
+// availableReplicas returns the replicas of a partition that can still serve requests. It leaves out nodes that lost their
 // disk, and nodes whose clock is too far ahead.
-func (w *world) available(part int) []ring.NodeID {
-	return slices.DeleteFunc(slices.Clone(w.newest().Sets[part].Current), func(id ring.NodeID) bool { return w.node(id).excluded || w.node(id).skewed })
+func (w *world) availableReplicas(part int) []ring.NodeID {
+	return slices.DeleteFunc(slices.Clone(w.newestTable().Sets[part].Current), func(id ring.NodeID) bool { return w.node(id).excluded || w.node(id).skewed })
 }
 
-// unsettled returns a reason why the cluster has not converged yet, or "" if it has.
-func (w *world) unsettled() string {
+// convergenceProblem returns a reason why the cluster has not converged yet, or "" if it has.
+func (w *world) convergenceProblem() string {
 	for part := range partCount {
-		ids := w.available(part)
+		ids := w.availableReplicas(part)
 		for _, id := range ids {
 			n := w.node(id)
 			st := n.store.Status()

@@ -29,11 +29,11 @@ func TestSimulation(t *testing.T) {
 		return
 	}
 	base := cmp.Or(*simBase, uint64(time.Now().UnixNano())%1_000_000_000_000)
-	total, failed := search(base, time.Now().Add(time.Duration(*simSeconds)*time.Second))
+	total, failedSeed := searchSeeds(base, time.Now().Add(time.Duration(*simSeconds)*time.Second))
 	t.Logf("from seed %d, profile %q\n%v", base, *simProfile, total)
-	if failed != 0 {
-		replay(t, failed)
-		t.Fatalf("after %d seeds seed %d fails; replay with: make simulate SEED=%d%s", failed-base+1, failed, failed, profileArgument())
+	if failedSeed != 0 {
+		replay(t, failedSeed)
+		t.Fatalf("after %d seeds seed %d fails; replay with: make simulate SEED=%d%s", failedSeed-base+1, failedSeed, failedSeed, profileArgument())
 	}
 	if *simProfile == "" && total.Seeds > 2000 {
 		for f, n := range total.faults {
@@ -44,7 +44,7 @@ func TestSimulation(t *testing.T) {
 		if total.Overwrites < total.Seeds/50 || total.MajorityDamaged < total.Seeds/50 || total.Rewrites == 0 {
 			t.Errorf("the runs covered too few cases: %d copies damaged beyond a minority, %d blind writes, %d keys rewritten after the faults", total.MajorityDamaged, total.Overwrites, total.Rewrites)
 		}
-		if least := total.Seeds / 50; total.Cleared < least || total.Scrubs < least || total.RefusedClearings == 0 {
+		if minCount := total.Seeds / 50; total.Cleared < minCount || total.Scrubs < minCount || total.RefusedClearings == 0 {
 			t.Errorf("the runs covered too few cases: %d leaves cleared, %d clearings refused, %d scrubs", total.Cleared, total.RefusedClearings, total.Scrubs)
 		}
 	}
@@ -57,16 +57,16 @@ func profileArgument() string {
 	return " PROFILE='" + *simProfile + "'"
 }
 
-// search runs seeds on all processors until the deadline, or until one fails. It returns the seed that failed, or 0.
-func search(base uint64, deadline time.Time) (*Counts, uint64) {
+// searchSeeds runs seeds on all processors until the deadline, or until one fails. It returns the seed that failed, or 0.
+func searchSeeds(base uint64, deadline time.Time) (*Counts, uint64) {
 	defer debug.SetGCPercent(debug.SetGCPercent(400)) // runs are short and leave much garbage
 	var (
-		mu     sync.Mutex // guards total and failed
-		total  = &Counts{}
-		failed uint64
-		next   atomic.Uint64
-		stop   atomic.Bool
-		wg     sync.WaitGroup
+		mu         sync.Mutex // guards total and failed
+		total      = &Counts{}
+		failedSeed uint64
+		next       atomic.Uint64
+		stop       atomic.Bool
+		wg         sync.WaitGroup
 	)
 	for range runtime.GOMAXPROCS(0) {
 		wg.Go(func() {
@@ -79,8 +79,8 @@ func search(base uint64, deadline time.Time) (*Counts, uint64) {
 				w.run()
 				mu.Lock()
 				total.Add(&w.counts)
-				if w.violation != "" && (failed == 0 || base+n < failed) {
-					failed = base + n
+				if w.violation != "" && (failedSeed == 0 || base+n < failedSeed) {
+					failedSeed = base + n
 				}
 				mu.Unlock()
 				if w.violation != "" {
@@ -90,7 +90,7 @@ func search(base uint64, deadline time.Time) (*Counts, uint64) {
 		})
 	}
 	wg.Wait()
-	return total, failed
+	return total, failedSeed
 }
 
 // replay runs one seed with a trace.
@@ -99,11 +99,11 @@ func replay(t *testing.T, seed uint64) {
 	w.tracing = true
 	w.run()
 	t.Log(w.describe())
-	const shown = 400
+	const tailLines = 400
 	if *simSeed != 0 {
 		t.Log("\n" + strings.Join(w.trace, "\n"))
 	} else {
-		t.Log("the end of the trace:\n" + strings.Join(w.trace[max(0, len(w.trace)-shown):], "\n"))
+		t.Log("the end of the trace:\n" + strings.Join(w.trace[max(0, len(w.trace)-tailLines):], "\n"))
 	}
 	t.Log("\n" + w.counts.String())
 	if w.violation == "" {

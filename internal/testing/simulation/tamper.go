@@ -31,8 +31,8 @@ var errUnscrubbed = errors.New("the file has not been scrubbed yet")
 // tamperSoon sometimes tampers with the file of a record that has just become durable. It waits until the file has been
 // written.
 func (w *world) tamperSoon(n *node, c *checker) {
-	if w.chance(w.profile.tampering) {
-		w.scheduleOn(n, w.upTo(60*time.Millisecond), func() { w.tamperWith(n, c, 8) })
+	if w.chance(w.profile.tamperRate) {
+		w.scheduleOn(n, w.randDuration(60*time.Millisecond), func() { w.tamperWith(n, c, 8) })
 	}
 }
 
@@ -41,7 +41,7 @@ func (w *world) tamperWith(n *node, c *checker, tries int) {
 		return
 	}
 	if !n.store.IsWrittenBack(c.key) {
-		w.scheduleOn(n, w.upTo(20*time.Millisecond), func() { w.tamperWith(n, c, tries-1) })
+		w.scheduleOn(n, w.randDuration(20*time.Millisecond), func() { w.tamperWith(n, c, tries-1) })
 		return
 	}
 	rec, err := n.store.Head(c.key)
@@ -52,13 +52,13 @@ func (w *world) tamperWith(n *node, c *checker, tries int) {
 		w.keepOldFile(n, c, &rec)
 	}
 	w.tamper(n, c, rec.Ballot, rec.Kind)
-	for _, other := range w.sameLeaf(n, c) {
+	for _, other := range w.keysInSameLeaf(n, c) {
 		if other != c && w.percent(30) {
 			w.tamperWith(n, other, 1)
 		}
 	}
 	if len(n.unscrubbed) > 0 {
-		w.scheduleOn(n, w.upTo(5*time.Millisecond), func() { w.scrub(n) })
+		w.scheduleOn(n, w.randDuration(5*time.Millisecond), func() { w.scrub(n) })
 	}
 }
 
@@ -67,7 +67,7 @@ func (w *world) keepOldFile(n *node, c *checker, rec *register.Record) {
 	if rec.Kind == register.None || w.percent(50) {
 		return
 	}
-	for _, path := range w.files(n, c) {
+	for _, path := range w.keyFilePaths(n, c) {
 		if strings.Contains(path, "/deleted/") == (rec.Kind == register.Tombstone) {
 			if bytes := n.disk.Bytes(path); bytes != nil {
 				n.oldFiles[c] = oldFile{path, rec.Kind, rec.Ballot, bytes}
@@ -76,8 +76,8 @@ func (w *world) keepOldFile(n *node, c *checker, rec *register.Record) {
 	}
 }
 
-// files returns the paths of a key's value file and tombstone file.
-func (w *world) files(n *node, c *checker) (paths []string) {
+// keyFilePaths returns the paths of a key's value file and tombstone file.
+func (w *world) keyFilePaths(n *node, c *checker) (paths []string) {
 	name := key.FileName(c.key)
 	for _, folder := range n.disk.Names("keys") {
 		if n.disk.Bytes(folder+"/"+name) != nil || n.disk.Bytes(folder+"/deleted/"+name) != nil || n.oldFiles[c].bytes != nil && strings.HasPrefix(n.oldFiles[c].path, folder+"/") {
@@ -91,30 +91,30 @@ func (w *world) files(n *node, c *checker) (paths []string) {
 // Tampering makes the node distrust all keys in the same leaf. So tamper acts only if each of these keys keeps a
 // majority of trusted copies.
 func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register.Kind) {
-	if !w.expendable(n, c) {
+	if !w.canLoseLeaf(n, c) {
 		return
 	}
 	old := n.oldFiles[c]
-	older := old.bytes != nil && (ballot.IsZero() || old.ballot.Less(ballot)) && (old.kind == register.Data || kind != register.Data)
+	canRevert := old.bytes != nil && (ballot.IsZero() || old.ballot.Less(ballot)) && (old.kind == register.Data || kind != register.Data)
 	switch {
 	case w.percent(20):
 		w.damageCopy(n, c)
 		return
-	case older && w.percent(60):
+	case canRevert && w.percent(60):
 		if !n.disk.WriteFile(old.path, old.bytes) {
 			return
 		}
-		w.counts.fault(copyOlder)
+		w.counts.addFault(copyRolledBack)
 		w.logf("%v: %s is reverted to %v from %v", n.id, old.path, old.ballot, ballot)
 	default:
-		gone := false
-		for _, path := range w.files(n, c) {
-			gone = n.disk.DeleteFile(path) || gone
+		removed := false
+		for _, path := range w.keyFilePaths(n, c) {
+			removed = n.disk.DeleteFile(path) || removed
 		}
-		if !gone {
+		if !removed {
 			return
 		}
-		w.counts.fault(copyVanished)
+		w.counts.addFault(copyVanished)
 		w.logf("%v: the file of %s (ballot %v) vanishes", n.id, c.key, ballot)
 	}
 	n.unscrubbed[c] = true
@@ -124,18 +124,18 @@ func (w *world) tamper(n *node, c *checker, ballot register.Stamp, kind register
 // tamperWhileDown tampers with files of a node that is down. On restart, the node rewrites the files of the records
 // that its journal still holds.
 func (w *world) tamperWhileDown(n *node) {
-	if n.excluded || !w.chance(w.profile.tampering) {
+	if n.excluded || !w.chance(w.profile.tamperRate) {
 		return
 	}
 	for _, c := range w.checkers {
-		if w.replicates(n, c) && w.percent(40) {
+		if w.isReplica(n, c) && w.percent(40) {
 			w.tamper(n, c, n.durable[c], register.None)
 		}
 	}
 }
 
-// sameLeaf returns the keys in the same leaf as c. If the leaf becomes suspect, the node distrusts all of them.
-func (w *world) sameLeaf(n *node, c *checker) (list []*checker) {
+// keysInSameLeaf returns the keys in the same leaf as c. If the leaf becomes suspect, the node distrusts all of them.
+func (w *world) keysInSameLeaf(n *node, c *checker) (list []*checker) {
 	for _, other := range w.checkers {
 		if n.store.Leaf(other.key) == n.store.Leaf(c.key) {
 			list = append(list, other)
@@ -144,9 +144,9 @@ func (w *world) sameLeaf(n *node, c *checker) (list []*checker) {
 	return list
 }
 
-// expendable reports whether the cluster can afford to lose n's copies of all keys in the same leaf as c.
-func (w *world) expendable(n *node, c *checker) bool {
-	for _, other := range w.sameLeaf(n, c) {
+// canLoseLeaf reports whether the cluster can afford to lose n's copies of all keys in the same leaf as c.
+func (w *world) canLoseLeaf(n *node, c *checker) bool {
+	for _, other := range w.keysInSameLeaf(n, c) {
 		if w.countLost(other, n) > (len(other.members)-1)/2 {
 			return false
 		}
@@ -159,10 +159,10 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 	if n.store == nil {
 		return false
 	}
-	if w.profile.tampering == 0 {
+	if w.profile.tamperRate == 0 {
 		return c.damaged&(1<<n.id) != 0
 	}
-	for _, other := range w.sameLeaf(n, c) {
+	for _, other := range w.keysInSameLeaf(n, c) {
 		if other.damaged&(1<<n.id) != 0 || n.unscrubbed[other] {
 			return true
 		}
@@ -179,8 +179,8 @@ func (w *world) isUntrusted(n *node, c *checker) bool {
 	return err != nil
 }
 
-// logDoubts logs whether each replica trusts its copy of a key.
-func (w *world) logDoubts(c *checker) {
+// logReplicaTrust logs whether each replica trusts its copy of a key.
+func (w *world) logReplicaTrust(c *checker) {
 	for _, id := range c.members {
 		n := w.node(id)
 		w.logf("%v: up %v, %s doubted %v, unscrubbed %v, damaged %v, suspect leaves %v", id, n.up, c.key, n.store.IsUntrusted(c.key), n.unscrubbed[c], c.damaged&(1<<id) != 0, n.store.AllSuspects())
@@ -207,41 +207,41 @@ func (w *world) scrub(n *node) {
 	n.scrubbing, n.scrubAgain = true, false
 	// This map holds the ballot of each tampered key at the moment when the scrub reaches its partition. A key that is
 	// written after that moment has to wait for the next scrub.
-	var ahead map[*checker]register.Stamp
+	var startBallots map[*checker]register.Stamp
 	w.runTask(n, n.store.Scrub(func(part int) {
-		ahead = make(map[*checker]register.Stamp)
+		startBallots = make(map[*checker]register.Stamp)
 		for _, c := range w.checkers {
 			// Skip records whose key file is not written yet: their staged bytes may still turn out to be lost.
 			if n.unscrubbed[c] && c.part == part && n.store.IsWrittenBack(c.key) {
-				ahead[c] = n.durable[c]
+				startBallots[c] = n.durable[c]
 			}
 		}
-	}, func(part int, sure func(leaf int) bool) {
+	}, func(part int, verified func(leaf int) bool) {
 		w.counts.Slices++
 		for _, c := range w.checkers {
-			if held, is := ahead[c]; is && held == n.durable[c] && n.store.IsWrittenBack(c.key) && sure(n.store.Leaf(c.key).Leaf) {
-				w.scrubPassed(n, c)
+			if startBallot, ok := startBallots[c]; ok && startBallot == n.durable[c] && n.store.IsWrittenBack(c.key) && verified(n.store.Leaf(c.key).Leaf) {
+				w.noteScrubbed(n, c)
 			}
 		}
 	}, func(err error) {
 		n.scrubbing = false
-		w.counts.Scrubs += count(err == nil)
+		w.counts.Scrubs += boolToInt(err == nil)
 		n.scrubbed = n.scrubbed || err == nil
 		w.logf("%v: scrub ended: error %v, %d keys unscrubbed, suspect leaves %v", n.id, err, len(n.unscrubbed), n.store.AllSuspects())
 		if err != nil || n.scrubAgain || len(n.unscrubbed) > 0 {
-			w.scheduleOn(n, w.upTo(100*time.Millisecond), func() { w.scrub(n) })
+			w.scheduleOn(n, w.randDuration(100*time.Millisecond), func() { w.scrub(n) })
 		}
 	}))
 }
 
-// scrubPassed notes that a scrub has checked a tampered copy, and resumes the requests that were waiting for the scrub.
+// noteScrubbed notes that a scrub has checked a tampered copy, and resumes the requests that were waiting for the scrub.
 // From now on the node must not present that copy as valid.
-func (w *world) scrubPassed(n *node, c *checker) {
+func (w *world) noteScrubbed(n *node, c *checker) {
 	w.logf("%v: a scrub has checked %s", n.id, c.key)
 	delete(n.unscrubbed, c)
-	held := n.awaitingScrub[c]
+	waiting := n.awaitingScrub[c]
 	delete(n.awaitingScrub, c)
-	for _, load := range held {
+	for _, load := range waiting {
 		w.scheduleOn(n, 0, load)
 	}
 }
@@ -249,7 +249,7 @@ func (w *world) scrubPassed(n *node, c *checker) {
 // runTask runs a task of the store step by step, with random delays.
 func (w *world) runTask(n *node, t *store.Task) {
 	n.tasks = append(n.tasks, t)
-	slow := pick(w.rng, 200*time.Microsecond, 200*time.Microsecond, 2*time.Millisecond, 20*time.Millisecond)
+	maxDelay := pick(w.rng, 200*time.Microsecond, 200*time.Microsecond, 2*time.Millisecond, 20*time.Millisecond)
 	var step func()
 	step = func() {
 		if !t.Step() {
@@ -257,11 +257,11 @@ func (w *world) runTask(n *node, t *store.Task) {
 			return
 		}
 		if !n.disk.Crashed() {
-			w.journal(n)
-			w.scheduleOn(n, w.upTo(slow), step)
+			w.scheduleBatch(n)
+			w.scheduleOn(n, w.randDuration(maxDelay), step)
 		}
 	}
-	w.scheduleOn(n, w.upTo(slow), step)
+	w.scheduleOn(n, w.randDuration(maxDelay), step)
 }
 
 // dropTasks stops the tasks of a node that goes down.

@@ -6,38 +6,38 @@ type turn struct {
 }
 
 type waiter struct {
-	begin func(leave func())
-	gone  bool
+	begin    func(release func())
+	finished bool
 }
 
 // takeTurn serializes the writes of a key at one coordinator. It calls begin once the write holds the lock, or giveUp
 // if the wait times out.
-func (w *world) takeTurn(n *node, c *checker, begin func(leave func()), giveUp func()) {
-	leave := func() { w.leaveTurn(n, c) }
+func (w *world) takeTurn(n *node, c *checker, begin func(release func()), giveUp func()) {
+	release := func() { w.releaseTurn(n, c) }
 	t := n.turns[c]
 	if t == nil {
 		n.turns[c] = &turn{}
-		begin(leave)
+		begin(release)
 		return
 	}
-	mine := &waiter{begin: begin}
-	t.queue = append(t.queue, mine)
-	w.scheduleOn(n, patience, func() {
-		if !mine.gone {
-			mine.gone = true
+	self := &waiter{begin: begin}
+	t.queue = append(t.queue, self)
+	w.scheduleOn(n, operationTimeout, func() {
+		if !self.finished {
+			self.finished = true
 			giveUp()
 		}
 	})
 }
 
-func (w *world) leaveTurn(n *node, c *checker) {
+func (w *world) releaseTurn(n *node, c *checker) {
 	t := n.turns[c]
 	for len(t.queue) > 0 {
 		next := t.queue[0]
 		t.queue = t.queue[1:]
-		if !next.gone {
-			next.gone = true
-			next.begin(func() { w.leaveTurn(n, c) })
+		if !next.finished {
+			next.finished = true
+			next.begin(func() { w.releaseTurn(n, c) })
 			return
 		}
 	}

@@ -7,13 +7,13 @@ import (
 // If too many copies of a key are damaged, the key cannot be read. To recover, a client sends an unconditional put or
 // delete to any node.
 
-// unreadable reports whether a key has too few intact copies to be repaired.
-func (w *world) unreadable(c *checker) bool {
-	sound := 0
+// isUnreadable reports whether a key has too few intact copies to be repaired.
+func (w *world) isUnreadable(c *checker) bool {
+	intact := 0
 	for _, id := range c.members {
-		sound += count(!w.node(id).excluded && c.damaged&(1<<id) == 0)
+		intact += boolToInt(!w.node(id).excluded && c.damaged&(1<<id) == 0)
 	}
-	return sound <= len(c.members)/2
+	return intact <= len(c.members)/2
 }
 
 // rewriteUnreadable runs after the faults have ended. It overwrites or deletes each unreadable key. The run fails if
@@ -22,32 +22,32 @@ func (w *world) rewriteUnreadable() {
 	if w.violation != "" {
 		return
 	}
-	left, limit := 0, w.now+finalReadLimit
+	pending, deadline := 0, w.now+finalReadTimeout
 	for _, c := range w.checkers {
-		if w.profile.tampering == 0 && w.unreadable(c) {
-			left++
+		if w.profile.tamperRate == 0 && w.isUnreadable(c) {
+			pending++
 			w.counts.Rewrites++
-			w.rewrite(c, limit, func() { left-- })
+			w.rewrite(c, deadline, func() { pending-- })
 		}
 	}
-	w.runUntil(func() bool { return left == 0 })
+	w.runUntil(func() bool { return pending == 0 })
 }
 
-func (w *world) rewrite(c *checker, limit time.Duration, then func()) {
+func (w *world) rewrite(c *checker, deadline time.Duration, onDone func()) {
 	n := pick(w.rng, w.nodes...)
 	for n.excluded || n.skewed {
 		n = pick(w.rng, w.nodes...)
 	}
-	a := w.newOp(49, c, pick(w.rng, put, put, del), nil)
-	a.then = func() {
+	op := w.newOp(49, c, pick(w.rng, put, put, del), nil)
+	op.onDone = func() {
 		switch {
-		case a.result == done: // require done: a delete that finds no value may leave damaged copies on disk
-			then()
-		case w.now > limit:
-			w.fail("%s cannot be rewritten although all faults are over: %v", c.key, a)
+		case op.result == done: // require done: a delete that finds no value may leave damaged copies on disk
+			onDone()
+		case w.now > deadline:
+			w.fail("%s cannot be rewritten although all faults are over: %v", c.key, op)
 		default:
-			w.after(100*time.Millisecond, func() { w.rewrite(c, limit, then) })
+			w.after(100*time.Millisecond, func() { w.rewrite(c, deadline, onDone) })
 		}
 	}
-	w.queue.push(event{at: w.now, node: n, life: anyLife, do: func() { w.begin(n, a) }})
+	w.queue.push(event{at: w.now, node: n, life: anyLife, fn: func() { w.beginOp(n, op) }})
 }

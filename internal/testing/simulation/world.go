@@ -11,14 +11,14 @@ import (
 
 // Limits of one run.
 const (
-	eventsMax      = 4_000_000        // a run with more events is taken to be stuck
-	linger         = 3 * time.Second  // extra time for delayed messages and syncs to finish once faults have ended
-	endOfTime      = 400 * time.Hour  // limit of simulated time
-	finalReadLimit = 30 * time.Second // time limit for a read once faults have ended
-	workPeriod     = 1 * time.Second  // interval of a node's periodic work
+	eventsMax        = 4_000_000        // a run with more events is taken to be stuck
+	lingerTime       = 3 * time.Second  // extra time for delayed messages and syncs to finish once faults have ended
+	maxSimTime       = 400 * time.Hour  // limit of simulated time
+	finalReadTimeout = 30 * time.Second // time limit for a read once faults have ended
+	workInterval     = 1 * time.Second  // interval of a node's periodic work
 	// A node's ceiling is a durable upper bound on the ballots that it issues, promises or accepts. Like package
 	// replica, periodicWork keeps the ceiling ahead of the clock. reserve is the size of that lead.
-	reserve       = 3 * time.Second
+	ceilingLead   = 3 * time.Second
 	traceLinesMax = 200_000       // maximum length of the trace
 	startUnixTime = 1_000_000_000 // start of simulated time, in Unix seconds
 	partCount     = 2             // the number of partitions
@@ -26,21 +26,21 @@ const (
 
 // A world holds the state of one simulation run: the cluster, its clients and the event queue.
 type world struct {
-	seed     uint64
-	rng      *rand.Rand
-	profile  profile
-	now      time.Duration
-	skipped  time.Duration // wall-clock time skipped while nodes were away; see absence.go
-	queue    queue
-	nodes    []*node       // node number i is nodes[i-1]
-	checkers []*checker    // one per key
-	tables   []*ring.Table // the table of epoch i is tables[i-1]
-	target   *ring.Table   // the placement that partitions are moving towards
-	mute     ring.NodeID   // a node that ignores requests to compare moving partitions, or 0 for none
+	seed      uint64
+	rng       *rand.Rand
+	profile   profile
+	now       time.Duration
+	skipped   time.Duration // wall-clock time skipped while nodes were away; see absence.go
+	queue     eventQueue
+	nodes     []*node       // node number i is nodes[i-1]
+	checkers  []*checker    // one per key
+	tables    []*ring.Table // the table of epoch i is tables[i-1]
+	target    *ring.Table   // the placement that partitions are moving towards
+	mutedNode ring.NodeID   // a node that ignores requests to compare moving partitions, or 0 for none
 
 	healed        bool // the faults are over
 	activeClients int  // clients that are not done
-	clock         int64
+	logicalClock  int64
 	history       []*clientOp
 	writes        map[register.Stamp]*clientOp // all writes, indexed by operation ID
 	violation     string                       // the first invariant that was violated
@@ -53,14 +53,14 @@ type world struct {
 // newWorld creates a cluster from a random seed. If profile is empty, the seed also selects the profile.
 func newWorld(seed uint64, profile string) *world {
 	r := rand.New(rand.NewPCG(seed, 0x5ca1ab1e))
-	return worldOf(seed, r, chooseProfile(r, profile))
+	return newWorldWithProfile(seed, r, chooseProfile(r, profile))
 }
 
-// worldOf makes a cluster with the profile p.
-func worldOf(seed uint64, r *rand.Rand, p profile) *world {
+// newWorldWithProfile makes a cluster with the profile p.
+func newWorldWithProfile(seed uint64, r *rand.Rand, p profile) *world {
 	w := &world{seed: seed, rng: r, profile: p, writes: make(map[register.Stamp]*clientOp)}
 	w.tables = []*ring.Table{w.firstTable()}
-	for i := range w.profile.keys + w.profile.cold {
+	for i := range w.profile.keys + w.profile.coldKeys {
 		w.checkers = append(w.checkers, newChecker(w, i))
 	}
 	for i := range w.profile.nodes {
@@ -69,11 +69,13 @@ func worldOf(seed uint64, r *rand.Rand, p profile) *world {
 	return w
 }
 
-// upTo returns a random duration of at most d.
-func (w *world) upTo(d time.Duration) time.Duration { return time.Duration(w.rng.Int64N(int64(d) + 1)) }
+// randDuration returns a random duration of at most d.
+func (w *world) randDuration(d time.Duration) time.Duration {
+	return time.Duration(w.rng.Int64N(int64(d) + 1))
+}
 
-// between returns a random duration from a to b.
-func (w *world) between(a, b time.Duration) time.Duration { return a + w.upTo(b-a) }
+// randBetween returns a random duration from a to b.
+func (w *world) randBetween(a, b time.Duration) time.Duration { return a + w.randDuration(b-a) }
 
 // chance returns true with probability perMille/1000. Once the faults are over, it always returns false.
 func (w *world) chance(perMille int) bool {
@@ -86,13 +88,13 @@ func (w *world) percent(n int) bool { return w.rng.IntN(100) < n }
 func (w *world) node(id ring.NodeID) *node { return w.nodes[id-1] }
 
 // after schedules an event that belongs to no node.
-func (w *world) after(d time.Duration, do func()) {
-	w.queue.push(event{at: w.now + d, do: do})
+func (w *world) after(d time.Duration, fn func()) {
+	w.queue.push(event{at: w.now + d, fn: fn})
 }
 
 // scheduleOn schedules an event at a node. The event is dropped if the node crashes first.
-func (w *world) scheduleOn(n *node, d time.Duration, do func()) {
-	w.queue.push(event{at: w.now + d, node: n, life: n.life, do: do})
+func (w *world) scheduleOn(n *node, d time.Duration, fn func()) {
+	w.queue.push(event{at: w.now + d, node: n, life: n.life, fn: fn})
 }
 
 // step runs the next event.
@@ -103,7 +105,7 @@ func (w *world) step() {
 	n := e.node
 	switch {
 	case n == nil:
-		e.do()
+		e.fn()
 		return
 	case !n.up || e.life != anyLife && e.life != n.life:
 		return
@@ -111,7 +113,7 @@ func (w *world) step() {
 		n.parked = append(n.parked, e)
 		return
 	}
-	e.do()
+	e.fn()
 	if n.up && n.disk.Crashed() {
 		w.crashAndRestart(n)
 	}
@@ -121,7 +123,7 @@ func (w *world) step() {
 func (w *world) runUntil(finished func() bool) {
 	for w.queue.len() > 0 && w.violation == "" && !finished() {
 		w.step()
-		if w.counts.Events > eventsMax || w.now > endOfTime {
+		if w.counts.Events > eventsMax || w.now > maxSimTime {
 			w.fail("the run does not end: %d events, %v", w.counts.Events, w.now)
 		}
 	}
@@ -148,23 +150,23 @@ func (w *world) run() {
 		w.start(n)
 	}
 	w.schedulePeriodicWork()
-	w.coldWrites()
+	w.writeColdKeys()
 	w.activeClients = w.profile.clients
 	for c := range w.profile.clients {
-		w.client(c, w.profile.operations)
+		w.runClient(c, w.profile.operations)
 	}
-	w.faults()
-	w.background()
+	w.scheduleFaults()
+	w.schedulePeriodicJobs()
 	w.runUntil(func() bool { return w.activeClients == 0 })
 	w.heal()
 	w.rewriteUnreadable()
 	w.readEverywhere("right after the faults")
-	rest := w.now + w.profile.lateMax + w.profile.syncLate + linger
-	w.runUntil(func() bool { return w.now > rest })
+	lingerUntil := w.now + w.profile.maxLateDelay + w.profile.maxSlowSync + lingerTime
+	w.runUntil(func() bool { return w.now > lingerUntil })
 	w.readEverywhere("when no messages are in flight")
 	w.finishMoves()
-	w.settle()
-	if w.profile.tampering > 0 || w.profile.moves > 0 {
+	w.converge()
+	if w.profile.tamperRate > 0 || w.profile.moveInterval > 0 {
 		w.readEverywhere("when nothing is left to repair")
 	}
 	if w.violation == "" {
@@ -173,7 +175,7 @@ func (w *world) run() {
 	if w.violation == "" {
 		w.checkHistory()
 	}
-	w.counts.close(w)
+	w.counts.finalize(w)
 	for _, n := range w.nodes {
 		n.dropTasks()
 	}
@@ -181,7 +183,7 @@ func (w *world) run() {
 
 func (w *world) describe() string {
 	p := &w.profile
-	return fmt.Sprintf("profile %q, %d nodes, %d keys (%d of them cold), partitions at %v\n%+v", p.name, p.nodes, p.keys+p.cold, p.cold, w.tables[0].Sets, *p)
+	return fmt.Sprintf("profile %q, %d nodes, %d keys (%d of them cold), partitions at %v\n%+v", p.name, p.nodes, p.keys+p.coldKeys, p.coldKeys, w.tables[0].Sets, *p)
 }
 
 // schedulePeriodicWork schedules the periodic work of replica.Run on every node. Each node raises its ceiling ahead of
@@ -190,9 +192,9 @@ func (w *world) schedulePeriodicWork() {
 	for _, n := range w.nodes {
 		w.scheduleOn(n, 0, func() { w.periodicWork(n) })
 	}
-	d := workPeriod
-	if w.profile.window > 0 {
-		d = w.profile.window / 2
+	d := workInterval
+	if w.profile.floorLag > 0 {
+		d = w.profile.floorLag / 2
 	}
 	w.after(d, w.schedulePeriodicWork)
 }
@@ -202,8 +204,8 @@ func (w *world) heal() {
 	w.logf("all faults are over")
 	w.healed = true
 	for _, n := range w.nodes {
-		n.cut = [nodesMax + 1]bool{}
-		n.slow = [nodesMax + 1]bool{}
+		n.cutTo = [nodesMax + 1]bool{}
+		n.slowTo = [nodesMax + 1]bool{}
 		n.away, n.clockStopped, n.skipped = false, false, w.skipped
 		n.stalledUntil = min(n.stalledUntil, w.now)
 		w.resume(n)

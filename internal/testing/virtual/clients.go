@@ -17,16 +17,16 @@ import (
 	"github.com/estorajed/estorajed/internal/testing/history"
 )
 
-// doubtsMax is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome
+// maxUnknownOutcomes is how many unknown outcomes a key may have before clients switch to a fresh key. Each unknown outcome
 // doubles the number of cases that porcupine, the linearizability checker, may have to try.
-const doubtsMax = 6
+const maxUnknownOutcomes = 6
 
 // A client does one operation after the other.
 type client struct {
 	*world
 	id   int
 	rng  *rng
-	next uint64                  // sequence number of the last value that this client generated
+	seq  uint64                  // sequence number of the last value that this client generated
 	seen map[key.Key]observation // the value and version that this client last saw for each key
 }
 
@@ -35,40 +35,40 @@ type observation struct {
 	version register.Stamp
 }
 
-// work sends random operations until the load phase (profile.span) ends.
-func (c *client) work() {
-	for time.Since(c.began) < c.p.span {
-		c.sleep(c.rng.within(c.p.think))
-		s := c.machines[c.rng.upTo(len(c.machines))]
-		n := s.life.Load()
+// runLoad sends random operations until the load phase (profile.loadDuration) ends.
+func (c *client) runLoad() {
+	for time.Since(c.began) < c.profile.loadDuration {
+		c.sleep(c.rng.duration(c.profile.thinkTime))
+		m := c.machines[c.rng.intN(len(c.machines))]
+		n := m.life.Load()
 		if n == nil {
 			c.sleep(50 * ms)
 			continue
 		}
-		place := c.rng.upTo(c.p.keys)
+		slot := c.rng.intN(c.profile.keys)
 		ctx, cancel := context.WithCancel(context.Background())
-		if c.rng.chance(c.p.hangUp) {
-			c.counts.one("clients who hung up")
-			ctx, cancel = context.WithTimeout(ctx, c.rng.within(of(c.rng, 3*ms, 100*ms, 3*time.Second)))
+		if c.rng.chance(c.profile.hangUpRate) {
+			c.counts.inc("clients who hung up")
+			ctx, cancel = context.WithTimeout(ctx, c.rng.duration(pick(c.rng, 3*ms, 100*ms, 3*time.Second)))
 		}
-		c.do(ctx, n, place, of(c.rng, c.p.kinds...))
+		c.runOp(ctx, n, slot, pick(c.rng, c.profile.kinds...))
 		cancel()
 	}
 }
 
 // keyAt returns the key that currently occupies a slot. Clients work on a fixed number of slots, and each slot gets a
-// fresh key after doubtsMax unknown outcomes.
+// fresh key after maxUnknownOutcomes unknown outcomes.
 func (w *world) keyAt(slot int) key.Key {
-	return key.Key(fmt.Sprintf("k%d.%d", slot, w.doubts[slot].Load()/doubtsMax))
+	return key.Key(fmt.Sprintf("k%d.%d", slot, w.unknownOutcomes[slot].Load()/maxUnknownOutcomes))
 }
 
-// do sends one operation to a node and records the answer.
-func (c *client) do(ctx context.Context, n *life, place int, kind history.Kind) {
-	k := c.keyAt(place)
+// runOp sends one operation to a node and records the answer.
+func (c *client) runOp(ctx context.Context, n *life, slot int, kind history.Kind) {
+	k := c.keyAt(slot)
 	if kind == history.Get {
 		if c.rng.chance(100) {
 			_, _, _ = c.get(ctx, n, k, true)
-			c.counts.one("eventual reads")
+			c.counts.inc("eventual reads")
 			return
 		}
 		_ = c.read(ctx, n, k)
@@ -88,31 +88,31 @@ func (c *client) do(ctx context.Context, n *life, place int, kind history.Kind) 
 	}
 	var body io.Reader
 	change, size := register.Change{Kind: register.Tombstone, Condition: condition}, int64(-1)
-	if kind.Puts() {
-		c.next++
-		op.Value, change.Kind = uint64(c.id)<<32|c.next, register.Data
-		b := c.value(op.Value)
-		body, size = c.upload(b), of(c.rng, int64(len(b)), -1)
+	if kind.IsPut() {
+		c.seq++
+		op.Value, change.Kind = uint64(c.id)<<32|c.seq, register.Data
+		b := c.newValue(op.Value)
+		body, size = c.upload(b), pick(c.rng, int64(len(b)), -1)
 	}
-	began := c.tick.Add(1)
-	out, told, err := write(ctx, n, k, change, body, size)
-	c.recordOutcome(&op, n, out, told, err)
-	if op.Result == history.Done && kind.Puts() {
+	began := c.logicalClock.Add(1)
+	out, answered, err := write(ctx, n, k, change, body, size)
+	c.recordOutcome(&op, n, out, answered, err)
+	if op.Result == history.Done && kind.IsPut() {
 		c.seen[k] = observation{op.Value, out.Version}
 	}
-	if told && op.Result == history.Unknown && !unknown(err) {
+	if answered && op.Result == history.Unknown && !isUnknownOutcome(err) {
 		return // the node says that the write had no effect; the history check will expose a false claim
 	}
-	ended := c.tick.Add(1)
+	ended := c.logicalClock.Add(1)
 	if op.Result == history.Unknown {
-		c.doubts[place].Add(1)
+		c.unknownOutcomes[slot].Add(1)
 		ended = math.MaxInt64
 	}
-	c.note(porcupine.Operation{ClientId: c.id, Input: op, Call: began, Return: ended})
+	c.recordOp(porcupine.Operation{ClientId: c.id, Input: op, Call: began, Return: ended})
 }
 
 // write sends a change to a node, and waits until the node has answered or died.
-func write(ctx context.Context, n *life, k key.Key, change register.Change, body io.Reader, size int64) (out register.Outcome, told bool, err error) {
+func write(ctx context.Context, n *life, k key.Key, change register.Change, body io.Reader, size int64) (out register.Outcome, answered bool, err error) {
 	type answer struct {
 		out register.Outcome
 		err error
@@ -132,45 +132,45 @@ func write(ctx context.Context, n *life, k key.Key, change register.Change, body
 	}
 }
 
-func unknown(err error) bool {
-	_, is := errors.AsType[*register.UnknownError](err)
-	return is
+func isUnknownOutcome(err error) bool {
+	_, ok := errors.AsType[*register.UnknownError](err)
+	return ok
 }
 
 // recordOutcome updates op with the node's response to a write. told is false if the node died before responding.
-func (c *client) recordOutcome(op *history.Operation, n *life, out register.Outcome, told bool, err error) {
-	c.counts.one("operations")
+func (c *client) recordOutcome(op *history.Operation, n *life, out register.Outcome, answered bool, err error) {
+	c.counts.inc("operations")
 	switch {
-	case !told || unknown(err):
-		c.counts.one("told unknown")
+	case !answered || isUnknownOutcome(err):
+		c.counts.inc("told unknown")
 	case errors.Is(err, register.ErrPrecondition):
 		op.Result = history.Refused
-		c.counts.one("told refused")
+		c.counts.inc("told refused")
 	case err != nil:
-		c.counts.one("told nothing happened")
-	case !op.Kind.Puts() && !out.Replaced:
+		c.counts.inc("told nothing happened")
+	case !op.Kind.IsPut() && !out.Replaced:
 		op.Result = history.Absent
-		c.counts.one("told nothing there")
+		c.counts.inc("told nothing there")
 	default:
 		op.Result, op.Created = history.Done, !out.Replaced
-		c.counts.one("told done")
+		c.counts.inc("told done")
 	}
 }
 
 // read performs a linearizable read and, if it succeeds, adds it to the history.
 func (c *client) read(ctx context.Context, n *life, k key.Key) error {
-	began := c.tick.Add(1)
+	began := c.logicalClock.Add(1)
 	got, version, err := c.get(ctx, n, k, false)
 	if err != nil {
 		return err
 	}
-	c.counts.one("reads")
+	c.counts.inc("reads")
 	c.seen[k] = observation{got, version}
 	if got == 0 {
 		delete(c.seen, k)
 	}
 	op := history.Operation{Key: string(k), Kind: history.Get, Result: history.Done, Got: got}
-	c.note(porcupine.Operation{ClientId: c.id, Input: op, Call: began, Return: c.tick.Add(1)})
+	c.recordOp(porcupine.Operation{ClientId: c.id, Input: op, Call: began, Return: c.logicalClock.Add(1)})
 	return nil
 }
 
@@ -210,24 +210,24 @@ func (c *client) get(ctx context.Context, n *life, k key.Key, eventual bool) (go
 	if !a.rec.Present() {
 		return 0, version, nil
 	}
-	if got = number(a.b); got == 0 || !bytes.Equal(a.b, content(got, len(a.b))) || int64(len(a.b)) != a.rec.Value.Length {
+	if got = valueNumber(a.b); got == 0 || !bytes.Equal(a.b, valueBytes(got, len(a.b))) || int64(len(a.b)) != a.rec.Value.Length {
 		c.fail("%s: %v returned a value that no client wrote (got %d bytes, its record says %d)", k, n.id, len(a.b), a.rec.Value.Length)
 	}
 	return got, a.rec.Version, nil
 }
 
-// value returns a value with the given identifying number and a random size.
-func (c *client) value(number uint64) []byte {
-	size := 8 + c.rng.upTo(200)
-	if c.rng.chance(c.p.long) {
-		size = register.InlineMax + 1 + c.rng.upTo(250_000)
+// newValue returns a value with the given identifying number and a random size.
+func (c *client) newValue(number uint64) []byte {
+	size := 8 + c.rng.intN(200)
+	if c.rng.chance(c.profile.longValueRate) {
+		size = register.InlineMax + 1 + c.rng.intN(250_000)
 	}
-	return content(number, size)
+	return valueBytes(number, size)
 }
 
-// content returns the value with the given number and size. The first 8 bytes hold the number; the rest depends on the
+// valueBytes returns the value with the given number and size. The first 8 bytes hold the number; the rest depends on the
 // number and the size.
-func content(number uint64, size int) []byte {
+func valueBytes(number uint64, size int) []byte {
 	b := make([]byte, 0, size+8)
 	for x := number; len(b) < size; x = x*0x9e3779b97f4a7c15 + uint64(size) {
 		b = binary.LittleEndian.AppendUint64(b, x)
@@ -235,41 +235,41 @@ func content(number uint64, size int) []byte {
 	return b[:size]
 }
 
-func number(b []byte) uint64 {
+func valueNumber(b []byte) uint64 {
 	if len(b) < 8 {
 		return 0
 	}
 	return binary.LittleEndian.Uint64(b)
 }
 
-var errBrokenOff = errors.New("the client aborted the upload")
+var errUploadAborted = errors.New("the client aborted the upload")
 
 // An upload is a value that comes from a client. The client may be slow, or abort the upload.
 type upload struct {
 	*client
 	rest       []byte
-	pause      time.Duration // the longest pause before each Read
+	maxPause   time.Duration // the longest pause before each Read
 	abortAfter int           // bytes left until the upload is aborted, or -1 if it is not to be aborted
 }
 
 func (c *client) upload(b []byte) io.Reader {
 	u := &upload{client: c, rest: b, abortAfter: -1}
-	if c.rng.chance(c.p.slow) {
-		c.counts.one("slow uploads")
-		u.pause = of(c.rng, 20*ms, 500*ms, 3*time.Second)
+	if c.rng.chance(c.profile.slowUploadRate) {
+		c.counts.inc("slow uploads")
+		u.maxPause = pick(c.rng, 20*ms, 500*ms, 3*time.Second)
 	}
-	if c.rng.chance(c.p.broken) {
-		c.counts.one("uploads broken off")
-		u.abortAfter = c.rng.upTo(len(b))
+	if c.rng.chance(c.profile.abortRate) {
+		c.counts.inc("uploads broken off")
+		u.abortAfter = c.rng.intN(len(b))
 	}
 	return u
 }
 
 func (u *upload) Read(b []byte) (int, error) {
-	u.sleep(u.rng.within(u.pause))
+	u.sleep(u.rng.duration(u.maxPause))
 	switch {
 	case u.abortAfter == 0:
-		return 0, errBrokenOff
+		return 0, errUploadAborted
 	case len(u.rest) == 0:
 		return 0, io.EOF
 	}

@@ -10,26 +10,26 @@ import (
 
 // Counts holds the counters of events over all runs. It is safe for concurrent use.
 type Counts struct {
-	mu sync.Mutex
-	of map[string]int
+	mu      sync.Mutex
+	byEvent map[string]int
 }
 
 // NewCounts returns an empty Counts.
-func NewCounts() *Counts { return &Counts{of: map[string]int{}} }
+func NewCounts() *Counts { return &Counts{byEvent: map[string]int{}} }
 
-func (c *Counts) add(what string, n int) {
+func (c *Counts) add(event string, n int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.of[what] += n
+	c.byEvent[event] += n
 }
 
-func (c *Counts) one(what string) { c.add(what, 1) }
+func (c *Counts) inc(event string) { c.add(event, 1) }
 
-// Of returns how often an event happened.
-func (c *Counts) Of(what string) int {
+// Get returns how often an event happened.
+func (c *Counts) Get(event string) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	return c.of[what]
+	return c.byEvent[event]
 }
 
 // String lists the counts in human-readable form.
@@ -37,11 +37,11 @@ func (c *Counts) String() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	var b strings.Builder
-	for i, what := range slices.Sorted(maps.Keys(c.of)) {
+	for i, event := range slices.Sorted(maps.Keys(c.byEvent)) {
 		if i > 0 {
 			b.WriteString(", ")
 		}
-		fmt.Fprintf(&b, "%s %d", what, c.of[what])
+		fmt.Fprintf(&b, "%s %d", event, c.byEvent[event])
 	}
 	return b.String()
 }

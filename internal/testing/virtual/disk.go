@@ -18,23 +18,23 @@ type slowDisk struct {
 // beforeCall is a hook that runs at the start of a disk call, and blocks while the node is frozen.
 func (d *slowDisk) beforeCall() { d.life.waitWhileFrozen(d.life.ctx) }
 
-// turns simulates the latency of a sync.
-func (d *slowDisk) turns() {
-	p := &d.life.p
-	most := p.sync
+// delaySync simulates the latency of a sync.
+func (d *slowDisk) delaySync() {
+	p := &d.life.profile
+	maxDelay := p.maxSync
 	switch {
-	case d.life.over.Load():
-	case d.life.slow.Load(), d.life.rng.chance(p.slowSync):
-		most = p.syncLate
+	case d.life.healed.Load():
+	case d.life.slowSyncs.Load(), d.life.rng.chance(p.slowSyncRate):
+		maxDelay = p.maxSlowSync
 	}
-	d.life.pause(d.life.rng.within(most))
+	d.life.pause(d.life.rng.duration(maxDelay))
 }
 
 // afterCall is a hook that runs at the end of a disk call. If err reports a simulated crash, the hook ends the node's
 // process.
 func (d *slowDisk) afterCall(err error) error {
 	if errors.Is(err, disktest.ErrCrashed) && d.life.serving.Load() && d.life.machine.crash(d.life, true) {
-		d.life.counts.one("nodes that end at a call to the disk")
+		d.life.counts.inc("nodes that end at a call to the disk")
 	}
 	return err
 }
@@ -42,16 +42,16 @@ func (d *slowDisk) afterCall(err error) error {
 func (d *slowDisk) Create(name string) (vfs.File, error) {
 	d.beforeCall()
 	f, err := d.Disk.Create(name)
-	return d.file(f, err)
+	return d.wrapFile(f, err)
 }
 
 func (d *slowDisk) Open(name string) (vfs.File, error) {
 	d.beforeCall()
 	f, err := d.Disk.Open(name)
-	return d.file(f, err)
+	return d.wrapFile(f, err)
 }
 
-func (d *slowDisk) file(f vfs.File, err error) (vfs.File, error) {
+func (d *slowDisk) wrapFile(f vfs.File, err error) (vfs.File, error) {
 	if err != nil {
 		return nil, d.afterCall(err)
 	}
@@ -70,20 +70,20 @@ func (d *slowDisk) Remove(name string) error {
 
 func (d *slowDisk) SyncDir(dir string) error {
 	d.beforeCall()
-	d.turns()
+	d.delaySync()
 	return d.afterCall(d.Disk.SyncDir(dir))
 }
 
 func (d *slowDisk) SyncAll() error {
 	d.beforeCall()
-	d.turns()
+	d.delaySync()
 	return d.afterCall(d.Disk.SyncAll())
 }
 
 // Usage reports zero free space while a diskFull fault is active.
 func (d *slowDisk) Usage() (vfs.Usage, error) {
 	u, err := d.Disk.Usage()
-	if d.life.full.Load() {
+	if d.life.noSpace.Load() {
 		u.Free = 0
 	}
 	return u, err
@@ -95,21 +95,21 @@ type slowFile struct {
 	disk *slowDisk
 }
 
-func (f *slowFile) ReadAt(b []byte, at int64) (int, error) {
+func (f *slowFile) ReadAt(b []byte, off int64) (int, error) {
 	f.disk.beforeCall()
-	n, err := f.File.ReadAt(b, at)
+	n, err := f.File.ReadAt(b, off)
 	return n, f.disk.afterCall(err)
 }
 
-func (f *slowFile) WriteAt(b []byte, at int64) (int, error) {
+func (f *slowFile) WriteAt(b []byte, off int64) (int, error) {
 	f.disk.beforeCall()
-	n, err := f.File.WriteAt(b, at)
+	n, err := f.File.WriteAt(b, off)
 	return n, f.disk.afterCall(err)
 }
 
 func (f *slowFile) Sync() error {
 	f.disk.beforeCall()
-	f.disk.turns()
+	f.disk.delaySync()
 	return f.disk.afterCall(f.File.Sync())
 }
 

@@ -13,22 +13,22 @@ type fault int
 const (
 	kill fault = iota
 	powerCut
-	crashAtDisk
+	crashInDiskCall
 	crashAll
-	cutOne
-	cutOff
-	slowWay
+	cutLink
+	isolateNode
+	slowLink
 	slowDisks
 	nodeFreeze
 	clockJump
 	diskFull
 	syncFails
-	resets
-	rot
-	drawnCount // the faults above are drawn at random
+	connReset
+	corruptFile
+	randomFaultCount // the faults above are drawn at random
 
-	crashInRecovery = drawnCount
-	faultCount      = drawnCount + 1
+	crashInRecovery = randomFaultCount
+	faultCount      = randomFaultCount + 1
 )
 
 func (f fault) String() string {
@@ -38,79 +38,79 @@ func (f fault) String() string {
 	}[f]
 }
 
-// injectFaults injects random faults until the load phase (profile.span) ends.
+// injectFaults injects random faults until the load phase (profile.loadDuration) ends.
 func (w *world) injectFaults() {
-	l := newRNG(w.seed, 2)
-	for time.Since(w.began) < w.p.span {
-		w.sleep(l.within(2 * w.p.faults))
-		f := fault(l.upTo(int(drawnCount)))
-		if f == crashAll && !l.chance(250) {
+	r := newRNG(w.seed, 2)
+	for time.Since(w.began) < w.profile.loadDuration {
+		w.sleep(r.duration(2 * w.profile.faultInterval))
+		f := fault(r.intN(int(randomFaultCount)))
+		if f == crashAll && !r.chance(250) {
 			f = nodeFreeze
 		}
-		w.counts.one(f.String())
-		w.injectFault(l, f)
+		w.counts.inc(f.String())
+		w.injectFault(r, f)
 	}
 }
 
-func (w *world) injectFault(l *rng, f fault) {
-	s, lasts := w.machines[l.upTo(len(w.machines))], l.within(of(l, 300*ms, 3*time.Second, 12*time.Second))
-	y, n := w.ways[l.upTo(len(w.ways))], s.life.Load()
+func (w *world) injectFault(r *rng, f fault) {
+	m, duration := w.machines[r.intN(len(w.machines))], r.duration(pick(r, 300*ms, 3*time.Second, 12*time.Second))
+	path, n := w.paths[r.intN(len(w.paths))], m.life.Load()
 	switch f {
 	case kill, powerCut:
 		if n != nil {
-			s.crash(n, f == powerCut)
+			m.crash(n, f == powerCut)
 		}
-	case crashAtDisk:
+	case crashInDiskCall:
 		if n != nil {
-			n.disk.CrashAfter(1 + l.upTo(100))
+			n.disk.CrashAfter(1 + r.intN(100))
 		}
 	case crashAll:
-		for _, s := range w.machines {
-			if n := s.life.Load(); n != nil {
-				s.crash(n, true)
+		for _, m := range w.machines {
+			if n := m.life.Load(); n != nil {
+				m.crash(n, true)
 			}
 		}
-	case cutOne:
-		w.setFlagFor(&y.cut, lasts)
-	case cutOff:
-		for _, y := range w.ways {
-			if y.from == s || y.to == s {
-				w.setFlagFor(&y.cut, lasts)
+	case cutLink:
+		w.setFlagFor(&path.cut, duration)
+	case isolateNode:
+		for _, path := range w.paths {
+			if path.from == m || path.to == m {
+				w.setFlagFor(&path.cut, duration)
 			}
 		}
-	case slowWay:
-		w.setFlagFor(&y.slow, lasts)
+	case slowLink:
+		w.setFlagFor(&path.slow, duration)
 	case slowDisks:
-		w.setFlagFor(&s.slow, lasts)
+		w.setFlagFor(&m.slowSyncs, duration)
 	case nodeFreeze:
-		s.freeze(l.within(w.p.still))
+		m.freeze(r.duration(w.profile.maxFreeze))
 	case clockJump:
-		s.skew.Store(int64(l.within(2*w.p.skew) - w.p.skew))
+		m.skew.Store(int64(r.duration(2*w.profile.maxSkew) - w.profile.maxSkew))
 	case diskFull:
-		w.setFlagFor(&s.full, lasts)
+		w.setFlagFor(&m.noSpace, duration)
 	case syncFails:
 		if n != nil {
 			w.failSync(n)
 		}
-	case resets:
-		w.reset(s)
-	case rot:
-		if n := w.rotten.life.Load(); n != nil {
-			n.rot(l)
+	case connReset:
+		w.resetSessions(m)
+	case corruptFile:
+		if n := w.corruptible.life.Load(); n != nil {
+			n.corruptFile(r)
 		}
 	}
 }
 
-// rot damages a byte in the file of a random key. Only one node's files are ever damaged, so they can be repaired from
+// corruptFile damages a byte in the file of a random key. Only one node's files are ever damaged, so they can be repaired from
 // the other replicas.
-func (l *life) rot(random *rng) {
+func (l *life) corruptFile(r *rng) {
 	var files []string
 	for _, folder := range l.disk.Names("keys") {
 		files = append(files, l.disk.Names(folder)...)
 		files = append(files, l.disk.Names(folder+"/deleted")...)
 	}
-	if len(files) > 0 && l.disk.Corrupt(of(random, files...), int64(random.upTo(200))) {
-		l.counts.one("files that rot")
+	if len(files) > 0 && l.disk.Corrupt(pick(r, files...), int64(r.intN(200))) {
+		l.counts.inc("files that rot")
 	}
 }
 
@@ -133,10 +133,10 @@ func (w *world) failSync(n *life) {
 		return nil
 	})
 	w.faultTasks.Go(func() {
-		w.sleep(n.rng.within(4 * time.Second))
+		w.sleep(n.rng.duration(4 * time.Second))
 		n.disk.Inject(nil)
 		if n.store.Status().Failed != nil {
-			w.counts.one("stores that failed")
+			w.counts.inc("stores that failed")
 			n.machine.crash(n, n.rng.chance(500))
 		}
 	})

@@ -21,46 +21,46 @@ import (
 // A machine is one node of the cluster. It holds the state that survives restarts.
 type machine struct {
 	*world
-	id    ring.NodeID
-	rng   *rng
-	life  atomic.Pointer[life] // nil while it is down
-	skew  atomic.Int64         // error of its clock, in nanoseconds
-	slow  atomic.Bool          // its disk is slow
-	full  atomic.Bool          // its disk is full
-	lives atomic.Uint64
+	id        ring.NodeID
+	rng       *rng
+	life      atomic.Pointer[life] // nil while it is down
+	skew      atomic.Int64         // error of its clock, in nanoseconds
+	slowSyncs atomic.Bool          // its disk is slow
+	noSpace   atomic.Bool          // its disk is full
+	starts    atomic.Uint64
 
 	mu     sync.Mutex    // guards the field below
 	frozen chan struct{} // non-nil while the node is frozen; closed when it resumes
 }
 
 // freeze freezes the node for a while.
-func (s *machine) freeze(d time.Duration) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.frozen != nil {
+func (m *machine) freeze(d time.Duration) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.frozen != nil {
 		return
 	}
-	s.frozen = make(chan struct{})
-	gate := s.frozen
-	s.faultTasks.Go(func() {
-		s.sleep(d)
-		s.unfreeze(gate)
+	m.frozen = make(chan struct{})
+	resumed := m.frozen
+	m.faultTasks.Go(func() {
+		m.sleep(d)
+		m.unfreeze(resumed)
 	})
 }
 
-func (s *machine) unfreeze(gate chan struct{}) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.frozen == gate {
-		s.frozen = nil
-		close(gate)
+func (m *machine) unfreeze(resumed chan struct{}) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.frozen == resumed {
+		m.frozen = nil
+		close(resumed)
 	}
 }
 
-func (s *machine) isFrozen() bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.frozen != nil
+func (m *machine) isFrozen() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.frozen != nil
 }
 
 // A life is one run of a node's process, from start to stop or crash.
@@ -74,23 +74,23 @@ type life struct {
 	repair  *repair.Repairer
 
 	ctx      context.Context // ends when the process does
-	end      context.CancelFunc
+	cancel   context.CancelFunc
 	ended    atomic.Bool
 	serving  atomic.Bool
 	handlers atomic.Int64   // requests from other nodes that are being served
-	work     sync.WaitGroup // the goroutines that life.serve starts
+	wg       sync.WaitGroup // the goroutines that life.serve starts
 }
 
 // waitWhileFrozen blocks while the node is frozen. It returns early if ctx or the node's process ends.
 func (l *life) waitWhileFrozen(ctx context.Context) {
 	l.mu.Lock()
-	gate := l.frozen
+	resumed := l.frozen
 	l.mu.Unlock()
-	if gate == nil {
+	if resumed == nil {
 		return
 	}
 	select {
-	case <-gate:
+	case <-resumed:
 	case <-ctx.Done():
 	case <-l.ctx.Done():
 	}
@@ -98,14 +98,14 @@ func (l *life) waitWhileFrozen(ctx context.Context) {
 
 // start starts the node on the given disk. If crashAtCall > 0, the host loses power during recovery, at disk call
 // number crashAtCall. The node then starts again.
-func (s *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
+func (m *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
 	for {
 		if crashAtCall > 0 {
 			disk.CrashAfter(crashAtCall)
 			crashAtCall = 0
 		}
-		l := &life{machine: s, disk: disk, rng: newRNG(s.seed, 3, uint64(s.id), s.lives.Add(1))}
-		l.ctx, l.end = context.WithCancel(context.Background())
+		l := &life{machine: m, disk: disk, rng: newRNG(m.seed, 3, uint64(m.id), m.starts.Add(1))}
+		l.ctx, l.cancel = context.WithCancel(context.Background())
 		err := l.build(restart)
 		disk.CrashAfter(-1)
 		if err == nil && disk.Crashed() {
@@ -115,45 +115,45 @@ func (s *machine) start(disk *disktest.Disk, restart bool, crashAtCall int) {
 			l.serve()
 			return
 		}
-		l.end()
+		l.cancel()
 		if !errors.Is(err, disktest.ErrCrashed) {
-			s.fail("%v cannot start: %v", s.id, err)
+			m.fail("%v cannot start: %v", m.id, err)
 			return
 		}
-		s.counts.one(crashInRecovery.String())
+		m.counts.inc(crashInRecovery.String())
 		disk = disk.PowerCut()
 	}
 }
 
-func (l *life) build(again bool) (err error) {
+func (l *life) build(restart bool) (err error) {
 	l.store, err = store.Open(store.Config{
-		FS: &slowDisk{l.disk, l}, Partitions: partitions, Locate: locate, Existing: again, Salt: func() uint32 { return uint32(l.rng.upTo(1 << 30)) },
+		FS: &slowDisk{l.disk, l}, Partitions: partitions, Locate: locate, Existing: restart, Salt: func() uint32 { return uint32(l.rng.intN(1 << 30)) },
 		SegmentBytes: 1 << 20, SegmentEntries: 256, CacheBytes: 64 << 10,
-		Events: store.Events{Checkpointed: func(time.Duration, error) { l.counts.one("checkpoints") }},
+		Events: store.Events{Checkpointed: func(time.Duration, error) { l.counts.inc("checkpoints") }},
 	})
 	if err != nil {
 		return err
 	}
 	l.replica = replica.New(replica.Config{
-		Node: l.id, Store: watched{l.store, l.machine}, Epoch: func(key.Key) uint64 { return epoch }, Fetch: l.fetch,
+		Node: l.id, Store: checkedStore{l.store, l.machine}, Epoch: func(key.Key) uint64 { return epoch }, Fetch: l.fetch,
 		Wall: func() time.Time { return time.Now().Add(time.Duration(l.skew.Load())) }, Events: l.replicaEvents(),
 	})
 	table := func() *ring.Table { return l.table }
 	l.coord = coordinator.New(coordinator.Config{
-		Node: l.id, Local: local{l.replica, l}, Clock: clock{l.replica, l}, Table: table, Hash: hash,
+		Node: l.id, Local: localReplica{l.replica, l}, Clock: clock{l.replica, l}, Table: table, Hash: hash,
 		Peer: func(to ring.NodeID) coordinator.Peer {
 			if to == l.id {
 				return nil
 			}
-			return l.to(to)
+			return l.linkTo(to)
 		},
 		Missed: func(node ring.NodeID, k key.Key) { l.repair.Missed(node, k) },
-		Jitter: l.rng.within, Events: l.coordinatorEvents(),
+		Jitter: l.rng.duration, Events: l.coordinatorEvents(),
 	})
 	l.repair = repair.New(repair.Config{
 		Node: l.id, Store: l.store, Replica: l.replica, Coordinator: l.coord, Clock: clock{l.replica, l}, Table: table, Hash: hash,
-		Peer: func(to ring.NodeID) repair.Peer { return l.to(to) }, Busy: func() bool { return l.coord.Status().Operations > 0 }, P99: l.coord.P99,
-		Jitter: l.rng.within, Tombstones: l.p.tombstones, Events: l.repairEvents(),
+		Peer: func(to ring.NodeID) repair.Peer { return l.linkTo(to) }, Busy: func() bool { return l.coord.Status().Operations > 0 }, P99: l.coord.P99,
+		Jitter: l.rng.duration, Tombstones: l.profile.tombstoneAge, Events: l.repairEvents(),
 	})
 	return nil
 }
@@ -161,7 +161,7 @@ func (l *life) build(again bool) (err error) {
 // serve starts the store, the replica and the repairer. They run until the process ends.
 func (l *life) serve() {
 	for _, run := range []func(context.Context) error{l.store.Run, l.replica.Run, l.repair.Run} {
-		l.work.Go(func() { _ = run(l.ctx) })
+		l.wg.Go(func() { _ = run(l.ctx) })
 	}
 	l.machine.life.Store(l)
 	l.serving.Store(true)
@@ -170,37 +170,39 @@ func (l *life) serve() {
 // crash ends the process l at once, and restarts the node after a while. If cutPower is true, the host loses power, and
 // what was not synced may be lost. Otherwise only the process is killed. crash returns false if the process has already
 // ended.
-func (s *machine) crash(l *life, cutPower bool) bool {
+func (m *machine) crash(l *life, cutPower bool) bool {
 	if !l.ended.CompareAndSwap(false, true) {
 		return false
 	}
-	s.life.CompareAndSwap(l, nil)
+	m.life.CompareAndSwap(l, nil)
 	disk := (*disktest.Disk)(nil)
 	if cutPower {
 		disk = l.disk.PowerCut()
 	} else {
 		disk = l.disk.Kill()
 	}
-	l.end()
+	l.cancel()
 	if !cutPower || l.rng.chance(300) {
-		s.reset(s)
+		m.resetSessions(m)
 	}
-	fuse := 0
+	crashAtCall := 0
 	if l.rng.chance(200) {
-		fuse = 1 + l.rng.upTo(60)
+		crashAtCall = 1 + l.rng.intN(60)
 	}
-	s.faultTasks.Go(func() {
-		s.sleep(l.rng.within(s.p.down))
-		s.start(disk, true, fuse)
+	m.faultTasks.Go(func() {
+		m.sleep(l.rng.duration(m.profile.maxDowntime))
+		m.start(disk, true, crashAtCall)
 	})
 	return true
 }
 
-// to returns the link to another node.
-func (l *life) to(node ring.NodeID) link { return link{l, l.between(l.machine, l.machines[node-1])} }
+// linkTo returns the link to another node.
+func (l *life) linkTo(node ring.NodeID) link {
+	return link{l, l.pathBetween(l.machine, l.machines[node-1])}
+}
 
 func (l *life) fetch(ctx context.Context, from ring.NodeID, k key.Key, _ register.Stamp) (register.Record, io.ReadCloser, error) {
-	rec, body, err := l.to(from).Read(ctx, k)
+	rec, body, err := l.linkTo(from).Read(ctx, k)
 	if body == nil {
 		return rec, nil, err
 	}
@@ -218,22 +220,22 @@ func (c clock) Stamp(ctx context.Context, above register.Time) (register.Stamp, 
 	return c.Replica.Stamp(ctx, above)
 }
 
-// local wraps the node's own replica to count staged and unstaged values.
-type local struct {
+// localReplica wraps the node's own replica to count staged and unstaged values.
+type localReplica struct {
 	*replica.Replica
 	life *life
 }
 
-func (o local) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
-	return o.life.stage(ctx, id, body, size)
+func (r localReplica) Stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
+	return r.life.stage(ctx, id, body, size)
 }
 
-func (o local) Unstage(v register.Value) { o.life.unstage(v) }
+func (r localReplica) Unstage(v register.Value) { r.life.unstage(v) }
 
 func (l *life) stage(ctx context.Context, id register.Stamp, body io.Reader, size int64) (register.Value, error) {
 	v, err := l.replica.Stage(ctx, id, body, size)
 	if err == nil && !v.Stage.IsZero() {
-		l.counts.one("staged")
+		l.counts.inc("staged")
 	}
 	return v, err
 }
@@ -242,6 +244,6 @@ func (l *life) unstage(v register.Value) {
 	before := l.store.Status().Staged
 	l.replica.Unstage(v)
 	if l.store.Status().Staged < before {
-		l.counts.one("unstaged")
+		l.counts.inc("unstaged")
 	}
 }

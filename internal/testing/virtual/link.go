@@ -16,10 +16,10 @@ import (
 // delivers a hand-over (a write forwarded to another coordinator) twice.
 type link struct {
 	from *life
-	*way
+	*netPath
 }
 
-func (l link) open() *session {
+func (l link) currentSession() *session {
 	if s := l.session.Load(); s != nil && s.from == l.from {
 		return s
 	}
@@ -27,7 +27,7 @@ func (l link) open() *session {
 }
 
 // Up and Ready implement coordinator.Peer.
-func (l link) Up() bool    { return l.open() != nil }
+func (l link) Up() bool    { return l.currentSession() != nil }
 func (l link) Ready() bool { return l.Up() }
 
 func (l link) KeepsLineage() bool { return true }
@@ -37,29 +37,29 @@ func (l link) KeepsLineage() bool { return true }
 // arrive twice. An answer that is lost or no longer awaited is passed to discard, which may be nil.
 func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler func(ctx context.Context, s *session) T, discard func(T)) (answer T, sent bool, err error) {
 	l.from.waitWhileFrozen(ctx)
-	s := l.open()
+	s := l.currentSession()
 	switch {
 	case ctx.Err() != nil:
 		return answer, false, ctx.Err()
 	case s == nil:
-		l.counts.one("refused: down")
+		l.counts.inc("refused: down")
 		return answer, false, errDown
 	}
-	answers, left := make(chan T), make(chan struct{})
-	defer close(left)
+	answers, callerDone := make(chan T), make(chan struct{})
+	defer close(callerDone)
 	copies := 1
-	if mayDuplicate && !l.over.Load() && l.random.chance(l.p.twice) {
-		l.counts.one("messages doubled")
+	if mayDuplicate && !l.healed.Load() && l.rng.chance(l.profile.duplicateRate) {
+		l.counts.inc("messages doubled")
 		copies = 2
 	}
 	for range copies {
 		l.traffic.Go(func() {
 			a, ok := serve(ctx, s, handler)
-			if ok && s.transmit(s.back, "answers lost") {
+			if ok && s.transmit(s.returnPath, "answers lost") {
 				select {
 				case answers <- a:
 					return
-				case <-left:
+				case <-callerDone:
 				case <-s.ctx.Done():
 				}
 			}
@@ -82,7 +82,7 @@ func exchange[T any](ctx context.Context, l link, mayDuplicate bool, handler fun
 // serve is the receiving side of exchange. Unless the request is lost, serve calls handler. The handler may run until
 // the caller's deadline, or until a message says that the caller has given up.
 func serve[T any](ctx context.Context, s *session, handler func(ctx context.Context, s *session) T) (answer T, ok bool) {
-	if !s.transmit(s.way, "requests lost") {
+	if !s.transmit(s.netPath, "requests lost") {
 		return answer, false
 	}
 	n := s.to
@@ -90,12 +90,12 @@ func serve[T any](ctx context.Context, s *session, handler func(ctx context.Cont
 	if s.ctx.Err() != nil {
 		return answer, false
 	}
-	far, cancel := context.WithCancel(s.ctx)
+	handlerCtx, cancel := context.WithCancel(s.ctx)
 	defer cancel()
-	if deadline, is := ctx.Deadline(); is {
-		var late context.CancelFunc
-		far, late = context.WithDeadline(far, deadline)
-		defer late()
+	if deadline, ok := ctx.Deadline(); ok {
+		var cancelDeadline context.CancelFunc
+		handlerCtx, cancelDeadline = context.WithDeadline(handlerCtx, deadline)
+		defer cancelDeadline()
 	}
 	defer context.AfterFunc(ctx, func() {
 		if delay, _ := s.pickDelayAndLoss(); s.wait(delay) {
@@ -104,38 +104,38 @@ func serve[T any](ctx context.Context, s *session, handler func(ctx context.Cont
 	})()
 	n.handlers.Add(1)
 	defer n.handlers.Add(-1)
-	answer = handler(far, s)
+	answer = handler(handlerCtx, s)
 	n.waitWhileFrozen(s.ctx)
 	return answer, true
 }
 
-// answered holds an answer, or the error that prevented one.
-type answered[T any] struct {
-	is  T
-	err error
+// response holds an answer, or the error that prevented one.
+type response[T any] struct {
+	value T
+	err   error
 }
 
 func (l link) Ask(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	m.Now = false
-	got, sent, err := exchange(ctx, l, true, func(ctx context.Context, s *session) answered[register.Answer] {
-		a, err := s.to.answer(ctx, k, m)
-		return answered[register.Answer]{stripForWire(a), err}
+	got, sent, err := exchange(ctx, l, true, func(ctx context.Context, s *session) response[register.Answer] {
+		a, err := s.to.handleAsk(ctx, k, m)
+		return response[register.Answer]{stripForWire(a), err}
 	}, nil)
 	switch {
 	case err == nil:
-		return got.is, toWireError(got.err)
+		return got.value, toWireError(got.err)
 	case m.Phase == register.Accept && !sent:
 		err = &register.NotWrittenError{Cause: err}
 	}
 	return register.Answer{}, err
 }
 
-// answer is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.Now).
-func (l *life) answer(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
+// handleAsk is the receiving side of Ask. Like package peer, it first tries the non-blocking path (Message.Now).
+func (l *life) handleAsk(ctx context.Context, k key.Key, m register.Message) (register.Answer, error) {
 	if m.Phase <= register.Prepare && l.replica.CanAnswerNow(k, m, false) {
-		now := m
-		now.Now = true
-		if a, err := l.replica.Ask(ctx, k, now); err != nil || a.Reply != 0 {
+		nonBlocking := m
+		nonBlocking.Now = true
+		if a, err := l.replica.Ask(ctx, k, nonBlocking); err != nil || a.Reply != 0 {
 			return a, err
 		}
 	}
@@ -160,15 +160,15 @@ func toWireError(err error) error {
 		return err
 	}
 	plain := errors.New(err.Error())
-	if quorum, is := errors.AsType[*register.QuorumError](err); is {
+	if quorum, ok := errors.AsType[*register.QuorumError](err); ok {
 		q := *quorum
 		q.Cause = plain
 		return &q
 	}
-	if _, is := errors.AsType[*register.UnknownError](err); is {
+	if _, ok := errors.AsType[*register.UnknownError](err); ok {
 		return &register.UnknownError{Cause: plain}
 	}
-	if _, is := errors.AsType[*register.NotWrittenError](err); is {
+	if _, ok := errors.AsType[*register.NotWrittenError](err); ok {
 		return &register.NotWrittenError{Cause: plain}
 	}
 	return plain
@@ -176,10 +176,10 @@ func toWireError(err error) error {
 
 // Execute implements coordinator.Peer.
 func (l link) Execute(ctx context.Context, k key.Key, o register.Order) (register.Report, error) {
-	if s := l.open(); s != nil && !l.over.Load() && l.random.chance(l.p.reset) {
+	if s := l.currentSession(); s != nil && !l.healed.Load() && l.rng.chance(l.profile.resetRate) {
 		l.traffic.Go(func() {
-			if s.wait(l.random.within(4*l.p.delay + 20*ms)) {
-				l.drop(s)
+			if s.wait(l.rng.duration(4*l.profile.maxDelay + 20*ms)) {
+				l.dropSession(s)
 			}
 		})
 	}
@@ -218,16 +218,16 @@ type readResult struct {
 func (l link) readRemote(ctx context.Context, read func(context.Context, *life) (register.Record, io.ReadSeekCloser, error)) (register.Record, io.ReadSeekCloser, error) {
 	got, _, err := exchange(ctx, l, false, func(ctx context.Context, s *session) readResult {
 		// The other node keeps the value open until the caller closes it, or the session ends.
-		open, cancel := context.WithCancel(s.ctx)
+		readCtx, cancel := context.WithCancel(s.ctx)
 		stop := context.AfterFunc(ctx, cancel)
-		rec, body, err := read(open, s.to)
+		rec, body, err := read(readCtx, s.to)
 		stop()
 		rec.Value.Inline, rec.Value.Stage = nil, register.Stamp{}
 		if body == nil {
 			cancel()
 			return readResult{rec: rec, err: err}
 		}
-		return readResult{rec, newFarBody(s, body, cancel), err}
+		return readResult{rec, newRemoteBody(s, body, cancel), err}
 	}, readResult.close)
 	if err == nil {
 		err = toWireError(got.err)
@@ -239,20 +239,20 @@ func (l link) readRemote(ctx context.Context, read func(context.Context, *life) 
 	return got.rec, got.body, nil
 }
 
-func (g readResult) close() {
-	if g.body != nil {
-		g.body.Close()
+func (r readResult) close() {
+	if r.body != nil {
+		r.body.Close()
 	}
 }
 
 // Unstage implements coordinator.Replica. It sends a message and does not wait for an answer.
 func (l link) Unstage(v register.Value) {
-	s := l.open()
+	s := l.currentSession()
 	if s == nil || v.Stage.IsZero() {
 		return
 	}
 	copies := 1
-	if l.random.chance(l.p.twice) && !l.over.Load() {
+	if l.rng.chance(l.profile.duplicateRate) && !l.healed.Load() {
 		copies = 2
 	}
 	for range copies {
@@ -263,21 +263,21 @@ func (l link) Unstage(v register.Value) {
 }
 
 // Digests implements repair.Peer.
-func (l link) Digests(ctx context.Context, i inventory.Inquiry) (inventory.Digests, error) {
-	got, _, err := exchange(ctx, l, true, func(_ context.Context, s *session) inventory.Digests { return s.to.repair.Digests(l.from.id, i) }, nil)
+func (l link) Digests(ctx context.Context, inquiry inventory.Inquiry) (inventory.Digests, error) {
+	got, _, err := exchange(ctx, l, true, func(_ context.Context, s *session) inventory.Digests { return s.to.repair.Digests(l.from.id, inquiry) }, nil)
 	return got, err
 }
 
 // List implements repair.Peer.
-func (l link) List(ctx context.Context, wanted inventory.Listing) (inventory.Entries, error) {
-	got, _, err := exchange(ctx, l, true, func(ctx context.Context, s *session) answered[inventory.Entries] {
-		e, err := s.to.repair.List(ctx, wanted)
-		return answered[inventory.Entries]{e, err}
+func (l link) List(ctx context.Context, listing inventory.Listing) (inventory.Entries, error) {
+	got, _, err := exchange(ctx, l, true, func(ctx context.Context, s *session) response[inventory.Entries] {
+		e, err := s.to.repair.List(ctx, listing)
+		return response[inventory.Entries]{e, err}
 	}, nil)
 	if err == nil {
 		err = toWireError(got.err)
 	}
-	return got.is, err
+	return got.value, err
 }
 
 var (

@@ -16,22 +16,22 @@ type mutant struct {
 	changes []mutation.Change
 }
 
-// one returns the change list for a mutant that needs a single replacement.
-func one(file, before, after string) []mutation.Change {
+// oneChange returns the change list for a mutant that needs a single replacement.
+func oneChange(file, before, after string) []mutation.Change {
 	return []mutation.Change{{File: file, Old: before, New: after}}
 }
 
 const (
-	carrying  = "coordinator/proposer.go"
-	gathering = "coordinator/gather.go"
-	entering  = "coordinator/write.go"
-	reading   = "coordinator/read.go"
-	storing   = "replica/put.go"
-	staging   = "store/stage.go"
+	proposerFile = "coordinator/proposer.go"
+	gatherFile   = "coordinator/gather.go"
+	writeFile    = "coordinator/write.go"
+	readFile     = "coordinator/read.go"
+	putFile      = "replica/put.go"
+	stageFile    = "store/stage.go"
 )
 
 var mutants = []mutant{
-	{"the coordinator also attributes one replica's answer to a second replica", one(gathering, "	case f.replies <- resp:\n", `	case f.replies <- resp:
+	{"the coordinator also attributes one replica's answer to a second replica", oneChange(gatherFile, "	case f.replies <- resp:\n", `	case f.replies <- resp:
 		_, set := c.locate(k)
 		for node := range set.Members() {
 			if resp.body == nil && node != m.To {
@@ -44,44 +44,44 @@ var mutants = []mutant{
 			}
 		}
 `)},
-	{"an accept is acknowledged before the store has answered", one(storing, "	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)\n", `	if q.Message.Phase == register.Accept {
+	{"an accept is acknowledged before the store has answered", oneChange(putFile, "	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)\n", `	if q.Message.Phase == register.Accept {
 		go func() { _ = r.store.Put(context.WithoutCancel(ctx), k, q.Message.Epoch, *q.Message.Record) }()
 		q.Stored()
 		return nil
 	}
 	err := r.store.Put(ctx, k, q.Message.Epoch, *q.Message.Record)
 `)},
-	{"a coordinator that stops answering is assumed not to have started the write", one(entering, "	if res.err != nil {\n		if current {\n", `	if res.err != nil {
+	{"a coordinator that stops answering is assumed not to have started the write", oneChange(writeFile, "	if res.err != nil {\n		if current {\n", `	if res.err != nil {
 		d.HandleReport(res.assignment, register.Report{Err: register.ErrUnreachable})
 		if false {
 `)},
-	{"a client disconnect aborts a write even after its Accept messages were sent", one(carrying, "	if p.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
-	{"a read returns an already opened value without checking its version", one(reading, "localCopy.body != nil && localCopy.record.Version == state.Version", "localCopy.body != nil")},
-	{"an interrupted read resumes with the bytes of another version", one("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
+	{"a client disconnect aborts a write even after its Accept messages were sent", oneChange(proposerFile, "	if p.op.Sent() {\n		return nil\n	}\n	return ctx.Done()", "	return ctx.Done()")},
+	{"a read returns an already opened value without checking its version", oneChange(readFile, "localCopy.body != nil && localCopy.record.Version == state.Version", "localCopy.body != nil")},
+	{"an interrupted read resumes with the bytes of another version", oneChange("coordinator/body.go", "if err == nil && body != nil && rec.Version == b.version {", "if err == nil && body != nil && !rec.Version.IsZero() {")},
 	{"a staged value is removed although a record refers to it", []mutation.Change{
-		{File: staging, Old: "	stagedAt  time.Time\n", New: "	stagedAt  time.Time\n	name   string\n"},
-		{File: staging, Old: "	delete(s.staged, it.Rec.Value.Stage)\n", New: ""},
-		{File: staging, Old: "	name := stagePath(it.Rec.Value.Stage)\n", New: "	name := stagePath(it.Rec.Value.Stage)\n	st.name = name\n"},
-		{File: staging, Old: "		st.file.Close()\n		_ = s.fs.Remove(uploadPath(id))", New: "		st.file.Close()\n		_ = s.fs.Remove(st.name)\n		_ = s.fs.Remove(uploadPath(id))"},
+		{File: stageFile, Old: "	stagedAt  time.Time\n", New: "	stagedAt  time.Time\n	name   string\n"},
+		{File: stageFile, Old: "	delete(s.staged, it.Rec.Value.Stage)\n", New: ""},
+		{File: stageFile, Old: "	name := stagePath(it.Rec.Value.Stage)\n", New: "	name := stagePath(it.Rec.Value.Stage)\n	st.name = name\n"},
+		{File: stageFile, Old: "		st.file.Close()\n		_ = s.fs.Remove(uploadPath(id))", New: "		st.file.Close()\n		_ = s.fs.Remove(st.name)\n		_ = s.fs.Remove(uploadPath(id))"},
 		{File: "coordinator/stage.go", Old: "time.AfterFunc(2*c.timeout, func() {", New: "time.AfterFunc(0, func() {"},
 	}},
-	{"a staged value without a record is never removed", one("store/run.go", "		s.expireStaged()\n", "")},
-	{"a writer that gives up waiting never releases the key's lock", one("coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "	if i >= 0 {\n		return\n	}\n")},
+	{"a staged value without a record is never removed", oneChange("store/run.go", "		s.expireStaged()\n", "")},
+	{"a writer that gives up waiting never releases the key's lock", oneChange("coordinator/turns.go", "	if i < 0 {\n		t.release(k)\n	}\n", "	if i >= 0 {\n		return\n	}\n")},
 }
 
 // TestMutants checks that every mutant is caught.
 func TestMutants(t *testing.T) {
-	caught := regexp.MustCompile(`after (\d+) seeds seed \d+ fails`)
-	broken := regexp.MustCompile(`BROKEN: (.*)`)
-	for _, m := range mutation.Turn(t, mutants, func(m mutant) []mutation.Change { return m.changes }) {
+	caughtRE := regexp.MustCompile(`after (\d+) seeds seed \d+ fails`)
+	violationRE := regexp.MustCompile(`BROKEN: (.*)`)
+	for _, m := range mutation.Select(t, mutants, func(m mutant) []mutation.Change { return m.changes }) {
 		t.Run(m.name, func(t *testing.T) {
 			binary := mutation.Build(t, "testing/virtual", m.changes...)
 			out, failed := mutation.Run(t, "testing/virtual", binary, "^TestVirtual$", 5*time.Minute, "-base=1", "-seconds=200")
-			found := caught.FindString(out)
-			if !failed || found == "" {
+			match := caughtRE.FindString(out)
+			if !failed || match == "" {
 				t.Fatalf("not caught (failed: %v):\n%s", failed, out[max(0, len(out)-2000):])
 			}
-			t.Logf("caught: %s: %s", found, broken.FindString(out))
+			t.Logf("caught: %s: %s", match, violationRE.FindString(out))
 		})
 	}
 }

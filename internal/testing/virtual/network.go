@@ -22,29 +22,29 @@ var (
 	errLost = errors.New("the connection was lost")
 )
 
-// A way is the network path from one node to another.
-type way struct {
+// A netPath is the network path from one node to another.
+type netPath struct {
 	*world
-	from, to *machine
-	random   *rng
-	cut      atomic.Bool // messages do not arrive
-	slow     atomic.Bool // many messages are late
-	session  atomic.Pointer[session]
-	heard    time.Time // time of the last successful heartbeat; used only by way.sendHeartbeat
+	from, to      *machine
+	rng           *rng
+	cut           atomic.Bool // messages do not arrive
+	slow          atomic.Bool // many messages are late
+	session       atomic.Pointer[session]
+	lastHeartbeat time.Time // time of the last successful heartbeat; used only by netPath.sendHeartbeat
 }
 
 // A session is a connection between two nodes, and does not survive a restart of either. When it ends, requests in
 // flight get no answer.
 type session struct {
-	*way
-	from, to *life
-	back     *way
-	ctx      context.Context
-	end      context.CancelCauseFunc
+	*netPath
+	from, to   *life
+	returnPath *netPath
+	ctx        context.Context
+	abort      context.CancelCauseFunc
 }
 
-// beat simulates the heartbeats between all nodes until ctx ends.
-func (w *world) beat(ctx context.Context) {
+// runHeartbeats simulates the heartbeats between all nodes until ctx ends.
+func (w *world) runHeartbeats(ctx context.Context) {
 	tick := time.NewTicker(heartbeatInterval)
 	defer tick.Stop()
 	for {
@@ -53,74 +53,74 @@ func (w *world) beat(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		for _, way := range w.ways {
-			way.sendHeartbeat()
+		for _, path := range w.paths {
+			path.sendHeartbeat()
 		}
 	}
 }
 
 // sendHeartbeat simulates one heartbeat, which succeeds only if both directions work.
-func (y *way) sendHeartbeat() {
-	from, to, s := y.from.life.Load(), y.to.life.Load(), y.session.Load()
+func (path *netPath) sendHeartbeat() {
+	from, to, s := path.from.life.Load(), path.to.life.Load(), path.session.Load()
 	now := time.Now()
-	reached := from != nil && to != nil && !y.from.isFrozen() && !y.to.isFrozen() && !y.cut.Load() && !y.back().cut.Load()
+	reachable := from != nil && to != nil && !path.from.isFrozen() && !path.to.isFrozen() && !path.cut.Load() && !path.reverse().cut.Load()
 	switch {
 	case s != nil && (s.from != from || s.to != to):
-		y.drop(s) // one of the nodes is down or has restarted
-	case reached:
-		y.heard = now
-	case s != nil && now.Sub(y.heard) > downAfter:
-		y.drop(s)
+		path.dropSession(s) // one of the nodes is down or has restarted
+	case reachable:
+		path.lastHeartbeat = now
+	case s != nil && now.Sub(path.lastHeartbeat) > downAfter:
+		path.dropSession(s)
 	}
-	if reached && y.session.Load() == nil {
-		s := &session{way: y, from: from, to: to, back: y.back()}
-		s.ctx, s.end = context.WithCancelCause(context.Background())
-		y.session.Store(s)
-	}
-}
-
-func (y *way) back() *way { return y.between(y.to, y.from) }
-
-func (y *way) drop(s *session) {
-	if y.session.CompareAndSwap(s, nil) {
-		s.end(errLost)
-		y.counts.one("sessions lost")
+	if reachable && path.session.Load() == nil {
+		s := &session{netPath: path, from: from, to: to, returnPath: path.reverse()}
+		s.ctx, s.abort = context.WithCancelCause(context.Background())
+		path.session.Store(s)
 	}
 }
 
-// reset ends all sessions of a node, as the kernel does when a process exits.
-func (w *world) reset(of *machine) {
-	for _, y := range w.ways {
-		if s := y.session.Load(); s != nil && (y.from == of || y.to == of) {
-			y.drop(s)
+func (path *netPath) reverse() *netPath { return path.pathBetween(path.to, path.from) }
+
+func (path *netPath) dropSession(s *session) {
+	if path.session.CompareAndSwap(s, nil) {
+		s.abort(errLost)
+		path.counts.inc("sessions lost")
+	}
+}
+
+// resetSessions ends all sessions of a node, as the kernel does when a process exits.
+func (w *world) resetSessions(m *machine) {
+	for _, path := range w.paths {
+		if s := path.session.Load(); s != nil && (path.from == m || path.to == m) {
+			path.dropSession(s)
 		}
 	}
 }
 
 // pickDelayAndLoss decides at random how long a message takes, and whether it is lost.
-func (y *way) pickDelayAndLoss() (delay time.Duration, lost bool) {
-	if y.over.Load() {
-		return y.random.within(2 * ms), false
+func (path *netPath) pickDelayAndLoss() (delay time.Duration, lost bool) {
+	if path.healed.Load() {
+		return path.rng.duration(2 * ms), false
 	}
-	delay, lost = y.random.within(y.p.delay), y.random.chance(y.p.lost)
-	if y.random.chance(y.p.late) || y.slow.Load() && y.random.chance(500) {
-		y.counts.one("messages late")
-		delay = y.random.within(y.p.lateMost)
+	delay, lost = path.rng.duration(path.profile.maxDelay), path.rng.chance(path.profile.dropRate)
+	if path.rng.chance(path.profile.lateRate) || path.slow.Load() && path.rng.chance(500) {
+		path.counts.inc("messages late")
+		delay = path.rng.duration(path.profile.maxLateDelay)
 	}
 	return delay, lost
 }
 
 // transmit simulates the network delay for one message, and reports whether the message arrives.
-func (s *session) transmit(y *way, lost string) bool {
-	delay, gone := y.pickDelayAndLoss()
+func (s *session) transmit(path *netPath, lossEvent string) bool {
+	delay, dropped := path.pickDelayAndLoss()
 	switch {
 	case !s.wait(delay):
 		return false
-	case gone:
-		y.counts.one(lost)
+	case dropped:
+		path.counts.inc(lossEvent)
 		return false
-	case y.cut.Load():
-		y.counts.one("messages into a cut")
+	case path.cut.Load():
+		path.counts.inc("messages into a cut")
 		return false
 	}
 	return true
@@ -128,10 +128,10 @@ func (s *session) transmit(y *way, lost string) bool {
 
 // transmitChunk simulates the network delay for one chunk of a stream. The chunk is never lost, but waits while the path is
 // cut. The result is false if the session ends.
-func (s *session) transmitChunk(y *way) bool {
-	delay, _ := y.pickDelayAndLoss()
+func (s *session) transmitChunk(path *netPath) bool {
+	delay, _ := path.pickDelayAndLoss()
 	for s.wait(delay) {
-		if !y.cut.Load() {
+		if !path.cut.Load() {
 			return true
 		}
 		delay = heartbeatInterval

@@ -13,30 +13,30 @@ type rng struct {
 }
 
 // newRNG returns a generator derived from seed. The other arguments select one of many independent streams.
-func newRNG(seed uint64, which ...uint64) *rng {
+func newRNG(seed uint64, streamIDs ...uint64) *rng {
 	stream := uint64(0)
-	for _, w := range which {
-		stream = stream*1_000_003 + w + 1
+	for _, id := range streamIDs {
+		stream = stream*1_000_003 + id + 1
 	}
 	return &rng{r: rand.New(rand.NewPCG(seed, stream))}
 }
 
-// upTo returns a random number below n.
-func (l *rng) upTo(n int) int {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return l.r.IntN(n)
+// intN returns a random number below n.
+func (g *rng) intN(n int) int {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return g.r.IntN(n)
 }
 
 // chance returns true with the given probability, in thousandths.
-func (l *rng) chance(thousandths int) bool { return l.upTo(1000) < thousandths }
+func (g *rng) chance(perMille int) bool { return g.intN(1000) < perMille }
 
-// within returns a random duration of at most d.
-func (l *rng) within(d time.Duration) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	return time.Duration(l.r.Int64N(int64(d) + 1))
+// duration returns a random duration of at most d.
+func (g *rng) duration(d time.Duration) time.Duration {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	return time.Duration(g.r.Int64N(int64(d) + 1))
 }
 
-// of returns one of the given values at random.
-func of[T any](l *rng, from ...T) T { return from[l.upTo(len(from))] }
+// pick returns one of the given values at random.
+func pick[T any](g *rng, choices ...T) T { return choices[g.intN(len(choices))] }

@@ -17,41 +17,41 @@ import (
 // it causes no further delay.
 func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 	const (
-		aSecond   = time.Second
-		inPassing = 50 * ms // limit for an undelayed request, if a message takes 2 ms and a sync 1 ms
-		noticed   = downAfter + 2*heartbeatInterval
+		delayedLimit  = time.Second
+		normalLimit   = 50 * ms // limit for an undelayed request, if a message takes 2 ms and a sync 1 ms
+		detectionTime = downAfter + 2*heartbeatInterval
 	)
-	for _, silent := range []int{0, 1, 2} {
+	for _, frozen := range []int{0, 1, 2} {
 		synctest.Test(t, func(t *testing.T) {
-			w := newWorld(uint64(silent), profile{nodes: 3, replicas: 3, keys: 1, delay: 2 * ms, sync: ms, tombstones: time.Minute}, NewCounts())
-			w.over.Store(true) // disables the random faults
+			w := newWorld(uint64(frozen), profile{nodes: 3, replicas: 3, keys: 1, maxDelay: 2 * ms, maxSync: ms, tombstoneAge: time.Minute}, NewCounts())
+			w.healed.Store(true) // disables the random faults
 			w.runScenario(func() {
-				w.machines[silent].freeze(4 * time.Second)
-				gone := time.Now()
+				w.machines[frozen].freeze(4 * time.Second)
+				frozenAt := time.Now()
 				var load sync.WaitGroup
-				for i, s := range w.machines {
-					if i == silent {
+				for i, m := range w.machines {
+					if i == frozen {
 						continue
 					}
 					for n := range 20 { // each client has its own key, so only the frozen node can delay it
 						load.Go(func() {
 							c := &client{world: w, id: 1, rng: newRNG(1)}
-							for turn := 0; time.Since(gone) < 3*time.Second; turn++ {
+							for seq := 0; time.Since(frozenAt) < 3*time.Second; seq++ {
 								k, began := key.Key(fmt.Sprintf("s%d.%d", i, n)), time.Now()
-								what, err := "a write", error(nil)
-								if turn%2 == 0 {
-									_, _, err = write(context.Background(), s.life.Load(), k, register.Change{Kind: register.Data}, bytes.NewReader(c.value(uint64(turn+1))), -1)
+								opName, err := "a write", error(nil)
+								if seq%2 == 0 {
+									_, _, err = write(context.Background(), m.life.Load(), k, register.Change{Kind: register.Data}, bytes.NewReader(c.newValue(uint64(seq+1))), -1)
 								} else {
-									what = "a read"
-									_, _, err = c.get(context.Background(), s.life.Load(), k, false)
+									opName = "a read"
+									_, _, err = c.get(context.Background(), m.life.Load(), k, false)
 								}
-								most := aSecond
-								if began.Sub(gone) > noticed {
-									most = inPassing
+								limit := delayedLimit
+								if began.Sub(frozenAt) > detectionTime {
+									limit = normalLimit
 								}
-								if took := time.Since(began); err != nil || took > most {
+								if took := time.Since(began); err != nil || took > limit {
 									t.Errorf("%s at %v, started %v after %v froze, took %v; want at most %v and no error (error: %v)",
-										what, s.id, began.Sub(gone), w.machines[silent].id, took, most, err)
+										opName, m.id, began.Sub(frozenAt), w.machines[frozen].id, took, limit, err)
 								}
 							}
 						})
@@ -59,8 +59,8 @@ func TestFrozenNodeDelaysRequestsOnlyOnce(t *testing.T) {
 				}
 				load.Wait()
 			})
-			if len(w.broken) > 0 {
-				t.Error(w.broken)
+			if len(w.violations) > 0 {
+				t.Error(w.violations)
 			}
 		})
 	}

@@ -13,26 +13,26 @@ import (
 	"github.com/estorajed/estorajed/internal/store"
 )
 
-// watched wraps a store and checks an invariant on every Put. Records with the same key and ballot must have the same
+// checkedStore wraps a store and checks an invariant on every Put. Records with the same key and ballot must have the same
 // version at all replicas.
-type watched struct {
+type checkedStore struct {
 	*store.Store
 	machine *machine
 }
 
-func (w watched) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
-	w.machine.put(k, &rec)
-	return w.Store.Put(ctx, k, epoch, rec)
+func (s checkedStore) Put(ctx context.Context, k key.Key, epoch uint64, rec register.Record) error {
+	s.machine.checkProposal(k, &rec)
+	return s.Store.Put(ctx, k, epoch, rec)
 }
 
-// put fails the run if rec.Ballot was already used for k with a different version.
-func (w *world) put(k key.Key, rec *register.Record) {
+// checkProposal fails the run if rec.Ballot was already used for k with a different version.
+func (w *world) checkProposal(k key.Key, rec *register.Record) {
 	w.mu.Lock()
-	known, is := w.proposed[proposal{k, rec.Ballot}]
+	prev, ok := w.proposed[proposal{k, rec.Ballot}]
 	w.proposed[proposal{k, rec.Ballot}] = rec.Version
 	w.mu.Unlock()
-	if is && known != rec.Version {
-		w.fail("%s: ballot %v is used for two different versions, %v and %v", k, rec.Ballot, known, rec.Version)
+	if ok && prev != rec.Version {
+		w.fail("%s: ballot %v is used for two different versions, %v and %v", k, rec.Ballot, prev, rec.Version)
 	}
 }
 
@@ -45,13 +45,13 @@ type proposal struct {
 func (l *life) coordinatorEvents() coordinator.Events {
 	c := l.counts
 	return coordinator.Events{
-		Overloaded: func(context.Context, string) { c.one("coordinator: overloaded") },
-		Waited:     func(context.Context, time.Duration) { c.one("coordinator: waited") },
-		Forwarded:  func(context.Context, ring.NodeID, string) { c.one("coordinator: forwarded") },
-		TakenOver:  func(context.Context, ring.NodeID, ring.NodeID, error) { c.one("coordinator: takeovers") },
-		Hedged:     func(context.Context, ring.NodeID) { c.one("coordinator: hedges") },
-		Conflict:   func(context.Context, ring.NodeID, register.Phase, register.Stamp) { c.one("coordinator: conflicts") },
-		Settle:     func(context.Context, register.Stamp) { c.one("coordinator: settled") },
+		Overloaded: func(context.Context, string) { c.inc("coordinator: overloaded") },
+		Waited:     func(context.Context, time.Duration) { c.inc("coordinator: waited") },
+		Forwarded:  func(context.Context, ring.NodeID, string) { c.inc("coordinator: forwarded") },
+		TakenOver:  func(context.Context, ring.NodeID, ring.NodeID, error) { c.inc("coordinator: takeovers") },
+		Hedged:     func(context.Context, ring.NodeID) { c.inc("coordinator: hedges") },
+		Conflict:   func(context.Context, ring.NodeID, register.Phase, register.Stamp) { c.inc("coordinator: conflicts") },
+		Settle:     func(context.Context, register.Stamp) { c.inc("coordinator: settled") },
 	}
 }
 
@@ -59,19 +59,19 @@ func (l *life) replicaEvents() replica.Events {
 	return replica.Events{
 		Fetched: func(_ context.Context, _ ring.NodeID, _ int64, _ time.Duration, err error) {
 			if err == nil {
-				l.counts.one("fetched from others")
+				l.counts.inc("fetched from others")
 			}
 		},
-		Raised: func(register.Time, time.Duration, bool, error) { l.counts.one("ceilings") },
+		Raised: func(register.Time, time.Duration, bool, error) { l.counts.inc("ceilings") },
 	}
 }
 
 func (l *life) repairEvents() repair.Events {
 	return repair.Events{
-		Hinted: func(ring.NodeID, bool) { l.counts.one("repair: hints") },
+		Hinted: func(ring.NodeID, bool) { l.counts.inc("repair: hints") },
 		Key: func(_ context.Context, _ key.Key, _ repair.Cause, result repair.Result, _ int64, _ error) {
-			l.counts.one("repair: " + string(result))
+			l.counts.inc("repair: " + string(result))
 		},
-		Purging: func(context.Context, key.Key, error) { l.counts.one("repair: purges told") },
+		Purging: func(context.Context, key.Key, error) { l.counts.inc("repair: purges told") },
 	}
 }

@@ -218,7 +218,7 @@ func (s *schedule) steps() (first, others []func() step) {
 		a, b := combinableKinds()[s.rng.IntN(len(combinableKinds()))], combinableKinds()[s.rng.IntN(len(combinableKinds()))]
 		return step{faults: []fault{s.fault(a, nodes[:2]), s.fault(b, nodes[2:])}, safetyOnly: true}
 	})
-	return rotation.Share(s.part, first), rotation.Share(s.part, others)
+	return rotation.Select(s.part, first), rotation.Select(s.part, others)
 }
 
 // fault chooses the random details of a fault. It uses as many of the given nodes as the kind needs.
